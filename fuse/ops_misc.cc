@@ -1,5 +1,6 @@
 #include <linux/fs.h>
 #include <spdlog/spdlog.h>
+#include <sys/utsname.h>
 
 #include <cstring>
 
@@ -48,6 +49,14 @@ fsxattr to_fsxattr(uint32_t flags) {
   return out;
 }
 
+// Whether a page that a thread waits for is read alone. Kernel 7.4 reads larger folios so too, and the protocol does
+// not tell of that: its version 7.46 has come with kernel 7.3.
+bool reads_single_pages(const fuse_conn_info& connection) {
+  utsname kernel{};
+  if (connection.proto_minor != 46) return connection.proto_minor < 46;
+  return ::uname(&kernel) == 0 && ::strverscmp(kernel.release, "7.4") < 0;
+}
+
 }  // namespace
 
 void init(void* userdata, fuse_conn_info* connection) {
@@ -59,7 +68,7 @@ void init(void* userdata, fuse_conn_info* connection) {
   mount.kernel_passes_through = mount.behaviour.passthrough && mount.behaviour.direct_io != DirectIo::kOn &&
                                 fuse_set_feature_flag(connection, FUSE_CAP_PASSTHROUGH);
   connection->max_backing_stack_depth = 0;
-  mount.reads_ahead_alone = connection->proto_minor <= protocol::kMinorOfSinglePages;
+  mount.reads_ahead_alone = reads_single_pages(*connection);
   connection->max_write = kPayloadMax;
   connection->max_background = kBackgroundMax;
   // Signals are taken in before libfuse (Session::process), whose own list for them is behind one lock for all
