@@ -15,7 +15,7 @@
 
 // The rows of tools/bench that are system calls on one directory: each a line of JSON. A line {"ask":
 // "remount"} or {"ask": "cold"} asks for the client to be mounted anew, or that and the machine's caches to
-// be dropped; a line comes back when it is done.
+// be dropped; {"ask": "sync"} for the disks to be written. A line comes back when it is done.
 
 DEFINE_string(dir, "", "Directory to work in");
 DEFINE_string(bricks, "", "What that directory is on each brick, separated by commas; empty: not known");
@@ -88,7 +88,7 @@ void run(const Options& options) {
     const Workers special = make_workers(workload, options);
     const Workers& workers = special.empty() ? own : special;
     for (const auto& worker : workers) workload.prepare(*worker);
-    if (FLAGS_section == "data") ::sync();  // what earlier rows have written is not this one's time
+    if (FLAGS_section == "data") ask("sync");  // what earlier rows have written is not this one's time
     prepare_caches(workload.caches);
     if (FLAGS_profile) ask("begin");
     for (const Measured& row : measure(workload, workers, options)) report(row);

@@ -3,6 +3,7 @@ first process does, by whatever signal."""
 
 import ctypes
 import fcntl
+import json
 import os
 import signal
 import socket
@@ -101,9 +102,17 @@ def busy_part():
     return 1 - (idle_now - idle) / max(1, total_now - total)
 
 
+def sync():
+    """Writes what the disks of this mount namespace have to write, loop devices before what they lie on. sync(2) would also wait for
+    whatever else is mounted anywhere on the machine, and for ever if that hangs."""
+    mounts = json.loads(run("findmnt", "--json", "--list", "--output=SOURCE,TARGET"))["filesystems"]
+    disks = [mount["target"] for mount in reversed(mounts) if (mount["source"] or "").startswith("/dev/") and os.path.isdir(mount["target"])]
+    run("sync", "--file-system", *disks, "/")
+
+
 def settle(seconds):
     """Waits, at most so long, until what was written before is on the disk and the machine has nothing to do; whether it came to that."""
-    os.sync()
+    sync()
     deadline = time.monotonic() + seconds
     while busy_part() > IDLE:
         if time.monotonic() > deadline:
@@ -112,7 +121,7 @@ def settle(seconds):
 
 
 def drop_caches():
-    os.sync()
+    sync()
     with open("/proc/sys/vm/drop_caches", "w", encoding="ascii") as file:
         file.write("3")
 

@@ -5,7 +5,7 @@ import statistics
 import subprocess
 import sys
 
-from benchmark.machine import Failed, drop_caches, settle
+from benchmark.machine import Failed, drop_caches, settle, sync
 
 
 ORDER = ("local", "voldfs", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "floor", "floor-passthrough", "floor-uring")
@@ -26,6 +26,8 @@ def run_driver(command, target, profile=None):
                 continue
             if said["ask"] == "begin":
                 profile.begin()
+            elif said["ask"] == "sync":
+                sync()
             else:
                 target.remount()
             if said["ask"] == "cold":

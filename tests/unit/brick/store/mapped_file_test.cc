@@ -21,8 +21,8 @@ class MappedFile : public testing::TestWithParam<const char*> {
   MappedFile() { std::filesystem::create_directory(disk_.path() + "/tmp"); }
 
   void fill_disk() {
-    ::sync();
     const unique_fd fd(::open((disk_.path() + "/rest").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
+    ASSERT_EQ(::syncfs(fd.get()), 0);
     off_t end = 0;
     for (off_t size = 1 << 26; size >= 4096; size /= 2)
       while (::fallocate(fd.get(), 0, end, size) == 0) end += size;

@@ -375,7 +375,7 @@ TEST_F(StoreOnBtrfs, Stopped_HasAllNamesOnItsDisk) {
   {
     auto store = Store::open(options_);
     ASSERT_TRUE(store.has_value()) << store.error();
-    ::sync();
+    ASSERT_EQ(::syncfs((*store)->root()), 0);
     std::ofstream(options_.path + "/file") << "text";
   }
   disk_.lose_power();
@@ -390,7 +390,7 @@ TEST_F(StoreOnBtrfs, PowerIsCut_DirectoryOfASyncedFileIsFound) {
   {
     auto store = Store::open(options_);
     ASSERT_TRUE(store.has_value()) << store.error();
-    ::sync();
+    ASSERT_EQ(::syncfs((*store)->root()), 0);
     std::filesystem::create_directory(options_.path + "/dir");
     auto dir = (*store)->directories().take(kRootId, (*store)->root(), "dir");
     ASSERT_TRUE(dir.has_value());
