@@ -80,8 +80,24 @@ void DirStream::note_first_page(const Page& page) {
   if (listing_.grants.size() == order_.size()) dir_->note_listing(listing_);
 }
 
-Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& taker) {
+Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take) {
   std::lock_guard lock(mutex_);
+  const auto done = read_on(cookie, attr_room, caller, take);
+  keep_pages();
+  return done;
+}
+
+// Any user may open thousands of directories, and read a little of each.
+void DirStream::keep_pages() {
+  *all_kept_bytes_ -= std::exchange(kept_bytes_, 0);
+  for (const auto& [ordinal, page] : pages_)
+    kept_bytes_ += page.reply.data.size() + page.entries.capacity() * sizeof(DirentView);
+  if ((*all_kept_bytes_ += kept_bytes_) <= kKeptBytesMax) return;
+  pages_.clear();
+  *all_kept_bytes_ -= std::exchange(kept_bytes_, 0);
+}
+
+Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& taker) {
   has_shown_ = false;
   uint64_t behind = cookie;  // what was listed last
   const Take take = [&](const ListedEntry& entry) {

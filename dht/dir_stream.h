@@ -22,6 +22,10 @@ namespace voldfs::dht {
 class DirStream {
  public:
   DirStream(Volume::Impl& volume, const NodePtr& dir) : volume_(volume), dir_(dir) {}
+  ~DirStream() { *all_kept_bytes_ -= kept_bytes_; }
+
+  // Of the pages that all streams of a mount keep between two reads. Beyond it a read asks for its page again.
+  static constexpr size_t kKeptBytesMax = 16u << 20;
 
   // As Volume::read_directory.
   Result<void> read(uint64_t cookie, uint32_t attr_room, const Caller& caller,
@@ -41,6 +45,8 @@ class DirStream {
   };
   enum class Step { kFull, kEnd };
 
+  Result<void> read_on(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take);
+  void keep_pages();
   Result<void> start(const Caller& caller);
   Result<bool> take_dots(uint64_t& cookie, const Take& take) const;
   Result<Step> read_brick(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller, const Take& take);
@@ -62,10 +68,12 @@ class DirStream {
 
   Volume::Impl& volume_;
   const NodePtr dir_;
+  const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_ = volume_.kept_page_bytes;
   std::mutex mutex_;
   wire::DirRecord record_{};                         // guarded by mutex_, as all that follows
   std::vector<uint16_t> order_;                      // bricks, in the order in which they are read; empty: not started
   std::map<uint16_t, Page> pages_;                   // at most one a brick
+  size_t kept_bytes_ = 0;                            // its part of all_kept_bytes_
   std::map<uint16_t, uint64_t> ends_;                // of bricks that were read to the end: the position there
   Node::Listing listing_;                            // the first pages so far
   bool has_shown_ = false;                           // this read has brought an entry

@@ -22,6 +22,20 @@ uint64_t inode_number(const Id& id) {
   return number > kRootInode ? number : number + 2;  // 0 is no inode
 }
 
+// A node may be the last holder of its parent, and that of its own: as deep as a user likes, and so in a loop. A node
+// that ends inside of the loop hands its parent over to it.
+Node::~Node() {
+  static thread_local NodePtr* next = nullptr;
+  NodePtr parent = std::move(name_.parent);
+  if (next) {
+    next->swap(parent);
+    return;
+  }
+  next = &parent;
+  while (parent) std::exchange(parent, nullptr).reset();
+  next = nullptr;
+}
+
 Node::Location Node::location() const {
   std::lock_guard lock(mutex_);
   return location_;

@@ -38,6 +38,7 @@ using NodePtr = std::shared_ptr<Node>;
 class Node : public std::enable_shared_from_this<Node> {
  public:
   Node(const Id& id, wire::ObjectType type) : id_(id), type_(type) {}
+  ~Node();
 
   const Id& id() const { return id_; }
   wire::ObjectType type() const { return type_; }

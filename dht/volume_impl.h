@@ -293,6 +293,8 @@ struct Volume::Impl {
   NodeTable nodes;
   Grants grants;
   DeliveredPages delivered_pages;
+  // Bytes of pages that open directories keep for their next read (dir_stream.h). A stream may outlive the volume.
+  const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
   std::atomic<Caches*> caches = nullptr;
   NodePtr root;
   const std::unique_ptr<BackupCopies> backup_copies;

@@ -8,6 +8,7 @@
 
 #include "dht/backup_copies.h"
 #include "dht/dir_stream.h"
+#include "dht/dir_stream.h"
 #include "tests/lib/cluster.h"
 
 namespace voldfs::test {
@@ -287,6 +288,35 @@ TEST_F(ReaddirFault, OtherBrickDown_InTheMiddleOfTheNames_NoneIsListedTwice) {
   (void)read_some(*volume, **stream, 0, 100, names, EIO);
   EXPECT_EQ(names.size(), 1u);
   volume->impl().before_request = nullptr;
+}
+
+TEST(OpenDirectories, ManyThatAreHalfRead_KeepBoundedPagesAndGoOn) {
+  constexpr size_t kFiles = 400, kStreams = 300;
+  Cluster cluster(Cluster::Options{});
+  const auto volume = cluster.mount();
+  for (size_t i = 0; i < kFiles; ++i)
+    ASSERT_TRUE(volume->mknod(volume->root(), std::string(240, 'f') + std::to_string(i), S_IFREG, 0, {}));
+  std::vector<std::shared_ptr<dht::DirStream>> streams;
+  uint64_t cookie = 0;
+  size_t listed = 0;
+  const auto read_up_to = [&](size_t count) {
+    return volume->read_directory(*streams.back(), cookie, 0, {}, [&](const dht::ListedEntry& entry) {
+      if (listed == count) return false;
+      cookie = entry.cookie, ++listed;
+      return true;
+    });
+  };
+  while (streams.size() < kStreams) {
+    streams.push_back(*volume->open_directory(volume->root(), {}));
+    cookie = listed = 0;
+    ASSERT_TRUE(read_up_to(3));
+  }
+  EXPECT_GT(*volume->impl().kept_page_bytes, dht::DirStream::kKeptBytesMax / 2);
+  EXPECT_LE(*volume->impl().kept_page_bytes, dht::DirStream::kKeptBytesMax);
+  ASSERT_TRUE(read_up_to(SIZE_MAX));
+  EXPECT_EQ(listed, kFiles + 2);
+  streams.clear();
+  EXPECT_EQ(*volume->impl().kept_page_bytes, 0u);
 }
 
 }  // namespace

@@ -110,5 +110,17 @@ TEST(NodeTable, ManyPassing_AreSweptOut) {
   EXPECT_EQ(table.size(), 0u);
 }
 
+TEST(Node, LastOfAVeryDeepPath_EndsAllAboveIt) {
+  NodePtr deepest = std::make_shared<Node>(kRootId, wire::ObjectType::kDirectory);
+  const std::weak_ptr<Node> top = deepest;
+  for (int depth = 0; depth < 300'000; ++depth) {
+    NodePtr below = std::make_shared<Node>(Id{}, wire::ObjectType::kDirectory);
+    below->set_name(std::move(deepest), "d");
+    deepest = std::move(below);
+  }
+  deepest.reset();
+  EXPECT_TRUE(top.expired());
+}
+
 }  // namespace
 }  // namespace voldfs::dht
