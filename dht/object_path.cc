@@ -22,31 +22,16 @@ bool is_elsewhere(const Error& error) {
 
 Result<void> remove_object(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
                            const wire::ObjectRef& object, const Id& txn, const Caller& caller) {
-  const auto remove = [&] {
-    auto reply = volume.call_dir(
-        brick, dir, IfAbsent::kNoEntry,
-        [&](const wire::DirRef& ref) {
-          return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkOffHash, 0, txn}, name);
-        },
-        caller);
-    if (reply)
-      if (const auto gone = reply->body<wire::EntryBody>()) note_unlinked(volume, *gone);
-    return reply;
-  };
-  const auto is_done = [](const Result<wire::Reply>& gone) { return gone || gone.error().code == wire::kTxnUnknown; };
-  auto gone = remove();
-  if (is_done(gone)) return {};
-  if (!is_elsewhere(gone.error())) return fail(gone.error());
-  // Or it waits in .voldfs/parked for its place, in which something else lay.
-  wire::SettleBody body{};
-  body.object = object;
-  body.to_dir = dir->id();
-  auto settled = volume.call_dir(
+  const auto reply = volume.call_dir(
       brick, dir, IfAbsent::kNoEntry,
-      [&](const wire::DirRef&) { return wire::Request(wire::Op::kSettle, body, "", name); }, caller);
-  if (!settled) return {};
-  gone = remove();
-  return is_done(gone) || is_elsewhere(gone.error()) ? Result<void>{} : fail(gone.error());
+      [&](const wire::DirRef& ref) {
+        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkOffHash, 0, txn}, name);
+      },
+      caller);
+  // Elsewhere: it has made way. A link of the file that waits in .voldfs/parked is another name's.
+  if (!reply && (reply.error().code == wire::kTxnUnknown || is_elsewhere(reply.error()))) return {};
+  if (!reply) return fail(reply.error());
+  return reply->body<wire::EntryBody>().map([&](const wire::EntryBody& gone) { note_unlinked(volume, gone); });
 }
 
 namespace {

@@ -36,6 +36,10 @@ bool is_done_already(const Error& error) {
   }
 }
 
+bool makes_name(const Txn& txn) {
+  return txn.record.kind == wire::TxnKind::kLink || txn.record.kind == wire::TxnKind::kPlace;
+}
+
 Result<void> done_or(const Result<wire::Reply>& reply) {
   if (reply || is_done_already(reply.error())) return {};
   return fail(reply.error());
@@ -79,23 +83,39 @@ wire::Request mark_request(wire::Op op, const wire::DirRef& dir, const Id& txn, 
   return wire::Request(op, wire::MarkBody{dir, txn, authority, expected}, name);
 }
 
+// Links and placements put their file at a name's path before they commit. Those that the committed transaction has
+// overtaken must be aborted before their file makes way: the name may be free again when their commit comes, and would
+// lead to a file that has no link for it.
+Result<void> abort_makers(Volume::Impl& volume, const Txn& committed, const Caller& caller) {
+  const auto others = transactions_at(volume, committed.authority, caller);
+  if (!others) return fail(others.error());
+  for (const Txn& other : *others) {
+    const bool is_of_name = other.record.to.dir == committed.record.to.dir && other.new_name == committed.new_name;
+    if (!is_of_name || !makes_name(other) || other.record.state != wire::TxnState::kPrepared) continue;
+    if (auto aborted = abort_prepared(volume, other, unless_down(caller)); !aborted) return aborted;
+  }
+  return {};
+}
+
 // Brings an object's file to the path of its name. On a brick that is not the name's authority no name leads to what
 // else may lie there (a file whose stub has gone, a directory under its former path): it makes way.
 Result<wire::Reply> call_settle(Volume::Impl& volume, uint16_t brick, const NodePtr& to, const wire::SettleBody& body,
-                                const Txn& txn, const Caller& caller, bool clears_way) {
+                                const Txn& txn, const Caller& caller) {
   const auto make = [&](const wire::DirRef&) {
     return wire::Request(wire::Op::kSettle, body, txn.old_name, txn.new_name);
   };
-  wire::Reply refusal;
-  auto settled = volume.call_dir(brick, to, IfAbsent::kMaterialize, make, caller, &refusal);
-  if (settled || settled.error().code != wire::kOtherId || !clears_way || brick == volume.hashed(to, txn.new_name))
-    return settled;
-  const auto met = refusal.body<wire::EntryBody>();
-  if (!met) return fail(met.error());
-  if (auto parked = volume.park(brick, to, txn.new_name, *met, caller);
-      !parked && parked.error().code != wire::kOtherId)
-    return settled;
-  return volume.call_dir(brick, to, IfAbsent::kMaterialize, make, caller);
+  for (int tries = 0; tries < kRetriesMax; ++tries) {
+    wire::Reply refusal;
+    auto settled = volume.call_dir(brick, to, IfAbsent::kMaterialize, make, caller, &refusal);
+    if (settled || settled.error().code != wire::kOtherId || brick == volume.hashed(to, txn.new_name)) return settled;
+    const auto met = refusal.body<wire::EntryBody>();
+    if (!met) return fail(met.error());
+    const auto free =
+        abort_makers(volume, txn, caller).and_then([&] { return volume.park(brick, to, txn.new_name, *met, caller); });
+    if (!free && free.error().code != wire::kOtherId && free.error().code != wire::kTxnDecided)
+      return fail(free.error());
+  }
+  return fail(EBUSY);
 }
 
 // The file's physical place follows its name. From then on it is found by path too. True: the old name has gone with
@@ -108,7 +128,7 @@ Result<bool> settle_file(Volume::Impl& volume, const Txn& txn, const NodePtr& to
   body.to_dir = to->id();
   body.replaced = txn.record.replaced.object;  // also on another brick: the file is to be written soon then
   body.txn = txn.record.txn;
-  const auto settled = call_settle(volume, brick, to, body, txn, caller, true);
+  const auto settled = call_settle(volume, brick, to, body, txn, caller);
   if (auto done = done_or(settled); !done) return fail(done.error());
   const auto entry = settled ? settled->body<wire::EntryBody>() : fail(ENOENT);
   return entry && wire::old_name_went(*entry);
@@ -191,44 +211,39 @@ Txn mirror_of(const Volume::Impl& volume, const Txn& txn) {
   return other;
 }
 
-// An object of an exchange to the path of its new name. kOtherId: the other object still lies there.
-Result<void> settle_exchanged(Volume::Impl& volume, const Txn& txn, const NodePtr& to, const Caller& caller,
-                              bool clears_way) {
-  if (txn.record.object.type == wire::ObjectType::kDirectory)
-    return volume.move_directory(txn.record.object.object, to, txn.new_name, txn.record.txn, caller);
+// An object of an exchange to the path of its new name. `is_parked`: a file waits in .voldfs/parked, and a link of it
+// that lies under its old name is a later one.
+Result<void> settle_exchanged(Volume::Impl& volume, const Txn& txn, const NodePtr& to, bool is_parked,
+                              const Caller& caller) {
+  if (txn.record.object.type == wire::ObjectType::kDirectory) {
+    const auto moved = volume.move_directory(txn.record.object.object, to, txn.new_name, txn.record.txn, caller);
+    return moved || is_done_already(moved.error()) ? Result<void>{} : moved;
+  }
   wire::SettleBody body{};
   body.object = {txn.record.object.object, txn.record.object.handle};
-  body.from_dir = txn.record.from.dir;
+  if (!is_parked) body.from_dir = txn.record.from.dir;
   body.to_dir = to->id();
   body.txn = txn.record.txn;
-  auto done = call_settle(volume, volume.ordinal_of(txn.record.object.brick), to, body, txn, caller, clears_way);
-  return done ? Result<void>{} : fail(done.error());
+  return done_or(call_settle(volume, volume.ordinal_of(txn.record.object.brick), to, body, txn, caller));
 }
 
-// Both files lie on one brick that is the authority of neither name, each at the other's new path: this one waits in
-// .voldfs/parked.
+// The file that has had the new name goes into .voldfs/parked, unless the commit has put it there.
 Result<void> step_aside(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
-  const wire::UnlinkBody body{by_id(txn.record.to.dir), txn.record.replaced.object, wire::kParkLedTo, 0, {}};
-  return done_or(volume.call(volume.ordinal_of(txn.record.object.brick),
-                             wire::Request(wire::Op::kPark, body, txn.new_name), caller));
+  const wire::Link& second = txn.record.replaced;
+  if (second.type == wire::ObjectType::kDirectory || second.brick == txn.record.to.brick) return {};
+  const wire::UnlinkBody body{by_id(txn.record.to.dir), second.object, wire::kParkLedTo, 0, txn.record.txn};
+  return done_or(
+      volume.call(volume.ordinal_of(second.brick), wire::Request(wire::Op::kPark, body, txn.new_name), caller));
 }
 
+// Neither object comes to its name before the other has left that path, on whichever brick: at its authority it takes
+// the place of the pending stub, and from then on others may change the name, and clear its path.
 Result<void> settle_both(Volume::Impl& volume, const Txn& txn, const Txn& other, const NodePtr& from, const NodePtr& to,
                          const Caller& caller) {
-  const auto blocked = [](const Result<void>& result) { return !result && result.error().code == wire::kOtherId; };
-  const auto other_than_done = [](const Result<void>& result) { return !result && !is_done_already(result.error()); };
-  auto first = settle_exchanged(volume, txn, to, caller, false);
-  auto second = settle_exchanged(volume, other, from, caller, false);
-  if (blocked(first) && !blocked(second)) first = settle_exchanged(volume, txn, to, caller, true);
-  else if (blocked(second) && !blocked(first)) second = settle_exchanged(volume, other, from, caller, true);
-  else if (blocked(first) && blocked(second)) {
-    if (auto free = step_aside(volume, txn, caller); !free) return free;
-    first = settle_exchanged(volume, txn, to, caller, false);
-    second = settle_exchanged(volume, other, from, caller, false);
-  }
-  if (other_than_done(first)) return first;
-  if (other_than_done(second)) return second;
-  return {};
+  if (auto free = step_aside(volume, txn, caller); !free) return free;
+  const bool was_at_authority = txn.record.object.brick == txn.record.from.brick;
+  if (auto first = settle_exchanged(volume, txn, to, was_at_authority, caller); !first) return first;
+  return settle_exchanged(volume, other, from, true, caller);
 }
 
 // After the commit at the new name's authority the old name follows; until then who meets its mark is told there.
@@ -339,8 +354,7 @@ Result<void> abort_prepared(Volume::Impl& volume, const Txn& txn, const Caller& 
     if (auto done = finish(volume, other, caller); !done) return done;
   } else if (txn.record.replaced.type == wire::ObjectType::kDirectory)
     if (auto done = cancel_removal(volume, txn.record.replaced.object, txn.record.txn, caller); !done) return done;
-  const bool made_name = txn.record.kind == wire::TxnKind::kLink || txn.record.kind == wire::TxnKind::kPlace;
-  if (made_name) {
+  if (makes_name(txn)) {
     // The object's new name on its own brick, which no stub leads to.
     const wire::UnlinkBody body{
         by_id(txn.record.to.dir), txn.record.object.object, wire::kUnlinkOffHash, 0,

@@ -109,11 +109,12 @@ class Volume {
   Result<Entry> mknod(const NodePtr& dir, std::string_view name, uint32_t mode, uint64_t rdev, const Caller& caller);
   Result<Entry> symlink(const NodePtr& dir, std::string_view name, std::string_view target, const Caller& caller);
   Result<Entry> mkdir(const NodePtr& dir, std::string_view name, uint32_t mode, const Caller& caller);
-  Result<void> unlink(const NodePtr& dir, std::string_view name, const Caller& caller);
-  Result<void> rmdir(const NodePtr& dir, std::string_view name, const Caller& caller);
+  // `expected`, `expected_target`: ESTALE, and nothing is changed, if the name leads to another object. None: any.
+  Result<void> unlink(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected = {});
+  Result<void> rmdir(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected = {});
   // flags: RENAME_NOREPLACE, RENAME_EXCHANGE; others EINVAL.
   Result<void> rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
-                      uint32_t flags, const Caller& caller);
+                      uint32_t flags, const Caller& caller, const Id& expected = {}, const Id& expected_target = {});
   Result<Entry> link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller);
 
   // Objects (volume_attr.cc, volume_xattr.cc, volume_open.cc). `file` may be null.

@@ -16,6 +16,7 @@ struct Resolved {
   Grant grant;             // of the authority's answer
   wire::EntryBody body{};  // with attributes and record, when the object is at the authority
 
+  bool is_other_than(const Id& expected) const { return !expected.is_none() && object.id != expected; }
   bool is_directory() const { return type == wire::ObjectType::kDirectory; }
 };
 

@@ -16,13 +16,13 @@ wire::Request unlink_request(const wire::DirRef& dir, std::string_view name, con
 // The name's authority, as a rule the file's brick, hears first of opens that have ended: it would keep a file that is
 // open.
 Result<wire::Reply> unlink_at_authority(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
-                                        const Caller& caller) {
+                                        const Id& expected, const Caller& caller) {
   const uint16_t authority = volume.hashed(dir, name);
   const std::vector<uint32_t> closed = volume.releases.take(authority);
   uint16_t asked = 0;
   auto gone = volume.call_name(
-      dir, name, IfAbsent::kNoEntry, [&](const wire::DirRef& ref) { return unlink_request(ref, name, {}, 0, closed); },
-      caller, &asked);
+      dir, name, IfAbsent::kNoEntry,
+      [&](const wire::DirRef& ref) { return unlink_request(ref, name, expected, 0, closed); }, caller, &asked);
   // Told again if that may not have come through: an open that the brick does not know has ended.
   if (!gone || asked != authority) volume.releases.put_back(authority, closed);
   return gone;
@@ -46,6 +46,10 @@ Result<void> unlink_stubbed(Volume::Impl& volume, const NodePtr& dir, std::strin
   if (!stub) return fail(stub.error());
   const auto gone = stub->body<wire::EntryBody>();
   if (!gone) return fail(gone.error());
+  if (gone->kind == wire::EntryKind::kObject) {  // the file has taken the place of its stub since it was looked at
+    note_unlinked(volume, *gone);
+    return {};
+  }
   // After a power cut others, and the scrub, look for what has lost its name, and may take this for it.
   const bool may_be_led_to = there && (volume.is_unclean(found.authority) || volume.is_unclean(found.brick));
   auto removed = remove_object(volume, found.brick, dir, name, found.object, gone->link.txn, caller);
@@ -57,13 +61,13 @@ Result<void> unlink_stubbed(Volume::Impl& volume, const NodePtr& dir, std::strin
 
 }  // namespace
 
-Result<void> Volume::unlink(const NodePtr& dir, std::string_view name, const Caller& caller) {
+Result<void> Volume::unlink(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected) {
   Impl& impl = *impl_;
   if (auto good = wire::check_name(name); !good) return good;
   const NameChange change(impl, dir, name);
   Patience patience;
   while (!patience.is_over()) {
-    auto gone = unlink_at_authority(impl, dir, name, caller);
+    auto gone = unlink_at_authority(impl, dir, name, expected, caller);
     if (gone) {
       const auto body = gone->body<wire::EntryBody>();
       if (!body) return fail(body.error());
@@ -80,10 +84,12 @@ Result<void> Volume::unlink(const NodePtr& dir, std::string_view name, const Cal
         if (auto found = impl.lookup(dir, name, caller); !found) return fail(found.error());
         continue;
       case wire::kStub: break;
+      case wire::kOtherId: return fail(ESTALE);
       default: return fail(gone.error());
     }
     auto found = resolve(impl, dir, name, caller);
     if (!found) return fail(found.error());
+    if (found->is_other_than(expected)) return fail(ESTALE);
     if (!found->stub) continue;
     if (found->is_directory()) return fail(EISDIR);
     if (found->marked) {

@@ -91,11 +91,11 @@ Result<void> empty_members(Volume::Impl& volume, const wire::DirRecord& record, 
   return empty;
 }
 
-// The end at home. `flags`: kNameIsHere, and of the name.
+// The end at home. `flags`: kNameIsHere, and of the name; then kDirRemoved if somebody else has been quicker.
 Result<void> commit_removal(Volume::Impl& volume, const wire::DirRecord& record, const NodePtr& parent,
                             std::string_view name, const Id& txn, const Caller& caller, uint32_t flags) {
   auto done = ask_home(volume, wire::RemovePhase::kCommit, record, parent, name, txn, caller, flags);
-  if (!done && !is_gone(done.error())) return done;
+  if (!done && (!is_gone(done.error()) || (flags && done.error().code == wire::kDirRemoved))) return done;
   drop_backup(volume, record, txn);
   return {};
 }
@@ -110,10 +110,16 @@ Result<void> commit_with_name(Volume::Impl& volume, const wire::DirRecord& recor
 }
 
 // The end of one whose name is a stub that has gone. Its brick may have kept us waiting for so long that somebody has
-// taken the removal back: then the directory lives on, with what has been made in it since, and under its name.
+// taken the removal back: then it begins again. If something has been made in the directory since, that lives on, and
+// under its name.
 Result<void> finish_or_name_again(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
                                   const wire::Link& link, const NodePtr& victim, const Id& txn, const Caller& caller) {
   auto done = finish_removal(volume, victim, dir, name, txn, caller);
+  for (Patience patience; !done && (done.error().code == wire::kTxnDecided || done.error().code == EBUSY);) {
+    if (!wait_busy(patience, caller)) break;
+    done = begin_removal(volume, victim, dir, name, txn, caller);
+    if (done || is_gone(done.error())) done = finish_removal(volume, victim, dir, name, txn, caller);
+  }
   if (done || is_unknown(done.error())) return done;
   if (auto back = cancel_removal(volume, victim->id(), txn, caller); !back) return back;
   const auto named = volume.call_name(
@@ -243,25 +249,28 @@ Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::strin
 
 }  // namespace
 
-Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Caller& caller) {
+Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected) {
   Impl& impl = *impl_;
   if (auto good = wire::check_name(name); !good) return good;
   const NameChange change(impl, dir, name);
-  if (auto gone = remove_at_once(impl, dir, name, caller); !gone) return fail(gone.error());
+  if (auto gone = expected.is_none() ? remove_at_once(impl, dir, name, caller) : false; !gone)
+    return fail(gone.error());
   else if (*gone) return {};
   Patience patience;
+  Id removed_by_other;  // since it was looked at. The name may lead to another directory, and never have been missing
   for (int orphan_rounds = 0; orphan_rounds < kOrphanRoundsMax;) {
     auto found = resolve(impl, dir, name, caller);
     if (!found) return fail(found.error());
+    if (found->is_other_than(expected)) return fail(ESTALE);
     if (!found->is_directory()) return fail(ENOTDIR);
     if (found->marked || !found->pending.is_none()) {
       if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return waited;
       continue;
     }
     auto entry = victim_entry(impl, dir, name, *found, caller);
-    if (!entry) return fail(entry.error().code == ESTALE ? ENOENT : entry.error().code);
-    const NodePtr& victim = entry->node;
-    auto removed = remove_once(impl, dir, name, *found, victim, caller);
+    if (!entry && entry.error().code != ESTALE) return fail(entry.error());
+    const NodePtr victim = entry ? entry->node : nullptr;
+    auto removed = victim ? remove_once(impl, dir, name, *found, victim, caller) : fail(ENOENT);
     if (removed) {
       victim->set_removed(entry->attr);
       return {};
@@ -271,20 +280,21 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
         ++orphan_rounds;
         if (auto parked = park_all_orphans(impl, victim, caller); !parked) return parked;
         break;
-      case EBUSY:  // somebody else is removing it, perhaps one who has died in it
-        if (auto lives = impl.revive(victim, victim->record().home, patience, caller);
-            !lives && lives.error().code != ENOENT)
-          return lives;
+      case wire::kDirRemoved:
+      case wire::kDirAbsent:
+      case EBUSY:  // somebody else has removed it or is at it, perhaps one who has died in it
+        removed = impl.revive(victim, victim->record().home, patience, caller);
+        if (removed) break;
+        if (removed.error().code != ENOENT) return removed;
+        [[fallthrough]];
+      case ENOENT:
+        if (std::exchange(removed_by_other, found->object.id) == found->object.id) return fail(ENOENT);
         break;
       case wire::kLeaving:
       case wire::kOtherId:
       case wire::kTxnDecided:
       case wire::kStub:
         if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return waited;
-        break;
-      case wire::kDirRemoved:
-      case wire::kDirAbsent:  // somebody else has removed it
-        if (auto lives = impl.revive(victim, victim->record().home, patience, caller); !lives) return lives;
         break;
       default: return removed;
     }

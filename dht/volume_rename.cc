@@ -25,6 +25,7 @@ struct Rename {
   std::string_view to_name;
   uint32_t flags;
   const Caller& caller;
+  Id expected, expected_target;
   Resolved source{};
   Resolved target{};
   bool has_target = false;
@@ -62,7 +63,7 @@ Result<void> look(Rename& rename, bool fresh) {
   auto target = look_at(rename, rename.to, rename.to_name, fresh);
   if (!target && target.error().code != ENOENT) return fail(target.error());
   rename.has_target = target.has_value();
-  if (target) rename.target = *target;
+  rename.target = target.value_or(Resolved{});
   return {};
 }
 
@@ -81,8 +82,11 @@ Result<void> settle_names(Rename& rename) {
 }
 
 Result<void> check(const Rename& rename) {
+  if (rename.source.is_other_than(rename.expected)) return fail(ESTALE);
+  if (!rename.has_target && !rename.expected_target.is_none()) return fail(ESTALE);
   if (!rename.has_target) return rename.exchange() ? fail(ENOENT) : Result<void>{};
   if (rename.flags & RENAME_NOREPLACE) return fail(EEXIST);
+  if (rename.target.is_other_than(rename.expected_target)) return fail(ESTALE);
   if (rename.exchange()) return {};
   if (rename.source.is_directory() && !rename.target.is_directory()) return fail(ENOTDIR);
   if (!rename.source.is_directory() && rename.target.is_directory()) return fail(EISDIR);
@@ -205,7 +209,7 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
     victim = *found;
     if (auto begun = begin_removal(rename.volume, victim.node, rename.to, rename.to_name, txn.id(), rename.caller);
         !begun)
-      return begun;
+      return is_gone(begun.error()) ? fail(EAGAIN) : begun;  // removed or replaced since the look
   }
   if (auto marked = txn.mark(); !marked) return marked;
   if (lock && rename.exchange() && rename.target.is_directory())
@@ -220,11 +224,25 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
   return {};
 }
 
+// Whether the name has led to the same all the time, as far as two looks can tell.
+bool is_unchanged(const Resolved& before, const Resolved& now) {
+  return before.object.id == now.object.id && before.body.link.txn == now.body.link.txn;
+}
+
+// For an answer that follows from the look alone, and that no brick checks. The names were looked at one after the
+// other: a file that another mount has moved in between seems to have both. EAGAIN: one of them has changed.
+Result<void> confirm_look(const Rename& rename) {
+  Rename again = rename;
+  if (auto known = look(again, true); !known) return known;
+  const bool holds = is_unchanged(rename.source, again.source) && is_unchanged(rename.target, again.target);
+  return holds ? Result<void>{} : fail(EAGAIN);
+}
+
 Result<void> rename_once(Rename& rename, bool first) {
   if (auto known = look(rename, !first); !known) return known;
-  if (rename.has_target && rename.source.object.id == rename.target.object.id)
-    return rename.flags & RENAME_NOREPLACE ? fail(EEXIST) : Result<void>{};  // two names of one file: rename(2)
-  if (auto good = check(rename); !good) return good;
+  const auto good = check(rename);
+  const bool is_one_file = rename.source.object.id == rename.target.object.id;  // both names stay: rename(2)
+  if (!good || is_one_file) return confirm_look(rename).and_then([&] { return good; });
   if (auto settled = settle_names(rename); !settled) return settled;
 
   std::optional<TreeLock> lock;
@@ -259,6 +277,7 @@ Result<bool> rename_across_at_once(Rename& rename) {
 // Most renames are of a file: bricks are asked without a look first, and refuse what needs more. Often both names have
 // one authority (the rule of temporary names sees to that).
 Result<bool> rename_at_once(Rename& rename) {
+  if (!rename.expected.is_none() || !rename.expected_target.is_none()) return false;
   if (rename.exchange() || rename.from->record().epoch == 0 || rename.to->record().epoch == 0) return false;
   const uint16_t ordinal = rename.volume.hashed(rename.from, rename.name);
   if (ordinal == 0) return false;
@@ -276,13 +295,13 @@ Result<bool> rename_at_once(Rename& rename) {
 }  // namespace
 
 Result<void> Volume::rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
-                            uint32_t flags, const Caller& caller) {
+                            uint32_t flags, const Caller& caller, const Id& expected, const Id& expected_target) {
   if (flags & ~static_cast<uint32_t>(RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (flags == (RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (auto good = wire::check_name(name); !good) return good;
   if (auto good = wire::check_name(to_name); !good) return good;
   to->will_have(to_name);
-  Rename rename{*impl_, from, name, to, to_name, flags, caller};
+  Rename rename{*impl_, from, name, to, to_name, flags, caller, expected, expected_target};
   const NameChange old_name(*impl_, from, name), new_name(*impl_, to, to_name);
   if (auto done = rename_at_once(rename); !done) return fail(done.error());
   else if (*done) return {};

@@ -174,6 +174,7 @@ Result<void> remove_or_begin(Store& store, const DirectoryPtr& parent, const Dir
   note.begin({.object = body.id, .backup = record.backup, .counts = counts});
   if (auto removed = remove_named(store, target, *parent, name, counts); !removed) return removed;
   if (auto counted = counts ? parent->count_subdirectory(-1) : Result<void>(); !counted) return counted;
+  met.dir.state = wire::DirState::kLive;  // somebody else may have begun; in the answer it says that more is to be done
   note.done_with(met);
   return {};
 }
@@ -212,6 +213,9 @@ Result<bool> leave_stub(Store& store, const Directory& parent, const std::string
   auto home = read_named_copy_at(parent.fd(), name.c_str(), parent.id());
   if (!home) return fail(home.error());
   if (!*home) return false;
+  // The mark would go with the copy, and the name could be removed though an exchange has given it to another object.
+  const auto mark = read_leaving_at(parent.fd(), name.c_str(), parent.id());
+  if (!mark || *mark) return fail(mark ? Error(wire::kLeaving) : mark.error());
   if (auto empty = check_empty(target); !empty) return fail(empty.error());
   return give_name_to_stub(store, parent, name, target.id(), **home).map([] { return true; });
 }
@@ -412,7 +416,9 @@ Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const st
     target = store.directories().find(body.id);  // perhaps it was being made: materialize() looks the other way round
   }
   if (!target && body.phase == Phase::kCancel) return store.directories().remove_tombstone(body.id, body.txn);
-  if (!target && target.error().code == wire::kDirRemoved && body.phase != Phase::kWhole) return {};
+  // Cleanup may be done twice. But of two that want to take the name away, one alone has done so.
+  const bool takes_name = body.phase == Phase::kWhole || (body.flags & wire::kNameIsHere);
+  if (!target && target.error().code == wire::kDirRemoved && !takes_name) return {};
   // A file, as a rule.
   if (!target && asked.id.is_none() && target.error().code == wire::kDirAbsent) return fail(wire::kOtherId);
   if (!target) return fail(target.error());

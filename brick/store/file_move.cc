@@ -68,10 +68,17 @@ Result<void> drop_mark_of(const Id& txn, int dir, const std::string& name) {
   return mark->txn == txn ? remove_xattr_at(dir, name.c_str(), kXattrLeaving) : Result<void>();
 }
 
-// Whether what lies at the new place may go: the stub that led to the file, what it replaced.
+// Whether what lies at the new place may go: the stub that led to the file, or what it replaced. What a transaction
+// has put there is for the client to take away, for that may be a link which is not committed yet.
 bool may_be_replaced(const wire::EntryBody& there, const wire::SettleBody& body) {
   if (there.kind == wire::EntryKind::kStub) return there.object.id == body.object.id;
-  return !body.replaced.is_none() && there.object.id == body.replaced && there.type != wire::ObjectType::kDirectory;
+  return !body.replaced.is_none() && there.link.txn.is_none() && there.object.id == body.replaced &&
+         there.type != wire::ObjectType::kDirectory;
+}
+
+// A link of the same file lies at the new place: of a name that was removed and is not cleaned up, or is being made.
+bool is_anothers_link(const wire::EntryBody& there, const wire::SettleBody& body) {
+  return !there.link.txn.is_none() && there.link.txn != body.txn;
 }
 
 Result<void> move_into_place(Store& store, const Id& id, const Source& source, const DirectoryPtr& to,
@@ -127,14 +134,21 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
   auto objects = store.name_locks().objects(body.object.id, there ? there->object.id : Id{});
   auto source = find_source(store, body, from, old_name);
   const bool settled = there && there->kind == wire::EntryKind::kObject && there->object.id == body.object.id;
-  const bool is_done = store.settled_txns().contains(body.txn, body.object.id);  // it may have been renamed since
-  if (!source && !settled && !is_done && store.unclean()) source = link_lost(store, body.object);
-  if (!is_done && (source || settled)) store.naming_txns().note((*to)->id(), new_name, body.object.id, body.txn);
-  if (!source && settled) store.settled_txns().add(body.txn, body.object.id);  // a kill may have come in between
-  if (!source) return settled ? there : fail(source.error());
-  if (is_done) return settled ? there : fail(ENOENT);
-  // Settled before, and at the old name is another link of the file: a user's, made since.
-  if (settled && source->dir && !source->was_name) return there;
+  const bool is_marked = source && source->was_name;
+  // It may have been renamed since.
+  if (!is_marked && store.settled_txns().contains(body.txn, body.object.id)) return settled ? there : fail(ENOENT);
+  if (!source && !settled && store.unclean()) source = link_lost(store, body.object);
+  if (!source && !settled) return fail(source.error());
+  if (source && there && (settled ? is_anothers_link(*there, body) : !may_be_replaced(*there, body))) {
+    met = *there;
+    return fail(there->leaving ? wire::kLeaving : wire::kOtherId);
+  }
+  store.naming_txns().note((*to)->id(), new_name, body.object.id, body.txn);
+  // A marked name can be made again as soon as the file has left it, also if a kill comes right then. So that move is
+  // noted ahead: the mark says that it is still to be done.
+  if (is_marked || settled) store.settled_txns().add(body.txn, body.object.id);
+  // A kill has come behind the move. Other links of the file, at the old name or parked, are not this name's.
+  if (settled && !is_marked) return there;
   RootScope scope;
   const KeepTimes to_times(source->was_name && from == *to ? -1 : (*to)->fd());
   const KeepTimes from_times(source->was_name ? -1 : source->fd);
@@ -143,10 +157,6 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
     if (source->fd == (*to)->fd() && source->name == new_name) return there;
     if (unlinkat(source->fd, source->name.c_str(), 0) != 0) return fail_errno();
   } else {
-    if (there && !may_be_replaced(*there, body)) {
-      met = *there;
-      return fail(there->leaving ? wire::kLeaving : wire::kOtherId);
-    }
     if (there) large = hold_large((*to)->fd(), new_name, *there);
     if (auto moved = move_into_place(store, body.object.id, *source, *to, new_name, there); !moved)
       return fail(moved.error());

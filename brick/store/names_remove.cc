@@ -85,11 +85,6 @@ Result<void> keep_replaced(Store& store, int dir, const std::string& name, const
 
 namespace {
 
-// A stub whose transaction is not cleaned up leads to a file that may not have the name yet.
-bool is_unsettled(const Store& store, const wire::EntryBody& stub) {
-  return stub.link.state == wire::LinkState::kPending && read_txn(store, stub.link.txn).has_value();
-}
-
 // Whether another transaction than the request's has given the file this name since.
 bool is_named_anew(const Id& named_by, const wire::UnlinkBody& body) {
   return !named_by.is_none() && named_by != body.txn;
@@ -165,11 +160,16 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
   EntriesGuard entries{{dir, true}};
   auto lock = store.name_locks().name(dir->id(), name);
   auto entry = read_entry(store, *dir, name);
+  const bool is_led_to = body.flags & wire::kParkLedTo;
+  if (is_led_to) {  // once: for a request that comes late, the file may have this name again
+    if (store.settled_txns().contains(body.txn, body.expected)) return fail(ENOENT);
+    const bool has_left = entry ? entry->object.id != body.expected : entry.error().code == ENOENT;
+    if (has_left) store.settled_txns().add(body.txn, body.expected);
+  }
   if (!entry) return fail(entry.error());
   met = *entry;
   if (auto checked = check_entry(*entry, body.expected); !checked) return checked;
   const bool is_file = entry->kind == wire::EntryKind::kObject && entry->type != wire::ObjectType::kDirectory;
-  const bool is_led_to = body.flags & wire::kParkLedTo;
   if (is_file && !is_led_to && is_named_anew(entry->link.txn, body)) return fail(wire::kOtherId);
   auto object_lock = store.name_locks().object(entry->object.id);
   const uint32_t kept = is_file && store.open_files().is_nameless(entry->object.id) ? 1 : 0;
@@ -188,6 +188,7 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
   } else if (auto parked = park(store, dir->fd(), name, parked_name(*entry, dir->id(), name)); !parked) {
     return parked;
   }
+  if (is_led_to) store.settled_txns().add(body.txn, body.expected);
   if (auto counted = leads_to_directory ? dir->count_subdirectory(-1) : Result<void>(); !counted) return counted;
   note.done();
   return {};

@@ -249,7 +249,8 @@ Result<wire::RenameReply> rename_name(Store& store, const DirectoryPtr& from, co
     if (auto checked = check_entry(rename.moved, body.expected); !checked) return fail(checked.error());
     if (auto movable = check_moved(rename); !movable) return fail(movable.error());
     // rename(2): two names of one file stay as they are.
-    const bool same = rename.has_target() && rename.moved.object.id == rename.target.object.id;
+    const bool same =
+        rename.has_target() && !rename.target.leaving && rename.moved.object.id == rename.target.object.id;
     if (same && !(body.flags & RENAME_NOREPLACE)) return wire::RenameReply{rename.moved, {}};
     if (auto checked = check_target(rename, met); !checked) return fail(checked.error());
     const bool replaces_directory =

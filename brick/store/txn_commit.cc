@@ -46,7 +46,8 @@ Result<Target> read_target(Store& store, const Directory& to, const TxnValue& tx
   const Id marker = txn.record.flags & wire::kTxnFollower ? wire::other_half(txn.record.txn) : txn.record.txn;
   const bool own_mark = target.entry.leaving && target.entry.link.txn == marker;
   if (target.entry.leaving && !own_mark) return fail(wire::kLeaving);
-  if (target.entry.object.id != txn.record.replaced.object) return fail(wire::kOtherId);
+  if (target.entry.object.id != txn.record.replaced.object || is_unsettled(store, target.entry))
+    return fail(wire::kOtherId);
   // The same file, but it has been given the name once more, and the cleanup would take the former one away.
   const bool is_stub = target.exists() && !is_object(target.entry) && !is_directory(target.entry);
   if (is_stub && txn.record.kind == wire::TxnKind::kRename && target.entry.link.txn != txn.record.replaced.txn)
@@ -328,7 +329,7 @@ Result<wire::EntryBody> mark_leaving(Store& store, const DirectoryPtr& dir, cons
   met = *entry;
   const bool is_expected =
       body.expected.is_none() ? is_object(*entry) && !is_directory(*entry) : entry->object.id == body.expected;
-  if (!is_expected) return fail(wire::kOtherId);
+  if (!is_expected || is_unsettled(store, *entry)) return fail(wire::kOtherId);
   if (entry->leaving) return entry->link.txn == body.txn ? entry : fail(wire::kLeaving);
   if (is_mere_copy(*entry)) return fail(ENOENT);
   auto object_lock = store.name_locks().object(entry->object.id);

@@ -75,6 +75,10 @@ Result<TxnValue> read_txn(const Store& store, const Id& txn) {
   return with_state(store.txn(), std::move(*value));
 }
 
+bool is_unsettled(const Store& store, const wire::EntryBody& entry) {
+  return entry.link.state == wire::LinkState::kPending && read_txn(store, entry.link.txn).has_value();
+}
+
 Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire::Link& link) {
   RootScope scope;
   const std::string record = txn.record.txn.hex(), stub = stub_name(txn.record.txn);

@@ -33,4 +33,8 @@ bool has_older_txn(const Store& store, uint32_t age_ms);
 // of .voldfs/txn.
 Result<void> sweep_unprepared(int txn);
 
+// Whether the entry is a stub whose transaction is not cleaned up. Its object may not lie under the name yet, so nobody
+// may change the name: not even a client that expects this very object, for it has looked before that transaction.
+bool is_unsettled(const Store& store, const wire::EntryBody& entry);
+
 }  // namespace voldfs::store

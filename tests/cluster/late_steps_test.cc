@@ -372,5 +372,56 @@ TEST(LateStubFault, OfAFileThatWasRemoved_IsNoName) {
   EXPECT_EQ(cluster.check(), "");
 }
 
+// The name is another file's for a while, for which the link has made way, and is free again when the commit comes.
+TEST_F(LateStepsFault, CommitOfALinkThatHasMadeWay_LeadsToALink) {
+  const std::string other_name = cluster_.name_at(1, mount_.root, "other");
+  const Id id = mount_.file(mount_.root, a_);
+  mount_.file(mount_.root, other_name);
+  TreeMount other(cluster_);
+  before(mount_, wire::Op::kTxnCommit, [&] {
+    EXPECT_EQ(other.rename(other_name, b_), 0);
+    EXPECT_EQ(unlink(other, b_), 0);
+  });
+  ASSERT_EQ(link(mount_, a_, b_), 0);
+  ASSERT_EQ(unlink(mount_, a_), 0);
+  expect_links({b_}, id, 1);
+}
+
+// The name leads to the expected file once more, by a rename that has not brought it to its path yet.
+TEST_F(LateStepsFault, CommitOfAnExchange_OverAnUnsettledStubOfTheSameFile_LosesNoLink) {
+  const std::string second_name = cluster_.name_at(1, mount_.root, "second");
+  const Id first = mount_.file(mount_.root, a_), second = mount_.file(mount_.root, second_name);
+  ASSERT_EQ(link(mount_, second_name, b_), 0);
+  TreeMount other(cluster_);
+  before(mount_, wire::Op::kTxnCommit, [&] {
+    EXPECT_EQ(unlink(other, b_), 0);
+    cluster_.fail_operation(1, wire::Op::kSettle, EIO);
+    EXPECT_EQ(other.rename(second_name, b_), 0);
+    cluster_.fail_operation(1, wire::Op::kSettle, 0);
+  });
+  ASSERT_EQ(mount_.rename(a_, b_, RENAME_EXCHANGE), 0);
+  expect_links({a_}, second, 1);
+  expect_links({b_}, first, 1);
+}
+
+// The directory's copy lies in the place of its stub, and carries the mark.
+TEST_F(LateStepsFault, Rmdir_OfANameThatAnExchangeHasGivenAway_LeavesTheFile) {
+  const dht::NodePtr dir = mount_.directory(mount_.root, c_);
+  const std::string inside = cluster_.name_at(1, dir);
+  mount_.file(dir, inside);
+  ASSERT_EQ(code(mount_.volume->unlink(dir, inside, kRoot)), 0);
+  ASSERT_EQ(mount_.rename(c_, a_), 0);
+  const Id file = mount_.file(mount_.root, b_);
+  mount_.volume->impl().finished_txns.tell_all();
+  TreeMount other(cluster_);
+  before(mount_, wire::Op::kDirGet, [&] {  // it has looked at the name
+    cluster_.fail_operation(1, wire::Op::kTxnCommit, EIO);
+    EXPECT_EQ(other.rename(a_, b_, RENAME_EXCHANGE), 0);
+    cluster_.fail_operation(1, wire::Op::kTxnCommit, 0);
+  });
+  EXPECT_EQ(code(mount_.volume->rmdir(mount_.root, a_, kRoot)), ENOTDIR);
+  EXPECT_TRUE(matches(other.tree(), {{a_, file}, {b_, dir->id()}})) << text(other.tree());
+}
+
 }  // namespace
 }  // namespace voldfs::test
