@@ -51,6 +51,7 @@ Result<void> BrickClient::Impl::fence_slots(const Standing& standing) {
 // still is.
 Result<void> BrickClient::Impl::fence_slot(Slot& slot, const Standing& standing) {
   auto connection = Connection::open(address.now(), *options, ConnectionKind::kRequests, standing.session);
+  if (!connection && connection.error().code == EUSERS) pool.give_one_up();  // or the brick stays down for this client
   if (!connection) return fail(connection.error());
   if ((*connection)->welcome().incarnation != standing.incarnation) return fail(ECONNRESET);
   wire::Request close(wire::Op::kRelease, wire::OpenRef{});

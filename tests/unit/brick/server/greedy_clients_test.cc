@@ -15,16 +15,20 @@ using wire::Op;
 
 constexpr uint32_t kSoonMs = 20'000;  // of what happens at once, on a busy machine
 
-// Reads of a file that the brick holds until end(), each over a connection of its own.
+// Reads of a file that the brick holds until end(), each over a connection of its own. The first `fitting` come one
+// after the other: of handshakes at the same time the brick may let in one more or less.
 class HeldReads {
  public:
-  HeldReads(Faults& faults, client::BrickClient& client, uint32_t open, uint32_t count) : faults_(faults) {
+  HeldReads(Faults& faults, client::BrickClient& client, uint32_t open, uint32_t count, uint32_t fitting)
+      : faults_(faults) {
     faults.dial(Op::kRead).hold_before = count;
-    for (uint32_t i = 0; i < count; ++i)
+    for (uint32_t i = 0; i < count; ++i) {
       readers_.emplace_back([&client, open] {
         std::vector<std::byte> data(100);
         EXPECT_TRUE(client.call(read_request(open, 0, 100), kRoot, data));
       });
+      EXPECT_TRUE(eventually([&] { return faults.held == std::min(i + 1, fitting); }));
+    }
   }
   void end() {
     faults_.release = true;
@@ -47,8 +51,7 @@ TEST(HostileClients, OneWithAllConnections_OthersAreLetIn) {
       brick.connect({}, [](client::ClientOptions& options) { options.connections_max = 2 * kConnections; });
   const uint32_t open = must_create(*busy, "busy");
   Faults& faults = brick.server->faults();
-  HeldReads reads(faults, *busy, open, kReaders);
-  EXPECT_TRUE(eventually([&] { return faults.held == kConnections - 1; }));  // one is for control
+  HeldReads reads(faults, *busy, open, kReaders, kConnections - 1);  // one is for control
   const auto other = brick.connect();
   EXPECT_TRUE(other->connect(kSoonMs));
   must_create(*other, "other");
@@ -68,8 +71,7 @@ TEST(HostileClients, TooManyConnections_RequestThatHasLostItsOwnGetsAnothersPlac
   });
   const uint32_t open = must_create(*client, "file");
   Faults& faults = brick.server->faults();
-  HeldReads reads(faults, *client, open, kConnections);
-  EXPECT_TRUE(eventually([&] { return faults.held == kConnections; }));
+  HeldReads reads(faults, *client, open, kConnections, kConnections);
   reads.end();
   const auto other = brick.connect();
   must_create(*other, "other");
