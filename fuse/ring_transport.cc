@@ -48,7 +48,9 @@ class EntryMemory {
 // 0 or an errno.
 int make_ring(io_uring& ring) {
   io_uring_params params{};
-  params.flags = IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN;
+  // Not DEFER_TASKRUN: a request on its way into such a ring of a killed process stays there until the ring is closed.
+  // Where the mount ends with that process, as in a container, the unmount may come first and wait for it for ever.
+  params.flags = IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN;
   if (const int made = io_uring_queue_init_params(2, &ring, &params); made < 0) return -made;
   // A child that asks the mount (mount_point.cc) would keep the ring by its memory, and by the ring the connection,
   // when this process has gone.
