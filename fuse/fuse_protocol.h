@@ -28,6 +28,7 @@ struct OutHeader {  // struct fuse_out_header
 };
 static_assert(sizeof(OutHeader) == 16);
 
+inline constexpr uint32_t kOpForget = 2, kOpBatchForget = 42;
 inline constexpr uint32_t kOpOpen = 14;
 inline constexpr uint32_t kOpRead = 15;
 inline constexpr uint32_t kOpWrite = 16;
@@ -42,10 +43,6 @@ struct InterruptIn {  // struct fuse_interrupt_in
 static_assert(sizeof(InterruptIn) == 8);
 
 inline constexpr size_t kWriteHeaderSize = 80;  // InHeader and struct fuse_write_in, before the data
-
-// Up to this minor version (kernel 6.18) a page that a thread waits for is read alone; kernel 7.4 reads larger folios
-// so too.
-inline constexpr uint32_t kMinorOfSinglePages = 45;
 
 struct WriteIn {  // struct fuse_write_in
   uint64_t handle, offset;

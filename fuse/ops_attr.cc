@@ -1,8 +1,5 @@
-#include <algorithm>
-#include <vector>
-
-#include "fuse/limits.h"
 #include "fuse/operations.h"
+#include "fuse/permissions.h"
 
 // Attributes: stat, statx with birth time, chmod, chown, truncate, utimens; a symlink's target.
 namespace voldfs::fuse {
@@ -49,14 +46,6 @@ wire::Attr wire_attr(const struct stat& in) {
 
 bool is_through_daemon(const FileHandle* handle) {
   return handle && handle->backing.mode() == BackingFiles::Mode::kDaemon;
-}
-
-bool is_in_group(const Request& request, uint32_t group) {
-  if (request.caller().gid == group) return true;
-  std::vector<gid_t> groups(kGroupsMax);
-  const int count = fuse_req_getgroups(request.handle(), static_cast<int>(groups.size()), groups.data());
-  groups.resize(static_cast<size_t>(std::clamp(count, 0, kGroupsMax)));
-  return std::find(groups.begin(), groups.end(), group) != groups.end();
 }
 
 // What a chown(2) does to set-id bits (fs/attr.c, setattr_should_drop_sgid) where FUSE says nothing of it and the brick

@@ -1,9 +1,12 @@
 #include <sys/sysmacros.h>
 
+#include <cstdio>
 #include <string_view>
 #include <utility>
 
+#include "fuse/limits.h"
 #include "fuse/operations.h"
+#include "fuse/permissions.h"
 
 // Names: looking up, making, removing, renaming.
 namespace voldfs::fuse {
@@ -29,6 +32,17 @@ Result<void> lookup_by_handle(Request& request, fuse_ino_t number, bool is_above
   return request.reply_entry(*found);
 }
 
+// `change` gets the id of what the caller may take the name from, and is repeated if the name leads elsewhere by then.
+template <class Change>
+Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* name, const Change& change) {
+  for (int tries = 0; tries < kReplacedMax; ++tries) {
+    const Result<void> done = removable(request, dir, name).and_then(change);
+    if (done) return request.reply_ok();
+    if (done.error().code != ESTALE) return done;
+  }
+  return fail(ESTALE);
+}
+
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
   if (ino == FUSE_ROOT_ID) return;
   dht::NodePtr node = request.node(ino);
@@ -44,11 +58,7 @@ Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   if (wanted == "." || wanted == "..") return lookup_by_handle(request, parent, wanted == "..");
   const dht::NodePtr dir = request.node(parent);
   dht::Grant missing;
-  Mount& mount = request.mount();
-  const dht::Caller caller = request.caller();
-  const auto found = mount.second_looks.is_due(caller.pid)
-                         ? mount.second_looks.lookup(*mount.volume, mount.later, dir, name, caller, &missing)
-                         : mount.volume->lookup(dir, name, caller, &missing);
+  const auto found = request.mount().second_looks.lookup(request.volume(), dir, name, request.caller(), &missing);
   if (found) return request.reply_entry(*found);
   if (found.error().code == ENOENT) return request.reply_negative(dir, missing);
   return fail(found.error());
@@ -80,23 +90,28 @@ Result<void> symlink(Request& request, const char* target, fuse_ino_t parent, co
 Result<void> unlink(Request& request, fuse_ino_t parent, const char* name) {
   const dht::NodePtr dir = request.node_to_change(parent);
   request.mount().kept_opens->end_name(*dir, name);
-  if (const auto done = request.volume().unlink(dir, name, request.caller()); !done) return done;
-  return request.reply_ok();
+  return take_name(request, dir, name,
+                   [&](const Id& file) { return request.volume().unlink(dir, name, request.caller(), file); });
 }
 
 Result<void> rmdir(Request& request, fuse_ino_t parent, const char* name) {
-  if (const auto done = request.volume().rmdir(request.node_to_change(parent), name, request.caller()); !done)
-    return done;
-  return request.reply_ok();
+  const dht::NodePtr dir = request.node_to_change(parent);
+  return take_name(request, dir, name,
+                   [&](const Id& victim) { return request.volume().rmdir(dir, name, request.caller(), victim); });
 }
 
 Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
                     unsigned flags) {
   const dht::NodePtr from = request.node_to_change(parent), to = request.node_to_change(new_parent);
   request.mount().kept_opens->end_name(*to, new_name);
-  const auto done = request.volume().rename(from, name, to, new_name, flags, request.caller());
-  if (!done) return done;
-  return request.reply_ok();
+  dht::Volume& volume = request.volume();
+  return take_name(request, from, name, [&](const Id& source) -> Result<void> {
+    const auto target = flags & RENAME_NOREPLACE ? Id{} : removable(request, to, new_name);
+    if (target) return volume.rename(from, name, to, new_name, flags, request.caller(), source, *target);
+    if (target.error().code != ENOENT || (flags & RENAME_EXCHANGE)) return fail(target.error());
+    const auto done = volume.rename(from, name, to, new_name, flags | RENAME_NOREPLACE, request.caller(), source);
+    return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
+  });
 }
 
 Result<void> link(Request& request, fuse_ino_t ino, fuse_ino_t new_parent, const char* new_name) {

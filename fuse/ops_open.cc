@@ -1,7 +1,9 @@
 #include <fcntl.h>
 
 #include "dht/open_file.h"
+#include "fuse/limits.h"
 #include "fuse/operations.h"
+#include "fuse/permissions.h"
 
 // Opening, creating, closing; and whether the kernel may go on with the pages that it has.
 namespace voldfs::fuse {
@@ -91,6 +93,29 @@ dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode
   return caller;
 }
 
+// The kernel has found the name missing, but another mount may have made it since. A brick would open that file for
+// anybody, so it is asked for a new one alone.
+Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& dir, const char* name, mode_t mode,
+                                    int flags) {
+  dht::Volume& volume = request.volume();
+  const dht::Caller caller = creator(request, dir, mode, flags);
+  for (int tries = 0; tries < kReplacedMax; ++tries) {
+    auto created = volume.create(dir, name, mode, static_cast<uint32_t>(flags | O_EXCL), caller);
+    if (created || created.error().code != EEXIST || (flags & O_EXCL)) return created;
+    auto found = volume.lookup(dir, name, caller);
+    if (!found && found.error().code == ENOENT) continue;
+    if (!found) return fail(found.error());
+    if (const auto may = may_open_existing(request, dir, *found, flags); !may) return fail(may.error());
+    const auto file = volume.open(found->node, static_cast<uint32_t>(flags & ~O_CREAT), caller);
+    if (!file && (file.error().code == ESTALE || file.error().code == ENOENT)) continue;
+    if (!file) return fail(file.error());
+    found->attr = (*file)->attr_at_open();
+    found->attr_grants.clear();  // as in setattr: the kernel would keep them beyond a recall
+    return dht::Created{*found, *file};
+  }
+  return fail(ESTALE);
+}
+
 Result<void> reply_created(Request& request, const Result<dht::Created>& created, fuse_file_info& info) {
   if (!created) return fail(created.error());
   auto handle = fill_handle(request.mount(), created->file, info);
@@ -120,11 +145,9 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
 }
 
 Result<void> create(Request& request, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
-  const auto flags = static_cast<uint32_t>(info->flags);
   const dht::NodePtr dir = request.node_to_change(parent);
-  const dht::Caller caller = creator(request, dir, mode, info->flags);
   const auto created =
-      with_room(request.mount(), [&] { return request.volume().create(dir, name, mode, flags, caller); });
+      with_room(request.mount(), [&] { return create_or_open(request, dir, name, mode, info->flags); });
   return reply_created(request, created, *info);
 }
 

@@ -41,7 +41,7 @@ Result<void> Request::reply_ok() { return sent(fuse_reply_err(finish(), 0)); }
 
 Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
-  if (code == ESTALE) mount_.second_looks.note(caller().pid);
+  if (code == ESTALE) mount_.second_looks.note(mount_, caller().pid);
   return sent(fuse_reply_err(finish(), code));
 }
 

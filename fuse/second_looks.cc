@@ -6,36 +6,54 @@
 #include <chrono>
 
 #include "brick/base/clock.h"
+#include "fuse/limits.h"
+#include "fuse/mount.h"
 
 namespace voldfs::fuse {
 
-void SecondLooks::note(uint32_t thread) {
-  if (thread == 0) return;
-  Slot& slot = slots_[thread % slots_.size()];
-  slot.thread = thread;
-  slot.end_ms = boottime_ms() + kDueMs;
+void SecondLooks::note(Mount& mount, uint32_t thread) {
+  std::lock_guard lock(mutex_);
+  const bool is_new = !looks_.contains(thread);
+  if (thread == 0 || (is_new && looks_.size() == kThreadsMax)) return;
+  looks_[thread].end_ms = boottime_ms() + kDueMs;
   used_ = true;
+  if (is_new) end_later(mount, thread);
 }
 
-bool SecondLooks::is_due(uint32_t thread) const {
+void SecondLooks::end_later(Mount& mount, uint32_t thread) {
+  mount.later.run(std::chrono::milliseconds(kDueMs), [this, &mount, thread] {
+    std::unique_lock lock(mutex_);
+    if (boottime_ms() < looks_.at(thread).end_ms) return end_later(mount, thread);
+    const auto ended = looks_.extract(thread);
+    used_ = !looks_.empty();
+    lock.unlock();
+    for (const dht::OpenFilePtr& file : ended.mapped().held)
+      if (file) mount.volume->release(file, dht::Caller{});
+  });
+}
+
+bool SecondLooks::is_due(uint32_t thread) {
   if (!used_.load(std::memory_order_relaxed)) return false;
-  const Slot& slot = slots_[thread % slots_.size()];
-  return slot.thread == thread && thread != 0 && boottime_ms() < slot.end_ms;
+  std::lock_guard lock(mutex_);
+  return looks_.contains(thread);
 }
 
-Result<dht::Entry> SecondLooks::lookup(dht::Volume& volume, dht::Later& later, const dht::NodePtr& dir,
-                                       std::string_view name, const dht::Caller& caller, dht::Grant* missing) {
+dht::OpenFilePtr SecondLooks::hold(uint32_t thread, dht::OpenFilePtr file) {
+  std::lock_guard lock(mutex_);
+  if (const auto look = looks_.find(thread); look != looks_.end())
+    for (dht::OpenFilePtr& held : look->second.held) held.swap(file);
+  return file;
+}
+
+Result<dht::Entry> SecondLooks::lookup(dht::Volume& volume, const dht::NodePtr& dir, std::string_view name,
+                                       const dht::Caller& caller, dht::Grant* missing) {
   for (int tries = 0;; ++tries) {
     auto found = volume.lookup(dir, name, caller, missing);
-    if (!found || !found->node->is_file() || tries == kTriesMax || held_.load() >= kHeldMax) return found;
+    if (!found || !found->node->is_file() || !is_due(caller.pid) || tries == kReplacedMax) return found;
     auto file = volume.open(found->node, O_RDONLY, caller);
     if (!file && (file.error().code == ESTALE || file.error().code == ENOENT)) continue;  // it has gone as well
     if (!file) return found;
-    ++held_;
-    later.run(std::chrono::milliseconds(kDueMs), [this, &volume, held = *file] {
-      volume.release(held, dht::Caller{});
-      --held_;
-    });
+    if (const dht::OpenFilePtr oldest = hold(caller.pid, *file)) volume.release(oldest, dht::Caller{});
     return found;
   }
 }

@@ -3,12 +3,15 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <mutex>
 #include <string_view>
+#include <unordered_map>
 
-#include "dht/later.h"
 #include "dht/volume.h"
 
 namespace voldfs::fuse {
+
+struct Mount;
 
 // A file may be replaced after its name was looked up and before the request comes that the lookup was for. The kernel
 // then looks the path up once more, and tells the application ESTALE if that file has gone too (fs/namei.c,
@@ -17,26 +20,27 @@ namespace voldfs::fuse {
 class SecondLooks {
  public:
   // Call before the thread is told ESTALE. 0, of another PID namespace, is no thread.
-  void note(uint32_t thread);
-  // Whether a lookup by the thread may be its second look.
-  bool is_due(uint32_t thread) const;
-  // As Volume::lookup, but holds a file that is found open for a second, so that the kernel can ask for it even if it
-  // is removed. `later` closes it.
-  Result<dht::Entry> lookup(dht::Volume& volume, dht::Later& later, const dht::NodePtr& dir, std::string_view name,
+  void note(Mount& mount, uint32_t thread);
+  // As Volume::lookup. If it may be the thread's second look, a file that is found is held open for a while.
+  Result<dht::Entry> lookup(dht::Volume& volume, const dht::NodePtr& dir, std::string_view name,
                             const dht::Caller& caller, dht::Grant* missing);
 
  private:
   static constexpr int64_t kDueMs = 1'000;
-  static constexpr int kTriesMax = 100;
-  static constexpr int kHeldMax = 256;  // at a time; further ones are looked up as always
+  static constexpr size_t kThreadsMax = 1'024;  // at a time; further ones look up as always
 
-  struct Slot {
-    std::atomic<uint32_t> thread = 0;
-    std::atomic<int64_t> end_ms = 0;  // CLOCK_BOOTTIME
+  struct Look {
+    int64_t end_ms = 0;                    // CLOCK_BOOTTIME
+    std::array<dht::OpenFilePtr, 2> held;  // the last that it has found: a system call has two paths at most
   };
-  std::array<Slot, 64> slots_;  // by thread; two that share one may lose their second look
+
+  bool is_due(uint32_t thread);
+  dht::OpenFilePtr hold(uint32_t thread, dht::OpenFilePtr file);  // returns what is not held any more, or null
+  void end_later(Mount& mount, uint32_t thread);
+
   std::atomic<bool> used_ = false;
-  std::atomic<int> held_ = 0;
+  std::mutex mutex_;
+  std::unordered_map<uint32_t, Look> looks_;  // guarded by mutex_; by thread
 };
 
 }  // namespace voldfs::fuse

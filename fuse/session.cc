@@ -166,6 +166,7 @@ Result<void> Session::start_workers() {
     if (client::has_signal(thread)) interrupt_parked(ticket);
   });
   if (ring_offered_) {
+    transport_.gather_forgets();
     const auto known_files = [this] {
       std::vector<uint64_t> numbers;
       for (const dht::NodePtr& file : mount_.volume->nodes().some_counted_files(kFilesTriedMax))
@@ -233,6 +234,7 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
     out.len += sizeof attributes;
   } else {
     out.error = -to_errno(found.error());
+    if (out.error == -ESTALE) mount_.second_looks.note(mount_, header.pid);
   }
   // Refused only when the kernel has given the request up.
   static_cast<void>(ReplyChannel::current()->send(parts, found ? 2 : 1));
