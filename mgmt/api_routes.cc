@@ -100,6 +100,7 @@ HttpReply Api::handle(const HttpRequest& request) try {
       if (!arguments.body.is_object())
         return error_reply(400, "The request's body is no JSON object, or one that is nested too deep.");
     }
+    if (route.access != Access::kNodes) node_.await_applied();
     return (this->*route.answer)(request, arguments);
   }
   return known_path ? error_reply(405, "There is no " + request.method + " of " + request.path + ".")

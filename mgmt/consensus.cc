@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <condition_variable>
 #include <cstring>
 #include <future>
 #include <mutex>
@@ -31,6 +32,7 @@ constexpr int64_t kSilentElections = 2;   // after which a voter looks for anoth
 constexpr unsigned short kCapacityMinKiB = 256;
 constexpr unsigned kSnapshotThreshold = 1024, kSnapshotTrailing = 256;
 constexpr unsigned kConnectRetryMs = 200;
+constexpr auto kAgreementTakes = std::chrono::milliseconds(100);  // Consensus::await_applied()
 
 std::string address_of(uint64_t voter) { return "voter-" + std::to_string(voter); }
 
@@ -63,7 +65,7 @@ struct Consensus::Impl {
         machine(machine_in),
         io({options.memory_path, options.cluster, options.voter, options.must_exist, options.cut_off,
             [this](std::function<void()> task) { post(std::move(task)); }, [this] { snapshot_written(); },
-            [this](const std::string& reason) { give_up(reason); }}) {}
+            [this](const std::string& reason) { give_up(reason); }, [this](uint64_t index) { command_came(index); }}) {}
 
   const ConsensusOptions options;
   StateMachine& machine;
@@ -86,9 +88,12 @@ struct Consensus::Impl {
 
   std::thread thread;
   mutable std::mutex mutex;
-  std::vector<std::function<void()>> tasks;  // guarded by mutex
-  bool closed = false;                       // guarded by mutex: takes no more tasks
-  ConsensusStatus status;                    // guarded by mutex
+  std::vector<std::function<void()>> tasks;       // guarded by mutex
+  bool closed = false;                            // guarded by mutex: takes no more tasks
+  ConsensusStatus status;                         // guarded by mutex
+  uint64_t came_index = 0, applied_index = 0;     // guarded by mutex: of the last commands
+  std::chrono::steady_clock::time_point came_at;  // guarded by mutex
+  std::condition_variable applied;                // with mutex
 
   bool open();
   bool start_log();
@@ -101,6 +106,9 @@ struct Consensus::Impl {
   void publish();
   void begin_term();
   void snapshot_written();
+  void command_came(uint64_t index);
+  void command_applied(uint64_t index);
+  void tell_followers();
   int append(std::string_view command, Apply* request);
   void begin_stop();
   bool post(std::function<void()> task);
@@ -128,7 +136,9 @@ void Consensus::Impl::make_machine() {
     Impl& self = *static_cast<Impl*>(fsm->data);
     *result = nullptr;
     const std::string_view text = decode_command(*command);
-    if (!text.empty()) self.machine.apply(raft_last_applied(&self.raft) + 1, text);  // empty: begin_term()
+    const uint64_t index = raft_last_applied(&self.raft) + 1;
+    if (!text.empty()) self.machine.apply(index, text);  // empty: begin_term()
+    self.command_applied(index);
     return 0;
   };
   fsm.snapshot = [](raft_fsm* fsm, raft_buffer** buffers, unsigned* n) {
@@ -295,6 +305,28 @@ void Consensus::Impl::publish() {
   status = std::move(next);
 }
 
+void Consensus::Impl::command_came(uint64_t index) {
+  if (raft_state(&raft) == RAFT_LEADER) return;
+  const std::lock_guard lock(mutex);
+  came_index = index;
+  came_at = std::chrono::steady_clock::now();
+}
+
+void Consensus::Impl::command_applied(uint64_t index) {
+  if (index == raft_last_index(&raft)) post([this] { tell_followers(); });
+  const std::lock_guard lock(mutex);
+  applied_index = index;
+  applied.notify_all();
+}
+
+// What is agreed on, by a heartbeat before its time.
+void Consensus::Impl::tell_followers() {
+  if (stopping || given_up || raft_state(&raft) != RAFT_LEADER) return;
+  raft_set_heartbeat_timeout(&raft, 0);
+  io.tick();
+  raft_set_heartbeat_timeout(&raft, options.heartbeat_ms);
+}
+
 // One that came from the leader was not begun here.
 void Consensus::Impl::snapshot_written() {
   const uint64_t begun = std::exchange(snapshot_begun_ns, 0);
@@ -456,6 +488,12 @@ void Consensus::transfer(uint64_t voter) {
     const auto done = [](Transfer* finished) { delete finished; };
     if (::raft_transfer(&impl->raft, request.get(), voter, done) == 0) static_cast<void>(request.release());
   });
+}
+
+void Consensus::await_applied() const {
+  std::unique_lock lock(impl_->mutex);
+  impl_->applied.wait_until(lock, impl_->came_at + kAgreementTakes,
+                            [&, index = impl_->came_index] { return impl_->applied_index >= index; });
 }
 
 ConsensusStatus Consensus::status() const {

@@ -44,9 +44,8 @@ struct ConsensusOptions {
   bool bootstrap = false;  // a new log whose only member is this voter
   bool recover = false;    // the other voters are lost for good: this one alone goes on with its log
   bool must_exist = true;  // this voter has a log, and an empty directory has lost it
-  // `heartbeat_ms`: between two heartbeats while something changes, and shortly after: a follower learns with the next
-  // one, or the one after it, that an entry is agreed on, and its clients wait for that. Otherwise a tenth of
-  // `election_ms`.
+  // `heartbeat_ms`: between two heartbeats while something changes, and shortly after: a follower that is behind learns
+  // by them what is agreed on, and its clients wait for that. Otherwise a tenth of `election_ms`.
   uint32_t election_ms = 1000, heartbeat_ms = 100;
   // Where a voter is; called on the log's thread. None: not known.
   std::function<std::optional<Endpoint>(uint64_t voter)> resolve;
@@ -105,6 +104,9 @@ class Consensus {
   void remove(uint64_t voter, Done done);
   void transfer(uint64_t voter);  // gives the lead away; 0: to any
 
+  // For reads. A follower gets a command before the leader answers it, and hears a moment later that it is agreed on:
+  // waits until what has come so far is applied, but no longer than 100 ms after it came. A leader does not wait.
+  void await_applied() const;
   ConsensusStatus status() const;
 
  private:

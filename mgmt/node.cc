@@ -299,6 +299,10 @@ ConsensusStatus Node::log_status() const {
   return running ? running->status() : ConsensusStatus{};
 }
 
+void Node::await_applied() const {
+  if (const auto running = log()) running->await_applied();
+}
+
 bool Node::leading() const { return log_status().leading; }
 
 std::string Node::log_trouble() const {

@@ -47,6 +47,8 @@ class Node : private StateMachine {
 
   const NodeOptions& options() const { return options_; }
   std::shared_ptr<const ClusterState> state() const;
+  // Call before a read, so that it shows a change that another node has just answered (Consensus::await_applied()).
+  void await_applied() const;
   // Whether state() is what the log says. Until that has been read, it is what was known when the daemon ended, or
   // less: of the copies on the disk the newest may be lost.
   bool state_is_current() const { return state_is_current_; }

@@ -237,6 +237,9 @@ void Node::ask_for_renewal() {
 // The others go on, and this node was away while they moved: any of them that it still finds knows where they are.
 void Node::take_contacts(const Json& theirs) {
   const std::lock_guard lock(mutex_);
+  // The log may have brought as much while they were asked; that state would count as outdated until the next change.
+  const bool is_same_incarnation = theirs.value("incarnation", "") == state_->incarnation.uuid();
+  if (is_same_incarnation && theirs.value("version", uint64_t{0}) <= state_->version) return;
   if (theirs.value("cluster", "") != identity_.cluster.uuid() || !identity_.take_contacts(theirs.at("peers"))) return;
   outdated_ = state_;
 }

@@ -261,13 +261,15 @@ Explained<Json> Node::answer_probe(const Json& body) {
   me.standing = Identity::Standing::kJoining;
   if (auto taken = me.take_contacts(body.at("contacts")); !taken) return explain(taken.error());
   fault_point("join.begin");
+  // Before the place: a node that has that alone cannot ask the others what has become of it, and would wait for ever.
+  if (auto saved = save_secret(*secret); !saved) return explain(saved.error());
+  fault_point("join.secret");
   joined_ms_ = boottime_ms();
   close_log();
   if (auto aside = set_log_aside("former"); !aside) return explain(aside.error());
   fault_point("join.aside");
   if (auto saved = save(me); !saved) return explain(saved.error());
   fault_point("join.saved");
-  if (auto saved = save_secret(*secret); !saved) return explain(saved.error());
   {
     const std::lock_guard lock(mutex_);
     identity_ = me;

@@ -25,6 +25,10 @@ void VoterIo::wrap() {
   inner_ = *this;
   load = [](raft_io* io, raft_term* term, raft_id* vote, raft_snapshot** snapshot, raft_index* start,
             raft_entry** entries, size_t* n) { return of(io).load_checked(term, vote, snapshot, start, entries, n); };
+  start = [](raft_io* io, unsigned period_ms, raft_io_tick_cb tick, raft_io_recv_cb receive) {
+    of(io).tick_ = tick;
+    return of(io).inner_.start(io, period_ms, tick, receive);
+  };
   set_term = [](raft_io* io, raft_term term) {
     VoterIo& self = of(io);
     fault_point("log.term");
@@ -89,12 +93,24 @@ void VoterIo::heed_failed_writes() {
   raft_uv_set_tracer(this, &tracer_);
 }
 
+// A follower takes the first new entry of a message for the change of members, wherever in the message that is (libraft
+// 0.22, replication.c, replicationAppend()). It never sees that change committed then, and refuses all further ones
+// when it leads.
+void VoterIo::mend_change_index(std::span<const raft_entry> entries) {
+  raft_index& noted = static_cast<struct raft*>(data)->configuration_uncommitted_index;
+  if (noted != appended_ + 1) return;
+  for (size_t i = 0; i < entries.size(); ++i)
+    if (entries[i].type == RAFT_CHANGE) noted = appended_ + 1 + i;
+}
+
 int VoterIo::append_noted(raft_io* io, raft_io_append* request, const raft_entry* entries, unsigned n,
                           raft_io_append_cb done) {
   using AppendWrite = Write<raft_io_append, raft_io_append_cb>;
   VoterIo& self = of(io);
   auto write = std::make_unique<AppendWrite>(AppendWrite{{}, request, done, &self, self.appended_ + n});
   write->own.data = write.get();
+  self.mend_change_index({entries, n});
+  if (entries[n - 1].type == RAFT_COMMAND) self.options_.command_came(write->last);
   fault_point("log.append");
   const int failed = self.inner_.append(io, &write->own, entries, n, [](raft_io_append* own, int status) {
     const std::unique_ptr<AppendWrite> finished(static_cast<AppendWrite*>(own->data));

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <span>
 #include <string>
 
 #include "mgmt/libraft.h"
@@ -24,6 +25,7 @@ class VoterIo : public raft_io {
     std::function<void(std::function<void()>)> later;             // does it on the log's thread, soon; with cut_off
     std::function<void()> snapshot_written;                       // a snapshot is on the disk; null: nobody is told
     std::function<void(const std::string& reason)> write_failed;  // the log must be closed; never null
+    std::function<void(uint64_t index)> command_came;             // it is about to be written; never null
   };
   explicit VoterIo(Options options) : raft_io{}, options_(std::move(options)), memory_(options_.memory_path) {}
   VoterIo(const VoterIo&) = delete;
@@ -33,6 +35,8 @@ class VoterIo : public raft_io {
   void wrap();
   // Call again and again: restores the second copy of the promises if it has gone.
   void keep() { memory_.keep(); }
+  // Has libraft look at its clock now. Not from inside of one of its callbacks.
+  void tick() { tick_(this); }
   // Loading has found less than what was promised.
   bool forgotten() const { return forgotten_; }
   // The term of the log's last entry: a voter with a higher one knows more (Raft, 5.4.1).
@@ -49,6 +53,7 @@ class VoterIo : public raft_io {
                                 const raft_snapshot* snapshot, raft_io_snapshot_put_cb done);
   int load_checked(raft_term* term, raft_id* vote, raft_snapshot** snapshot, raft_index* start, raft_entry** entries,
                    size_t* n);
+  void mend_change_index(std::span<const raft_entry> entries);
   bool check_promise() const;
   void note();
   int give_up(int failed);
@@ -56,6 +61,7 @@ class VoterIo : public raft_io {
 
   const Options options_;
   raft_io inner_{};
+  raft_io_tick_cb tick_ = nullptr;
   raft_tracer tracer_{};
   VoterMemory memory_;
   VoterMemory::Promise promise_;

@@ -215,7 +215,7 @@ TEST_F(MgmtDiskFault, DiskLied_NodeDoesNotVoteWithWhatItForgot) {
   create_volume("vol");
   Node& node = nodes_[2];
   ASSERT_TRUE(eventually([&] { return all_see("vol\n"); }));
-  ASSERT_EQ(shell("sync; cp " + node.dir + "/disk.img " + node.dir + "/old.img").code, 0);
+  ASSERT_EQ(shell("sync -f " + node.state() + " && cp " + node.dir + "/disk.img " + node.dir + "/old.img").code, 0);
   for (int i = 0; i < 5; ++i) run(nodes_[0], {"volume", "set", "vol", "user.x", "value" + std::to_string(i)});
   ASSERT_TRUE(eventually([&] { return has(node, "value4"); }));
   kill_node(node);
@@ -286,9 +286,17 @@ TEST_F(MgmtDiskFault, WritesFail_TheOthersGoOnAndItSaysSo) {
     })) << i
         << last;
   }
-  const std::string log = read_text(nodes_[2].dir + "/daemon.log");
-  EXPECT_NE(log.find("derived_files_not_written reason=\"Could not write " + nodes_[2].state()), std::string::npos)
-      << log;
+  // Its log may have failed before it had a change to write down. So its map is taken away, with the blocks that it
+  // has, until a new one needs a block that fails.
+  std::string log;
+  int taken = 0;
+  EXPECT_TRUE(eventually([&] {
+    std::error_code not_back_yet;
+    fs::rename(nodes_[2].state() + "/maps/vol.json", nodes_[2].state() + "/aside" + std::to_string(taken++),
+               not_back_yet);
+    log = read_text(nodes_[2].dir + "/daemon.log");
+    return log.find("derived_files_not_written reason=\"Could not write " + nodes_[2].state()) != std::string::npos;
+  })) << log;
   EXPECT_NE(log.find("log_closed reason=\"The disk of " + nodes_[2].state() + "/log does not take"), std::string::npos)
       << log;
   fs::remove(under() + "/filler");

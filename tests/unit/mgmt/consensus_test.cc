@@ -403,5 +403,36 @@ TEST_F(ConsensusFaultTest, Listen_AddressInUse_SaysSo) {
   EXPECT_NE(failure.sentence.find("another"), std::string::npos) << failure.sentence;
 }
 
+// It gets the change of members in one message with the commands before it.
+TEST_F(ConsensusFaultTest, Three_OneCatchesUpOverAChangeOfMembers_ChangesThemWhenItLeads) {
+  ASSERT_NO_FATAL_FAILURE(start_three());
+  nodes_[2].log.reset();
+  for (const char* command : {"a", "b", "c"}) ASSERT_EQ(propose(0, command), Outcome::kCommitted);
+  ASSERT_EQ(call([&](auto done) { nodes_[0].log->add(99, done); }), Outcome::kCommitted);
+  for (const char* command : {"d", "e", "f", "g"}) ASSERT_EQ(propose(0, command), Outcome::kCommitted);
+  ASSERT_EQ(start(2, options(2, false)).sentence, "");
+  ASSERT_TRUE(eventually([&] { return nodes_[2].machine->list() == "a;b;c;d;e;f;g;"; }));
+  ASSERT_TRUE(eventually([&] {
+    for (size_t i : {0, 1}) nodes_[i].log->transfer(nodes_[2].voter);
+    return leader() == 2;
+  }));
+  EXPECT_TRUE(
+      eventually([&] { return call([&](auto done) { nodes_[2].log->remove(99, done); }) == Outcome::kCommitted; }));
+}
+
+TEST_F(ConsensusFaultTest, Command_IsAppliedByAFollowerWithoutAHeartbeat) {
+  for (size_t i : {0, 1}) {
+    ConsensusOptions rare = options(i, i == 0);
+    rare.must_exist = false, rare.heartbeat_ms = 600'000, rare.election_ms = 6'000'000;
+    ASSERT_EQ(start(i, rare).sentence, "");
+  }
+  ASSERT_TRUE(eventually([&] { return nodes_[0].log->status().leading; }));
+  ASSERT_EQ(call([&](auto done) { nodes_[0].log->add(nodes_[1].voter, done); }), Outcome::kCommitted);
+  ASSERT_EQ(call([&](auto done) { nodes_[0].log->assign(nodes_[1].voter, MemberRole::kVoter, done); }),
+            Outcome::kCommitted);
+  ASSERT_EQ(propose(0, "a"), Outcome::kCommitted);
+  EXPECT_TRUE(eventually([&] { return nodes_[1].machine->list() == "a;"; }));
+}
+
 }  // namespace
 }  // namespace voldfs::mgmt
