@@ -5,39 +5,16 @@
 
 #include <cstdint>
 
-#include <chrono>
-#include <thread>
-
-#include "fuse/fuse_protocol.h"
-
 namespace voldfs::fuse {
 namespace {
 
 constexpr unsigned long kDevIocClone = _IOR(229, 0, uint32_t);  // FUSE_DEV_IOC_CLONE
 
-constexpr std::chrono::milliseconds kForgetPause{1};
-
-bool is_small_forget(std::span<const std::byte> request) {
-  constexpr size_t kSmallBytes = 4096;  // a larger one has been worth its wake-up, and more may wait
-  if (request.size() < sizeof(protocol::InHeader) || request.size() > kSmallBytes) return false;
-  const uint32_t operation = reinterpret_cast<const protocol::InHeader*>(request.data())->opcode;
-  return operation == protocol::kOpForget || operation == protocol::kOpBatchForget;
-}
-
 class DevFuseChannel final : public Channel {
  public:
-  explicit DevFuseChannel(unique_fd device, std::shared_ptr<std::mutex> turn = nullptr)
-      : device_(std::move(device)), turn_(std::move(turn)) {}
+  explicit DevFuseChannel(unique_fd device) : device_(std::move(device)) {}
 
   Result<std::span<std::byte>> receive(std::span<std::byte> buffer) override {
-    if (!turn_) return read(buffer);
-    std::lock_guard turn(*turn_);
-    const auto request = read(buffer);
-    if (request && is_small_forget(*request)) std::this_thread::sleep_for(kForgetPause);
-    return request;
-  }
-
-  Result<std::span<std::byte>> read(std::span<std::byte> buffer) {
     for (;;) {
       const ssize_t size = ::read(device_.get(), buffer.data(), buffer.size());
       if (size >= 0) return buffer.first(static_cast<size_t>(size));
@@ -63,7 +40,6 @@ class DevFuseChannel final : public Channel {
 
  private:
   unique_fd device_;
-  const std::shared_ptr<std::mutex> turn_;
 };
 
 }  // namespace
@@ -77,7 +53,7 @@ Result<std::shared_ptr<Channel>> DevFuseTransport::open_channel() {
   if (!clone) return fail_errno();
   uint32_t master = static_cast<uint32_t>(device());
   if (::ioctl(clone.get(), kDevIocClone, &master) < 0) return fail_errno();
-  return std::make_shared<DevFuseChannel>(std::move(clone), turn_);
+  return std::make_shared<DevFuseChannel>(std::move(clone));
 }
 
 }  // namespace voldfs::fuse

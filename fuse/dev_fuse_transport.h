@@ -1,7 +1,5 @@
 #pragma once
 
-#include <mutex>
-
 #include "brick/base/unique_fd.h"
 #include "fuse/transport.h"
 
@@ -18,14 +16,9 @@ class DevFuseTransport final : public Transport {
   // The device itself: for INIT, and for notifications from threads that work on no request.
   const std::shared_ptr<Channel>& first_channel() const { return first_; }
   int device() const;
-  // Call when requests come by rings, and little else than FORGET here, before channels are opened. The kernel sends
-  // one after each unlink, and waking a thread for it takes a fifth of the unlink's time. So channels read in turns,
-  // and pause after a FORGET: the kernel gathers the next ones. An INTERRUPT may be late by that millisecond.
-  void gather_forgets() { turn_ = std::make_shared<std::mutex>(); }
 
  private:
   std::shared_ptr<Channel> first_;
-  std::shared_ptr<std::mutex> turn_;  // null: all channels read at once
 };
 
 }  // namespace voldfs::fuse

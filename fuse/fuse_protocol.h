@@ -28,7 +28,6 @@ struct OutHeader {  // struct fuse_out_header
 };
 static_assert(sizeof(OutHeader) == 16);
 
-inline constexpr uint32_t kOpForget = 2, kOpBatchForget = 42;
 inline constexpr uint32_t kOpOpen = 14;
 inline constexpr uint32_t kOpRead = 15;
 inline constexpr uint32_t kOpWrite = 16;

@@ -166,7 +166,6 @@ Result<void> Session::start_workers() {
     if (client::has_signal(thread)) interrupt_parked(ticket);
   });
   if (ring_offered_) {
-    transport_.gather_forgets();
     const auto known_files = [this] {
       std::vector<uint64_t> numbers;
       for (const dht::NodePtr& file : mount_.volume->nodes().some_counted_files(kFilesTriedMax))
