@@ -26,7 +26,7 @@ constexpr auto kChangeWait = std::chrono::seconds(10);  // for others that this 
 constexpr int kStatusMs = 850, kPeerTimeoutMs = 800;
 constexpr uint32_t kBrickTimeoutMs = 650;
 // Of all volumes less: whoever asked takes the answer apart and prints it within the same second.
-constexpr size_t kBricksPrintedPerMs = 50, kPrintingMaxMs = 350;
+constexpr size_t kBricksPrintedPerMs = 35, kPrintingMaxMs = 350;
 constexpr auto kPeerSilent = std::chrono::milliseconds(250);  // after which a peer's bricks are asked themselves
 constexpr int kValidateTimeoutMs = 3000;
 constexpr int kMetricsTimeoutMs = 500;
@@ -114,6 +114,8 @@ Json Api::set_address(const Json& command) {
 
 // Ports from the lowest of these up that something else than a brick of the cluster has; none if they are all free.
 std::vector<uint16_t> Api::busy_ports(const std::vector<uint16_t>& wanted) const {
+  if (std::ranges::all_of(wanted, [&](uint16_t port) { return is_free_port(node_.options().address, port); }))
+    return {};
   const std::set<uint16_t> listened = listened_ports(node_.options().address);
   if (std::ranges::none_of(wanted, [&](uint16_t port) { return listened.contains(port); })) return {};
   std::set<uint16_t> busy(listened.lower_bound(*std::ranges::min_element(wanted)), listened.end());
@@ -227,7 +229,13 @@ Explained<Json> Api::plan_create(const Json& command) const {
 Json Api::local_bricks(const Only& only) const {
   const Id me = node_.identity().node;
   const auto troubles = reconciler_.troubles();
-  const BrickProcesses locks = BrickProcesses::look();
+  // To read the kernel's table of locks takes some 10 ms, and holds up whoever locks a file on this machine. So it is
+  // read only for a brick that does not tell its process itself.
+  std::optional<BrickProcesses> locks;
+  const auto process_of = [&](const dht::BrickEntry& brick) {
+    if (!locks) locks = BrickProcesses::look();
+    return locks->process_of_brick(brick.path);
+  };
   std::vector<BrickContact> served;
   Json bricks = Json::object();
   const auto state = node_.state();
@@ -236,10 +244,7 @@ Json Api::local_bricks(const Only& only) const {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->owners.at(brick.id) != me) continue;
       Json entry = {{"online", false}};
-      if (const auto pid = locks.process_of_brick(brick.path)) {
-        entry["pid"] = *pid;
-        served.push_back({volume->map.volume, volume->secret, brick});
-      }
+      if (volume->map.started || process_of(brick)) served.push_back({volume->map.volume, volume->secret, brick});
       struct statvfs space {};
       if (::statvfs(brick.path.c_str(), &space) == 0) {
         entry["total_bytes"] = uint64_t{space.f_blocks} * space.f_frsize;
@@ -255,12 +260,16 @@ Json Api::local_bricks(const Only& only) const {
   const auto answers = ask_bricks(served, kBrickTimeoutMs - static_cast<uint32_t>(printing_ms(*state, only)));
   for (size_t i = 0; i < served.size(); ++i) {
     Json& entry = bricks[served[i].brick.id.uuid()];
-    entry.update(answers[i]);
-    if (entry.value("online", false)) continue;
+    if (answers[i].value("online", false)) {
+      entry.update(answers[i]);
+      continue;
+    }
+    const auto pid = process_of(served[i].brick);
+    if (!pid) continue;
+    entry["pid"] = *pid;
     entry["unsure"] = true;  // there is a process
     if (!entry.contains("trouble"))
-      entry["trouble"] = "Process " + std::to_string(entry.value("pid", 0)) + " serves the brick " +
-                         served[i].brick.path +
+      entry["trouble"] = "Process " + std::to_string(*pid) + " serves the brick " + served[i].brick.path +
                          " and has not answered in time: it is starting, or the machine is busy, or it hangs.";
   }
   return bricks;
@@ -293,14 +302,18 @@ Api::PeerStatus Api::peer_status(const ClusterState& state, const Peer& peer, co
   return {true, std::move(bricks)};
 }
 
-// Every peer is asked at once; one that does not answer is named.
+// Every peer is asked at once, for one volume those that hold its bricks; one that does not answer is named.
 Json Api::status(const Only& only) const {
   const auto state = node_.state();
   fault_point("status.begin");
   const Identity me = node_.identity();
   std::vector<std::pair<const Peer*, std::future<PeerStatus>>> answers;
+  const VolumePtr volume = only ? state->volume(*only) : nullptr;
+  const auto is_concerned = [&](const Id& peer) {
+    return !volume || std::ranges::any_of(volume->owners, [&](const auto& owner) { return owner.second == peer; });
+  };
   for (const auto& [id, peer] : state->peers) {
-    if (id != me.node)
+    if (id != me.node && is_concerned(id))
       answers.emplace_back(
           &peer, std::async(std::launch::async, [&, peer = &peer] { return peer_status(*state, *peer, only); }));
   }

@@ -1,10 +1,13 @@
 #include "mgmt/listened_ports.h"
 
 #include <arpa/inet.h>
+#include <netdb.h>
 
 #include <cstdio>
 #include <cstring>
 #include <fstream>
+
+#include "brick/base/unique_fd.h"
 
 namespace voldfs::mgmt {
 
@@ -44,6 +47,20 @@ std::set<uint16_t> listened_ports(const std::string& address) {
     }
   }
   return ports;
+}
+
+// With SO_REUSEADDR on both, a socket that does not listen hinders no other: socket(7).
+bool is_free_port(const std::string& address, uint16_t port) {
+  addrinfo hints{}, *place = nullptr;
+  hints.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
+  hints.ai_socktype = SOCK_STREAM;
+  if (::getaddrinfo(address.c_str(), std::to_string(port).c_str(), &hints, &place) != 0) return false;
+  const unique_fd fd(::socket(place->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  const int yes = 1;
+  const bool is_free = fd && ::setsockopt(fd.get(), SOL_SOCKET, SO_REUSEADDR, &yes, sizeof yes) == 0 &&
+                       ::bind(fd.get(), place->ai_addr, place->ai_addrlen) == 0;
+  ::freeaddrinfo(place);
+  return is_free;
 }
 
 }  // namespace voldfs::mgmt

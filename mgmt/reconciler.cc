@@ -25,7 +25,7 @@ namespace fs = std::filesystem;
 namespace {
 
 constexpr std::chrono::milliseconds kPassPeriod{1'000}, kSoonPeriod{100};
-constexpr int64_t kAllPeriodMs = 900;  // below kPassPeriod: a pass that nobody woke is one of everything
+constexpr int64_t kAllPeriodMs = 900;  // between two passes of everything
 constexpr int64_t kAllFactor = 20;     // unless that takes long: it shall have a twentieth of a processor at most
 constexpr size_t kLargeState = 1 << 20;
 constexpr int64_t kStateGapFactor = 10,
@@ -96,7 +96,9 @@ void Reconciler::run() {
     {
       std::unique_lock lock(mutex_);
       const bool soon = !stopping_since_ms_.empty() || !tellings_.empty() || boottime_ms() < state_next_ms_;
-      const bool woken = wake_.wait_for(lock, soon ? kSoonPeriod : kPassPeriod, [&] { return changed_ || stopping_; });
+      const std::chrono::milliseconds to_all(all_next_ms_ + 1 - boottime_ms());
+      const auto period = to_all.count() > 0 ? std::min(to_all, kPassPeriod) : kPassPeriod;
+      const bool woken = wake_.wait_for(lock, soon ? kSoonPeriod : period, [&] { return changed_ || stopping_; });
       if (stopping_) return;
       changed_ = false;
       // The documents that files are made of leave holes all over the heap.

@@ -180,6 +180,7 @@ def measure(options, work, root_fd):
     rows.add("voldctl volume status NAME", median(lambda n: daemons[0].ctl("volume", "status", "few0")), "ms", None, peer.get("status"))
 
     heeding = Heeding(daemons, disk)
+    rows.add("voldctl volume status, bricks on 3 nodes", median(lambda n: daemons[0].ctl("volume", "status", "wide")), "ms", 100)
     rows.add("voldctl volume set, until all heed it", heeding.slowest_ms(), "ms", 1000)
 
     took = make_volumes(daemons, work)

@@ -41,6 +41,16 @@ class MgmtStatusTest : public MgmtWords {
   }
 };
 
+TEST_F(MgmtStatusTest, OfOneVolume_DeadPeerWithoutItsBricks_IsComplete) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+  join_all();
+  run(nodes_[0], {"volume", "create", "vol", spec(nodes_[0], "brick"), spec(nodes_[1], "brick"), "force"});
+  run(nodes_[0], {"volume", "start", "vol"});
+  kill_node(nodes_[2]);
+  EXPECT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "status", "vol"}).code == 0; }));
+  EXPECT_EQ(ctl(nodes_[0], {"volume", "status"}).code, 3);
+}
+
 TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(2));
   join_all();

@@ -35,7 +35,7 @@ constexpr auto kSilent = std::chrono::milliseconds(250);
 constexpr int64_t kAskBricksMs = 650, kAskBricksMinMs = 100;
 constexpr int kStateMs = 800;
 // To take a large answer apart and to print it belongs to that second: it is waited for less long.
-constexpr int64_t kBytesPerMs = 48 << 10, kPrintingMaxMs = 350;
+constexpr int64_t kBytesPerMs = 28 << 10, kPrintingMaxMs = 350;
 constexpr int kRemoteTimeoutMs = 5000;  // at least: the way may be long, and there is nobody else to ask
 constexpr size_t kListedMax = 8;
 
