@@ -92,7 +92,9 @@ Result<void> abort_makers(Volume::Impl& volume, const Txn& committed, const Call
   for (const Txn& other : *others) {
     const bool is_of_name = other.record.to.dir == committed.record.to.dir && other.new_name == committed.new_name;
     if (!is_of_name || !makes_name(other) || other.record.state != wire::TxnState::kPrepared) continue;
-    if (auto aborted = abort_prepared(volume, other, unless_down(caller)); !aborted) return aborted;
+    // The decision alone: its driver cleans up, on a brick that may be down.
+    const wire::Request abort = txn_request(wire::Op::kTxnAbort, other.record.txn, wire::TxnState::kAborted);
+    if (auto aborted = done_or(volume.call(other.authority, abort, caller)); !aborted) return aborted;
   }
   return {};
 }
@@ -237,13 +239,16 @@ Result<void> step_aside(Volume::Impl& volume, const Txn& txn, const Caller& call
 }
 
 // Neither object comes to its name before the other has left that path, on whichever brick: at its authority it takes
-// the place of the pending stub, and from then on others may change the name, and clear its path.
+// the place of the pending stub, and from then on others may change the name, and clear its path. `from`, `to`: null if
+// that directory is gone, which has taken its own name along and not the other.
 Result<void> settle_both(Volume::Impl& volume, const Txn& txn, const Txn& other, const NodePtr& from, const NodePtr& to,
                          const Caller& caller) {
-  if (auto free = step_aside(volume, txn, caller); !free) return free;
-  const bool was_at_authority = txn.record.object.brick == txn.record.from.brick;
-  if (auto first = settle_exchanged(volume, txn, to, was_at_authority, caller); !first) return first;
-  return settle_exchanged(volume, other, from, true, caller);
+  if (to) {
+    if (auto free = step_aside(volume, txn, caller); !free) return free;
+    const bool was_at_authority = txn.record.object.brick == txn.record.from.brick;
+    if (auto first = settle_exchanged(volume, txn, to, was_at_authority, caller); !first) return first;
+  }
+  return from ? settle_exchanged(volume, other, from, true, caller) : Result<void>{};
 }
 
 // After the commit at the new name's authority the old name follows; until then who meets its mark is told there.
@@ -254,10 +259,10 @@ Result<void> finish_exchange(Volume::Impl& volume, const Txn& txn, const Caller&
   if (!followed && !is_done_already(followed.error())) return fail(followed.error());
   auto from = volume.directory(txn.record.from.dir, caller);
   auto to = volume.directory(txn.record.to.dir, caller);
-  for (const auto* dir : {&from, &to})  // one that is gone took its name along
+  for (const auto* dir : {&from, &to})
     if (!*dir && dir->error().code != ENOENT) return fail(dir->error());
-  if (from && to)
-    if (auto settled = settle_both(volume, txn, other, *from, *to, caller); !settled) return settled;
+  if (auto settled = settle_both(volume, txn, other, from.value_or(nullptr), to.value_or(nullptr), caller); !settled)
+    return settled;
   if (auto done = finish(volume, other, caller); !done) return done;
   return finish(volume, txn, caller);
 }

@@ -423,5 +423,26 @@ TEST_F(LateStepsFault, Rmdir_OfANameThatAnExchangeHasGivenAway_LeavesTheFile) {
   EXPECT_TRUE(matches(other.tree(), {{a_, file}, {b_, dir->id()}})) << text(other.tree());
 }
 
+TEST_F(LateStepsFault, Exchange_OneDirectoryGoesBeforeTheCleanupEnds_TheOthersFileComesToItsPath) {
+  mount_.file(mount_.root, a_);
+  Id second;
+  {
+    TreeMount driver(cluster_);
+    const dht::NodePtr dir = driver.directory(driver.root, c_);
+    const std::string inside = cluster_.name_at(1, dir);
+    second = driver.file(driver.root, b_);
+    ASSERT_EQ(code(driver.volume->rename(driver.root, b_, dir, inside, 0, kRoot)), 0);
+    driver.volume->impl().finished_txns.tell_all();
+    cluster_.fail_operation(2, wire::Op::kSettle, EIO);
+    ASSERT_EQ(code(driver.volume->rename(driver.root, a_, dir, inside, RENAME_EXCHANGE, kRoot)), 0);
+    ASSERT_EQ(code(driver.volume->unlink(dir, inside, kRoot)), 0);
+    ASSERT_EQ(code(driver.volume->rmdir(driver.root, c_, kRoot)), 0);
+    cluster_.fail_operation(2, wire::Op::kSettle, 0);
+  }
+  mount_.volume->impl().settle_after_ms = 0;
+  EXPECT_EQ(code(dht::settle_all(mount_.volume->impl(), kRoot)), 0);
+  expect_links({a_}, second, 2);
+}
+
 }  // namespace
 }  // namespace voldfs::test
