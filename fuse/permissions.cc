@@ -23,7 +23,8 @@ bool is_mapped(uint32_t thread, const char* map, uint32_t id) {
   return false;
 }
 
-// kernel/capability.c, capable_wrt_inode_uidgid. Of a thread in another PID namespace nothing is known.
+// kernel/capability.c, capable_wrt_inode_uidgid. Root has all, as on the bricks: overlayfs asks as root from a thread
+// that has none. Of a thread outside of our PID namespace nothing is known.
 bool is_capable(const dht::Caller& caller, int capability, const wire::Attr& file) {
   if (caller.uid == 0) return true;
   __user_cap_header_struct thread{_LINUX_CAPABILITY_VERSION_3, static_cast<int>(caller.pid)};
@@ -69,7 +70,8 @@ Result<void> may_open_existing(const Request& request, const dht::NodePtr& dir, 
   const bool owns = caller.uid == file.attr.uid;
   if (!owns && !(file.attr.flags & wire::kAttrNoXattrs)) return fail(ESTALE);
   const uint32_t allowed = file.attr.mode >> (owns ? 6 : is_in_group(request, file.attr.gid) ? 3 : 0);
-  if ((reads && !(allowed & S_IROTH)) || (writes && !(allowed & S_IWOTH))) return fail(EACCES);
+  if ((reads && !(allowed & S_IROTH)) || (writes && !(allowed & S_IWOTH)))
+    return fail(caller.pid != 0 ? EACCES : ESTALE);  // the kernel alone knows his groups and capabilities
   return {};
 }
 
