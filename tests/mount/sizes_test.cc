@@ -125,7 +125,8 @@ TEST(Sizes, SparseFile_OfEightTebibytes) {
 // ext4's own limit is 65,000.
 TEST(SizesSlow, HardLinks_AsManyAsTheDiskAllows) {
   constexpr int kLinks = 65'000;
-  MountedVolume volume(MountedVolume::Options{2, {}, {512, 512}});
+  MountedVolume volume(
+      MountedVolume::Options{2, {}, {1024, 1024}});  // an inode for each stub, of about every second name
   const fs::path mount = volume.mount();
   ASSERT_EQ(fails(::mkdir((mount / "d").c_str(), 0755)), 0);
   ASSERT_EQ(write_file(mount / "d/file", 10), 0);
