@@ -20,7 +20,7 @@ GLUSTER_VOLUMES = 20  # its commands get slower with each
 GLUSTER_RATIO = 5  # as many times faster, at least
 READ_MS = 1000  # a read, whatever the cluster's state
 READS = (
-    ("volume", "info"), ("volume", "status"), ("volume", "status", "few0"), ("volume", "list"), ("peer", "status"), ("get-state",),
+    ("volume", "info"), ("volume", "status"), ("volume", "status", "wide"), ("volume", "list"), ("peer", "status"), ("get-state",),
     ("volume", "map", "few0"))
 READ_REPEATS = 5  # of each of them, in each state of the cluster
 READERS = 100  # at once, that no change is to wait for
@@ -279,7 +279,7 @@ def add_beside_readers(daemon, rows):
 
     def read():
         while not over.is_set():
-            daemon.request("GET", "/v1/status?volume=few0")
+            daemon.request("GET", "/v1/status?volume=wide")
 
     rows.add("volume set, a peer frozen", median(change), "ms", 100)
     readers = [threading.Thread(target=read) for _ in range(READERS)]
