@@ -229,7 +229,7 @@ Explained<Json> Api::plan_create(const Json& command) const {
 Json Api::local_bricks(const Only& only) const {
   const Id me = node_.identity().node;
   const auto troubles = reconciler_.troubles();
-  // To read the kernel's table of locks takes some 10 ms, and holds up whoever locks a file on this machine. So it is
+  // To read the kernel's table of locks holds up whoever locks a file on this machine meanwhile. So that table is
   // read only for a brick that does not tell its process itself.
   std::optional<BrickProcesses> locks;
   const auto process_of = [&](const dht::BrickEntry& brick) {
