@@ -12,6 +12,9 @@
 
 namespace voldfs::dht {
 
+// With its counts of references and malloc's header it fills 368 bytes; 16 more are 1.5 MiB for 100,000 files.
+static_assert(sizeof(Node) <= 344);
+
 uint64_t inode_number(const Id& id) {
   constexpr uint64_t kRootInode = 1;  // FUSE_ROOT_ID
   if (id == kRootId) return kRootInode;
@@ -36,14 +39,25 @@ Node::~Node() {
   next = nullptr;
 }
 
+Node::AsDirectory& Node::as_directory() {
+  if (!as_directory_) as_directory_ = std::make_unique<AsDirectory>();
+  return *as_directory_;
+}
+
+Node::AsFile& Node::as_file() {
+  if (!as_file_) as_file_ = std::make_unique<AsFile>();
+  return *as_file_;
+}
+
 Node::Location Node::location() const {
   std::lock_guard lock(mutex_);
-  return location_;
+  return {brick_, handle_};
 }
 
 void Node::set_location(const Location& location) {
   std::lock_guard lock(mutex_);
-  location_ = location;
+  brick_ = location.brick;
+  handle_ = location.handle;
 }
 
 Node::Name Node::name() const {
@@ -54,7 +68,10 @@ Node::Name Node::name() const {
 void Node::set_name(NodePtr parent, std::string_view name) {
   {
     std::lock_guard lock(mutex_);
-    if (name_.name != name || name_.parent != parent) durable_change_ = 0, name_grant_ = {};
+    if (name_.name != name || name_.parent != parent) {
+      is_name_durable_ = false;
+      name_grant_ = {};
+    }
     if (name_.name != name) name_.name = name;
     name_.parent.swap(parent);
   }
@@ -90,15 +107,29 @@ std::optional<Node::FileAttr> Node::file_attr() const {
   return FileAttr{*known, known_attr_.grant()};
 }
 
+bool Node::is_name_durable(uint64_t change) const {
+  std::lock_guard guard(mutex_);
+  return is_name_durable_ && (!as_directory_ || as_directory_->durable_change >= change);
+}
+
+void Node::set_name_durable(uint64_t change) {
+  std::lock_guard guard(mutex_);
+  is_name_durable_ = true;
+  if (is_directory()) as_directory().durable_change = change;
+}
+
 void Node::set_removed(const wire::Attr& last) {
   std::lock_guard guard(mutex_);
-  removed_ = std::make_unique<wire::Attr>(last);
-  removed_->nlink = 0;
+  std::unique_ptr<wire::Attr>& removed = is_directory() ? as_directory().removed : as_file().removed;
+  removed = std::make_unique<wire::Attr>(last);
+  removed->nlink = 0;
 }
 
 std::optional<wire::Attr> Node::removed() const {
   std::lock_guard guard(mutex_);
-  return removed_ ? std::optional(*removed_) : std::nullopt;
+  if (as_directory_ && as_directory_->removed) return *as_directory_->removed;
+  if (as_file_ && as_file_->removed) return *as_file_->removed;
+  return std::nullopt;
 }
 
 wire::DirRecord Node::record() const {
@@ -222,7 +253,15 @@ void Node::end_open(std::shared_ptr<Durability> used) {
     has_kernel_pages_.store(false, std::memory_order_release);
   }
   if (file.durability && file.durability.use_count() == 1 && file.durability->is_clean()) file.durability.reset();
-  if (!file.durability && !file.kernel_pages && file.xattrs_changed.sequence == 0) as_file_.reset();
+  if (!file.durability && !file.kernel_pages && !file.removed && file.xattrs_changed.sequence == 0) as_file_.reset();
+}
+
+void Node::note_close() { closed_ms_.store(static_cast<uint32_t>(boottime_ms()), std::memory_order_relaxed); }
+
+bool Node::was_closed_lately() const {
+  constexpr uint32_t kCloseTakesMs = 100;
+  const uint32_t closed_ms = closed_ms_.load(std::memory_order_relaxed);  // before the clock: it is not to be later
+  return static_cast<uint32_t>(boottime_ms()) - closed_ms < kCloseTakesMs;
 }
 
 // The kernel counts from when it looks at the answer.
@@ -244,12 +283,12 @@ bool Node::is_newer_than_xattrs(const Grant& told) const {
 
 void Node::note_no_capability(const Grant& grant) {
   std::lock_guard lock(mutex_);
-  if (is_newer_than_xattrs(grant)) no_capability_ = grant;
+  if (as_file_ && is_newer_than_xattrs(grant)) as_file_->no_capability = grant;
 }
 
 Grant Node::no_capability() const {
   std::lock_guard lock(mutex_);
-  return no_capability_;
+  return as_file_ ? as_file_->no_capability : Grant{};
 }
 
 void Node::note_no_xattrs(const Grant& grant) {
@@ -261,7 +300,7 @@ void Node::note_xattrs_changed(const Grant& when, bool capability) {
   std::lock_guard lock(mutex_);
   (is_directory() ? as_directory().xattrs_changed : as_file().xattrs_changed) = when;
   no_xattrs_ = {};
-  if (capability) no_capability_ = {};
+  if (capability && as_file_) as_file_->no_capability = {};
 }
 
 Grant Node::no_xattrs() const {

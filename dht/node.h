@@ -104,14 +104,8 @@ class Node : public std::enable_shared_from_this<Node> {
 
   // Whether the object's name survives a power failure (dht/durable_names.h). `change`: the change counter of a
   // directory's record, whose set has to be durable too; 0 for other objects.
-  bool is_name_durable(uint64_t change) const {
-    std::lock_guard guard(mutex_);
-    return durable_change_ > change;
-  }
-  void set_name_durable(uint64_t change) {
-    std::lock_guard guard(mutex_);
-    durable_change_ = change + 1;
-  }
+  bool is_name_durable(uint64_t change) const;
+  void set_name_durable(uint64_t change);
 
   // This mount has removed the object's last name. `last`: the attributes that an O_PATH descriptor, or one of a
   // directory, still shows. Ids are never used again, so this is final. A removed file that is open may still change.
@@ -187,13 +181,14 @@ class Node : public std::enable_shared_from_this<Node> {
   std::atomic<bool> fetched_ahead = false;  // LookAhead is fetching it now
 
   // Directories: changes by this mount that have not been answered to the kernel yet (Changing).
-  std::atomic<int> changing = 0;
+  std::atomic<uint16_t> changing = 0;
 
   // Files: a close(2) has begun; the kernel's RELEASE may still have to come.
-  void note_close() { closed_ms_.store(boottime_ms(), std::memory_order_relaxed); }
-  bool was_closed_lately() const { return boottime_ms() - closed_ms_.load(std::memory_order_relaxed) < kCloseTakes_ms; }
+  void note_close();
+  bool was_closed_lately() const;
 
   // Files: while the grant holds, the file has no security.capability, which the kernel asks for before it writes.
+  // Remembered while the file is open.
   void note_no_capability(const Grant& grant);
   Grant no_capability() const;
 
@@ -208,22 +203,6 @@ class Node : public std::enable_shared_from_this<Node> {
   uint64_t kernel_lookups = 0;
 
  private:
-  static constexpr int64_t kCloseTakes_ms = 100;
-  std::atomic<int64_t> closed_ms_ = -kCloseTakes_ms;
-  const Id id_;
-  const wire::ObjectType type_;
-  // Placed here, in what would be padding: a mount has very many nodes.
-  std::atomic<bool> kept_set_id_ = false, has_kernel_pages_ = false;
-  bool is_open_locked() const { return as_file_ && as_file_->durability.use_count() > 1; }  // REQUIRES: mutex_
-  mutable SmallMutex mutex_;
-  Location location_;                // guarded by mutex_
-  Name name_;                        // guarded by mutex_
-  Grant name_grant_;                 // guarded by mutex_; of name_
-  KnownAttr known_attr_;             // guarded by mutex_; not of directories
-  uint64_t durable_change_ = 0;      // guarded by mutex_: one above the change that is durable; 0: the name is not
-  Grant no_xattrs_, no_capability_;  // guarded by mutex_
-  SmallStamp data_stamp_;            // guarded by mutex_; of files
-
   // What most nodes do not need, made on first use: a mount knows very many files and has few of them open.
   struct AsDirectory {
     std::optional<wire::DirRecord> record;
@@ -233,21 +212,40 @@ class Node : public std::enable_shared_from_this<Node> {
     std::vector<std::pair<uint16_t, uint64_t>> unsynced;  // brick, and the last change there
     std::unique_ptr<KnownNames> known_names;
     Grant xattrs_changed;
+    uint64_t durable_change = 0;  // counts while is_name_durable_
+    std::unique_ptr<wire::Attr> removed;
   };
   struct AsFile {
     std::shared_ptr<Durability> durability;
     std::shared_ptr<KernelPages> kernel_pages;
-    Grant xattrs_changed;
+    Grant xattrs_changed, no_capability;
+    std::unique_ptr<wire::Attr> removed;
   };
-  AsDirectory& as_directory() {
-    return *(as_directory_ ? as_directory_ : as_directory_ = std::make_unique<AsDirectory>());
-  }                                                                                             // REQUIRES: mutex_
-  AsFile& as_file() { return *(as_file_ ? as_file_ : as_file_ = std::make_unique<AsFile>()); }  // REQUIRES: mutex_
-  bool is_newer_than_xattrs(const Grant& told) const;                                           // REQUIRES: mutex_
-  std::unique_ptr<AsDirectory> as_directory_;  // guarded by mutex_; null until needed
-  std::unique_ptr<AsFile> as_file_;            // guarded by mutex_; null until needed
-  std::unique_ptr<wire::Attr> removed_;        // guarded by mutex_; null while the object has a name
+
+  // These REQUIRE mutex_.
+  AsDirectory& as_directory();
+  AsFile& as_file();
+  bool is_open_locked() const { return as_file_ && as_file_->durability.use_count() > 1; }
+  bool is_newer_than_xattrs(const Grant& told) const;
+
+  // Ordered so that there is little padding.
+  const Id id_;
   std::atomic<int64_t> kept_until_ms_ = 0, told_to_keep_ms_ = 0;
+  std::atomic<uint32_t> closed_ms_ = 0;  // CLOCK_BOOTTIME, wraps around
+  const wire::ObjectType type_;
+  std::atomic<bool> kept_set_id_ = false, has_kernel_pages_ = false;
+
+  mutable SmallMutex mutex_;  // guards all below
+  bool is_name_durable_ = false;
+  uint16_t brick_ = 0;
+  wire::Handle handle_{};
+  Name name_;
+  Grant name_grant_;
+  KnownAttr known_attr_;  // not of directories
+  Grant no_xattrs_;
+  SmallStamp data_stamp_;                      // of files
+  std::unique_ptr<AsDirectory> as_directory_;  // null until needed
+  std::unique_ptr<AsFile> as_file_;            // null until needed
 };
 
 // From before a request that changes a directory, or names in it, until the kernel has its answer.

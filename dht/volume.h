@@ -103,6 +103,7 @@ class Volume {
   // volume_rename.cc, volume_link.cc)
   // `missing`, if not null, gets the permission to cache that the name is missing (ENOENT), by the directory's id.
   Result<Entry> lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing = nullptr);
+  // A new file alone, as with O_EXCL: who may open one that is there is for the caller to check.
   Result<Created> create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
                          const Caller& caller);
   Result<Created> tmpfile(const NodePtr& dir, uint32_t mode, uint32_t flags, const Caller& caller);

@@ -25,18 +25,26 @@ wire::ObjectType type_of(uint32_t mode) {
   return type == wire::ObjectType::kNone ? wire::ObjectType::kFile : type;
 }
 
-// Something new without an open: mknod and symlink.
-Result<Entry> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id& id,
-                          wire::ObjectType type, const MakeDirRequest& make, const Caller& caller) {
+struct Made {
+  wire::Reply reply;
+  wire::EntryBody body;
+  uint16_t brick;  // ordinal of the one that has answered
+  Entry entry;
+};
+
+// Makes a new object that is no directory, at the name's authority or, if that is full, at another brick. `id`: the one
+// that `make` sends; changed after a try that has failed. EEXIST: the name is taken.
+Result<Made> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id& id, wire::ObjectType type,
+                         const MakeDirRequest& make, const Caller& caller) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
   volume.will_make(dir, name);
-  if (dir->record().epoch == 0) {
-    auto there = resolve(volume, dir, name, caller);
-    if (there) return fail(EEXIST);
-    if (there.error().code != ENOENT) return fail(there.error());
-  }
   Patience patience;
   for (;;) {
+    if (dir->record().epoch == 0) {
+      auto there = resolve(volume, dir, name, caller);
+      if (there) return fail(EEXIST);
+      if (there.error().code != ENOENT) return fail(there.error());
+    }
     uint16_t asked = 0;
     auto reply = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller, &asked);
     if (!reply && reply.error().code == ENOSPC)
@@ -44,7 +52,9 @@ Result<Entry> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_
     if (reply) {
       auto body = reply->body<wire::EntryBody>();
       if (!body) return fail(body.error());
-      return volume.entry_from(*body, dir, name, asked, grant_of(*reply));
+      auto entry = volume.entry_from(*body, dir, name, asked, grant_of(*reply));
+      if (!entry) return fail(entry.error());
+      return Made{std::move(*reply), *body, asked, std::move(*entry)};
     }
     switch (reply.error().code) {
       case EBUSY:
@@ -52,15 +62,14 @@ Result<Entry> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_
       case wire::kTxnDecided:
         if (auto waited = wait_for_name(volume, dir, name, patience, caller); !waited) return fail(waited.error());
         break;
-      case wire::kOtherId: return fail(EEXIST);  // somebody has made it while it was placed elsewhere
+      case wire::kStub:
+      case wire::kOtherId: return fail(EEXIST);  // the latter: somebody has made it while it was placed elsewhere
       default: return fail(reply.error());
     }
   }
 }
 
-}  // namespace
-
-namespace {
+Entry take_entry(Made made) { return std::move(made.entry); }
 
 // Whether the brick answers: asked before anything is prepared that would have to be taken back from it.
 bool is_there(Volume::Impl& volume, uint16_t ordinal, const Caller& quick) {
@@ -124,68 +133,21 @@ Result<wire::Reply> place_elsewhere(Volume::Impl& volume, const NodePtr& dir, st
 Result<Created> Volume::create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
                                const Caller& caller) {
   Impl& impl = *impl_;
-  if (auto good = wire::check_name(name); !good) return fail(good.error());
-  impl.will_make(dir, name);
   Id id = Id::random();
+  flags |= O_EXCL;
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags}, name);
   };
-  const auto make_exclusive = [&](const wire::DirRef& ref) {
-    return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags | O_EXCL}, name);
-  };
-  const auto open_existing = [&](Entry entry) -> Result<Created> {
-    entry.attr_grants.clear();  // as in setattr: the kernel would keep them beyond a recall
-    if (flags & O_EXCL) return fail(EEXIST);
-    if (entry.node->is_directory()) return fail(EISDIR);
-    auto file = open(entry.node, flags & ~static_cast<uint32_t>(O_CREAT | O_EXCL), caller);
-    if (!file) return fail(file.error());
-    return Created{entry, *file};
-  };
-
-  Patience patience;
-  for (int tries = 0; tries < kCreateTriesMax;) {
-    if (dir->record().epoch == 0) {
-      auto there = impl.lookup(dir, name, caller);
-      if (there) return open_existing(*there);
-      if (there.error().code != ENOENT) return fail(there.error());
-    }
-    uint16_t asked = 0;
-    auto reply = impl.call_name(dir, name, IfAbsent::kMaterialize, make, caller, &asked);
-    if (!reply && reply.error().code == ENOSPC)
-      reply = place_elsewhere(impl, dir, name, id, wire::ObjectType::kFile, make_exclusive, caller, asked);
-    if (reply) {
-      auto body = reply->body<wire::EntryBody>();
-      if (!body) return fail(body.error());
-      auto entry = impl.entry_from(*body, dir, name, asked, grant_of(*reply));
-      if (!entry) return fail(entry.error());
-      if (asked == impl.hashed(dir, name))  // otherwise the name is a stub
-        impl.recent_names->note(dir, name, resolved_from(*body, asked), grant_of(*reply));
-      const Grant grant = attr_grant_of(*reply, body->attr);
-      if (!body->existed) entry->node->note_no_capability(grant_of(*reply));
-      if (reply->descriptor && body->existed) impl.opened_for_mapping(asked, *reply, entry->node->id(), flags);
-      return Created{
-          *entry, OpenFile::make(impl, entry->node, asked, *body, grant, flags, caller, std::move(reply->descriptor))};
-    }
-    switch (reply.error().code) {
-      case EBUSY:
-      case wire::kLeaving:
-      case wire::kTxnDecided:
-        if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return fail(waited.error());
-        break;
-      case wire::kStub:
-      case wire::kOtherId:
-      case EEXIST: {  // the last two: somebody has made it while it was placed elsewhere
-        ++tries;
-        if (flags & O_EXCL) return fail(EEXIST);
-        auto there = impl.lookup(dir, name, caller);
-        if (there) return open_existing(*there);
-        if (there.error().code != ENOENT) return fail(there.error());
-        break;
-      }
-      default: return fail(reply.error());
-    }
-  }
-  return fail(EIO);
+  auto made = make_object(impl, dir, name, id, wire::ObjectType::kFile, make, caller);
+  if (!made) return fail(made.error());
+  auto& [reply, body, brick, entry] = *made;
+  if (brick == impl.hashed(dir, name))  // otherwise the name is a stub
+    impl.recent_names->note(dir, name, resolved_from(body, brick), grant_of(reply));
+  if (reply.descriptor && body.existed) impl.opened_for_mapping(brick, reply, entry.node->id(), flags);
+  const Grant grant = attr_grant_of(reply, body.attr);
+  OpenFilePtr file = OpenFile::make(impl, entry.node, brick, body, grant, flags, caller, std::move(reply.descriptor));
+  if (!body.existed) entry.node->note_no_capability(grant_of(reply));
+  return Created{std::move(entry), std::move(file)};
 }
 
 namespace {
@@ -234,12 +196,10 @@ Result<Entry> Volume::mknod(const NodePtr& dir, std::string_view name, uint32_t 
                             const Caller& caller) {
   if (S_ISDIR(mode)) return fail(EPERM);
   Id id = Id::random();
-  return make_object(
-      *impl_, dir, name, id, type_of(mode),
-      [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kMknod, wire::MakeBody{ref, id, mode, 0, rdev}, name);
-      },
-      caller);
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kMknod, wire::MakeBody{ref, id, mode, 0, rdev}, name);
+  };
+  return make_object(*impl_, dir, name, id, type_of(mode), make, caller).map(take_entry);
 }
 
 Result<Entry> Volume::symlink(const NodePtr& dir, std::string_view name, std::string_view target,
@@ -247,12 +207,10 @@ Result<Entry> Volume::symlink(const NodePtr& dir, std::string_view name, std::st
   if (target.empty()) return fail(ENOENT);
   if (target.size() >= wire::kTextMax) return fail(ENAMETOOLONG);
   Id id = Id::random();
-  return make_object(
-      *impl_, dir, name, id, wire::ObjectType::kSymlink,
-      [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kSymlink, wire::MakeBody{ref, id, S_IFLNK | 0777, 0, 0}, name, target);
-      },
-      caller);
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kSymlink, wire::MakeBody{ref, id, S_IFLNK | 0777, 0, 0}, name, target);
+  };
+  return make_object(*impl_, dir, name, id, wire::ObjectType::kSymlink, make, caller).map(take_entry);
 }
 
 }  // namespace voldfs::dht

@@ -93,14 +93,14 @@ dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode
   return caller;
 }
 
-// The kernel has found the name missing, but another mount may have made it since. A brick would open that file for
-// anybody, so it is asked for a new one alone.
+// The kernel has found the name missing, but another mount may have made it since. The kernel has not checked that
+// file's permissions then.
 Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& dir, const char* name, mode_t mode,
                                     int flags) {
   dht::Volume& volume = request.volume();
   const dht::Caller caller = creator(request, dir, mode, flags);
   for (int tries = 0; tries < kReplacedMax; ++tries) {
-    auto created = volume.create(dir, name, mode, static_cast<uint32_t>(flags | O_EXCL), caller);
+    auto created = volume.create(dir, name, mode, static_cast<uint32_t>(flags), caller);
     if (created || created.error().code != EEXIST || (flags & O_EXCL)) return created;
     auto found = volume.lookup(dir, name, caller);
     if (!found && found.error().code == ENOENT) continue;

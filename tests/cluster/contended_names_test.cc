@@ -35,8 +35,8 @@ class ContendedNames : public testing::Test {
   static int unlink(TreeMount& mount, const std::string& name) {
     return code(mount.volume->unlink(mount.root, name, kRoot));
   }
-  static int create(TreeMount& mount, const std::string& name, uint32_t flags) {
-    auto made = mount.volume->create(mount.root, name, 0644, O_RDWR | O_CREAT | flags, kRoot);
+  static int create(TreeMount& mount, const std::string& name) {
+    auto made = mount.volume->create(mount.root, name, 0644, O_RDWR | O_CREAT, kRoot);
     if (made) mount.volume->release(made->file, kRoot);
     return code(made);
   }
@@ -80,7 +80,7 @@ class ContendedNames : public testing::Test {
 };
 
 TEST_F(ContendedNames, Create_LeavesTheFileThatOthersHaveMade) {
-  expect_refused([this] { return create(mount_, name_, O_EXCL); });
+  expect_refused([this] { return create(mount_, name_); });
 }
 
 TEST_F(ContendedNames, Symlink_LeavesTheFileThatOthersHaveMade) {
@@ -263,9 +263,9 @@ TEST_F(ContendedNames, RenameOfALink_AnotherWasMarkedByAClientThatDied_IsDone) {
 class ContendedPlace : public ContendedNames {
  protected:
   ContendedPlace() { cluster_.fail_operation(1, wire::Op::kCreate, ENOSPC); }
-  void create_while(wire::Op op, const std::function<void()>& act, uint32_t flags, int expected) {
+  void expect_refused_after(wire::Op op, const std::function<void()>& act) {
     Meanwhile meanwhile(mount_, {{op, 0, act}});
-    EXPECT_EQ(create(mount_, name_, flags), expected);
+    EXPECT_EQ(create(mount_, name_), EEXIST);
     EXPECT_TRUE(meanwhile.all_done());
   }
   void expect_one() {
@@ -288,31 +288,26 @@ TEST_F(ContendedPlace, RemovedAndMadeAgain_NothingIsKept) {
   expect_tree({{name_, id_}});
 }
 
-TEST_F(ContendedPlace, MadeTwice_BothHaveTheSame) {
-  create_while(
-      wire::Op::kTxnPrepare, [this] { make(); }, 0, 0);
-  expect_tree({{name_, id_}});
-}
 
 TEST_F(ContendedPlace, MadeTwice_ExclusivelyByOne) {
-  create_while(
-      wire::Op::kTxnPrepare, [this] { make(); }, O_EXCL, EEXIST);
+  expect_refused_after(
+      wire::Op::kTxnPrepare, [this] { make(); });
   expect_tree({{name_, id_}});
 }
 
-TEST_F(ContendedPlace, RoomAgain_MadeAtTheAuthorityMeanwhile_BothHaveTheSame) {
+TEST_F(ContendedPlace, RoomAgain_MadeAtTheAuthorityMeanwhile_IsRefused) {
   const auto make_there = [this] {
     cluster_.fail_operation(1, wire::Op::kCreate, 0);
     make();
   };
-  create_while(wire::Op::kTxnCommit, make_there, 0, 0);
+  expect_refused_after(wire::Op::kTxnCommit, make_there);
   expect_tree({{name_, id_}});
 }
 
-TEST_F(ContendedPlace, ThoughtDead_BothHaveTheSame) {
+TEST_F(ContendedPlace, ThoughtDead_IsRefused) {
   other_.volume->impl().settle_after_ms = 0;
-  create_while(
-      wire::Op::kTxnCommit, [this] { make(); }, 0, 0);
+  expect_refused_after(
+      wire::Op::kTxnCommit, [this] { make(); });
   expect_one();
 }
 

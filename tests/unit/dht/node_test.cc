@@ -43,10 +43,19 @@ TEST(Node, LastOpenEnds_OfThePagesOnlyTheirGrantIsLeft) {
   EXPECT_EQ(node.kernel_pages()->verified_by().sequence, grant.sequence);
 }
 
+TEST(Node, Removed_LastOpenEnds_IsStillKnown) {
+  Node node(Id::random(), wire::ObjectType::kFile);
+  auto open = node.durability();
+  node.set_removed({});
+  node.end_open(std::move(open));
+  EXPECT_TRUE(node.removed());
+}
+
 // Who asks while another one sets it may be answered last.
 TEST(Node, NoCapability_SeenBeforeThisMountSetOne_IsNotBelieved) {
   Node node(Id::random(), wire::ObjectType::kFile);
   const auto told = [](uint64_t sequence) { return Grant{sequence, 1, 1, true}; };
+  const auto open = node.durability();
   node.note_no_capability(told(7));
   EXPECT_EQ(node.no_capability().sequence, 7u);
   node.note_xattrs_changed(told(8), true);
