@@ -4,7 +4,6 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
-#include <condition_variable>
 #include <cstring>
 #include <future>
 #include <mutex>
@@ -14,6 +13,7 @@
 #include "brick/base/clock.h"
 #include "mgmt/libraft.h"
 #include "mgmt/log_format.h"
+#include "mgmt/pending_commands.h"
 #include "mgmt/raft_transport.h"
 #include "mgmt/voter_io.h"
 
@@ -88,12 +88,10 @@ struct Consensus::Impl {
 
   std::thread thread;
   mutable std::mutex mutex;
-  std::vector<std::function<void()>> tasks;       // guarded by mutex
-  bool closed = false;                            // guarded by mutex: takes no more tasks
-  ConsensusStatus status;                         // guarded by mutex
-  uint64_t came_index = 0, applied_index = 0;     // guarded by mutex: of the last commands
-  std::chrono::steady_clock::time_point came_at;  // guarded by mutex
-  std::condition_variable applied;                // with mutex
+  std::vector<std::function<void()>> tasks;  // guarded by mutex
+  bool closed = false;                       // guarded by mutex: takes no more tasks
+  ConsensusStatus status;                    // guarded by mutex
+  PendingCommands pending{kAgreementTakes};
 
   bool open();
   bool start_log();
@@ -306,17 +304,12 @@ void Consensus::Impl::publish() {
 }
 
 void Consensus::Impl::command_came(uint64_t index) {
-  if (raft_state(&raft) == RAFT_LEADER) return;
-  const std::lock_guard lock(mutex);
-  came_index = index;
-  came_at = std::chrono::steady_clock::now();
+  if (raft_state(&raft) != RAFT_LEADER) pending.note_received(index);
 }
 
 void Consensus::Impl::command_applied(uint64_t index) {
   if (index == raft_last_index(&raft)) post([this] { tell_followers(); });
-  const std::lock_guard lock(mutex);
-  applied_index = index;
-  applied.notify_all();
+  pending.note_applied(index);
 }
 
 // What is agreed on, by a heartbeat before its time.
@@ -490,11 +483,7 @@ void Consensus::transfer(uint64_t voter) {
   });
 }
 
-void Consensus::await_applied() const {
-  std::unique_lock lock(impl_->mutex);
-  impl_->applied.wait_until(lock, impl_->came_at + kAgreementTakes,
-                            [&, index = impl_->came_index] { return impl_->applied_index >= index; });
-}
+void Consensus::await_applied() const { impl_->pending.await_applied(); }
 
 ConsensusStatus Consensus::status() const {
   const std::lock_guard lock(impl_->mutex);

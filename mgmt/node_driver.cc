@@ -46,6 +46,7 @@ void Node::drive() {
     }
     mend_log();
     const ConsensusStatus status = log_status();
+    if (identity().standing == Identity::Standing::kJoining) fault_point("join.waiting");
     note_membership();
     mend_secret();
     if (recovering()) finish_recovery();
@@ -178,6 +179,8 @@ void Node::place_peers(Consensus& running, const ConsensusStatus& status, const 
 
 // Keeps the way to the peers where it survives the loss of the log.
 void Node::note_membership() {
+  const std::unique_lock change(change_log_, std::try_to_lock);  // whoever has it may be saving another identity
+  if (!change) return;
   Identity changed;
   {
     const std::lock_guard lock(mutex_);
@@ -281,8 +284,9 @@ bool Node::is_left_out(const Json& theirs) const {
       if (owner == me.node) return false;
     }
   }
-  if (me.standing == Identity::Standing::kMember && !known->cluster.is_none() && !known->peer(me.node))
-    return true;  // it has seen it happen
+  // A node that is detached right after the probe has never noted that it was a member.
+  const bool was_member = me.standing == Identity::Standing::kMember || known->retired.contains(me.voter);
+  if (was_member && !known->cluster.is_none() && !known->peer(me.node)) return true;  // it has seen it happen
   if (theirs.is_null() || theirs.value("version", uint64_t{0}) <= known->version) return false;
   const Json& peers = theirs.at("peers");
   return std::none_of(peers.begin(), peers.end(),

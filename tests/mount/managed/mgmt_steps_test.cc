@@ -5,8 +5,7 @@
 #include <random>
 #include <set>
 
-#include "mgmt/http.h"
-#include "tests/lib/mgmt_nodes.h"
+#include "tests/mount/managed/mgmt_changes.h"
 
 // kill -9 of a daemon, or of voldctl, at every step of every changing command. The steps are those that the daemons say
 // they have come by (mgmt/fault_point.h). Whatever is cut off: the command has happened on all nodes or on none, giving
@@ -18,28 +17,21 @@ namespace {
 
 using namespace test;
 
-using Line = std::vector<std::string>;
 using Step = std::pair<size_t, std::string>;  // of which node
 
 constexpr int kTries = 4;      // to have a daemon come by a step again
 constexpr int kElections = 8;  // for one of them to lead, or not to
 // What comes now and then, whatever is done.
-const std::set<std::string> kByChance = {"log.snapshot", "log.snapshotted", "log.truncate", "log.vote",
-                                         "recover.looked"};
+const std::set<std::string> kByChance = {"log.snapshot", "log.snapshotted", "log.truncate",
+                                         "log.vote",     "recover.looked",  "join.waiting"};
 
 struct Change {
   const char* name;
   std::vector<Line> before;
-  // "BRICKn": a brick of that node; "DIRn": its directory; "PEERn": the node's address; "HOSTn": its name; "FILE"
   Line command, undo;
 };
 
 void PrintTo(const Change& change, std::ostream* out) { *out << change.name; }
-
-const Line kCreate = {"volume", "create", "vol", "BRICK0", "BRICK1", "BRICK2", "force"};
-const Line kStart = {"volume", "start", "vol"}, kStop = {"volume", "stop", "vol"},
-           kDelete = {"volume", "delete", "vol"};
-const std::string kTheirSecret(64, 'b');
 
 const Change kFew[] = {
     {"Create", {}, kCreate, kDelete},
@@ -84,63 +76,15 @@ const Change kAll[] = {
      kDelete},
 };
 
-class MgmtSteps : public MgmtNodes {
+class MgmtSteps : public MgmtChanges {
  protected:
   MgmtSteps() {
-    with_fault_points();
     const char* given = ::getenv("VOLDFS_SEED");
     seed_ = given ? static_cast<uint32_t>(std::stoul(given)) : std::random_device{}();
   }
 
-  Line filled(Line words) const {
-    for (std::string& word : words) {
-      const size_t n = word.empty() ? 0 : static_cast<size_t>(word.back() - '0');
-      if (word.starts_with("BRICK")) word = spec(nodes_[n], "b" + std::to_string(n));
-      if (word.starts_with("DIR")) word = nodes_[n].brick("b" + std::to_string(n));
-      if (word.starts_with("PEER")) word = nodes_[n].address;
-      if (word.starts_with("HOST")) word = "127.0.0." + std::to_string(n + 2);  // also where it has moved
-      if (word == "FILE") word = top_ + "/backup";
-    }
-    return words;
-  }
-
-  // Given again, a command that has happened says so; it is never done twice.
-  static bool happened_before(const Output& output) {
-    const std::string& said = output.code == 1 ? output.err : output.out;
-    for (const char* word : {"already", "does not exist", "is not started", "is not a peer", "There is no webhook"}) {
-      if (said.find(word) != std::string::npos) return true;
-    }
-    return false;
-  }
-  static bool happened(const Output& output) {
-    return output.code == 0 || output.code == 3 || happened_before(output);  // 3: its bricks are on their way
-  }
-  // Of an earlier try it may say so, too, and leave open what came of that.
-  static bool says_unchanged(const Output& output) {
-    return output.err.find("Nothing was changed") != std::string::npos &&
-           output.err.find("an earlier try") == std::string::npos;
-  }
-  // Who takes the place of a peer is a new machine, and the peer is lost.
-  void prepare(const Line& command) {
-    if (!command.back().starts_with("--replace=")) return;
-    const size_t fresh = command[2] == "PEER3" ? 3 : 2;
-    kill_node(nodes_[5 - fresh]);
-    if (nodes_[fresh].pid == 0) reinstall(nodes_[fresh]);
-  }
-  // A new machine that does not have the cluster's secret.
-  void make_stranger(Node& node) {
-    kill_node(node);
-    std::ofstream(node.conf() + "/secret") << kTheirSecret << "\n";
-    reinstall(node);
-  }
   void renew_stranger(const Change& change) {
     if (change.command.back().starts_with("--token=")) make_stranger(nodes_[3]);
-  }
-  void must(const Line& command) {
-    ASSERT_NO_FATAL_FAILURE(prepare(command));
-    Output last;
-    ASSERT_TRUE(eventually([&] { return happened(last = ctl(nodes_[0], filled(command))); }, 60s))
-        << command[0] << " " << command[1] << last;
   }
   void undo(const Change& change) {
     ASSERT_NO_FATAL_FAILURE(must(change.undo));
@@ -161,94 +105,6 @@ class MgmtSteps : public MgmtNodes {
     for (const auto& file : fs::directory_iterator(faults(node) + "/seen")) names.insert(file.path().filename());
     for (const std::string& name : names) fs::remove(faults(node) + "/seen/" + name);
     return names;
-  }
-
-  // The daemon itself is asked, for this is done more often than anything else here.
-  static std::string get(const Node& node, const std::string& path) {
-    const auto reply = mgmt::http_call({node.dir + "/run/voldmgmt.socket", "", 0, nullptr}, "GET", path, "", 3000);
-    return reply ? reply->body : "";
-  }
-  static bool leads(const Node& node) {
-    return get(node, "/metrics").find("\nvoldfs_mgmt_leading 1") != std::string::npos;
-  }
-  // The state as a node's daemon tells it, null while it has no majority; and what of it a command can have changed.
-  static Json state_of(const Node& node) {
-    const Json answer = Json::parse(get(node, "/v1/state"), nullptr, false);
-    return answer.is_object() && answer.at("known").at("quorum") ? answer.at("state") : Json();
-  }
-  static Json brief(const Json& state) {
-    Json brief = {{"volumes", Json::object()}, {"peers", Json::array()}, {"webhooks", state.at("webhooks")}};
-    for (const auto& [name, volume] : state.at("volumes").items())
-      brief["volumes"][name] = {volume.at("started"), volume.at("map").value("options", Json::object()),
-                                volume.at("map").at("bricks").size()};
-    std::set<std::string> peers;
-    for (const Json& peer : state.at("peers"))
-      peers.insert(peer.at("name").get<std::string>() + " " + peer.at("role").get<std::string>() + " " +
-                   peer.at("address").get<std::string>());
-    brief["peers"] = peers;
-    return brief;
-  }
-
-  // Node n is at 127.0.0.(n+2), and at 127.0.1.(n+2) when the cluster looks for it there.
-  Node& node_at(const std::string& address) {
-    Node& node = nodes_.at(std::stoul(address.substr(address.rfind('.') + 1)) - 2);
-    if (node.pid != 0 && node.address != address) {
-      kill_node(node);
-      node.address = address;
-      start_node(node);
-    }
-    return node;
-  }
-  // It writes down where its peers are a moment after it shows them.
-  static bool has_noted_peers(const Node& node, const Json& state) {
-    const Json own = Json::parse(read_text(node.state() + "/node.json"), nullptr, false);
-    const auto places = [](const Json& peers) {
-      std::set<std::string> all;
-      for (const Json& peer : peers) all.insert(peer.at("voter").dump() + peer.at("address").dump());
-      return all;
-    };
-    return own.is_object() && own.at("standing") == "member" && places(own.at("contacts")) == places(state.at("peers"));
-  }
-  // Of the nodes that are in the cluster and not lost; null: not equal yet, or not at an end. The maps that mounts and
-  // bricks are given are equal too. A node that is not in the cluster is one of its own, unless it was handed the place
-  // of a lost peer: it waits there for the command to be given again.
-  Json common_state() {
-    const Json first = state_of(nodes_[0]);
-    if (!first.is_object()) return Json();
-    std::set<const Node*> members;
-    for (const Json& peer : first.at("peers")) {
-      Node& node = node_at(peer.at("address"));
-      members.insert(&node);
-      if (ended(node)) continue;
-      if (state_of(node) != first || !has_noted_peers(node, first)) return Json();
-      for (const auto& [name, volume] : first.at("volumes").items()) {
-        if (volume.at("started") == true && volume.at("ready").size() != volume.at("owners").size()) return Json();
-        // Not !=, which is false as well of what is not there yet.
-        if (!(Json::parse(read_text(node.state() + "/maps/" + name + ".json"), nullptr, false) == volume.at("map")))
-          return Json();
-      }
-    }
-    for (Node& node : nodes_) {
-      if (members.contains(&node) || ended(node)) continue;
-      const Json identity = Json::parse(read_text(node.conf() + "/node.json"), nullptr, false);
-      if (identity.is_object() && first.at("peers").dump().find(identity.at("node").dump()) != std::string::npos)
-        continue;
-      const Json own = state_of(node);
-      if (!own.is_object() || own.at("peers").size() != 1) return Json();
-    }
-    return brief(first);
-  }
-  std::string all_say() const {
-    std::string text;
-    for (const Node& node : nodes_)
-      text += node.address + (leads(node) ? " leads: " : ": ") + get(node, "/v1/state") +
-              read_text(node.state() + "/node.json");
-    return text;
-  }
-  Json settled() {
-    Json common;
-    EXPECT_TRUE(eventually([&] { return !(common = common_state()).is_null(); }, 60s)) << all_say();
-    return common;
   }
 
   // Which steps there are, on which node: of the command given to each of them.
@@ -461,120 +317,6 @@ TEST_F(MgmtRecoverStepsFaultSlow, KilledAtManySteps_GoesOnWithWhatItKnows) {
     if (!killed) missed.push_back("0 " + steps[i].second);
   }
   expect_tried("Recover", count, std::move(missed));
-}
-
-class MgmtCommandFault : public MgmtSteps {
- protected:
-  std::string own_faults() const { return top_ + "/ctl-faults"; }
-  // voldctl with fault points of its own.
-  pid_t spawn_ctl(const Node& node, const Line& words) {
-    for (const char* part : {"/seen", "/kill"}) fs::create_directories(own_faults() + part);
-    Line arguments = {
-        "/usr/bin/env",  "VOLDFS_MGMT_FAULTS=" + own_faults(), std::string(VOLDFS_BINARY_DIR) + "/voldctl",
-        "--mode=script", "--run-dir=" + node.dir + "/run",     "--state-dir=" + node.state()};
-    arguments.insert(arguments.end(), words.begin(), words.end());
-    return spawn(arguments, top_ + "/ctl.out", top_ + "/ctl.err");
-  }
-  int end_of(pid_t pid) {
-    int status = 0;
-    ::waitpid(pid, &status, 0);
-    return status;
-  }
-};
-
-TEST_F(MgmtCommandFault, CommandKilledAtEachStep_GivenAgainSaysWhich) {
-  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
-  join_all();
-  for (const bool answered : {false, true}) {
-    SCOPED_TRACE(answered ? "answered" : "begun");
-    const Json undone = settled();
-    for (const char* part : {"/seen", "/kill"}) fs::create_directories(own_faults() + part);
-    std::ofstream(own_faults() + (answered ? "/kill/ctl.answered" : "/kill/ctl.begin")) << "";
-    const int status = end_of(spawn_ctl(nodes_[0], filled(kCreate)));
-    EXPECT_TRUE(WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL) << status;
-    EXPECT_EQ(settled() != undone, answered);
-    const Output again = ctl(nodes_[1], filled(kCreate));
-    EXPECT_EQ(again.code, answered ? 1 : 0) << again;
-    EXPECT_EQ(again.err.find("already exists") != std::string::npos, answered) << again;
-    must(kDelete);
-  }
-}
-
-// It has given up its own cluster for a place in one that never heard of it.
-TEST_F(MgmtCommandFault, ProbeCutOffForGood_NodeIsAClusterOfItsOwnAgain) {
-  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
-  arm(nodes_[0], "probe.joined");
-  EXPECT_EQ(ctl(nodes_[0], {"peer", "probe", nodes_[1].address}).code, 1);
-  ASSERT_TRUE(eventually([&] { return ended(nodes_[0]); }));
-  EXPECT_EQ(ctl(nodes_[1], {"volume", "list"}).code, 3);
-  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
-  EXPECT_TRUE(eventually(
-      [&] {
-        return ctl(nodes_[1], {"volume", "create", "vol", spec(nodes_[1], "b"), "force"}).code == 0;
-      },
-      60s));
-  EXPECT_EQ(run(nodes_[0], {"volume", "list"}), "No volumes present in cluster\n");
-}
-
-// The node has another secret until it joins, and the cluster's from then on.
-TEST_F(MgmtCommandFault, ProbeByToken_NoMajorityOrCutOff_GivenAgainTakesTheNodeIn) {
-  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
-  run(nodes_[0], {"peer", "probe", nodes_[1].address});
-  ASSERT_NO_FATAL_FAILURE(make_stranger(nodes_[2]));
-  const Line probe = {"peer", "probe", nodes_[2].address, "--token=" + kTheirSecret};
-  kill_node(nodes_[1]);
-  ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "list"}).code == 3; }));
-  const Output refused = ctl(nodes_[0], probe);
-  EXPECT_TRUE(refused.code == 1 && says_unchanged(refused)) << refused;
-  EXPECT_NE(refused.err.find("these peers do not answer: " + nodes_[1].address), std::string::npos) << refused;
-  EXPECT_EQ(ctl(nodes_[2], {"volume", "list"}).code, 0) << "it is not the cluster any more that it was";
-  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[1]));
-  arm(nodes_[0], "probe.joined");
-  ASSERT_TRUE(eventually(
-      [&] {
-        ctl(nodes_[0], probe);
-        return ended(nodes_[0]);
-      },
-      60s));
-  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
-  Output again;
-  EXPECT_TRUE(eventually([&] { return (again = ctl(nodes_[0], probe)).code == 0; }, 60s)) << again;
-}
-
-TEST_F(MgmtCommandFault, CommandInterrupted_SaysWhatItMeans) {
-  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
-  join_all();
-  create_volume("vol");
-  settled();
-  run(nodes_[0], {"backup", top_ + "/backup"});
-  const std::pair<Line, std::string> changes[] = {
-      {{"volume", "set", "vol", "user.x", "1"}, "Given again, the command says which"},
-      // Another command each time, for there may have been changes since.
-      {{"restore", top_ + "/backup"}, "Without that it goes back to the backup once more"}};
-  for (const auto& [change, meaning] : changes) {
-    SCOPED_TRACE(change[0]);
-    // A change that can be taken, and not be agreed on.
-    for (size_t i : {1, 2}) ::kill(nodes_[i].pid, SIGSTOP);
-    fs::remove_all(own_faults());
-    fs::remove(top_ + "/ctl.err");
-    const pid_t command = spawn_ctl(nodes_[0], change);
-    ASSERT_TRUE(eventually([&] { return fs::exists(own_faults() + "/seen/ctl.begin"); }));
-    ::kill(command, SIGINT);
-    const int status = end_of(command);
-    EXPECT_TRUE(WIFEXITED(status) && WEXITSTATUS(status) == 130) << status;
-    EXPECT_NE(read_text(top_ + "/ctl.err").find(meaning), std::string::npos);
-    for (size_t i : {1, 2}) ::kill(nodes_[i].pid, SIGCONT);
-    settled();
-  }
-  // As it has printed it, the command is the same one: what is changed behind it stays.
-  const std::string said = read_text(top_ + "/ctl.err");
-  const size_t id = said.find("--again=");
-  ASSERT_NE(id, std::string::npos) << said;
-  const Line again = {"restore", top_ + "/backup", said.substr(id, said.find(',', id) - id)};
-  must(again);
-  must({"volume", "set", "vol", "user.x", "1"});
-  EXPECT_EQ(run(nodes_[0], again), "restore: success: it was so already\n");
-  EXPECT_EQ(settled().at("volumes").at("vol")[1].at("user.x"), "1");
 }
 
 }  // namespace
