@@ -79,12 +79,21 @@ Result<void> op_getattr_many(Call& call) {
   return {};
 }
 
+void note_attribute_change(Call& call, const store::Object& object, uint64_t change) {
+  if (!object.directory() || change != 0) return;
+  Intent intent;
+  intent.op = static_cast<uint16_t>(wire::Op::kSetattr);
+  intent.object = object.id();
+  call.note.write(intent);
+}
+
 Result<void> op_setattr(Call& call) {
   auto body = call.request.as<wire::SetattrBody>();
   if (!body) return fail(body.error());
   auto object = find(call, body->object, body->open);
   if (!object) return fail(object.error());
   const auto caller = store::Credentials::of(call.request.header);
+  note_attribute_change(call, *object, body->change);
   if (auto done = store::set_attr(call.store, *object, *body, caller); !done) return done;
   return answer_entry(call, *object);
 }
@@ -180,6 +189,7 @@ Result<void> op_flags_set(Call& call) {
   if (!body) return fail(body.error());
   auto object = find(call, body->object, body->open);
   if (!object) return fail(object.error());
+  note_attribute_change(call, *object, body->change);
   if (auto done = store::set_flags(call.store, *object, body->attr_flags, body->change); !done) return done;
   return answer_entry(call, *object);
 }

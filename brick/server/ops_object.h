@@ -1,6 +1,7 @@
 #pragma once
 
 #include "brick/server/operation.h"
+#include "brick/store/object.h"
 
 // Operations on objects by id, handle or open number, their data and extended attributes aside.
 namespace voldfs::server {
@@ -17,5 +18,10 @@ Result<void> release_all(Call& call, std::span<const std::byte> numbers);
 Result<void> op_flags_get(Call& call);
 Result<void> op_flags_set(Call& call);
 Result<void> op_statfs(Call& call);
+
+// Call before any attribute of the object is changed; `change`: the request's. A directory's home counts a change after
+// it has made it. Killed in between, it would differ from copies that have the same count, for ever if the client has
+// died too: by this note it counts at its next start.
+void note_attribute_change(Call& call, const store::Object& object, uint64_t change);
 
 }  // namespace voldfs::server

@@ -8,6 +8,7 @@
 #include <functional>
 #include <string>
 
+#include "brick/server/ops_object.h"
 #include "brick/store/object.h"
 #include "brick/store/object_attr.h"
 #include "brick/store/store.h"
@@ -81,6 +82,7 @@ Result<void> op_setxattr(Call& call) {
   if (!object) return fail(object.error());
   const store::XattrChange change{body->change, static_cast<int>(body->flags & (XATTR_CREATE | XATTR_REPLACE)),
                                   (body->flags & wire::kXattrClearSetgid) != 0};
+  if (!(body->flags & XATTR_CREATE)) note_attribute_change(call, *object, body->change);
   if (auto done = store::set_user_xattr(call.store, *object, *name, call.request.data, change, note_xattr(call, *body));
       !done)
     return done;

@@ -234,6 +234,22 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   return Outcome::kHappened;
 }
 
+// A change of the directory may not have been counted; once more does no harm. `change`: the request's, 0 at home.
+Result<wire::DirRecord> count_change(store::Store& store, store::Directory& dir, uint64_t change) {
+  return dir.update([&](wire::DirRecord& record) -> Result<void> {
+    const bool is_home = record.role & wire::kRoleHome;
+    record.change = change == 0 && is_home ? store::next_change(store, record) : std::max(record.change, change);
+    return {};
+  });
+}
+
+// A change of a directory's attributes that can be repeated (note_attribute_change()).
+Outcome recover_attributes(store::Store& store, const Intent& intent) {
+  const auto dir = store.directories().find(intent.object);
+  const auto counted = dir ? count_change(store, **dir, 0) : fail(dir.error());
+  return counted || is_gone(counted.error()) ? Outcome::kDidNot : unknown(intent, counted.error());
+}
+
 // An attribute that was to be added (and was not there) or to be taken away (and was).
 Outcome recover_xattr(store::Store& store, const Intent& intent, wire::ReplyBuilder& reply) {
   wire::ObjectRef ref{intent.object, {}};
@@ -244,12 +260,9 @@ Outcome recover_xattr(store::Store& store, const Intent& intent, wire::ReplyBuil
   auto size = store::get_user_xattr(*object, first_name(intent), {});
   if (!size && size.error().code != ENODATA) return unknown(intent, size.error());
   if (size.has_value() != (static_cast<Op>(intent.op) == Op::kSetxattr)) return Outcome::kDidNot;
-  if (object->directory()) {  // the change may not have been counted; once more does no harm
-    auto counted = object->directory()->update([&](wire::DirRecord& record) -> Result<void> {
-      record.change = intent.offset == 0 ? record.change + 1 : std::max(record.change, intent.offset);
-      return {};
-    });
-    if (!counted) return unknown(intent, counted.error());
+  if (object->directory()) {
+    if (auto counted = count_change(store, *object->directory(), intent.offset); !counted)
+      return unknown(intent, counted.error());
   }
   auto entry = store::entry_of(store, *object);
   return entry ? happened(reply, *entry) : unknown(intent, entry.error());
@@ -270,6 +283,7 @@ Outcome recover_intent(store::Store& store, uint64_t session_id, const Intent& i
     case Op::kRename: return recover_rename(store, intent, reply);
     case Op::kLink: return recover_link(store, intent, reply);
     case Op::kWrite: return recover_append(store, intent, reply);
+    case Op::kSetattr: return recover_attributes(store, intent);
     case Op::kSetxattr:
     case Op::kRemovexattr: return recover_xattr(store, intent, reply);
     case Op::kTxnDecide:

@@ -1,6 +1,8 @@
 #include <sys/mman.h>
 #include <sys/ptrace.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 
 #include <cstring>
 #include <fstream>
@@ -207,6 +209,49 @@ TEST_F(SettleFault, CommitAndLeave_OfADirectory_CutAnywhere_CountsOnce) {
         EXPECT_EQ(0, commit(n).status);
       },
       [&](int n) { return leave(n + rounds); }, [&](int) { EXPECT_EQ(1u, subdirectories(kRootId)); });
+}
+
+// The client has died with the brick, so nothing is sent again. Copies catch up by the count alone.
+class DirectoryChangeFault : public SettleFault {
+ protected:
+  void expect_counted_if_made(const std::function<void(const wire::ObjectRef&)>& change,
+                              const std::function<bool(const std::string& path)>& is_made) {
+    bool was_cut = true;
+    for (int stop = 1; was_cut; ++stop) {
+      ASSERT_LT(stop, kStopsMax);
+      const std::string name = numbered("dir", stop);
+      const auto before = mkdir(name).body<wire::EntryBody>();
+      was_cut = killed_at(stop, [&] { change(before.object); });
+      wire::ReplyBuilder reply;
+      ASSERT_EQ(Outcome::kDidNot, settle(reply));
+      if (is_made(brick_ / name)) EXPECT_GT(lookup(name).body<wire::EntryBody>().dir.change, before.dir.change) << stop;
+      else EXPECT_TRUE(was_cut);
+    }
+  }
+};
+
+TEST_F(DirectoryChangeFault, Chmod_CutAnywhere_IsCountedIfMade) {
+  const auto set_gid_bit = [this](const wire::ObjectRef& dir) {
+    wire::SetattrBody body{};
+    body.object = dir;
+    body.valid = wire::kSetMode;
+    body.attr.mode = S_ISGID | 0770;
+    brick_.call(Op::kSetattr, body);
+  };
+  expect_counted_if_made(set_gid_bit, [](const std::string& path) {
+    struct stat found {};
+    return ::stat(path.c_str(), &found) == 0 && (found.st_mode & S_ISGID);
+  });
+}
+
+TEST_F(DirectoryChangeFault, Setxattr_CutAnywhere_IsCountedIfMade) {
+  const auto set = [this](const wire::ObjectRef& dir) {
+    wire::XattrBody body{};
+    body.object = dir;
+    brick_.call(Op::kSetxattr, body, "user.x", "1");
+  };
+  expect_counted_if_made(set,
+                         [](const std::string& path) { return ::getxattr(path.c_str(), "user.x", nullptr, 0) > 0; });
 }
 
 TEST_F(SettleFault, Link_CutAnywhere_AddsOneName) {
