@@ -425,9 +425,18 @@ Result<std::vector<Txn>> parse_txn_list(uint16_t authority, std::span<const std:
 }
 
 Result<std::vector<Txn>> transactions_at(Volume::Impl& volume, uint16_t authority, const Caller& caller) {
-  auto reply = volume.call(authority, wire::Request(wire::Op::kTxnList), caller);
-  if (!reply) return fail(reply.error());
-  return parse_txn_list(authority, reply->data);
+  std::vector<Txn> txns;
+  for (;;) {
+    const Id last = txns.empty() ? Id{} : txns.back().record.txn;
+    const auto behind = std::as_bytes(std::span(&last, txns.empty() ? 0 : 1));
+    const auto reply = volume.call(authority, wire::Request(wire::Op::kTxnList, behind), caller);
+    if (!reply) return fail(reply.error());
+    auto page = parse_txn_list(authority, reply->data);
+    if (!page) return page;
+    std::ranges::move(*page, std::back_inserter(txns));
+    if (reply->data.size() < wire::kDataMax / 2) return txns;  // another one would have fitted
+    if (txns.back().record.txn <= last) return fail(EPROTO);
+  }
 }
 
 Result<size_t> settle_at(Volume::Impl& volume, uint16_t authority, const Caller& caller) {

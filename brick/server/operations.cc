@@ -107,7 +107,7 @@ const std::vector<Operation>& table() {
       make(Op::kTxnMark, op_txn_mark, kBody<wire::MarkBody>, kName | kChanges),
       make(Op::kTxnUnmark, op_txn_unmark, kBody<wire::MarkBody>, kName | kChanges),
       make(Op::kTxnLeave, op_txn_leave, kBody<wire::MarkBody>, kName | kChanges),
-      make(Op::kTxnList, op_txn_list, kNoBody, 0),
+      make(Op::kTxnList, op_txn_list, kNoBody, kData),
       make(Op::kVolumeLock, op_volume_lock, kBody<wire::VolumeLockBody>, 0),
       make(Op::kTxnDecide, op_txn_decide, kBody<wire::TxnRecord>, kName | kName2 | kChanges),
       make(Op::kTxnRefuse, op_txn_refuse, kBody<wire::TxnRef>, 0),

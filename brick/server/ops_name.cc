@@ -26,7 +26,7 @@ void copy_name(std::string_view name, char (&into)[256], uint16_t& size) {
 Result<store::DirectoryPtr> enter(Call& call, const wire::DirRef& ref, bool reading) {
   auto dir = call.store.directories().find(ref.id);
   if (!dir && dir.error().code == wire::kDirRemoved)
-    call.reply.set_body(wire::TxnRef{call.store.directories().removal_of(ref.id), {}, {}});
+    call.reply.set_body(wire::TxnRef{call.store.directories().tombstones().removal_of(ref.id), {}, {}});
   if (!dir) return dir;
   auto admitted = (*dir)->admit(ref, reading);
   if (admitted) return dir;

@@ -136,9 +136,10 @@ Result<void> op_txn_leave(Call& call) {
 }
 
 Result<void> op_txn_list(Call& call) {
-  return store::each_txn(call.store, [&](const store::TxnValue& txn) {
-    if (call.reply.data.size() + entry_size(txn) > wire::kDataMax)
-      return false;  // those, first; the rest when they are settled
+  const auto after = wire::parse_array<Id>(call.request.data);
+  if (!after || after->size() > 1) return fail(EPROTO);
+  return store::each_txn(call.store, after->empty() ? Id{} : after->front(), [&](const store::TxnValue& txn) {
+    if (call.reply.data.size() + entry_size(txn) > wire::kDataMax) return false;
     append_entry(call.reply.data, txn);
     return true;
   });

@@ -1,6 +1,5 @@
 #include "brick/server/sessions.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
@@ -9,6 +8,7 @@
 #include <cstring>
 #include <system_error>
 
+#include "brick/base/listing.h"
 #include "brick/server/limits.h"
 #include "brick/store/open_files.h"
 #include "brick/store/store.h"
@@ -23,26 +23,6 @@ uint64_t random_session_id() {
   uint64_t id = 0;
   while (id == 0) std::memcpy(&id, Id::random().bytes.data(), sizeof id);
   return id;
-}
-
-Result<std::vector<std::string>> names_in(int dot, const char* folder) {
-  const int fd = ::openat(dot, folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (fd < 0) return fail_errno();
-  const std::unique_ptr<DIR, int (*)(DIR*)> dir(::fdopendir(fd), ::closedir);
-  if (!dir) {
-    const Error error = Error::from_errno();
-    ::close(fd);
-    return fail(error);
-  }
-  std::vector<std::string> names;
-  for (;;) {
-    errno = 0;
-    const dirent* entry = ::readdir(dir.get());  // NOLINT(concurrency-mt-unsafe): a stream of our own
-    if (entry == nullptr) break;
-    if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
-  }
-  if (errno != 0) return fail_errno();
-  return names;
 }
 
 // Of a directory whose number of subdirectories a cut operation may have left as it was.
@@ -103,6 +83,7 @@ Result<void> Sessions::load(store::Store& store) {
   const auto names = names_in(dot_, "sessions");
   if (!names) return names.error().code == ENOENT ? Result<void>{} : fail(names.error());
   for (const std::string& name : *names) {
+    if (name.starts_with('.')) continue;
     if (const auto header = SlotFile::header_of(dot_, name)) {
       // With the host's memory it may be lost that there are some.
       const bool is_known = header->boot == boot_ || !store.unclean();

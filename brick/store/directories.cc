@@ -1,6 +1,5 @@
 #include "brick/store/directories.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <openssl/sha.h>
 #include <spdlog/spdlog.h>
@@ -10,6 +9,7 @@
 #include <algorithm>
 #include <array>
 
+#include "brick/base/listing.h"
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/handle.h"
@@ -22,36 +22,10 @@ namespace voldfs::store {
 namespace {
 
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-constexpr time_t kTombstoneLife_s = 25 * 3600;  // of those that share a file, the last is up to an hour younger
-constexpr unsigned kWalkDepthMax = 2048;        // PATH_MAX / 2
-constexpr int64_t kJournal_s = 60;              // that a file system may take to write down what was done
-constexpr int kEvictionTries = 16;              // entries looked at for one that nobody holds
-constexpr off_t kCountedMax = 1 << 20;          // size of a directory whose names are counted while others wait
-
-std::string bucket_path(const Id& id) {
-  const std::string hex = id.hex();
-  return hex.substr(0, 2) + '/' + hex;
-}
-
-Result<void> make_bucket(int dir, const Id& id) {
-  if (mkdirat(dir, id.hex().substr(0, 2).c_str(), 0700) == 0 || errno == EEXIST) return {};
-  return fail_errno();
-}
-
-// A system call that makes something in the id's bucket of `dir`, which as a rule is there. What it returned; errno is
-// its own.
-template <class Call>
-int in_bucket(int dir, const Id& id, Call call) {
-  const int done = call();
-  if (done >= 0 || errno != ENOENT) return done;
-  if (!make_bucket(dir, id)) return done;
-  return call();
-}
-
-unique_fd make_and_open(int dir, const char* name) {
-  mkdirat(dir, name, 0700);  // exists, as a rule; that it does not shows in the open
-  return unique_fd(openat(dir, name, kOpenDirectory));
-}
+constexpr unsigned kWalkDepthMax = 2048;  // PATH_MAX / 2
+constexpr int64_t kJournal_s = 60;        // that a file system may take to write down what was done
+constexpr int kEvictionTries = 16;        // entries looked at for one that nobody holds
+constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are counted while others wait
 
 bool same_object(int fd1, int fd2) {
   struct stat one, two;
@@ -154,16 +128,12 @@ EntriesGuard::~EntriesGuard() {
 }
 
 Directories::Directories(int root_fd, int dot_fd, const Handles& handles, const Options& options)
-    : root_fd_(root_fd), handles_(handles), options_(options) {
-  RootScope scope;
-  index_ = make_and_open(dot_fd, "index");
-  tombs_ = make_and_open(dot_fd, "tombs");
-}
+    : root_fd_(root_fd), handles_(handles), options_(options), index_(dot_fd, "index"), tombstones_(dot_fd) {}
 
 Directories::~Directories() = default;
 
 Result<DirectoryPtr> Directories::load_root() {
-  if (!index_ || !tombs_) return fail(EIO);
+  if (!index_ || !tombstones_) return fail(EIO);
   unique_fd fd(openat(root_fd_, ".", kOpenDirectory));
   if (!fd) return fail_errno();
   std::lock_guard loading(loading_[0]);
@@ -234,8 +204,8 @@ DirectoryPtr Directories::insert(DirectoryPtr directory) {
 
 Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   char text[256];
-  const ssize_t size = readlinkat(index_.get(), bucket_path(id).c_str(), text, sizeof text);
-  if (size < 0 && errno == ENOENT) return fail(has_tombstone(id) ? wire::kDirRemoved : wire::kDirAbsent);
+  const ssize_t size = readlinkat(index_.fd(), IdFolder::path(id).c_str(), text, sizeof text);
+  if (size < 0 && errno == ENOENT) return fail(tombstones_.has(id) ? wire::kDirRemoved : wire::kDirAbsent);
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
   if (!fd && fd.error().code != ESTALE && fd.error().code != EINVAL) return fail(fd.error());
@@ -250,7 +220,7 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   // Removed while its index entry was not (a kill in between), or the number of its inode was given away. The entry
   // stays: the kernel says ESTALE of a directory that it could not read this time too.
   spdlog::warn("index_stale directory={}", id.hex());
-  return fail(has_tombstone(id) ? wire::kDirRemoved : wire::kDirAbsent);
+  return fail(tombstones_.has(id) ? wire::kDirRemoved : wire::kDirAbsent);
 }
 
 Result<DirectoryPtr> Directories::load(unique_fd fd, const Id& expected) {
@@ -282,17 +252,17 @@ bool Directories::may_be_miscounted(int fd) const {
 Result<void> Directories::write_index(const Id& id, int fd, bool may_replace) {
   auto text = handles_.index_text(fd);
   if (!text) return fail(text.error());
-  const std::string path = bucket_path(id);
-  if (in_bucket(index_.get(), id, [&] { return symlinkat(text->c_str(), index_.get(), path.c_str()); }) == 0) return {};
+  const std::string path = IdFolder::path(id);
+  if (index_.make(id, [&] { return symlinkat(text->c_str(), index_.fd(), path.c_str()); }) == 0) return {};
   if (errno != EEXIST || !may_replace) return fail_errno();
   char have[256];
-  const ssize_t size = readlinkat(index_.get(), path.c_str(), have, sizeof have);
+  const ssize_t size = readlinkat(index_.fd(), path.c_str(), have, sizeof have);
   if (size >= 0 && std::string_view(have, static_cast<size_t>(size)) == *text) return {};
   // Another directory's: replaced in one step, so that the id leads somewhere at every instant.
   const std::string fresh = path + ".new";
-  unlinkat(index_.get(), fresh.c_str(), 0);
-  if (symlinkat(text->c_str(), index_.get(), fresh.c_str()) != 0) return fail_errno();
-  if (renameat(index_.get(), fresh.c_str(), index_.get(), path.c_str()) != 0) return fail_errno();
+  unlinkat(index_.fd(), fresh.c_str(), 0);
+  if (symlinkat(text->c_str(), index_.fd(), fresh.c_str()) != 0) return fail_errno();
+  if (renameat(index_.fd(), fresh.c_str(), index_.fd(), path.c_str()) != 0) return fail_errno();
   return {};
 }
 
@@ -353,7 +323,7 @@ Result<DirectoryPtr> Directories::establish(unique_fd fd, const wire::DirRecord&
 Result<void> Directories::forget(const Id& id, bool tombstone) {
   std::lock_guard loading(loading_[IdHash{}(id) % loading_.size()]);
   // Before the entry of the index goes, so that one or the other is there at every instant.
-  const auto buried = tombstone ? make_tombstone(id) : Result<void>();
+  const auto buried = tombstone ? tombstones_.make(id) : Result<void>();
   // It has gone all the same, and who is told of an error would take it to be there.
   if (!buried) spdlog::warn("tombstone_unwritten directory={} error={}", id.hex(), buried.error().code);
   DirectoryPtr gone;
@@ -367,47 +337,7 @@ Result<void> Directories::forget(const Id& id, bool tombstone) {
     }
   }
   if (gone) gone->set_removed();
-  if (unlinkat(index_.get(), bucket_path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
-  return {};
-}
-
-bool Directories::has_tombstone(const Id& id) const {
-  return faccessat(tombs_.get(), bucket_path(id).c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0;
-}
-
-Result<void> Directories::make_tombstone(const Id& id) {
-  RootScope scope;
-  const std::string path = bucket_path(id);
-  const auto link = [&] { return linkat(tombstone_.get(), "", tombs_.get(), path.c_str(), AT_EMPTY_PATH); };
-  const auto make = [&] {
-    return openat(tombs_.get(), path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
-  };
-  std::lock_guard lock(tombstone_mutex_);
-  if (tombstone_ && (in_bucket(tombs_.get(), id, link) == 0 || errno == EEXIST)) return {};
-  // There is none, or it takes no further link: it has as many as a file may have, or none any more.
-  unique_fd fd(in_bucket(tombs_.get(), id, make));
-  if (!fd) return errno == EEXIST ? Result<void>() : fail_errno();
-  tombstone_ = std::move(fd);
-  return {};
-}
-
-void Directories::note_removal(const Id& id, const Id& txn) {
-  std::lock_guard lock(removals_mutex_);
-  removals_[removal_slot(id)] = {id, txn};
-}
-
-Id Directories::removal_of(const Id& id) const {
-  std::lock_guard lock(removals_mutex_);
-  const Removal& last = removals_[removal_slot(id)];
-  return last.directory == id ? last.txn : Id{};
-}
-
-Result<void> Directories::remove_tombstone(const Id& id, const Id& txn) {
-  std::lock_guard lock(removals_mutex_);
-  const Removal& last = removals_[removal_slot(id)];
-  const bool is_others = last.txn.is_none() || (!txn.is_none() && last.txn != txn);
-  if (last.directory == id && is_others) return fail(wire::kDirRemoved);
-  if (unlinkat(tombs_.get(), bucket_path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (unlinkat(index_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
 }
 
@@ -416,66 +346,17 @@ size_t Directories::open_count() const {
   return cache_.size();
 }
 
-namespace {
-
-// Calls `visit(name, type)` for each entry but "." and "..".
-Result<void> each_entry(int dir, const std::function<void(const char*, unsigned char)>& visit) {
-  const int own = openat(dir, ".", kOpenDirectory);
-  if (own < 0) return fail_errno();
-  std::unique_ptr<DIR, int (*)(DIR*)> stream(fdopendir(own), closedir);
-  if (!stream) {
-    close(own);
-    return fail_errno();
-  }
-  while (true) {
-    errno = 0;
-    const dirent* entry = readdir(stream.get());
-    if (!entry) break;
-    const std::string_view name = entry->d_name;
-    if (name != "." && name != "..") visit(entry->d_name, entry->d_type);
-  }
-  if (errno != 0) return fail_errno();
-  return {};
-}
-
-}  // namespace
-
 Result<std::vector<Id>> Directories::list(const Id& after, size_t max) const {
   std::vector<Id> ids;
   for (unsigned bucket = after.bytes[0]; bucket < 256 && ids.empty(); ++bucket) {
-    Id first{};
-    first.bytes[0] = static_cast<uint8_t>(bucket);
-    unique_fd fd(openat(index_.get(), first.hex().substr(0, 2).c_str(), kOpenDirectory));
-    if (!fd && errno == ENOENT) continue;
-    if (!fd) return fail_errno();
-    auto read = each_entry(fd.get(), [&](const char* name, unsigned char) {
-      if (auto id = Id::parse(name); id && *id > after) ids.push_back(*id);
-    });
-    if (!read) return fail(read.error());
+    const auto names = names_in(index_.fd(), IdFolder::bucket(static_cast<uint8_t>(bucket)).c_str());
+    if (!names && names.error().code == ENOENT) continue;
+    if (!names) return fail(names.error());
+    for (const std::string& name : *names)
+      if (const auto id = Id::parse(name); id && *id > after) ids.push_back(*id);
   }
-  std::sort(ids.begin(), ids.end());
   if (ids.size() > max) ids.resize(max);
   return ids;
-}
-
-void Directories::sweep_tombstones() {
-  Id first{};
-  first.bytes[0] = next_swept_++;
-  if (next_swept_ == 0) {
-    std::lock_guard lock(tombstone_mutex_);
-    tombstone_.reset();  // the next ones are of another age
-  }
-  const std::string bucket = first.hex().substr(0, 2);
-  const unique_fd fd(openat(tombs_.get(), bucket.c_str(), kOpenDirectory));
-  if (!fd) return;
-  const time_t oldest = time(nullptr) - kTombstoneLife_s;
-  auto swept = each_entry(fd.get(), [&](const char* name, unsigned char) {
-    struct stat stat;
-    if (fstatat(fd.get(), name, &stat, AT_SYMLINK_NOFOLLOW) != 0) return;
-    // Links come and go with the change time. A symbolic link is an older program's: an entry of the index, moved here.
-    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest) unlinkat(fd.get(), name, 0);
-  });
-  if (!swept) spdlog::warn("tombstones_unread bucket={} error={}", bucket, swept.error().code);
 }
 
 Result<void> Directories::rebuild_index() {
@@ -489,8 +370,9 @@ Result<void> Directories::index_root() { return write_index(kRootId, root_fd_); 
 Result<void> Directories::index_below(int dir, unsigned depth) {
   if (depth > kWalkDepthMax) return fail(ELOOP);
   std::vector<std::string> names;
-  auto read = each_entry(dir, [&](const char* name, unsigned char type) {
-    if (type == DT_DIR || type == DT_UNKNOWN) names.emplace_back(name);
+  auto read = each_entry(dir, ".", [&](const dirent& entry) {
+    if (entry.d_type == DT_DIR || entry.d_type == DT_UNKNOWN) names.emplace_back(entry.d_name);
+    return true;
   });
   if (!read) return read;
   for (const std::string& name : names) {

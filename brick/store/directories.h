@@ -16,6 +16,7 @@
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/fair_shared_mutex.h"
+#include "brick/store/tombstones.h"
 #include "brick/wire/types.h"
 
 namespace voldfs::store {
@@ -118,17 +119,7 @@ class Directories {
 
   // The directory is gone from the disk: removes it from cache and index. `tombstone`: its id never comes back.
   Result<void> forget(const Id& id, bool tombstone);
-  bool has_tombstone(const Id& id) const;
-  Result<void> make_tombstone(const Id& id);
-  // Call before a removal leaves a tombstone. `txn`: the transaction that may take it back; none: it is final. Only the
-  // latest removals are remembered.
-  void note_removal(const Id& id, const Id& txn);
-  Id removal_of(const Id& id) const;  // none: final, or not remembered
-  // Takes back the tombstone of a removal that was given up; `txn` none: of any. kDirRemoved: the call comes too late,
-  // after another or a final removal.
-  Result<void> remove_tombstone(const Id& id, const Id& txn);
-  // Removes tombstones older than 24 hours from the next one of 256 buckets. Called 256 times an hour, by one thread.
-  void sweep_tombstones();
+  Tombstones& tombstones() { return tombstones_; }
 
   // Reads the whole tree and writes the index anew: after a restore, when handles lead nowhere.
   Result<void> rebuild_index();
@@ -157,10 +148,6 @@ class Directories {
   DirectoryPtr insert(DirectoryPtr directory);
   Result<DirectoryPtr> open_indexed(const Id& id);
   Result<void> write_index(const Id& id, int fd, bool may_replace = true);
-  struct Removal {
-    Id directory, txn;
-  };
-  size_t removal_slot(const Id& id) const { return IdHash{}(id) % removals_.size(); }
   Result<DirectoryPtr> load(unique_fd fd, const Id& expected);
   Result<void> adopt(int fd, const Id& id, const Id& parent);
   Result<void> index_below(int dir, unsigned depth);
@@ -169,7 +156,8 @@ class Directories {
   const int root_fd_;
   const Handles& handles_;
   const Options options_;
-  unique_fd index_, tombs_;
+  const IdFolder index_;
+  Tombstones tombstones_;
   DirectoryPtr root_;                   // keeps it from being evicted
   std::array<std::mutex, 64> loading_;  // by id: outside of mutex_, held while a directory is opened
   mutable std::mutex mutex_;
@@ -177,11 +165,6 @@ class Directories {
   std::list<Id> used_;                    // guarded by mutex_; most recently used first
   std::atomic<bool> has_adopted_ = false;
   std::atomic<int64_t> miscounted_from_s_ = 0, miscounted_to_s_ = 0;  // times of change of directories; 0: none
-  std::mutex tombstone_mutex_;                                        // a leaf
-  unique_fd tombstone_;                         // guarded by tombstone_mutex_; the next ones are links of it
-  uint8_t next_swept_ = Id::random().bytes[0];  // any, for a brick that is started anew all the time
-  mutable std::mutex removals_mutex_;           // a leaf
-  std::array<Removal, 1024> removals_{};        // by id, the last one of each slot; guarded by removals_mutex_
 };
 
 }  // namespace voldfs::store

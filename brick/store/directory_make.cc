@@ -281,7 +281,7 @@ Result<wire::EntryBody> make_in_tree(Store& store, const DirectoryPtr& parent, c
   auto lock = store.name_locks().name(parent->id(), name);
   // A skeleton that was of no use to anyone is made again.
   if (parent->removed())
-    return fail(store.directories().has_tombstone(parent->id()) ? wire::kDirRemoved : wire::kDirAbsent);
+    return fail(store.directories().tombstones().has(parent->id()) ? wire::kDirRemoved : wire::kDirAbsent);
   auto only_one = store.name_locks().object(body.record.id);  // others may know it by another name
   auto here = store.directories().find_at(body.record.id, *parent, name);
   if (here) return fail(EEXIST);
@@ -304,7 +304,7 @@ Result<wire::EntryBody> materialize(Store& store, const wire::MaterializeBody& b
     auto parent = mere_backup ? Result<DirectoryPtr>(nullptr) : store.directories().find_in_tree(body.record.parent);
     // Most backups are new, and make_backup() looks for them itself.
     if (!mere_backup || name.empty() || tries != 0) {
-      if (store.directories().has_tombstone(body.record.id)) return fail(wire::kDirRemoved);
+      if (store.directories().tombstones().has(body.record.id)) return fail(wire::kDirRemoved);
       if (auto here = store.directories().find(body.record.id)) {
         // One that has missed a rename comes to its new place, which takes that its parent is here.
         if (!parent && (*here)->record().change < body.record.change) return fail(parent.error());
@@ -314,7 +314,7 @@ Result<wire::EntryBody> materialize(Store& store, const wire::MaterializeBody& b
     if (!parent) return fail(parent.error());
     auto made = mere_backup ? make_backup(store, body, name, xattrs) : make_in_tree(store, *parent, body, name, xattrs);
     if (!made && made.error().code == EEXIST) continue;
-    if (!made || !store.directories().has_tombstone(body.record.id)) return made;
+    if (!made || !store.directories().tombstones().has(body.record.id)) return made;
     // It was removed meanwhile (remove_directory()).
     if (auto here = store.directories().find(body.record.id)) {
       if (auto gone = remove_copy(store, *here); !gone) return fail(gone.error());

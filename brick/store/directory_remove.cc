@@ -1,6 +1,5 @@
 #include "brick/store/directory_remove.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
@@ -11,6 +10,7 @@
 #include <memory>
 #include <vector>
 
+#include "brick/base/listing.h"
 #include "brick/store/credentials.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
@@ -38,31 +38,16 @@ Result<bool> is_copy(const Directory& dir, const char* name) {
   return !named->has_value();
 }
 
-using Stream = std::unique_ptr<DIR, int (*)(DIR*)>;
-
-Result<Stream> open_stream(int dir) {
-  unique_fd own(openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (!own) return fail_errno();
-  Stream stream(fdopendir(own.get()), closedir);
-  if (!stream) return fail_errno();
-  static_cast<void>(own.release());
-  return stream;
-}
-
 Result<std::vector<std::string>> entries_of(const Directory& dir) {
-  auto stream = open_stream(dir.fd());
-  if (!stream) return fail(stream.error());
   std::vector<std::string> names;
-  errno = 0;
-  while (const dirent* entry = readdir(stream->get())) {
-    const std::string_view name = entry->d_name;
-    if (name == "." || name == "..") continue;
-    // The first thing that is not a directory decides; so does not a list of a million names come about.
-    if (entry->d_type != DT_DIR && entry->d_type != DT_UNKNOWN) return fail(ENOTEMPTY);
-    names.emplace_back(name);
-    errno = 0;
-  }
-  if (errno != 0) return fail_errno();
+  bool are_directories = true;
+  const auto read = each_entry(dir.fd(), ".", [&](const dirent& entry) {
+    names.emplace_back(entry.d_name);
+    are_directories = entry.d_type == DT_DIR || entry.d_type == DT_UNKNOWN;
+    return are_directories;  // the first file decides: there may be a million
+  });
+  if (!read) return fail(read.error());
+  if (!are_directories) return fail(ENOTEMPTY);
   return names;
 }
 
@@ -199,7 +184,7 @@ Result<void> commit_removal(Store& store, const DirectoryPtr& parent, const Dire
   const bool counts = is_name && met.kind == wire::EntryKind::kObject && met.object.id == body.id;
   if ((body.flags & wire::kNameIsHere) && !counts) return fail(wire::kOtherId);  // renamed since the removal began
   note.begin({.object = body.id, .counts = counts});
-  store.directories().note_removal(body.id, {});
+  store.directories().tombstones().note_removal(body.id, {});
   if (auto removed = remove_named(store, target, *parent, name, counts); !removed) return removed;
   if (auto counted = counts ? parent->count_subdirectory(-1) : Result<void>(); !counted) return counted;
   note.done();
@@ -343,15 +328,13 @@ Result<std::string> name_by_path(int dir) {
 
 // Looked for in its parent.
 Result<std::string> name_in(int parent, ino_t inode) {
-  auto stream = open_stream(parent);
-  if (!stream) return fail(stream.error());
-  errno = 0;
-  while (const dirent* entry = readdir(stream->get())) {
-    if (entry->d_ino == inode && entry->d_name != std::string_view(".") && entry->d_name != std::string_view(".."))
-      return std::string(entry->d_name);
-    errno = 0;
-  }
-  return errno != 0 ? fail_errno() : fail(ENOENT);
+  Result<std::string> name = fail(ENOENT);
+  const auto read = each_entry(parent, ".", [&](const dirent& entry) {
+    if (entry.d_ino == inode) name = entry.d_name;
+    return !name;
+  });
+  if (!read) return fail(read.error());
+  return name;
 }
 
 }  // namespace
@@ -409,13 +392,13 @@ Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const st
     body.id = *id;
   }
   if (body.id == kRootId) return fail(EBUSY);
-  if (body.phase == Phase::kMember) store.directories().note_removal(body.id, body.txn);
+  if (body.phase == Phase::kMember) store.directories().tombstones().note_removal(body.id, body.txn);
   auto target = store.directories().find(body.id);
   if (!target && body.phase == Phase::kMember && target.error().code == wire::kDirAbsent) {
-    if (auto buried = store.directories().make_tombstone(body.id); !buried) return buried;
+    if (auto buried = store.directories().tombstones().make(body.id); !buried) return buried;
     target = store.directories().find(body.id);  // perhaps it was being made: materialize() looks the other way round
   }
-  if (!target && body.phase == Phase::kCancel) return store.directories().remove_tombstone(body.id, body.txn);
+  if (!target && body.phase == Phase::kCancel) return store.directories().tombstones().take_back(body.id, body.txn);
   // Cleanup may be done twice. But of two that want to take the name away, one alone has done so.
   const bool takes_name = body.phase == Phase::kWhole || (body.flags & wire::kNameIsHere);
   if (!target && target.error().code == wire::kDirRemoved && !takes_name) return {};

@@ -1,6 +1,5 @@
 #include "brick/store/open_files.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/random.h>
@@ -8,6 +7,7 @@
 
 #include <cstring>
 
+#include "brick/base/listing.h"
 #include "brick/store/credentials.h"
 #include "brick/wire/status.h"
 
@@ -23,22 +23,11 @@ uint32_t random_start() {
 }
 
 Result<std::vector<Id>> ids_in(int dir) {
-  const int copy = ::openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (copy < 0) return fail_errno();
-  DIR* stream = ::fdopendir(copy);
-  if (!stream) {
-    ::close(copy);
-    return fail_errno();
-  }
+  const auto names = names_in(dir);
+  if (!names) return fail(names.error());
   std::vector<Id> ids;
-  errno = 0;
-  while (const dirent* entry = ::readdir(stream)) {
-    if (auto id = Id::parse(entry->d_name)) ids.push_back(*id);
-    errno = 0;
-  }
-  const int error = errno;
-  ::closedir(stream);
-  if (error) return fail(error);
+  for (const std::string& name : *names)
+    if (const auto id = Id::parse(name)) ids.push_back(*id);
   return ids;
 }
 

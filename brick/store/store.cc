@@ -390,7 +390,7 @@ bool Store::may_have_lost(int64_t made_s) const {
 
 void Store::age() {
   if (impl_->unclean || impl_->owes_scrub) return;
-  directories().sweep_tombstones();
+  directories().tombstones().sweep();
   if (++impl_->ages % kAgesAnHour != 0) return;
   RootScope scope;
   if (utimensat(impl_->dot.get(), "state", nullptr, AT_SYMLINK_NOFOLLOW) != 0)

@@ -1,6 +1,5 @@
 #include "brick/store/store_init.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/random.h>
@@ -18,6 +17,7 @@
 #include <vector>
 
 #include "brick/base/former_use.h"
+#include "brick/base/listing.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/boot.h"
 #include "brick/store/credentials.h"
@@ -38,21 +38,6 @@ constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 constexpr size_t kKeySize = 32;
 
 // The names in a directory, "." and ".." aside.
-Result<std::vector<std::string>> names_in(int dir) {
-  const int own = openat(dir, ".", kOpenDirectory);
-  if (own < 0) return fail_errno();
-  std::unique_ptr<DIR, int (*)(DIR*)> stream(fdopendir(own), closedir);
-  if (!stream) return fail_errno();
-  std::vector<std::string> names;
-  errno = 0;
-  while (const dirent* entry = readdir(stream.get())) {
-    const std::string_view name = entry->d_name;
-    if (name != "." && name != "..") names.emplace_back(name);
-    errno = 0;
-  }
-  if (errno != 0) return fail_errno();
-  return names;
-}
 
 uint16_t next_ordinal(const MapDocument& map, uint16_t after) {
   for (const auto& brick : map.bricks) {

@@ -1,12 +1,12 @@
 #include "brick/store/subdirectories.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 
 #include <array>
 #include <memory>
 
+#include "brick/base/listing.h"
 #include "brick/store/attr.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/names_entry.h"
@@ -43,24 +43,17 @@ Result<bool> is_stub_of_directory(int dir, const char* name) {
 }  // namespace
 
 Result<void> recount_subdirectories(Directory& dir) {
-  const int own = openat(dir.fd(), ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (own < 0) return fail_errno();
-  std::unique_ptr<DIR, int (*)(DIR*)> stream(fdopendir(own), closedir);
-  if (!stream) return fail_errno();
   uint32_t count = 0;
-  for (;;) {
-    errno = 0;
-    const dirent* entry = readdir(stream.get());
-    if (!entry) break;
-    const std::string_view name = entry->d_name;
-    if (name == "." || name == ".." || !check_known_name(dir, name)) continue;
-    if (entry->d_type != DT_DIR && entry->d_type != DT_REG) continue;
-    auto leads = entry->d_type == DT_DIR ? is_name_of_directory(dir, entry->d_name)
-                                         : is_stub_of_directory(dir.fd(), entry->d_name);
-    if (!leads) return fail(leads.error());
-    count += *leads ? 1 : 0;
-  }
-  if (errno != 0) return fail_errno();
+  Result<bool> leads = false;
+  const auto read = each_entry(dir.fd(), ".", [&](const dirent& entry) {
+    if (!check_known_name(dir, entry.d_name) || (entry.d_type != DT_DIR && entry.d_type != DT_REG)) return true;
+    leads =
+        entry.d_type == DT_DIR ? is_name_of_directory(dir, entry.d_name) : is_stub_of_directory(dir.fd(), entry.d_name);
+    if (leads && *leads) ++count;
+    return leads.has_value();
+  });
+  if (!read) return read;
+  if (!leads) return fail(leads.error());
   auto updated = dir.update([&](wire::DirRecord& record) -> Result<void> {
     if (record.subdirectories != count)
       spdlog::info("subdirectories_counted dir={} were={} are={}", record.id.hex(), record.subdirectories, count);

@@ -206,7 +206,7 @@ Result<DirectoryPtr> check_new(Store& store, const TxnValue& txn) {
 
 // Records the transaction as prepared, under its lock. If that is repeated, returns the record that is there.
 Result<TxnValue> record_txn(Store& store, const TxnValue& txn) {
-  if (store.directories().has_tombstone(txn.record.txn)) return fail(wire::kTxnDecided);  // refuse_txn()
+  if (store.directories().tombstones().has(txn.record.txn)) return fail(wire::kTxnDecided);  // refuse_txn()
   wire::Link link = txn.record.object;
   link.state = wire::LinkState::kPending;
   link.txn = txn.record.txn;
@@ -280,7 +280,7 @@ Result<void> refuse_txn(Store& store, const Id& txn) {
   auto known = read_txn(store, txn);
   if (known) return fail(wire::kTxnDecided);
   if (known.error().code != wire::kTxnUnknown) return fail(known.error());
-  return store.directories().make_tombstone(txn);
+  return store.directories().tombstones().make(txn);
 }
 
 Result<TxnValue> complete_commit(Store& store, const Id& id) {

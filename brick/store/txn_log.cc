@@ -1,6 +1,5 @@
 #include "brick/store/txn_log.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
@@ -10,6 +9,7 @@
 #include <array>
 #include <memory>
 
+#include "brick/base/listing.h"
 #include "brick/store/credentials.h"
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
@@ -48,21 +48,6 @@ Result<TxnValue> with_state(int dir, TxnValue txn) {
   const bool prepared = has_prepared_stub(dir, txn.record.txn);
   txn.record.state = prepared ? wire::TxnState::kPrepared : wire::TxnState::kCommitted;
   return txn;
-}
-
-Result<std::vector<std::string>> names_in(int dir) {
-  const int own = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (own < 0) return fail_errno();
-  std::unique_ptr<DIR, int (*)(DIR*)> stream(fdopendir(own), closedir);
-  if (!stream) return fail_errno();
-  std::vector<std::string> names;
-  errno = 0;
-  while (const dirent* entry = readdir(stream.get())) {
-    if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
-    errno = 0;
-  }
-  if (errno != 0) return fail_errno();
-  return names;
 }
 
 }  // namespace
@@ -136,12 +121,12 @@ Result<void> remove_record(const Store& store, const Id& txn) {
   return {};
 }
 
-Result<void> each_txn(const Store& store, const std::function<bool(const TxnValue&)>& visit) {
+Result<void> each_txn(const Store& store, const Id& after, const std::function<bool(const TxnValue&)>& visit) {
   auto names = names_in(store.txn());
   if (!names) return fail(names.error());
   for (const std::string& name : *names) {
     auto id = Id::parse(name);
-    if (!id) continue;
+    if (!id || *id <= after) continue;
     auto txn = read_txn(store, *id);
     if (!txn && txn.error().code == wire::kTxnUnknown) continue;  // finished meanwhile
     if (!txn) return fail(txn.error());

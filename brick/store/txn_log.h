@@ -23,8 +23,8 @@ Result<void> remove_record(const Store& store, const Id& txn);
 
 std::string stub_name(const Id& txn);
 
-// All records. `visit` returns false to stop.
-Result<void> each_txn(const Store& store, const std::function<bool(const TxnValue&)>& visit);
+// The records whose id is above `after`, in the order of their ids. `visit` returns false to stop.
+Result<void> each_txn(const Store& store, const Id& after, const std::function<bool(const TxnValue&)>& visit);
 
 // Whether a record is older than that, by the brick's clock.
 bool has_older_txn(const Store& store, uint32_t age_ms);

@@ -84,7 +84,7 @@ enum class Op : uint16_t {
   kTxnMark = 101,     // MarkBody; name; at the old name's authority: the name is leaving
   kTxnUnmark = 102,   // MarkBody; name; after an abort
   kTxnLeave = 103,    // MarkBody; name; after a commit: the old name's entry goes
-  kTxnList = 104,     // -> data: TxnRecord, u16 sizes of the names, u32 0, the names, zeros to 8; repeated
+  kTxnList = 104,     // data: nothing, or the Id to go on behind -> data: records with their names (WIRE.md)
   kVolumeLock = 105,  // VolumeLockBody; at the root's home: serializes renames of directories between parents
   kTxnDecide = 106,   // TxnRecord; name, name2: prepares and commits, or leaves nothing -> TxnRecord; name, name2
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one

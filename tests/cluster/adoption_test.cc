@@ -24,9 +24,6 @@ namespace voldfs::test {
 namespace {
 
 namespace fs = std::filesystem;
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class Adoption : public testing::Test {
  protected:

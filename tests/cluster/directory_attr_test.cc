@@ -14,10 +14,7 @@
 namespace voldfs::test {
 namespace {
 
-const dht::Caller kRoot{};
 constexpr int64_t kLongAgo = 1'000'000'000;
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class DirectoryAttrFault : public testing::TestWithParam<uint16_t> {
  protected:

@@ -13,10 +13,6 @@
 namespace voldfs::test {
 namespace {
 
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 using Bricks = std::multiset<uint16_t>;
 
 // What a mount sends kFsync for.

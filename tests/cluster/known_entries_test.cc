@@ -18,9 +18,6 @@ namespace {
 
 constexpr int kDeadlineMs = 20'000;
 constexpr uint32_t kLeaseMs = 10'000;
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class KnownEntries : public testing::Test {
  protected:

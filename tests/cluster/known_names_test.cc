@@ -8,10 +8,6 @@
 namespace voldfs::test {
 namespace {
 
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 class KnownNames : public testing::TestWithParam<size_t> {
  protected:
   Cluster cluster_{Cluster::Options{.bricks = GetParam()}};

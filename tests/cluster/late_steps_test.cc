@@ -2,6 +2,7 @@
 #include <linux/fs.h>
 #include <sys/xattr.h>
 
+#include <algorithm>
 #include <atomic>
 #include <filesystem>
 #include <fstream>
@@ -109,6 +110,30 @@ TEST_F(LateStepsFault, Settle_OverARestartOfTheBrick_LeavesTheFileThatHasItsOldN
   TreeMount other(cluster_);
   EXPECT_TRUE(matches(other.tree(), {{a_, id}})) << text(other.tree());
   EXPECT_EQ(cluster_.check(), "");
+}
+
+// Cleanups conclude from this list that no transaction is about a name.
+TEST_F(LateStepsFault, MoreTransactionsThanAReplyHolds_AllAreListed) {
+  dht::Volume::Impl& volume = mount_.volume->impl();
+  const std::string name(wire::kNameMax, 'n');
+  wire::TxnRecord record{};
+  record.from = {kRootId, volume.brick_id(2)};
+  record.to = {kRootId, volume.brick_id(1)};
+  record.object.brick = volume.brick_id(2);
+  record.object.object = Id::random();
+  record.object.type = wire::ObjectType::kFile;
+  record.kind = wire::TxnKind::kRename;
+  record.state = wire::TxnState::kPrepared;
+  std::vector<Id> prepared, listed;
+  while (prepared.size() * (sizeof record + 2 * name.size()) <= wire::kDataMax) {
+    record.txn = prepared.emplace_back(Id::random());
+    ASSERT_EQ(code(volume.call(1, wire::Request(wire::Op::kTxnPrepare, record, name, name), kRoot)), 0);
+  }
+  const auto txns = dht::transactions_at(volume, 1, kRoot);
+  ASSERT_EQ(code(txns), 0);
+  for (const dht::Txn& txn : *txns) listed.push_back(txn.record.txn);
+  std::ranges::sort(prepared);
+  EXPECT_EQ(listed, prepared);
 }
 
 // The brick was down when the record was to be forgotten, and the name has moved on: the one who finds the record later

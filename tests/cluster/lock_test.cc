@@ -18,10 +18,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr int kDeadlineMs = 30'000;
-const dht::Caller kRoot{};
 using Request = dht::Volume::LockRequest;
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class LocksFault : public testing::Test {
  protected:

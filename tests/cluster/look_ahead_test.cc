@@ -14,9 +14,6 @@ namespace voldfs::test {
 namespace {
 
 constexpr int kDeadlineMs = 10'000;
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class LookAhead : public testing::Test {
  protected:

@@ -21,10 +21,7 @@ namespace voldfs::test {
 namespace {
 
 namespace fs = std::filesystem;
-const dht::Caller kRoot{};
 constexpr int kDeadlineMs = 10'000;
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class MaintenanceFault : public testing::Test {
  protected:

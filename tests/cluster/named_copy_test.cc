@@ -16,10 +16,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 class NamedCopy : public testing::Test {
  protected:
   dht::NodePtr make_dir(const dht::NodePtr& parent, const std::string& name) {

@@ -27,10 +27,7 @@
 namespace voldfs::test {
 
 namespace fs = std::filesystem;
-inline const dht::Caller kRoot{};
 inline constexpr int kDeadlineMs = 10'000;
-
-inline int code(const auto& result) { return result ? 0 : result.error().code; }
 
 class PowerLossFault : public testing::Test {
  public:

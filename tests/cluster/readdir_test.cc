@@ -14,10 +14,6 @@
 namespace voldfs::test {
 namespace {
 
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 Id make_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
   auto made = volume.create(dir, name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
   EXPECT_EQ(code(made), 0) << name;

@@ -13,10 +13,6 @@
 namespace voldfs::test {
 namespace {
 
-const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 struct Mount {
   explicit Mount(Cluster& cluster) : volume(cluster.mount()), root(volume->root()) {}
 

@@ -14,6 +14,11 @@
 
 namespace voldfs::test {
 
+inline const dht::Caller kRoot{};
+
+// The error of a Result; 0: none.
+int code(const auto& result) { return result ? 0 : result.error().code; }
+
 // A volume of several bricks and any number of mounts of it, in the test's process: real servers on kernel-chosen ports
 // of 127.0.0.1, bricks in a private directory that goes with the cluster. One thread.
 class Cluster {

@@ -11,10 +11,6 @@
 // Operations of several steps on a small tree, for tests that break them off at each step.
 namespace voldfs::test {
 
-inline const dht::Caller kRoot{};
-
-int code(const auto& result) { return result ? 0 : result.error().code; }
-
 // Path to id; none: whatever id it may have.
 using Tree = std::map<std::string, Id>;
 

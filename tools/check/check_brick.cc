@@ -7,6 +7,7 @@
 #include <climits>
 #include <map>
 
+#include "brick/base/listing.h"
 #include "brick/store/handle.h"
 #include "brick/store/xattr.h"
 
@@ -174,7 +175,7 @@ class BrickCheck {
   }
 
   void leftovers() {
-    if (auto names = list_names(scan_.dot.get(), "tmp"); names && !names->empty()) {
+    if (auto names = names_in(scan_.dot.get(), "tmp"); names && !names->empty()) {
       find(Severity::kPending, "tmp", "/.voldfs/tmp", "is not empty: something was being built");
     }
     for (const Id& id : scan_.transactions) {
@@ -225,9 +226,9 @@ std::vector<IndexEntry> compare_index(const BrickScan& scan) {
   const std::array<uint8_t, 16> no_key{};  // the index has no MACs
   const store::Handles handles(scan.root.get(), no_key);
   std::map<Id, IndexEntry> entries;
-  if (auto shards = list_names(scan.dot.get(), "index")) {
+  if (auto shards = names_in(scan.dot.get(), "index")) {
     for (const std::string& shard : *shards) {
-      auto names = list_names(scan.dot.get(), ("index/" + shard).c_str());
+      auto names = names_in(scan.dot.get(), ("index/" + shard).c_str());
       for (size_t i = 0; names && i < names->size(); ++i) {
         auto id = Id::parse((*names)[i]);
         if (id) entries[*id] = {*id, read_target(scan.dot.get(), *id), {}};

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "brick/base/listing.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/xattr.h"
 #include "tools/check/names.h"
@@ -325,7 +326,7 @@ Explained<Findings> export_files(const std::vector<std::unique_ptr<BrickScan>>& 
   }
   unique_fd fd(::open(target.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!fd) return explain(target + " cannot be opened: " + std::strerror(errno) + ".");
-  auto names = list_names(fd.get(), ".");
+  auto names = names_in(fd.get(), ".");
   if (!names || !names->empty()) return explain(target + " is not empty: give a new directory.");
   return Export(scans, map, fd.get()).run();
 }

@@ -1,6 +1,5 @@
 #include "tools/check/scan.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>
@@ -10,6 +9,7 @@
 #include <cstring>
 #include <functional>
 
+#include "brick/base/listing.h"
 #include "brick/store/boot.h"
 #include "brick/store/handle.h"
 #include "brick/store/named_copy.h"
@@ -64,7 +64,7 @@ class Walk {
   // What lies in .voldfs/parked: directories there are found by id, and so is what is in them.
   void parked() {
     unique_fd fd(::openat(scan_.dot.get(), "parked", kOpenDirectory));
-    auto names = fd ? list_names(fd.get(), ".") : fail_errno();
+    auto names = fd ? names_in(fd.get(), ".") : fail_errno();
     if (!names) return scan_.find_unreadable("/.voldfs/parked", "cannot be listed");
     scan_.parked.path_in_dot = "parked";
     for (const std::string& name : *names) {
@@ -77,12 +77,12 @@ class Walk {
   // Directories that the brick is the backup of and nothing else.
   void backups() {
     const int dot = scan_.dot.get();
-    auto buckets = list_names(dot, "backup");
+    auto buckets = names_in(dot, "backup");
     if (!buckets && buckets.error().code == ENOENT) return;  // it was never served
     if (!buckets) return scan_.find_unreadable("/.voldfs/backup", "cannot be listed");
     for (const std::string& bucket : *buckets) {
       const std::string path = "backup/" + bucket;
-      auto names = list_names(dot, path.c_str());
+      auto names = names_in(dot, path.c_str());
       if (!names) scan_.find_unreadable("/.voldfs/" + path, "cannot be listed");
       else
         for (const std::string& name : *names) outside(path + "/" + name);
@@ -117,7 +117,7 @@ class Walk {
   }
 
   void read_directory(ScannedDirectory& directory, int fd, unsigned depth) {
-    auto names = list_names(fd, ".");
+    auto names = names_in(fd, ".");
     if (!names || depth > kDepthMax) {
       scan_.find_unreadable(directory.path(), "cannot be listed");
       return;
@@ -210,12 +210,12 @@ std::vector<Id> ids_of(const std::vector<std::string>& names) {
 
 void read_folders(BrickScan& scan) {
   const int dot = scan.dot.get();
-  if (auto names = list_names(dot, "open")) scan.open = ids_of(*names);
-  if (auto names = list_names(dot, "txn")) scan.transactions = ids_of(*names);
-  auto shards = list_names(dot, "tombs");
+  if (auto names = names_in(dot, "open")) scan.open = ids_of(*names);
+  if (auto names = names_in(dot, "txn")) scan.transactions = ids_of(*names);
+  auto shards = names_in(dot, "tombs");
   if (!shards) return;
   for (const std::string& shard : *shards) {
-    auto names = list_names(dot, ("tombs/" + shard).c_str());
+    auto names = names_in(dot, ("tombs/" + shard).c_str());
     if (!names) continue;
     const auto ids = ids_of(*names);
     scan.tombs.insert(scan.tombs.end(), ids.begin(), ids.end());
@@ -299,26 +299,6 @@ Result<unique_fd> open_below(int root, std::string_view path, bool make) {
   }
   if (!at) return fail_errno();
   return at;
-}
-
-Result<std::vector<std::string>> list_names(int dir, const char* folder) {
-  const int fd = ::openat(dir, folder, kOpenDirectory);
-  if (fd < 0) return fail_errno();
-  std::unique_ptr<DIR, int (*)(DIR*)> stream(::fdopendir(fd), ::closedir);
-  if (!stream) {
-    ::close(fd);
-    return fail_errno();
-  }
-  std::vector<std::string> names;
-  errno = 0;
-  while (const dirent* entry = ::readdir(stream.get())) {
-    const std::string_view name = entry->d_name;
-    if (name != "." && name != "..") names.emplace_back(name);
-    errno = 0;
-  }
-  if (errno != 0) return fail_errno();
-  std::sort(names.begin(), names.end());  // findings come in the same order each time
-  return names;
 }
 
 Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path) {

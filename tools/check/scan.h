@@ -93,7 +93,4 @@ Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path);
 // `make`: what is missing.
 Result<unique_fd> open_below(int root, std::string_view path, bool make);
 
-// The names in a directory, "." and ".." aside.
-Result<std::vector<std::string>> list_names(int dir, const char* folder);
-
 }  // namespace voldfs::check

@@ -228,7 +228,7 @@ TEST_F(OpsDirectory, Tombstones_GoAfterADay) {
     return tombstone(id);
   };
   const auto sweep_for_an_hour = [&] {
-    for (int i = 0; i < 256; ++i) brick_.store().directories().sweep_tombstones();
+    for (int i = 0; i < 256; ++i) brick_.store().directories().tombstones().sweep();
   };
   sweep_for_an_hour();
   const std::string old = removed(), as_old = removed();

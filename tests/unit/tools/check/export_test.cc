@@ -2,6 +2,7 @@
 
 #include <sys/mount.h>
 
+#include "brick/base/listing.h"
 #include "tests/unit/tools/check/checked_volume.h"
 
 namespace voldfs::check {
@@ -40,11 +41,11 @@ TEST_F(ExportTest, HasThePlainFilesAndNothingElse) {
   ASSERT_TRUE(findings.has_value()) << findings.error();
   EXPECT_TRUE(findings->empty()) << to_text(*findings);
 
-  const auto names = *list_names(AT_FDCWD, (copy + "/d").c_str());
+  const auto names = *names_in(AT_FDCWD, (copy + "/d").c_str());
   std::vector<std::string> expected{home_file_, other_file_, stubbed_, "link", "hard"};
   std::sort(expected.begin(), expected.end());
   EXPECT_EQ(expected, names);
-  EXPECT_EQ(1u, list_names(AT_FDCWD, copy.c_str())->size());
+  EXPECT_EQ(1u, names_in(AT_FDCWD, copy.c_str())->size());
   struct stat file {};
   struct stat hard {};
   struct stat sparse {};
@@ -171,7 +172,7 @@ TEST_F(ExportTest, ToAFullDisk_LeavesNoFileWithoutItsData) {
   const std::string copy = make_disk("size=1m") + "/copy";
   make_file(at_home_ + home_file_, std::string(3 << 20, 'a'));
   auto findings = export_files(scan(), map_, copy);
-  const auto names = list_names(AT_FDCWD, (copy + "/d").c_str());
+  const auto names = names_in(AT_FDCWD, (copy + "/d").c_str());
   ASSERT_TRUE(findings.has_value()) << findings.error();
   EXPECT_FALSE(is_clean(*findings, false));
   ASSERT_TRUE(names.has_value());
