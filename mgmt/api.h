@@ -8,6 +8,7 @@
 #include "mgmt/http.h"
 #include "mgmt/node.h"
 #include "mgmt/reconciler.h"
+#include "mgmt/single_flight.h"
 
 namespace voldfs::mgmt {
 
@@ -107,6 +108,8 @@ class Api {
   const std::string version_;
   static constexpr int kChangesMax = 4;  // at once; each may need threads of other nodes to go on
   std::counting_semaphore<kChangesMax> changes_{kChangesMax};
+  // status() as JSON, by the state that was current when it was asked for.
+  SingleFlight<std::pair<std::shared_ptr<const ClusterState>, Only>, std::string> statuses_;
 };
 
 }  // namespace voldfs::mgmt

@@ -127,7 +127,7 @@ HttpReply Api::get_state(const HttpRequest& request, const Arguments&) {
 }
 HttpReply Api::get_status(const HttpRequest& request, const Arguments&) {
   const auto only = only_of(request);
-  const std::string live = status(only).dump();
+  const std::string live = statuses_.run({node_.state(), only}, [&] { return status(only).dump(); }).get();
   return {200, "{\"known\":" + known().dump() + ",\"state\":" + node_.state()->public_text(only) +
                    ",\"status\":" + live + "}\n"};
 }

@@ -73,6 +73,16 @@ class UnixListener : public httplib::Server {
   }
 };
 
+// cpp-httplib listens with a backlog of 5. Whoever finds that full tries again a second later, and by then this node
+// has been taken for silent.
+class TlsListener : public httplib::SSLServer {
+ public:
+  using SSLServer::SSLServer;
+  bool bind_tcp(const std::string& address, uint16_t port) {
+    return bind_to_port(address.c_str(), port) && ::listen(svr_sock_, kThreads) == 0;
+  }
+};
+
 class UnixClient : public httplib::ClientImpl {
  public:
   explicit UnixClient(std::string path) : ClientImpl("localhost", 80), path_(std::move(path)) {}
@@ -251,16 +261,18 @@ Explained<std::unique_ptr<HttpServer>> HttpServer::on_tcp(const std::string& add
   impl->handler = std::move(handler);
   impl->credentials = std::move(credentials);
   impl->tls = [made = impl.get()] { return made->credentials().tls; };
-  impl->server = std::make_unique<httplib::SSLServer>([&](SSL_CTX& context) {
+  auto listener = std::make_unique<TlsListener>([&](SSL_CTX& context) {
     Tls::listening(&context, impl->tls);
     SSL_CTX_set_app_data(&context, &impl->strangers);
     ::SSL_CTX_set_info_callback(&context, watch);
     ::SSL_CTX_set_msg_callback(&context, count);
     return true;
   });
+  TlsListener& server = *listener;
+  impl->server = std::move(listener);
   impl->set_up();
-  impl->server->set_socket_options(set_options);
-  if (!impl->server->bind_to_port(address.c_str(), port))
+  server.set_socket_options(set_options);
+  if (!server.bind_tcp(address, port))
     return explain("Could not listen on " + address + ":" + std::to_string(port) +
                    ": the address is not of this machine, or another program has the port.");
   impl->run();

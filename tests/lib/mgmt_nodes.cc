@@ -115,6 +115,13 @@ void MgmtNodes::start_node(Node& node) {
       60s));
 }
 
+void MgmtNodes::freeze(const Node& node) {
+  ASSERT_NE(node.pid, 0);
+  ::kill(node.pid, SIGSTOP);
+  siginfo_t info;
+  EXPECT_EQ(::waitid(P_PID, static_cast<id_t>(node.pid), &info, WSTOPPED | WEXITED | WNOWAIT), 0);
+}
+
 void MgmtNodes::kill_node(Node& node) {
   if (node.pid == 0) return;
   ::kill(node.pid, SIGKILL);

@@ -40,10 +40,11 @@ class MgmtNodes : public testing::Test {
 
   void add_nodes(size_t n);
   void join_all();
-  void start_node(Node& node);    // and waits until it answers, or a fault point has killed it
-  void kill_node(Node& node);     // -9
-  void reinstall(Node& node);     // a new machine, with the cluster's secret and the disks of the bricks
-  static bool ended(Node& node);  // whether the daemon has ended by itself
+  void start_node(Node& node);           // and waits until it answers, or a fault point has killed it
+  static void freeze(const Node& node);  // SIGSTOP; returns when all of its threads stand still
+  void kill_node(Node& node);            // -9
+  void reinstall(Node& node);            // a new machine, with the cluster's secret and the disks of the bricks
+  static bool ended(Node& node);         // whether the daemon has ended by itself
 
   // For the daemons that are started from now on: a further flag. wrap_, set before add_nodes(): the command that runs
   // a node's daemon.

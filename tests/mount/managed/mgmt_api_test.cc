@@ -1,6 +1,8 @@
 #include <algorithm>
 #include <fstream>
 
+#include "brick/base/ports.h"
+#include "mgmt/address.h"
 #include "mgmt/api.h"
 #include "mgmt/secret.h"
 #include "tests/lib/https.h"
@@ -212,6 +214,13 @@ TEST_F(MgmtApiTest, Tcp_OnlyReadsAndOnlyWithTheToken) {
     if (route.access != mgmt::Api::Access::kRead) EXPECT_EQ(with_token, 403);
     else EXPECT_TRUE(with_token == 200 || with_token == 404) << with_token;
   }
+}
+
+// As when all peers of a large cluster ask at once.
+TEST_F(MgmtApiTest, Connections_ManyBeforeTheFirstIsAccepted_NoneIsDropped) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  freeze(nodes_[0]);
+  for (int i = 0; i < 64; ++i) ASSERT_TRUE(mgmt::can_connect(nodes_[0].address, kApiPort, 10'000)) << i;
 }
 
 // As while bricks or peers are silent. A read takes no lock that a change waits for, and there is a thread left.

@@ -114,7 +114,7 @@ TEST_F(MgmtCommandFault, CommandInterrupted_SaysWhatItMeans) {
   for (const auto& [change, meaning] : changes) {
     SCOPED_TRACE(change[0]);
     // A change that can be taken, and not be agreed on.
-    for (size_t i : {1, 2}) ::kill(nodes_[i].pid, SIGSTOP);
+    for (size_t i : {1, 2}) freeze(nodes_[i]);
     fs::remove_all(own_faults());
     fs::remove(top_ + "/ctl.err");
     const pid_t command = spawn_ctl(nodes_[0], change);

@@ -113,7 +113,7 @@ TEST_F(MgmtPlacesFault, StandbyIsAwayWhileTheVotersMove_FindsThemByAnyPeerThatIt
   for (const bool frozen : {false, true}) {
     SCOPED_TRACE(frozen ? "frozen" : "restarted");
     const std::string value = frozen ? "frozen" : "restarted";
-    if (frozen) ::kill(standby.pid, SIGSTOP);
+    if (frozen) freeze(standby);
     else kill_node(standby);
     for (size_t i : {0, 1}) {
       const std::string now = (frozen ? "127.0.0." : "127.0.1.") + std::to_string(i + 2);

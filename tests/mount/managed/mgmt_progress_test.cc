@@ -63,7 +63,7 @@ TEST_F(MgmtProgress, BrickStart_ProcessHangs_IsSaidOnATerminalAlone) {
   const std::string path = node.brick("vol-brick");
   const pid_t brick = brick_pid(path);
   ASSERT_NE(brick, 0);
-  ::kill(node.pid, SIGSTOP), ::kill(brick, SIGSTOP);
+  freeze(node), ::kill(brick, SIGSTOP);
   const std::string person = top_ + "/person", program = top_ + "/program", json = top_ + "/json";
   const std::string verb = "brick start " + path + " --conf-dir=" + node.conf();
   const pid_t silent = on_terminal(node, "--mode=script " + verb, program),
@@ -92,7 +92,7 @@ TEST_F(MgmtProgress, Status_IsColouredOnATerminalAlone) {
 
 TEST_F(MgmtProgress, Probe_NodeTakesLong_IsSaid) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(2));
-  ::kill(nodes_[1].pid, SIGSTOP);
+  freeze(nodes_[1]);
   const std::string shown = top_ + "/shown";
   const pid_t probing = on_terminal(nodes_[0], "peer probe " + nodes_[1].address, shown);
   EXPECT_TRUE(eventually([&] { return has(shown, "peer probe: " + nodes_[1].address + " is being asked"); }))

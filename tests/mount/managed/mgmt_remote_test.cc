@@ -114,7 +114,7 @@ TEST_F(MgmtRemote, WhatIsInTheWay_IsSaid) {
   EXPECT_TRUE(has(trouble(host, "stranger"), host + " is a node of another cluster"));
   EXPECT_TRUE(has(trouble(host, "nothing"), "takes the cluster's secret"));
   EXPECT_FALSE(fs::exists(top_ + "/nothing/secret")) << "none is made";
-  ::kill(nodes_[0].pid, SIGSTOP);
+  freeze(nodes_[0]);
   EXPECT_TRUE(has(trouble(host), host + " does not answer."));
   ::kill(nodes_[0].pid, SIGCONT);
   const Output local = ask(host, {"brick", "start", "/x"});

@@ -112,7 +112,7 @@ TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
   EXPECT_TRUE(has(run(nodes_[1], {"volume", "status", "vol", "tasks"}), "no active volume tasks"));
   EXPECT_EQ(ctl(nodes_[1], {"volume", "status", "vol", "nonsense"}).code, 2);
   // The other node's daemon hangs or is dead, then this one's, then both are dead; the bricks are not, and say so.
-  ::kill(nodes_[1].pid, SIGSTOP);
+  freeze(nodes_[1]);
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
   kill_node(nodes_[1]);
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
@@ -120,7 +120,7 @@ TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
     return has(ctl(nodes_[0], {"volume", "info", "other"}).err,
                "Volume other does not exist, as far as is known here. This node has no contact with a majority");
   }));
-  ::kill(nodes_[0].pid, SIGSTOP);
+  freeze(nodes_[0]);
   // More than its socket lets wait. Those who have given up wait there too.
   for (int i = 0; i < 70; ++i)
     EXPECT_FALSE(mgmt::http_call({nodes_[0].dir + "/run/voldmgmt.socket", "", 0, nullptr}, "GET", "/healthz", "", 1));
