@@ -1,7 +1,6 @@
 #include "mgmt/api.h"
 
 #include <spdlog/spdlog.h>
-#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <future>
@@ -10,6 +9,7 @@
 #include "mgmt/backup.h"
 #include "mgmt/brick_link.h"
 #include "mgmt/brick_path.h"
+#include "mgmt/brick_pids.h"
 #include "mgmt/brick_questions.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/listened_ports.h"
@@ -25,6 +25,7 @@ constexpr auto kChangeWait = std::chrono::seconds(10);  // for others that this 
 // A status takes a second at most, and uses it: a brick of a busy machine is not down.
 constexpr int kStatusMs = 850, kPeerTimeoutMs = 800;
 constexpr uint32_t kBrickTimeoutMs = 650;
+constexpr int64_t kFindPidsMinMs = 120;  // to find the processes of bricks that have used up that time
 // Of all volumes less: whoever asked takes the answer apart and prints it within the same second.
 constexpr size_t kBricksPrintedPerMs = 35, kPrintingMaxMs = 350;
 constexpr auto kPeerSilent = std::chrono::milliseconds(250);  // after which a peer's bricks are asked themselves
@@ -44,6 +45,27 @@ int printing_ms(const ClusterState& state, const std::optional<std::string>& vol
   size_t bricks = 0;
   for (const auto& [name, each] : state.volumes) bricks += volume ? 0 : each->map.bricks.size();
   return static_cast<int>(std::min(bricks / kBricksPrintedPerMs, kPrintingMaxMs));
+}
+
+// Adds to their entries in `bricks` what those say that answer before `until_ms` (CLOCK_BOOTTIME).
+void add_answers(const std::vector<BrickContact>& asked, int64_t until_ms, Json& bricks) {
+  const auto answers = ask_bricks(asked, static_cast<uint32_t>(std::max<int64_t>(until_ms - boottime_ms(), 0)));
+  for (size_t i = 0; i < asked.size(); ++i)
+    if (answers[i].value("online", false)) bricks[asked[i].brick.id.uuid()].update(answers[i]);
+}
+
+// Of a brick that has not answered, and has a process or may have one.
+void mark_unsure(const std::string& path, const BrickPids& pids, Json& entry) {
+  entry["unsure"] = true;
+  const auto pid = pids.find(path);
+  if (pid == pids.end()) {
+    entry.emplace("trouble",
+                  "The brick directory " + path + " could not be looked at in time: does a disk of this node hang?");
+    return;
+  }
+  entry["pid"] = *pid->second;
+  entry.emplace("trouble", "Process " + std::to_string(*pid->second) + " serves the brick " + path +
+                               " and has not answered in time: it is starting, or the machine is busy, or it hangs.");
 }
 
 }  // namespace
@@ -228,50 +250,34 @@ Explained<Json> Api::plan_create(const Json& command) const {
 // Each brick of this node is asked itself; what is known of one that does not answer is told all the same.
 Json Api::local_bricks(const Only& only) const {
   const Id me = node_.identity().node;
-  const auto troubles = reconciler_.troubles();
-  // To read the kernel's table of locks holds up whoever locks a file on this machine meanwhile. So that table is
-  // read only for a brick that does not tell its process itself.
-  std::optional<BrickProcesses> locks;
-  const auto process_of = [&](const dht::BrickEntry& brick) {
-    if (!locks) locks = BrickProcesses::look();
-    return locks->process_of_brick(brick.path);
-  };
-  std::vector<BrickContact> served;
-  Json bricks = Json::object();
   const auto state = node_.state();
+  const int64_t until = boottime_ms() + kBrickTimeoutMs - printing_ms(*state, only);
+  const auto troubles = reconciler_.troubles();
+  Json bricks = Json::object();
+  std::vector<BrickContact> started, silent;
   for (const auto& [name, volume] : state->volumes) {
     if (only && *only != name) continue;
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->owners.at(brick.id) != me) continue;
-      Json entry = {{"online", false}};
-      if (volume->map.started || process_of(brick)) served.push_back({volume->map.volume, volume->secret, brick});
-      struct statvfs space {};
-      if (::statvfs(brick.path.c_str(), &space) == 0) {
-        entry["total_bytes"] = uint64_t{space.f_blocks} * space.f_frsize;
-        entry["free_bytes"] = uint64_t{space.f_bavail} * space.f_frsize;
-        entry["total_inodes"] = uint64_t{space.f_files};
-        entry["free_inodes"] = uint64_t{space.f_favail};
-      }
-      const auto trouble = troubles.find(brick.id);
-      if (trouble != troubles.end()) entry["trouble"] = trouble->second;
-      bricks[brick.id.uuid()] = std::move(entry);
+      silent.push_back({volume->map.volume, volume->secret, brick});
+      if (volume->map.started) started.push_back(silent.back());
+      Json& entry = bricks[brick.id.uuid()] = {{"online", false}};
+      if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) entry["trouble"] = trouble->second;
     }
   }
-  const auto answers = ask_bricks(served, kBrickTimeoutMs - static_cast<uint32_t>(printing_ms(*state, only)));
-  for (size_t i = 0; i < served.size(); ++i) {
-    Json& entry = bricks[served[i].brick.id.uuid()];
-    if (answers[i].value("online", false)) {
-      entry.update(answers[i]);
-      continue;
-    }
-    const auto pid = process_of(served[i].brick);
-    if (!pid) continue;
-    entry["pid"] = *pid;
-    entry["unsure"] = true;  // there is a process
-    if (!entry.contains("trouble"))
-      entry["trouble"] = "Process " + std::to_string(*pid) + " serves the brick " + served[i].brick.path +
-                         " and has not answered in time: it is starting, or the machine is busy, or it hangs.";
-  }
+  const auto is_online = [&](const BrickContact& each) { return bricks[each.brick.id.uuid()].value("online", false); };
+  add_answers(started, until, bricks);
+  // Reading the kernel's table of locks holds up whoever locks a file on this machine meanwhile. So it is read only for
+  // bricks that have not told their process themselves.
+  std::erase_if(silent, is_online);
+  std::vector<std::string> paths;
+  for (const BrickContact& each : silent) paths.push_back(each.brick.path);
+  const BrickPids pids = find_brick_pids(std::move(paths), std::max(until - boottime_ms(), kFindPidsMinMs));
+  std::erase_if(silent,
+                [&](const BrickContact& each) { return pids.contains(each.brick.path) && !pids.at(each.brick.path); });
+  add_answers(silent, until, bricks);  // those of stopped volumes have not been asked yet
+  for (const BrickContact& each : silent)
+    if (!is_online(each)) mark_unsure(each.brick.path, pids, bricks[each.brick.id.uuid()]);
   return bricks;
 }
 

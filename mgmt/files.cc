@@ -11,6 +11,7 @@
 #include <memory>
 #include <set>
 
+#include "brick/base/clock.h"
 #include "brick/base/id.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/fault_point.h"
@@ -211,6 +212,12 @@ Result<nlohmann::json> parse_document(std::string_view text) {
   document.erase("checksum");
   if (!is_whole_compact(text) && said != checksum(document)) return fail(EBADMSG);
   return document;
+}
+
+std::optional<int64_t> written_ms(const std::string& path) {
+  struct stat st {};
+  if (::stat(path.c_str(), &st) != 0) return std::nullopt;
+  return boottime_ms() - std::max<int64_t>(::time(nullptr) - st.st_mtime, 0) * 1000;
 }
 
 }  // namespace voldfs::mgmt

@@ -62,4 +62,7 @@ std::string document_text(nlohmann::json document);
 // place, where the text has room for some 40 bytes more.
 std::string document_text_of(std::string compact);
 
+// When the file was written last, by CLOCK_BOOTTIME: negative if that was before the boot. None: it is not there.
+std::optional<int64_t> written_ms(const std::string& path);
+
 }  // namespace voldfs::mgmt

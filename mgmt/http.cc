@@ -26,7 +26,7 @@ namespace {
 constexpr size_t kThreads = 128;
 // On TCP, where strangers may keep so many of them busy. Nodes that ask all at once are no strangers for long, and must
 // not be taken for some.
-constexpr size_t kStrangersMax = 96;
+constexpr size_t kStrangersMax = 112;
 constexpr time_t kIoTimeoutS = 5;
 
 constexpr int64_t kPlainWarningMs = 10'000;  // between two warnings of those who speak no TLS

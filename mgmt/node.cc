@@ -94,8 +94,9 @@ Explained<void> Node::open() {
     for (const std::string& directory : {options_.state_dir, options_.conf_dir}) {
       const auto document = read_document(directory + "/state.json");
       auto known = ClusterState::from_json(document ? document->value("state", Json()) : Json());
-      if (known && known->cluster == identity->cluster && known->version > state_->version)
-        state_ = std::make_shared<const ClusterState>(std::move(*known));
+      if (!known || known->cluster != identity->cluster || known->version <= state_->version) continue;
+      state_ = std::make_shared<const ClusterState>(std::move(*known));
+      state_written_ms_ = written_ms(directory + "/state.json");
     }
     if (identity_.standing != Identity::Standing::kMember && identity_.contacts.empty())
       identity_.standing = standing_alone(*state_, options_.conf_dir);
@@ -331,7 +332,8 @@ bool Node::votes() const {
 Knowledge Node::knowledge() const {
   const ConsensusStatus status = log_status();
   if (status.leader != 0 && state_is_current_ && !recovering()) return {true, 0};
-  return {false, status.led_until_ms == 0 ? -1 : boottime_ms() - status.led_until_ms};
+  const auto known_ms = status.led_until_ms != 0 ? status.led_until_ms : state_written_ms_;
+  return {false, known_ms ? boottime_ms() - *known_ms : -1};
 }
 
 void Node::on_change(std::function<void()> changed) {

@@ -36,7 +36,7 @@ struct NodeOptions {
 struct Knowledge {
   // A majority is in contact with a leader that this node follows, and its log has been read to the end.
   bool led = false;
-  int64_t age_ms = 0;  // since that was so last; -1: not since this daemon started
+  int64_t age_ms = 0;  // since that was so last; after a start, since the state was written; -1: not known
 };
 
 // One node of the cluster: its identity, its copy of the state, its part in the log. Any thread.
@@ -228,6 +228,7 @@ class Node : private StateMachine {
   ino_t log_inode_ = 0;                       // guarded by change_log_
   ForeignHands log_hands_;                    // guarded by change_log_: on the log's files
   int probing_ = 0;                           // guarded by change_log_: nodes that this one is taking in
+  std::optional<int64_t> state_written_ms_;   // of the file that the first state came from; constant after open()
   int64_t joined_ms_ = 0;                     // guarded by change_log_: when it was handed a place last
   std::string begun_by_;                      // guarded by mutex_: the id of the command that the next log begins with
   Json recovery_;                             // guarded by mutex_: what is in recovery_path(); null: nothing

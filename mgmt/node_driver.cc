@@ -274,7 +274,7 @@ Json Node::ask_with_majority(uint64_t voter) const {
 }
 
 // Whether the others go on without this node: it was detached, or handed a place that was never committed. One that
-// knows as much as this node does not tell, nor one without a majority. A node that holds bricks is never detached: if
+// knows less than this node does not tell, nor one without a majority. A node that holds bricks is never detached: if
 // it is missing there (they went back to a backup), its bricks are not to be given up.
 bool Node::is_left_out(const Json& theirs) const {
   const Identity me = identity();
@@ -287,7 +287,9 @@ bool Node::is_left_out(const Json& theirs) const {
   // A node that is detached right after the probe has never noted that it was a member.
   const bool was_member = me.standing == Identity::Standing::kMember || known->retired.contains(me.voter);
   if (was_member && !known->cluster.is_none() && !known->peer(me.node)) return true;  // it has seen it happen
-  if (theirs.is_null() || theirs.value("version", uint64_t{0}) <= known->version) return false;
+  // One that has seen it and lost its log since has another number, and knows as much as they do.
+  const uint64_t telling = known->peer(me.node) ? known->version + 1 : known->version;
+  if (theirs.is_null() || theirs.value("version", uint64_t{0}) < telling) return false;
   const Json& peers = theirs.at("peers");
   return std::none_of(peers.begin(), peers.end(),
                       [&](const Json& each) { return each.value("id", "") == me.node.uuid(); });
@@ -312,12 +314,13 @@ bool Node::is_refused_standby(const Json& theirs) const {
 void Node::leave_cluster() {
   const std::lock_guard change(change_log_);
   const Identity before = identity();
-  if (before.standing == Identity::Standing::kJoining &&
+  if (before.standing == Identity::Standing::kJoining && !state()->retired.contains(before.voter) &&
       boottime_ms() < joined_ms_ + kPlaceElections * options_.election_ms)
     return;
   spdlog::warn("left_out cluster={} next=\"a cluster of its own\"", before.cluster.uuid());
   close_log();
   if (auto aside = set_log_aside("former"); !aside) spdlog::error("log_not_set_aside reason=\"{}\"", aside.error());
+  fault_point("leave.aside");
   {
     const std::lock_guard lock(mutex_);
     identity_ = Identity::make(before.name);

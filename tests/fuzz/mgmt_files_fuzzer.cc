@@ -1,5 +1,5 @@
 // What voldmgmt reads of its own small files, which a disk may have damaged and an editor changed: node.json and its
-// copy, voter.json, the secret, state.json. The first byte says which.
+// copy, voter.json, the secret, state.json; and of the log what is not libraft's own. The first byte says which.
 
 #include <unistd.h>
 
@@ -13,6 +13,7 @@
 #include "mgmt/cluster_state.h"
 #include "mgmt/files.h"
 #include "mgmt/identity.h"
+#include "mgmt/log_format.h"
 #include "mgmt/secret.h"
 #include "mgmt/voter_memory.h"
 #include "tests/lib/private_directory.h"
@@ -63,6 +64,13 @@ void take_state(const Directory& directory) {
   if (state) expect(mgmt::ClusterState::restore(state->snapshot()).has_value());
 }
 
+void take_log(std::string_view content) {
+  const std::string_view command = mgmt::decode_command({const_cast<char*>(content.data()), content.size()});
+  expect(command.empty() || content.find(command) != std::string_view::npos);
+  if (const auto snapshot = mgmt::without_sum(content)) expect(mgmt::with_sum(std::string(*snapshot)) == content);
+  expect(mgmt::without_sum(mgmt::with_sum(std::string(content))) == content);
+}
+
 void take(const Directory& directory, uint8_t which, std::string_view content) {
   switch (which) {
     case 'n':
@@ -73,6 +81,7 @@ void take(const Directory& directory, uint8_t which, std::string_view content) {
       put(directory / "node.json", "");
       put(directory / "copy.json", content);
       return take_identity(directory);
+    case 'l': return take_log(content);
     case 'v': put(directory / "voter.json", content); return take_promise(directory);
     case 's': put(directory / "secret", content); return take_secret(directory);
     case 't': put(directory / "state.json", content); return take_state(directory);

@@ -234,8 +234,8 @@ TEST_F(MgmtApiTest, Reads_AHundredAtOnce_DoNotHoldUpAChange) {
   std::atomic<size_t> answered = 0, failed = 0;
   std::vector<std::thread> readers;
   for (size_t i = 0; i < kReads; ++i) {
-    readers.emplace_back([&, i] {
-      const auto reply = mgmt::http_call(socket(nodes_[i % 2]), "GET", "/v1/status", "", 180'000);
+    readers.emplace_back([&] {
+      const auto reply = mgmt::http_call(socket(nodes_[0]), "GET", "/v1/status", "", 180'000);
       ++(reply && reply->status == 200 ? answered : failed);
     });
   }

@@ -76,6 +76,17 @@ TEST_F(MgmtCommandFault, DetachedRightAfterTheProbe_NodeIsAClusterOfItsOwnAgain)
   EXPECT_EQ(settled().at("peers").size(), 1u);
 }
 
+TEST_F(MgmtCommandFault, DetachedAndKilledWhileItLeaves_NodeIsAClusterOfItsOwnAgain) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  join_all();
+  settled();
+  arm(nodes_[1], "leave.aside");
+  run(nodes_[0], {"peer", "detach", nodes_[1].address});
+  ASSERT_TRUE(eventually([&] { return ended(nodes_[1]); }));
+  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[1]));
+  EXPECT_EQ(settled().at("peers").size(), 1u);
+}
+
 // The node has another secret until it joins, and the cluster's from then on.
 TEST_F(MgmtCommandFault, ProbeByToken_NoMajorityOrCutOff_GivenAgainTakesTheNodeIn) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));

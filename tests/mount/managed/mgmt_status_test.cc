@@ -1,3 +1,6 @@
+#include <fcntl.h>
+#include <sys/mount.h>
+
 #include <algorithm>
 #include <functional>
 #include <memory>
@@ -132,6 +135,22 @@ TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
   kill_node(nodes_[0]);
   EXPECT_TRUE(eventually([&] { return bricks_answer(nodes_[0], 3); }));
   EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt does not run on this node"));
+}
+
+TEST_F(MgmtStatusTest, Status_DiskHangs_DaemonAnswersAndSaysSo) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  create_volume("vol");
+  const std::string path = nodes_[0].brick("vol-brick");
+  fs::create_directories(path);
+  // A FUSE file system that nobody serves.
+  const unique_fd device(::open("/dev/fuse", O_RDWR | O_CLOEXEC));
+  const std::string options = "rootmode=40000,user_id=0,group_id=0,fd=" + std::to_string(device.get());
+  ASSERT_EQ(::mount("hung", path.c_str(), "fuse", 0, options.c_str()), 0);
+  const mgmt::HttpTarget daemon{nodes_[0].dir + "/run/voldmgmt.socket", "", 0, nullptr};
+  const auto status = mgmt::http_call(daemon, "GET", "/v1/status", "", 30'000);
+  EXPECT_TRUE(status && has(status->body, "does a disk of this node hang?"));
+  EXPECT_TRUE(mgmt::http_call(daemon, "GET", "/metrics", "", 30'000));
+  EXPECT_EQ(::umount2(path.c_str(), MNT_FORCE | MNT_DETACH), 0);
 }
 
 TEST_F(MgmtStatusTest, Status_BrickHangs_IsNeitherUpNorDown) {

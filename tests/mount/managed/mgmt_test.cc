@@ -184,6 +184,19 @@ TEST_F(MgmtFaultTest, Two_AllDaemonsKilled_ReadsAnswerAndBricksStay) {
   EXPECT_EQ(pid(1), before[1]);
 }
 
+TEST_F(MgmtFaultTest, Two_OneStartsAloneAWeekLater_SaysHowOldItsKnowledgeIs) {
+  constexpr std::chrono::milliseconds kWeek = std::chrono::weeks(1);
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  join_all();
+  const std::string files[] = {nodes_[0].state() + "/state.json", nodes_[0].conf() + "/state.json"};
+  ASSERT_TRUE(eventually([&] { return fs::exists(files[0]) && fs::exists(files[1]); }));
+  for (Node& node : nodes_) kill_node(node);
+  for (const std::string& file : files) fs::last_write_time(file, fs::last_write_time(file) - kWeek);
+  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
+  EXPECT_GE(ctl(nodes_[0], {"volume", "list", "--json"}).json().at("about").at("age_ms").get<int64_t>(), kWeek.count());
+  EXPECT_NE(ctl(nodes_[0], {"volume", "list"}).err.find("what it knows is 7 days old"), std::string::npos);
+}
+
 TEST_F(MgmtFaultTest, Two_OneDown_ChangeIsRefusedAtOnceAndNamesIt) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(2));
   join_all();

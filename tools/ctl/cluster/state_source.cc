@@ -44,7 +44,11 @@ mgmt::HttpTarget target_of(const Place& place) {
   return {place.run_dir + "/voldmgmt.socket", "", 0, nullptr};
 }
 
-std::string seconds_text(int64_t ms) {
+std::string age_text(int64_t ms) {
+  constexpr std::pair<int64_t, const char*> kUnits[] = {
+      {86'400'000, " days"}, {3'600'000, " hours"}, {60'000, " minutes"}};
+  for (const auto& [unit_ms, word] : kUnits)
+    if (ms >= 2 * unit_ms) return std::to_string(ms / unit_ms) + word;
   return std::to_string(ms / 1000) + "." + std::to_string(ms % 1000 / 100) + " s";
 }
 
@@ -267,14 +271,13 @@ std::string Reading::note() const {
   }
   if (from_files) {
     text = trouble + ": this is from " + source;
-    if (age_ms >= 0) text += ", last changed " + seconds_text(age_ms) + " ago";
+    if (age_ms >= 0) text += ", last changed " + age_text(age_ms) + " ago";
     if (!status.is_null()) text += "; the bricks were asked themselves";
     return text + ".";
   }
   if (!quorum) {
     text = "This node has no contact with a majority of the cluster" +
-           (age_ms < 0 ? std::string(" since it started") : "; what it knows is " + seconds_text(age_ms) + " old") +
-           ".";
+           (age_ms < 0 ? std::string(" since it started") : "; what it knows is " + age_text(age_ms) + " old") + ".";
   }
   const auto add = [&](const char* what, const std::vector<std::string>& names) {
     if (!names.empty()) text += (text.empty() ? "" : " ") + std::string(what) + listed(names) + ".";
