@@ -1,5 +1,5 @@
 // What a peer may send as a request: header, front, and the structures in them; and what the operations make of it that
-// change nothing on the disk.
+// change nothing on the disk. For the others: tests/cluster/garbled_requests_test.cc.
 
 #include <stdlib.h>
 
@@ -63,10 +63,11 @@ class Brick {
 
 bool only_reads(wire::Op op) {
   using wire::Op;
-  constexpr Op kReading[] = {
-      Op::kLookup,      Op::kReaddir, Op::kDirGet,     Op::kDirExport, Op::kDirList,   Op::kGetattr,   Op::kReadlink,
-      Op::kRelease,     Op::kRead,    Op::kLseek,      Op::kGetxattr,  Op::kListxattr, Op::kFlagsGet,  Op::kStatfs,
-      Op::kGetattrMany, Op::kLock,    Op::kLockCancel, Op::kLockDrop,  Op::kLockWaits, Op::kTxnStatus, Op::kTxnList};
+  constexpr Op kReading[] = {Op::kLookup,   Op::kReaddir,    Op::kDirGet,   Op::kDirExport, Op::kDirList,
+                             Op::kGetattr,  Op::kReadlink,   Op::kRelease,  Op::kRead,      Op::kLseek,
+                             Op::kGetxattr, Op::kListxattr,  Op::kFlagsGet, Op::kStatfs,    Op::kGetattrMany,
+                             Op::kLock,     Op::kLockCancel, Op::kLockDrop, Op::kLockWaits, Op::kTxnStatus,
+                             Op::kTxnList,  Op::kBackupGet};
   return std::find(std::begin(kReading), std::end(kReading), op) != std::end(kReading);
 }
 
