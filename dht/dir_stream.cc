@@ -397,6 +397,11 @@ bool Volume::is_listing_current(const NodePtr& dir) const {
   return Grants::Delivery(impl_->grants).seconds(dir->id(), listing.grants) > 0;
 }
 
+bool Volume::streams_share_cookies(const NodePtr& dir) const {
+  const auto is_unclean = [this](uint16_t ordinal) { return impl_->is_unclean(ordinal); };
+  return dir->record().epoch != 0 && std::ranges::none_of(impl_->all_ordinals(), is_unclean);
+}
+
 Result<std::shared_ptr<DirStream>> Volume::open_directory(const NodePtr& dir, const Caller&) {
   if (!dir->is_directory()) return fail(ENOTDIR);
   return std::make_shared<DirStream>(*impl_, dir);

@@ -255,6 +255,7 @@ class [[nodiscard]] Changing {
   ~Changing() { node_->changing.fetch_sub(1); }
   Changing(const Changing&) = delete;
   Changing& operator=(const Changing&) = delete;
+  const NodePtr& node() const { return node_; }
 
  private:
   const NodePtr node_;

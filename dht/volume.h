@@ -156,6 +156,9 @@ class Volume {
   Result<std::shared_ptr<DirStream>> open_directory(const NodePtr& dir, const Caller& caller);
   // Whether the directory's names are what they were when it was last read from its start.
   bool is_listing_current(const NodePtr& dir) const;
+  // Whether one stream can go on at the cookie of another. Not while two bricks may tell of one name (adoption, an
+  // unclean brick): then each stream remembers what it has listed.
+  bool streams_share_cookies(const NodePtr& dir) const;
   // Calls `take` for the entries after the cookie until it returns false (the reply is full) or there are no more; with
   // attributes perhaps for fewer, but at least one. `attr_room`: bytes of the reply, for attributes too; 0: names
   // alone.

@@ -41,7 +41,7 @@ Result<Made> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_v
   Patience patience;
   for (;;) {
     if (dir->record().epoch == 0) {
-      auto there = resolve(volume, dir, name, caller);
+      auto there = resolve(volume, dir, name, caller, StandIn::kWillDo);
       if (there) return fail(EEXIST);
       if (there.error().code != ENOENT) return fail(there.error());
     }

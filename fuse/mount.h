@@ -32,6 +32,8 @@ struct MountBehaviour {
   DirectIo direct_io = DirectIo::kAuto;
   OverIoUring over_io_uring = OverIoUring::kAuto;
   bool passthrough = true;  // of files on this host's bricks, where kernel and privileges allow it
+  // -o sync, and -o dirsync or sync. The kernel heeds them neither for names nor for what it passes through.
+  bool sync_data = false, sync_names = false;
   // How many nodes the kernel is to have, about; 0: as many as it likes. None: what costs nobody anything (NodeLimit).
   std::optional<uint32_t> nodes_max;
 

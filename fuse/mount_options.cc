@@ -249,6 +249,8 @@ Explained<void> parse_mount_options(std::string_view text, bool sloppy, MountOpt
     if (const std::string wrong = option->apply(options, value); !wrong.empty())
       return explain("mount option \"" + item + "\": " + name + " " + wrong);
   }
+  options.behaviour.sync_data = options.mount_flags & MS_SYNCHRONOUS;
+  options.behaviour.sync_names = options.mount_flags & (MS_SYNCHRONOUS | MS_DIRSYNC);
   return {};
 }
 

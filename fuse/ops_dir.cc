@@ -78,7 +78,8 @@ Result<void> opendir(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   auto stream = request.volume().open_directory(handle->node, request.caller());
   if (!stream) return fail(stream.error());
   handle->stream = std::move(*stream);
-  info->cache_readdir = 1;
+  // If the kernel's cache is dropped under a reader, that one goes on at a cookie of the stream that has filled it.
+  info->cache_readdir = request.volume().streams_share_cookies(handle->node);
   info->keep_cache = request.volume().is_listing_current(handle->node);
   return request.reply_open(*info, std::move(handle));
 }

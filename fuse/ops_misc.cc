@@ -49,6 +49,22 @@ fsxattr to_fsxattr(uint32_t flags) {
   return out;
 }
 
+// `flags`, with those that have an extended one as `wanted` says. EOPNOTSUPP: it asks for more than these.
+Result<uint32_t> with_fsxattr(uint32_t flags, const fsxattr& wanted) {
+  for (const ExtendedFlag& each : kExtendedFlags)
+    flags = wanted.fsx_xflags & each.extended ? flags | each.flag : flags & ~each.flag;
+  const bool asks_more = to_fsxattr(flags).fsx_xflags != wanted.fsx_xflags || wanted.fsx_projid != 0 ||
+                         wanted.fsx_extsize != 0 || wanted.fsx_cowextsize != 0;
+  if (asks_more) return fail(EOPNOTSUPP);
+  return flags;
+}
+
+Result<void> set_flags(Request& request, fuse_ino_t ino, uint32_t flags) {
+  if (const auto done = request.volume().set_flags(request.node_to_change(ino), flags, request.caller()); !done)
+    return done;
+  return request.reply_ioctl(nullptr, 0);
+}
+
 // Whether a page that a thread waits for is read alone. Kernel 7.4 reads larger folios so too, and the protocol does
 // not tell of that: its version 7.46 has come with kernel 7.3.
 bool reads_single_pages(const fuse_conn_info& connection) {
@@ -65,7 +81,8 @@ void init(void* userdata, fuse_conn_info* connection) {
     if (!fuse_set_feature_flag(connection, capability)) spdlog::warn("kernel_lacks capability={:#x}", capability);
   for (const uint64_t capability : kUnwanted) fuse_unset_feature_flag(connection, capability);
   // Not for bricks that lie on a stacked file system (depth 0): others could not be stacked on the mount then.
-  mount.kernel_passes_through = mount.behaviour.passthrough && mount.behaviour.direct_io != DirectIo::kOn &&
+  mount.kernel_passes_through = mount.behaviour.passthrough && !mount.behaviour.sync_data &&
+                                mount.behaviour.direct_io != DirectIo::kOn &&
                                 fuse_set_feature_flag(connection, FUSE_CAP_PASSTHROUGH);
   connection->max_backing_stack_depth = 0;
   mount.reads_ahead_alone = reads_single_pages(*connection);
@@ -105,9 +122,15 @@ Result<void> ioctl(Request& request, fuse_ino_t ino, unsigned command, void*, fu
       uint32_t flags = 0;
       if (in_size < sizeof flags) return fail(EINVAL);
       std::memcpy(&flags, in, sizeof flags);
-      if (const auto done = request.volume().set_flags(request.node_to_change(ino), flags, request.caller()); !done)
-        return done;
-      return request.reply_ioctl(nullptr, 0);
+      return set_flags(request, ino, flags);
+    }
+    case FS_IOC_FSSETXATTR: {
+      fsxattr wanted{};
+      if (in_size < sizeof wanted) return fail(EINVAL);
+      std::memcpy(&wanted, in, sizeof wanted);
+      auto flags = request.volume().get_flags(node, request.caller());
+      if (flags) flags = with_fsxattr(*flags, wanted);
+      return flags ? set_flags(request, ino, *flags) : fail(flags.error());
     }
     default: return fail(ENOTTY);
   }

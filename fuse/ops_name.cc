@@ -17,7 +17,7 @@ uint64_t wire_device(dev_t device) { return uint64_t{major(device)} << 32 | mino
 
 Result<void> reply_made(Request& request, const Result<dht::Entry>& made) {
   if (!made) return fail(made.error());
-  return request.reply_entry(*made);
+  return request.sync_names().and_then([&] { return request.reply_entry(*made); });
 }
 
 // By a file handle (open_by_handle_at(2), knfsd): "." of a number that the kernel knows no more, ".." of a directory
@@ -37,7 +37,7 @@ template <class Change>
 Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* name, const Change& change) {
   for (int tries = 0; tries < kReplacedMax; ++tries) {
     const Result<void> done = removable(request, dir, name).and_then(change);
-    if (done) return request.reply_ok();
+    if (done) return request.sync_names().and_then([&] { return request.reply_ok(); });
     if (done.error().code != ESTALE) return done;
   }
   return fail(ESTALE);

@@ -119,6 +119,10 @@ Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& 
 Result<void> reply_created(Request& request, const Result<dht::Created>& created, fuse_file_info& info) {
   if (!created) return fail(created.error());
   auto handle = fill_handle(request.mount(), created->file, info);
+  if (const auto synced = request.sync_names(); !synced) {
+    request.release(*handle, request.caller());
+    return synced;
+  }
   const dht::NodePtr& node = created->entry.node;
   const bool is_new = !request.volume().nodes().is_counted(*node);
   if (const auto pages = node->kernel_pages(); pages && is_new && !created->entry.attr_grants.empty())

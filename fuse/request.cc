@@ -42,6 +42,15 @@ dht::NodePtr Request::node_to_change(fuse_ino_t number) {
   return node;
 }
 
+Result<void> Request::sync_names() {
+  if (!mount_.behaviour.sync_names) return {};
+  for (const auto& changed : changing_) {
+    if (!changed) continue;
+    if (const auto synced = volume().fsync_directory(changed->node(), caller()); !synced) return synced;
+  }
+  return {};
+}
+
 dht::Caller Request::caller() const {
   const fuse_ctx* const context = fuse_req_ctx(request_);
   dht::Caller caller;

@@ -42,6 +42,8 @@ class Request {
   // As node(), of a directory whose attributes or names this request changes: until it is answered, no other answer
   // lets the kernel keep the directory's attributes. Twice at most.
   dht::NodePtr node_to_change(fuse_ino_t number);
+  // Call between a change of names and its reply. With -o dirsync it makes those directories durable.
+  Result<void> sync_names();
   // The process that asks. Its wait for a brick that is down is ended by a signal that ends the process, and by no
   // other.
   dht::Caller caller() const;

@@ -119,7 +119,8 @@ endif()
 # the time. By hand: the others (workloads/run --install).
 add_test(NAME workloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --kill --build=${CMAKE_BINARY_DIR})
-set_tests_properties(workloads workloads.killed PROPERTIES LABELS mount.slow TIMEOUT 1800)
+add_test(NAME workloads.local.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --kill --build=${CMAKE_BINARY_DIR})
+set_tests_properties(workloads workloads.killed workloads.local.killed PROPERTIES LABELS mount.slow TIMEOUT 1800)
 
 # Fuzzers: with libFuzzer each fuzzes for a while; without, the same entry point is fed the corpus and plain
 # mutations of it.

@@ -37,8 +37,6 @@ namespace {
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 constexpr size_t kKeySize = 32;
 
-// The names in a directory, "." and ".." aside.
-
 uint16_t next_ordinal(const MapDocument& map, uint16_t after) {
   for (const auto& brick : map.bricks) {
     if (brick.ordinal > after) return brick.ordinal;

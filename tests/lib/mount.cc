@@ -198,6 +198,7 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
     brick.reserved = bind_loopback();
     std::filesystem::create_directory(brick.path);
     if (i < options.disk_mib.size() && options.disk_mib[i] != 0) make_disk(brick.path, options.disk_mib[i]);
+    if (options.fill) options.fill(i, brick.path);
     dht::BrickEntry entry;
     entry.id = Id::random();
     entry.ordinal = static_cast<uint16_t>(i + 1);
@@ -279,7 +280,6 @@ int MountedVolume::check_bricks(bool may_have_orphans) {
     errors += line.starts_with("error ") && !(orphan && may_have_orphans);
   }
   return errors + orphans == 0 ? -1 : errors;  // it complains of something else
-  return errors;
 }
 
 std::filesystem::path MountedVolume::mount(const std::string& options, const std::string& source) {

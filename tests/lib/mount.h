@@ -74,6 +74,8 @@ class MountedVolume {
     // they have written before.
     bool disks_in_memory = false;
     size_t brick_descriptors = 0;  // that a brick may have; 0: as many as the test
+    // Puts into a brick's directory what it is to adopt.
+    std::function<void(size_t index, const std::filesystem::path&)> fill{};
   };
   explicit MountedVolume(size_t bricks = 2) : MountedVolume(Options{.bricks = bricks}) {}
   explicit MountedVolume(const Options& options);

@@ -24,6 +24,20 @@ namespace {
 constexpr int kFiles = 2000;        // more than one part
 constexpr size_t kPart = 32 << 10;  // what readdir(3) asks for
 
+// Empty: that was the end. Dots are left out.
+std::vector<std::string> next_part(int fd) {
+  alignas(8) char buffer[kPart];
+  std::vector<std::string> names;
+  const long size = ::syscall(SYS_getdents64, fd, buffer, sizeof buffer);
+  EXPECT_GE(size, 0);
+  for (long at = 0; at < size;) {
+    const auto* const entry = reinterpret_cast<const dirent64*>(buffer + at);
+    if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
+    at += entry->d_reclen;
+  }
+  return names;
+}
+
 class Listing : public testing::TestWithParam<const char*> {
  protected:
   MountedVolume volume_{2};
@@ -44,22 +58,28 @@ class Listing : public testing::TestWithParam<const char*> {
     struct stat attributes;
     return ::stat(path(name).c_str(), &attributes) == 0 ? attributes.st_size : -1;
   }
-  // Empty: that was the end. Dots are left out.
-  static std::vector<std::string> next_part(int fd) {
-    alignas(8) char buffer[kPart];
-    std::vector<std::string> names;
-    const long size = ::syscall(SYS_getdents64, fd, buffer, sizeof buffer);
-    EXPECT_GE(size, 0);
-    for (long at = 0; at < size;) {
-      const auto* const entry = reinterpret_cast<const dirent64*>(buffer + at);
-      if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
-      at += entry->d_reclen;
-    }
-    return names;
-  }
 };
 INSTANTIATE_TEST_SUITE_P(All, Listing, testing::Values("", "transport=tcp"),
                          [](const auto& info) { return std::string(info.param).empty() ? "Local" : "Tcp"; });
+
+// Half of the files lie on another brick than their name's, which gets a stub: both tell of the name.
+TEST(AdoptedListing, OthersReadAndOpenMeanwhile_EveryNameOnce) {
+  const auto fill = [](size_t index, const std::filesystem::path& brick) {
+    for (size_t i = index; i < kFiles; i += 2) std::ofstream(brick / ("f" + std::to_string(i)));
+  };
+  MountedVolume volume({.brick_flags = {"--maintenance=false"}, .fill = fill});
+  const std::string mount = volume.mount();
+  ASSERT_EQ(std::distance(std::filesystem::directory_iterator(mount), {}), kFiles);  // makes the stubs
+  const auto open = [&] { return unique_fd(::open(mount.c_str(), O_RDONLY | O_CLOEXEC)); };
+  const unique_fd first = open(), second = open();
+  while (!next_part(first.get()).empty()) continue;  // the kernel may keep this listing
+  std::multiset<std::string> names;
+  for (auto part = next_part(second.get()); !part.empty(); part = next_part(second.get())) {
+    names.insert(part.begin(), part.end());
+    ASSERT_TRUE(open());  // and drops it
+  }
+  for (int i = 0; i < kFiles; ++i) ASSERT_EQ(names.count("f" + std::to_string(i)), 1u) << i;
+}
 
 TEST_P(Listing, ReadOn_AfterChangesByThisMount_BringsNothingOlder) {
   const unique_fd fd(::open(dir_.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));

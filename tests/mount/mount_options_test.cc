@@ -34,6 +34,35 @@ int error_for_others(const fs::path& path) {
   return other.wait(kDeadlineMs);
 }
 
+uint64_t fsyncs(const MountedVolume& volume) {
+  return volume.brick_status(0).value("/operations/fsync/count"_json_pointer, uint64_t{0});
+}
+
+TEST(MountOptions, Dirsync_EachChangeOfAName_IsSynced) {
+  MountedVolume volume(1);
+  ASSERT_EQ(::mkdir((volume.mount() / "plain").c_str(), 0755), 0);
+  EXPECT_EQ(fsyncs(volume), 0u);
+  const fs::path mount = volume.mount("dirsync"), a = mount / "a", b = mount / "b";
+  const std::function<int()> changes[] = {
+      [&] { return ::mkdir(a.c_str(), 0755); },          [&] { return ::rmdir(a.c_str()); },
+      [&] { return ::close(::creat(a.c_str(), 0644)); }, [&] { return ::rename(a.c_str(), b.c_str()); },
+      [&] { return ::link(b.c_str(), a.c_str()); },      [&] { return ::unlink(a.c_str()); },
+  };
+  for (const auto& change : changes) {
+    const uint64_t before = fsyncs(volume);
+    ASSERT_EQ(change(), 0);
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fsyncs(volume) > before; })) << &change - changes;
+  }
+}
+
+TEST(MountOptions, Sync_WriteToALocalBrick_IsSynced) {
+  MountedVolume volume(1);
+  const unique_fd file(::creat((volume.mount("sync") / "f").c_str(), 0644));
+  const uint64_t before = fsyncs(volume);
+  ASSERT_EQ(::write(file.get(), "text", 4), 4);
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fsyncs(volume) > before; }));
+}
+
 TEST(MountOptions, ReadOnly_RefusesChanges_AndARemountLetsThemIn) {
   MountedVolume volume(1);
   const fs::path mount = volume.mount(), read_only = volume.mount("ro");

@@ -344,6 +344,11 @@ void inode_flags(const std::string& d, Transcript& out) {
   out.call("get", ::ioctl(fd, FS_IOC_GETFLAGS, &flags));
   out.note("nodump, noatime",
            std::to_string((flags & FS_NODUMP_FL) != 0) + std::to_string((flags & FS_NOATIME_FL) != 0));
+  fsxattr extended{};
+  extended.fsx_xflags = FS_XFLAG_NODUMP;
+  out.call("set extended", ::ioctl(fd, FS_IOC_FSSETXATTR, &extended));
+  out.call("get", ::ioctl(fd, FS_IOC_GETFLAGS, &flags));
+  out.note("nodump alone", std::to_string(flags & (FS_NODUMP_FL | FS_NOATIME_FL)));
   out.call("unknown", ::ioctl(fd, _IO('Z', 99), 0));
   ::close(fd);
 }
