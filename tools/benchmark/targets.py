@@ -150,6 +150,10 @@ class Gluster(Target):
         run("gluster", "--mode=script", "volume", "start", self.name)
         self.bricks = [f"{path}/bench" for path in paths]
 
+    def start(self):
+        super().start()
+        self.remount()  # with nl-cache, the mount that has made the directory was seen to take it for missing a minute later
+
     def attach(self, mount):
         run("mount", "-t", "glusterfs", f"{ADDRESS}:/{self.name}", mount)
 
