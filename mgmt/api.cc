@@ -311,7 +311,6 @@ Api::PeerStatus Api::peer_status(const ClusterState& state, const Peer& peer, co
 // Every peer is asked at once, for one volume those that hold its bricks; one that does not answer is named.
 Json Api::status(const Only& only) const {
   const auto state = node_.state();
-  fault_point("status.begin");
   const Identity me = node_.identity();
   std::vector<std::pair<const Peer*, std::future<PeerStatus>>> answers;
   const VolumePtr volume = only ? state->volume(*only) : nullptr;

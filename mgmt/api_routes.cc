@@ -1,6 +1,7 @@
 #include <voldfs_openapi.h>  // made of openapi.json
 
 #include "mgmt/api.h"
+#include "mgmt/fault_point.h"
 #include "mgmt/options.h"
 #include "mgmt/refusals.h"
 #include "mgmt/secret.h"
@@ -127,6 +128,7 @@ HttpReply Api::get_state(const HttpRequest& request, const Arguments&) {
 }
 HttpReply Api::get_status(const HttpRequest& request, const Arguments&) {
   const auto only = only_of(request);
+  fault_point("status.begin");
   const std::string live = statuses_.run({node_.state(), only}, [&] { return status(only).dump(); }).get();
   return {200, "{\"known\":" + known().dump() + ",\"state\":" + node_.state()->public_text(only) +
                    ",\"status\":" + live + "}\n"};

@@ -20,7 +20,7 @@ function(voldfs_discover_tests executable label timeout_s)
   if(VOLDFS_SANITIZE)
     math(EXPR timeout_s "4 * ${timeout_s}")
   endif()
-  math(EXPR timeout_slow_s "5 * ${timeout_s}")
+  math(EXPR timeout_slow_s "10 * ${timeout_s}")  # a directory of a million files takes ten minutes on a slow machine
   voldfs_discover_kind(${executable} "-*Fault.*:*Slow.*" ${label} ${timeout_s})
   voldfs_discover_kind(${executable} "*Fault.*" ${label}.fault ${timeout_s})
   voldfs_discover_kind(${executable} "*Slow.*-*FaultSlow.*" ${label}.slow ${timeout_slow_s})
