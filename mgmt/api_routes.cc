@@ -212,6 +212,7 @@ HttpReply Api::get_ping(const HttpRequest&, const Arguments&) {
   return reply({{"node", known()},
                 {"version", node_.state()->version},
                 {"leading", log.leading},
+                {"voter", node_.identity().voter},
                 {"votes", node_.votes()},
                 {"blank", node_.log_is_empty()},
                 {"commands_format", kCommandsFormat},

@@ -125,6 +125,9 @@ Explained<void> check_maps(const ClusterState& before, const ClusterState& after
   return {};
 }
 
+// Of a command that gives a peer a new voter number: whether another has done so since it was made.
+bool is_overtaken(const Json& command, const Peer& peer) { return command.value("was", peer.voter) != peer.voter; }
+
 }  // namespace
 
 Explained<Json> Commands::run(ClusterState& state, const Json& command) try {
@@ -333,12 +336,13 @@ Explained<Json> Commands::peer_set_role(ClusterState& state, const Json& command
   return done(std::exchange((*found)->role, wanted) == wanted);
 }
 
-// {peer, voter}: the node lost its memory of past votes: its old voter number is refused for ever.
+// {peer, voter, was}: the node lost its memory of past votes: its old voter number, `was`, is refused for ever.
 Explained<Json> Commands::peer_renew(ClusterState& state, const Json& command) {
   const auto found = peer_at(state, command);
   if (!found) return explain(found.error());
   const auto voter = command.at("voter").get<uint64_t>();
   if ((*found)->voter == voter) return Json{{"already", true}};
+  if (is_overtaken(command, **found)) return explain("The peer has got another voter number meanwhile.");
   if (voter == 0 || state.retired.contains(voter) || state.peer_of_voter(voter))
     return explain("This voter number was used before.");
   state.retired.insert((*found)->voter);
@@ -347,14 +351,21 @@ Explained<Json> Commands::peer_renew(ClusterState& state, const Json& command) {
   return Json::object();
 }
 
-// {peer}: another machine in the place of a peer of this id, which is lost: with its bricks, and with a voter number of
-// its own.
+// {peer, was}: another machine in the place of a peer of this id, which is lost: with its bricks, and with a voter
+// number of its own.
 Explained<Json> Commands::peer_takeover(ClusterState& state, const Json& command) {
   auto peer = peer_from_json(command.at("peer"));
   if (!peer) return explain(peer.error());
   const auto found = state.peers.find(peer->id);
   if (found == state.peers.end()) return explain("Peer " + peer->name + " is not in this cluster.");
   if (found->second.voter == peer->voter) return Json{{"already", true}};
+  if (is_overtaken(command, found->second)) {
+    // By another probe of the same machine. If that has an older number, the machine asks for a renewal itself.
+    if (found->second.address == peer->address && found->second.api_port == peer->api_port)
+      return Json{{"already", true}};
+    return explain("Nothing was changed: the machine at " + found->second.address + " has become peer " + peer->name +
+                   " meanwhile. Look at `voldctl peer status`.");
+  }
   if (state.retired.contains(peer->voter) || state.peer_of_voter(peer->voter))
     return explain("This voter number was used before.");
   if (auto unique = check_unique(state, *peer); !unique) return explain(unique.error());

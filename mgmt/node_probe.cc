@@ -72,7 +72,7 @@ Explained<Json> Node::plan_probe(const Probe& probe, Peer& peer) const {
     peer.api_port = there.api_port;
     peer.raft_port = there.raft_port;
     peer.voter = there.voter;
-    command = new_command("peer-takeover", {{"peer", peer_to_json(peer)}});
+    command = new_command("peer-takeover", {{"peer", peer_to_json(peer)}, {"was", old->voter}});
   }
   ClusterState trial = *known;
   if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
@@ -283,6 +283,7 @@ Explained<Json> Node::answer_probe(const Json& body) {
 
 Explained<Json> Node::renew_peer(const Json& request) {
   const auto id = Id::parse(request.at("peer").get<std::string>());
+  fault_point("renew.asked");
   const auto known = state();
   const Peer* peer = id ? known->peer(*id) : nullptr;
   if (!peer) return explain("This node is not a peer of the cluster any more.");
@@ -293,8 +294,10 @@ Explained<Json> Node::renew_peer(const Json& request) {
   // Whoever leads may have another number than the one that asks knows, and it could not answer that one.
   if (peer->voter == voter) return Json{{"ok", true}, {"contacts", contacts_in(*known)}};
   // A machine that was handed the place of a lost peer asks too, before the takeover is committed. With its number
-  // alone it would be looked for where the lost one was.
-  if (!ping(*peer, kProbeTimeoutMs)) return Json{{"ok", false}};
+  // alone it would be looked for where the lost one was. And a request may be older than the number that the node has
+  // now, which it would retire.
+  const auto there = ping(*peer, kProbeTimeoutMs);
+  if (!there || there->value("voter", voter) != voter) return Json{{"ok", false}};
   fault_point("renew.begin");
   const std::weak_ptr<Consensus> looked_at = log();
   const ConsensusStatus status = log_status();
@@ -306,7 +309,7 @@ Explained<Json> Node::renew_peer(const Json& request) {
       if (auto opened = open_log_alone(); !opened) return explain(opened.error());
     }
   }
-  Json result = commit(new_command("peer-renew", {{"peer", id->uuid()}, {"voter", voter}}));
+  Json result = commit(new_command("peer-renew", {{"peer", id->uuid()}, {"voter", voter}, {"was", peer->voter}}));
   if (result.value("ok", false)) result["contacts"] = contacts_in(*state());
   return result;
 }

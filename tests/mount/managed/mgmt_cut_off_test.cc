@@ -87,6 +87,30 @@ TEST_F(MgmtCommandFault, DetachedAndKilledWhileItLeaves_NodeIsAClusterOfItsOwnAg
   EXPECT_EQ(settled().at("peers").size(), 1u);
 }
 
+// The new machine has asked to be taken with the number of the first probe, and is answered after the second.
+TEST_F(MgmtCommandFault, ReplaceGivenAgain_RequestOfTheFirstTryComesLate_NodeKeepsItsPlace) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+  join_all();
+  settled();
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  kill_node(nodes_[2]);
+  const Line replace = {"peer", "probe", nodes_[3].address, "--replace=" + nodes_[2].address};
+  const auto is_asked = [&](size_t i) { return fs::exists(faults(nodes_[i]) + "/seen/renew.asked"); };
+  slow_down(nodes_[3], "join.waiting", 60'000);
+  arm(nodes_[0], "probe.joined");
+  ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], replace).code == 1 && ended(nodes_[0]); }, 60s));
+  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
+  settled();
+  for (size_t i : {0, 1}) slow_down(nodes_[i], "renew.asked", 60'000);
+  slow_down(nodes_[3], "join.waiting", 0);
+  ASSERT_TRUE(eventually([&] { return is_asked(0) || is_asked(1); }));
+  run(nodes_[0], replace);
+  const Json peers = state_of(nodes_[0]).at("peers");
+  for (size_t i : {0, 1}) slow_down(nodes_[i], "renew.asked", 0);
+  settled();
+  EXPECT_EQ(state_of(nodes_[0]).at("peers"), peers);
+}
+
 // The node has another secret until it joins, and the cluster's from then on.
 TEST_F(MgmtCommandFault, ProbeByToken_NoMajorityOrCutOff_GivenAgainTakesTheNodeIn) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));

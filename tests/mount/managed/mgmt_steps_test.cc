@@ -22,8 +22,8 @@ using Step = std::pair<size_t, std::string>;  // of which node
 constexpr int kTries = 4;      // to have a daemon come by a step again
 constexpr int kElections = 8;  // for one of them to lead, or not to
 // What comes now and then, whatever is done.
-const std::set<std::string> kByChance = {"log.snapshot", "log.snapshotted", "log.truncate",
-                                         "log.vote",     "recover.looked",  "join.waiting"};
+const std::set<std::string> kByChance = {"log.snapshot",   "log.snapshotted", "log.truncate", "log.vote",
+                                         "recover.looked", "join.waiting",    "renew.asked"};
 
 struct Change {
   const char* name;
@@ -263,11 +263,14 @@ TEST_P(MgmtStepsFaultSlow, KilledAtManySteps_HappensOrNotOnAllAndConverges) { ru
 INSTANTIATE_TEST_SUITE_P(Changes, MgmtStepsFaultSlow, testing::ValuesIn(kAll),
                          [](const auto& info) { return std::string(info.param.name); });
 
-// Two of three are lost. Before it has happened there is no majority that could tell a state.
+// Commands by which the first node goes on alone. Before, there is no majority that could tell a state.
 class MgmtRecoverStepsFaultSlow : public MgmtSteps {
  protected:
-  // The first goes on without them, also if it is killed at the step, and new machines take their places.
-  void recover(const std::string& step, bool& killed) {
+  // Brings the loss about and gives the command; the node is killed at the step, if that is not empty.
+  using Remedy = std::function<void(const std::string& step)>;
+
+  // Two of three are lost.
+  void recover(const std::string& step) {
     Node& first = nodes_[0];
     for (size_t i : {1, 2}) kill_node(nodes_[i]);
     ASSERT_TRUE(eventually([&] { return ctl(first, {"volume", "list"}).code == 3; }));
@@ -281,6 +284,32 @@ class MgmtRecoverStepsFaultSlow : public MgmtSteps {
     };
     ASSERT_TRUE(eventually(is_over, 120s)) << last;
     ASSERT_TRUE(eventually([&] { return ended(first) || !fs::exists(first.conf() + "/recovery.json"); }));
+  }
+
+  // All are lost. The new machine has the whole backup afterwards, or nothing of it.
+  void restore(const std::string& step) {
+    Node& first = nodes_[0];
+    must({"backup", "FILE"});
+    for (size_t i : {1, 2}) kill_node(nodes_[i]);
+    ASSERT_NO_FATAL_FAILURE(reinstall(first));
+    const Json blank = settled();
+    take_seen(first);
+    if (!step.empty()) arm(first, step);
+    const Output output = ctl(first, filled({"restore", "FILE"}));
+    Json state;
+    ASSERT_TRUE(eventually([&] {
+      if (ended(first)) start_node(first);
+      return !(state = state_of(first)).is_null();
+    })) << all_say();
+    if (brief(state) != blank) return;
+    EXPECT_FALSE(happened(output)) << output;
+    must({"restore", "FILE"});
+  }
+
+  // Then new machines take the places of the others.
+  void go_on(const Remedy& remedy, const std::string& step, bool& killed) {
+    Node& first = nodes_[0];
+    ASSERT_NO_FATAL_FAILURE(remedy(step));
     eventually([&] { return ended(first); }, 2s);
     killed = !step.empty() && !disarm(first, step);
     if (ended(first)) {
@@ -290,33 +319,44 @@ class MgmtRecoverStepsFaultSlow : public MgmtSteps {
     for (size_t i : {1, 2}) {
       ASSERT_NO_FATAL_FAILURE(reinstall(nodes_[i]));
       const Line probe = {"peer", "probe", nodes_[i].address, "--replace=" + nodes_[i].address};
+      Output last;
       ASSERT_TRUE(eventually([&] { return happened(last = ctl(first, probe)); }, 60s)) << last;
     }
   }
+
+  void run_remedy(const char* name, const Remedy& remedy);
   std::set<std::string> came_by_;
 };
 
-TEST_F(MgmtRecoverStepsFaultSlow, KilledAtManySteps_GoesOnWithWhatItKnows) {
+void MgmtRecoverStepsFaultSlow::run_remedy(const char* name, const Remedy& remedy) {
   SCOPED_TRACE("VOLDFS_SEED=" + std::to_string(seed_));
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));
   join_all();
   must(kCreate);
   const Json whole = settled();
   bool killed = false;
-  ASSERT_NO_FATAL_FAILURE(recover("", killed));
+  ASSERT_NO_FATAL_FAILURE(go_on(remedy, "", killed));
   ASSERT_EQ(settled(), whole);
   std::vector<Step> steps;
-  for (const std::string& name : came_by_) steps.emplace_back(0, name);
+  for (const std::string& step : came_by_) steps.emplace_back(0, step);
   ASSERT_GT(steps.size(), 10u);
   const size_t count = choose(steps, 8);
   std::vector<std::string> missed;
   for (size_t i = 0; i < count; ++i) {
     SCOPED_TRACE(steps[i].second);
-    ASSERT_NO_FATAL_FAILURE(recover(steps[i].second, killed));
+    ASSERT_NO_FATAL_FAILURE(go_on(remedy, steps[i].second, killed));
     ASSERT_EQ(settled(), whole);
     if (!killed) missed.push_back("0 " + steps[i].second);
   }
-  expect_tried("Recover", count, std::move(missed));
+  expect_tried(name, count, std::move(missed));
+}
+
+TEST_F(MgmtRecoverStepsFaultSlow, Recover_KilledAtManySteps_GoesOnWithWhatItKnows) {
+  run_remedy("Recover", [this](const std::string& step) { recover(step); });
+}
+
+TEST_F(MgmtRecoverStepsFaultSlow, RestoreOnANewMachine_KilledAtManySteps_HasAllOfTheBackup) {
+  run_remedy("RestoreAnew", [this](const std::string& step) { restore(step); });
 }
 
 }  // namespace
