@@ -44,9 +44,11 @@ dht::NodePtr Request::node_to_change(fuse_ino_t number) {
 
 Result<void> Request::sync_names() {
   if (!mount_.behaviour.sync_names) return {};
+  dht::NodePtr last;  // a rename may have one directory twice
   for (const auto& changed : changing_) {
-    if (!changed) continue;
-    if (const auto synced = volume().fsync_directory(changed->node(), caller()); !synced) return synced;
+    if (!changed || changed->node() == last) continue;
+    last = changed->node();
+    if (const auto synced = volume().fsync_directory(last, caller()); !synced) return synced;
   }
   return {};
 }
