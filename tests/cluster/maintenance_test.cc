@@ -11,76 +11,11 @@
 #include "brick/store/record.h"
 #include "brick/store/xattr.h"
 #include "dht/backup_copies.h"
-#include "dht/maintenance.h"
-#include "tests/lib/check.h"
-#include "tests/lib/cluster.h"
-#include "tests/lib/mount.h"
+#include "tests/cluster/maintenance_fixture.h"
 
 // What is left behind by clients that die and by hosts that go down, and who puts it right.
 namespace voldfs::test {
 namespace {
-
-namespace fs = std::filesystem;
-constexpr int kDeadlineMs = 10'000;
-
-class MaintenanceFault : public testing::Test {
- protected:
-  explicit MaintenanceFault(const Cluster::Options& options = {.bricks = 2}) : cluster_(options) {}
-
-  dht::Housework housework(dht::Volume& volume, uint16_t own) { return {volume.impl(), own, stop_}; }
-
-  void make_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
-    auto made = volume.create(dir, name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
-    ASSERT_EQ(code(made), 0) << name;
-    volume.release(made->file, kRoot);
-  }
-
-  // A file on brick 1 that a stub on brick 2 leads to. Its name.
-  std::string make_stubbed(dht::Volume& volume, const std::string& prefix = "n") {
-    const auto root = volume.root();
-    const std::string at1 = cluster_.name_at(1, root, prefix + "a"), at2 = cluster_.name_at(2, root, prefix + "b");
-    make_file(volume, root, at1);
-    EXPECT_EQ(code(volume.rename(root, at1, root, at2, 0, kRoot)), 0);
-    volume.impl()
-        .finished_txns.tell_all();  // the transaction is forgotten, or a brick that is killed now would keep it
-    EXPECT_TRUE(is_stub(2, at2));
-    EXPECT_TRUE(exists(1, at2));
-    // The transaction is forgotten behind the rename's back.
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fs::is_empty(cluster_.brick_path(2) / ".voldfs/txn"); }));
-    return at2;
-  }
-
-  bool exists(uint16_t brick, const std::string& name) const { return fs::exists(cluster_.brick_path(brick) / name); }
-  bool is_stub(uint16_t brick, const std::string& name) const {
-    struct stat stat;
-    return ::stat((cluster_.brick_path(brick) / name).c_str(), &stat) == 0 &&
-           (stat.st_mode & 07777) == store::kStubMode;
-  }
-  size_t parked(uint16_t brick) const {
-    return static_cast<size_t>(
-        std::distance(fs::directory_iterator(cluster_.brick_path(brick) / ".voldfs/parked"), {}));
-  }
-  // A client that dies after so many requests of what it does.
-  void dying(int requests, const std::function<void(dht::Volume&)>& act) {
-    auto volume = cluster_.mount();
-    die_after(*volume, requests);
-    act(*volume);
-    volume->impl().before_request = nullptr;
-  }
-  // As a brick's maintenance does, without its waits.
-  size_t clean_up(dht::Volume& volume, uint16_t own) {
-    volume.impl().settle_after_ms = 0;
-    auto work = housework(volume, own);
-    auto found = work.find_orphans();
-    EXPECT_EQ(code(found), 0);
-    auto done = work.park_orphans(found ? *found : std::vector<dht::Housework::Orphan>{});
-    EXPECT_EQ(code(done), 0);
-    return done ? *done : 0;
-  }
-
-  Cluster cluster_;
-  std::atomic<bool> stop_ = false;
-};
 
 TEST_F(MaintenanceFault, ClientDiesInUnlink_ObjectIsParked) {
   auto witness = cluster_.mount();
@@ -265,31 +200,6 @@ TEST_F(MaintenanceFault, Scrub_BrickDown_IsNotDone) {
   EXPECT_TRUE(is_stub(2, name));
 }
 
-dht::Maintenance::Brick looked_after(Cluster& cluster, uint16_t ordinal) {
-  dht::Maintenance::Brick brick;
-  brick.ordinal = ordinal;
-  brick.chores = [&cluster, ordinal] {
-    const auto chores = cluster.brick(ordinal).chores(0);
-    return dht::Maintenance::Chores{chores.unclean, chores.adopted, chores.overdue, chores.clients_died};
-  };
-  brick.map = [&cluster] { return cluster.map().to_json(); };  // with the ports that the bricks have
-  brick.secret = cluster.secret();
-  brick.adopted_done = [&cluster, ordinal] { cluster.brick(ordinal).adopted_done(); };
-  brick.scrub_begins = [&cluster, ordinal] { cluster.brick(ordinal).scrub_begins(); };
-  brick.scrubbed = [&cluster, ordinal](bool is_whole) { cluster.brick(ordinal).scrubbed(is_whole); };
-  brick.scrub_unfinished = [&cluster, ordinal](std::vector<Id> unnamed) {
-    cluster.brick(ordinal).scrub_unfinished(std::move(unnamed));
-  };
-  return brick;
-}
-
-dht::Maintenance::Options quick_options() {
-  dht::Maintenance::Options options;
-  options.look_ms = 20, options.settle_after_ms = 50, options.again_ms = 50, options.leave_ms = 100;
-  options.client.use_unix_sockets = false;
-  return options;
-}
-
 // For as long as nobody mends that disk, users of this one go on.
 TEST_F(MaintenanceFault, Scrub_OtherDiskIsReadOnly_WhatIsRemovedFreesItsSpace) {
   const std::string name = make_stubbed(*cluster_.mount());
@@ -428,103 +338,6 @@ TEST(MaintenanceOfAdopted, CutShort_IsTakenUpAgain) {
   ASSERT_TRUE(wait_until(20'000, [&, before = looks.load()] { return looks > before; }));  // it has tried
   cluster.fail_operation(2, wire::Op::kReaddir, 0);
   EXPECT_TRUE(wait_until(20'000, [&] { return cluster.mount()->root()->record().epoch == 1; }));
-}
-
-class LeavingClientFault : public MaintenanceFault {
- protected:
-  LeavingClientFault() : MaintenanceFault({.bricks = 2, .lease_ms = 2'000}) {}
-};
-
-TEST_F(LeavingClientFault, BackupIsDown_GetsItsCopyWhenItIsBack) {
-  auto volume = cluster_.mount();
-  const std::string name = cluster_.name_at(1, volume->root());
-  cluster_.kill(2);
-  ASSERT_EQ(code(volume->mkdir(volume->root(), name, 0750, kRoot)), 0);
-  volume.reset();
-  EXPECT_TRUE(wait_until(20'000, [&] { return cluster_.brick(1).chores(0).clients_died == 1; }));
-  const auto has_copy = [&] {
-    const auto copies = fs::recursive_directory_iterator(cluster_.brick_path(2) / ".voldfs/backup");
-    return std::any_of(begin(copies), end(copies),
-                       [](const auto& entry) { return entry.path().filename().string().size() == 32; });
-  };
-  {
-    const dht::Maintenance maintenance(looked_after(cluster_, 1), quick_options());
-    ASSERT_TRUE(wait_until(20'000, [&] { return maintenance.has_mounted(); }));
-    cluster_.restart(2);
-    EXPECT_TRUE(wait_until(20'000, has_copy));
-  }
-  cluster_.kill(1);
-  volume = cluster_.mount();
-  EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), 0);
-}
-
-// The power has failed everywhere, and has come back to two of three.
-class AwayBrickFault : public MaintenanceFault {
- protected:
-  AwayBrickFault() : MaintenanceFault({.bricks = 3}) {}
-
-  void SetUp() override {
-    auto volume = cluster_.mount();
-    const auto root = volume->root();
-    const auto dir = volume->mkdir(root, dir_ = cluster_.name_at(1, root, "dir"), 0755, kRoot);
-    ASSERT_EQ(code(dir), 0);
-    for (const uint16_t ordinal : {1, 2}) make_file(*volume, dir->node, cluster_.name_at(ordinal, dir->node, "before"));
-    const std::string at3 = cluster_.name_at(3, root);
-    make_file(*volume, root, at3);
-    ASSERT_EQ(code(volume->rename(root, at3, root, lost_ = cluster_.name_at(1, root, "lost"), 0, kRoot)), 0);
-    volume.reset();
-    ASSERT_TRUE(is_stub(1, lost_));
-    fs::remove(cluster_.brick_path(1) / lost_);
-    for (const uint16_t ordinal : {1, 2}) cluster_.reboot_host(ordinal);
-    cluster_.kill(3);
-  }
-  void expect_served(dht::Volume& volume) {
-    const auto dir = volume.lookup(volume.root(), dir_, kRoot);
-    ASSERT_EQ(code(dir), 0);
-    size_t names = 0;
-    auto stream = volume.open_directory(dir->node, kRoot);
-    EXPECT_EQ(code(volume.read_directory(**stream, 0, 0, kRoot, [&](const dht::ListedEntry&) { return ++names != 0; })),
-              0);
-    EXPECT_EQ(names, 4u);  // "." and ".." too
-    const std::string name = cluster_.name_at(1, dir->node, "new");
-    EXPECT_EQ(code(volume.lookup(dir->node, name, kRoot)), ENOENT);
-    make_file(volume, dir->node, name);
-    const std::string below = cluster_.name_at(1, dir->node, "below");
-    EXPECT_EQ(code(volume.mkdir(dir->node, below, 0755, kRoot)), 0);
-    EXPECT_EQ(code(volume.rmdir(dir->node, below, kRoot)), 0);
-  }
-
-  std::string dir_, lost_;
-};
-
-TEST_F(AwayBrickFault, BeforeTheScrub_OthersServe) {
-  auto volume = cluster_.mount();
-  volume->impl().away_after_ms = 1;
-  expect_served(*volume);
-}
-
-TEST_F(AwayBrickFault, Scrubs_DoWithoutIt_UntilItIsBack) {
-  dht::Maintenance::Options options = quick_options();
-  options.away_after_ms = 1;
-  const dht::Maintenance one(looked_after(cluster_, 1), options), two(looked_after(cluster_, 2), options);
-  const auto is_unclean = [this](uint16_t ordinal) { return cluster_.brick(ordinal).chores(0).unclean; };
-  ASSERT_TRUE(wait_until(20'000, [&] { return !is_unclean(1) && !is_unclean(2); }));
-  expect_served(*cluster_.mount());
-  EXPECT_FALSE(is_stub(1, lost_));
-  cluster_.restart(3);
-  EXPECT_TRUE(wait_until(20'000, [&] { return is_stub(1, lost_) && !is_unclean(1) && !is_unclean(2); }));
-}
-
-// Or users would wait for nothing but the end of one that has no end.
-TEST_F(AwayBrickFault, IsExpectedYet_NoScrubBegins) {
-  auto brick = looked_after(cluster_, 1);
-  std::atomic<int> looks = 0, begun = 0;
-  brick.chores = [&looks] { return ++looks, dht::Maintenance::Chores{.unclean = true}; };
-  brick.scrub_begins = [&begun] { ++begun; };
-  const dht::Maintenance maintenance(std::move(brick), quick_options());
-  ASSERT_TRUE(wait_until(20'000, [&] { return maintenance.has_mounted(); }));
-  ASSERT_TRUE(wait_until(20'000, [&, before = looks.load()] { return looks > before + 5; }));
-  EXPECT_EQ(begun, 0);
 }
 
 }  // namespace

@@ -158,8 +158,8 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
     if (wanted.has(name)) volumes[name] = std::move(volume);
   }
   reading.state["volumes"] = std::move(volumes);
-  struct stat st {};
-  reading.age_ms = ::stat(kept.path.c_str(), &st) == 0 ? (::time(nullptr) - st.st_mtime) * 1000 : -1;
+  const auto written_ms = mgmt::written_ms(kept.path);
+  reading.age_ms = written_ms ? boottime_ms() - *written_ms : -1;
   if (wanted.status) {
     Json missing = Json::array();
     for (const Json& peer : reading.state["peers"]) missing.push_back(peer.at("name"));

@@ -113,7 +113,8 @@ class ProcessInVfork {
       }).detach();
       while (other == 0) std::this_thread::yield();
       const uint32_t id = other;
-      const pid_t child = ::vfork();
+      // Not vfork(), of which ThreadSanitizer makes a fork().
+      const long child = ::syscall(SYS_clone, CLONE_VFORK | SIGCHLD, nullptr, nullptr, nullptr, nullptr);
       if (child == 0) {
         char byte = 0;  // until the test's end
         ::_exit(::write(told[1], &id, sizeof id) > 0 && ::read(ends[0], &byte, 1) == 0 ? 0 : 1);
