@@ -83,8 +83,9 @@ class MgmtSteps : public MgmtChanges {
     seed_ = given ? static_cast<uint32_t>(std::stoul(given)) : std::random_device{}();
   }
 
+  static bool is_by_token(const Change& change) { return change.command.back().starts_with("--token="); }
   void renew_stranger(const Change& change) {
-    if (change.command.back().starts_with("--token=")) make_stranger(nodes_[3]);
+    if (is_by_token(change)) make_stranger(nodes_[3]);
   }
   void undo(const Change& change) {
     ASSERT_NO_FATAL_FAILURE(must(change.undo));
@@ -123,6 +124,9 @@ class MgmtSteps : public MgmtChanges {
       }
       undo(change);
     }
+    // Where the secret stays, this file is written by the start of a daemon alone.
+    if (!is_by_token(change))
+      std::erase_if(steps, [](const Step& step) { return step.second.starts_with("file.authority.pem"); });
     return {steps.begin(), steps.end()};
   }
 
@@ -195,7 +199,9 @@ void MgmtSteps::try_step(const Change& change, const Json& undone, const Step& s
   // Some steps are behind the answer: the reconcilers', and those of a node that moves or is left out.
   if (!eventually([&] { return ended(victim); }, 2s))
     eventually([&] { return ended(victim) || !common_state().is_null(); }, 60s);
-  disarm(victim, step.second);
+  if (!disarm(victim, step.second)) {
+    ASSERT_TRUE(eventually([&] { return ended(victim); }));
+  }
   killed = ended(victim);
   if (killed) {
     ASSERT_NO_FATAL_FAILURE(start_node(victim));
@@ -312,6 +318,8 @@ class MgmtRecoverStepsFaultSlow : public MgmtSteps {
     ASSERT_NO_FATAL_FAILURE(remedy(step));
     eventually([&] { return ended(first); }, 2s);
     killed = !step.empty() && !disarm(first, step);
+    // Killed just now, it takes a moment to end.
+    ASSERT_TRUE(eventually([&] { return ended(first) || !state_of(first).is_null(); }));
     if (ended(first)) {
       ASSERT_NO_FATAL_FAILURE(start_node(first));
     }
