@@ -1,11 +1,25 @@
 #include "dht/later.h"
 
+#include <sched.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
 #include <system_error>
 #include <utility>
 
 namespace voldfs::dht {
+
+namespace {
+
+// A thread inherits the CPUs of the one that starts it, and a mount's worker keeps to the CPU of its application. There
+// the tasks would take the application's time while other CPUs are idle.
+void use_cpus_of_process() {
+  cpu_set_t cpus;
+  if (::sched_getaffinity(::getpid(), sizeof cpus, &cpus) == 0)
+    static_cast<void>(::sched_setaffinity(0, sizeof cpus, &cpus));
+}
+
+}  // namespace
 
 void Later::run(std::chrono::milliseconds after, std::function<void()> task) {
   std::lock_guard lock(mutex_);
@@ -43,6 +57,7 @@ void Later::stop() {
 }
 
 void Later::loop() {
+  use_cpus_of_process();
   std::unique_lock lock(mutex_);
   while (!stopped_) {
     if (tasks_.empty()) {

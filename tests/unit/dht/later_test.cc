@@ -1,6 +1,7 @@
 #include "dht/later.h"
 
 #include <gtest/gtest.h>
+#include <sched.h>
 
 #include <atomic>
 #include <chrono>
@@ -44,6 +45,25 @@ TEST(ToldLater, NoThreadToBeHad_IsToldWithTheNextOne) {
   ASSERT_EQ(count.wait_for(std::chrono::seconds(20)), std::future_status::ready);
   EXPECT_EQ(count.get(), 2u);
   things.stop();
+}
+
+TEST(Later, StartedByAThreadThatKeepsToOneCpu_RunsOnAll) {
+  const auto count_cpus = [] {
+    cpu_set_t cpus;
+    return ::sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? CPU_COUNT(&cpus) : 0;
+  };
+  if (count_cpus() < 2) GTEST_SKIP() << "one CPU";
+  std::promise<int> counted;
+  auto cpus = counted.get_future();
+  Later later;
+  std::thread([&] {
+    cpu_set_t one;
+    CPU_ZERO(&one);
+    CPU_SET(::sched_getcpu(), &one);
+    EXPECT_EQ(::sched_setaffinity(0, sizeof one, &one), 0);
+    later.run({}, [&] { counted.set_value(count_cpus()); });
+  }).join();
+  EXPECT_EQ(cpus.get(), count_cpus());
 }
 
 }  // namespace
