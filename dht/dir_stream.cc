@@ -63,6 +63,7 @@ Result<void> DirStream::start(const Caller& caller) {
   std::sort(order_.begin(), order_.end());
   for (const uint16_t ordinal : dir_->postponed_bricks()) move_to_end(ordinal);
   pages_.clear();
+  next_.reset();
   ends_.clear();
   names_.clear();
   copies_.reset();
@@ -92,8 +93,10 @@ void DirStream::keep_pages() {
   *all_kept_bytes_ -= std::exchange(kept_bytes_, 0);
   for (const auto& [ordinal, page] : pages_)
     kept_bytes_ += page.reply.data.size() + page.entries.capacity() * sizeof(DirentView);
+  if (next_) kept_bytes_ += next_->size_max();
   if ((*all_kept_bytes_ += kept_bytes_) <= kKeptBytesMax) return;
   pages_.clear();
+  next_.reset();
   *all_kept_bytes_ -= std::exchange(kept_bytes_, 0);
 }
 
@@ -107,6 +110,7 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
     return is_taken;
   };
   if (attr_room != 0) pages_.clear();
+  else next_.reset();
   if (cookie == 0 || order_.empty())
     if (auto started = start(caller); !started) return started;
   if (cookie < kDotDotCookie) {
@@ -234,6 +238,7 @@ Result<DirStream::Step> DirStream::read_brick(size_t at, uint64_t position, uint
     auto have = pages_.find(ordinal);
     if (have == pages_.end() || have->second.position() != position) {
       if (auto fetched = fetch(at, position, attr_room, patient); !fetched) return failed(fetched.error());
+      if (attr_room != 0 && position != 0) fetch_next(ordinal, attr_room);  // many read the first page alone
       have = pages_.find(ordinal);
     }
     Page& page = have->second;
@@ -256,12 +261,13 @@ Result<DirStream::Step> DirStream::read_brick(size_t at, uint64_t position, uint
 }
 
 // With attributes no more than the reply has room for: an entry is smaller there than in the page.
-wire::Request DirStream::page_request(uint16_t ordinal, uint64_t position, uint32_t size, uint32_t attr_room) const {
+wire::ReaddirBody DirStream::page_request(uint16_t ordinal, uint64_t position, uint32_t size,
+                                          uint32_t attr_room) const {
   if (attr_room != 0) size = std::min(size, std::clamp(attr_room, kAttrPageMin, kPageSize));
   const uint32_t flags =
       (attr_room != 0 ? wire::kReaddirAttr : 0) | (leaves_trace(ordinal) ? 0 : wire::kReaddirKeepAtime);
   // Names are not attributes: an older copy of the directory lists as well.
-  return wire::Request(wire::Op::kReaddir, wire::ReaddirBody{{dir_->id(), 0, record_.epoch, 0}, position, size, flags});
+  return {{dir_->id(), 0, record_.epoch, 0}, position, size, flags};
 }
 
 // Room for all that the brick has, as a rule, by the directory's size there: in a page an entry takes up to four times
@@ -291,12 +297,14 @@ std::vector<uint16_t> DirStream::ahead_of(size_t at) const {
 Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller) {
   const uint16_t wanted = order_[at];
   pages_.erase(wanted);
+  if (auto answer = take_next(wanted, position)) return accept(*answer, position);
   const bool ahead = caller.only_if_up && (attr_room == 0 || (at == 0 && position == 0));
   std::vector<uint16_t> ordinals = ahead ? ahead_of(at) : std::vector<uint16_t>();
   ordinals.push_back(wanted);
   const auto make = [&](uint16_t ordinal) {
-    return ordinal == wanted ? page_request(ordinal, position, kPageSize, attr_room)
-                             : page_request(ordinal, 0, first_page_size(ordinal), attr_room);
+    return wire::Request(wire::Op::kReaddir, ordinal == wanted
+                                                 ? page_request(ordinal, position, kPageSize, attr_room)
+                                                 : page_request(ordinal, 0, first_page_size(ordinal), attr_room));
   };
   Result<void> result;
   for (Answer& answer : volume_.ask(ordinals, make, caller)) {
@@ -304,6 +312,28 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
     if (!accepted && answer.ordinal == wanted) result = accepted;  // the others are asked again in their turn
   }
   return result;
+}
+
+// Behind the page that has just come, if that one would have been of use had it been fetched ahead.
+void DirStream::fetch_next(uint16_t ordinal, uint32_t attr_room) {
+  const Page& page = pages_.at(ordinal);
+  if (page.last || credit_ == 0 || record_.epoch == 0 || !NextPage::are_untouched(volume_, page.entries, page.grant))
+    return;
+  // The reader goes on behind the last entry that it is shown.
+  const auto last = std::find_if(page.entries.rbegin(), page.entries.rend(), [&](const DirentView& entry) {
+    return volume_.hashed(record_, entry.name) == ordinal;
+  });
+  if (last == page.entries.rend()) return;
+  next_.emplace(volume_, dir_, ordinal, page_request(ordinal, last->header.position, kPageSize, attr_room));
+}
+
+std::optional<Answer> DirStream::take_next(uint16_t ordinal, uint64_t position) {
+  if (!next_) return std::nullopt;
+  auto reply = next_->take(ordinal, position);
+  next_.reset();
+  credit_ = std::min(credit_ + (reply ? 1 : -1), kCreditMax);
+  if (!reply) return std::nullopt;
+  return Answer{.ordinal = ordinal, .status = {}, .reply = std::move(*reply)};
 }
 
 Result<void> DirStream::accept(Answer& answer, uint64_t position) {

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "dht/dirent_view.h"
+#include "dht/next_page.h"
 #include "dht/volume_impl.h"
 
 namespace voldfs::dht {
@@ -16,7 +17,7 @@ namespace voldfs::dht {
 // Positions are stateless ({ordinal 10 bits, the brick's position 53 bits}); what is kept here saves requests: the
 // pages at hand, where each brick's entries end and, of an adopted directory, the names that earlier bricks have had.
 // Attributes are never kept from one read to the next: the kernel takes those that a read brings as newer than anything
-// that happened before it, this mount's own changes included.
+// that happened before it, this mount's own changes included. (What is fetched ahead is checked for that: next_page.h.)
 //
 // Threads that read one stream wait for each other, as the kernel has readers of one open directory wait.
 class DirStream {
@@ -44,6 +45,7 @@ class DirStream {
     uint64_t position() const { return next == 0 ? start : entries[next - 1].header.position; }
   };
   enum class Step { kFull, kEnd };
+  static constexpr int kCreditMax = 4;
 
   Result<void> read_on(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take);
   void keep_pages();
@@ -51,8 +53,10 @@ class DirStream {
   Result<bool> take_dots(uint64_t& cookie, const Take& take) const;
   Result<Step> read_brick(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller, const Take& take);
   Result<void> fetch(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller);
+  std::optional<Answer> take_next(uint16_t ordinal, uint64_t position);
   Result<void> accept(Answer& answer, uint64_t position);
-  wire::Request page_request(uint16_t ordinal, uint64_t position, uint32_t size, uint32_t attr_room) const;
+  void fetch_next(uint16_t ordinal, uint32_t attr_room);
+  wire::ReaddirBody page_request(uint16_t ordinal, uint64_t position, uint32_t size, uint32_t attr_room) const;
   uint32_t first_page_size(uint16_t ordinal) const;
   std::vector<uint16_t> ahead_of(size_t at) const;
   // Whether this brick notes the time of access. One is enough: the latest of all bricks' times counts.
@@ -70,10 +74,12 @@ class DirStream {
   const NodePtr dir_;
   const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_ = volume_.kept_page_bytes;
   std::mutex mutex_;
-  wire::DirRecord record_{};                         // guarded by mutex_, as all that follows
-  std::vector<uint16_t> order_;                      // bricks, in the order in which they are read; empty: not started
-  std::map<uint16_t, Page> pages_;                   // at most one a brick
-  size_t kept_bytes_ = 0;                            // its part of all_kept_bytes_
+  wire::DirRecord record_{};        // guarded by mutex_, as all that follows
+  std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started
+  std::map<uint16_t, Page> pages_;  // at most one a brick
+  std::optional<NextPage> next_;
+  int credit_ = kCreditMax;  // one less for a page that was fetched ahead in vain, one more for one that was used
+  size_t kept_bytes_ = 0;    // its part of all_kept_bytes_
   std::map<uint16_t, uint64_t> ends_;                // of bricks that were read to the end: the position there
   Node::Listing listing_;                            // the first pages so far
   bool has_shown_ = false;                           // this read has brought an entry

@@ -45,6 +45,10 @@ void LookAhead::forget(const NodePtr& dir, std::string_view name) {
 
 size_t LookAhead::size() {
   std::lock_guard lock(mutex_);
+  return count_entries();
+}
+
+size_t LookAhead::count_entries() const {
   size_t size = 0;
   for (const Table& table : tables_) size += table.entries.size();
   return size;
@@ -67,7 +71,7 @@ void LookAhead::asked(const NodePtr& dir) {
   const auto expected = entries_expected(dir);
   if (!expected || *expected > kEntriesMax || lookups * kWorthIt < *expected) return;
   if (dir->fetched_ahead.exchange(true)) return;
-  later_.run(std::chrono::milliseconds(0), [this, dir] {
+  in_background([this, dir] {
     fetch(dir);
     dir->lookups_asked = 0;
     dir->fetched_ahead = false;
@@ -142,8 +146,9 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page) {
     return true;
   Table& table = table_of(dir->id());
   if (table.entries.size() + found.entries.size() > kEntriesMax) return true;
-  found.entries.merge(table.entries);  // what is there already is older
-  table.entries.swap(found.entries);
+  for (const auto& [name, newer] : found.entries) table.entries.erase(name);
+  table.entries.merge(found.entries);
+  while (count_entries() > kAllEntriesMax) tables_.pop_back();
   return true;
 }
 

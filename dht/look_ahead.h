@@ -33,6 +33,8 @@ class LookAhead {
   void asked(const NodePtr& dir);
   // Call when this mount changes what the name leads to.
   void forget(const NodePtr& dir, std::string_view name);
+  // Runs the task on the thread that fetches ahead, after those before it.
+  void in_background(std::function<void()> task) { later_.run(std::chrono::milliseconds(0), std::move(task)); }
   void stop() { later_.stop(); }
   size_t size();  // entries at hand
 
@@ -48,9 +50,10 @@ class LookAhead {
     Id dir;
     std::unordered_map<std::string, Told> entries;
   };
-  static constexpr size_t kTablesMax = 4;
+  static constexpr size_t kTablesMax = 64;       // a parallel build is in many directories at once
   static constexpr uint64_t kEntriesMax = 8192;  // of a table; a larger directory is not fetched
-  static constexpr uint64_t kEntryBytes = 40;    // of a directory's size: what an entry takes at least, about
+  static constexpr uint64_t kAllEntriesMax = 4 * kEntriesMax;
+  static constexpr uint64_t kEntryBytes = 40;  // of a directory's size: what an entry takes at least, about
   static constexpr uint32_t kLookupsMin = 8;
   static constexpr uint64_t kWorthIt = 16;  // entries that are fetched for each lookup so far, at most
   static constexpr uint32_t kPageSize = 128u << 10;
@@ -66,6 +69,7 @@ class LookAhead {
   bool fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page);
   bool fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants);
   bool is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView& entry) const;
+  size_t count_entries() const;    // REQUIRES: mutex_
   Table& table_of(const Id& dir);  // REQUIRES: mutex_
 
   Volume::Impl& volume_;

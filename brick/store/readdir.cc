@@ -24,8 +24,10 @@ namespace voldfs::store {
 namespace {
 
 constexpr uint64_t kPositionMax = (uint64_t{1} << 53) - 1;
-constexpr size_t kKernelPage = 32 * 1024;  // bytes asked of getdents64 at once
-constexpr unsigned kHashShift = 10;        // ext4: 63 bits
+// Bytes asked of getdents64 at once: some 60 entries. What is left over when a page is full was read for nothing, and a
+// page with attributes has 150.
+constexpr size_t kKernelPage = 2048;
+constexpr unsigned kHashShift = 10;  // ext4: 63 bits
 
 // What getdents64(2) fills in; no header has it.
 struct KernelEntry {
