@@ -363,8 +363,9 @@ Explained<Json> Commands::peer_takeover(ClusterState& state, const Json& command
     // By another probe of the same machine. If that has an older number, the machine asks for a renewal itself.
     if (found->second.address == peer->address && found->second.api_port == peer->api_port)
       return Json{{"already", true}};
-    return explain("Nothing was changed: the machine at " + found->second.address + " has become peer " + peer->name +
-                   " meanwhile. Look at `voldctl peer status`.");
+    return explain("Nothing was changed in the cluster: meanwhile the machine at " + found->second.address +
+                   " has been taken in as peer " + peer->name +
+                   ". If that is lost too, give the command again: the one at " + peer->address + " waits for it.");
   }
   if (state.retired.contains(peer->voter) || state.peer_of_voter(peer->voter))
     return explain("This voter number was used before.");

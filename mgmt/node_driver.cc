@@ -220,11 +220,11 @@ Peer Node::contact(uint64_t voter) const {
 // Any peer passes it on; until one can, this node waits without a vote.
 void Node::ask_for_renewal() {
   const Identity me = identity();
+  const Json request = {{"peer", me.node.uuid()}, {"voter", me.voter}, {"raft_port", options_.raft_port}};
   for (const auto& [voter, endpoint] : me.contacts) {
     const Peer peer = contact(voter);
     if (peer.api_port == 0 || (peer.address == options_.address && peer.api_port == options_.api_port)) continue;
-    const auto answer =
-        call_peer(peer, "POST", "/v1/local/renew", {{"peer", me.node.uuid()}, {"voter", me.voter}}, 12'000);
+    const auto answer = call_peer(peer, "POST", "/v1/local/renew", request, 12'000);
     if (answer && answer->value("retired", false)) return take_new_number(me.voter);
     if (!answer || !answer->value("ok", false)) continue;
     Identity renewed = me;

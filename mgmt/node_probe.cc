@@ -296,6 +296,7 @@ Explained<Json> Node::renew_peer(const Json& request) {
   // A machine that was handed the place of a lost peer asks too, before the takeover is committed. With its number
   // alone it would be looked for where the lost one was. And a request may be older than the number that the node has
   // now, which it would retire.
+  if (request.value("raft_port", peer->raft_port) != peer->raft_port) return Json{{"ok", false}};
   const auto there = ping(*peer, kProbeTimeoutMs);
   if (!there || there->value("voter", voter) != voter) return Json{{"ok", false}};
   fault_point("renew.begin");

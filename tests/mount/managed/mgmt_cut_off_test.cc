@@ -111,6 +111,24 @@ TEST_F(MgmtCommandFault, ReplaceGivenAgain_RequestOfTheFirstTryComesLate_NodeKee
   EXPECT_EQ(state_of(nodes_[0]).at("peers"), peers);
 }
 
+// At the lost one's address it could pass for that one without its log, and would be looked for at the old port.
+TEST_F(MgmtCommandFault, Replace_OtherPortOfTheLog_NodeAsksBeforeTheTakeover_GetsTheLog) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+  join_all();
+  settled();
+  Node& fresh = nodes_[2];
+  add_flag("--raft_port=24105");
+  ASSERT_NO_FATAL_FAILURE(reinstall(fresh));
+  slow_down(nodes_[0], "probe.joined", 60'000);
+  const std::string round = faults(fresh) + "/seen/join.waiting";
+  fs::remove(round);
+  const pid_t probe = spawn_ctl(nodes_[0], {"peer", "probe", fresh.address, "--replace=" + fresh.address});
+  for (int i = 0; i < 2; ++i) ASSERT_TRUE(eventually([&] { return fs::remove(round); }));  // between two it has asked
+  slow_down(nodes_[0], "probe.joined", 0);
+  EXPECT_EQ(end_of(probe), 0) << read_text(top_ + "/ctl.err");
+  settled();
+}
+
 // The node has another secret until it joins, and the cluster's from then on.
 TEST_F(MgmtCommandFault, ProbeByToken_NoMajorityOrCutOff_GivenAgainTakesTheNodeIn) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));
