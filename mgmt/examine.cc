@@ -15,6 +15,7 @@
 #include "brick/client/connection.h"
 #include "mgmt/address.h"
 #include "mgmt/files.h"
+#include "mgmt/hung_disks.h"
 #include "mgmt/listened_ports.h"
 #include "mgmt/secret.h"
 #include "mgmt/supervisor.h"
@@ -129,6 +130,9 @@ void Examination::examine_address() {
 void Examination::examine_brick(const VolumePtr& volume, const dht::BrickEntry& brick) {
   const std::string name = "Brick " + brick.node + ":" + brick.path + " of volume " + volume->map.name;
   if (!volume->ready.contains(brick.id) && !volume->map.started) return;  // not made yet
+  if (!find_hung({brick.path}).empty())
+    return say("error", "bricks", name + ": its disk does not answer.",
+               "Look at the kernel's log (dmesg). The brick is neither started nor stopped until it does.");
   if (!examine_directory(*volume, brick, name)) return;
   examine_process(*volume, brick, name);
   examine_map(volume, brick, name);

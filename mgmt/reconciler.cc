@@ -17,6 +17,7 @@
 #include "mgmt/brick_path.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/files.h"
+#include "mgmt/hung_disks.h"
 
 namespace voldfs::mgmt {
 
@@ -116,7 +117,6 @@ void Reconciler::run() {
 void Reconciler::pass() {
   is_current_ = node_.state_is_current();  // before the state is taken
   const auto state = node_.state();
-  locks_ = BrickProcesses::look();
   if (state->cluster.is_none()) return;  // knows nothing yet: nothing is wrong, nothing is stray
   const int64_t begun = boottime_ms();
   const bool all = begun >= all_next_ms_;
@@ -131,14 +131,16 @@ void Reconciler::pass() {
   tell_first_port(*state);
   fault_point("pass.state");
   write_maps(volumes);
-  write_confs(volumes);
-  note_disks(volumes);
+  const OwnBricks bricks = reachable_bricks(volumes);
+  locks_ = BrickProcesses::look();
+  write_confs(bricks);
+  note_disks(bricks);
   flush_derived();
   fault_point("pass.files");
-  run_bricks(volumes);
+  for (const auto& [volume, brick] : bricks) run_brick(volume, brick);
   if (is_current_ && (all || gone)) remove_strays(*state);
   fault_point("pass.bricks");
-  tell_bricks(volumes);
+  tell_bricks(bricks);
   fault_point("pass.told");
   seen_ = state->volumes;
   if (all) all_next_ms_ = boottime_ms() + std::max(kAllPeriodMs, (boottime_ms() - begun) * kAllFactor);
@@ -151,6 +153,27 @@ Reconciler::Volumes Reconciler::changed_volumes(const ClusterState& state) const
     if (seen == seen_.end() || seen->second != volume || unsettled_.contains(name)) changed.emplace(name, volume);
   }
   return changed;
+}
+
+// Those of this node, but for any whose disk hangs: a look at its directory would hold up all others.
+Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
+  const Id me = node_.identity().node;
+  OwnBricks own, reachable;
+  std::vector<std::string> paths;
+  for (const auto& [name, volume] : volumes) {
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (volume->owners.at(brick.id) != me) continue;
+      own.push_back({*volume, brick});
+      paths.push_back(brick.path);
+    }
+  }
+  const std::set<std::string> hung = find_hung(paths);
+  for (const auto& [volume, brick] : own) {
+    if (hung.contains(brick.path))
+      note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
+    else reachable.push_back({volume, brick});
+  }
+  return reachable;
 }
 
 // Whether this node had a later one, which it wrote for mounts and bricks.
@@ -251,42 +274,26 @@ std::string Reconciler::conf_path(const Id& brick) const {
 }
 
 // Before any brick is started that reads them. A volume that was never started has no bricks yet.
-void Reconciler::write_confs(const Volumes& volumes) {
-  const Id me = node_.identity().node;
-  for (const auto& [name, volume] : volumes) {
-    if (!volume->map.started && volume->ready.empty()) continue;
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
-      const std::string conf = conf_text(*volume, brick);
-      write_derived(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
-    }
+void Reconciler::write_confs(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    if (!volume.map.started && volume.ready.empty()) continue;
+    const std::string conf = conf_text(volume, brick);
+    write_derived(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
   }
 }
 
 // Where a brick is to be made is noted as soon as its volume is there: when that is started, perhaps after a reboot,
 // the disk may be missing. It may be so already, if the daemon was killed before this: then the log tells.
-void Reconciler::note_disks(const Volumes& volumes) {
-  const Id me = node_.identity().node;
-  for (const auto& [name, volume] : volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me || volume->ready.contains(brick.id)) continue;
-      if (!is_current_ && !is_brick(brick.path)) continue;
-      std::string disk = node_.take_disk(brick.id);
-      const std::string note = prepared_path(brick.id);
-      if (::access(note.c_str(), F_OK) == 0) continue;
-      if (disk.empty()) disk = mount_point_of(brick.path);
-      if (const auto noted = ensure_file(batch_, note, disk + "\n", 0644); !noted)
-        spdlog::error("disk_of_new_brick_not_noted path={} reason=\"{}\"", brick.path, noted.error());
-    }
-  }
-}
-
-void Reconciler::run_bricks(const Volumes& volumes) {
-  const Id me = node_.identity().node;
-  for (const auto& [name, volume] : volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) == me) run_brick(*volume, brick);
-    }
+void Reconciler::note_disks(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    if (volume.ready.contains(brick.id)) continue;
+    if (!is_current_ && !is_brick(brick.path)) continue;
+    std::string disk = node_.take_disk(brick.id);
+    const std::string note = prepared_path(brick.id);
+    if (::access(note.c_str(), F_OK) == 0) continue;
+    if (disk.empty()) disk = mount_point_of(brick.path);
+    if (const auto noted = ensure_file(batch_, note, disk + "\n", 0644); !noted)
+      spdlog::error("disk_of_new_brick_not_noted path={} reason=\"{}\"", brick.path, noted.error());
   }
 }
 
@@ -315,6 +322,11 @@ void Reconciler::run_brick(const Volume& volume, const dht::BrickEntry& brick) {
   else if (is_brick(brick.path) && node_.knowledge().led)
     node_.commit(new_command("brick-ready", {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}}));
   if (!trouble.empty() || stopping_since_ms_.contains(brick.id)) unsettled_.insert(volume.map.name);
+  note_trouble(brick, trouble);
+}
+
+// Empty: there is none.
+void Reconciler::note_trouble(const dht::BrickEntry& brick, const std::string& trouble) {
   const std::lock_guard lock(mutex_);
   if (!trouble.empty() && troubles_[brick.id] != trouble)
     spdlog::error("brick_not_served id={} reason=\"{}\"", brick.id.uuid(), trouble);
@@ -393,22 +405,18 @@ bool Reconciler::listens_elsewhere(const BrickContact& contact) {
 
 // Running bricks of this node get the newest map, and tell their clients. One that does not take it is asked again
 // later; one that hangs is left to itself meanwhile, for other changes do not wait for it.
-void Reconciler::tell_bricks(const Volumes& volumes) {
-  const Id me = node_.identity().node;
-  for (const auto& [name, volume] : volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
-      const auto pid = locks_.process_of_brick(brick.path);
-      if (!pid) continue;
-      Told& told = told_[brick.id];
-      const uint64_t source = source_of(volume->map);
-      const bool again = told.pid == *pid && told.source == source;
-      if (!again || !told.done) unsettled_.insert(name);
-      if (tellings_.contains(brick.id)) continue;  // perhaps an older one: this one is next
-      if (again && (told.done || boottime_ms() < told.at_ms + kTellAgainMs)) continue;
-      told = {*pid, source, false, 0, false};
-      begin_telling(*volume, brick, again);
-    }
+void Reconciler::tell_bricks(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    const auto pid = locks_.process_of_brick(brick.path);
+    if (!pid) continue;
+    Told& told = told_[brick.id];
+    const uint64_t source = source_of(volume.map);
+    const bool again = told.pid == *pid && told.source == source;
+    if (!again || !told.done) unsettled_.insert(volume.map.name);
+    if (tellings_.contains(brick.id)) continue;  // perhaps an older one: this one is next
+    if (again && (told.done || boottime_ms() < told.at_ms + kTellAgainMs)) continue;
+    told = {*pid, source, false, 0, false};
+    begin_telling(volume, brick, again);
   }
   heed_told();
 }
@@ -481,6 +489,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
     const std::string conf = read_file(file.path()).value_or("");
     const size_t at = conf.find("--path=");
     const std::string path = at == std::string::npos ? "" : conf.substr(at + 7, conf.find('\n', at) - at - 7);
+    if (!find_hung({path}).empty()) continue;
     const auto server = served.contains(path) ? std::nullopt : locks_.process_of_brick(path);
     if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;
     derived_.erase(file.path());

@@ -64,29 +64,35 @@ class Reconciler {
   };
 
   using Volumes = std::map<std::string, VolumePtr, std::less<>>;
+  struct OwnBrick {
+    const Volume& volume;
+    const dht::BrickEntry& brick;
+  };
+  using OwnBricks = std::vector<OwnBrick>;
 
   void run();
   void pass();
   Volumes changed_volumes(const ClusterState& state) const;
+  OwnBricks reachable_bricks(const Volumes& volumes);
   bool is_outdated(const dht::VolumeMap& map) const;
   void write_derived(const std::string& path, uint64_t source, mode_t mode,
                      const std::function<std::string()>& content);
   void flush_derived();
   void write_maps(const Volumes& volumes);
-  void write_confs(const Volumes& volumes);
+  void write_confs(const OwnBricks& bricks);
   std::string state_text(const ClusterState& state) const;
   void write_state(const ClusterState& state);
   void write_state_copy(const ClusterState& state);
   void write_authority();
   void tell_first_port(const ClusterState& state);
-  void note_disks(const Volumes& volumes);
-  void run_bricks(const Volumes& volumes);
+  void note_disks(const OwnBricks& bricks);
   void run_brick(const Volume& volume, const dht::BrickEntry& brick);
+  void note_trouble(const dht::BrickEntry& brick, const std::string& trouble);
   std::string bring_up(const Volume& volume, const dht::BrickEntry& brick);
   std::string prepare(const dht::BrickEntry& brick);
   void bring_down(const Volume& volume, const dht::BrickEntry& brick);
   std::string conf_text(const Volume& volume, const dht::BrickEntry& brick) const;
-  void tell_bricks(const Volumes& volumes);
+  void tell_bricks(const OwnBricks& bricks);
   void begin_telling(const Volume& volume, const dht::BrickEntry& brick, bool again);
   void heed_told();
   static bool listens_elsewhere(const BrickContact& contact);

@@ -137,20 +137,49 @@ TEST_F(MgmtStatusTest, Status_ClientsDetailTasks_ComeFromTheBricks) {
   EXPECT_TRUE(has(ctl(nodes_[0], {"volume", "status"}).err, "voldmgmt does not run on this node"));
 }
 
+// A FUSE file system that nobody serves.
+class HungDisk {
+ public:
+  explicit HungDisk(std::string path) : path_(std::move(path)) {
+    const std::string options = "rootmode=40000,user_id=0,group_id=0,fd=" + std::to_string(device_.get());
+    EXPECT_EQ(::mount("hung", path_.c_str(), "fuse", 0, options.c_str()), 0);
+  }
+  ~HungDisk() { EXPECT_EQ(::umount2(path_.c_str(), MNT_FORCE | MNT_DETACH), 0); }
+
+ private:
+  const std::string path_;
+  const unique_fd device_{::open("/dev/fuse", O_RDWR | O_CLOEXEC)};
+};
+
 TEST_F(MgmtStatusTest, Status_DiskHangs_DaemonAnswersAndSaysSo) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
   create_volume("vol");
   const std::string path = nodes_[0].brick("vol-brick");
   fs::create_directories(path);
-  // A FUSE file system that nobody serves.
-  const unique_fd device(::open("/dev/fuse", O_RDWR | O_CLOEXEC));
-  const std::string options = "rootmode=40000,user_id=0,group_id=0,fd=" + std::to_string(device.get());
-  ASSERT_EQ(::mount("hung", path.c_str(), "fuse", 0, options.c_str()), 0);
+  const HungDisk hung(path);
   const mgmt::HttpTarget daemon{nodes_[0].dir + "/run/voldmgmt.socket", "", 0, nullptr};
   const auto status = mgmt::http_call(daemon, "GET", "/v1/status", "", 30'000);
   EXPECT_TRUE(status && has(status->body, "does a disk of this node hang?"));
   EXPECT_TRUE(mgmt::http_call(daemon, "GET", "/metrics", "", 30'000));
-  EXPECT_EQ(::umount2(path.c_str(), MNT_FORCE | MNT_DETACH), 0);
+}
+
+TEST_F(MgmtStatusTest, DiskHangs_OtherBricksAreManagedAndDoctorNamesIt) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  Node& node = nodes_[0];
+  create_volume("vol");
+  run(node, {"volume", "start", "vol"});
+  kill_node(node);  // so that it is not in the middle of a pass
+  {
+    const HungDisk hung(node.brick("vol-brick"));
+    ASSERT_NO_FATAL_FAILURE(start_node(node));
+    create_volume("other");
+    run(node, {"volume", "start", "other"});
+    EXPECT_NE(brick_pid(node.brick("other-brick")), 0);
+    const Output examined = ctl(node, {"doctor", "--json"});
+    EXPECT_TRUE(has(examined.out, "of volume vol: its disk does not answer")) << examined;
+  }
+  run(node, {"volume", "stop", "vol"});
+  EXPECT_TRUE(eventually([&] { return brick_pid(node.brick("vol-brick")) == 0; }));
 }
 
 TEST_F(MgmtStatusTest, Status_BrickHangs_IsNeitherUpNorDown) {
