@@ -395,10 +395,11 @@ TEST_F(ConsensusFaultTest, Listen_StrangersSayNothing_TheFirstMakesRoomForTheLas
 }
 
 TEST_F(ConsensusFaultTest, Listen_AddressInUse_SaysSo) {
-  ASSERT_EQ(start(0, options(0, true)).sentence, "");
-  auto second = options(1, true);
-  second.listen = {"127.0.0.1", nodes_[0].port};
-  const LogFailure failure = start(1, second);
+  const test::Loopback other = test::bind_loopback();
+  ASSERT_EQ(::listen(other.socket.get(), 1), 0);
+  auto taken = options(0, true);
+  taken.listen = {"127.0.0.1", other.port};
+  const LogFailure failure = start(0, taken);
   EXPECT_FALSE(failure.forgotten);
   EXPECT_NE(failure.sentence.find("another"), std::string::npos) << failure.sentence;
 }
