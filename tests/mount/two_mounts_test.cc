@@ -272,9 +272,11 @@ TEST(MountOverLeases, StatAgainAndAgain_CostsTheBricksNothing) {
   };
   const auto asked = [&] {
     uint64_t count = 0;
-    for (size_t brick = 0; brick < 2; ++brick)
-      for (const auto& [operation, counts] : volume.brick_status(brick)["operations"].items())
+    for (size_t brick = 0; brick < 2; ++brick) {
+      const auto status = volume.brick_status(brick);
+      for (const auto& [operation, counts] : status.at("operations").items())
         if (operation != "status") count += counts["count"].get<uint64_t>();
+    }
     return count;
   };
   // Nothing of a file is granted before its brick has heard that the writer is gone.

@@ -211,7 +211,7 @@ TEST_F(StoreOpen, FileSystemKnownByItsFsid_IsTheSame) {
   identity["file_system"] = "fsid:" + Id::from_bytes(fsid.data()).hex().substr(0, 16);
   std::ofstream(path) << identity;
   EXPECT_EQ("opened", refusal(options_));
-  EXPECT_EQ(uuid, read().at("file_system"));
+  EXPECT_EQ(uuid, read().at("file_system").get<std::string>());
   identity["file_system"] = "fsid:0123456789abcdef";
   std::ofstream(path) << identity;
   EXPECT_THAT(refusal(options_), HasSubstr("is a copy"));
