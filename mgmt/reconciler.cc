@@ -27,7 +27,7 @@ namespace {
 
 constexpr std::chrono::milliseconds kPassPeriod{1'000}, kSoonPeriod{100};
 constexpr int64_t kAllPeriodMs = 900;  // between two passes of everything
-constexpr int64_t kAllFactor = 20;     // unless that takes long: it shall have a twentieth of a processor at most
+constexpr int64_t kAllFactor = 15;     // unless that takes long: it shall have a fifteenth of a processor at most
 constexpr size_t kLargeState = 1 << 20;
 constexpr int64_t kStateGapFactor = 10,
                   kStateGapMaxMs = 1'000;  // between writes of a large state.json, by what the last one took
