@@ -26,8 +26,8 @@ namespace fs = std::filesystem;
 namespace {
 
 constexpr std::chrono::milliseconds kPassPeriod{1'000}, kSoonPeriod{100};
-constexpr int64_t kAllPeriodMs = 900;  // between two passes of everything
-constexpr int64_t kAllFactor = 15;     // unless that takes long: it shall have a fifteenth of a processor at most
+constexpr int64_t kAllMinMs = 900, kAllMaxMs = 5'000;  // between two passes of everything
+constexpr int64_t kAllFactor = 15;                     // times what the last one took, within those bounds
 constexpr size_t kLargeState = 1 << 20;
 constexpr int64_t kStateGapFactor = 10,
                   kStateGapMaxMs = 1'000;  // between writes of a large state.json, by what the last one took
@@ -143,7 +143,7 @@ void Reconciler::pass() {
   tell_bricks(bricks);
   fault_point("pass.told");
   seen_ = state->volumes;
-  if (all) all_next_ms_ = boottime_ms() + std::max(kAllPeriodMs, (boottime_ms() - begun) * kAllFactor);
+  if (all) all_next_ms_ = boottime_ms() + std::clamp((boottime_ms() - begun) * kAllFactor, kAllMinMs, kAllMaxMs);
 }
 
 Reconciler::Volumes Reconciler::changed_volumes(const ClusterState& state) const {
