@@ -118,8 +118,7 @@ bool LookAhead::is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView&
 }
 
 bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page) {
-  const uint64_t changes = dir->changes.load(), forgotten = volume_.nodes.forgotten();
-  const bool changing = dir->changing.load() != 0;
+  const OwnChangeWatch own_changes(volume_.nodes, *dir);
   Caller nobody;
   nobody.only_if_up = true;
   constexpr uint32_t kFlags = wire::kReaddirAttr | wire::kReaddirKeepAtime;
@@ -141,9 +140,7 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page) {
       found.entries.emplace(entry.name,
                             Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, page.grant});
   std::lock_guard lock(mutex_);
-  // A name, or a file whose node has gone, may have been changed by this mount since the brick looked.
-  if (changing || dir->changes.load() != changes || dir->changing.load() != 0 || volume_.nodes.forgotten() != forgotten)
-    return true;
+  if (own_changes.has_seen_any()) return true;
   Table& table = table_of(dir->id());
   if (table.entries.size() + found.entries.size() > kEntriesMax) return true;
   for (const auto& [name, newer] : found.entries) table.entries.erase(name);

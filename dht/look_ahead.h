@@ -15,6 +15,23 @@ namespace voldfs::dht {
 
 struct DirentView;
 
+// Made before a page of a directory is asked for. Tells later whether this mount may have changed a name of it since,
+// or a file whose node has gone: no brick recalls that. Borrows both arguments.
+class OwnChangeWatch {
+ public:
+  OwnChangeWatch(const NodeTable& nodes, const Node& dir) : nodes_(nodes), dir_(dir) {}
+  bool has_seen_any() const {
+    return was_changing_ || nodes_.forgotten() != forgotten_ || dir_.changing.load() != 0 ||
+           dir_.changes.load() != changes_;
+  }
+
+ private:
+  const NodeTable& nodes_;
+  const Node& dir_;
+  const uint64_t changes_ = dir_.changes.load(), forgotten_ = nodes_.forgotten();
+  const bool was_changing_ = dir_.changing.load() != 0;
+};
+
 // Looks ahead: when a process looks up a good part of a directory's names one by one, without listing it (git status,
 // make), a thread lists it with attributes in the background, and the next lookups cost no request. An entry serves one
 // lookup. Only plain ones are kept: files with one name, at their authority, in no transaction, that nobody writes past

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "dht/look_ahead.h"
-
 namespace voldfs::dht {
 
 NextPage::NextPage(Volume::Impl& volume, NodePtr dir, uint16_t ordinal, const wire::ReaddirBody& ask)
@@ -30,8 +28,7 @@ bool NextPage::is_current(const wire::Reply& reply) const {
   const Grant grant = grant_of(reply);
   if (!entries || !are_untouched(volume_, *entries, grant)) return false;
   // Only now: a file that had no node just then may have lost it since it was changed.
-  if (volume_.nodes.forgotten() != forgotten_) return false;
-  if (was_changing_ || dir_->changing.load() != 0 || dir_->changes.load() != changes_) return false;
+  if (own_changes_.has_seen_any()) return false;
   return Grants::Delivery(volume_.grants).seconds(dir_->id(), {&grant, 1}) > 0;
 }
 

@@ -7,6 +7,7 @@
 #include <span>
 
 #include "dht/dirent_view.h"
+#include "dht/look_ahead.h"
 #include "dht/volume_impl.h"
 
 namespace voldfs::dht {
@@ -42,9 +43,7 @@ class NextPage {
   const NodePtr dir_;
   const uint16_t ordinal_;
   const wire::ReaddirBody ask_;
-  // From before the brick is asked.
-  const uint64_t changes_ = dir_->changes.load(), forgotten_ = volume_.nodes.forgotten();
-  const bool was_changing_ = dir_->changing.load() != 0;
+  const OwnChangeWatch own_changes_{volume_.nodes, *dir_};
   const std::shared_ptr<Fetch> fetch_ = std::make_shared<Fetch>();
   std::future<Result<wire::Reply>> reply_ = fetch_->reply.get_future();
 };

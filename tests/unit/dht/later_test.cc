@@ -49,10 +49,11 @@ TEST(ToldLater, NoThreadToBeHad_IsToldWithTheNextOne) {
 
 TEST(Later, StartedByAThreadThatKeepsToOneCpu_RunsOnAll) {
   const auto count_cpus = [] {
-    cpu_set_t cpus;
-    return ::sched_getaffinity(0, sizeof cpus, &cpus) == 0 ? CPU_COUNT(&cpus) : 0;
+    cpu_set_t cpus{};
+    EXPECT_EQ(::sched_getaffinity(0, sizeof cpus, &cpus), 0);
+    return CPU_COUNT(&cpus);
   };
-  if (count_cpus() < 2) GTEST_SKIP() << "one CPU";
+  if (count_cpus() == 1) GTEST_SKIP() << "with one CPU this could not fail";
   std::promise<int> counted;
   auto cpus = counted.get_future();
   Later later;
