@@ -413,8 +413,8 @@ Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentVie
   body.type = out.type;
   body.object = {entry.header.id, entry.handle};
   body.attr = entry.attr;
-  volume_.look_ahead->forget(dir_, entry.name);  // it has a node from now on
   auto found = volume_.entry_from(body, dir_, entry.name, ordinal, page.grant);
+  volume_.look_ahead->forget(dir_, entry.name);  // it has a node from now on
   if (!found) return fail(found.error());
   volume_.known_entries->note(dir_, entry.name, *found);
   out.entry = std::move(*found);

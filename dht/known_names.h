@@ -13,8 +13,8 @@ namespace voldfs::dht {
 
 // All names that a directory may have, so that a lookup of any other needs no request. They are the names that it had
 // when this mount made it (none) or listed it, and those that this mount has tried to make since. That holds until a
-// brick recalls the grants of that time. Removed names stay in the set, which costs a request when they are looked up.
-// Guarded by its owner.
+// brick recalls the grants of that time. Removed names stay in the set until the next listing, which costs a request
+// when they are looked up. Guarded by its owner.
 class KnownNames {
  public:
   KnownNames() = default;

@@ -8,6 +8,22 @@
 
 namespace voldfs::dht {
 
+std::optional<Entry> LookAhead::find(const NodePtr& dir, std::string_view name, const Caller& caller) {
+  auto entry = take(dir, name);
+  if (!entry && fetch_small(dir, volume_.hashed(dir, name), caller)) entry = take(dir, name);
+  if (!entry) return std::nullopt;
+  walks_.note_file(dir->id());
+  if (dir->lookups_asked < 0) dir->lookups_asked += kPaidByUse;
+  return entry;
+}
+
+bool LookAhead::fetch_small(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  const auto part = dir->attr_of(ordinal);
+  if (!part || part->attr.size > kSmallBytes || dir->record().epoch == 0) return false;
+  Page page;
+  return walks_.claim(dir->id(), ordinal) && fetch_page(dir, ordinal, page, caller);
+}
+
 std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) {
   std::optional<Told> told;
   {
@@ -65,15 +81,17 @@ std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
   return size / kEntryBytes;
 }
 
-void LookAhead::asked(const NodePtr& dir) {
-  const uint32_t lookups = dir->lookups_asked.fetch_add(1) + 1;
+void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
+  if (found ? found->node->is_directory() : found.error().code != ENOENT) return;
+  if (found) walks_.note_file(dir->id());
+  const int32_t lookups = ++dir->lookups_asked;
   if (lookups < kLookupsMin || dir->record().epoch == 0 || dir->fetched_ahead) return;
   const auto expected = entries_expected(dir);
-  if (!expected || *expected > kEntriesMax || lookups * kWorthIt < *expected) return;
+  if (!expected || *expected > kEntriesMax || static_cast<uint64_t>(lookups) * kWorthIt < *expected) return;
   if (dir->fetched_ahead.exchange(true)) return;
+  dir->lookups_asked = -static_cast<int32_t>(*expected);
   in_background([this, dir] {
     fetch(dir);
-    dir->lookups_asked = 0;
     dir->fetched_ahead = false;
   });
 }
@@ -82,10 +100,7 @@ void LookAhead::asked(const NodePtr& dir) {
 // set.
 void LookAhead::fetch(const NodePtr& dir) {
   std::vector<Grant> grants;
-  dir->use_known_names([&](KnownNames& names) { grants = names.grants(); });
-  const bool has_names = Grants::Delivery(volume_.grants).seconds(dir->id(), grants) > 0;
-  grants.clear();
-  if (!has_names) dir->use_known_names([](KnownNames& names) { names.begin(); });
+  dir->use_known_names([](KnownNames& names) { names.begin(); });  // without those that were removed
   const uint16_t home = dir->record().home;
   Caller nobody;
   nobody.only_if_up = true;
@@ -95,8 +110,7 @@ void LookAhead::fetch(const NodePtr& dir) {
   for (const uint16_t ordinal : std::span(set).subspan(1))
     if (!fetch_brick(dir, ordinal, grants)) return;
   // One whose host went down may have forgotten names; or, at home, who has others.
-  if (has_names || std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return volume_.is_unclean(brick); }))
-    return;
+  if (std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return volume_.is_unclean(brick); })) return;
   dir->use_known_names([&](KnownNames& names) { names.complete(std::move(grants)); });
 }
 
@@ -104,7 +118,7 @@ bool LookAhead::fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Gr
   Page page;
   do {
     const bool first = page.position == 0;
-    if (!fetch_page(dir, ordinal, page)) return false;
+    if (!fetch_page(dir, ordinal, page, {})) return false;
     if (first) grants.push_back(page.grant);
   } while (!page.last);
   return true;
@@ -114,16 +128,15 @@ bool LookAhead::is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView&
   const wire::DirentHeader& header = entry.header;
   return header.with_attr && header.kind == wire::EntryKind::kObject && header.type != wire::ObjectType::kDirectory &&
          !header.leaving && !header.id.is_none() && entry.attr.nlink == 1 && !(entry.attr.flags & wire::kAttrPinned) &&
-         volume_.hashed(dir, entry.name) == ordinal && !volume_.nodes.find(header.id);
+         volume_.hashed(dir, entry.name) == ordinal;
 }
 
-bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page) {
+bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller) {
   const OwnChangeWatch own_changes(volume_.nodes, *dir);
-  Caller nobody;
-  nobody.only_if_up = true;
+  caller.only_if_up = true;
   constexpr uint32_t kFlags = wire::kReaddirAttr | wire::kReaddirKeepAtime;
   const wire::ReaddirBody ask{{dir->id(), 0, dir->record().epoch, 0}, page.position, kPageSize, kFlags};
-  auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, ask), nobody);
+  auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, ask), caller);
   if (!reply) return false;
   const auto told = reply->body<wire::ReaddirReply>();
   const auto entries = told ? parse_dirents(reply->data, told->count) : fail(EPROTO);
@@ -140,7 +153,10 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page) {
       found.entries.emplace(entry.name,
                             Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, page.grant});
   std::lock_guard lock(mutex_);
-  if (own_changes.has_seen_any()) return true;
+  // Under the lock: who makes a node from now on calls forget() behind this.
+  std::erase_if(found.entries,
+                [&](const auto& named) { return volume_.nodes.find(named.second.object.id) != nullptr; });
+  if (found.entries.empty() || own_changes.has_seen_any()) return true;
   Table& table = table_of(dir->id());
   if (table.entries.size() + found.entries.size() > kEntriesMax) return true;
   for (const auto& [name, newer] : found.entries) table.entries.erase(name);

@@ -10,6 +10,7 @@
 
 #include "dht/later.h"
 #include "dht/volume_impl.h"
+#include "dht/walks.h"
 
 namespace voldfs::dht {
 
@@ -37,18 +38,21 @@ class OwnChangeWatch {
 // lookup. Only plain ones are kept: files with one name, at their authority, in no transaction, that nobody writes past
 // the brick. What is not listed is missing (known_names.h).
 //
+// For a small directory that would come too late. There a lookup asks the name's brick for all that it has of the
+// directory, in place of the one name, if the process seems to walk through the tree (walks.h).
+//
 // What other mounts change is recalled, and then not used. What this mount changes is not recalled. But it changes a
 // file through its node, and nothing is kept or used of files that have one; or by its name, which is forgotten here.
-// Any thread. mutex_ is a leaf.
+// Any thread. mutex_ comes before the locks of the NodeTable.
 class LookAhead {
  public:
   explicit LookAhead(Volume::Impl& volume) : volume_(volume) {}
 
-  // Empty: a brick has to be asked.
-  std::optional<Entry> take(const NodePtr& dir, std::string_view name);
-  // Call when a lookup has cost a request and has found a file or nothing.
-  void asked(const NodePtr& dir);
-  // Call when this mount changes what the name leads to.
+  // May ask the name's brick, unless that is down, and no other. Empty: the name has to be looked up.
+  std::optional<Entry> find(const NodePtr& dir, std::string_view name, const Caller& caller);
+  // Call when a lookup has cost a request.
+  void asked(const NodePtr& dir, const Result<Entry>& found);
+  // Call when this mount changes what the name leads to, and when that has got a node by other means than find().
   void forget(const NodePtr& dir, std::string_view name);
   // Runs the task on the thread that fetches ahead, after those before it.
   void in_background(std::function<void()> task) { later_.run(std::chrono::milliseconds(0), std::move(task)); }
@@ -71,10 +75,16 @@ class LookAhead {
   static constexpr uint64_t kEntriesMax = 8192;  // of a table; a larger directory is not fetched
   static constexpr uint64_t kAllEntriesMax = 4 * kEntriesMax;
   static constexpr uint64_t kEntryBytes = 40;  // of a directory's size: what an entry takes at least, about
-  static constexpr uint32_t kLookupsMin = 8;
+  static constexpr int32_t kLookupsMin = 8;
   static constexpr uint64_t kWorthIt = 16;  // entries that are fetched for each lookup so far, at most
   static constexpr uint32_t kPageSize = 128u << 10;
+  // So that a directory is not listed again and again for lookups that a listing does not help: the next fetch waits
+  // for as many further lookups as the last one had entries, less so many for each entry that was used.
+  static constexpr int32_t kPaidByUse = 4;
+  static constexpr uint64_t kSmallBytes = 4096;  // size of a small directory on one brick: a block of ext4
 
+  std::optional<Entry> take(const NodePtr& dir, std::string_view name);
+  bool fetch_small(const NodePtr& dir, uint16_t ordinal, const Caller& caller);  // false: not worth it, or failed
   std::optional<uint64_t> entries_expected(const NodePtr& dir) const;
   void fetch(const NodePtr& dir);
   struct Page {
@@ -83,13 +93,14 @@ class LookAhead {
     Grant grant;
   };
   // Fetches the next page. False: nothing can be kept of it.
-  bool fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page);
+  bool fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller);
   bool fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants);
   bool is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView& entry) const;
   size_t count_entries() const;    // REQUIRES: mutex_
   Table& table_of(const Id& dir);  // REQUIRES: mutex_
 
   Volume::Impl& volume_;
+  Walks walks_;
   std::mutex mutex_;
   std::list<Table> tables_;  // guarded by mutex_; the one used last comes first
   Later later_;

@@ -268,6 +268,7 @@ Result<Entry> entry_of(Volume::Impl& volume, const NodePtr& dir, std::string_vie
     body = *behind;
   }
   auto entry = volume.entry_from(body, dir, name, found.brick, grant);
+  volume.look_ahead->forget(dir, name);  // a page that has it may have come meanwhile
   if (entry && found.stub && !found.marked && found.grant.brick == found.authority) entry->name_grant = found.grant;
   if (!entry || !entry->node->is_directory()) return entry;
   auto attr = volume.merge_directory(entry->node, body, caller, entry->attr_grants);
@@ -340,9 +341,9 @@ Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Ca
     return fail(ENOENT);
   }
   if (auto known = impl_->known_entries->find(dir, name)) return std::move(*known);
-  if (auto known = impl_->look_ahead->take(dir, name)) return std::move(*known);
+  if (auto known = impl_->look_ahead->find(dir, name, caller)) return std::move(*known);
   auto found = impl_->lookup(dir, name, caller, missing);
-  if (found ? !found->node->is_directory() : found.error().code == ENOENT) impl_->look_ahead->asked(dir);
+  impl_->look_ahead->asked(dir, found);
   return found;
 }
 

@@ -3,7 +3,9 @@
 #include <sys/stat.h>
 
 #include <atomic>
+#include <future>
 
+#include "dht/backup_copies.h"
 #include "dht/look_ahead.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
@@ -15,22 +17,37 @@ namespace {
 
 constexpr int kDeadlineMs = 10'000;
 
+void make_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
+  auto made = volume.create(dir, name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
+  ASSERT_EQ(code(made), 0);
+  volume.release(made->file, kRoot);
+}
+
+void make_private(dht::Volume& volume, const Result<dht::Entry>& file) {
+  ASSERT_EQ(code(file), 0);
+  wire::Attr attr{};
+  attr.mode = 0600;
+  ASSERT_EQ(code(volume.setattr(file->node, nullptr, attr, wire::kSetMode, kRoot)), 0);
+}
+
+bool is(const wire::Request& request, wire::Op op) { return static_cast<wire::Op>(request.header().op) == op; }
+
 class LookAhead : public testing::Test {
  protected:
   static constexpr int kFiles = 400;
+  static constexpr char kPrefix[] = "file-of-a-large-directory-";  // so long that it is one on each file system
 
   LookAhead() {
-    for (int i = 0; i < kFiles; ++i) {
-      auto made = other_->create(dir_of_other_, name(i), 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
-      EXPECT_EQ(code(made), 0);
-      if (made) other_->release(made->file, kRoot);
-    }
+    for (int i = 0; i < kFiles; ++i) make_file(*other_, dir_of_other_, name(i));
     // A mount's, to which nothing is known.
     volume_ = cluster_.mount();
     dir_ = volume_->lookup(volume_->root(), "dir", kRoot)->node;
     EXPECT_EQ(code(volume_->getattr(dir_, nullptr, kRoot)), 0);
   }
-  static std::string name(int i) { return "file" + std::to_string(i); }
+  static std::string name(int i) { return kPrefix + std::to_string(i); }
+  void await_fetch() {
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_->fetched_ahead; }));
+  }
 
   Result<dht::Entry> lookup(int i) { return volume_->lookup(dir_, name(i), kRoot); }
   bool costs_nothing(int i) {
@@ -73,10 +90,7 @@ TEST_F(LookAhead, NamesThatWereNotListed_AreMissingUntilSomebodyMakesThem) {
   for (dht::Volume* maker : {volume_.get(), other_.get()}) {
     for (uint16_t ordinal : {1, 2}) {
       const std::string made = cluster_.name_at(ordinal, dir_, maker == other_.get() ? "other" : "own");
-      auto file =
-          maker->create(maker == other_.get() ? dir_of_other_ : dir_, made, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
-      ASSERT_EQ(code(file), 0);
-      maker->release(file->file, kRoot);
+      make_file(*maker, maker == other_.get() ? dir_of_other_ : dir_, made);
       EXPECT_EQ(code(volume_->lookup(dir_, made, kRoot)), 0) << made;
     }
   }
@@ -96,7 +110,7 @@ TEST_F(LookAhead, LookupsMeanwhile_DoNotHaveItFetchedAgain) {
   std::atomic<int> pages = 0;
   std::atomic<bool> go_on = false;
   volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
-    if (static_cast<wire::Op>(request.header().op) != wire::Op::kReaddir) return {};
+    if (!is(request, wire::Op::kReaddir)) return {};
     ++pages;
     go_on.wait(false);
     return {};
@@ -104,9 +118,51 @@ TEST_F(LookAhead, LookupsMeanwhile_DoNotHaveItFetchedAgain) {
   for (int i = 0; i < kFiles; ++i) EXPECT_EQ(code(lookup(i)), 0) << i;
   go_on = true;
   go_on.notify_all();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_->fetched_ahead; }));
+  await_fetch();
   EXPECT_EQ(pages, 2);  // one of each brick
   volume_->impl().before_request = nullptr;
+}
+
+TEST_F(LookAhead, PageComesDuringALookup_ItsEntryOfThatFileIsNeverUsed) {
+  std::promise<void> go_on;
+  volume_->impl().look_ahead->in_background([held = go_on.get_future().share()] { held.wait(); });
+  for (int i = 1; i < kFiles / 2; ++i) EXPECT_EQ(code(lookup(i)), 0) << i;
+  volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    if (is(request, wire::Op::kLookup)) go_on.set_value(), await_fetch();
+    return {};
+  };
+  make_private(*volume_, lookup(0));  // and its node goes
+  volume_->impl().before_request = nullptr;
+  EXPECT_TRUE(costs_nothing(kFiles - 1));
+  EXPECT_EQ(lookup(0)->attr.mode, S_IFREG | 0600u);
+}
+
+// A lock file, or the journal of a database.
+TEST_F(LookAhead, NameThatComesAndGoes_DoesNotHaveTheDirectoryListedAllTheTime) {
+  std::atomic<int> pages = 0;
+  volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    pages += is(request, wire::Op::kReaddir);
+    return {};
+  };
+  for (int i = 0; i < kFiles / 2; ++i) {
+    EXPECT_EQ(code(volume_->lookup(dir_, "lock", kRoot)), ENOENT);
+    await_fetch();
+    EXPECT_EQ(code(volume_->mknod(dir_, "lock", S_IFREG | 0644, 0, kRoot)), 0);
+    EXPECT_EQ(code(volume_->unlink(dir_, "lock", kRoot)), 0);
+  }
+  volume_->impl().before_request = nullptr;
+  EXPECT_EQ(pages, 2);  // one of each brick
+}
+
+// make clean; make
+TEST_F(LookAhead, NamesThatTheirMakerHasRemoved_AreSoonKnownToBeMissing) {
+  for (int i = 0; i < kFiles; ++i) ASSERT_EQ(code(other_->unlink(dir_of_other_, name(i), kRoot)), 0);
+  const uint64_t before = dht::rounds_waited;
+  for (int i = 0; i < kFiles; ++i) {
+    EXPECT_EQ(code(other_->lookup(dir_of_other_, name(i), kRoot)), ENOENT);
+    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_of_other_->fetched_ahead; }));
+  }
+  EXPECT_LT(dht::rounds_waited - before, kFiles / 4u);
 }
 
 TEST_F(LookAhead, FewLookups_FetchNothing) {
@@ -118,11 +174,7 @@ TEST_F(LookAhead, ChangedByOther_IsSeen) {
   look_until_ahead();
   ASSERT_EQ(code(other_->unlink(dir_of_other_, name(0), kRoot)), 0);
   ASSERT_EQ(code(other_->rename(dir_of_other_, name(1), dir_of_other_, name(2), 0, kRoot)), 0);
-  const auto changed = other_->lookup(dir_of_other_, name(3), kRoot);
-  ASSERT_EQ(code(changed), 0);
-  wire::Attr attr{};
-  attr.mode = 0600;
-  ASSERT_EQ(code(other_->setattr(changed->node, nullptr, attr, wire::kSetMode, kRoot)), 0);
+  make_private(*other_, other_->lookup(dir_of_other_, name(3), kRoot));
   EXPECT_EQ(code(lookup(0)), ENOENT);
   EXPECT_EQ(code(lookup(1)), ENOENT);
   const auto moved = other_->lookup(dir_of_other_, name(2), kRoot);
@@ -153,11 +205,7 @@ TEST_F(LookAhead, ChangedByThisMount_IsSeen) {
   EXPECT_EQ(code(lookup(0)), ENOENT);
   EXPECT_EQ(code(lookup(1)), ENOENT);
   EXPECT_EQ(code(lookup(2)), 0);
-  auto changed = lookup(3);
-  ASSERT_EQ(code(changed), 0);
-  wire::Attr attr{};
-  attr.mode = 0600;
-  ASSERT_EQ(code(volume_->setattr(changed->node, nullptr, attr, wire::kSetMode, kRoot)), 0);
+  make_private(*volume_, lookup(3));
   EXPECT_EQ(lookup(3)->attr.mode, S_IFREG | 0600u);
 }
 
@@ -166,10 +214,67 @@ TEST_F(LookAhead, BrickRestarted_NothingOldIsUsed) {
   cluster_.kill(1);
   cluster_.restart(1);
   for (uint16_t ordinal : {1, 2}) {
-    const std::string gone = cluster_.name_at(ordinal, dir_, "file");
+    const std::string gone = cluster_.name_at(ordinal, dir_, kPrefix);
     ASSERT_EQ(code(other_->unlink(dir_of_other_, gone, kRoot)), 0);
     EXPECT_EQ(code(volume_->lookup(dir_, gone, kRoot)), ENOENT);
   }
+}
+
+// A process has looked up all files of one small directory, and comes to the next.
+class WalkByNames : public testing::Test {
+ protected:
+  static constexpr int kFilesOfBrick = 6;
+  struct Small {
+    dht::NodePtr dir, dir_of_other;
+  };
+
+  WalkByNames() { look_up_all(first_); }
+  std::string name(const dht::NodePtr& dir, uint16_t ordinal, int i) const {
+    return cluster_.name_at(ordinal, dir, std::to_string(i) + "-");
+  }
+  Small make_small(const std::string& dir_name) {
+    const dht::NodePtr made = other_->mkdir(other_->root(), dir_name, 0755, kRoot)->node;
+    for (const uint16_t ordinal : {1, 2})
+      for (int i = 0; i < kFilesOfBrick; ++i) make_file(*other_, made, name(made, ordinal, i));
+    other_->impl().backup_copies->tell_all();  // later it would recall what is counted on
+    return {volume_->lookup(volume_->root(), dir_name, kRoot)->node, made};
+  }
+  Result<dht::Entry> lookup(const Small& small, uint16_t ordinal, int i) {
+    return volume_->lookup(small.dir, name(small.dir, ordinal, i), kRoot);
+  }
+  uint64_t look_up_all(const Small& small, std::initializer_list<uint16_t> ordinals = {1, 2}) {  // round trips
+    const uint64_t before = dht::rounds_waited;
+    for (const uint16_t ordinal : ordinals)
+      for (int i = 0; i < kFilesOfBrick; ++i) EXPECT_EQ(code(lookup(small, ordinal, i)), 0);
+    return dht::rounds_waited - before;
+  }
+
+  Cluster cluster_{Cluster::Options{.bricks = 2}};
+  std::unique_ptr<dht::Volume> other_ = cluster_.mount(), volume_ = cluster_.mount(client::OnBrickDown::kError, 0);
+  Small first_ = make_small("first"), next_ = make_small("next");
+};
+
+TEST_F(WalkByNames, EachDirectory_CostsALookupAndAPageOfEachBrick) {
+  for (int i = 0; i < 20; ++i) EXPECT_EQ(look_up_all(make_small("d" + std::to_string(i))), 3u) << i;
+}
+
+TEST_F(WalkByNames, ChangedByOtherBehindThePage_IsSeen) {
+  for (int i = 0; i < 2; ++i) ASSERT_EQ(code(lookup(next_, 1, i)), 0);
+  make_private(*other_, other_->lookup(next_.dir_of_other, name(next_.dir, 1, 2), kRoot));
+  EXPECT_EQ(lookup(next_, 1, 2)->attr.mode, S_IFREG | 0600u);
+  ASSERT_EQ(code(other_->unlink(next_.dir_of_other, name(next_.dir, 1, 3), kRoot)), 0);
+  EXPECT_EQ(code(lookup(next_, 1, 3)), ENOENT);
+}
+
+TEST_F(WalkByNames, BrickDown_CostsItsOwnFilesAlone) {
+  cluster_.kill(2);
+  EXPECT_EQ(look_up_all(next_, {1}), 2u);
+  EXPECT_EQ(code(lookup(next_, 2, 0)), EIO);
+}
+
+TEST_F(WalkByNames, PagesAreRefused_NamesAreFoundOneByOne) {
+  cluster_.fail_operation(1, wire::Op::kReaddir, EIO);
+  EXPECT_EQ(look_up_all(next_, {1}), kFilesOfBrick + 1u);
 }
 
 }  // namespace
