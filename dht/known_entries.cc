@@ -33,6 +33,15 @@ void KnownEntries::note_attr(const Entry& entry) {
 
 void KnownEntries::note(const NodePtr& dir, std::string_view name, const Entry& entry) {
   note_attr(entry);
+  note_name(dir, name, entry);
+}
+
+void KnownEntries::note_made(const NodePtr& dir, std::string_view name, const Entry& entry, uint64_t changes) {
+  note_name(dir, name, entry);
+  if (dir->changes != changes + 1) forget(dir, name);  // another change may have taken it away again
+}
+
+void KnownEntries::note_name(const NodePtr& dir, std::string_view name, const Entry& entry) {
   if (!entry.name_grant.may_be_kept || !entry.node->note_name_grant(*dir, name, entry.name_grant)) return;
   const uint64_t node = IdHash{}(entry.node->id());
   const size_t first = first_slot(dir, name);
@@ -54,10 +63,10 @@ void KnownEntries::forget(const NodePtr& dir, std::string_view name) {
       if (const NodePtr known = volume_.nodes.find(NodeTable::ByHash{node})) known->note_name_grant(*dir, name, {});
 }
 
-std::optional<Entry> KnownEntries::find(const NodePtr& dir, std::string_view name) const {
+NodePtr KnownEntries::node_at(const NodePtr& dir, std::string_view name, Grant& grant) const {
   const size_t first = first_slot(dir, name);
   NodePtr node;
-  Grant grant;
+  grant = {};
   for (size_t slot = first; slot < first + kWays; ++slot) {
     const uint64_t id = slots_[slot].load(std::memory_order_relaxed);
     NodePtr named = id != 0 ? volume_.nodes.find(NodeTable::ByHash{id}) : nullptr;
@@ -66,7 +75,13 @@ std::optional<Entry> KnownEntries::find(const NodePtr& dir, std::string_view nam
     if (!told.may_be_kept || age(told) < age(grant)) continue;
     node = std::move(named), grant = told;
   }
-  if (!node || Grants::Delivery(volume_.grants).seconds(dir->id(), {&grant, 1}) == 0) return std::nullopt;
+  return node && Grants::Delivery(volume_.grants).seconds(dir->id(), {&grant, 1}) > 0 ? node : nullptr;
+}
+
+std::optional<Entry> KnownEntries::find(const NodePtr& dir, std::string_view name) const {
+  Grant grant;
+  const NodePtr node = node_at(dir, name, grant);
+  if (!node) return std::nullopt;
   auto entry = attr(node);
   if (!entry) return std::nullopt;
   entry->directory = dir->id(), entry->name_grant = grant;

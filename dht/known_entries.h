@@ -24,18 +24,23 @@ class KnownEntries {
   // before. A name that is in a transaction is not noted.
   void note(const NodePtr& dir, std::string_view name, const Entry& entry);
   void note_attr(const Entry& entry);
+  // Notes the name alone, of what this mount has just made. `changes`: of the directory, before the request.
+  void note_made(const NodePtr& dir, std::string_view name, const Entry& entry, uint64_t changes);
   // Call when the name is missing, or when this mount changes what it leads to (Impl::forget_name()).
   void forget(const NodePtr& dir, std::string_view name);
 
   // Empty: a brick has to be asked.
   std::optional<Entry> find(const NodePtr& dir, std::string_view name) const;
   std::optional<Entry> attr(const NodePtr& node) const;
+  // The node that the name is known to lead to, whatever its attributes are; null: none. `grant`: by whose word.
+  NodePtr node_at(const NodePtr& dir, std::string_view name, Grant& grant) const;
 
  private:
   // By a hash of the name, kWays slots for each, which hold hashes of nodes' ids; 0: free. 2 MiB: some 100,000 names
   // lose one in a thousand.
   static constexpr size_t kWays = 8, kSlots = 1u << 18;
   static size_t first_slot(const NodePtr& dir, std::string_view name);
+  void note_name(const NodePtr& dir, std::string_view name, const Entry& entry);
 
   Volume::Impl& volume_;
   std::vector<std::atomic<uint64_t>> slots_ = std::vector<std::atomic<uint64_t>>(kSlots);

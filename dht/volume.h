@@ -120,6 +120,8 @@ class Volume {
 
   // Objects (volume_attr.cc, volume_xattr.cc, volume_open.cc). `file` may be null.
   Result<Entry> getattr(const NodePtr& node, const OpenFilePtr& file, const Caller& caller);
+  // Whether a name is known to lead to the object now. Asks nobody; false: there may be one or none.
+  bool has_name(const NodePtr& node) const;
   Result<Entry> setattr(const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr, uint32_t valid,
                         const Caller& caller);
   Result<std::string> readlink(const NodePtr& node, const Caller& caller);

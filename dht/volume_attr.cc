@@ -83,6 +83,12 @@ Result<Entry> Volume::getattr(const NodePtr& node, const OpenFilePtr& file, cons
   return note_removed(node, std::move(found));
 }
 
+bool Volume::has_name(const NodePtr& node) const {
+  const Node::Name last = node->name();
+  Grant grant;
+  return last.parent && impl_->known_entries->node_at(last.parent, last.name, grant) == node;
+}
+
 namespace {
 
 // The kernel takes the attributes of an answer to SETATTR and LINK without asking whether it was told meanwhile to drop

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "dht/known_entries.h"
 #include "dht/name_wait.h"
 #include "dht/object_path.h"
 #include "dht/open_file.h"
@@ -138,11 +139,13 @@ Result<Created> Volume::create(const NodePtr& dir, std::string_view name, uint32
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags}, name);
   };
+  const uint64_t changes = dir->changes;
   auto made = make_object(impl, dir, name, id, wire::ObjectType::kFile, make, caller);
   if (!made) return fail(made.error());
   auto& [reply, body, brick, entry] = *made;
   if (brick == impl.hashed(dir, name))  // otherwise the name is a stub
     impl.recent_names->note(dir, name, resolved_from(body, brick), grant_of(reply));
+  if (reply.descriptor) impl.known_entries->note_made(dir, name, entry, changes);  // for has_name()
   if (reply.descriptor && body.existed) impl.opened_for_mapping(brick, reply, entry.node->id(), flags);
   const Grant grant = attr_grant_of(reply, body.attr);
   OpenFilePtr file = OpenFile::make(impl, entry.node, brick, body, grant, flags, caller, std::move(reply.descriptor));

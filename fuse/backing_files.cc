@@ -1,5 +1,6 @@
 #include "fuse/backing_files.h"
 
+#include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
@@ -7,14 +8,15 @@
 #include <cerrno>
 #include <cstring>
 
+#include "brick/wire/statx.h"
 #include "fuse/fuse_protocol.h"
 #include "fuse/rate_limit.h"
 
 namespace voldfs::fuse {
 
 void BackingFiles::Use::reset() {
+  if (files_) files_->close(*node_, descriptor_.get());
   descriptor_.reset();
-  if (files_) files_->close(*node_);
   files_ = nullptr;
   node_.reset();
 }
@@ -34,7 +36,7 @@ bool BackingFiles::has(const dht::Node& node) const {
   return file != shard.files.end() && file->second.backing_id != 0;
 }
 
-BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descriptor, bool by_us) {
+BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descriptor, int flags) {
   Use use;
   use.files_ = this;
   use.node_ = node;
@@ -44,18 +46,33 @@ BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descrip
   if (++file.opens == 1 && descriptor) file.backing_id = attach(descriptor);
   if (file.backing_id == 0) return use;
   use.backing_id_ = file.backing_id;
+  // The kernel writes to the backing file with O_DIRECT for as long as that is open, also when it has been taken off
+  // the descriptor (F_SETFL): which is how who writes a stream, as dd(1), ends it where that is not aligned.
+  const bool may_end_unaligned = (flags & O_DIRECT) && (flags & O_ACCMODE) == O_WRONLY;
   // Not handed out again: its writes may have to take suid away by now, which is for the brick.
-  use.mode_ = descriptor && !by_us ? Mode::kPassthrough : Mode::kBesideIt;
+  use.mode_ = descriptor && !may_end_unaligned ? Mode::kPassthrough : Mode::kBesideIt;
   if (use.mode_ != Mode::kPassthrough) return use;
   use.descriptor_ = std::move(descriptor);
+  if (file.writer < 0 && (flags & O_ACCMODE) != O_RDONLY) file.writer = use.descriptor();
   opens_.fetch_add(1, std::memory_order_relaxed);
   return use;
 }
 
-void BackingFiles::close(const dht::Node& node) {
+std::optional<wire::Attr> BackingFiles::stat_written(const dht::Node& node) const {
+  const Shard& shard = this->shard(node);
+  std::lock_guard lock(shard.mutex);
+  const auto file = shard.files.find(&node);
+  if (file == shard.files.end() || file->second.writer < 0) return std::nullopt;
+  struct statx found;
+  if (::statx(file->second.writer, "", AT_EMPTY_PATH, wire::kStatxMask, &found) != 0) return std::nullopt;
+  return wire::to_attr(found);
+}
+
+void BackingFiles::close(const dht::Node& node, int descriptor) {
   Shard& shard = this->shard(node);
   std::lock_guard lock(shard.mutex);
   const auto at = shard.files.find(&node);
+  if (at->second.writer == descriptor) at->second.writer = -1;
   if (--at->second.opens > 0) return;
   if (at->second.backing_id != 0) {
     auto id = static_cast<uint32_t>(at->second.backing_id);

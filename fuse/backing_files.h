@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <unordered_map>
 #include <utility>
 
@@ -16,7 +17,7 @@ namespace voldfs::fuse {
 // FUSE passthrough: the kernel itself reads and writes files of which the brick has handed out a descriptor. It wants
 // all opens of an inode to be served the same way for as long as one of them is there (fs/fuse/iomode.c, EIO
 // otherwise), so the first open decides, and the inode has one backing id, which is closed with the last open. Any
-// thread. A shard's mutex is held over the two ioctl(2)s, which wait for nothing.
+// thread. A shard's mutex is held over the two ioctl(2)s and a statx(2), which wait for nothing.
 class BackingFiles {
  public:
   // `device`: a descriptor of the mount's /dev/fuse, for this object alone.
@@ -65,8 +66,10 @@ class BackingFiles {
   bool wants(const dht::Node& node) const;
   // Whether the node's opens are passed through now.
   bool has(const dht::Node& node) const;
-  // `descriptor`: from the brick, for this open; may be none. `by_us`: must not be kPassthrough.
-  Use open(const dht::NodePtr& node, unique_fd descriptor, bool by_us = false);
+  // `descriptor`: from the brick, for this open; may be none. `flags`: of open(2).
+  Use open(const dht::NodePtr& node, unique_fd descriptor, int flags);
+  // The attributes on the brick's disk of a file that is passed through for writing. Empty: no such open is at hand.
+  std::optional<wire::Attr> stat_written(const dht::Node& node) const;
   bool is_on() const { return !refused_for_good_.load(std::memory_order_relaxed); }
   struct Counters {
     uint64_t opens, refused, backing_ids;  // so far, so far, now
@@ -77,6 +80,7 @@ class BackingFiles {
   struct File {
     uint32_t opens = 0;
     int32_t backing_id = 0;
+    int writer = -1;  // the descriptor of a Use that may write; -1: none
   };
   static constexpr size_t kShards = 64;
   struct Shard {
@@ -87,7 +91,7 @@ class BackingFiles {
   const Shard& shard(const dht::Node& node) const { return shards_[IdHash()(node.id()) % kShards]; }
 
   int32_t attach(const unique_fd& descriptor);
-  void close(const dht::Node& node);
+  void close(const dht::Node& node, int descriptor);
 
   const unique_fd device_;
   std::atomic<bool> refused_for_good_ = false;  // the kernel lets this process have no backing files

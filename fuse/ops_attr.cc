@@ -48,6 +48,21 @@ bool is_through_daemon(const FileHandle* handle) {
   return handle && handle->backing.mode() == BackingFiles::Mode::kDaemon;
 }
 
+// Nobody may keep the attributes of a file that the kernel writes itself, so it asks at each fstat(2) and SEEK_END. The
+// file's descriptor tells what the brick would, but for the link in .voldfs/open of one that has lost its last name.
+Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, const dht::OpenFilePtr& file,
+                              const dht::Caller& caller) {
+  const auto on_disk = mount.backings && node->is_file() ? mount.backings->stat_written(*node) : std::nullopt;
+  if (!on_disk || on_disk->nlink != 1 || !mount.volume->has_name(node))
+    return mount.volume->getattr(node, file, caller);
+  dht::Entry entry;
+  entry.node = node;
+  entry.attr = *on_disk;
+  entry.attr.flags |= wire::kAttrPinned;
+  entry.pinned = true;
+  return entry;
+}
+
 // What a chown(2) does to set-id bits (fs/attr.c, setattr_should_drop_sgid) where FUSE says nothing of it and the brick
 // does not come to the same by itself: it does not know the caller's groups, and changes owners with the rights of
 // root. A change of nothing (fs/fuse/dir.c drops the flags that are not sent) is a chown of neither owner nor group; or
@@ -74,7 +89,7 @@ Result<void> as_chown(Request& request, const dht::NodePtr& node, wire::Attr& at
 
 Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   const dht::NodePtr node = request.node(ino);
-  auto found = request.volume().getattr(node, open_file(info), request.caller());
+  auto found = attributes(request.mount(), node, open_file(info), request.caller());
   if (!found) return fail(found.error());
   // The kernel asks at each read (the only one to ask with an open file) while it may not keep attributes. Who looks at
   // the time asks without one, and is told the truth.
@@ -116,7 +131,7 @@ Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const p
   dht::Caller caller;
   caller.uid = header.uid, caller.gid = header.gid, caller.pid = header.pid;
   caller.interrupted = &interrupted, caller.only_if_killed = true;
-  return mount.volume->getattr(node, file, caller);
+  return attributes(mount, node, file, caller);
 }
 
 protocol::StatxOut to_statx(const dht::Entry& entry, double valid_s) {

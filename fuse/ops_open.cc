@@ -64,10 +64,7 @@ void describe(const Mount& mount, const std::unique_ptr<FileHandle>& handle, fus
 std::unique_ptr<FileHandle> fill_handle(const Mount& mount, const dht::OpenFilePtr& file, fuse_file_info& info) {
   auto handle = std::make_unique<FileHandle>();
   handle->file = file;
-  // The kernel writes to the backing file with O_DIRECT for as long as that is open, also when it has been taken off
-  // the descriptor (F_SETFL): which is how who writes a stream, as dd(1), ends it where that is not aligned.
-  const bool may_end_unaligned = (info.flags & O_DIRECT) && (info.flags & O_ACCMODE) == O_WRONLY;
-  if (mount.backings) handle->backing = mount.backings->open(file->node(), file->take_descriptor(), may_end_unaligned);
+  if (mount.backings) handle->backing = mount.backings->open(file->node(), file->take_descriptor(), info.flags);
   describe(mount, handle, info);
   return handle;
 }

@@ -23,6 +23,10 @@ class Passthrough : public testing::Test {
     return volume_.requests(mount, "read") + volume_.requests(mount, "write");
   }
   uint64_t descriptors(const char* what) const { return volume_.brick_status(0)["descriptors"][what].get<uint64_t>(); }
+  uint64_t asked(const char* operation) const {  // of the brick
+    const auto operations = volume_.brick_status(0)["operations"];
+    return operations.contains(operation) ? operations[operation]["count"].get<uint64_t>() : 0;
+  }
   bool nothing_is_pinned() const { return descriptors("pinned") == 0; }
   std::string a(const std::string& name) const { return a_ + "/" + name; }
   std::string b(const std::string& name) const { return b_ + "/" + name; }

@@ -322,10 +322,6 @@ TEST_F(Passthrough, OpensOfAllKinds_OfOneFile_NeverFail) {
 // What open(2) and the first write(2) of a new file ask besides is known by the answer to the create, though nobody may
 // keep the file's attributes.
 TEST_F(Passthrough, NewFile_CostsOneRequest_AndShowsWhatOthersDo) {
-  const auto asked = [&](const char* operation) {
-    const auto operations = volume_.brick_status(0)["operations"];
-    return operations.contains(operation) ? operations[operation]["count"].get<uint64_t>() : 0;
-  };
   const uint64_t getattrs = asked("getattr"), getxattrs = asked("getxattr");
   struct stat found {};
   const int empty = make(a("empty"), "");
@@ -355,6 +351,53 @@ TEST_F(Passthrough, NewFile_CostsOneRequest_AndShowsWhatOthersDo) {
   EXPECT_EQ(::getxattr(a("f").c_str(), "security.capability", value, sizeof value), -1);
   EXPECT_EQ(::getxattr(b("f").c_str(), "security.capability", value, sizeof value), -1);
   ::close(fd);
+}
+
+TEST_F(Passthrough, Fstat_BehindEachWrite_AsksNoBrick) {
+  ::close(make(b("old"), ""));
+  for (const char* name : {"new", "old"}) {
+    const unique_fd fd(make(a(name), ""));
+    const uint64_t getattrs = asked("getattr");
+    struct stat found {};
+    for (off_t size = 1; size <= 20; ++size) {
+      ASSERT_EQ(::write(fd.get(), "x", 1), 1);
+      ASSERT_EQ(::fstat(fd.get(), &found), 0);
+      EXPECT_EQ(found.st_size, size);
+      EXPECT_EQ(::lseek(fd.get(), 0, SEEK_END), size);
+    }
+    EXPECT_EQ(asked("getattr"), getattrs) << name;
+    struct stat there {};
+    ASSERT_EQ(::stat(b(name).c_str(), &there), 0);
+    EXPECT_EQ(found.st_ino, there.st_ino);
+    EXPECT_EQ(found.st_mtim.tv_nsec, there.st_mtim.tv_nsec);
+  }
+}
+
+TEST_F(Passthrough, Fstat_AfterTheFirstWriterHasGone_IsOfTheSameFile) {
+  unique_fd first(make(a("f"), "text"));
+  const unique_fd second(make(a("f"), ""));
+  first.reset();
+  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 1; }));
+  const unique_fd other(make(a("other"), "has the number of its descriptor"));
+  EXPECT_EQ(::lseek(second.get(), 0, SEEK_END), 4);
+}
+
+// On the brick it has a link still, in .voldfs/open.
+TEST(PassthroughNames, Fstat_HoweverTheLastNameWent_ShowsNoLinks) {
+  MountedVolume volume(2);
+  const std::string own = volume.mount(), other = volume.mount("transport=tcp");
+  for (int i = 0; i < 64; ++i) {  // some of the renames cross bricks
+    const std::string name = "/f" + std::to_string(i), remover = i & 1 ? own : other;
+    ::close(make(remover + "/next", ""));
+    const unique_fd fd(make(own + name, "text"));
+    struct stat found {};
+    ASSERT_EQ(::fstat(fd.get(), &found), 0);
+    EXPECT_EQ(found.st_nlink, 1u);
+    const std::string path = remover + name;
+    ASSERT_EQ(i & 2 ? ::unlink(path.c_str()) : ::rename((remover + "/next").c_str(), path.c_str()), 0);
+    ASSERT_EQ(::fstat(fd.get(), &found), 0);
+    EXPECT_EQ(found.st_nlink, 0u) << i;
+  }
 }
 
 using PassthroughFault = Passthrough;

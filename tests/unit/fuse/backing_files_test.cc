@@ -16,7 +16,7 @@ class BackingFilesTest : public testing::Test {
 
 TEST_F(BackingFilesTest, Refused_GoesThroughTheDaemon_AndIsNotTriedAgain) {
   EXPECT_TRUE(files_.wants(*node_));
-  auto use = files_.open(node_, file());
+  auto use = files_.open(node_, file(), O_RDONLY);
   EXPECT_EQ(use.mode(), BackingFiles::Mode::kDaemon);
   EXPECT_EQ(use.backing_id(), 0);
   EXPECT_EQ(use.descriptor(), -1);
@@ -26,9 +26,9 @@ TEST_F(BackingFilesTest, Refused_GoesThroughTheDaemon_AndIsNotTriedAgain) {
 }
 
 TEST_F(BackingFilesTest, OpenWithoutDescriptor_DecidesForThoseBesideIt) {
-  auto first = files_.open(node_, {});
+  auto first = files_.open(node_, {}, O_RDONLY);
   EXPECT_FALSE(files_.wants(*node_));
-  auto second = files_.open(node_, file());
+  auto second = files_.open(node_, file(), O_RDONLY);
   EXPECT_EQ(second.mode(), BackingFiles::Mode::kDaemon);
   first.reset();
   EXPECT_FALSE(files_.wants(*node_));
