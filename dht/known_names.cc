@@ -2,6 +2,7 @@
 
 #include <xxhash.h>
 
+#include <algorithm>
 #include <utility>
 
 namespace voldfs::dht {
@@ -22,6 +23,8 @@ void KnownNames::clear() {
   all_names_ -= hashes_.size();
   hashes_ = {};
   grants_.clear();
+  parts_.clear();
+  ++cleared_;
 }
 
 void KnownNames::will_have(std::string_view name) {
@@ -49,6 +52,22 @@ void KnownNames::grow(const Grant& grant) {
 std::vector<Grant> KnownNames::grants_of_missing(std::string_view name) const {
   if (grants_.empty() || hashes_.contains(hash_of(name))) return {};
   return grants_;
+}
+
+uint32_t KnownNames::begin_part() {
+  if (cleared_ == 0) begin();  // not once more: a listing of all bricks may be under way, and would lose names
+  return cleared_;
+}
+
+void KnownNames::complete_part(uint32_t begun, const Grant& grant) {
+  if (!is_noting_ || begun != cleared_) return;
+  std::erase_if(parts_, [&](const Grant& older) { return older.brick == grant.brick; });
+  parts_.push_back(grant);
+}
+
+Grant KnownNames::grant_of_missing(std::string_view name, uint16_t authority) const {
+  const auto part = std::ranges::find(parts_, authority, &Grant::brick);
+  return part == parts_.end() || hashes_.contains(hash_of(name)) ? Grant{} : *part;
 }
 
 }  // namespace voldfs::dht

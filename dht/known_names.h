@@ -35,7 +35,12 @@ class KnownNames {
   void grow(const Grant& grant);
   // The grants that prove that the name is missing; empty if it may exist.
   std::vector<Grant> grants_of_missing(std::string_view name) const;
-  const std::vector<Grant>& grants() const { return grants_; }  // empty: the set is not complete
+
+  // The same for a listing of one brick, which proves it of the names whose authority that is. What is known stays.
+  // complete_part() takes what begin_part() has returned.
+  uint32_t begin_part();
+  void complete_part(uint32_t begun, const Grant& grant);
+  Grant grant_of_missing(std::string_view name, uint16_t authority) const;  // none: it may exist
 
  private:
   static constexpr size_t kNamesMax = 16'384;
@@ -47,7 +52,8 @@ class KnownNames {
   std::array<uint64_t, 8> tried_{};  // last
   size_t next_tried_ = 0;
   bool is_noting_ = false;  // from begin() on, until there are too many
-  std::vector<Grant> grants_;
+  uint32_t cleared_ = 0;    // times
+  std::vector<Grant> grants_, parts_;
   std::unordered_set<uint64_t> hashes_;  // two names with one hash: one more question
 };
 

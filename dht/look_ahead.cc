@@ -10,18 +10,33 @@ namespace voldfs::dht {
 
 std::optional<Entry> LookAhead::find(const NodePtr& dir, std::string_view name, const Caller& caller) {
   auto entry = take(dir, name);
-  if (!entry && fetch_small(dir, volume_.hashed(dir, name), caller)) entry = take(dir, name);
+  if (!entry) {
+    const uint16_t authority = volume_.hashed(dir, name);
+    if (is_worth_fetching(dir, authority) && fetch_part(dir, authority, caller)) entry = take(dir, name);
+  }
   if (!entry) return std::nullopt;
   walks_.note_file(dir->id());
   if (dir->lookups_asked < 0) dir->lookups_asked += kPaidByUse;
   return entry;
 }
 
-bool LookAhead::fetch_small(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
   const auto part = dir->attr_of(ordinal);
-  if (!part || part->attr.size > kSmallBytes || dir->record().epoch == 0) return false;
-  Page page;
-  return walks_.claim(dir->id(), ordinal) && fetch_page(dir, ordinal, page, caller);
+  if (!part || part->attr.size > kPartBytesMax || dir->record().epoch == 0) return false;
+  if (part->attr.size <= kSmallBytes) return walks_.claim(dir->id(), ordinal);
+  if (fetches_ == 0 || dir->fetched_ahead) return false;  // the thread does it beside the process
+  const auto expected = entries_expected(dir);
+  return expected && *expected <= kEntriesMax && walks_.claim(dir->id(), ordinal, *expected / kPartWorthIt);
+}
+
+bool LookAhead::fetch_part(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  uint32_t begun = 0;
+  dir->use_known_names([&](KnownNames& names) { begun = names.begin_part(); });
+  std::vector<Grant> grants;
+  if (!fetch_brick(dir, ordinal, grants, caller)) return false;
+  if (!volume_.is_unclean(ordinal))  // or it may have forgotten names
+    dir->use_known_names([&](KnownNames& names) { names.complete_part(begun, grants.front()); });
+  return true;
 }
 
 std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) {
@@ -90,8 +105,10 @@ void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
   if (!expected || *expected > kEntriesMax || static_cast<uint64_t>(lookups) * kWorthIt < *expected) return;
   if (dir->fetched_ahead.exchange(true)) return;
   dir->lookups_asked = -static_cast<int32_t>(*expected);
+  ++fetches_;
   in_background([this, dir] {
     fetch(dir);
+    --fetches_;
     dir->fetched_ahead = false;
   });
 }
@@ -104,21 +121,23 @@ void LookAhead::fetch(const NodePtr& dir) {
   const uint16_t home = dir->record().home;
   Caller nobody;
   nobody.only_if_up = true;
-  if (!fetch_brick(dir, home, grants) || !volume_.home_record(dir, nobody)) return;
+  if (!fetch_brick(dir, home, grants, nobody) || !volume_.home_record(dir, nobody)) return;
   const std::vector<uint16_t> set = volume_.set_of(dir);
   if (set.front() != home) return;
   for (const uint16_t ordinal : std::span(set).subspan(1))
-    if (!fetch_brick(dir, ordinal, grants)) return;
+    if (!fetch_brick(dir, ordinal, grants, nobody)) return;
   // One whose host went down may have forgotten names; or, at home, who has others.
   if (std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return volume_.is_unclean(brick); })) return;
   dir->use_known_names([&](KnownNames& names) { names.complete(std::move(grants)); });
 }
 
-bool LookAhead::fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants) {
+bool LookAhead::fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants, const Caller& caller) {
   Page page;
+  int pages = 0;
   do {
+    if (++pages > kPagesMax) return false;
     const bool first = page.position == 0;
-    if (!fetch_page(dir, ordinal, page, {})) return false;
+    if (!fetch_page(dir, ordinal, page, caller)) return false;
     if (first) grants.push_back(page.grant);
   } while (!page.last);
   return true;

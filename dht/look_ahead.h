@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <list>
 #include <mutex>
@@ -38,8 +39,8 @@ class OwnChangeWatch {
 // lookup. Only plain ones are kept: files with one name, at their authority, in no transaction, that nobody writes past
 // the brick. What is not listed is missing (known_names.h).
 //
-// For a small directory that would come too late. There a lookup asks the name's brick for all that it has of the
-// directory, in place of the one name, if the process seems to walk through the tree (walks.h).
+// That would come too late for a small directory, and for a middling one while the thread is busy with others. There a
+// lookup asks the name's brick for its whole part of the directory, in place of the one name (walks.h says when).
 //
 // What other mounts change is recalled, and then not used. What this mount changes is not recalled. But it changes a
 // file through its node, and nothing is kept or used of files that have one; or by its name, which is forgotten here.
@@ -81,10 +82,14 @@ class LookAhead {
   // So that a directory is not listed again and again for lookups that a listing does not help: the next fetch waits
   // for as many further lookups as the last one had entries, less so many for each entry that was used.
   static constexpr int32_t kPaidByUse = 4;
-  static constexpr uint64_t kSmallBytes = 4096;  // size of a small directory on one brick: a block of ext4
+  // Sizes of a directory on one brick: that is fetched on a guess (a block of ext4); that a lookup waits for at all.
+  static constexpr uint64_t kSmallBytes = 4096, kPartBytesMax = 32u << 10;
+  static constexpr uint64_t kPartWorthIt = 20;  // above kWorthIt, so that the thread does not fetch the same
+  static constexpr int kPagesMax = 32;          // of one brick: the directory may have grown since its size was told
 
   std::optional<Entry> take(const NodePtr& dir, std::string_view name);
-  bool fetch_small(const NodePtr& dir, uint16_t ordinal, const Caller& caller);  // false: not worth it, or failed
+  bool is_worth_fetching(const NodePtr& dir, uint16_t ordinal);  // true once
+  bool fetch_part(const NodePtr& dir, uint16_t ordinal, const Caller& caller);
   std::optional<uint64_t> entries_expected(const NodePtr& dir) const;
   void fetch(const NodePtr& dir);
   struct Page {
@@ -94,12 +99,13 @@ class LookAhead {
   };
   // Fetches the next page. False: nothing can be kept of it.
   bool fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller);
-  bool fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants);
+  bool fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants, const Caller& caller);
   bool is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView& entry) const;
   size_t count_entries() const;    // REQUIRES: mutex_
   Table& table_of(const Id& dir);  // REQUIRES: mutex_
 
   Volume::Impl& volume_;
+  std::atomic<uint32_t> fetches_ = 0;  // directories that the thread has still to fetch
   Walks walks_;
   std::mutex mutex_;
   std::list<Table> tables_;  // guarded by mutex_; the one used last comes first

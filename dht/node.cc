@@ -214,6 +214,12 @@ void Node::use_known_names(const std::function<void(KnownNames&)>& use) {
   use(*names);
 }
 
+Grant Node::grant_of_missing(std::string_view name, uint16_t authority) const {
+  std::lock_guard lock(mutex_);
+  if (!as_directory_ || !as_directory_->known_names) return {};
+  return as_directory_->known_names->grant_of_missing(name, authority);
+}
+
 std::vector<Grant> Node::grants_of_missing(std::string_view name) const {
   std::lock_guard lock(mutex_);
   return as_directory_ && as_directory_->known_names ? as_directory_->known_names->grants_of_missing(name)

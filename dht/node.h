@@ -168,6 +168,7 @@ class Node : public std::enable_shared_from_this<Node> {
   void use_known_names(const std::function<void(KnownNames&)>& use);
   // The grants that prove that the name is missing; empty if it may exist.
   std::vector<Grant> grants_of_missing(std::string_view name) const;
+  Grant grant_of_missing(std::string_view name, uint16_t authority) const;  // by that brick alone
 
   // Directories: counts the changes by this mount. Starts at a value that no earlier node of the same directory has
   // had.

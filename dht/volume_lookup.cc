@@ -317,14 +317,15 @@ namespace {
 
 // The word of whoever would be asked for the name that it is missing, without asking.
 std::optional<Grant> known_to_be_missing(const Volume::Impl& volume, const NodePtr& dir, std::string_view name) {
+  const uint16_t authority = volume.hashed(dir, name);
+  const Grant listed = dir->grant_of_missing(name, authority);
+  if (listed.may_be_kept && Grants::Delivery(volume.grants).seconds(dir->id(), {&listed, 1}) > 0) return listed;
   const std::vector<Grant> grants = dir->grants_of_missing(name);
   if (grants.empty()) return std::nullopt;
-  const wire::DirRecord record = dir->record();
   for (const uint16_t ordinal : volume.set_of(dir))
     if (std::none_of(grants.begin(), grants.end(), [&](const Grant& grant) { return grant.brick == ordinal; }))
       return std::nullopt;  // it has been made there since
   if (Grants::Delivery(volume.grants).seconds(dir->id(), grants) == 0) return std::nullopt;
-  const uint16_t authority = volume.hashed(record, name);
   const auto own =
       std::find_if(grants.begin(), grants.end(), [&](const Grant& grant) { return grant.brick == authority; });
   return own != grants.end() ? *own : grants.front();  // home's, which it takes back before the set grows

@@ -20,8 +20,9 @@ class Walks {
 
   // A file of the directory has been looked up that the mount did not know.
   void note_file(const Id& dir);
-  // Whether all that the brick has of the directory is worth fetching now. True once at most for the two.
-  bool claim(const Id& dir, uint16_t ordinal);
+  // Whether all that the brick has of the directory is worth fetching now. True once at most for the two. `files_min`:
+  // of this very directory, which no guess makes up for.
+  bool claim(const Id& dir, uint16_t ordinal, uint64_t files_min = 1);
 
  private:
   struct Visit {

@@ -35,7 +35,8 @@ bool is(const wire::Request& request, wire::Op op) { return static_cast<wire::Op
 class LookAhead : public testing::Test {
  protected:
   static constexpr int kFiles = 400;
-  static constexpr char kPrefix[] = "file-of-a-large-directory-";  // so long that it is one on each file system
+  // So long that the directory is no small one on any file system.
+  inline static const std::string kPrefix = std::string(60, 'f');
 
   LookAhead() {
     for (int i = 0; i < kFiles; ++i) make_file(*other_, dir_of_other_, name(i));
@@ -135,6 +136,20 @@ TEST_F(LookAhead, PageComesDuringALookup_ItsEntryOfThatFileIsNeverUsed) {
   volume_->impl().before_request = nullptr;
   EXPECT_TRUE(costs_nothing(kFiles - 1));
   EXPECT_EQ(lookup(0)->attr.mode, S_IFREG | 0600u);
+}
+
+TEST_F(LookAhead, ThreadIsBusy_LookupsInAnotherDirectoryFetchForThemselves) {
+  const dht::NodePtr made = other_->mkdir(other_->root(), "middling", 0755, kRoot)->node;
+  constexpr int kFewer = 200;
+  for (int i = 0; i < kFewer; ++i) make_file(*other_, made, name(i));
+  other_->impl().backup_copies->tell_all();
+  const dht::NodePtr middling = volume_->lookup(volume_->root(), "middling", kRoot)->node;
+  std::promise<void> go_on;  // at its end
+  volume_->impl().look_ahead->in_background([held = go_on.get_future().share()] { held.wait(); });
+  for (int i = 0; i < kFiles && !dir_->fetched_ahead; ++i) EXPECT_EQ(code(lookup(i)), 0);
+  const uint64_t before = dht::rounds_waited;
+  for (int i = 0; i < kFewer; ++i) EXPECT_EQ(code(volume_->lookup(middling, name(i), kRoot)), 0);
+  EXPECT_LT(dht::rounds_waited - before, kFewer / 2u);
 }
 
 // A lock file, or the journal of a database.
@@ -264,6 +279,18 @@ TEST_F(WalkByNames, ChangedByOtherBehindThePage_IsSeen) {
   EXPECT_EQ(lookup(next_, 1, 2)->attr.mode, S_IFREG | 0600u);
   ASSERT_EQ(code(other_->unlink(next_.dir_of_other, name(next_.dir, 1, 3), kRoot)), 0);
   EXPECT_EQ(code(lookup(next_, 1, 3)), ENOENT);
+}
+
+TEST_F(WalkByNames, NamesThatAPageHasNot_AreMissingUntilSomebodyMakesThem) {
+  look_up_all(next_, {1});
+  const RequestCount requests(*volume_);
+  for (const int i : {100, 101}) EXPECT_EQ(code(lookup(next_, 1, i)), ENOENT);
+  EXPECT_EQ(requests.count(), 0);
+  EXPECT_EQ(code(lookup(next_, 2, 0)), 0) << "it speaks for its own brick alone";
+  make_file(*volume_, next_.dir, name(next_.dir, 1, 100));
+  EXPECT_EQ(code(lookup(next_, 1, 100)), 0);
+  make_file(*other_, next_.dir_of_other, name(next_.dir, 1, 101));
+  EXPECT_EQ(code(lookup(next_, 1, 101)), 0);
 }
 
 TEST_F(WalkByNames, BrickDown_CostsItsOwnFilesAlone) {

@@ -29,5 +29,38 @@ TEST(KnownNames, OfVeryManyDirectories_LaterOnesAreUnknown_UntilOthersAreForgott
   EXPECT_TRUE(is_known(*listed()));
 }
 
+constexpr Grant kOfSecond{.sequence = 1, .generation = 1, .brick = 2, .may_be_kept = true};
+
+TEST(KnownNames, PartOfOneBrick_SpeaksOfItsOtherNamesAlone) {
+  KnownNames names;
+  names.will_have("being made");
+  const uint32_t begun = names.begin_part();
+  names.has("listed");
+  EXPECT_FALSE(names.grant_of_missing("other", 2).may_be_kept);
+  names.complete_part(begun, kOfSecond);
+  EXPECT_TRUE(names.grant_of_missing("other", 2).may_be_kept);
+  EXPECT_FALSE(names.grant_of_missing("other", 1).may_be_kept);
+  EXPECT_FALSE(names.grant_of_missing("listed", 2).may_be_kept);
+  EXPECT_FALSE(names.grant_of_missing("being made", 2).may_be_kept);
+}
+
+TEST(KnownNames, WholeListingBeginsDuringAPart_ThePartProvesNothing) {
+  KnownNames names;
+  const uint32_t begun = names.begin_part();
+  names.has("listed");
+  names.begin();
+  names.complete_part(begun, kOfSecond);
+  EXPECT_FALSE(names.grant_of_missing("listed", 2).may_be_kept);
+}
+
+TEST(KnownNames, PartBeginsDuringAWholeListing_ThatLosesNothing) {
+  KnownNames names;
+  names.begin();
+  names.has("listed");
+  names.begin_part();
+  names.complete({kOfSecond});
+  EXPECT_TRUE(names.grants_of_missing("listed").empty());
+}
+
 }  // namespace
 }  // namespace voldfs::dht

@@ -40,6 +40,14 @@ TEST(Walks, DirectoryThatIsOnlyPassed_IsNotClaimed) {
   EXPECT_FALSE(walks.claim(visit(walks, 0), 1));
 }
 
+TEST(Walks, LargerDirectory_IsNotClaimedOnAGuess) {
+  Walks walks;
+  const Id dir = visit(walks, 29);
+  EXPECT_FALSE(walks.claim(dir, 1, 30));
+  walks.note_file(dir);
+  EXPECT_TRUE(walks.claim(dir, 1, 30));
+}
+
 TEST(Walks, AfterALongWalk_GuessesEndSoon) {
   Walks walks;
   for (int i = 0; i < 1000; ++i) visit(walks, Walks::kFilesMin);
