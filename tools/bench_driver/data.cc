@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -9,6 +10,8 @@
 namespace voldfs::bench {
 namespace {
 
+constexpr unsigned kTurns = 3;  // of rows that can be repeated
+
 void open_data(Worker& w, int flags) {
   w.fd.reset(::open(w.data_path.c_str(), flags | O_CLOEXEC, 0644));
   check(w.fd.valid(), "open", w.data_path);
@@ -16,6 +19,21 @@ void open_data(Worker& w, int flags) {
 
 auto opened(int flags) {
   return [flags](Worker& w) { open_data(w, flags); };
+}
+
+// A virtual machine gives memory back to its host that has been free for a while, and using that again takes four times
+// as long as the write itself. So what the page caches of client and server will take is used right before.
+auto opened_with_memory(int flags) {
+  return [flags](Worker& w) {
+    open_data(w, flags);
+    if (w.number != 0) return;
+    const size_t size = 3 * w.options.file_mib * kBlock;
+    void* const memory = ::mmap(nullptr, size, PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    check(memory != MAP_FAILED, "mmap for", w.data_path);
+    ::madvise(memory, size / 3 * 2, MADV_HUGEPAGE);  // where there are any: the page cache takes large ones too
+    for (size_t at = 0; at < size; at += kSmall) static_cast<volatile char*>(memory)[at] = 1;
+    ::munmap(memory, size);
+  };
 }
 
 uint64_t random_offset(Worker& w) { return w.random() % (w.data_size / kSmall) * kSmall; }
@@ -72,33 +90,38 @@ std::vector<Workload> data_workloads(const Options& options) {
       {.name = "sequential write, 1 MiB",
        .unit = "MiB/s",
        .count = blocks,
-       .open = opened(O_WRONLY | O_CREAT | O_EXCL),
+       .open = opened_with_memory(O_WRONLY | O_CREAT | O_EXCL),
        .step = write_block},
       {.name = "sequential read, cold, 1 MiB",
        .unit = "MiB/s",
+       .turns = options.threads == 1 ? kTurns : 1,
        .caches = Caches::kAllCold,
        .count = blocks,
        .prepare = write_rest,
-       .open = opened(O_RDONLY),
+       .open = opened_with_memory(O_RDONLY),
        .step = read_block},
       {.name = "random read 4 KiB, warm",
        .unit = "ops/s",
+       .turns = kTurns,
        .count = without_end,
        .prepare = read_all,
        .open = opened(O_RDONLY),
        .step = read_random},
       {.name = "random read 4 KiB, O_DIRECT",
        .unit = "ops/s",
+       .turns = kTurns,
        .count = without_end,
        .open = opened(O_RDONLY | O_DIRECT),
        .step = read_random},
       {.name = "random write 4 KiB, O_DIRECT",
        .unit = "ops/s",
+       .turns = kTurns,
        .count = without_end,
        .open = opened(O_WRONLY | O_DIRECT),
        .step = write_random},
       {.name = "random write 4 KiB + fsync",
        .unit = "ops/s",
+       .turns = kTurns,
        .count = without_end,
        .open = opened(O_WRONLY),
        .step = write_and_sync},
@@ -107,12 +130,14 @@ std::vector<Workload> data_workloads(const Options& options) {
   all.push_back({.name = "random read 4 KiB, O_DIRECT, 16 in flight",
                  .unit = "ops/s",
                  .threads = kInFlight,
+                 .turns = kTurns,
                  .count = without_end,
                  .open = opened(O_RDONLY | O_DIRECT),
                  .step = read_random});
   all.push_back({.name = "random write 4 KiB, O_DIRECT, 16 in flight",
                  .unit = "ops/s",
                  .threads = kInFlight,
+                 .turns = kTurns,
                  .count = without_end,
                  .open = opened(O_WRONLY | O_DIRECT),
                  .step = write_random});

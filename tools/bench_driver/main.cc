@@ -15,7 +15,8 @@
 
 // The rows of tools/bench that are system calls on one directory: each a line of JSON. A line {"ask":
 // "remount"} or {"ask": "cold"} asks for the client to be mounted anew, or that and the machine's caches to
-// be dropped; {"ask": "sync"} for the disks to be written. A line comes back when it is done.
+// be dropped; {"ask": "sync"} for the disks to be written. A line comes back when it is done. {"ask": "turn"} before
+// a measurement and {"ask": "done"} behind it let the drivers of other file systems come as far as this one.
 
 DEFINE_string(dir, "", "Directory to work in");
 DEFINE_string(bricks, "", "What that directory is on each brick, separated by commas; empty: not known");
@@ -43,12 +44,12 @@ void ask(const char* what) {
   if (!std::getline(std::cin, answer)) give_up("wait for an answer from", "tools/bench");
 }
 
-void prepare_caches(Caches caches) {
+void prepare_caches(Caches caches, std::chrono::steady_clock::time_point last_used) {
   switch (caches) {
     case Caches::kKept: return;
     case Caches::kClientCold: return ask("remount");
     case Caches::kAllCold: return ask("cold");
-    case Caches::kAged: return std::this_thread::sleep_for(kAge);
+    case Caches::kAged: return std::this_thread::sleep_until(last_used + kAge);
   }
 }
 
@@ -82,16 +83,25 @@ void run(const Options& options) {
     own.push_back(std::make_unique<Worker>(options, t));
     check(::mkdir(own.back()->dir.c_str(), 0755) == 0, "mkdir", own.back()->dir);
   }
+  std::chrono::steady_clock::time_point last_used;
   for (const Workload& workload : FLAGS_section == "names"    ? names_workloads(options)
                                   : FLAGS_section == "shared" ? shared_workloads()
                                                               : data_workloads(options)) {
     const Workers special = make_workers(workload, options);
     const Workers& workers = special.empty() ? own : special;
     for (const auto& worker : workers) workload.prepare(*worker);
-    if (FLAGS_section == "data") ask("sync");  // what earlier rows have written is not this one's time
-    prepare_caches(workload.caches);
-    if (FLAGS_profile) ask("begin");
-    for (const Measured& row : measure(workload, workers, options)) report(row);
+    const unsigned turns = FLAGS_profile ? 1 : workload.turns;
+    Options of_turn = options;
+    of_turn.seconds /= turns;
+    for (unsigned turn = 0; turn < turns; ++turn) {
+      prepare_caches(workload.caches, last_used);
+      ask("turn");
+      if (FLAGS_section == "data") ask("sync");  // what earlier rows have written is not this one's time
+      if (FLAGS_profile) ask("begin");
+      for (const Measured& row : measure(workload, workers, of_turn)) report(row);
+      last_used = std::chrono::steady_clock::now();
+      ask("done");
+    }
   }
   for (const auto& entry : std::filesystem::directory_iterator(options.dir)) std::filesystem::remove_all(entry.path());
 }

@@ -17,6 +17,7 @@ void check(bool good, const char* call, const std::string& path) {
 
 Worker::Worker(const Options& options, unsigned number)
     : options(options),
+      number(number),
       name("t" + std::to_string(number)),
       dir(options.dir + '/' + name),
       data_path(options.dir + "/data" + std::to_string(number)),

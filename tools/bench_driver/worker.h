@@ -36,6 +36,7 @@ struct Worker {
   std::string file(char kind, uint64_t i) const { return dir + '/' + kind + std::to_string(i); }
 
   const Options& options;
+  const unsigned number;
   const std::string name, dir, data_path;
   uint64_t data_size;  // of the data file, as written
   uint64_t created = 0, renamed = 0, small = 0, missing = 0,

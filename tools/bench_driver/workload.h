@@ -21,6 +21,7 @@ struct Workload {
   const char* unit;
   double amount = 1;     // of the unit, in a step
   unsigned threads = 0;  // 0: as many as asked for
+  unsigned turns = 1;    // its time is spent in so many parts, each a measurement of its own
   Caches caches = Caches::kKept;
   std::function<uint64_t(const Worker&)> count;
   std::function<void(Worker&)> prepare = [](Worker&) {};  // before the caches are made cold, leaving nothing open

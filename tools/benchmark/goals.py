@@ -38,6 +38,7 @@ GOALS = {
     "lock, add, unlock beside another mount's": (None, None, None),
     "tar x": (8, None, None),
     "git clone": (5, None, None),
+    "git status, first time": (None, None, None),
     "git status, again": (20, None, None),
     "rm -r": (10, None, None),
     "cp -a": (6, None, None),
@@ -69,11 +70,15 @@ class Ratio:
         return self.wanted is None or self.have >= self.wanted
 
 
+def floor_of_transport(machine):
+    return "floor-uring" if machine.get("fuse_over_io_uring") else "floor"
+
+
 def floor_of(row, subject, machine):
     """The column that is the floor of a row: passthrough for data of a local brick, otherwise the transport that voldfs has."""
     if subject == "voldfs" and ("random" in row or "sequential" in row):
         return "floor-passthrough"
-    return "floor-uring" if machine.get("fuse_over_io_uring") else "floor"
+    return floor_of_transport(machine)
 
 
 def ratios(results, row, subject="voldfs"):
@@ -82,27 +87,27 @@ def ratios(results, row, subject="voldfs"):
     others = [("glusterfs", gluster), (floor_of(row, subject, results.machine), floor), ("local", local)]
     if subject == "voldfs":
         others.append(("moosefs", MOOSEFS))
-    mine = results.median(1, row, subject)
-    return [Ratio(other, mine / theirs, wanted) for other, wanted in others
-            if mine and (theirs := results.median(1, row, other))]
+    return [Ratio(other, have, wanted) for other, wanted in others if (have := results.ratio(1, row, subject, other))]
 
 
-def verdict(found):
-    """Where they disagree the floor's binds, that of MooseFS aside; None without any goal."""
+def binding(found):
+    """The ratios that count: where goals disagree the floor's, and that of MooseFS beside it."""
     goals = [ratio for ratio in found if ratio.wanted is not None]
-    binding = [ratio for ratio in goals if ratio.other.startswith("floor")] or [ratio for ratio in goals if ratio.other != "moosefs"]
-    binding += [ratio for ratio in goals if ratio.other == "moosefs"]
-    return all(ratio.met for ratio in binding) if binding else None
+    if not any(ratio.other.startswith("floor") for ratio in goals):
+        return goals
+    return [ratio for ratio in goals if ratio.other.startswith("floor") or ratio.other == "moosefs"]
 
 
-def missed_too(results, row, subject="voldfs"):
-    """What does less than voldfs does, and cannot reach the row's multiple of GlusterFS either, so that nothing can here; None: nothing such was measured."""
-    wanted, of_floor, _ = (GOALS if subject == "voldfs" else TCP_GOALS).get(row, (None, None, None))
-    gluster = results.median(1, row, "glusterfs")
-    if not wanted or of_floor or not gluster:  # a goal in multiples of the floor counts instead
-        return None
-    for other in (floor_of(row, subject, results.machine), "local"):
-        rate = results.median(1, row, other)
-        if rate and rate < wanted * gluster:
-            return other
-    return None
+def verdict(results, row, subject="voldfs"):
+    """In words; empty without any goal. Of each ratio that is missed it says whether what does less than voldfs, the floor or the local
+    file system, misses it too: then nothing can reach it here."""
+    def missed(ratio):
+        for less in (floor_of(row, subject, results.machine), "local"):
+            if not ratio.other.startswith("floor") and 0 < (results.ratio(1, row, less, ratio.other) or 0) < ratio.wanted:
+                return f"{ratio.other} (nor by {less})"
+        return ratio.other
+
+    goals = binding(ratios(results, row, subject))
+    if all(ratio.met for ratio in goals):
+        return "met" if goals else ""
+    return "not met: " + ", ".join(missed(ratio) for ratio in goals if not ratio.met)

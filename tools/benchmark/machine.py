@@ -14,6 +14,7 @@ import time
 WAIT_S = 60  # for a daemon to answer
 IMAGE_GIB = 8  # of a file system, sparse
 IDLE = 0.15  # of its time, is what daemons without work take
+QUIET_S = 0.2
 LOOP_TRIES = 50  # for a free loop device: others take them too
 ADDRESS = "192.0.2.1"  # on the loopback interface of the network namespace, for what refuses 127.0.0.0/8
 
@@ -118,6 +119,15 @@ def settle(seconds):
         if time.monotonic() > deadline:
             return False
     return True
+
+
+def await_quiet():
+    """For what the last target does behind its answers: until nothing else wants a CPU several times running, QUIET_S at most."""
+    deadline, quiet = time.monotonic() + QUIET_S, 0
+    while quiet < 8 and time.monotonic() < deadline:
+        time.sleep(0.001)
+        with open("/proc/loadavg", encoding="ascii") as file:
+            quiet = quiet + 1 if file.read().split()[3].startswith("1/") else 0
 
 
 def drop_caches():

@@ -1,30 +1,41 @@
 """Runs the driver on the targets, one after the other, round by round."""
 
+import functools
+import itertools
 import json
 import statistics
 import subprocess
 import sys
 
-from benchmark.machine import Failed, drop_caches, settle, sync
+from benchmark.goals import floor_of_transport
+from benchmark.machine import Failed, await_quiet, drop_caches, settle, sync
 
 
 ORDER = ("local", "voldfs", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "floor", "floor-passthrough", "floor-uring")
 TREE_ROUNDS = 2  # at most: a round of trees takes GlusterFS two minutes
 WITH_THREADS = ("voldfs", "glusterfs")  # what many threads are compared on
+# Each beside those that it is held to most closely.
+NEIGHBOURS = ("local", "floor-passthrough", "voldfs", "floor-uring", "floor", "voldfs-tcp", "moosefs", "glusterfs", "glusterfs-cache")
+TURN = object()  # the other targets are to come as far before this one goes on
 
 
 def run_driver(command, target, profile=None):
-    """The rows it printed. Cold caches are made here, when it asks for them; `profile` is told when a row begins and ends."""
-    rows = []
+    """Yields the rows that it prints, and TURN. Cold caches are made here, when it asks for them; `profile` is told when a row begins
+    and ends."""
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as driver:
         for line in driver.stdout:
             said = json.loads(line)
             if "ask" not in said:
-                rows.append(said)
                 if profile:
                     profile.end(said)
+                yield said
                 continue
-            if said["ask"] == "begin":
+            if said["ask"] == "turn":
+                yield TURN
+                await_quiet()
+            elif said["ask"] == "done":
+                yield TURN
+            elif said["ask"] == "begin":
                 profile.begin()
             elif said["ask"] == "sync":
                 sync()
@@ -36,16 +47,17 @@ def run_driver(command, target, profile=None):
             driver.stdin.flush()
     if driver.returncode != 0:
         raise Failed(f"the driver ended with {driver.returncode} on {target.name}")
-    return rows
 
 
 def measure_section(section, target, threads, options):
+    """Yields as run_driver does."""
     if section == "trees":
-        return options.trees.at_most(target.tree_files).measure(target)
-    if section == "shared":
+        yield from options.trees.at_most(target.tree_files).measure(target)
+    elif section == "shared":
         with target.mounted_again() as directory:
-            return run_driver([*driver_command(section, target, threads, options), f"--beside={directory}"], target)
-    return run_driver(driver_command(section, target, threads, options), target)
+            yield from run_driver([*driver_command(section, target, threads, options), f"--beside={directory}"], target)
+    else:
+        yield from run_driver(driver_command(section, target, threads, options), target)
 
 
 def driver_command(section, target, threads, options):
@@ -54,7 +66,7 @@ def driver_command(section, target, threads, options):
 
 
 class Results:
-    """What was measured. `rows`: {(threads, row): {unit, rounds: {target: [{rate, latency_us}, one a round]}}}."""
+    """What was measured. `rows`: {(threads, row): {unit, rounds: {target: [{rate, latency_us}, one a round, or a turn of it]}}}."""
 
     def __init__(self):
         self.machine, self.rows = {}, {}
@@ -64,10 +76,22 @@ class Results:
         if "rate" in row:
             entry["rounds"].setdefault(target, []).append({key: row[key] for key in ("rate", "steps", "latency_us") if key in row})
 
+    def rates(self, threads, row, target):
+        return [r["rate"] for r in self.rows.get((threads, row), {"rounds": {}})["rounds"].get(target, [])]
+
     def median(self, threads, row, target):
         """None if it was not measured."""
-        rounds = self.rows.get((threads, row), {"rounds": {}})["rounds"].get(target)
-        return statistics.median(r["rate"] for r in rounds) if rounds else None
+        rates = self.rates(threads, row, target)
+        return statistics.median(rates) if rates else None
+
+    def ratio(self, threads, row, target, other):
+        """The median of the rounds' ratios; the ratio of the medians if one of the two has missed a round. None: or all."""
+        mine, theirs = self.rates(threads, row, target), self.rates(threads, row, other)
+        if not mine or not theirs:
+            return None
+        if len(mine) != len(theirs):
+            return statistics.median(mine) / statistics.median(theirs)
+        return statistics.median(one / two for one, two in zip(mine, theirs))
 
     def percentiles(self, row, target):
         """Of the latency with one thread, medians over the rounds; {} if it is not known."""
@@ -95,26 +119,47 @@ class Results:
         return results
 
 
+def in_turns(runs, note):
+    """Lets each of {name: what measure_section yields} go on until its next TURN, round and round, and calls note(name, row).
+    {name: why} of those that failed."""
+    runs, failed = dict(runs), {}
+    while runs:
+        for name, run in list(runs.items()):
+            try:
+                while (row := next(run)) is not TURN:
+                    note(name, row)
+            except StopIteration:
+                del runs[name]
+            except Failed as error:
+                del runs[name]
+                failed[name] = str(error)
+                print(f"without {name} from here on: {error}", file=sys.stderr)
+    return failed
+
+
+def groups(section, targets, machine):
+    """Lists of targets that take turns row by row, for a machine's speed drifts within seconds. With names these are voldfs and its floor
+    alone: the peers' caches last a second, and would be gone after the others' turns; and a remount of `local` makes everybody's cold."""
+    targets = sorted(targets, key=lambda target: NEIGHBOURS.index(target.name) if target.name in NEIGHBOURS else 0)
+    pair = ("voldfs", floor_of_transport(machine)) if section == "names" else ()
+    together = [target for target in targets if section == "data" or target.name in pair]
+    return ([together] if together else []) + [[target] for target in targets if target not in together]
+
+
 def measure(targets, options, results):
     """Targets take turns, there and back: A B C, C B A, ... One that fails is left out from then on, and named."""
     failed = {}
-    for number in range(options.rounds):
-        for section in options.sections:
-            if section == "trees" and number >= TREE_ROUNDS:
-                continue
-            for threads in options.threads:
-                for target in targets if number % 2 == 0 else reversed(targets):
-                    if target.name in failed or not applies(section, threads, target):
-                        continue
-                    print(f"round {number + 1} of {options.rounds}: {section}, {threads} thread(s), {target.name}", file=sys.stderr)
-                    if not settle(options.settle):
-                        print("the machine is busy with something else: the figures will show it", file=sys.stderr)
-                    try:
-                        for row in measure_section(section, target, threads, options):
-                            results.add(threads, target.name, row)
-                    except Failed as error:
-                        failed[target.name] = str(error)
-                        print(f"without {target.name} from here on: {error}", file=sys.stderr)
+    for number, section, threads in itertools.product(range(options.rounds), options.sections, options.threads):
+        if section == "trees" and number >= TREE_ROUNDS:
+            continue
+        chosen = [target for target in targets if target.name not in failed and applies(section, threads, target)]
+        way = 1 if number % 2 == 0 else -1
+        for group in groups(section, chosen, results.machine)[::way]:
+            runs = {target.name: measure_section(section, target, threads, options) for target in group[::way]}
+            print(f"round {number + 1} of {options.rounds}: {section}, {threads} thread(s), {', '.join(runs)}", file=sys.stderr)
+            if not settle(options.settle):
+                print("the machine is busy with something else: the figures will show it", file=sys.stderr)
+            failed |= in_turns(runs, functools.partial(results.add, threads))
     return failed
 
 

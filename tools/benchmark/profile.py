@@ -121,7 +121,7 @@ def text(targets, options):
             for section in options.sections:
                 if section in ("names", "data") and section in target.sections:
                     settle(options.settle)
-                    run_driver([*driver_command(section, target, 1, options), "--profile"], target, profile)
+                    list(run_driver([*driver_command(section, target, 1, options), "--profile"], target, profile))
             head = [target.name, "us (p50)", "client: switches", "CPU us", "servers: switches", "CPU us", "FUSE requests, an operation each"]
             parts.append("\n".join(lines([head, *profile.table])))
     finally:

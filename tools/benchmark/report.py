@@ -4,9 +4,7 @@ import datetime
 import os
 import subprocess
 
-from benchmark.goals import GOALS, TCP_GOALS, THREADS, missed_too, ratios, verdict
-
-VERDICTS = {True: "met", False: "not met", None: ""}
+from benchmark.goals import GOALS, TCP_GOALS, THREADS, ratios, verdict
 
 
 def first_line(path, prefix=""):
@@ -66,9 +64,7 @@ def goal_table(results, subject, goals):
     for row, row_ratios in found.items():
         cells = {r.other: f"{r.have:.2f}" + (f" ({r.wanted:g})" if r.wanted else "") for r in row_ratios}
         if cells:
-            met = verdict(row_ratios)
-            beyond = missed_too(results, row, subject) if met is False else None
-            table.append([row, *(cells.get(other, "") for other in others), VERDICTS[met] + (f", {beyond} neither" if beyond else "")])
+            table.append([row, *(cells.get(other, "") for other in others), verdict(results, row, subject)])
     return lines(table)
 
 
@@ -77,11 +73,10 @@ def threads_table(results):
     counts = sorted({threads for threads, _ in results.rows if threads > 1})
     table = [["voldfs, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "goal"]]
     for row in rows_of(results, 1):
-        pairs = [(results.median(n, row, "voldfs"), results.median(n, row, "glusterfs")) for n in (1, *counts)]
-        if len(pairs) < 2 or not all(mine and theirs for mine, theirs in pairs):
+        have = [results.ratio(n, row, "voldfs", "glusterfs") for n in (1, *counts)]
+        if not counts or not all(have):
             continue
-        have = [mine / theirs for mine, theirs in pairs]
-        table.append([row, *(f"{ratio:.2f}" for ratio in have), VERDICTS[min(have[1:]) >= THREADS * have[0]]])
+        table.append([row, *(f"{ratio:.2f}" for ratio in have), "met" if min(have[1:]) >= THREADS * have[0] else "not met"])
     return lines(table) if len(table) > 1 else []
 
 
@@ -101,6 +96,6 @@ def text(results):
     parts += [rates(results, threads) for threads in sorted({threads for threads, _ in results.rows})]
     parts += [goal_table(results, "voldfs", GOALS), goal_table(results, "voldfs-tcp", TCP_GOALS), threads_table(results), latencies(results)]
     parts.append(["Medians of the rounds. \"First time\": the client was mounted anew, the bricks' caches are warm (local: the machine's caches were",
-                  "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Ratios of medians;",
+                  "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Medians of ratios;",
                   "in brackets the goal: where columns disagree, the floor's counts."])
     return "\n\n".join("\n".join(part) for part in parts if part)

@@ -112,7 +112,8 @@ class Trees:
         time.sleep(AGE_S)
         # An index as old as its files makes git read them all again, every time.
         run("git", "update-index", "--refresh", "--force-write-index", cwd=f"{here}/clone", env=self.environment())
-        run("git", "status", "--short", cwd=f"{here}/clone", env=self.environment())
+        target.remount()
+        timed("git status, first time", "files/s", self.files, "git", "status", "--short", cwd=f"{here}/clone")
         time.sleep(AGE_S)
         timed("git status, again", "files/s", self.files, "git", "status", "--short", cwd=f"{here}/clone")
         shutil.copytree(f"{self.directory}/program", f"{here}/program")
