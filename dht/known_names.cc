@@ -15,6 +15,10 @@ uint64_t hash_of(std::string_view name) { return XXH3_64bits(name.data(), name.s
 void KnownNames::add(uint64_t hash) {
   if (!is_noting_) return;
   if (hashes_.size() < kNamesMax && all_names_ < kAllNamesMax) return void(all_names_ += hashes_.insert(hash).second);
+  end();
+}
+
+void KnownNames::end() {
   is_noting_ = false;
   clear();
 }

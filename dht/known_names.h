@@ -31,6 +31,8 @@ class KnownNames {
   // The listing is complete. `grants`: from the beginning of the listing, of each brick that may get names of the
   // directory without joining its set first (home, one of them, recalls its grant when the set grows).
   void complete(std::vector<Grant> grants);
+  // Nothing is known any more, also not by a listing that is under way.
+  void end();
   // This mount has added a brick to the directory's set that had no names until then.
   void grow(const Grant& grant);
   // The grants that prove that the name is missing; empty if it may exist.

@@ -8,18 +8,6 @@
 
 namespace voldfs::dht {
 
-std::optional<Entry> LookAhead::find(const NodePtr& dir, std::string_view name, const Caller& caller) {
-  auto entry = take(dir, name);
-  if (!entry) {
-    const uint16_t authority = volume_.hashed(dir, name);
-    if (is_worth_fetching(dir, authority) && fetch_part(dir, authority, caller)) entry = take(dir, name);
-  }
-  if (!entry) return std::nullopt;
-  walks_.note_file(dir->id());
-  if (dir->lookups_asked < 0) dir->lookups_asked += kPaidByUse;
-  return entry;
-}
-
 bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
   const auto part = dir->attr_of(ordinal);
   if (!part || part->attr.size > kPartBytesMax || dir->record().epoch == 0) return false;
@@ -29,12 +17,14 @@ bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
   return expected && *expected <= kEntriesMax && walks_.claim(dir->id(), ordinal, *expected / kPartWorthIt);
 }
 
-bool LookAhead::fetch_part(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+bool LookAhead::fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller) {
+  const uint16_t ordinal = volume_.hashed(dir, name);
+  if (!is_worth_fetching(dir, ordinal)) return false;
   uint32_t begun = 0;
   dir->use_known_names([&](KnownNames& names) { begun = names.begin_part(); });
   std::vector<Grant> grants;
   if (!fetch_brick(dir, ordinal, grants, caller)) return false;
-  if (!volume_.is_unclean(ordinal))  // or it may have forgotten names
+  if (!volume_.is_unclean(ordinal) && dir->record().epoch != 0)  // or its names may be elsewhere
     dir->use_known_names([&](KnownNames& names) { names.complete_part(begun, grants.front()); });
   return true;
 }
@@ -65,6 +55,8 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
   if (!entry) return std::nullopt;
   volume_.known_entries->note(dir, name, *entry);
   volume_.recent_names->note(dir, name, resolved_from(body, told->brick), told->grant);
+  walks_.note_file(dir->id());
+  dir->fetches_unused = 0;
   return std::move(*entry);
 }
 
@@ -99,16 +91,17 @@ std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
 void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
   if (found ? found->node->is_directory() : found.error().code != ENOENT) return;
   if (found) walks_.note_file(dir->id());
-  const int32_t lookups = ++dir->lookups_asked;
+  const uint32_t lookups = ++dir->lookups_asked >> 2 * dir->fetches_unused;
   if (lookups < kLookupsMin || dir->record().epoch == 0 || dir->fetched_ahead) return;
   const auto expected = entries_expected(dir);
-  if (!expected || *expected > kEntriesMax || static_cast<uint64_t>(lookups) * kWorthIt < *expected) return;
+  if (!expected || *expected > kEntriesMax || lookups * kWorthIt < *expected) return;
   if (dir->fetched_ahead.exchange(true)) return;
-  dir->lookups_asked = -static_cast<int32_t>(*expected);
+  if (dir->fetches_unused < kBackOffsMax) ++dir->fetches_unused;
   ++fetches_;
   in_background([this, dir] {
     fetch(dir);
     --fetches_;
+    dir->lookups_asked = 0;
     dir->fetched_ahead = false;
   });
 }

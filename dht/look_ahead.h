@@ -49,11 +49,13 @@ class LookAhead {
  public:
   explicit LookAhead(Volume::Impl& volume) : volume_(volume) {}
 
-  // May ask the name's brick, unless that is down, and no other. Empty: the name has to be looked up.
-  std::optional<Entry> find(const NodePtr& dir, std::string_view name, const Caller& caller);
+  // Empty: a brick has to be asked.
+  std::optional<Entry> take(const NodePtr& dir, std::string_view name);
+  // Fetches the part of the name's brick, blocking, if that is worth it and the brick is not down. False: it has not.
+  bool fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller);
   // Call when a lookup has cost a request.
   void asked(const NodePtr& dir, const Result<Entry>& found);
-  // Call when this mount changes what the name leads to, and when that has got a node by other means than find().
+  // Call when this mount changes what the name leads to, and when that has got a node by other means than take().
   void forget(const NodePtr& dir, std::string_view name);
   // Runs the task on the thread that fetches ahead, after those before it.
   void in_background(std::function<void()> task) { later_.run(std::chrono::milliseconds(0), std::move(task)); }
@@ -76,20 +78,18 @@ class LookAhead {
   static constexpr uint64_t kEntriesMax = 8192;  // of a table; a larger directory is not fetched
   static constexpr uint64_t kAllEntriesMax = 4 * kEntriesMax;
   static constexpr uint64_t kEntryBytes = 40;  // of a directory's size: what an entry takes at least, about
-  static constexpr int32_t kLookupsMin = 8;
+  static constexpr uint32_t kLookupsMin = 8;
   static constexpr uint64_t kWorthIt = 16;  // entries that are fetched for each lookup so far, at most
   static constexpr uint32_t kPageSize = 128u << 10;
-  // So that a directory is not listed again and again for lookups that a listing does not help: the next fetch waits
-  // for as many further lookups as the last one had entries, less so many for each entry that was used.
-  static constexpr int32_t kPaidByUse = 4;
+  // So that a directory is not listed again and again for lookups that a listing does not help: after each fetch that
+  // was of no use, the next one takes four times as many lookups. So many times at most.
+  static constexpr uint8_t kBackOffsMax = 2;
   // Sizes of a directory on one brick: that is fetched on a guess (a block of ext4); that a lookup waits for at all.
   static constexpr uint64_t kSmallBytes = 4096, kPartBytesMax = 32u << 10;
   static constexpr uint64_t kPartWorthIt = 20;  // above kWorthIt, so that the thread does not fetch the same
   static constexpr int kPagesMax = 32;          // of one brick: the directory may have grown since its size was told
 
-  std::optional<Entry> take(const NodePtr& dir, std::string_view name);
   bool is_worth_fetching(const NodePtr& dir, uint16_t ordinal);  // true once
-  bool fetch_part(const NodePtr& dir, uint16_t ordinal, const Caller& caller);
   std::optional<uint64_t> entries_expected(const NodePtr& dir) const;
   void fetch(const NodePtr& dir);
   struct Page {

@@ -146,8 +146,11 @@ void Node::update_record(const wire::DirRecord& record) {
   const auto age = [](const wire::DirRecord& r) {
     return std::tuple(r.home_generation, r.change, r.role & wire::kRoleHome);
   };
-  std::optional<wire::DirRecord>& known = as_directory().record;
-  if (!known || age(record) >= age(*known)) known = record;
+  AsDirectory& directory = as_directory();
+  if (directory.record && age(record) < age(*directory.record)) return;
+  directory.record = record;
+  // Names may be on any brick again, and only home has been told so.
+  if (record.epoch == 0 && directory.known_names) directory.known_names->end();
 }
 
 void Node::note_attr(const BrickAttr& told) {

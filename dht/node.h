@@ -178,7 +178,8 @@ class Node : public std::enable_shared_from_this<Node> {
   bool has_unsynced(uint16_t brick) const;
   void note_synced(uint16_t brick, uint64_t changes);  // `changes`: its value before the fsync was sent
 
-  std::atomic<int32_t> lookups_asked = 0;   // that cost a request; below 0 while LookAhead's last fetch has not paid
+  std::atomic<uint32_t> lookups_asked = 0;  // lookups that cost a request since LookAhead last fetched the directory
+  std::atomic<uint8_t> fetches_unused = 0;  // of LookAhead, since an entry of one has last served a lookup
   std::atomic<bool> fetched_ahead = false;  // LookAhead is fetching it now
 
   // Directories: changes by this mount that have not been answered to the kernel yet (Changing).

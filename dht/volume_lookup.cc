@@ -331,18 +331,27 @@ std::optional<Grant> known_to_be_missing(const Volume::Impl& volume, const NodeP
   return own != grants.end() ? *own : grants.front();  // home's, which it takes back before the set grows
 }
 
+// The answer to a lookup, ENOENT too. Empty: a brick has to be asked.
+std::optional<Result<Entry>> from_memory(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+                                         Grant* missing) {
+  const uint64_t changes = dir->changes.load();
+  if (const auto known = known_to_be_missing(volume, dir, name)) {
+    volume.recent_names->note_missing(dir, name, *known, changes);
+    if (missing) *missing = *known;
+    return fail(ENOENT);
+  }
+  if (auto known = volume.known_entries->find(dir, name)) return std::move(*known);
+  if (auto known = volume.look_ahead->take(dir, name)) return std::move(*known);
+  return std::nullopt;
+}
+
 }  // namespace
 
 Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
-  const uint64_t changes = dir->changes.load();
-  if (const auto known = known_to_be_missing(*impl_, dir, name)) {
-    impl_->recent_names->note_missing(dir, name, *known, changes);
-    if (missing) *missing = *known;
-    return fail(ENOENT);
-  }
-  if (auto known = impl_->known_entries->find(dir, name)) return std::move(*known);
-  if (auto known = impl_->look_ahead->find(dir, name, caller)) return std::move(*known);
+  if (auto known = from_memory(*impl_, dir, name, missing)) return std::move(*known);
+  if (impl_->look_ahead->fetch_part(dir, name, caller))
+    if (auto known = from_memory(*impl_, dir, name, missing)) return std::move(*known);
   auto found = impl_->lookup(dir, name, caller, missing);
   impl_->look_ahead->asked(dir, found);
   return found;

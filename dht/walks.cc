@@ -4,10 +4,11 @@
 
 namespace voldfs::dht {
 
-void Walks::note_file(const Id& dir) {
+void Walks::note_file(const Id& dir, int64_t now_ms) {
   std::lock_guard lock(mutex_);
   Visit& visit = slot_of(dir);
-  if (visit.dir != dir) visit = {dir};
+  if (visit.dir != dir || now_ms - visit.last_ms > kPauseMs) visit = {dir};
+  visit.last_ms = now_ms;
   if (++visit.files == kFilesMin) guesses_ = std::min(guesses_ + kGuesses, kGuessesMax);
 }
 

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <mutex>
 
+#include "brick/base/clock.h"
 #include "brick/base/id.h"
 
 namespace voldfs::dht {
@@ -17,16 +18,18 @@ class Walks {
   static constexpr uint32_t kFilesMin = 8;  // of a directory that counts as walked through
   static constexpr uint32_t kGuesses = 2;   // further directories that each of those speaks for
   static constexpr uint32_t kGuessesMax = 16;
+  static constexpr int64_t kPauseMs = 10'000;  // between two files of a directory: after it, another visit begins
 
   // A file of the directory has been looked up that the mount did not know.
-  void note_file(const Id& dir);
-  // Whether all that the brick has of the directory is worth fetching now. True once at most for the two. `files_min`:
+  void note_file(const Id& dir, int64_t now_ms = boottime_ms());
+  // Whether all that the brick has of the directory is worth fetching now. True once a visit at most. `files_min`:
   // of this very directory, which no guess makes up for.
   bool claim(const Id& dir, uint16_t ordinal, uint64_t files_min = 1);
 
  private:
   struct Visit {
     Id dir;
+    int64_t last_ms = 0;
     uint32_t files = 0;
     uint64_t claimed = 0;  // a bit for each ordinal, modulo 64
   };

@@ -34,7 +34,7 @@ bool is(const wire::Request& request, wire::Op op) { return static_cast<wire::Op
 
 class LookAhead : public testing::Test {
  protected:
-  static constexpr int kFiles = 400;
+  static constexpr int kFiles = 600;
   // So long that the directory is no small one on any file system.
   inline static const std::string kPrefix = std::string(60, 'f');
 
@@ -59,7 +59,7 @@ class LookAhead : public testing::Test {
   // Looks up names from the last one down, enough of them for the rest to be fetched, and waits for that. The next
   // name.
   int look_until_ahead() {
-    constexpr int kLooked = 100;
+    constexpr int kLooked = kFiles / 3;
     for (int i = kFiles - 1; i >= kFiles - kLooked; --i) EXPECT_EQ(code(lookup(i)), 0) << i;
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return volume_->impl().look_ahead->size() >= kFiles - kLooked; }));
     return kFiles - kLooked;
@@ -159,14 +159,14 @@ TEST_F(LookAhead, NameThatComesAndGoes_DoesNotHaveTheDirectoryListedAllTheTime) 
     pages += is(request, wire::Op::kReaddir);
     return {};
   };
-  for (int i = 0; i < kFiles / 2; ++i) {
+  for (int i = 0; i < kFiles * 2 / 3; ++i) {
     EXPECT_EQ(code(volume_->lookup(dir_, "lock", kRoot)), ENOENT);
     await_fetch();
     EXPECT_EQ(code(volume_->mknod(dir_, "lock", S_IFREG | 0644, 0, kRoot)), 0);
     EXPECT_EQ(code(volume_->unlink(dir_, "lock", kRoot)), 0);
   }
   volume_->impl().before_request = nullptr;
-  EXPECT_EQ(pages, 2);  // one of each brick
+  EXPECT_LE(pages, 4);  // two of each brick
 }
 
 // make clean; make
@@ -177,7 +177,7 @@ TEST_F(LookAhead, NamesThatTheirMakerHasRemoved_AreSoonKnownToBeMissing) {
     EXPECT_EQ(code(other_->lookup(dir_of_other_, name(i), kRoot)), ENOENT);
     ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_of_other_->fetched_ahead; }));
   }
-  EXPECT_LT(dht::rounds_waited - before, kFiles / 4u);
+  EXPECT_LT(dht::rounds_waited - before, kFiles / 3u);
 }
 
 TEST_F(LookAhead, FewLookups_FetchNothing) {
@@ -291,6 +291,17 @@ TEST_F(WalkByNames, NamesThatAPageHasNot_AreMissingUntilSomebodyMakesThem) {
   EXPECT_EQ(code(lookup(next_, 1, 100)), 0);
   make_file(*other_, next_.dir_of_other, name(next_.dir, 1, 101));
   EXPECT_EQ(code(lookup(next_, 1, 101)), 0);
+}
+
+// As when a brick with files of its own joins: home alone is told.
+TEST_F(WalkByNames, NamesMayBeAnywhereAgain_APageProvesNothing) {
+  look_up_all(next_, {1});
+  const std::string missing = name(next_.dir, 1, 100);
+  ASSERT_TRUE(next_.dir->grant_of_missing(missing, 1).may_be_kept);
+  wire::DirRecord adopted = next_.dir->record();
+  adopted.epoch = 0, ++adopted.change;
+  next_.dir->update_record(adopted);
+  EXPECT_FALSE(next_.dir->grant_of_missing(missing, 1).may_be_kept);
 }
 
 TEST_F(WalkByNames, BrickDown_CostsItsOwnFilesAlone) {

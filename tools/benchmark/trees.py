@@ -93,6 +93,12 @@ class Trees:
         return {**os.environ, "HOME": self.directory, "GIT_CONFIG_NOSYSTEM": "1", "GIT_AUTHOR_NAME": "bench", "GIT_AUTHOR_EMAIL": "bench@localhost",
                 "GIT_COMMITTER_NAME": "bench", "GIT_COMMITTER_EMAIL": "bench@localhost", "GIT_OPTIONAL_LOCKS": "1"}
 
+    def load_programs(self):
+        """Into the page cache, which may have been dropped."""
+        run("git", "log", cwd=self.repository, env=self.environment())
+        run("ninja", "--version")
+        run("gcc", f"{self.directory}/program/main.c", "-o", f"{self.directory}/loaded")
+
     def measure(self, target):
         """The rows, in the driver's form."""
         here = f"{target.directory}/trees"
@@ -113,6 +119,7 @@ class Trees:
         # An index as old as its files makes git read them all again, every time.
         run("git", "update-index", "--refresh", "--force-write-index", cwd=f"{here}/clone", env=self.environment())
         target.remount()
+        self.load_programs()
         timed("git status, first time", "files/s", self.files, "git", "status", "--short", cwd=f"{here}/clone")
         time.sleep(AGE_S)
         timed("git status, again", "files/s", self.files, "git", "status", "--short", cwd=f"{here}/clone")

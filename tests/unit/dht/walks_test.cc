@@ -48,6 +48,14 @@ TEST(Walks, LargerDirectory_IsNotClaimedOnAGuess) {
   EXPECT_TRUE(walks.claim(dir, 1, 30));
 }
 
+TEST(Walks, AfterAPause_ADirectoryIsClaimedAgain) {
+  Walks walks;
+  const Id dir = visit(walks, Walks::kFilesMin);
+  EXPECT_TRUE(walks.claim(dir, 1));
+  walks.note_file(dir, boottime_ms() + Walks::kPauseMs + 1);
+  EXPECT_TRUE(walks.claim(dir, 1));
+}
+
 TEST(Walks, AfterALongWalk_GuessesEndSoon) {
   Walks walks;
   for (int i = 0; i < 1000; ++i) visit(walks, Walks::kFilesMin);
