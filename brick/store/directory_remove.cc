@@ -238,12 +238,14 @@ Result<void> remove_where_it_lies(Store& store, const DirectoryPtr& target, Dire
     above = parent ? *parent : nullptr;
     EntriesGuard entries{{target, true}, {above, true}};
     if (target->removed()) return {};
-    if (auto cleared = clear_copies(store, *target); !cleared) return cleared;
+    // Outside of the tree it is no name, and rmdir(2) may tell whether it is empty.
+    if (above || may_have_subdirectories(*target))
+      if (auto cleared = clear_copies(store, *target); !cleared) return cleared;
     std::unique_lock<std::mutex> outside;
     if (!above) outside = std::unique_lock(store.outside());
     auto still = get_id_at(place->parent.get(), place->name.c_str());
     if (!still || *still != target->id()) continue;
-    KeepTimes times(place->parent.get());
+    KeepTimes times(parent_id ? place->parent.get() : -1);
     const auto left = above ? leave_stub(store, *above, place->name, *target) : Result<bool>(false);
     if (!left) return fail(left.error());
     return *left ? remove_anywhere(store, target) : remove_at(store, target, place->parent.get(), place->name);
