@@ -8,7 +8,6 @@
 #include <cerrno>
 #include <cstring>
 
-#include "brick/wire/statx.h"
 #include "fuse/fuse_protocol.h"
 #include "fuse/rate_limit.h"
 
@@ -53,34 +52,44 @@ BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descrip
   use.mode_ = descriptor && !may_end_unaligned ? Mode::kPassthrough : Mode::kBesideIt;
   if (use.mode_ != Mode::kPassthrough) return use;
   use.descriptor_ = std::move(descriptor);
-  if (file.writer < 0 && (flags & O_ACCMODE) != O_RDONLY) file.writer = use.descriptor();
+  if (file.writer < 0 && file.borrowers == 0 && (flags & O_ACCMODE) != O_RDONLY) file.writer = use.descriptor();
   opens_.fetch_add(1, std::memory_order_relaxed);
   return use;
 }
 
-std::optional<wire::Attr> BackingFiles::stat_written(const dht::Node& node) const {
-  const Shard& shard = this->shard(node);
-  std::lock_guard lock(shard.mutex);
-  const auto file = shard.files.find(&node);
-  if (file == shard.files.end() || file->second.writer < 0) return std::nullopt;
-  struct statx found;
-  if (::statx(file->second.writer, "", AT_EMPTY_PATH, wire::kStatxMask, &found) != 0) return std::nullopt;
-  return wire::to_attr(found);
+void BackingFiles::with_writer(const dht::Node& node, const std::function<void(int descriptor)>& use) {
+  Shard& shard = this->shard(node);
+  std::unique_lock lock(shard.mutex);
+  const auto at = shard.files.find(&node);
+  if (at == shard.files.end() || at->second.writer < 0) return;
+  File& file = at->second;  // stays, for its writer is counted among the opens until then
+  const int descriptor = file.writer;
+  ++file.borrowers;
+  lock.unlock();
+  const auto give_back = [&shard](File* lent) {
+    std::lock_guard again(shard.mutex);
+    if (--lent->borrowers == 0) shard.given_back.notify_all();
+  };
+  const std::unique_ptr<File, decltype(give_back)> loan(&file, give_back);
+  use(descriptor);
 }
 
 void BackingFiles::close(const dht::Node& node, int descriptor) {
   Shard& shard = this->shard(node);
-  std::lock_guard lock(shard.mutex);
-  const auto at = shard.files.find(&node);
-  if (at->second.writer == descriptor) at->second.writer = -1;
-  if (--at->second.opens > 0) return;
-  if (at->second.backing_id != 0) {
-    auto id = static_cast<uint32_t>(at->second.backing_id);
+  std::unique_lock lock(shard.mutex);
+  File& file = shard.files.at(&node);
+  if (descriptor >= 0 && file.writer == descriptor) {
+    file.writer = -1;
+    shard.given_back.wait(lock, [&file] { return file.borrowers == 0; });
+  }
+  if (--file.opens > 0) return;
+  if (file.backing_id != 0) {
+    auto id = static_cast<uint32_t>(file.backing_id);
     if (::ioctl(device_.get(), protocol::kDevIocBackingClose, &id) < 0)
       spdlog::warn("backing_not_closed id={} error=\"{}\"", id, std::strerror(errno));
     backing_ids_.fetch_sub(1, std::memory_order_relaxed);
   }
-  shard.files.erase(at);
+  shard.files.erase(&node);
 }
 
 // libfuse has functions for it (fuse_passthrough_open), which want a request, log each refusal, and close with a

@@ -2,7 +2,9 @@
 
 #include <array>
 #include <atomic>
+#include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -17,7 +19,7 @@ namespace voldfs::fuse {
 // FUSE passthrough: the kernel itself reads and writes files of which the brick has handed out a descriptor. It wants
 // all opens of an inode to be served the same way for as long as one of them is there (fs/fuse/iomode.c, EIO
 // otherwise), so the first open decides, and the inode has one backing id, which is closed with the last open. Any
-// thread. A shard's mutex is held over the two ioctl(2)s and a statx(2), which wait for nothing.
+// thread. A shard's mutex is held over the two ioctl(2)s, which wait for nothing.
 class BackingFiles {
  public:
   // `device`: a descriptor of the mount's /dev/fuse, for this object alone.
@@ -68,8 +70,9 @@ class BackingFiles {
   bool has(const dht::Node& node) const;
   // `descriptor`: from the brick, for this open; may be none. `flags`: of open(2).
   Use open(const dht::NodePtr& node, unique_fd descriptor, int flags);
-  // The attributes on the brick's disk of a file that is passed through for writing. Empty: no such open is at hand.
-  std::optional<wire::Attr> stat_written(const dht::Node& node) const;
+  // Lends the descriptor of an open that is passed through for writing, which keeps the file pinned: that open does not
+  // end before `use` has returned. Does nothing if no such open is at hand.
+  void with_writer(const dht::Node& node, const std::function<void(int descriptor)>& use);
   bool is_on() const { return !refused_for_good_.load(std::memory_order_relaxed); }
   struct Counters {
     uint64_t opens, refused, backing_ids;  // so far, so far, now
@@ -80,11 +83,13 @@ class BackingFiles {
   struct File {
     uint32_t opens = 0;
     int32_t backing_id = 0;
-    int writer = -1;  // the descriptor of a Use that may write; -1: none
+    int writer = -1;         // the descriptor of a Use that may write; -1: none
+    uint32_t borrowers = 0;  // of that; there is no next one until they have given it back
   };
   static constexpr size_t kShards = 64;
   struct Shard {
     mutable std::mutex mutex;
+    std::condition_variable given_back;
     std::unordered_map<const dht::Node*, File> files;  // guarded by mutex
   };
   Shard& shard(const dht::Node& node) { return shards_[IdHash()(node.id()) % kShards]; }

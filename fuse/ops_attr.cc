@@ -1,5 +1,6 @@
 #include "fuse/operations.h"
 #include "fuse/permissions.h"
+#include "fuse/pinned_attr.h"
 
 // Attributes: stat, statx with birth time, chmod, chown, truncate, utimens; a symlink's target.
 namespace voldfs::fuse {
@@ -48,19 +49,10 @@ bool is_through_daemon(const FileHandle* handle) {
   return handle && handle->backing.mode() == BackingFiles::Mode::kDaemon;
 }
 
-// Nobody may keep the attributes of a file that the kernel writes itself, so it asks at each fstat(2) and SEEK_END. The
-// file's descriptor tells what the brick would, but for the link in .voldfs/open of one that has lost its last name.
 Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, const dht::OpenFilePtr& file,
                               const dht::Caller& caller) {
-  const auto on_disk = mount.backings && node->is_file() ? mount.backings->stat_written(*node) : std::nullopt;
-  if (!on_disk || on_disk->nlink != 1 || !mount.volume->has_name(node))
-    return mount.volume->getattr(node, file, caller);
-  dht::Entry entry;
-  entry.node = node;
-  entry.attr = *on_disk;
-  entry.attr.flags |= wire::kAttrPinned;
-  entry.pinned = true;
-  return entry;
+  if (auto known = stat_pinned(mount, node)) return std::move(*known);
+  return mount.volume->getattr(node, file, caller);
 }
 
 // What a chown(2) does to set-id bits (fs/attr.c, setattr_should_drop_sgid) where FUSE says nothing of it and the brick
@@ -108,7 +100,9 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   wire::Attr wanted = wire_attr(*attr);
   uint32_t fields = wire_valid(valid);
   if (auto known = as_chown(request, node, wanted, fields); !known) return known;
-  const auto changed = request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
+  auto touched = touch_pinned(request.mount(), node, wanted, fields);
+  const auto changed =
+      touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
   if (const auto pages = node->kernel_pages())
     pages->take_in(dht::Grants::Delivery(request.volume().grants()), node->id(), changed->attr);

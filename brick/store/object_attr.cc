@@ -16,6 +16,7 @@
 #include "brick/store/name_lock.h"
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
+#include "brick/wire/statx.h"
 
 namespace voldfs::store {
 
@@ -65,25 +66,12 @@ Result<void> set_mode(const Object& object, uint32_t mode) {
   return {};
 }
 
-timespec wanted_time(uint32_t valid, uint32_t set, uint32_t now, int64_t seconds, uint32_t nanoseconds) {
-  if (valid & now) return {0, UTIME_NOW};
-  if (valid & set) return {seconds, static_cast<long>(nanoseconds)};
-  return {0, UTIME_OMIT};
-}
-
 Result<void> set_times(const Object& object, const wire::SetattrBody& body) {
-  constexpr uint32_t kNanoseconds = 1'000'000'000;  // from there on UTIME_NOW and UTIME_OMIT could hide
-  const wire::Attr& attr = body.attr;
-  if (attr.atime_ns >= kNanoseconds || attr.mtime_ns >= kNanoseconds) return fail(EINVAL);
-  const timespec times[2] = {
-      wanted_time(body.valid, wire::kSetAtime, wire::kSetAtimeNow, attr.atime, attr.atime_ns),
-      wanted_time(body.valid, wire::kSetMtime, wire::kSetMtimeNow, attr.mtime, attr.mtime_ns),
-  };
-  if (::utimensat(object.fd(), "", times, AT_EMPTY_PATH) < 0) return fail_errno();
+  const auto times = wire::to_times(body.attr, body.valid);
+  if (!times) return fail(times.error());
+  if (::utimensat(object.fd(), "", times->data(), AT_EMPTY_PATH) < 0) return fail_errno();
   return {};
 }
-
-constexpr uint32_t kTimes = wire::kSetAtime | wire::kSetMtime | wire::kSetAtimeNow | wire::kSetMtimeNow;
 
 // In the order in which a later one undoes nothing of an earlier: a new size and a new owner take suid and
 // sgid away, and a size changes the times.
@@ -99,7 +87,7 @@ Result<void> apply_attr(const Object& object, const wire::SetattrBody& body, con
   if (body.valid & wire::kSetMode) {
     if (auto done = set_mode(object, body.attr.mode); !done) return done;
   }
-  if (body.valid & kTimes) return set_times(object, body);
+  if (body.valid & wire::kSetTimes) return set_times(object, body);
   return {};
 }
 
@@ -131,7 +119,7 @@ Result<void> counted(Store& store, const Object& object, uint64_t change, Apply 
 
 Result<void> set_attr(Store& store, const Object& object, const wire::SetattrBody& body, const Credentials& caller) {
   return counted(
-      store, object, body.change, [&] { return apply_attr(object, body, caller); }, (body.valid & kTimes) != 0,
+      store, object, body.change, [&] { return apply_attr(object, body, caller); }, (body.valid & wire::kSetTimes) != 0,
       body.grown);
 }
 

@@ -2,6 +2,10 @@
 
 #include <sys/stat.h>
 
+#include <array>
+
+#include "brick/base/result.h"
+#include "brick/wire/ops.h"
 #include "brick/wire/types.h"
 
 namespace voldfs::wire {
@@ -21,6 +25,22 @@ inline Attr to_attr(const struct statx& s) {
   out.rdev = static_cast<uint64_t>(s.stx_rdev_major) << 32 | s.stx_rdev_minor;
   out.blksize = s.stx_blksize;
   return out;
+}
+
+inline constexpr uint32_t kSetTimes = kSetAtime | kSetMtime | kSetAtimeNow | kSetMtimeNow;
+
+// The times of a kSetattr as utimensat(2) takes them. `valid`: kSet*. EINVAL: nanoseconds that make a second, among
+// which UTIME_NOW and UTIME_OMIT could hide.
+inline Result<std::array<timespec, 2>> to_times(const Attr& attr, uint32_t valid) {
+  constexpr uint32_t kSecond_ns = 1'000'000'000;
+  if (attr.atime_ns >= kSecond_ns || attr.mtime_ns >= kSecond_ns) return fail(EINVAL);
+  const auto wanted = [valid](uint32_t set, uint32_t now, int64_t seconds, uint32_t nanoseconds) -> timespec {
+    if (valid & now) return {0, UTIME_NOW};
+    if (valid & set) return {seconds, static_cast<long>(nanoseconds)};
+    return {0, UTIME_OMIT};
+  };
+  return std::array{wanted(kSetAtime, kSetAtimeNow, attr.atime, attr.atime_ns),
+                    wanted(kSetMtime, kSetMtimeNow, attr.mtime, attr.mtime_ns)};
 }
 
 }  // namespace voldfs::wire
