@@ -3,18 +3,51 @@
 #include <fcntl.h>
 #include <sys/ioctl.h>
 
+#include <chrono>
 #include <cstdint>
+#include <thread>
+
+#include "brick/base/clock.h"
+#include "fuse/fuse_protocol.h"
+#include "fuse/limits.h"
 
 namespace voldfs::fuse {
 namespace {
 
 constexpr unsigned long kDevIocClone = _IOR(229, 0, uint32_t);  // FUSE_DEV_IOC_CLONE
 
-class DevFuseChannel final : public Channel {
+bool is_forget(std::span<const std::byte> request) {
+  if (request.size() < sizeof(protocol::InHeader)) return false;
+  const uint32_t operation = reinterpret_cast<const protocol::InHeader*>(request.data())->opcode;
+  return operation == protocol::kOpForget || operation == protocol::kOpBatchForget;
+}
+
+}  // namespace
+
+class DevFuseTransport::DeviceChannel final : public Channel {
  public:
-  explicit DevFuseChannel(unique_fd device) : device_(std::move(device)) {}
+  DeviceChannel(unique_fd device, std::shared_ptr<Pause> pause)
+      : device_(std::move(device)), pause_(std::move(pause)) {}
 
   Result<std::span<std::byte>> receive(std::span<std::byte> buffer) override {
+    if (!pause_->is_on) return read(buffer);
+    std::lock_guard lock(pause_->mutex);
+    std::this_thread::sleep_for(std::chrono::microseconds(pause_->until_us - monotonic_us()));
+    const auto request = read(buffer);
+    if (request && is_forget(*request)) pause_->until_us = monotonic_us() + kForgetPauseUs;
+    return request;
+  }
+
+  Result<void> send(const iovec* parts, int count) override {
+    // The kernel takes a message whole or not at all.
+    if (::writev(device_.get(), parts, count) < 0) return fail_errno();
+    return {};
+  }
+
+  int device() const { return device_.get(); }
+
+ private:
+  Result<std::span<std::byte>> read(std::span<std::byte> buffer) const {
     for (;;) {
       const ssize_t size = ::read(device_.get(), buffer.data(), buffer.size());
       if (size >= 0) return buffer.first(static_cast<size_t>(size));
@@ -30,30 +63,21 @@ class DevFuseChannel final : public Channel {
     }
   }
 
-  Result<void> send(const iovec* parts, int count) override {
-    // The kernel takes a message whole or not at all.
-    if (::writev(device_.get(), parts, count) < 0) return fail_errno();
-    return {};
-  }
-
-  int device() const { return device_.get(); }
-
- private:
   unique_fd device_;
+  const std::shared_ptr<Pause> pause_;
 };
 
-}  // namespace
+DevFuseTransport::DevFuseTransport(unique_fd device)
+    : first_(std::make_shared<DeviceChannel>(std::move(device), pause_)) {}
 
-DevFuseTransport::DevFuseTransport(unique_fd device) : first_(std::make_shared<DevFuseChannel>(std::move(device))) {}
-
-int DevFuseTransport::device() const { return static_cast<const DevFuseChannel&>(*first_).device(); }
+int DevFuseTransport::device() const { return static_cast<const DeviceChannel&>(*first_).device(); }
 
 Result<std::shared_ptr<Channel>> DevFuseTransport::open_channel() {
   unique_fd clone(::open("/dev/fuse", O_RDWR | O_CLOEXEC));
   if (!clone) return fail_errno();
   uint32_t master = static_cast<uint32_t>(device());
   if (::ioctl(clone.get(), kDevIocClone, &master) < 0) return fail_errno();
-  return std::make_shared<DevFuseChannel>(std::move(clone));
+  return std::make_shared<DeviceChannel>(std::move(clone), pause_);
 }
 
 }  // namespace voldfs::fuse

@@ -1,5 +1,9 @@
 #pragma once
 
+#include <cstdint>
+#include <memory>
+#include <mutex>
+
 #include "brick/base/unique_fd.h"
 #include "fuse/transport.h"
 
@@ -17,7 +21,20 @@ class DevFuseTransport final : public Transport {
   const std::shared_ptr<Channel>& first_channel() const { return first_; }
   int device() const;
 
+  // For when all that an application waits for comes by rings. Each unlink is followed by a FORGET, and to wake a
+  // reader for it costs the application a tenth of the unlink. So from here on nobody reads for kForgetPauseUs after
+  // one, and the kernel sends the next ones together. Call before the workers start.
+  void gather_forgets() { pause_->is_on = true; }
+
  private:
+  class DeviceChannel;
+  struct Pause {
+    bool is_on = false;
+    std::mutex mutex;      // held while reading: a second reader would be woken all the same
+    int64_t until_us = 0;  // guarded by mutex
+  };
+
+  const std::shared_ptr<Pause> pause_ = std::make_shared<Pause>();
   std::shared_ptr<Channel> first_;
 };
 

@@ -30,6 +30,9 @@ inline constexpr unsigned kLockWaitsMax = 4'000;
 // Over io_uring: files that the kernel is asked about before it has one of them still (ring_transport.cc).
 inline constexpr size_t kFilesTriedMax = 64;
 
+// Over io_uring: how long the kernel gathers what it forgets, and an INTERRUPT may wait behind that.
+inline constexpr int64_t kForgetPauseUs = 2'000;
+
 // Times that other mounts may give a name to another file while one request works on it; then ESTALE.
 inline constexpr int kReplacedMax = 100;
 inline constexpr int kGroupsMax = 65'536;  // of a process: the kernel's NGROUPS_MAX

@@ -31,6 +31,7 @@ struct MountBehaviour {
   std::optional<double> attribute_timeout_s, entry_timeout_s, negative_timeout_s;
   DirectIo direct_io = DirectIo::kAuto;
   OverIoUring over_io_uring = OverIoUring::kAuto;
+  bool idle_wait = true;    // of the rings' workers, where it is possible (idle_wait.h)
   bool passthrough = true;  // of files on this host's bricks, where kernel and privileges allow it
   // -o sync, and -o dirsync or sync. The kernel heeds them neither for names nor for what it passes through.
   bool sync_data = false, sync_names = false;
@@ -51,6 +52,7 @@ struct Mount {
   std::string options;                                        // of -o, as they were given
   fuse_session* session = nullptr;                            // for notifications
   bool kernel_passes_through = false, over_io_uring = false;  // agreed upon by INIT
+  bool waits_idle = false;                                    // the rings' workers do (idle_wait.h)
   bool reads_ahead_alone = false;          // a READ of several pages is read-ahead, which nobody waits for (ops_io.cc)
   std::unique_ptr<BackingFiles> backings;  // null: no passthrough
   std::unique_ptr<NodeLimit> node_limit;

@@ -118,6 +118,7 @@ const Option kOptions[] = {
        o.behaviour.over_io_uring = on ? OverIoUring::kAuto : OverIoUring::kOff;
        return wrong;
      }},
+    {"idle-wait", true, [](MountOptions& o, const std::string& v) { return on_off(v, o.behaviour.idle_wait); }},
     {"lru-limit", true,
      [](MountOptions& o, const std::string& v) {
        return number<uint32_t>(v, 0, UINT32_MAX, o.behaviour.nodes_max.emplace());

@@ -63,15 +63,15 @@ int make_ring(io_uring& ring) {
 // (a lock that is waited for). Then await_answer() waits for it.
 class RingChannel final : public Channel {
  public:
-  static Result<std::shared_ptr<Channel>> open(int device, unsigned queue,
+  static Result<std::shared_ptr<Channel>> open(int device, unsigned queue, IdleWaitBudget* idle_budget,
                                                const RingTransport::KnownFiles& known_files) {
-    auto channel = std::make_shared<RingChannel>(device, queue, known_files);
+    auto channel = std::make_shared<RingChannel>(device, queue, idle_budget, known_files);
     channel->memory_ = EntryMemory::map();
     if (!channel->memory_) return fail_errno();
     return channel;
   }
-  RingChannel(int device, unsigned queue, const RingTransport::KnownFiles& known_files)
-      : device_(device), queue_(queue), known_files_(known_files) {}
+  RingChannel(int device, unsigned queue, IdleWaitBudget* idle_budget, const RingTransport::KnownFiles& known_files)
+      : device_(device), queue_(queue), known_files_(known_files), idle_wait_(idle_budget) {}
   ~RingChannel() override {
     if (state_ != State::kClosed) io_uring_queue_exit(&ring_);
   }
@@ -86,7 +86,9 @@ class RingChannel final : public Channel {
     }
     state_ = State::kListening;
     for (;;) {
+      idle_wait_.begin();
       const int result = io_uring_submit_and_wait(&ring_, 1);
+      idle_wait_.end();
       if (result < 0 && result != -EINTR) return fail(-result);
       io_uring_cqe* completion = nullptr;
       if (io_uring_peek_cqe(&ring_, &completion) != 0) continue;
@@ -218,6 +220,7 @@ class RingChannel final : public Channel {
   const int device_;
   const unsigned queue_;
   const RingTransport::KnownFiles& known_files_;
+  IdleWait idle_wait_;
   std::unique_ptr<EntryMemory> memory_;
   io_uring ring_{};
   iovec parts_[2]{};
@@ -238,7 +241,7 @@ bool can_make_rings() {
 }
 
 Result<std::shared_ptr<Channel>> RingTransport::open_channel() {
-  return RingChannel::open(device_, queue_, known_files_);
+  return RingChannel::open(device_, queue_, waits_idle_ ? &idle_budget_ : nullptr, known_files_);
 }
 
 }  // namespace voldfs::fuse

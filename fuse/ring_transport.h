@@ -5,6 +5,7 @@
 #include <memory>
 #include <vector>
 
+#include "fuse/idle_wait.h"
 #include "fuse/transport.h"
 
 // FUSE over io_uring (kernel 6.14 and later, with /sys/module/fuse/parameters/enable_uring = Y): requests and replies
@@ -24,9 +25,9 @@ class RingTransport final : public Transport {
  public:
   // Numbers of files that the kernel has, if there are any.
   using KnownFiles = std::function<std::vector<uint64_t>()>;
-  // `device`: of the mount, outlives this. Workers run on CPU `queue`.
-  RingTransport(int device, unsigned queue, KnownFiles known_files)
-      : device_(device), queue_(queue), known_files_(std::move(known_files)) {}
+  // `device`: of the mount, outlives this. Workers run on CPU `queue`. `waits_idle`: idle_wait.h.
+  RingTransport(int device, unsigned queue, bool waits_idle, KnownFiles known_files)
+      : device_(device), queue_(queue), waits_idle_(waits_idle), known_files_(std::move(known_files)) {}
 
   Result<std::shared_ptr<Channel>> open_channel() override;
   bool channels_are_reusable() const override { return false; }
@@ -34,7 +35,9 @@ class RingTransport final : public Transport {
  private:
   const int device_;
   const unsigned queue_;
+  const bool waits_idle_;
   const KnownFiles known_files_;
+  IdleWaitBudget idle_budget_;
 };
 
 }  // namespace voldfs::fuse

@@ -166,6 +166,7 @@ Result<void> Session::start_workers() {
     if (client::has_signal(thread)) interrupt_parked(ticket);
   });
   if (ring_offered_) {
+    transport_.gather_forgets();
     const auto known_files = [this] {
       std::vector<uint64_t> numbers;
       for (const dht::NodePtr& file : mount_.volume->nodes().some_counted_files(kFilesTriedMax))
@@ -173,8 +174,9 @@ Result<void> Session::start_workers() {
       return numbers;
     };
     const unsigned cpus = possible_cpus();
+    mount_.waits_idle = mount_.behaviour.idle_wait && cpus > 1 && IdleWait::is_possible();
     for (unsigned cpu = 0; cpu < cpus; ++cpu) {
-      queues_.push_back(std::make_unique<Queue>(transport_.device(), cpu, known_files,
+      queues_.push_back(std::make_unique<Queue>(transport_.device(), cpu, mount_.waits_idle, known_files,
                                                 [this](std::span<std::byte> request) { process(request); }));
       if (auto started = queues_.back()->workers.start(); !started) return started;
     }
