@@ -52,6 +52,7 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
   body.object = told->object;
   body.attr = told->attr;
   auto entry = volume_.entry_from(body, dir, name, told->brick, told->grant);
+  forget(dir, name);  // a page may have brought it again before it had a node
   if (!entry) return std::nullopt;
   volume_.known_entries->note(dir, name, *entry);
   volume_.recent_names->note(dir, name, resolved_from(body, told->brick), told->grant);

@@ -55,7 +55,7 @@ class LookAhead {
   bool fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller);
   // Call when a lookup has cost a request.
   void asked(const NodePtr& dir, const Result<Entry>& found);
-  // Call when this mount changes what the name leads to, and when that has got a node by other means than take().
+  // Call when this mount changes what the name leads to, and when that has got a node.
   void forget(const NodePtr& dir, std::string_view name);
   // Runs the task on the thread that fetches ahead, after those before it.
   void in_background(std::function<void()> task) { later_.run(std::chrono::milliseconds(0), std::move(task)); }

@@ -122,6 +122,7 @@ Result<void> finish_or_name_again(Volume::Impl& volume, const NodePtr& dir, std:
   }
   if (done || is_unknown(done.error())) return done;
   if (auto back = cancel_removal(volume, victim->id(), txn, caller); !back) return back;
+  volume.will_make(dir, name);  // a listing may have missed it meanwhile
   const auto named = volume.call_name(
       dir, name, IfAbsent::kMaterialize,
       [&](const wire::DirRef& ref) {
