@@ -103,7 +103,9 @@ void run(const Options& options) {
       ask("done");
     }
   }
-  for (const auto& entry : std::filesystem::directory_iterator(options.dir)) std::filesystem::remove_all(entry.path());
+  // Not the directory that is listed: it takes some file systems longer to make than all else.
+  for (const auto& worker : own)
+    for (const std::string& path : {worker->dir, worker->data_path}) std::filesystem::remove_all(path);
 }
 
 Options options_from_flags() {

@@ -86,22 +86,6 @@ void remove_directory(Worker& w, uint64_t i) {
 
 std::string listed_dir(const Options& options) { return options.dir + "/listed"; }
 
-// Made by several threads: it is not what is measured.
-void make_listed(Worker& w) {
-  const std::string dir = listed_dir(w.options);
-  check(::mkdir(dir.c_str(), 0755) == 0, "mkdir", dir);
-  std::vector<std::thread> threads;
-  for (unsigned t = 0; t < kInFlight; ++t) {
-    threads.emplace_back([t, &dir] {
-      for (uint64_t i = t; i < kListed; i += kInFlight) {
-        const std::string path = dir + "/file-" + std::to_string(i);
-        check(unique_fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644)).valid(), "create", path);
-      }
-    });
-  }
-  for (std::thread& thread : threads) thread.join();
-}
-
 // All of `ls -l` but the printing; one step lists everything.
 void list(Worker& w, uint64_t) {
   const std::string dir = listed_dir(w.options);
@@ -115,6 +99,23 @@ void list(Worker& w, uint64_t) {
     std::fprintf(stderr, "bench_driver: %s lists %lu files, not %lu\n", dir.c_str(), seen, kListed);
     std::_Exit(1);
   }
+}
+
+// Made by several threads: it is not what is measured. One of an earlier round is listed, for the servers' caches.
+void make_listed(Worker& w) {
+  const std::string dir = listed_dir(w.options);
+  if (std::filesystem::exists(dir)) return list(w, 0);
+  check(::mkdir(dir.c_str(), 0755) == 0, "mkdir", dir);
+  std::vector<std::thread> threads;
+  for (unsigned t = 0; t < kInFlight; ++t) {
+    threads.emplace_back([t, &dir] {
+      for (uint64_t i = t; i < kListed; i += kInFlight) {
+        const std::string path = dir + "/file-" + std::to_string(i);
+        check(unique_fd(::open(path.c_str(), O_WRONLY | O_CREAT | O_CLOEXEC, 0644)).valid(), "create", path);
+      }
+    });
+  }
+  for (std::thread& thread : threads) thread.join();
 }
 
 uint64_t as_many_as_asked(const Worker& w) { return w.options.files; }

@@ -6,13 +6,14 @@ import json
 import statistics
 import subprocess
 import sys
+import time
 
 from benchmark.goals import floor_of_transport
 from benchmark.machine import Failed, await_quiet, drop_caches, settle, sync
 
 
 ORDER = ("local", "voldfs", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "floor", "floor-passthrough", "floor-uring")
-TREE_ROUNDS = 2  # at most: a round of trees takes GlusterFS two minutes
+TREES_ONCE_S = 45  # a target that takes longer for its trees has them measured once: GlusterFS takes minutes
 WITH_THREADS = ("voldfs", "glusterfs")  # what many threads are compared on
 # Each beside those that it is held to most closely.
 NEIGHBOURS = ("local", "floor-passthrough", "voldfs", "floor-uring", "floor", "voldfs-tcp", "moosefs", "glusterfs", "glusterfs-cache")
@@ -148,20 +149,24 @@ def groups(section, targets, machine):
 
 def measure(targets, options, results):
     """Targets take turns, there and back: A B C, C B A, ... One that fails is left out from then on, and named."""
-    failed = {}
+    failed, slow_trees = {}, set()
     for number, section, threads in itertools.product(range(options.rounds), options.sections, options.threads):
-        if section == "trees" and number >= TREE_ROUNDS:
-            continue
-        chosen = [target for target in targets if target.name not in failed and applies(section, threads, target)]
+        left_out = failed.keys() | (slow_trees if section == "trees" else set())
+        chosen = [target for target in targets if target.name not in left_out and applies(section, threads, target, results.machine)]
         way = 1 if number % 2 == 0 else -1
         for group in groups(section, chosen, results.machine)[::way]:
             runs = {target.name: measure_section(section, target, threads, options) for target in group[::way]}
-            print(f"round {number + 1} of {options.rounds}: {section}, {threads} thread(s), {', '.join(runs)}", file=sys.stderr)
+            begin = time.monotonic()
+            print(f"{begin - options.begin:4.0f} s, round {number + 1} of {options.rounds}: {section}, {threads} thread(s), {', '.join(runs)}", file=sys.stderr)
             if not settle(options.settle):
                 print("the machine is busy with something else: the figures will show it", file=sys.stderr)
             failed |= in_turns(runs, functools.partial(results.add, threads))
+            if section == "trees" and time.monotonic() - begin > TREES_ONCE_S:
+                slow_trees |= runs.keys()
     return failed
 
 
-def applies(section, threads, target):
+def applies(section, threads, target, machine):
+    if section == "trees" and target.name.startswith("floor") and target.name != floor_of_transport(machine):
+        return False
     return section in target.sections and (threads == 1 or (section in ("names", "data") and target.name in WITH_THREADS))
