@@ -80,7 +80,7 @@ void BackingFiles::close(const dht::Node& node, int descriptor) {
   File& file = shard.files.at(&node);
   if (descriptor >= 0 && file.writer == descriptor) {
     file.writer = -1;
-    shard.given_back.wait(lock, [&file] { return file.borrowers == 0; });
+    shard.given_back.wait(lock, [&file] { return file.borrowers == 0 || file.writer >= 0; });
   }
   if (--file.opens > 0) return;
   if (file.backing_id != 0) {

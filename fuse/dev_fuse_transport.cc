@@ -16,10 +16,9 @@ namespace {
 
 constexpr unsigned long kDevIocClone = _IOR(229, 0, uint32_t);  // FUSE_DEV_IOC_CLONE
 
-bool is_forget(std::span<const std::byte> request) {
-  if (request.size() < sizeof(protocol::InHeader)) return false;
-  const uint32_t operation = reinterpret_cast<const protocol::InHeader*>(request.data())->opcode;
-  return operation == protocol::kOpForget || operation == protocol::kOpBatchForget;
+uint32_t opcode_of(std::span<const std::byte> request) {
+  if (request.size() < sizeof(protocol::InHeader)) return 0;
+  return reinterpret_cast<const protocol::InHeader*>(request.data())->opcode;
 }
 
 }  // namespace
@@ -34,7 +33,10 @@ class DevFuseTransport::DeviceChannel final : public Channel {
     std::lock_guard lock(pause_->mutex);
     std::this_thread::sleep_for(std::chrono::microseconds(pause_->until_us - monotonic_us()));
     const auto request = read(buffer);
-    if (request && is_forget(*request)) pause_->until_us = monotonic_us() + kForgetPauseUs;
+    const uint32_t opcode = request ? opcode_of(*request) : 0;
+    const bool is_forget = opcode == protocol::kOpForget || opcode == protocol::kOpBatchForget;
+    if (is_forget) pause_->until_us = monotonic_us() + kForgetPauseUs;
+    else if (opcode != protocol::kOpInterrupt) pause_->is_on = false;
     return request;
   }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <mutex>
@@ -23,13 +24,14 @@ class DevFuseTransport final : public Transport {
 
   // For when all that an application waits for comes by rings. Each unlink is followed by a FORGET, and to wake a
   // reader for it costs the application a tenth of the unlink. So from here on nobody reads for kForgetPauseUs after
-  // one, and the kernel sends the next ones together. Call before the workers start.
+  // one, and the kernel sends the next ones together. That ends with the first other request: a kernel that could not
+  // set its rings up sends all of them here.
   void gather_forgets() { pause_->is_on = true; }
 
  private:
   class DeviceChannel;
   struct Pause {
-    bool is_on = false;
+    std::atomic<bool> is_on = false;
     std::mutex mutex;      // held while reading: a second reader would be woken all the same
     int64_t until_us = 0;  // guarded by mutex
   };

@@ -36,6 +36,7 @@ inline constexpr uint32_t kOpFlush = 25;
 inline constexpr uint32_t kOpInterrupt = 36;
 inline constexpr uint32_t kOpNotifyReply = 41;
 inline constexpr uint32_t kOpBatchForget = 42;
+inline constexpr uint32_t kOpReaddirplus = 44;
 inline constexpr uint32_t kOpStatx = 52;
 
 struct InterruptIn {  // struct fuse_interrupt_in

@@ -9,7 +9,8 @@
 // Keeps an application on its CPU. A reply wakes it while the worker still runs there, so the scheduler takes it to an
 // idle CPU, which has to be woken and has cold caches: that doubles the time of a small request. A CPU that runs
 // nothing but threads of the policy SCHED_IDLE counts as idle too (kernel/sched/fair.c, select_idle_sibling). So a
-// ring's worker has that policy from its reply until it has the next request. It holds no lock then, and does no work.
+// ring's worker has that policy from its reply until it has the next request. It holds no lock then, and its only
+// work is to hand a small reply over.
 namespace voldfs::fuse {
 
 // When the workers of one CPU may wait so. Such a thread is the last to get a CPU that others want: whatever time it

@@ -16,7 +16,9 @@
 namespace voldfs::fuse {
 namespace {
 
-constexpr int64_t kNewInodeMs = 20;  // until the kernel has made an inode of a reply that it has got, at most
+// From a reply until the kernel has made an inode of it, at most. Worker and application both need a CPU for that, and
+// the worker may be the last to get one (idle_wait.h).
+constexpr int64_t kNewInodeMs = 500;
 constexpr std::chrono::microseconds kNewInodeStep{50};  // as a rule it takes less
 
 // Of a directory the listing that the kernel keeps goes along: its pages are locked for moments only. A file's are

@@ -84,9 +84,10 @@ class RingChannel final : public Channel {
     } else {
       prepare(protocol::kRingCommitAndFetch);
     }
+    const bool waits_idle = may_be_late();
     state_ = State::kListening;
     for (;;) {
-      idle_wait_.begin();
+      if (waits_idle) idle_wait_.begin();
       const int result = io_uring_submit_and_wait(&ring_, 1);
       idle_wait_.end();
       if (result < 0 && result != -EINTR) return fail(-result);
@@ -127,6 +128,13 @@ class RingChannel final : public Channel {
 
  private:
   enum class State { kClosed, kListening, kWorking, kAnswered };
+
+  // Whether the reply may leave under SCHED_IDLE. Not a listing's: a recall waits for its names for a short time only
+  // (dht/delivered_pages.h).
+  bool may_be_late() {
+    const size_t copied = request_payload_ + memory_->headers().entry.payload_size;
+    return state_ == State::kAnswered && opcode_ != protocol::kOpReaddirplus && copied <= kIdleWaitPayloadMax;
+  }
 
   // On the worker's own thread: the ring knows one submitter. The thread stays on the queue's CPU, where the
   // application that waits for it has just stopped running, so that nobody wakes a sleeping core.
@@ -212,6 +220,7 @@ class RingChannel final : public Channel {
     std::memcpy(start, &header, sizeof header);
     std::memcpy(start + sizeof header, headers.operation, operation);
     unique_ = header.unique;
+    opcode_ = header.opcode;
     state_ = State::kWorking;
     note_file(header);
     return std::span<std::byte>{start, header.len};
@@ -226,6 +235,7 @@ class RingChannel final : public Channel {
   iovec parts_[2]{};
   std::atomic<State> state_ = State::kClosed;
   std::atomic<uint64_t> unique_ = 0;
+  uint32_t opcode_ = 0;
   size_t request_payload_ = 0;
 };
 

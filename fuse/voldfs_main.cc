@@ -186,8 +186,8 @@ std::string advice(const Mount& mount) {
   std::string setting;  // none before kernel 6.14
   std::ifstream("/sys/module/fuse/parameters/enable_uring") >> setting;
   if (mount.over_io_uring || mount.behaviour.over_io_uring == OverIoUring::kOff || setting != "N") return {};
-  return "mounted. It would be faster with FUSE over io_uring, which is off on this machine: see IO_URING in "
-         "mount.voldfs(8)";
+  return "mounted. It would be faster with FUSE over io_uring, which is off on this machine: echo Y > "
+         "/sys/module/fuse/parameters/enable_uring, and mount again (IO_URING in mount.voldfs(8))";
 }
 
 // Mounts and serves until the end. `ready` is called once the kernel answers for the mount, with advice or nothing.

@@ -1,21 +1,35 @@
 #include <gtest/gtest.h>
 #include <sched.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <filesystem>
 #include <string>
+#include <thread>
 
 #include "brick/base/clock.h"
 #include "fuse/limits.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/programs.h"
 
 // What a mount over io_uring does so that fewer threads and CPUs are woken.
 namespace voldfs::test {
 namespace {
 
 constexpr int kDeadlineMs = 60'000;
+
+bool is_polling(const std::filesystem::path& task) {
+  const long call = std::atol(read_text(task / "syscall").c_str());
+#ifdef SYS_poll
+  if (call == SYS_poll) return true;
+#endif
+  return call == SYS_ppoll;
+}
 
 class WakeUps : public testing::Test {
  protected:
@@ -47,6 +61,27 @@ TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
     EXPECT_EQ(threads_waiting_idle(1), 0);
     return threads_waiting_idle(0) > 0;
   }));
+}
+
+// A worker that waits for a local brick does so in poll(2).
+TEST_F(WakeUps, WorkerWithARequest_HasItsOwnPolicy) {
+  const std::string tasks = "/proc/" + std::to_string(volume_.client(0).pid()) + "/task";
+  for (int i = 0; i < 20; ++i) {  // in some of the rounds it was waiting idle before
+    struct statvfs sizes;
+    ASSERT_EQ(::statvfs(mount_.c_str(), &sizes), 0);
+    ASSERT_EQ(::kill(volume_.brick(0).pid(), SIGSTOP), 0);
+    ASSERT_EQ(::waitpid(volume_.brick(0).pid(), nullptr, WUNTRACED), volume_.brick(0).pid());
+    const std::jthread asking([&] { EXPECT_EQ(::statvfs(mount_.c_str(), &sizes), 0); });
+    pid_t worker = 0;
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+      for (const auto& task : std::filesystem::directory_iterator(tasks))
+        if (read_text(task.path() / "comm") == "voldfs-worker\n" && is_polling(task.path()))
+          worker = std::stoi(task.path().filename());
+      return worker != 0;
+    }));
+    EXPECT_EQ(::sched_getscheduler(worker), SCHED_OTHER);
+    ASSERT_EQ(::kill(volume_.brick(0).pid(), SIGCONT), 0);
+  }
 }
 
 TEST_F(WakeUps, ManyUnlinks_AreForgottenTogether_AndAllOfThem) {
