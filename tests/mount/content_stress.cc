@@ -46,12 +46,13 @@ std::string ContentStress::run() {
   open_all();
   const auto end = std::chrono::steady_clock::now() + options_.time;
   while (failure_.empty() && operations_ < options_.operations_max && std::chrono::steady_clock::now() < end) {
-    at_ = &places_[random_() % places_.size()];
+    const size_t through = random_() % places_.size();
+    at_ = &places_[through];
     // The kernel learns of another client's change when it is asked for attributes or data, not when it is to
     // copy or to map.
     if (places_.size() > 1) check_size();
     if (!failure_.empty()) break;
-    step();
+    options_.around(through, [this] { step(); });
     operations_++;
     if (failure_.empty()) check_size();
     if (failure_.empty() && operations_ % 50 == 0) check_all();

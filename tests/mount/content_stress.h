@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <random>
 #include <string>
 #include <vector>
@@ -21,6 +22,8 @@ class ContentStress {
     size_t size_max = 256 << 10;
     bool mappings = true;
     bool direct = true;
+    // Is handed each operation to carry it out, and the index of its path.
+    std::function<void(size_t path, const std::function<void()>&)> around = [](size_t, const auto& act) { act(); };
   };
 
   explicit ContentStress(const Options& options);

@@ -30,6 +30,7 @@
 #include "fuse/limits.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/programs.h"
 
 // How many, how much memory; and clients and bricks that do not answer.
 namespace voldfs::test {
@@ -122,7 +123,23 @@ TEST_F(LimitsFault, FrozenClient_ChangeOfAnotherWaitsForItsLeaseAndNoLonger) {
   // The first change at each brick waits; then its lease is over, and nobody waits for it any more.
   int waits = 0;
   for (size_t brick = 0; brick < 2; ++brick) waits += volume.brick_status(brick)["leases"]["expiries"].get<int>();
+  EXPECT_GT(waits, 0);
   EXPECT_LT(waits, kFiles);
+  // While it is still frozen its kernel answers nothing from memory either: it asks, and waits.
+  std::atomic<pid_t> asker = 0;
+  std::atomic<bool> is_answered = false;
+  const std::jthread asking([&] {
+    struct stat old {};
+    const fs::path path = frozen / name("f", 0);
+    asker = ::gettid();
+    EXPECT_EQ(fails(::stat(path.c_str(), &old)), ENOENT);
+    is_answered = true;
+  });
+  EXPECT_TRUE(wait_until(20'000, [&] {
+    return is_answered ||
+           read_text("/proc/self/task/" + std::to_string(asker) + "/stat").find(") S ") != std::string::npos;
+  }));
+  EXPECT_FALSE(is_answered);
   ASSERT_EQ(::kill(volume.client(0).pid(), SIGCONT), 0);
   // From the first call on: what the kernel was told has ended with the lease.
   for (int i = 0; i < kFiles; ++i) {
@@ -369,8 +386,8 @@ TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
     session = (*connection)->welcome().session;
     connections.push_back(std::move(*connection));
   }
-  // All of them are served, the first one too, and a mount beside them.
-  for (const size_t i : {size_t{0}, kConnections / 2, kConnections - 1}) {
+  // All of them are served, and a mount beside them.
+  for (size_t i = 0; i < kConnections; ++i) {
     wire::Request request(wire::Op::kStatfs);
     request.header().session = connections[i]->welcome().session;
     request.header().slot = static_cast<uint16_t>(i % kOfASession);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -43,6 +44,12 @@ class ScaleSlow : public testing::Test {
   unique_fd make_directory(const fs::path& path) {
     EXPECT_EQ(fails(::mkdir(path.c_str(), 0755)), 0);
     return unique_fd(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  }
+  uint64_t round_trips() const {
+    const auto status = volume_.mount_status(0);
+    uint64_t sum = 0;
+    for (const auto& brick : status["bricks"]) sum += brick["round_trips"].get<uint64_t>();
+    return sum;
   }
   // The first mount makes so many files, and knows them then.
   void make_known(const unique_fd& dir) {
@@ -98,12 +105,18 @@ TEST_F(ScaleSlow, Directory_OfAMillionEntries) {
   const fs::path dir = volume_.mount() / "d";
   const unique_fd at = make_directory(dir);
   make_known(at);
+  const uint64_t trips_before = round_trips();
   for_all("create", kKnown, count, [&](const std::string& name) { return create_at(at, name); });
+  // A lookup and the create, however many files there are; and now and then the closes.
+  EXPECT_LE(round_trips() - trips_before, 5 * static_cast<uint64_t>(std::max(count - kKnown, 0)) / 2);
   list(dir, count);
   for_all("stat", 0, count, [&](const std::string& name) { return stat_at(at, name); });
   std::printf("client with %d: %.1f MiB; bricks %.1f and %.1f MiB\n", count,
               double(resident_kib(volume_.client(0).pid())) / 1024, double(resident_kib(volume_.brick(0).pid())) / 1024,
               double(resident_kib(volume_.brick(1).pid())) / 1024);
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+  for (size_t brick = 0; brick < 2; ++brick) EXPECT_LT(resident_kib(volume_.brick(brick).pid()), 64u << 10);
+#endif
   for_all("unlink", 0, count, [&](const std::string& name) { return fails(::unlinkat(at.get(), name.c_str(), 0)); });
   EXPECT_EQ(fails(::rmdir(dir.c_str())), 0);
   volume_.unmount(0);

@@ -1,11 +1,14 @@
 #include <fcntl.h>
 #include <gmock/gmock.h>
+#include <signal.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <atomic>
 #include <filesystem>
+#include <functional>
 #include <list>
+#include <random>
 #include <string>
 #include <thread>
 #include <vector>
@@ -68,12 +71,16 @@ class Reader {
 
 class Stress : public testing::TestWithParam<Mounts> {
  protected:
-  Stress() {
+  explicit Stress(const std::vector<std::string>& brick_flags = {}) : volume_({kBricks, brick_flags}) {
     ::umask(022);
     for (const std::string& options : GetParam().options) mounts_.push_back(volume_.mount(options));
   }
 
   std::string how_to_repeat() const { return "repeat with VOLDFS_SEED=" + std::to_string(seed_) + "\n"; }
+
+  using Around = std::function<void(size_t mount, const std::function<void()>& operation)>;
+  void change_content(const Around& around);
+  void change_tree(const Around& around);
 
   // What the mounts do not show lies on the bricks: it must be right, and go with the files.
   void check_bricks() {
@@ -119,13 +126,14 @@ class Stress : public testing::TestWithParam<Mounts> {
 
   static constexpr size_t kBricks = 3;
   const uint64_t seed_ = begin_with_seed();
-  const std::chrono::milliseconds time_{environment("VOLDFS_STRESS_SECONDS", kSecondsDefault) * 1000};
-  MountedVolume volume_{kBricks};
+  std::chrono::milliseconds time_{environment("VOLDFS_STRESS_SECONDS", kSecondsDefault) * 1000};
+  uint32_t other_user_ = kOtherUser;
+  MountedVolume volume_;
   std::vector<std::string> mounts_;
 };
 
 // One file after the other, each for a while, so that all bricks have some and states that last are left.
-TEST_P(Stress, Content_ChangedAtRandom_IsWhatWasPutThere) {
+void Stress::change_content(const Around& around) {
   constexpr uint64_t kOperationsOfAFile = 1000;
   const auto end = std::chrono::steady_clock::now() + time_;
   uint64_t operations = 0;
@@ -137,16 +145,16 @@ TEST_P(Stress, Content_ChangedAtRandom_IsWhatWasPutThere) {
     options.seed = seed_ + file;
     options.time = left;
     options.operations_max = kOperationsOfAFile;
+    if (around) options.around = around;
     ContentStress stress(options);
     ASSERT_EQ(stress.run(), "") << "repeat with VOLDFS_SEED=" << options.seed << "\n" << volume_.logs();
     operations += stress.operations();
   }
   RecordProperty("operations", static_cast<int>(operations));
   EXPECT_GT(operations, 0u);
-  check_bricks();
 }
 
-TEST_P(Stress, Tree_ChangedAtRandom_IsAsOnTheLocalFileSystem) {
+void Stress::change_tree(const Around& around) {
   TreeStress::Options options;
   options.local = volume_.native() / "tree";
   ASSERT_EQ(::mkdir(options.local.c_str(), 0777), 0);
@@ -154,8 +162,9 @@ TEST_P(Stress, Tree_ChangedAtRandom_IsAsOnTheLocalFileSystem) {
   for (const std::string& mount : mounts_) options.mounts.push_back(mount + "/tree");
   options.seed = seed_;
   options.time = time_;
-  options.other_user = kOtherUser;
+  options.other_user = other_user_;
   options.others_read = GetParam().readers;
+  if (around) options.around = around;
   TreeStress stress(options);
   std::list<Reader> readers;
   if (GetParam().readers)
@@ -163,8 +172,91 @@ TEST_P(Stress, Tree_ChangedAtRandom_IsAsOnTheLocalFileSystem) {
   ASSERT_EQ(stress.run(), "") << how_to_repeat() << volume_.logs();
   RecordProperty("operations", static_cast<int>(stress.operations()));
   EXPECT_GT(stress.operations(), 0u);
-  readers.clear();
+}
+
+TEST_P(Stress, Content_ChangedAtRandom_IsWhatWasPutThere) {
+  change_content({});
   check_bricks();
+}
+
+TEST_P(Stress, Tree_ChangedAtRandom_IsAsOnTheLocalFileSystem) {
+  change_tree({});
+  check_bricks();
+}
+
+// The same while bricks are killed, connections cut and mounts frozen: no mount shows what another has changed since.
+class StressFault : public Stress {
+ protected:
+  static constexpr int kLeaseMs = 3'000;
+  static constexpr uint64_t kOperationsOfAFault = 20;
+
+  StressFault() : Stress({"--lease_ms=" + std::to_string(kLeaseMs)}) {
+    time_ = std::max<std::chrono::milliseconds>(time_, std::chrono::milliseconds(2 * kLeaseMs));
+  }
+
+  // Nobody keeps a file that a mount passes through for writing, so that there is nothing to take back.
+  bool pins_files() const { return GetParam().options.front().empty(); }
+  // Of the bricks that run now.
+  uint64_t count(const char* what) const {
+    uint64_t sum = 0;
+    for (size_t brick = 0; brick < kBricks; ++brick) sum += volume_.brick_status(brick)["leases"][what].get<uint64_t>();
+    return sum;
+  }
+  Around with_kills_and_cuts() {
+    return [this](size_t, const std::function<void()>& operation) {
+      if (++operations_ % kOperationsOfAFault == 0) {
+        const size_t brick = random_() % kBricks;
+        recalls_ += count("recalls");
+        if (operations_ / kOperationsOfAFault % 2 == 0) {
+          volume_.cut_connections(brick);
+        } else {
+          volume_.kill_brick(brick);
+          volume_.start_brick(brick);
+        }
+      }
+      operation();
+    };
+  }
+  // All mounts but the operation's own are frozen while it is carried out, until one has had to wait for the end of
+  // their leases; and so again after a while.
+  Around with_frozen_mounts() {
+    return [this](size_t own, const std::function<void()>& operation) {
+      if (++operations_ % kOperationsOfAFault != 0) return operation();
+      const uint64_t before = count("expiries");
+      signal_all_but(own, SIGSTOP);
+      operation();
+      signal_all_but(own, SIGCONT);
+      if (count("expiries") == before) --operations_;
+    };
+  }
+  void signal_all_but(size_t own, int signal) {
+    for (size_t mount = 0; mount < mounts_.size(); ++mount)
+      EXPECT_TRUE(mount == own || ::kill(volume_.client(mount).pid(), signal) == 0);
+  }
+
+  std::mt19937_64 random_{seed_};
+  uint64_t operations_ = 0, recalls_ = 0;
+};
+
+TEST_P(StressFault, Content_BricksKilledAndCutOff_IsWhatWasPutThere) {
+  change_content(with_kills_and_cuts());
+  EXPECT_TRUE(recalls_ > 0 || pins_files());
+}
+
+TEST_P(StressFault, Tree_BricksKilledAndCutOff_IsAsOnTheLocalFileSystem) {
+  change_tree(with_kills_and_cuts());
+  EXPECT_GT(recalls_, 0u);
+}
+
+TEST_P(StressFault, Content_OthersFrozen_IsWhatWasPutThere) {
+  change_content(with_frozen_mounts());
+  EXPECT_TRUE(count("expiries") > 0 || pins_files());
+}
+
+TEST_P(StressFault, Tree_OthersFrozen_IsAsOnTheLocalFileSystem) {
+  other_user_ = 0;  // his process would close the readers' files as it ends, and wait for their mounts
+  change_tree(with_frozen_mounts());
+  EXPECT_GT(count("expiries"), 0u);
 }
 
 // With the kernel's own access to the bricks' files, through the daemon on their host, and as from another host.
@@ -182,8 +274,15 @@ const Mounts kMounts[] = {
     {"TwoWithReaders", {kLocal, kTcp}, true},
     {"Ten", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}},
     {"TenWithReaders", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}, true}};
-INSTANTIATE_TEST_SUITE_P(All, Stress, testing::ValuesIn(kMounts),
-                         [](const auto& info) { return std::string(info.param.name); });
+const Mounts kUnderFaults[] = {
+    {"Two", {kDaemon, kTcp}, true},
+    {"TwoWithLocal", {kLocal, kTcp}, true},
+    {"Ten", {kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp}, true},
+    {"TenWithLocal", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}, true}};
+
+std::string name_of(const testing::TestParamInfo<Mounts>& info) { return info.param.name; }
+INSTANTIATE_TEST_SUITE_P(All, Stress, testing::ValuesIn(kMounts), name_of);
+INSTANTIATE_TEST_SUITE_P(All, StressFault, testing::ValuesIn(kUnderFaults), name_of);
 
 }  // namespace
 }  // namespace voldfs::test

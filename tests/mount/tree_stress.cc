@@ -257,12 +257,15 @@ std::string TreeStress::run() {
   const auto end = std::chrono::steady_clock::now() + options_.time;
   while (failure_.empty() && operations_ < options_.operations_max && std::chrono::steady_clock::now() < end) {
     const Operation operation = make();
-    const std::string& mount = options_.mounts[random_() % options_.mounts.size()];
+    const size_t through = random_() % options_.mounts.size();
+    const std::string& mount = options_.mounts[through];
     const bool as_other = options_.other_user && random_() % 4 == 0;
     const auto run = [&](const std::string& root) {
       return as_other ? in_child(operation, root) : carry_out(operation, root);
     };
-    const std::string local = run(options_.local), mounted = run(mount);
+    const std::string local = run(options_.local);
+    std::string mounted;
+    options_.around(through, [&] { mounted = run(mount); });
     operations_++;
     // What was refused has changed nothing, and would only lengthen the log.
     const bool refused = local.find_first_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ") == std::string::npos;

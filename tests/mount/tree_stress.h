@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <random>
 #include <string>
 #include <vector>
@@ -23,6 +24,8 @@ class TreeStress {
     uint64_t compare_every = 200;  // operations
     uint32_t other_user = 0;       // operations are this user's at times; 0: all are root's
     bool others_read = false;      // what is in the mounts, meanwhile: times of access are theirs
+    // Is handed each operation on the volume to carry it out, and the index of its mount.
+    std::function<void(size_t mount, const std::function<void()>&)> around = [](size_t, const auto& act) { act(); };
   };
 
   explicit TreeStress(const Options& options) : options_(options), random_(options.seed) {}

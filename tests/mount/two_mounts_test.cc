@@ -60,9 +60,8 @@ TEST_P(TwoMounts, Appends_FromBoth_AllArrive) {
 
 // The kernel holds the directory's lock while a mount waits for its change, and each change takes back what the other
 // mount keeps of the directory: they would wait for each other until a lease is over.
-TEST_P(TwoMounts, BusyInOneDirectory_NoRecallEndsByExpiry) {
-  constexpr auto kTime = std::chrono::seconds(2);
-  ASSERT_EQ(::mkdir((a_ + "/dir").c_str(), 0755), 0);
+void keep_busy_in_one_directory(const MountedVolume& volume, const std::string& a, const std::string& b, int time_ms) {
+  ASSERT_EQ(::mkdir((a + "/dir").c_str(), 0755), 0);
   std::atomic<bool> stop = false;
   const auto work = [&stop](const std::string& dir, const std::string& own) {
     for (int i = 0; !stop; i = (i + 1) % 20) {
@@ -81,20 +80,27 @@ TEST_P(TwoMounts, BusyInOneDirectory_NoRecallEndsByExpiry) {
     }
   };
   std::vector<std::thread> threads;
-  for (const std::string& mount : {a_, b_})
+  for (const std::string& mount : {a, b})
     for (const char* const own : {"one", "two"})
       threads.emplace_back(work, mount + "/dir", own + std::to_string(threads.size()));
-  const auto until = std::chrono::steady_clock::now() + kTime;
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return std::chrono::steady_clock::now() >= until; }));
+  wait_until(time_ms, [] { return testing::Test::HasFailure(); });
   stop = true;
   for (std::thread& thread : threads) thread.join();
   uint64_t recalls = 0;
   for (size_t brick = 0; brick < 2; ++brick) {
-    const auto leases = volume_.brick_status(brick)["leases"];
+    const auto leases = volume.brick_status(brick)["leases"];
     EXPECT_EQ(leases["expiries"].get<uint64_t>(), 0u);
     recalls += leases["recalls"].get<uint64_t>();
   }
   EXPECT_GT(recalls, 0u);
+}
+
+TEST_P(TwoMounts, BusyInOneDirectory_NoRecallEndsByExpiry) { keep_busy_in_one_directory(volume_, a_, b_, 2'000); }
+
+TEST(TwoMountsSlow, BusyInOneDirectoryForAMinute_NoRecallEndsByExpiry) {
+  MountedVolume volume;
+  const std::string local = volume.mount(), remote = volume.mount(kTcp);
+  keep_busy_in_one_directory(volume, local, remote, 60'000);
 }
 
 // All names, or "errno N".
@@ -189,6 +195,21 @@ TEST_P(TwoMounts, Symlink_ReadAgain_IsTheKernelsUntilAnotherOneIsThere) {
   std::filesystem::create_symlink("the second, a longer one", a_ + "/new");
   std::filesystem::rename(a_ + "/new", a_ + "/link");
   EXPECT_EQ(std::filesystem::read_symlink(b_ + "/link"), "the second, a longer one");
+}
+
+TEST_P(TwoMounts, Listing_ReadAgain_IsTheKernelsUntilANameChanges) {
+  const auto count = [&] { return std::distance(std::filesystem::directory_iterator(b_ + "/dir"), {}); };
+  const auto reads = [&] { return volume_.requests(1, "readdir") + volume_.requests(1, "readdirplus"); };
+  ASSERT_EQ(::mkdir((a_ + "/dir").c_str(), 0755), 0);
+  for (int i = 0; i < 100; i++) std::ofstream(a_ + "/dir/" + std::to_string(i));
+  // What the other mount has its bricks do behind its answers may take the listing back once more.
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+    const uint64_t before = reads();
+    for (int i = 0; i < 10; i++) EXPECT_EQ(count(), 100);
+    return reads() == before;
+  }));
+  std::filesystem::remove(a_ + "/dir/7");
+  EXPECT_EQ(count(), 99);
 }
 
 TEST_P(TwoMounts, Acl_InheritedByANewFile_IsThere) {

@@ -71,6 +71,18 @@ TEST_F(LeaseTableTest, Changed_HeldByOthers_TellsThemOnce) {
   EXPECT_EQ(table.size(), 0u);
 }
 
+TEST_F(LeaseTableTest, Full_GrantsNothingNew_AndStillRecalls) {
+  EXPECT_NE(grant(kReader, kFile), 0u);
+  while (table.size() < kLeasesMax) ASSERT_NE(grant(kReader, Id::random()), 0u);
+  EXPECT_EQ(grant(kReader, kDir), 0u);
+  EXPECT_EQ(grant(kOther, kFile), 0u);
+  EXPECT_NE(grant(kReader, kFile), 0u);  // it has that already
+  EXPECT_EQ(table.size(), kLeasesMax);
+  change(kWriter, kFile);
+  EXPECT_EQ(teller.told.size(), 1u);
+  EXPECT_NE(grant(kOther, kDir), 0u);
+}
+
 TEST_F(LeaseTableTest, Changed_WhileAHolderHasNotAnsweredYet_WaitsForItsWordToo) {
   std::promise<void> answer;
   const std::shared_future<void> answered = answer.get_future().share();
