@@ -63,15 +63,22 @@ TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
   }));
 }
 
-// A worker that waits for a local brick does so in poll(2).
+// A worker that waits for a local brick's answer does so in poll(2). It has a connection for each CPU.
 TEST_F(WakeUps, WorkerWithARequest_HasItsOwnPolicy) {
+  cpu_set_t one;
+  CPU_ZERO(&one);
+  CPU_SET(::sched_getcpu(), &one);
   const std::string tasks = "/proc/" + std::to_string(volume_.client(0).pid()) + "/task";
   for (int i = 0; i < 20; ++i) {  // in some of the rounds it was waiting idle before
-    struct statvfs sizes;
-    ASSERT_EQ(::statvfs(mount_.c_str(), &sizes), 0);
+    const auto ask = [&] {
+      struct statvfs sizes;
+      EXPECT_EQ(::sched_setaffinity(0, sizeof one, &one), 0);
+      EXPECT_EQ(::statvfs(mount_.c_str(), &sizes), 0);
+    };
+    std::thread(ask).join();
     ASSERT_EQ(::kill(volume_.brick(0).pid(), SIGSTOP), 0);
     ASSERT_EQ(::waitpid(volume_.brick(0).pid(), nullptr, WUNTRACED), volume_.brick(0).pid());
-    const std::jthread asking([&] { EXPECT_EQ(::statvfs(mount_.c_str(), &sizes), 0); });
+    const std::jthread asking(ask);
     pid_t worker = 0;
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
       for (const auto& task : std::filesystem::directory_iterator(tasks))
