@@ -12,6 +12,7 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "brick/base/ring_wait.h"
 #include "fuse/fuse_protocol.h"
 #include "fuse/limits.h"
 
@@ -88,7 +89,7 @@ class RingChannel final : public Channel {
     state_ = State::kListening;
     for (;;) {
       if (waits_idle) idle_wait_.begin();
-      const int result = io_uring_submit_and_wait(&ring_, 1);
+      const int result = submit_and_wait(ring_, 1);
       idle_wait_.end();
       if (result < 0 && result != -EINTR) return fail(-result);
       io_uring_cqe* completion = nullptr;

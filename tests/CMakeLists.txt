@@ -88,7 +88,9 @@ foreach(layer brick/base brick/wire brick/client brick/store brick/server dht fu
   if(sources AND TARGET voldfs_${short})
     add_executable(unit_tests_${short} EXCLUDE_FROM_ALL ${sources} lib/loopback.cc lib/private_directory.cc lib/turned_clock.cc)
     target_link_libraries(unit_tests_${short} PRIVATE voldfs_${short} GTest::gmock GTest::gtest_main)
-    if(short STREQUAL server)  # its tests talk to it as clients do
+    if(short STREQUAL base)  # of ring_wait.h, which only the layers with rings include
+      target_link_libraries(unit_tests_${short} PRIVATE PkgConfig::LIBURING)
+    elseif(short STREQUAL server)  # its tests talk to it as clients do
       target_link_libraries(unit_tests_${short} PRIVATE voldfs_client)
     endif()
     target_compile_definitions(unit_tests_${short} PRIVATE

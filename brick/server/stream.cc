@@ -7,6 +7,7 @@
 #include <cstring>
 
 #include "brick/base/clock.h"
+#include "brick/base/ring_wait.h"
 #include "brick/server/limits.h"
 
 namespace voldfs::server {
@@ -112,15 +113,9 @@ Result<size_t> Stream::finish_receive(int64_t deadline_us, int64_t send_deadline
 }
 
 Result<void> Stream::submit_and_wait(unsigned count, int64_t deadline_us) {
-  int error;
-  if (deadline_us == 0) {
-    error = ::io_uring_submit_and_wait(&ring_, count);
-  } else {
-    const int64_t left = std::max<int64_t>(deadline_us - monotonic_us(), 0);
-    __kernel_timespec time{left / 1'000'000, left % 1'000'000 * 1000};
-    io_uring_cqe* ignored;
-    error = ::io_uring_submit_and_wait_timeout(&ring_, &ignored, count, &time, nullptr);
-  }
+  const int64_t left_us = deadline_us == 0 ? 0 : std::max<int64_t>(deadline_us - monotonic_us(), 0);
+  const __kernel_timespec left{left_us / 1'000'000, left_us % 1'000'000 * 1000};
+  const int error = voldfs::submit_and_wait(ring_, count, deadline_us == 0 ? nullptr : &left);
   reap();
   if (error == -ETIME) return fail(ETIMEDOUT);
   if (error < 0 && error != -EINTR && error != -EAGAIN && error != -EBUSY) return fail(-error);
