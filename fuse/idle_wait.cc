@@ -3,9 +3,12 @@
 #include <fcntl.h>
 #include <sched.h>
 #include <spdlog/spdlog.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <fstream>
+#include <string>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -22,6 +25,24 @@ bool set_policy(int policy) {
 }
 
 }  // namespace
+
+// proc_stat(5)
+std::optional<int64_t> MachineLoad::idle_time_us() {
+  std::string all;
+  int64_t user = 0, nice = 0, system = 0, idle = 0, iowait = 0;
+  if (!(std::ifstream("/proc/stat") >> all >> user >> nice >> system >> idle >> iowait)) return std::nullopt;
+  return (idle + iowait) * (1'000'000 / ::sysconf(_SC_CLK_TCK));
+}
+
+bool MachineLoad::has_idle_cpu(int64_t now_us) {
+  int64_t before_us = sampled_us_;
+  if (now_us - before_us < kSampleEveryUs || !sampled_us_.compare_exchange_strong(before_us, now_us))
+    return has_idle_cpu_;
+  const auto idle_us = idle_time_();
+  if (!idle_us) return has_idle_cpu_ = true;
+  const int64_t since_us = *idle_us - idle_us_.exchange(*idle_us);
+  return has_idle_cpu_ = before_us == 0 || since_us * 100 >= (now_us - before_us) * kIdlePercentMin;
+}
 
 void IdleWaitBudget::charge(int64_t delay_us, int64_t now_us) {
   if (delay_us < kDelayMinUs) return;

@@ -13,19 +13,43 @@
 // work is to hand a small reply over.
 namespace voldfs::fuse {
 
+// Whether any CPU is idle. Where none is, an application stays where it is anyway. Any thread. Times are
+// monotonic_us(), here and below.
+class MachineLoad {
+ public:
+  static constexpr int64_t kSampleEveryUs = 200'000;
+  static constexpr int64_t kIdlePercentMin = 20;  // of one CPU
+
+  // How long all CPUs together have been idle since the boot; empty: not known.
+  using IdleTime = std::optional<int64_t> (*)();
+  static std::optional<int64_t> idle_time_us();
+  explicit MachineLoad(IdleTime idle_time = idle_time_us) : idle_time_(idle_time) {}
+
+  // Between the last two samples; takes another one if that is due.
+  bool has_idle_cpu(int64_t now_us);
+
+ private:
+  const IdleTime idle_time_;
+  std::atomic<int64_t> sampled_us_ = 0, idle_us_ = 0;
+  std::atomic<bool> has_idle_cpu_ = true;
+};
+
 // When the workers of one CPU may wait so. Such a thread is the last to get a CPU that others want: whatever time it
-// loses by that is followed by a pause many times as long. Any thread. Times are monotonic_us().
+// loses by that is followed by a pause many times as long. Any thread.
 class IdleWaitBudget {
  public:
   static constexpr int64_t kDelayMinUs = 500;  // less is a turn of another worker, or of a local brick
   static constexpr int64_t kPausePerDelay = 100;
   static constexpr int64_t kPauseMaxUs = 5'000'000;
 
-  bool allows(int64_t now_us) const { return now_us >= paused_until_us_.load(std::memory_order_relaxed); }
+  explicit IdleWaitBudget(MachineLoad& load) : load_(load) {}  // borrows it
+
+  bool allows(int64_t now_us) { return load_.has_idle_cpu(now_us) && now_us >= paused_until_us_; }
   // A worker was ready to run for so long, and did not.
   void charge(int64_t delay_us, int64_t now_us);
 
  private:
+  MachineLoad& load_;
   std::atomic<int64_t> paused_until_us_ = 0;
 };
 

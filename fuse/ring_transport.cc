@@ -252,7 +252,7 @@ bool can_make_rings() {
 }
 
 Result<std::shared_ptr<Channel>> RingTransport::open_channel() {
-  return RingChannel::open(device_, queue_, waits_idle_ ? &idle_budget_ : nullptr, known_files_);
+  return RingChannel::open(device_, queue_, idle_budget_ ? &*idle_budget_ : nullptr, known_files_);
 }
 
 }  // namespace voldfs::fuse

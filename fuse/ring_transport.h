@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <vector>
 
 #include "fuse/idle_wait.h"
@@ -25,9 +26,12 @@ class RingTransport final : public Transport {
  public:
   // Numbers of files that the kernel has, if there are any.
   using KnownFiles = std::function<std::vector<uint64_t>()>;
-  // `device`: of the mount, outlives this. Workers run on CPU `queue`. `waits_idle`: idle_wait.h.
-  RingTransport(int device, unsigned queue, bool waits_idle, KnownFiles known_files)
-      : device_(device), queue_(queue), waits_idle_(waits_idle), known_files_(std::move(known_files)) {}
+  // `device`: of the mount, outlives this. Workers run on CPU `queue`. `load`: outlives this too; null: they do not
+  // wait with SCHED_IDLE (idle_wait.h).
+  RingTransport(int device, unsigned queue, MachineLoad* load, KnownFiles known_files)
+      : device_(device), queue_(queue), known_files_(std::move(known_files)) {
+    if (load) idle_budget_.emplace(*load);
+  }
 
   Result<std::shared_ptr<Channel>> open_channel() override;
   bool channels_are_reusable() const override { return false; }
@@ -35,9 +39,8 @@ class RingTransport final : public Transport {
  private:
   const int device_;
   const unsigned queue_;
-  const bool waits_idle_;
   const KnownFiles known_files_;
-  IdleWaitBudget idle_budget_;
+  std::optional<IdleWaitBudget> idle_budget_;
 };
 
 }  // namespace voldfs::fuse

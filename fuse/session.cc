@@ -176,7 +176,8 @@ Result<void> Session::start_workers() {
     const unsigned cpus = possible_cpus();
     mount_.waits_idle = mount_.behaviour.idle_wait && cpus > 1 && IdleWait::is_possible();
     for (unsigned cpu = 0; cpu < cpus; ++cpu) {
-      queues_.push_back(std::make_unique<Queue>(transport_.device(), cpu, mount_.waits_idle, known_files,
+      queues_.push_back(std::make_unique<Queue>(transport_.device(), cpu, mount_.waits_idle ? &load_ : nullptr,
+                                                known_files,
                                                 [this](std::span<std::byte> request) { process(request); }));
       if (auto started = queues_.back()->workers.start(); !started) return started;
     }

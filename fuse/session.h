@@ -50,12 +50,13 @@ class Session {
   // FUSE over io_uring: a queue and its workers for each CPU; workers_ then get what still comes through /dev/fuse
   // (FORGET, INTERRUPT). Empty: everything does.
   struct Queue {
-    Queue(int device, unsigned cpu, bool waits_idle, RingTransport::KnownFiles known_files, Workers::Process process)
-        : transport(device, cpu, waits_idle, std::move(known_files)), workers(transport, std::move(process)) {}
+    Queue(int device, unsigned cpu, MachineLoad* load, RingTransport::KnownFiles known_files, Workers::Process process)
+        : transport(device, cpu, load, std::move(known_files)), workers(transport, std::move(process)) {}
     RingTransport transport;
     Workers workers;
   };
   bool ring_offered_ = false;  // by the kernel's INIT, and taken by our answer
+  MachineLoad load_;
   std::vector<std::unique_ptr<Queue>> queues_;
 };
 

@@ -51,15 +51,16 @@ class WakeUps : public testing::Test {
 
 TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
   if (!volume_.mount_status(0)["idle_wait"].get<bool>()) GTEST_SKIP() << "one CPU, or without CAP_SYS_NICE";
-  const std::string other = volume_.mount("idle-wait=off");
+  static_cast<void>(volume_.mount("idle-wait=off"));
   EXPECT_FALSE(volume_.mount_status(1)["idle_wait"].get<bool>());
-  // Each asks until a pause is over that the machine's load may have brought about.
+  EXPECT_EQ(threads_waiting_idle(1), 0);
+  // A new mount does so until it has seen that the machine is busy, as it may be with other tests.
+  size_t next = 2;
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
-    struct statvfs sizes;
-    EXPECT_EQ(::statvfs(mount_.c_str(), &sizes), 0);
-    EXPECT_EQ(::statvfs(other.c_str(), &sizes), 0);
-    EXPECT_EQ(threads_waiting_idle(1), 0);
-    return threads_waiting_idle(0) > 0;
+    static_cast<void>(volume_.mount());
+    const bool waits_idle = threads_waiting_idle(next) > 0;
+    volume_.unmount(next++);
+    return waits_idle;
   }));
 }
 

@@ -16,15 +16,17 @@ namespace {
 
 using Budget = IdleWaitBudget;
 
+MachineLoad unknown_load([]() -> std::optional<int64_t> { return std::nullopt; });
+
 TEST(IdleWaitBudget, ShortDelays_CostNothing) {
-  Budget budget;
+  Budget budget(unknown_load);
   budget.charge(Budget::kDelayMinUs - 1, 1000);
   budget.charge(-5000, 1000);
   EXPECT_TRUE(budget.allows(1000));
 }
 
 TEST(IdleWaitBudget, Delay_IsFollowedByAPauseManyTimesAsLong) {
-  Budget budget;
+  Budget budget(unknown_load);
   budget.charge(4000, 1000);
   budget.charge(Budget::kDelayMinUs, 2000);  // of another worker: it does not shorten the pause
   EXPECT_FALSE(budget.allows(999 + 4000 * Budget::kPausePerDelay));
@@ -32,10 +34,26 @@ TEST(IdleWaitBudget, Delay_IsFollowedByAPauseManyTimesAsLong) {
 }
 
 TEST(IdleWaitBudget, Pause_HasABound) {
-  Budget budget;
+  Budget budget(unknown_load);
   budget.charge(Budget::kPauseMaxUs, 0);
   EXPECT_TRUE(budget.allows(Budget::kPauseMaxUs));
 }
+
+TEST(IdleWaitBudget, NoCpuIsIdle_AllowsNothingUntilOneIs) {
+  constexpr int64_t kStep = MachineLoad::kSampleEveryUs;
+  static int64_t idle_us;
+  MachineLoad load([]() -> std::optional<int64_t> { return idle_us; });
+  Budget budget(load);
+  idle_us = 0;
+  EXPECT_TRUE(budget.allows(kStep));
+  idle_us += kStep / 10;
+  EXPECT_FALSE(budget.allows(2 * kStep));
+  idle_us += kStep / 2;
+  EXPECT_FALSE(budget.allows(3 * kStep - 1));  // it has not looked yet
+  EXPECT_TRUE(budget.allows(3 * kStep));
+}
+
+TEST(MachineLoad, IdleTime_IsToldByTheKernel) { EXPECT_GT(MachineLoad::idle_time_us().value_or(0), 0); }
 
 class IdleWaitTest : public testing::Test {
  protected:
@@ -49,7 +67,7 @@ class IdleWaitTest : public testing::Test {
     std::thread(body).join();
   }
 
-  Budget budget_;
+  Budget budget_{unknown_load};
 };
 
 TEST_F(IdleWaitTest, Policy_IsIdleDuringTheWaitAlone_AndNicenessStays) {
