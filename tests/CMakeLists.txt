@@ -72,6 +72,9 @@ add_dependencies(mount_tests older_kernel)
 gtest_discover_tests(mount_tests
   TEST_PREFIX mount_tests.dev_fuse. TEST_FILTER "-*Slow.*" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
   PROPERTIES LABELS mount.dev_fuse TIMEOUT 180 ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
+gtest_discover_tests(mount_tests
+  TEST_PREFIX mount_tests.dev_fuse. TEST_FILTER "*Slow.*" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+  PROPERTIES LABELS mount.dev_fuse.slow TIMEOUT 1800 ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
 # Whole nodes, with daemons, bricks and mounts, each test in namespaces of its own.
 if(TARGET voldfs_mgmt)
   voldfs_tests(managed_tests mount.managed 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/managed/*_test.cc MAIN lib/sandbox_main.cc)

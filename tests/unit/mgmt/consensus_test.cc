@@ -58,7 +58,6 @@ class ConsensusFaultTest : public testing::Test {
   ConsensusFaultTest() {
     for (size_t i = 0; i < 3; ++i) {
       nodes_[i].voter = 11 + i;
-      nodes_[i].port = test::bind_loopback().port;
       fs::create_directories(log(i));
     }
   }
@@ -68,7 +67,8 @@ class ConsensusFaultTest : public testing::Test {
 
   struct Node {
     uint64_t voter = 0;
-    uint16_t port = 0;
+    const test::Loopback reserved = test::bind_loopback();  // or another test may get the port before it listens
+    const uint16_t port = reserved.port;
     std::unique_ptr<ListMachine> machine;
     std::unique_ptr<Consensus> log;
   };

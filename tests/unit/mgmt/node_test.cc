@@ -18,6 +18,8 @@ namespace fs = std::filesystem;
 // A cluster of one.
 class NodeTest : public testing::Test {
  protected:
+  const test::Loopback raft_port_ = test::bind_loopback();
+
   NodeTest() { start(); }
 
   void start() {
@@ -27,7 +29,7 @@ class NodeTest : public testing::Test {
     options.run_dir = top_ + "/run";
     options.name = "node";
     options.address = "127.0.0.1";
-    options.raft_port = test::bind_loopback().port;
+    options.raft_port = raft_port_.port;
     options.election_ms = 300;
     auto started = Node::start(options);
     EXPECT_TRUE(started) << (started ? "" : started.error());
@@ -161,7 +163,8 @@ TEST_F(NodeTest, StateIsLostAndOthersKnowIt_BackupFromBricksIsRefused) {
   other.id = Id::random();
   other.name = "other";
   other.address = "127.0.0.1";
-  other.api_port = test::bind_loopback().port;
+  const test::Loopback reserved = test::bind_loopback();
+  other.api_port = reserved.port;
   other.raft_port = 9;
   other.voter = 11;
   Json theirs = {{"known", {{"quorum", true}}}, {"state", Json::parse(node_->state()->public_text(""))}};
