@@ -440,21 +440,23 @@ TEST_F(HostilePeers, TooManyConnections_NoneInUseGoesForWhoComes) {
 // As many clients as there may be, all silent: no further one, until their leases end.
 TEST(HostilePeersSlow, TooManySessions_AreEUSERS) {
   RunningBrick brick;
-  Id id;
-  const auto early = brick.connect({}, [&](client::ClientOptions& options) { id = options.client; });
+  Id last;  // that came; it does not come back, as `early` would
+  const auto early = brick.connect();
   ASSERT_TRUE(early->connect(kSoonMs));
   const auto come = [&] {
     return Connection::open(brick.address(), brick.client_options(), ConnectionKind::kControl, 0);
   };
   for (size_t i = 1; i < kSessionsMax; ++i) {
-    const auto control = come();
+    const auto options = brick.client_options();
+    last = options.client;
+    const auto control = Connection::open(brick.address(), options, ConnectionKind::kControl, 0);
     ASSERT_TRUE(control) << i << ": " << control.error().code;
   }
   const auto refused = come();
   ASSERT_FALSE(refused);
   EXPECT_EQ(EUSERS, refused.error().code);
   must_create(*early, "file");
-  brick.server->end_sessions(id);
+  brick.server->end_sessions(last);
   EXPECT_TRUE(come());
 }
 
