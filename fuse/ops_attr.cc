@@ -1,3 +1,4 @@
+#include "brick/wire/statx.h"
 #include "fuse/operations.h"
 #include "fuse/permissions.h"
 #include "fuse/pinned_attr.h"
@@ -60,10 +61,9 @@ Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, cons
 // root. A change of nothing (fs/fuse/dir.c drops the flags that are not sent) is a chown of neither owner nor group; or
 // the set-id bits are to go before another's write, which takes them away itself.
 Result<void> as_chown(Request& request, const dht::NodePtr& node, wire::Attr& attr, uint32_t& valid) {
-  constexpr uint32_t kOwners = wire::kSetUid | wire::kSetGid;
   const bool of_nothing = valid == 0;
-  if (!of_nothing && !(valid & kOwners)) return {};
-  if (of_nothing) attr.uid = attr.gid = UINT32_MAX, valid = kOwners;  // chown(2)'s own "leave it"
+  if (!of_nothing && !(valid & wire::kSetOwners)) return {};
+  if (of_nothing) attr.uid = attr.gid = UINT32_MAX, valid = wire::kSetOwners;  // chown(2)'s own "leave it"
   const dht::Caller caller = request.caller();
   if (caller.uid == 0 || node->is_directory()) return {};
   const auto now = request.volume().getattr(node, nullptr, caller);

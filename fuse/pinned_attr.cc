@@ -9,8 +9,6 @@
 namespace voldfs::fuse {
 namespace {
 
-constexpr uint32_t kOwners = wire::kSetUid | wire::kSetGid;
-
 Result<dht::Entry> describe(const dht::NodePtr& node, int descriptor) {
   struct statx found;
   if (::statx(descriptor, "", AT_EMPTY_PATH, wire::kStatxMask, &found) != 0) return fail_errno();
@@ -31,14 +29,14 @@ std::optional<dht::Entry> describe_named(const Mount& mount, const dht::NodePtr&
 
 // A chown takes set-id bits away, also one that changes no owner.
 bool changes_rights(const wire::Attr& has, const wire::Attr& wanted, uint32_t valid) {
-  if (!(valid & kOwners)) return false;
+  if (!(valid & wire::kSetOwners)) return false;
   return (has.mode & (S_ISUID | S_ISGID)) || ((valid & wire::kSetUid) && wanted.uid != has.uid) ||
          ((valid & wire::kSetGid) && wanted.gid != has.gid);
 }
 
 Result<void> touch(int descriptor, const wire::Attr& wanted, uint32_t valid) {
   // Without the owner, for another mount may have changed that since it was looked at.
-  if ((valid & kOwners) && ::fchown(descriptor, static_cast<uid_t>(-1), static_cast<gid_t>(-1)) != 0)
+  if ((valid & wire::kSetOwners) && ::fchown(descriptor, static_cast<uid_t>(-1), static_cast<gid_t>(-1)) != 0)
     return fail_errno();
   if (!(valid & wire::kSetTimes)) return {};
   const auto times = wire::to_times(wanted, valid);
@@ -57,7 +55,7 @@ std::optional<dht::Entry> stat_pinned(const Mount& mount, const dht::NodePtr& no
 
 std::optional<Result<dht::Entry>> touch_pinned(const Mount& mount, const dht::NodePtr& node, const wire::Attr& wanted,
                                                uint32_t valid) {
-  constexpr uint32_t kMayBeSet = wire::kSetTimes | kOwners | wire::kSetCtime | wire::kKillPrivileges;
+  constexpr uint32_t kMayBeSet = wire::kSetTimes | wire::kSetOwners | wire::kSetCtime | wire::kKillPrivileges;
   std::optional<Result<dht::Entry>> done;
   if (!mount.backings || !node->is_file() || (valid & ~kMayBeSet)) return done;
   mount.backings->with_writer(*node, [&](int descriptor) {

@@ -81,7 +81,7 @@ Result<void> apply_attr(const Object& object, const wire::SetattrBody& body, con
     if (auto done = set_size(object, body, caller); !done) return done;
   }
   RootScope root;
-  if (body.valid & (wire::kSetUid | wire::kSetGid)) {
+  if (body.valid & wire::kSetOwners) {
     if (auto done = set_owner(object, body); !done) return done;
   }
   if (body.valid & wire::kSetMode) {

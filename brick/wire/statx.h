@@ -27,6 +27,7 @@ inline Attr to_attr(const struct statx& s) {
   return out;
 }
 
+inline constexpr uint32_t kSetOwners = kSetUid | kSetGid;
 inline constexpr uint32_t kSetTimes = kSetAtime | kSetMtime | kSetAtimeNow | kSetMtimeNow;
 
 // The times of a kSetattr as utimensat(2) takes them. `valid`: kSet*. EINVAL: nanoseconds that make a second, among
