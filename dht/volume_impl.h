@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "brick/base/clock.h"
+#include "dht/directory_ids.h"
 #include "dht/map_watch.h"
 #include "dht/told_later.h"
 #include "dht/volume.h"
@@ -292,6 +293,7 @@ struct Volume::Impl {
   std::shared_ptr<const client::ClientOptions> client_options;
   NodeTable nodes;
   Grants grants;
+  DirectoryIds directory_ids;
   DeliveredPages delivered_pages;
   // Bytes of pages that open directories keep for their next read (dir_stream.h). A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);

@@ -54,7 +54,7 @@ Result<Entry> Volume::mkdir(const NodePtr& dir, std::string_view name, uint32_t 
     }
     if (impl.hashed(dir, name) == 0)  // an epoch that this map does not know
       if (auto newer = impl.fetch_map(dir->record().home); !newer) return fail(newer.error());
-    auto record = plan(impl, dir, name, Id::random());
+    auto record = plan(impl, dir, name, impl.directory_ids.next());
     if (!record) return fail(record.error());
     const auto make = [&](const wire::DirRef& parent) {
       return wire::Request(wire::Op::kMkdir, wire::MkdirBody{parent, mode, 0, *record}, name);

@@ -259,5 +259,17 @@ TEST_F(JoiningBrickFault, BrickIsDown_OthersGoOn_AndItJoinsWhenItIsBack) {
   expect_tree({{dir_name_, dir_->id()}, {dir_name_ + "/" + name_, Id{}}, {dir_name_ + "/" + elsewhere, Id{}}});
 }
 
+TEST(NewDirectories, OfOneMount_ShareABucketOfTheIndex_AndOfTheTombstones) {
+  Cluster cluster(Cluster::Options{.bricks = 1});
+  TreeMount mount(cluster);
+  for (int i = 0; i < 100; ++i) mount.directory(mount.root, std::to_string(i));
+  for (int i = 0; i < 100; ++i) ASSERT_EQ(code(mount.volume->rmdir(mount.root, std::to_string(i), kRoot)), 0);
+  const auto buckets = [&](const char* folder) {
+    return std::distance(std::filesystem::directory_iterator(cluster.brick_path(1) / ".voldfs" / folder), {});
+  };
+  EXPECT_LE(buckets("index"), 2);  // with the root's
+  EXPECT_EQ(buckets("tombs"), 1);
+}
+
 }  // namespace
 }  // namespace voldfs::test
