@@ -30,9 +30,9 @@ inline constexpr unsigned kLockWaitsMax = 4'000;
 // Over io_uring: files that the kernel is asked about before it has one of them still (ring_transport.cc).
 inline constexpr size_t kFilesTriedMax = 64;
 
-// Over io_uring: a worker that has copied more for a request does not wait with SCHED_IDLE (idle_wait.h), under which
-// it would copy the reply, and the next request.
-inline constexpr size_t kIdleWaitPayloadMax = 32u << 10;
+// Over io_uring: a worker with a larger reply does not wait with SCHED_IDLE (idle_wait.h), under which it would copy
+// it.
+inline constexpr size_t kIdleWaitReplyMax = 32u << 10;
 
 // Over io_uring: how long the kernel gathers what it forgets, and an INTERRUPT may wait behind that.
 inline constexpr int64_t kForgetPauseUs = 2'000;

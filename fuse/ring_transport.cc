@@ -133,8 +133,8 @@ class RingChannel final : public Channel {
   // Whether the reply may leave under SCHED_IDLE. Not a listing's: a recall waits for its names for a short time only
   // (dht/delivered_pages.h).
   bool may_be_late() {
-    const size_t copied = request_payload_ + memory_->headers().entry.payload_size;
-    return state_ == State::kAnswered && opcode_ != protocol::kOpReaddirplus && copied <= kIdleWaitPayloadMax;
+    return state_ == State::kAnswered && opcode_ != protocol::kOpReaddirplus &&
+           memory_->headers().entry.payload_size <= kIdleWaitReplyMax;
   }
 
   // On the worker's own thread: the ring knows one submitter. The thread stays on the queue's CPU, where the

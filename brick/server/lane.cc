@@ -104,7 +104,7 @@ void Lane::serve_requests(Stream& stream) {
     const int64_t deadline = deadline_in(kFrameMs);
     if (header != Received::kRequest || receive_front(stream, deadline) != Received::kRequest) break;
     const auto* operation = find_operation(request_.op());
-    if (peer_.same_host) cpu_.follow(header_.cpu, transfer_size());
+    if (peer_.same_host) cpu_.follow(is_one_of_many_transfers() ? 0 : header_.cpu);
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
 
@@ -193,6 +193,12 @@ size_t Lane::transfer_size() const {
   if (request_.op() != wire::Op::kRead) return header_.data_size;
   const auto body = request_.as<wire::IoBody>();
   return body ? body->size : 0;
+}
+
+// Then a CPU for either side is better. The kernel reads ahead; but it sends an application's writes one by one, and
+// each is copied fastest by the CPU that has it in its cache.
+bool Lane::is_one_of_many_transfers() const {
+  return transfer_size() >= kSpreadTransfer && (request_.op() == wire::Op::kRead || server_.payloads.borrowed() != 0);
 }
 
 bool Lane::borrow_payloads(const Operation* operation) {

@@ -57,6 +57,7 @@ class Lane {
   bool fill(Stream& stream, size_t wanted, int64_t deadline_us);
   void drop_request();
   size_t transfer_size() const;
+  bool is_one_of_many_transfers() const;
   bool borrow_payloads(const Operation* operation);
   void give_back_payloads(wire::ReplyBuilder& reply);
 

@@ -1,14 +1,11 @@
 #include "brick/server/lane_cpu.h"
 
-#include "brick/server/limits.h"
-
 namespace voldfs::server {
 
-void LaneCpu::follow(uint16_t told, size_t transfer) {
-  const uint16_t wanted = transfer >= kSpreadTransfer ? 0 : told;
+void LaneCpu::follow(uint16_t wanted) {
   // Twice in a row: a client that wanders is not run after.
-  const bool settled = wanted == told_;
-  told_ = wanted;
+  const bool settled = wanted == wanted_;
+  wanted_ = wanted;
   if (!settled || wanted == followed_) return;
   if (!know_all_ && ::sched_getaffinity(0, sizeof all_, &all_) != 0) return;
   know_all_ = true;

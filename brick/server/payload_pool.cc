@@ -70,6 +70,11 @@ void PayloadPool::trim() {
   idle_least_ = free_.size();
 }
 
+size_t PayloadPool::borrowed() const {
+  std::lock_guard lock(mutex_);
+  return allocated_ - free_.size();
+}
+
 size_t PayloadPool::allocated() const {
   std::lock_guard lock(mutex_);
   return allocated_;

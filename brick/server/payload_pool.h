@@ -48,6 +48,7 @@ class PayloadPool {
   // Gives memory back to the system that was not needed since the last call.
   void trim();
   size_t allocated() const;
+  size_t borrowed() const;
 
  private:
   friend class Payload;
