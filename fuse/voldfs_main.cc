@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <malloc.h>
 #include <gflags/gflags.h>
 #include <linux/capability.h>
 #include <spdlog/sinks/basic_file_sink.h>
@@ -357,6 +358,9 @@ int run(const std::string& source, const std::string& directory) {
 }  // namespace voldfs::fuse
 
 int main(int argc, char** argv) {
+  // Any worker makes nodes, and they live long. With an arena for each, what one has been given back would be of no use
+  // to the next. What a request needs for itself comes from the thread's own cache, without a lock.
+  ::mallopt(M_ARENA_MAX, 1);
   voldfs::parse_command_line(
       "mounts a volume.\n\n  voldfs [--foreground] MAPFILE DIRECTORY [-o OPTIONS]\n"
       "  voldfs [--foreground] SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-o OPTIONS]",

@@ -1,7 +1,9 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -127,6 +129,32 @@ TEST_F(ScaleSlow, Directory_OfAMillionEntries) {
 TEST_F(ScaleSlow, ClientOverTcp_KnowsAHundredThousandFiles) {
   make_known(make_directory(volume_.mount("transport=tcp") / "d"));
 }
+
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)
+// Over io_uring each CPU has workers of its own.
+TEST_F(ScaleSlow, FilesComeAndGo_OnOneCpuAfterTheOther_TakeTheSameMemoryAgain) {
+  constexpr int kFiles = 60'000;
+  const unique_fd dir = make_directory(volume_.mount() / "d");
+  const auto nodes = [&] { return volume_.mount_status(0)["nodes"].get<uint64_t>(); };
+  const uint64_t nodes_before = nodes();
+  std::vector<int64_t> kib{static_cast<int64_t>(resident_kib(volume_.client(0).pid()))};
+  for (const int cpu : {0, ::get_nprocs() - 1}) {
+    std::jthread([&] {
+      cpu_set_t one;
+      CPU_ZERO(&one);
+      CPU_SET(cpu, &one);
+      static_cast<void>(::sched_setaffinity(0, sizeof one, &one));  // refused in a cpuset, where there are no rings
+      for_all("create", 0, kFiles, [&](const std::string& name) { return create_at(dir, name); });
+    });
+    kib.push_back(static_cast<int64_t>(resident_kib(volume_.client(0).pid())));
+    for_all("unlink", 0, kFiles,
+            [&](const std::string& name) { return fails(::unlinkat(dir.get(), name.c_str(), 0)); });
+    ASSERT_TRUE(wait_until(60'000, [&] { return nodes() == nodes_before; }));
+  }
+  std::printf("client: %ld, %ld and %ld KiB\n", kib[0], kib[1], kib[2]);
+  EXPECT_LT(kib[2] - kib[1], (kib[1] - kib[0]) / 2);  // the last that were forgotten are kept
+}
+#endif
 
 }  // namespace
 }  // namespace voldfs::test
