@@ -4,13 +4,14 @@
 #include <cstdint>
 #include <optional>
 
+#include "brick/base/idle_time.h"
 #include "brick/base/unique_fd.h"
 
 // Keeps an application on its CPU. A reply wakes it while the worker still runs there, so the scheduler takes it to an
 // idle CPU, which has to be woken and has cold caches: that doubles the time of a small request. A CPU that runs
 // nothing but threads of the policy SCHED_IDLE counts as idle too (kernel/sched/fair.c, select_idle_sibling). So a
 // ring's worker has that policy from its reply until it has the next request. It holds no lock then, and its only
-// work is to hand a small reply over.
+// work is to hand a small reply over and to take that request in.
 namespace voldfs::fuse {
 
 // Whether any CPU is idle. Where none is, an application stays where it is anyway. Any thread. Times are
@@ -20,9 +21,7 @@ class MachineLoad {
   static constexpr int64_t kSampleEveryUs = 200'000;
   static constexpr int64_t kIdlePercentMin = 20;  // of one CPU
 
-  // How long all CPUs together have been idle since the boot; empty: not known.
-  using IdleTime = std::optional<int64_t> (*)();
-  static std::optional<int64_t> idle_time_us();
+  using IdleTime = decltype(&idle_time_us);
   explicit MachineLoad(IdleTime idle_time = idle_time_us) : idle_time_(idle_time) {}
 
   // Between the last two samples; takes another one if that is due.

@@ -58,6 +58,7 @@ void report(const Measured& measured) {
   const std::vector<uint32_t>& sorted = measured.latencies_ns;
   if (!sorted.empty()) {
     line["rate"] = measured.rate;
+    line["busy_cpus"] = measured.busy_cpus;
     for (const auto& [name, part] :
          {std::pair{"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99.9", 0.999}, {"max", 1.0}}) {
       const auto at = static_cast<size_t>(part * static_cast<double>(sorted.size()));

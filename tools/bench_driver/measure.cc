@@ -4,9 +4,12 @@
 #include <atomic>
 #include <barrier>
 #include <chrono>
+#include <ctime>
 #include <limits>
 #include <numeric>
 #include <thread>
+
+#include "brick/base/idle_time.h"
 
 namespace voldfs::bench {
 namespace {
@@ -14,6 +17,25 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 constexpr uint64_t kStepsForParts = 16;  // so that, also where each takes long, every part has some of them
+
+// How many CPUs have been at work since this was made, in the mean.
+class CpuWatch {
+ public:
+  // Of a time that is too short for the kernel's count, those of this process alone.
+  double busy() const {
+    constexpr double kCountedMinS = 0.1;
+    const double seconds = std::chrono::duration<double>(Clock::now() - begin_).count();
+    const auto idle_us = idle_time_us();
+    if (seconds < kCountedMinS || !idle_us || !idle_us_)
+      return static_cast<double>(std::clock() - own_) / CLOCKS_PER_SEC / seconds;
+    return std::thread::hardware_concurrency() - static_cast<double>(*idle_us - *idle_us_) / 1e6 / seconds;
+  }
+
+ private:
+  const std::optional<int64_t> idle_us_ = idle_time_us();
+  const std::clock_t own_ = std::clock();
+  const Clock::time_point begin_ = Clock::now();
+};
 
 // What one thread did in a workload.
 struct Done {
@@ -85,17 +107,22 @@ std::vector<Measured> measure(const Workload& workload, const Workers& workers, 
       for (uint64_t i = 0; !over; ++i) workload.beside(dir, i);
     });
   }
+  const CpuWatch cpus;
   for (size_t t = 0; t < workers.size(); ++t) {
     threads.emplace_back([&, t] { done[t] = work(workload, *workers[t], options.seconds, start); });
   }
   for (std::thread& thread : threads) thread.join();
+  const double busy_cpus = cpus.busy();
   over = true;
   if (beside.joinable()) beside.join();
   for (const auto& worker : workers) worker->fd.reset();
 
   std::vector<Measured> rows = {whole(workload, done)};
   for (const Workload::Part& part : workload.parts) rows.push_back(part_of(workload, part, workers, done));
-  for (Measured& row : rows) std::sort(row.latencies_ns.begin(), row.latencies_ns.end());
+  for (Measured& row : rows) {
+    std::sort(row.latencies_ns.begin(), row.latencies_ns.end());
+    row.busy_cpus = busy_cpus;
+  }
   return rows;
 }
 

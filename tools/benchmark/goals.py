@@ -111,3 +111,21 @@ def verdict(results, row, subject="voldfs"):
     if all(ratio.met for ratio in goals):
         return "met" if goals else ""
     return "not met: " + ", ".join(missed(ratio) for ratio in goals if not ratio.met)
+
+
+def threads_limit(results, row):
+    """By how much threads can raise a row's rate: until all CPUs are as busy as one thread keeps some. None: not known."""
+    busy, cpus = results.busy_cpus(1, row, "voldfs"), results.machine.get("cpus")
+    return cpus / busy if cpus and busy and busy > 0 else None
+
+
+def threads_verdict(results, row, counts):
+    """In words. A ratio must fall where GlusterFS gains more by threads than the CPUs leave to voldfs; then that limit is the goal."""
+    def keeps_ratio(threads):
+        return results.ratio(threads, row, "voldfs", "glusterfs") >= THREADS * results.ratio(1, row, "voldfs", "glusterfs")
+
+    fallen, limit = [threads for threads in counts if not keeps_ratio(threads)], threads_limit(results, row)
+    if not fallen:
+        return "met"
+    gain = min(results.median(threads, row, "voldfs") for threads in fallen) / results.median(1, row, "voldfs")
+    return "at the CPUs' limit" if limit and gain >= THREADS * limit else "not met"

@@ -67,7 +67,7 @@ def driver_command(section, target, threads, options):
 
 
 class Results:
-    """What was measured. `rows`: {(threads, row): {unit, rounds: {target: [{rate, latency_us}, one a round, or a turn of it]}}}."""
+    """What was measured. `rows`: {(threads, row): {unit, rounds: {target: [{rate, busy_cpus, latency_us}, one a round, or a turn of it]}}}."""
 
     def __init__(self):
         self.machine, self.rows = {}, {}
@@ -75,10 +75,14 @@ class Results:
     def add(self, threads, target, row):
         entry = self.rows.setdefault((threads, row["row"]), {"unit": row["unit"], "rounds": {}})
         if "rate" in row:
-            entry["rounds"].setdefault(target, []).append({key: row[key] for key in ("rate", "steps", "latency_us") if key in row})
+            entry["rounds"].setdefault(target, []).append({key: row[key] for key in ("rate", "steps", "busy_cpus", "latency_us") if key in row})
+
+    def each(self, key, threads, row, target):
+        """Of the rounds that have it."""
+        return [r[key] for r in self.rows.get((threads, row), {"rounds": {}})["rounds"].get(target, []) if key in r]
 
     def rates(self, threads, row, target):
-        return [r["rate"] for r in self.rows.get((threads, row), {"rounds": {}})["rounds"].get(target, [])]
+        return self.each("rate", threads, row, target)
 
     def median(self, threads, row, target):
         """None if it was not measured."""
@@ -94,9 +98,14 @@ class Results:
             return statistics.median(mine) / statistics.median(theirs)
         return statistics.median(one / two for one, two in zip(mine, theirs))
 
+    def busy_cpus(self, threads, row, target):
+        """Of the machine, while it was measured: the median over the rounds; None if it is not known."""
+        rounds = self.each("busy_cpus", threads, row, target)
+        return statistics.median(rounds) if rounds else None
+
     def percentiles(self, row, target):
         """Of the latency with one thread, medians over the rounds; {} if it is not known."""
-        rounds = [r["latency_us"] for r in self.rows.get((1, row), {"rounds": {}})["rounds"].get(target, []) if "latency_us" in r]
+        rounds = self.each("latency_us", 1, row, target)
         return {name: statistics.median(r[name] for r in rounds) for name in rounds[0]} if rounds else {}
 
     def targets(self):

@@ -4,7 +4,7 @@ import datetime
 import os
 import subprocess
 
-from benchmark.goals import GOALS, TCP_GOALS, THREADS, ratios, verdict
+from benchmark.goals import GOALS, TCP_GOALS, ratios, threads_limit, threads_verdict, verdict
 
 
 def first_line(path, prefix=""):
@@ -22,7 +22,8 @@ def describe_machine(source):
         "date": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
         "voldfs": done.stdout.strip() or "unknown",
         "kernel": os.uname().release,
-        "cpu": f"{os.cpu_count()} x {first_line('/proc/cpuinfo', 'model name')}",
+        "cpu": first_line("/proc/cpuinfo", "model name"),
+        "cpus": os.cpu_count(),
         "memory_mib": int(first_line("/proc/meminfo", "MemTotal").split()[0]) // 1024,
         "distribution": first_line("/etc/os-release", "PRETTY_NAME=").strip('"'),
         "fuse_over_io_uring": uring,
@@ -69,14 +70,15 @@ def goal_table(results, subject, goals):
 
 
 def threads_table(results):
-    """No row is to fall below its one-thread ratio to GlusterFS."""
+    """No row is to fall below its one-thread ratio to GlusterFS. Gains are by the most threads."""
     counts = sorted({threads for threads, _ in results.rows if threads > 1})
-    table = [["voldfs, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "goal"]]
+    table = [["voldfs, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "voldfs gains", "could gain", "glusterfs gains", "goal"]]
     for row in rows_of(results, 1):
         have = [results.ratio(n, row, "voldfs", "glusterfs") for n in (1, *counts)]
         if not counts or not all(have):
             continue
-        table.append([row, *(f"{ratio:.2f}" for ratio in have), "met" if min(have[1:]) >= THREADS * have[0] else "not met"])
+        own, peer = (results.median(counts[-1], row, name) / results.median(1, row, name) for name in ("voldfs", "glusterfs"))
+        table.append([row, *(f"{ratio:.2f}" for ratio in have), *map(shown, (own, threads_limit(results, row), peer)), threads_verdict(results, row, counts)])
     return lines(table) if len(table) > 1 else []
 
 
