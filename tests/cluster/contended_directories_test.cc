@@ -1,6 +1,7 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <cstring>
 #include <filesystem>
 #include <functional>
@@ -130,6 +131,33 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameComesBack) {
     EXPECT_TRUE(meanwhile.all_done());
   }
   expect_tree({{renamed_, dir_->id()}, {renamed_ + "/" + inside, Id{}}});
+}
+
+// Who removes it has learnt brick 2's names of the root meanwhile, at a time when this one was missing.
+TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameIsNotThoughtMissing) {
+  make_renamed_directory();
+  mount_.volume->impl().settle_after_ms = 0;
+  const auto file = [&](int i) { return cluster_.name_at(3, mount_.root, "f" + std::to_string(i)); };
+  constexpr int kWalk = 8;  // files that are found before a lookup lists (dht/walks.h)
+  for (int i = 0; i < kWalk; ++i) mount_.file(mount_.root, file(i));
+  const auto learn_names = [&] {
+    for (int i = 0; i < kWalk; ++i) look(other_, file(i));
+    EXPECT_EQ(code(other_.volume->lookup(other_.root, cluster_.name_at(2, other_.root, "x"), kRoot)), ENOENT);
+    EXPECT_TRUE(other_.root->grant_of_missing(renamed_, 2).may_be_kept);
+  };
+  ASSERT_EQ(code(other_.volume->getattr(other_.root, nullptr, kRoot)), 0);
+  std::atomic<int> steps = 0;  // not by Meanwhile: the second one makes requests through the same mount
+  other_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    if (request.header().op == static_cast<uint16_t>(wire::Op::kUnlink) && ++steps == 1) {
+      EXPECT_EQ(create(mount_, dir_, cluster_.name_at(1, dir_)), 0);
+    }
+    if (is_phase(request, wire::RemovePhase::kCommit) && ++steps == 2) learn_names();
+    return {};
+  };
+  EXPECT_EQ(rmdir(other_, renamed_), ENOTEMPTY);
+  other_.volume->impl().before_request = nullptr;
+  EXPECT_EQ(steps, 2);
+  EXPECT_EQ(look(other_, renamed_), others_);
 }
 
 // A rename over it, the commit of which was kept waiting for as long.

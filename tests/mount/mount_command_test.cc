@@ -1,8 +1,10 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sched.h>
 #include <signal.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/sysinfo.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -68,6 +70,29 @@ class AtTerminal {
 
 bool is_mounted(const std::filesystem::path& where) {
   return read_text("/proc/self/mounts").find(" " + where.string() + " ") != std::string::npos;
+}
+
+// The setting is the whole machine's. So the command is shown another one, and kept from rings by having one CPU.
+TEST(MountCommand, IoUringIsSwitchedOff_SaysHowToSwitchItOn_UnlessItIsNotWanted) {
+  const std::string setting = "/sys/module/fuse/parameters/enable_uring";
+  if (!std::filesystem::exists(setting) || ::get_nprocs() < 2) GTEST_SKIP() << "kernel before 6.14, or one CPU";
+  MountedVolume volume;
+  const std::string shown = volume.directory() / "setting", where = volume.directory() / "advised";
+  std::filesystem::create_directory(where);
+  const auto said = [&](const char* value, const std::string& options) {
+    std::ofstream(shown) << value;
+    const std::string commands = "mount --bind " + shown + " " + setting + "; taskset -c " +
+                                 std::to_string(::sched_getcpu()) + " mount.voldfs " + volume.map_file().string() +
+                                 " " + where + " -o log-file=/dev/null" + options + "; umount " + where;
+    // At a terminal, for scripts get no advice.
+    const Output done =
+        shell("script -qec \"unshare --pid --kill-child --mount-proc sh -ec '" + commands + "'\" /dev/null");
+    EXPECT_EQ(done.code, 0) << done;
+    return done.out + done.err;
+  };
+  EXPECT_NE(said("N", "").find("echo Y > " + setting), std::string::npos);
+  EXPECT_EQ(said("N", ",io-uring=off"), "");
+  EXPECT_EQ(said("Y", ""), "");
 }
 
 TEST(MountCommand, Sigterm_WhileBusy_UnmountsAndEndsClean) {

@@ -79,8 +79,8 @@ class Stress : public testing::TestWithParam<Mounts> {
   std::string how_to_repeat() const { return "repeat with VOLDFS_SEED=" + std::to_string(seed_) + "\n"; }
 
   using Around = std::function<void(size_t mount, const std::function<void()>& operation)>;
-  void change_content(const Around& around);
-  void change_tree(const Around& around);
+  void change_content(const Around& around = ContentStress::Options().around);
+  void change_tree(const Around& around = TreeStress::Options().around);
 
   // What the mounts do not show lies on the bricks: it must be right, and go with the files.
   void check_bricks() {
@@ -145,7 +145,7 @@ void Stress::change_content(const Around& around) {
     options.seed = seed_ + file;
     options.time = left;
     options.operations_max = kOperationsOfAFile;
-    if (around) options.around = around;
+    options.around = around;
     ContentStress stress(options);
     ASSERT_EQ(stress.run(), "") << "repeat with VOLDFS_SEED=" << options.seed << "\n" << volume_.logs();
     operations += stress.operations();
@@ -164,7 +164,7 @@ void Stress::change_tree(const Around& around) {
   options.time = time_;
   options.other_user = other_user_;
   options.others_read = GetParam().readers;
-  if (around) options.around = around;
+  options.around = around;
   TreeStress stress(options);
   std::list<Reader> readers;
   if (GetParam().readers)
@@ -175,12 +175,12 @@ void Stress::change_tree(const Around& around) {
 }
 
 TEST_P(Stress, Content_ChangedAtRandom_IsWhatWasPutThere) {
-  change_content({});
+  change_content();
   check_bricks();
 }
 
 TEST_P(Stress, Tree_ChangedAtRandom_IsAsOnTheLocalFileSystem) {
-  change_tree({});
+  change_tree();
   check_bricks();
 }
 
