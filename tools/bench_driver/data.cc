@@ -66,6 +66,14 @@ void write_and_sync(Worker& w, uint64_t i) {
 uint64_t blocks(const Worker& w) { return w.data_size / kBlock; }
 uint64_t without_end(const Worker&) { return UINT64_MAX; }
 
+// The page cache takes pieces of memory of sizes of its own, which opened_with_memory() does not come to. So the file
+// is written once before, and emptied.
+void open_for_writing(Worker& w) {
+  opened_with_memory(O_WRONLY | O_CREAT | O_EXCL)(w);
+  for (uint64_t i = 0; i < blocks(w); ++i) write_block(w, i);
+  check(::ftruncate(w.fd.get(), 0) == 0, "ftruncate", w.data_path);
+}
+
 // What a write that ran out of time has left undone, and to the disk.
 void write_rest(Worker& w) {
   open_data(w, O_RDWR);
@@ -90,7 +98,7 @@ std::vector<Workload> data_workloads(const Options& options) {
       {.name = "sequential write, 1 MiB",
        .unit = "MiB/s",
        .count = blocks,
-       .open = opened_with_memory(O_WRONLY | O_CREAT | O_EXCL),
+       .open = open_for_writing,
        .step = write_block},
       {.name = "sequential read, cold, 1 MiB",
        .unit = "MiB/s",
