@@ -7,6 +7,8 @@
 
 #include <algorithm>
 #include <cstdlib>
+#include <fstream>
+#include <string>
 #include <system_error>
 #include <thread>
 #include <utility>
@@ -23,6 +25,14 @@ bool set_policy(int policy) {
 }
 
 }  // namespace
+
+// proc_stat(5)
+std::optional<int64_t> MachineLoad::idle_time_us() {
+  std::string all;
+  int64_t user = 0, nice = 0, system = 0, idle = 0, iowait = 0;
+  if (!(std::ifstream("/proc/stat") >> all >> user >> nice >> system >> idle >> iowait)) return std::nullopt;
+  return (idle + iowait) * (1'000'000 / ::sysconf(_SC_CLK_TCK));
+}
 
 bool MachineLoad::has_idle_cpu(int64_t now_us) {
   int64_t before_us = sampled_us_;

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <optional>
 
-#include "brick/base/idle_time.h"
 #include "brick/base/unique_fd.h"
 
 // Keeps an application on its CPU. A reply wakes it while the worker still runs there, so the scheduler takes it to an
@@ -21,7 +20,9 @@ class MachineLoad {
   static constexpr int64_t kSampleEveryUs = 200'000;
   static constexpr int64_t kIdlePercentMin = 20;  // of one CPU
 
-  using IdleTime = decltype(&idle_time_us);
+  // How long all CPUs together have been idle since the boot; empty: not known.
+  using IdleTime = std::optional<int64_t> (*)();
+  static std::optional<int64_t> idle_time_us();
   explicit MachineLoad(IdleTime idle_time = idle_time_us) : idle_time_(idle_time) {}
 
   // Between the last two samples; takes another one if that is due.

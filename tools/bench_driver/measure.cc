@@ -4,12 +4,13 @@
 #include <atomic>
 #include <barrier>
 #include <chrono>
+#include <cstdlib>
 #include <ctime>
+#include <filesystem>
 #include <limits>
+#include <map>
 #include <numeric>
 #include <thread>
-
-#include "brick/base/idle_time.h"
 
 namespace voldfs::bench {
 namespace {
@@ -18,24 +19,24 @@ using Clock = std::chrono::steady_clock;
 
 constexpr uint64_t kStepsForParts = 16;  // so that, also where each takes long, every part has some of them
 
-// How many CPUs have been at work since this was made, in the mean.
-class CpuWatch {
- public:
-  // Of a time that is too short for the kernel's count, those of this process alone.
-  double busy() const {
-    constexpr double kCountedMinS = 0.1;
-    const double seconds = std::chrono::duration<double>(Clock::now() - begin_).count();
-    const auto idle_us = idle_time_us();
-    if (seconds < kCountedMinS || !idle_us || !idle_us_)
-      return static_cast<double>(std::clock() - own_) / CLOCKS_PER_SEC / seconds;
-    return std::thread::hardware_concurrency() - static_cast<double>(*idle_us - *idle_us_) / 1e6 / seconds;
+// Of all processes that can be seen. The kernel's own count (/proc/stat) is too coarse for rows of some milliseconds.
+std::map<pid_t, double> cpu_seconds() {
+  std::map<pid_t, double> seconds;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc")) {
+    const pid_t pid = std::atoi(entry.path().filename().c_str());
+    clockid_t clock;
+    timespec time;
+    if (pid > 0 && ::clock_getcpuclockid(pid, &clock) == 0 && ::clock_gettime(clock, &time) == 0)
+      seconds[pid] = static_cast<double>(time.tv_sec) + static_cast<double>(time.tv_nsec) / 1e9;
   }
+  return seconds;
+}
 
- private:
-  const std::optional<int64_t> idle_us_ = idle_time_us();
-  const std::clock_t own_ = std::clock();
-  const Clock::time_point begin_ = Clock::now();
-};
+double cpu_seconds_since(std::map<pid_t, double> before) {
+  double sum = 0;
+  for (const auto& [pid, seconds] : cpu_seconds()) sum += seconds - before[pid];
+  return sum;
+}
 
 // What one thread did in a workload.
 struct Done {
@@ -107,12 +108,14 @@ std::vector<Measured> measure(const Workload& workload, const Workers& workers, 
       for (uint64_t i = 0; !over; ++i) workload.beside(dir, i);
     });
   }
-  const CpuWatch cpus;
+  const Clock::time_point begin = Clock::now();
+  auto cpu_before = cpu_seconds();
   for (size_t t = 0; t < workers.size(); ++t) {
     threads.emplace_back([&, t] { done[t] = work(workload, *workers[t], options.seconds, start); });
   }
   for (std::thread& thread : threads) thread.join();
-  const double busy_cpus = cpus.busy();
+  const double cpu_s = cpu_seconds_since(std::move(cpu_before));
+  const double busy_cpus = cpu_s / std::chrono::duration<double>(Clock::now() - begin).count();
   over = true;
   if (beside.joinable()) beside.join();
   for (const auto& worker : workers) worker->fd.reset();

@@ -15,7 +15,7 @@ struct Measured {
   std::string name, unit;
   double rate = 0;                     // units a second
   std::vector<uint32_t> latencies_ns;  // of every step, sorted
-  double busy_cpus = 0;                // of the machine, in the mean; at least
+  double busy_cpus = 0;                // by all processes, in the mean; the kernel's threads are left out
 };
 
 // Runs a workload with a thread for each worker. Steps a second count from the first thread's start to the end of the

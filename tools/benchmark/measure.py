@@ -99,7 +99,7 @@ class Results:
         return statistics.median(one / two for one, two in zip(mine, theirs))
 
     def busy_cpus(self, threads, row, target):
-        """Of the machine, while it was measured: the median over the rounds; None if it is not known."""
+        """By all processes, while it was measured: the median over the rounds; None if it is not known."""
         rounds = self.each("busy_cpus", threads, row, target)
         return statistics.median(rounds) if rounds else None
 

@@ -53,7 +53,7 @@ TEST(IdleWaitBudget, NoCpuIsIdle_AllowsNothingUntilOneIs) {
   EXPECT_TRUE(budget.allows(3 * kStep));
 }
 
-TEST(MachineLoad, IdleTime_IsToldByTheKernel) { EXPECT_GT(idle_time_us().value_or(0), 0); }
+TEST(MachineLoad, IdleTime_IsToldByTheKernel) { EXPECT_GT(MachineLoad::idle_time_us().value_or(0), 0); }
 
 class IdleWaitTest : public testing::Test {
  protected:
