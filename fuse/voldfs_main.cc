@@ -1,7 +1,7 @@
 #include <fcntl.h>
-#include <malloc.h>
 #include <gflags/gflags.h>
 #include <linux/capability.h>
+#include <malloc.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>

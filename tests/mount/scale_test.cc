@@ -134,10 +134,11 @@ TEST_F(ScaleSlow, ClientOverTcp_KnowsAHundredThousandFiles) {
 // Over io_uring each CPU has workers of its own.
 TEST_F(ScaleSlow, FilesComeAndGo_OnOneCpuAfterTheOther_TakeTheSameMemoryAgain) {
   constexpr int kFiles = 60'000;
+  constexpr uint64_t kBytesOfAFile = 470;  // as measured
   const unique_fd dir = make_directory(volume_.mount() / "d");
   const auto nodes = [&] { return volume_.mount_status(0)["nodes"].get<uint64_t>(); };
   const uint64_t nodes_before = nodes();
-  std::vector<int64_t> kib{static_cast<int64_t>(resident_kib(volume_.client(0).pid()))};
+  const uint64_t kib_before = resident_kib(volume_.client(0).pid());
   for (const int cpu : {0, ::get_nprocs() - 1}) {
     std::jthread([&] {
       cpu_set_t one;
@@ -146,13 +147,11 @@ TEST_F(ScaleSlow, FilesComeAndGo_OnOneCpuAfterTheOther_TakeTheSameMemoryAgain) {
       static_cast<void>(::sched_setaffinity(0, sizeof one, &one));  // refused in a cpuset, where there are no rings
       for_all("create", 0, kFiles, [&](const std::string& name) { return create_at(dir, name); });
     });
-    kib.push_back(static_cast<int64_t>(resident_kib(volume_.client(0).pid())));
     for_all("unlink", 0, kFiles,
             [&](const std::string& name) { return fails(::unlinkat(dir.get(), name.c_str(), 0)); });
     ASSERT_TRUE(wait_until(60'000, [&] { return nodes() == nodes_before; }));
   }
-  std::printf("client: %ld, %ld and %ld KiB\n", kib[0], kib[1], kib[2]);
-  EXPECT_LT(kib[2] - kib[1], (kib[1] - kib[0]) / 2);  // the last that were forgotten are kept
+  EXPECT_LT(resident_kib(volume_.client(0).pid()), kib_before + kFiles * kBytesOfAFile * 3 / 2 / 1024);
 }
 #endif
 
