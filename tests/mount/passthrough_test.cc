@@ -16,6 +16,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/lib/cpus.h"
 #include "tests/lib/files.h"
 #include "tests/mount/passthrough.h"
 
@@ -114,12 +115,10 @@ TEST_F(Passthrough, WithIoUring_BothAreInUse) {
 
 // Requests from a CPU where it may not run could be left lying.
 TEST_F(Passthrough, NotAllowedOnEveryCpu_IoUringIsNotInUse) {
-  cpu_set_t allowed, one;
+  cpu_set_t allowed;
   ASSERT_EQ(::sched_getaffinity(0, sizeof allowed, &allowed), 0);
   if (CPU_COUNT(&allowed) < 2) GTEST_SKIP() << "one CPU is every CPU";
-  CPU_ZERO(&one);
-  CPU_SET(::sched_getcpu(), &one);
-  ASSERT_EQ(::sched_setaffinity(0, sizeof one, &one), 0);
+  ASSERT_TRUE(keep_to_cpu(::sched_getcpu()));
   volume_.mount();
   ASSERT_EQ(::sched_setaffinity(0, sizeof allowed, &allowed), 0);
   EXPECT_FALSE(volume_.mount_status(2)["over_io_uring"].get<bool>());

@@ -1,7 +1,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <gtest/gtest.h>
-#include <sched.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
 #include <unistd.h>
@@ -16,6 +15,7 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
+#include "tests/lib/cpus.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 
@@ -141,10 +141,7 @@ TEST_F(ScaleSlow, FilesComeAndGo_OnOneCpuAfterTheOther_TakeTheSameMemoryAgain) {
   const uint64_t kib_before = resident_kib(volume_.client(0).pid());
   for (const int cpu : {0, ::get_nprocs() - 1}) {
     std::jthread([&] {
-      cpu_set_t one;
-      CPU_ZERO(&one);
-      CPU_SET(cpu, &one);
-      static_cast<void>(::sched_setaffinity(0, sizeof one, &one));  // refused in a cpuset, where there are no rings
+      static_cast<void>(keep_to_cpu(cpu));  // refused in a cpuset, where there are no rings
       for_all("create", 0, kFiles, [&](const std::string& name) { return create_at(dir, name); });
     });
     for_all("unlink", 0, kFiles,

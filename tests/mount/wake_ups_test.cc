@@ -14,6 +14,7 @@
 
 #include "brick/base/clock.h"
 #include "fuse/limits.h"
+#include "tests/lib/cpus.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
 
@@ -66,14 +67,12 @@ TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
 
 // A worker that waits for a local brick's answer does so in poll(2). It has a connection for each CPU.
 TEST_F(WakeUps, WorkerWithARequest_HasItsOwnPolicy) {
-  cpu_set_t one;
-  CPU_ZERO(&one);
-  CPU_SET(::sched_getcpu(), &one);
+  const int cpu = ::sched_getcpu();
   const std::string tasks = "/proc/" + std::to_string(volume_.client(0).pid()) + "/task";
   for (int i = 0; i < 20; ++i) {  // in some of the rounds it was waiting idle before
     const auto ask = [&] {
       struct statvfs sizes;
-      EXPECT_EQ(::sched_setaffinity(0, sizeof one, &one), 0);
+      EXPECT_TRUE(keep_to_cpu(cpu));
       EXPECT_EQ(::statvfs(mount_.c_str(), &sizes), 0);
     };
     std::thread(ask).join();

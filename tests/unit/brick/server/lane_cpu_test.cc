@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "brick/server/limits.h"
+#include "tests/lib/cpus.h"
 #include "tests/unit/brick/server/running_brick.h"
 #include "tests/unit/brick/server/server_requests.h"
 
@@ -20,10 +21,7 @@ class LaneCpuTest : public testing::Test {
     ASSERT_EQ(::sched_getaffinity(0, sizeof all_, &all_), 0);
     if (CPU_COUNT(&all_) < 2) GTEST_SKIP() << "one CPU is every CPU";
     ASSERT_TRUE(client_->connect(20'000));
-    cpu_set_t one;
-    CPU_ZERO(&one);
-    CPU_SET(::sched_getcpu(), &one);
-    ASSERT_EQ(::sched_setaffinity(0, sizeof one, &one), 0);
+    ASSERT_TRUE(test::keep_to_cpu(::sched_getcpu()));
     open_ = must_create(*client_, "file");
   }
   void TearDown() override { EXPECT_EQ(::sched_setaffinity(0, sizeof all_, &all_), 0); }
