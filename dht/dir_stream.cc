@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "dht/known_entries.h"
+#include "dht/known_listings.h"
 #include "dht/look_ahead.h"
 #include "dht/volume_lookup.h"
 
@@ -37,6 +38,12 @@ uint64_t inode_of_name(const Id& dir, std::string_view name) {
 
 bool is_down(const Error& error) { return error.code == EHOSTDOWN; }
 
+// Otherwise a name may be on any brick, and have come there without a recall.
+bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir) {
+  const auto is_unclean = [&volume](uint16_t ordinal) { return volume.is_unclean(ordinal); };
+  return dir.record().epoch != 0 && std::ranges::none_of(volume.all_ordinals(), is_unclean);
+}
+
 // Whether being read changes the directory's time of last access, as bricks are mounted (relatime).
 bool is_access_due(const wire::Attr& attr) {
   constexpr int64_t kDay_s = 24 * 3600;
@@ -47,18 +54,17 @@ bool is_access_due(const wire::Attr& attr) {
 
 }  // namespace
 
-// The record comes from home each time a directory is read from its start, for another client may have let the set
-// grow; which takes back whatever home has granted of the directory.
+// The record is current while home's attributes are: another client that lets the set grow has them recalled.
 Result<void> DirStream::start(const Caller& caller) {
-  const auto told = dir_->attr_of(dir_->record().home);
-  const bool current = told && Grants::Delivery(volume_.grants).seconds(dir_->id(), {&told->grant, 1}) > 0;
-  auto record = current ? dir_->record() : volume_.fetch_record(dir_, caller);
+  auto record = volume_.known_attr(dir_, dir_->record().home) ? dir_->record() : volume_.fetch_record(dir_, caller);
   if (!record) return fail(record.error());
   record_ = *record;
   const auto has_layout = [this] { return volume_.map()->layout(record_.epoch) != nullptr; };
   if (!has_layout() && (!volume_.fetch_map(record_.home) || !has_layout())) return fail(EIO);  // no name would be shown
   // Who stands in for home may not have heard of those that have joined the set last.
   const bool is_set_known = record_.epoch != 0 && record_.role & wire::kRoleHome;
+  const auto home = volume_.known_attr(dir_, record_.home);  // before the set is read
+  set_grant_ = home ? home->grant : Grant{};
   order_ = is_set_known ? volume_.holders_of(dir_->record(), caller) : volume_.all_ordinals();
   std::sort(order_.begin(), order_.end());
   for (const uint16_t ordinal : dir_->postponed_bricks()) move_to_end(ordinal);
@@ -72,12 +78,14 @@ Result<void> DirStream::start(const Caller& caller) {
   return {};
 }
 
-// The first pages of all bricks make a listing whose end can be told: by any change of a name on any of them.
+// The first pages of all bricks make a listing whose end can be told: by any change of a name on any of them. Home's
+// counts from when the set was known: it may have grown before the page was asked for.
 void DirStream::note_first_page(const Page& page) {
   if (record_.epoch == 0) return;  // names may be put there by hand
+  const Grant& grant = page.grant.brick == record_.home ? set_grant_ : page.grant;
   for (const Grant& known : listing_.grants)
-    if (known.brick == page.grant.brick) return;  // asked once more
-  listing_.grants.push_back(page.grant);
+    if (known.brick == grant.brick) return;  // asked once more
+  listing_.grants.push_back(grant);
   if (listing_.grants.size() == order_.size()) dir_->note_listing(listing_);
 }
 
@@ -260,12 +268,19 @@ Result<DirStream::Step> DirStream::read_brick(size_t at, uint64_t position, uint
   }
 }
 
+bool DirStream::may_change_atime(uint16_t ordinal) const {
+  if (!leaves_trace(ordinal)) return false;
+  const auto known = volume_.known_attr(dir_, ordinal);
+  return !known || is_access_due(known->attr);
+}
+
 // With attributes no more than the reply has room for: an entry is smaller there than in the page.
 wire::ReaddirBody DirStream::page_request(uint16_t ordinal, uint64_t position, uint32_t size,
                                           uint32_t attr_room) const {
   if (attr_room != 0) size = std::min(size, std::clamp(attr_room, kAttrPageMin, kPageSize));
-  const uint32_t flags =
-      (attr_room != 0 ? wire::kReaddirAttr : 0) | (leaves_trace(ordinal) ? 0 : wire::kReaddirKeepAtime);
+  const uint32_t flags = (attr_room != 0 ? wire::kReaddirAttr : 0) |
+                         (leaves_trace(ordinal) ? 0 : wire::kReaddirKeepAtime) |
+                         (may_change_atime(ordinal) ? wire::kReaddirTellAfter : 0);
   // Names are not attributes: an older copy of the directory lists as well.
   return {{dir_->id(), 0, record_.epoch, 0}, position, size, flags};
 }
@@ -300,7 +315,11 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
   if (auto answer = take_next(wanted, position)) return accept(*answer, position);
   const bool ahead = caller.only_if_up && (attr_room == 0 || (at == 0 && position == 0));
   std::vector<uint16_t> ordinals = ahead ? ahead_of(at) : std::vector<uint16_t>();
-  ordinals.push_back(wanted);
+  const bool may_be_known = are_names_at_authorities(volume_, *dir_);
+  const auto is_known = [&](uint16_t ordinal) { return may_be_known && take_known(ordinal, attr_room, caller); };
+  std::erase_if(ordinals, is_known);
+  if (position != 0 || !is_known(wanted)) ordinals.push_back(wanted);
+  if (ordinals.empty()) return {};
   const auto make = [&](uint16_t ordinal) {
     return wire::Request(wire::Op::kReaddir, ordinal == wanted
                                                  ? page_request(ordinal, position, kPageSize, attr_room)
@@ -311,7 +330,45 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
     auto accepted = accept(answer, answer.ordinal == wanted ? position : 0);
     if (!accepted && answer.ordinal == wanted) result = accepted;  // the others are asked again in their turn
   }
-  return result;
+  if (!may_be_known || are_names_at_authorities(volume_, *dir_)) return result;
+  pages_.clear();  // one of the answers is the first to say that its brick is unclean
+  return fetch(at, position, attr_room, caller);
+}
+
+// Makes the brick's page of what it has listed before. False: it has to be asked.
+bool DirStream::take_known(uint16_t ordinal, uint32_t attr_room, const Caller& caller) {
+  auto part = volume_.known_listings->find(*dir_, ordinal);
+  if (!part) return false;
+  Page page{.end = part->told.position, .last = true, .grant = part->grant, .reply = {}, .entries = {}};
+  page.reply.data = page.reply.owned_data = std::move(part->page);
+  auto entries = parse_dirents(page.reply.data, part->told.count);
+  if (!entries || (attr_room != 0 && !are_known(ordinal, *entries))) return false;
+  page.entries = std::move(*entries);
+  if (may_change_atime(ordinal)) {  // by a read behind the last name, which costs the brick next to nothing
+    const wire::Request request(wire::Op::kReaddir, page_request(ordinal, page.end, kFirstPageMin, 0));
+    const auto reply = volume_.call(ordinal, request, caller);
+    const auto body = reply ? page_body(*reply) : fail(reply.error());
+    if (!body) return false;
+    note_access(*reply, body->after);
+  }
+  note_first_page(page);
+  pages_[ordinal] = std::move(page);
+  return true;
+}
+
+// Whether the files that a page would bring attributes of can be looked up without a request.
+bool DirStream::are_known(uint16_t ordinal, std::span<const DirentView> entries) const {
+  return std::ranges::all_of(entries, [&](const DirentView& entry) {
+    const bool is_file =
+        entry.header.kind == wire::EntryKind::kObject && entry.header.type != wire::ObjectType::kDirectory;
+    return !is_file || volume_.known_entries->find(dir_, entry.name) || volume_.hashed(record_, entry.name) != ordinal;
+  });
+}
+
+// The kernel asks for the directory's attributes after each listing.
+void DirStream::note_access(const wire::Reply& reply, const wire::DirAfter& after) {
+  if (after.id == dir_->id()) volume_.note_after(dir_, after, age_of(reply));
+  else if (may_change_atime(reply.asked_brick)) dir_->forget_attr(age_of(reply));
 }
 
 // Behind the page that has just come, if that one would have been of use had it been fetched ahead.
@@ -347,19 +404,18 @@ Result<void> DirStream::accept(Answer& answer, uint64_t position) {
     pages_[answer.ordinal] = std::move(page);
     return {};
   }
-  auto reply = answer.reply.body<wire::ReaddirReply>();
-  if (!reply) return fail(reply.error());
-  page.end = reply->position;
-  page.last = reply->end != 0;
+  const auto body = page_body(answer.reply);
+  if (!body) return fail(body.error());
+  page.end = body->page.position;
+  page.last = body->page.end != 0;
   page.grant = grant_of(answer.reply);
   if (position == 0) note_first_page(page);
-  if (const auto known = dir_->attr_of(answer.ordinal);
-      leaves_trace(answer.ordinal) && known && is_access_due(known->attr))
-    dir_->forget_attr(age_of(answer.reply));
+  note_access(answer.reply, body->after);
   page.reply = std::move(answer.reply);
-  auto entries = parse_dirents(page.reply.data, reply->count);
+  auto entries = parse_dirents(page.reply.data, body->page.count);
   if (!entries) return fail(entries.error());
   if (entries->empty() && !page.last) return fail(EPROTO);
+  if (position == 0) volume_.known_listings->note(*dir_, listing_.changes, body->page, *entries, page.grant);
   page.entries = std::move(*entries);
   pages_[answer.ordinal] = std::move(page);
   return {};
@@ -424,13 +480,11 @@ Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentVie
 bool Volume::is_listing_current(const NodePtr& dir) const {
   const Node::Listing listing = dir->listing();
   if (listing.grants.empty() || listing.changes != dir->changes.load() || dir->changing.load() != 0) return false;
+  if (listing.grants.size() < impl_->set_of(dir).size()) return false;  // this mount has let the set grow
   return Grants::Delivery(impl_->grants).seconds(dir->id(), listing.grants) > 0;
 }
 
-bool Volume::streams_share_cookies(const NodePtr& dir) const {
-  const auto is_unclean = [this](uint16_t ordinal) { return impl_->is_unclean(ordinal); };
-  return dir->record().epoch != 0 && std::ranges::none_of(impl_->all_ordinals(), is_unclean);
-}
+bool Volume::streams_share_cookies(const NodePtr& dir) const { return are_names_at_authorities(*impl_, *dir); }
 
 Result<std::shared_ptr<DirStream>> Volume::open_directory(const NodePtr& dir, const Caller&) {
   if (!dir->is_directory()) return fail(ENOTDIR);

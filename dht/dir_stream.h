@@ -53,14 +53,18 @@ class DirStream {
   Result<bool> take_dots(uint64_t& cookie, const Take& take) const;
   Result<Step> read_brick(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller, const Take& take);
   Result<void> fetch(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller);
+  bool take_known(uint16_t ordinal, uint32_t attr_room, const Caller& caller);
+  bool are_known(uint16_t ordinal, std::span<const DirentView> entries) const;
   std::optional<Answer> take_next(uint16_t ordinal, uint64_t position);
   Result<void> accept(Answer& answer, uint64_t position);
+  void note_access(const wire::Reply& reply, const wire::DirAfter& after);
   void fetch_next(uint16_t ordinal, uint32_t attr_room);
   wire::ReaddirBody page_request(uint16_t ordinal, uint64_t position, uint32_t size, uint32_t attr_room) const;
   uint32_t first_page_size(uint16_t ordinal) const;
   std::vector<uint16_t> ahead_of(size_t at) const;
   // Whether this brick notes the time of access. One is enough: the latest of all bricks' times counts.
   bool leaves_trace(uint16_t ordinal) const { return ordinal == record_.home; }
+  bool may_change_atime(uint16_t ordinal) const;  // by being read now
   Result<bool> list(uint16_t ordinal, const Page& page, const DirentView& entry, const Caller& caller,
                     ListedEntry& out);
   Result<bool> is_name(uint16_t ordinal, const DirentView& entry, const Caller& caller, ListedEntry& out);
@@ -75,6 +79,7 @@ class DirStream {
   const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_ = volume_.kept_page_bytes;
   std::mutex mutex_;
   wire::DirRecord record_{};        // guarded by mutex_, as all that follows
+  Grant set_grant_;                 // home's, by which order_ has the whole set
   std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started
   std::map<uint16_t, Page> pages_;  // at most one a brick
   std::optional<NextPage> next_;

@@ -24,12 +24,17 @@ class Merged {
     if (has_missed_times(member)) return;
     later(attr_.atime, attr_.atime_ns, member.attr.atime, member.attr.atime_ns);
     merge_mtime(member.attr);
-    later(attr_.ctime, attr_.ctime_ns, member.attr.ctime, member.attr.ctime_ns);
+    // Not its ctime, which voldfs changes too, behind answers and without a recall. What a user changes of a directory
+    // is a name, which sets mtime, or something at home.
+    if (!is_set_ahead(member.attr)) later(attr_.ctime, attr_.ctime_ns, member.attr.mtime, member.attr.mtime_ns);
   }
   // Home is down, its backup has answered, and this is what home has told last. A backup's own times are of no account.
   void add_home(const Node::BrickAttr& home) {
     if (home.attr.mode == 0) return;  // it has told nothing (Node::forget_attr)
-    if (!has_missed_times(home)) attr_.atime = attr_.mtime = attr_.ctime = INT64_MIN, is_ahead_ = true;
+    if (!has_missed_times(home)) {
+      attr_.atime = attr_.mtime = INT64_MIN, is_ahead_ = true;
+      attr_.ctime = home.attr.ctime, attr_.ctime_ns = home.attr.ctime_ns;
+    }
     add(home);
   }
   wire::Attr attr() const {
@@ -64,21 +69,27 @@ class Merged {
   bool is_ahead_;  // attr_'s time of modification
 };
 
-// What the brick has told of the directory, if that still holds.
-std::optional<Node::BrickAttr> known_attr(const Grants& grants, const NodePtr& dir, uint16_t brick) {
+}  // namespace
+
+std::optional<Node::BrickAttr> Volume::Impl::known_attr(const NodePtr& dir, uint16_t brick) const {
   auto known = dir->attr_of(brick);
   if (!known || boottime_ms() - known->told_ms > kAttrAgeMaxMs) return std::nullopt;
   if (Grants::Delivery(grants).seconds(dir->id(), {&known->grant, 1}) == 0) return std::nullopt;
   return known;
 }
 
-}  // namespace
+// While home's word holds, the record that came with it is taken for current, set and all. This comes without one, and
+// so only carries on what has held until now: after a recall another mount may have let the set grow.
+void Volume::Impl::note_after(const NodePtr& dir, const wire::DirAfter& after, Grant told) const {
+  if (told.brick == dir->record().home && !known_attr(dir, told.brick)) told.may_be_kept = false;
+  dir->note_attr({told, after.attr, after.subdirectories, after.times_change});
+}
 
 std::optional<Entry> Volume::Impl::known_directory(const NodePtr& dir) const {
   std::optional<Merged> merged;
   Entry entry;
   for (const uint16_t brick : set_of(dir)) {  // home first
-    const auto known = known_attr(grants, dir, brick);
+    const auto known = known_attr(dir, brick);
     if (!known) return std::nullopt;
     if (merged) merged->add(*known);
     else merged.emplace(known->attr, known->subdirectories, known->times_change);
@@ -101,7 +112,7 @@ Result<wire::Attr> Volume::Impl::merge_directory(const NodePtr& dir, const wire:
     if (const auto known = dir->attr_of(dir->record().home)) merged.add_home(*known);
   }
   std::erase_if(members, [&](uint16_t brick) {
-    const auto known = known_attr(grants, dir, brick);
+    const auto known = known_attr(dir, brick);
     if (!known) return false;
     merged.add(*known);
     grants_of_all.push_back(known->grant);

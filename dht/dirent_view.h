@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/wire/message.h"
 #include "brick/wire/ops.h"
 
 namespace voldfs::dht {
@@ -17,6 +18,12 @@ struct DirentView {
   wire::Handle handle{};  // header.with_attr
   std::string_view name;
 };
+
+// The body of a reply to kReaddir, whichever it has. `after.id` is none if the brick has not told that.
+inline Result<wire::ReaddirAfterReply> page_body(const wire::Reply& reply) {
+  if (auto both = reply.body<wire::ReaddirAfterReply>()) return both;
+  return reply.body<wire::ReaddirReply>().map([](const auto& page) { return wire::ReaddirAfterReply{page, {}}; });
+}
 
 // EPROTO: the page is not what ops.h says.
 inline Result<std::vector<DirentView>> parse_dirents(std::span<const std::byte> page, uint32_t count) {

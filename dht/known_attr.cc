@@ -40,6 +40,8 @@ void KnownAttr::forget(const Grant& since) {
   forget();
 }
 
+bool KnownAttr::is_newer_than(const Grant& told) const { return is_older(told, told_); }
+
 std::optional<wire::Attr> KnownAttr::get() const {
   if (!told_.may_be_kept || boottime_ms() - int64_t{told_s_} * 1000 > kAttrAgeMaxMs) return std::nullopt;
   wire::Attr attr{};

@@ -26,6 +26,7 @@ class KnownAttr {
   // Empty: the brick has to be asked. Otherwise true as long as grant() holds.
   std::optional<wire::Attr> get() const;
   const Grant& grant() const { return told_; }
+  bool is_newer_than(const Grant& told) const;
 
  private:
   Grant told_;  // `may_be_kept` is false if nothing is known but when it ended

@@ -22,8 +22,10 @@ void note_recent(Volume::Impl& volume, const NodePtr& dir, std::string_view name
 
 }  // namespace
 
-size_t KnownEntries::first_slot(const NodePtr& dir, std::string_view name) {
-  return XXH3_64bits_withSeed(name.data(), name.size(), IdHash{}(dir->id())) % (kSlots / kWays) * kWays;
+KnownEntries::Place::Place(const NodePtr& dir, std::string_view name) {
+  const uint64_t hash = XXH3_64bits_withSeed(name.data(), name.size(), IdHash{}(dir->id()));
+  first = hash % (kSlots / kWays) * kWays;
+  tag = hash & ~kNodeMask;
 }
 
 void KnownEntries::note_attr(const Entry& entry) {
@@ -43,10 +45,10 @@ void KnownEntries::note_made(const NodePtr& dir, std::string_view name, const En
 
 void KnownEntries::note_name(const NodePtr& dir, std::string_view name, const Entry& entry) {
   if (!entry.name_grant.may_be_kept || !entry.node->note_name_grant(*dir, name, entry.name_grant)) return;
-  const uint64_t node = IdHash{}(entry.node->id());
-  const size_t first = first_slot(dir, name);
-  size_t at = first + (node >> 32) % kWays;  // of whoever has it, if all are taken
-  for (size_t slot = first; slot < first + kWays; ++slot) {
+  const Place place(dir, name);
+  const uint64_t node = place.tag | NodeTable::hash_of(entry.node->id());
+  size_t at = place.first + (node >> 32) % kWays;  // of whoever has it, if all are taken
+  for (size_t slot = place.first; slot < place.first + kWays; ++slot) {
     const uint64_t other = slots_[slot].load(std::memory_order_relaxed);
     if (other == node || other == 0) at = slot;
     if (other == node) break;
@@ -57,19 +59,18 @@ void KnownEntries::note_name(const NodePtr& dir, std::string_view name, const En
 }
 
 void KnownEntries::forget(const NodePtr& dir, std::string_view name) {
-  const size_t first = first_slot(dir, name);
-  for (size_t slot = first; slot < first + kWays; ++slot)
-    if (const uint64_t node = slots_[slot].load(); node != 0)
-      if (const NodePtr known = volume_.nodes.find(NodeTable::ByHash{node})) known->note_name_grant(*dir, name, {});
+  const Place place(dir, name);
+  for (size_t slot = place.first; slot < place.first + kWays; ++slot)
+    if (place.is_of_name(slots_[slot].load())) slots_[slot].store(0);
 }
 
 NodePtr KnownEntries::node_at(const NodePtr& dir, std::string_view name, Grant& grant) const {
-  const size_t first = first_slot(dir, name);
+  const Place place(dir, name);
   NodePtr node;
   grant = {};
-  for (size_t slot = first; slot < first + kWays; ++slot) {
-    const uint64_t id = slots_[slot].load(std::memory_order_relaxed);
-    NodePtr named = id != 0 ? volume_.nodes.find(NodeTable::ByHash{id}) : nullptr;
+  for (size_t slot = place.first; slot < place.first + kWays; ++slot) {
+    const uint64_t held = slots_[slot].load();
+    NodePtr named = place.is_of_name(held) ? volume_.nodes.find(NodeTable::ByHash{held & kNodeMask}) : nullptr;
     const Grant told = named ? named->name_grant(*dir, name) : Grant{};
     // It may have led elsewhere before, of which the recall is still on its way.
     if (!told.may_be_kept || age(told) < age(grant)) continue;

@@ -36,10 +36,16 @@ class KnownEntries {
   NodePtr node_at(const NodePtr& dir, std::string_view name, Grant& grant) const;
 
  private:
-  // By a hash of the name, kWays slots for each, which hold hashes of nodes' ids; 0: free. 2 MiB: some 100,000 names
-  // lose one in a thousand.
+  // By a hash of the name, kWays slots for each; 0: free. 2 MiB: some 100,000 names lose one in a thousand. A slot has
+  // the hash of a node's id, and above it a tag of the name, so that the nodes of other names are not looked at.
   static constexpr size_t kWays = 8, kSlots = 1u << 18;
-  static size_t first_slot(const NodePtr& dir, std::string_view name);
+  static constexpr uint64_t kNodeMask = (uint64_t{1} << NodeTable::kHashBits) - 1;
+  struct Place {
+    Place(const NodePtr& dir, std::string_view name);
+    bool is_of_name(uint64_t slot) const { return slot != 0 && (slot & ~kNodeMask) == tag; }
+    size_t first;  // slot
+    uint64_t tag;
+  };
   void note_name(const NodePtr& dir, std::string_view name, const Entry& entry);
 
   Volume::Impl& volume_;

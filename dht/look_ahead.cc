@@ -4,6 +4,7 @@
 
 #include "dht/dirent_view.h"
 #include "dht/known_entries.h"
+#include "dht/known_listings.h"
 #include "dht/recent_names.h"
 
 namespace voldfs::dht {
@@ -146,6 +147,7 @@ bool LookAhead::is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView&
 
 bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller) {
   const OwnChangeWatch own_changes(volume_.nodes, *dir);
+  const uint64_t changes = dir->changes.load();
   caller.only_if_up = true;
   constexpr uint32_t kFlags = wire::kReaddirAttr | wire::kReaddirKeepAtime;
   const wire::ReaddirBody ask{{dir->id(), 0, dir->record().epoch, 0}, page.position, kPageSize, kFlags};
@@ -155,6 +157,7 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Cal
   const auto entries = told ? parse_dirents(reply->data, told->count) : fail(EPROTO);
   page.grant = grant_of(*reply);
   if (!entries || page.grant.sequence == 0) return false;
+  if (page.position == 0) volume_.known_listings->note(*dir, changes, *told, *entries, page.grant);
   page.position = told->position;
   page.last = told->end != 0 || entries->empty();
   dir->use_known_names([&](KnownNames& names) {

@@ -60,6 +60,8 @@ Result<wire::DirRecord> record_from(const NodePtr& dir, const Result<wire::Reply
   auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   dir->update_record(entry->dir);
+  if (entry->dir.role & wire::kRoleHome)
+    dir->note_attr({age_of(*reply), entry->attr, entry->dir.subdirectories, entry->dir.times_change});
   return entry->dir;
 }
 

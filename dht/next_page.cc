@@ -23,8 +23,8 @@ std::optional<wire::Reply> NextPage::take(uint16_t ordinal, uint64_t position) {
 }
 
 bool NextPage::is_current(const wire::Reply& reply) const {
-  const auto page = reply.body<wire::ReaddirReply>();
-  const auto entries = page ? parse_dirents(reply.data, page->count) : fail(EPROTO);
+  const auto body = page_body(reply);
+  const auto entries = body ? parse_dirents(reply.data, body->page.count) : fail(EPROTO);
   const Grant grant = grant_of(reply);
   if (!entries || !are_untouched(volume_, *entries, grant)) return false;
   // Only now: a file that had no node just then may have lost it since it was changed.

@@ -285,6 +285,27 @@ void Node::note_kept(double seconds, uint32_t mode) {
   }
 }
 
+namespace {
+
+constexpr uint16_t kNobody = 0, kSeveral = UINT16_MAX;
+
+uint16_t hash_of_thread(uint32_t thread) {
+  return thread == 0 ? kSeveral : static_cast<uint16_t>(1 + thread % (kSeveral - 1));
+}
+
+}  // namespace
+
+void Node::note_told_to(uint32_t thread) {
+  const uint16_t own = hash_of_thread(thread);
+  uint16_t before = kNobody;
+  if (!told_to_.compare_exchange_strong(before, own) && before != own) told_to_ = kSeveral;
+}
+
+bool Node::end_told_to_others(uint32_t thread) {
+  const uint16_t told = told_to_.exchange(kNobody);
+  return told == kSeveral || (told != kNobody && told != hash_of_thread(thread));
+}
+
 // Answers overtake each other: "none" may come behind this mount's own change.
 bool Node::is_newer_than_xattrs(const Grant& told) const {
   return age(told) > age(as_directory_ ? as_directory_->xattrs_changed : as_file_ ? as_file_->xattrs_changed : Grant{});
@@ -330,6 +351,8 @@ void Node::forget_attr(Grant since) {
 
 bool Node::knows_newer(std::span<const Grant> grants) const {
   std::lock_guard lock(mutex_);
+  if (!is_directory())
+    return std::ranges::any_of(grants, [&](const Grant& told) { return known_attr_.is_newer_than(told); });
   if (!as_directory_) return false;
   for (const BrickAttr& known : as_directory_->brick_attrs)
     for (const Grant& grant : grants)
@@ -362,7 +385,7 @@ NodePtr NodeTable::get(const Id& id, wire::ObjectType type) {
   return node;
 }
 
-NodePtr NodeTable::find(const Id& id) { return find_by(IdHash{}(id), id); }
+NodePtr NodeTable::find(const Id& id) { return find_by(hash_of(id), id); }
 NodePtr NodeTable::find(ByHash id) { return find_by(id.hash, id); }
 
 template <class Key>

@@ -86,10 +86,10 @@ class Node : public std::enable_shared_from_this<Node> {
   void forget_attrs();
   std::optional<BrickAttr> attr_of(uint16_t brick) const;
 
-  // Whether the kernel may keep an answer with these grants: nothing newer is known of the directory, and no change by
+  // Whether the kernel may keep an answer with these grants: nothing newer is known, and no change of the directory by
   // this mount is under way. (The kernel would take an answer that a change has overtaken for the newer one.)
   bool may_keep(std::span<const Grant> grants) const { return changing.load() == 0 && !knows_newer(grants); }
-  // Whether bricks have told something newer of the directory, the outcome of this mount's own changes included.
+  // Whether bricks have told something newer of the object, the outcome of this mount's own changes included.
   bool knows_newer(std::span<const Grant> grants) const;
 
   // Not for directories: the attributes of the last lookup or stat, true as long as the grant holds. Empty once this
@@ -146,6 +146,12 @@ class Node : public std::enable_shared_from_this<Node> {
   // Grants::between_deliveries().
   bool end_kept() { return kernel_ms() < kept_until_ms_.exchange(0, std::memory_order_acq_rel); }
 
+  // The kernel takes an answer in when the thread that has asked runs again, which may be long after. So call this
+  // before may_keep(), for each answer with attributes. `thread`: the application's; 0: not known.
+  void note_told_to(uint32_t thread);
+  // Whether another thread has been told since the last call.
+  bool end_told_to_others(uint32_t thread);
+
   // Directories: the grants of the last whole listing, and the value of `changes` at that time. The kernel may use the
   // listing that it has cached as long as all of these still hold.
   struct Listing {
@@ -178,13 +184,6 @@ class Node : public std::enable_shared_from_this<Node> {
   bool has_unsynced(uint16_t brick) const;
   void note_synced(uint16_t brick, uint64_t changes);  // `changes`: its value before the fsync was sent
 
-  std::atomic<uint32_t> lookups_asked = 0;  // lookups that cost a request since LookAhead last fetched the directory
-  std::atomic<uint8_t> fetches_unused = 0;  // of LookAhead, since an entry of one has last served a lookup
-  std::atomic<bool> fetched_ahead = false;  // LookAhead is fetching it now
-
-  // Directories: changes by this mount that have not been answered to the kernel yet (Changing).
-  std::atomic<uint16_t> changing = 0;
-
   // Files: a close(2) has begun; the kernel's RELEASE may still have to come.
   void note_close();
   bool was_closed_lately() const;
@@ -203,6 +202,13 @@ class Node : public std::enable_shared_from_this<Node> {
 
   // The kernel's lookup count; fuse/ alone uses it, under the NodeTable's shard lock.
   uint64_t kernel_lookups = 0;
+
+  std::atomic<uint16_t> lookups_asked = 0;  // lookups that cost a request since LookAhead last fetched the directory
+  std::atomic<uint8_t> fetches_unused = 0;  // of LookAhead, since an entry of one has last served a lookup
+  std::atomic<bool> fetched_ahead = false;  // LookAhead is fetching it now
+
+  // Directories: changes by this mount that have not been answered to the kernel yet (Changing).
+  std::atomic<uint16_t> changing = 0;
 
  private:
   // What most nodes do not need, made on first use: a mount knows very many files and has few of them open.
@@ -231,6 +237,7 @@ class Node : public std::enable_shared_from_this<Node> {
   bool is_newer_than_xattrs(const Grant& told) const;
 
   // Ordered so that there is little padding.
+  std::atomic<uint16_t> told_to_ = 0;  // a hash of the thread, or that there are several
   const Id id_;
   std::atomic<int64_t> kept_until_ms_ = 0, told_to_keep_ms_ = 0;
   std::atomic<uint32_t> closed_ms_ = 0;  // CLOCK_BOOTTIME, wraps around
@@ -269,7 +276,9 @@ class NodeTable {
  public:
   NodePtr get(const Id& id, wire::ObjectType type);  // finds or makes
   NodePtr find(const Id& id);                        // null: not known
-  // By IdHash of its id, for who keeps very many of them.
+  // By hash_of() its id, for who keeps very many of them. Of two nodes with one hash either may be found.
+  static constexpr int kHashBits = 48;
+  static size_t hash_of(const Id& id) { return IdHash{}(id) >> (64 - kHashBits); }
   struct ByHash {
     size_t hash;
   };
@@ -298,14 +307,14 @@ class NodeTable {
   };
   struct Hash {  // noexcept: so the map does not store it
     using is_transparent = void;
-    size_t operator()(const Id& id) const noexcept { return IdHash{}(id); }
+    size_t operator()(const Id& id) const noexcept { return hash_of(id); }
     size_t operator()(ByHash id) const noexcept { return id.hash; }
   };
   struct Equal {
     using is_transparent = void;
     bool operator()(const Id& one, const Id& other) const { return one == other; }
-    bool operator()(ByHash one, const Id& other) const { return one.hash == IdHash{}(other); }
-    bool operator()(const Id& one, ByHash other) const { return IdHash{}(one) == other.hash; }
+    bool operator()(ByHash one, const Id& other) const { return one.hash == hash_of(other); }
+    bool operator()(const Id& one, ByHash other) const { return hash_of(one) == other.hash; }
   };
   struct Shard {
     mutable std::mutex mutex;
@@ -314,8 +323,8 @@ class NodeTable {
   };
   template <class Key>
   NodePtr find_by(size_t hash, const Key& key);
-  Shard& shard(const Id& id) { return shards_[IdHash{}(id) % kShards]; }
-  const Shard& shard(const Id& id) const { return shards_[IdHash{}(id) % kShards]; }
+  Shard& shard(const Id& id) { return shards_[hash_of(id) % kShards]; }
+  const Shard& shard(const Id& id) const { return shards_[hash_of(id) % kShards]; }
   std::atomic<uint64_t> forgotten_ = 0;
   std::atomic<size_t> counted_ = 0;
   std::array<Shard, kShards> shards_;

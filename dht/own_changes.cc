@@ -30,6 +30,7 @@ std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Rep
     case wire::Op::kCreate:
     case wire::Op::kUnlink:
     case wire::Op::kLink:
+    case wire::Op::kTxnUnmark:
       if (const auto entry = reply.body<wire::EntryBody>()) return {entry->object.id};
       break;
     case wire::Op::kRename:
@@ -42,6 +43,20 @@ std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Rep
     default: break;
   }
   return {};
+}
+
+bool leaves_older_answers_valid(wire::Op op) {
+  switch (op) {
+    case wire::Op::kSetattr:
+    case wire::Op::kReadlink:
+    case wire::Op::kOpen:
+    case wire::Op::kCreate:
+    case wire::Op::kWrite:
+    case wire::Op::kCopyRange:
+    case wire::Op::kUnlink:
+    case wire::Op::kLink: return false;
+    default: return true;
+  }
 }
 
 }  // namespace voldfs::dht

@@ -13,6 +13,7 @@
 #include "dht/backup_copies.h"
 #include "dht/by_id.h"
 #include "dht/known_entries.h"
+#include "dht/known_listings.h"
 #include "dht/lock_waits.h"
 #include "dht/look_ahead.h"
 #include "dht/recent_names.h"
@@ -87,6 +88,7 @@ Volume::Impl::Impl(VolumeOptions options_in)
       client_options(std::make_shared<const client::ClientOptions>(options.client)),
       root(nodes.get(kRootId, wire::ObjectType::kDirectory)),
       backup_copies(std::make_unique<BackupCopies>(*this)),
+      known_listings(std::make_unique<KnownListings>(grants)),
       known_entries(std::make_unique<KnownEntries>(*this)),
       recent_names(std::make_unique<RecentNames>()),
       look_ahead(std::make_unique<LookAhead>(*this)) {}

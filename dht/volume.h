@@ -65,7 +65,7 @@ struct ListedEntry {
 };
 
 // A cache of the volume's answers, which drops them when a brick recalls them. Called on the threads that take the
-// bricks' notifications; must not block on anything but the kernel's own short locks.
+// bricks' notifications, and on those that change something; must not block on anything but the kernel's short locks.
 class Caches {
  public:
   virtual ~Caches() = default;

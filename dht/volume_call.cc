@@ -39,8 +39,8 @@ Result<wire::Reply> Volume::Impl::call(uint16_t ordinal, wire::Request request, 
     auto reply = brick->call(request, caller, refusal, data_into);
     wire::Reply& answer = reply ? *reply : *refusal;
     asking.note(answer);
-    note_answer(ordinal, answer);
-    note_own_changes(request, answer);
+    note_answer(ordinal, answer, caller.pid);
+    note_own_changes(request, answer, caller.pid);
     pass_on_map(ordinal, answer);
     if (reply || reply.error().code != wire::kMapOld) return reply;
     if (auto newer = fetch_map(ordinal); !newer) return fail(newer.error());
@@ -75,7 +75,7 @@ std::vector<Answer> Volume::Impl::ask(std::vector<uint16_t> ordinals, const Make
     answers[i].status = calls[i]->wait();
     answers[i].reply = std::move(calls[i]->reply());
     askings[i].note(answers[i].reply);
-    note_answer(ordinals[i], answers[i].reply);
+    note_answer(ordinals[i], answers[i].reply, caller.pid);
     calls[i].reset();  // its connection is somebody else's now
   }
   for (const Answer& answer : answers) pass_on_map(answer.ordinal, answer.reply);
@@ -88,28 +88,41 @@ std::vector<Answer> Volume::Impl::ask(std::vector<uint16_t> ordinals, const Make
   return answers;
 }
 
-void Volume::Impl::note_answer(uint16_t ordinal, const wire::Reply& reply) {
+void Volume::Impl::note_answer(uint16_t ordinal, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   const bool unclean = reply.header.flags & wire::kReplyFlagUnclean;
   if (is_unclean(ordinal) != unclean) unclean_[ordinal].store(unclean, std::memory_order_relaxed);
-  note_directories(reply);
+  note_directories(reply, thread);
+}
+
+// Another thread may have been answered before the change, and have its kernel take that in behind it, for as long as
+// the lease lasts. A change of names or of extended attributes does not prevent that (fs/fuse/dir.c, fuse_dir_changed,
+// fuse_update_ctime); an invalidation does. It costs a GETATTR, and so it is left out for who works alone.
+void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
+  Caches* const held = caches.load();
+  if (!held || !changed->end_told_to_others(thread)) return;
+  if (grants.between_deliveries([&] { return changed->may_be_kept(); })) held->drop_attributes(changed);
 }
 
 // Of files, which are changed by call() alone; directories follow. A request whose answer is lost needs nothing of
 // this: it is given up only when all that the brick has granted is void (brick/client/pending_call.cc).
-void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply) {
+void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   Grant when = age_of(reply);
   when.generation = grants.ask(when.brick).generation;  // sent before the brick restarted, it was carried out since
+  const auto op = static_cast<wire::Op>(request.header().op);
   for (const Id& id : files_changed_by(request, reply)) {
     const NodePtr node = id.is_none() ? nullptr : nodes.find(id);
-    if (node && !node->is_directory()) node->forget_file_attr(when);
+    if (!node || node->is_directory()) continue;
+    node->forget_file_attr(when);
+    // Of a rename that is taken back the kernel expects no change at all.
+    if (leaves_older_answers_valid(op)) outdate_answers(node, op == wire::Op::kTxnUnmark ? 0 : thread);
   }
 }
 
 // What directories look like after a change that this client has made. A remembered answer does not tell: then all is
 // asked again.
-void Volume::Impl::note_directories(const wire::Reply& reply) {
+void Volume::Impl::note_directories(const wire::Reply& reply, uint32_t thread) {
   if (reply.header.flags & wire::kReplyFlagReplayed) grants.dropped(reply.asked_brick);
   if (!(reply.header.flags & wire::kReplyFlagDirectories)) return;
   const Grant grant = age_of(reply);
@@ -123,7 +136,8 @@ void Volume::Impl::note_directories(const wire::Reply& reply) {
     node->note_change_at(reply.asked_brick);
     if (is_late) node->forget_attrs();
     else if (after.attr.mode == 0) node->forget_attr(grant);
-    else node->note_attr({grant, after.attr, after.subdirectories, after.times_change});
+    else note_after(node, after, grant);
+    outdate_answers(node, thread);
   }
 }
 

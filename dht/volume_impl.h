@@ -24,6 +24,7 @@ namespace voldfs::dht {
 
 class BackupCopies;
 class KnownEntries;
+class KnownListings;
 class LockWaits;
 class LookAhead;
 class RecentNames;
@@ -232,6 +233,10 @@ struct Volume::Impl {
   Result<Entry> stat_directory(const NodePtr& dir, const Caller& caller);
   // The same from what is cached; empty if a brick would have to be asked.
   std::optional<Entry> known_directory(const NodePtr& dir) const;
+  // What one brick has told of it, if that still holds.
+  std::optional<Node::BrickAttr> known_attr(const NodePtr& dir, uint16_t brick) const;
+  // Notes what a brick has told of it beside the answer to something else. `told`: age_of() that answer.
+  void note_after(const NodePtr& dir, const wire::DirAfter& after, Grant told) const;
 
   // --- Directories over bricks (materialize.cc, directory_attr.cc, volume_remove_dir.cc) ---
   // Adds the brick to the directory's set, at home and at the backup. Returns what the brick needs to make the
@@ -310,6 +315,7 @@ struct Volume::Impl {
   ToldLater<Id> finished_txns{
       {.together = 64, .waiting = 1024},
       [this](uint16_t authority, const std::vector<Id>& txns) { return tell_finished(authority, txns); }};
+  const std::unique_ptr<KnownListings> known_listings;
   // Caches of names, by the operation that they serve; forget_name() clears a name in all of them.
   const std::unique_ptr<KnownEntries> known_entries;  // lookups, from answers to lookups
   const std::unique_ptr<RecentNames> recent_names;    // a rename: what its two names led to
@@ -322,9 +328,11 @@ struct Volume::Impl {
   void heed_options(const VolumeMap& map);    // REQUIRES: mutex_
   bool ask_for_map(uint16_t ordinal);
   Result<void> fetch_root(uint16_t ordinal);
-  void note_answer(uint16_t ordinal, const wire::Reply& reply);
-  void note_own_changes(const wire::Request& request, const wire::Reply& reply);
-  void note_directories(const wire::Reply& reply);
+  // `thread`: the application's, for which the request was sent.
+  void note_answer(uint16_t ordinal, const wire::Reply& reply, uint32_t thread);
+  void note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread);
+  void note_directories(const wire::Reply& reply, uint32_t thread);
+  void outdate_answers(const NodePtr& changed, uint32_t thread);
   Result<void> stamp(uint16_t ordinal, wire::Request& request);  // before_request, map version
   client::Notifications notifications(uint16_t ordinal);
   void take_back(uint16_t ordinal, const wire::RecallBody& recall, bool by_other = false);

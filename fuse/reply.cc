@@ -60,7 +60,7 @@ Result<void> Request::reply_entry(const dht::Entry& entry) {
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, delivery));
+    set_validity(param, validity(mount_, entry, caller().pid, delivery));
     result = sent(fuse_reply_entry(finish(), &param));
   }
   if (!result) volume().nodes().forget(entry.node.get(), 1);
@@ -79,7 +79,8 @@ Result<void> Request::reply_negative(const dht::NodePtr& dir, const dht::Grant& 
 Result<void> Request::reply_attr(const dht::Entry& entry) {
   const struct stat attributes = to_stat(entry.node->id(), entry.attr);
   const dht::Grants::Delivery delivery(volume().grants());
-  return sent(fuse_reply_attr(finish(), &attributes, validity(mount_, entry, delivery).attr_s));
+  const Validity valid = validity(mount_, entry, caller().pid, delivery);
+  return sent(fuse_reply_attr(finish(), &attributes, valid.attr_s));
 }
 
 Result<void> Request::reply_open(const fuse_file_info& info, std::unique_ptr<FileHandle> handle) {
@@ -110,7 +111,7 @@ Result<void> Request::reply_create(const dht::Entry& entry, const fuse_file_info
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, delivery));
+    set_validity(param, validity(mount_, entry, who.pid, delivery));
     result = sent(fuse_reply_create(finish(), &param, &out));
   }
   if (result) {
@@ -136,7 +137,7 @@ Result<void> Request::reply_directory(DirectoryHandle& handle, std::span<std::by
   {
     const dht::Grants::Delivery delivery(volume().grants());
     for (const Looked& each : looked) {
-      const Validity valid = validity(mount_, each.entry, delivery);
+      const Validity valid = validity(mount_, each.entry, caller().pid, delivery);
       const protocol::EntryValidity out{whole(valid.name_s), whole(valid.attr_s), rest(valid.name_s),
                                         rest(valid.attr_s)};
       std::memcpy(page.data() + each.offset + protocol::kEntryValidityOffset, &out, sizeof out);

@@ -100,15 +100,15 @@ fuse_ino_t node_number(const Mount& mount, const dht::Node& node) {
   return &node == mount.root.get() ? FUSE_ROOT_ID : reinterpret_cast<fuse_ino_t>(&node);
 }
 
-Validity validity(const Mount& mount, const dht::Entry& entry, const dht::Grants::Delivery& delivery) {
+Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery) {
   const MountBehaviour& fixed = mount.behaviour;
+  entry.node->note_told_to(thread);
   const auto attr_s = [&] {
-    if (entry.node->is_directory() && !entry.node->may_keep(entry.attr_grants)) return 0.0;
     const dht::Node& node = *entry.node;
     if (const auto pages = node.kernel_pages();
         pages && !pages->tell(delivery, node.id(), node.is_open(), entry.attr, entry.attr_grants))
       return 0.0;
-    return delivery.seconds(entry.node->id(), entry.attr_grants);
+    return node.may_keep(entry.attr_grants) ? delivery.seconds(node.id(), entry.attr_grants) : 0.0;
   };
   Validity valid{delivery.seconds(entry.directory, {&entry.name_grant, 1}), attr_s()};
   // A name that led to the inode makes the kernel trust the owner that it knows (fs/attr.c, setattr_prepare), also when

@@ -107,10 +107,11 @@ class Request {
 // The number by which the kernel knows a node. 1 is the mount's root.
 fuse_ino_t node_number(const Mount& mount, const dht::Node& node);
 // For how many seconds the kernel may keep what it is about to be given. Hold `delivery` until the kernel has it.
+// `thread`: the application's that has asked.
 struct Validity {
   double name_s, attr_s;
 };
-Validity validity(const Mount& mount, const dht::Entry& entry, const dht::Grants::Delivery& delivery);
+Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery);
 
 // What stat(2) says of it.
 struct stat to_stat(const Id& id, const wire::Attr& attr);

@@ -231,7 +231,7 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
   const dht::Grants::Delivery delivery(mount_.volume->grants());
   protocol::StatxOut attributes;
   if (found) {
-    attributes = to_statx(*found, validity(mount_, *found, delivery).attr_s);
+    attributes = to_statx(*found, validity(mount_, *found, header.pid, delivery).attr_s);
     parts[1] = {&attributes, sizeof attributes};
     out.len += sizeof attributes;
   } else {

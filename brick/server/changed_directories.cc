@@ -3,7 +3,6 @@
 #include <cstring>
 
 #include "brick/store/attr.h"
-#include "brick/store/directories.h"
 
 namespace voldfs::server {
 namespace {
@@ -36,6 +35,13 @@ void append(const wire::DirAfter& after, wire::ReplyBuilder& reply) {
 
 }  // namespace
 
+std::optional<wire::DirAfter> look_at(const store::Directory& directory) {
+  const auto attr = store::get_attr(directory.fd());
+  if (!attr) return std::nullopt;
+  const wire::DirRecord record = directory.record();
+  return wire::DirAfter{directory.id(), *attr, record.subdirectories, record.times_change};
+}
+
 void tell_directories(store::Store& store, const wire::RequestView& request, std::span<const LeaseItem> changed,
                       wire::ReplyBuilder& reply, std::vector<LeaseItem>& told) {
   if (request.op() == wire::Op::kSetGrow) return tell_grown(store, reply, told);  // its payload is something else
@@ -43,16 +49,9 @@ void tell_directories(store::Store& store, const wire::RequestView& request, std
   for (const LeaseItem& item : changed) {
     if (!(item.what & kLeaseEntries) && !may_be_files) continue;
     const auto directory = store.directories().cached(item.object);
-    const auto attr = directory ? store::get_attr(directory->fd()) : fail(ENOENT);
-    wire::DirAfter after{item.object, {}, 0, 0};
-    if (attr) {
-      const wire::DirRecord record = directory->record();
-      after = {item.object, *attr, record.subdirectories, record.times_change};
-      told.push_back({item.object, kLeaseAttr});
-    } else if (may_be_files) {
-      continue;
-    }
-    append(after, reply);
+    const auto after = directory ? look_at(*directory) : std::nullopt;
+    if (after) told.push_back({item.object, kLeaseAttr});
+    if (after || !may_be_files) append(after.value_or(wire::DirAfter{item.object, {}, 0, 0}), reply);
   }
 }
 

@@ -1,13 +1,18 @@
 #pragma once
 
+#include <optional>
 #include <span>
 #include <vector>
 
 #include "brick/server/lease_table.h"
+#include "brick/store/directories.h"
 #include "brick/store/store.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::server {
+
+// What the directory looks like now. Empty: it cannot be read.
+std::optional<wire::DirAfter> look_at(const store::Directory& directory);
 
 // Appends to the reply what the directories among `changed` look like now (wire::DirAfter), and to `told` that it does:
 // the client's kernel asks for a directory's attributes after each change of its names, and this answers it beforehand.

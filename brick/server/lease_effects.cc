@@ -93,6 +93,7 @@ void tell_page(const wire::RequestView& request, wire::ReplyBuilder& reply, cons
   std::byte* page = reply.data.empty() ? reply.data_room.data() : reply.data.data();
   const size_t size = reply.data.empty() ? reply.header.data_size : reply.data.size();
   telling.items.add(directory_of(request), kLeaseEntries);
+  telling.items.attr(body_of<wire::ReaddirAfterReply>(reply).after.id);
   wire::DirentHeader entry;
   for (size_t at = 0; at + sizeof entry <= size; at += entry.size) {
     std::memcpy(&entry, page + at, sizeof entry);
@@ -170,8 +171,8 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     case Op::kMkdir:
     case Op::kStubMake:
     case Op::kTxnMark:
-    case Op::kTxnUnmark:
     case Op::kTxnLeave: items.all(directory_of(request)); break;
+    case Op::kTxnUnmark:
     case Op::kUnlink:
       items.all(directory_of(request));
       items.attr(body_of<wire::EntryBody>(reply).object.id);

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "brick/server/changed_directories.h"
 #include "brick/server/ops_object.h"
 #include "brick/store/credentials.h"
 #include "brick/store/name_lock.h"
@@ -185,7 +186,9 @@ Result<void> op_readdir(Call& call) {
                                    (body->flags & wire::kReaddirCopies) != 0};
   auto page = store::read_page(call.store, **dir, request, call.reply.data_room);
   if (!page) return fail(page.error());
-  call.reply.set_body(page->reply);
+  const auto after = body->flags & wire::kReaddirTellAfter ? look_at(**dir) : std::nullopt;
+  if (after) call.reply.set_body(wire::ReaddirAfterReply{page->reply, *after});
+  else call.reply.set_body(page->reply);
   call.reply.header.data_size = static_cast<uint32_t>(page->size);
   return {};
 }

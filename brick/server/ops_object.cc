@@ -20,13 +20,6 @@ namespace voldfs::server {
 
 namespace {
 
-Result<void> answer_entry(Call& call, const store::Object& object) {
-  auto entry = store::entry_of(call.store, object);
-  if (!entry) return fail(entry.error());
-  call.reply.set_body(*entry);
-  return {};
-}
-
 Result<store::Object> find(Call& call, const wire::ObjectRef& ref, uint32_t open) {
   return store::find_object(call.store, call.session_id, ref, open, O_RDONLY);
 }
@@ -87,6 +80,15 @@ void note_attribute_change(Call& call, const store::Object& object, uint64_t cha
   call.note.write(intent);
 }
 
+Result<void> answer_changed(Call& call, const store::Object& object, const Result<store::Counted>& done) {
+  if (!done) return fail(done.error());
+  auto entry = store::entry_of(call.store, object);
+  if (!entry) return fail(entry.error());
+  if (*done) entry->dir = **done;
+  call.reply.set_body(*entry);
+  return {};
+}
+
 Result<void> op_setattr(Call& call) {
   auto body = call.request.as<wire::SetattrBody>();
   if (!body) return fail(body.error());
@@ -94,8 +96,7 @@ Result<void> op_setattr(Call& call) {
   if (!object) return fail(object.error());
   const auto caller = store::Credentials::of(call.request.header);
   note_attribute_change(call, *object, body->change);
-  if (auto done = store::set_attr(call.store, *object, *body, caller); !done) return done;
-  return answer_entry(call, *object);
+  return answer_changed(call, *object, store::set_attr(call.store, *object, *body, caller));
 }
 
 Result<void> op_readlink(Call& call) {
@@ -190,8 +191,7 @@ Result<void> op_flags_set(Call& call) {
   auto object = find(call, body->object, body->open);
   if (!object) return fail(object.error());
   note_attribute_change(call, *object, body->change);
-  if (auto done = store::set_flags(call.store, *object, body->attr_flags, body->change); !done) return done;
-  return answer_entry(call, *object);
+  return answer_changed(call, *object, store::set_flags(call.store, *object, body->attr_flags, body->change));
 }
 
 Result<void> op_statfs(Call& call) {

@@ -2,6 +2,7 @@
 
 #include "brick/server/operation.h"
 #include "brick/store/object.h"
+#include "brick/store/object_attr.h"
 
 // Operations on objects by id, handle or open number, their data and extended attributes aside.
 namespace voldfs::server {
@@ -23,5 +24,7 @@ Result<void> op_statfs(Call& call);
 // it has made it. Killed in between, it would differ from copies that have the same count, for ever if the client has
 // died too: by this note it counts at its next start.
 void note_attribute_change(Call& call, const store::Object& object, uint64_t change);
+// Answers such a change with the object's entry, or fails as it has.
+Result<void> answer_changed(Call& call, const store::Object& object, const Result<store::Counted>& done);
 
 }  // namespace voldfs::server

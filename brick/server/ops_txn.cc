@@ -120,7 +120,12 @@ Result<void> op_txn_unmark(Call& call) {
   if (!body) return fail(body.error());
   auto dir = enter(call, body->dir, true);
   if (!dir) return fail(dir.error());
-  return store::unmark_leaving(call.store, *dir, std::string(call.request.name), *body);
+  const auto object = store::unmark_leaving(call.store, *dir, std::string(call.request.name), *body);
+  if (!object) return fail(object.error());
+  wire::EntryBody entry{};
+  entry.object.id = *object;
+  call.reply.set_body(entry);
+  return {};
 }
 
 Result<void> op_txn_leave(Call& call) {

@@ -45,13 +45,6 @@ std::function<void()> note_xattr(Call& call, const wire::XattrBody& body) {
   };
 }
 
-Result<void> answer_entry(Call& call, const store::Object& object) {
-  auto entry = store::entry_of(call.store, object);
-  if (!entry) return fail(entry.error());
-  call.reply.set_body(*entry);
-  return {};
-}
-
 }  // namespace
 
 Result<void> op_getxattr(Call& call) {
@@ -83,10 +76,9 @@ Result<void> op_setxattr(Call& call) {
   const store::XattrChange change{body->change, static_cast<int>(body->flags & (XATTR_CREATE | XATTR_REPLACE)),
                                   (body->flags & wire::kXattrClearSetgid) != 0};
   if (!(body->flags & XATTR_CREATE)) note_attribute_change(call, *object, body->change);
-  if (auto done = store::set_user_xattr(call.store, *object, *name, call.request.data, change, note_xattr(call, *body));
-      !done)
-    return done;
-  return answer_entry(call, *object);
+  const auto done =
+      store::set_user_xattr(call.store, *object, *name, call.request.data, change, note_xattr(call, *body));
+  return answer_changed(call, *object, done);
 }
 
 Result<void> op_listxattr(Call& call) {
@@ -114,9 +106,8 @@ Result<void> op_removexattr(Call& call) {
   if (!name) return fail(name.error());
   auto object = find(call, *body);
   if (!object) return fail(object.error());
-  if (auto done = store::remove_user_xattr(call.store, *object, *name, body->change, note_xattr(call, *body)); !done)
-    return done;
-  return answer_entry(call, *object);
+  const auto done = store::remove_user_xattr(call.store, *object, *name, body->change, note_xattr(call, *body));
+  return answer_changed(call, *object, done);
 }
 
 }  // namespace voldfs::server

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "brick/store/credentials.h"
+#include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/names_create.h"
 #include "brick/store/record.h"

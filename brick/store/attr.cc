@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 
+#include "brick/store/keep_times.h"
 #include "brick/wire/statx.h"
 
 namespace voldfs::store {
@@ -13,9 +14,12 @@ namespace {
 
 Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
   struct statx s;
-  if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
-    return fail_errno();
-  return wire::to_attr(s);
+  for (;;) {
+    const uint64_t ended = KeepTimes::ended();
+    if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
+      return fail_errno();
+    if (KeepTimes::correct(s, ended)) return wire::to_attr(s);
+  }
 }
 
 }  // namespace

@@ -48,7 +48,7 @@ class Directory {
   // The number of names that lead to directories and whose authority this brick is.
   Result<void> count_subdirectory(int difference);
 
-  // Held shared by operations that add or change names in this directory, exclusively by what ends it (removal) or
+  // Held shared by what adds or changes names in this directory or sets its times, exclusively by what ends it or
   // moves its times back (EntriesGuard; name_lock.h has the order).
   FairSharedMutex& entries() { return entries_; }
 

@@ -10,6 +10,7 @@
 #include "brick/store/backups.h"
 #include "brick/store/directory_move.h"
 #include "brick/store/directory_remove.h"
+#include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/settled_txns.h"

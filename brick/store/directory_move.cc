@@ -9,6 +9,7 @@
 
 #include "brick/store/credentials.h"
 #include "brick/store/directory_remove.h"
+#include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/names_create.h"

@@ -12,6 +12,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/store/credentials.h"
+#include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/record.h"

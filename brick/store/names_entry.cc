@@ -209,18 +209,6 @@ Result<void> check_entry(const wire::EntryBody& entry, const Id& expected) {
   return {};
 }
 
-KeepTimes::KeepTimes(int dir) : dir_(dir) {
-  struct stat stat;
-  known_ = dir >= 0 && fstat(dir, &stat) == 0;
-  if (known_) mtime_ = stat.st_mtim;
-}
-
-KeepTimes::~KeepTimes() {
-  if (!known_) return;
-  const timespec times[2] = {{0, UTIME_OMIT}, mtime_};
-  if (futimens(dir_, times) != 0) spdlog::warn("directory_times_changed error={}", errno);
-}
-
 std::string parked_name(const wire::EntryBody& entry, const Id& dir, const std::string& name) {
   if (entry.kind == wire::EntryKind::kObject && !entry.object.id.is_none()) return entry.object.id.hex();
   return (dir.hex() + '.' + name).substr(0, kFileNameMax);

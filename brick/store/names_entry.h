@@ -89,21 +89,6 @@ bool is_mere_copy(const wire::EntryBody& entry);
 // Refuses an entry that takes part in a transaction (kLeaving) or is not what the request expects (kOtherId).
 Result<void> check_entry(const wire::EntryBody& entry, const Id& expected);
 
-// Restores a directory's times after an operation of voldfs itself. The directory's entries() is held exclusively, so
-// that no user's change is undone. -1: does nothing.
-class KeepTimes {
- public:
-  explicit KeepTimes(int dir);
-  ~KeepTimes();
-  KeepTimes(const KeepTimes&) = delete;
-  KeepTimes& operator=(const KeepTimes&) = delete;
-
- private:
-  const int dir_;
-  timespec mtime_{};
-  bool known_ = false;
-};
-
 // Takes DIR/NAME out of the tree, into .voldfs/parked (FORMAT.md), whatever it is. Handles and index still lead to it.
 Result<void> park(Store& store, int dir, const std::string& name, const std::string& parked_name);
 // The same before there is a store: `parked` is .voldfs/parked.

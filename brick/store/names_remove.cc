@@ -6,6 +6,7 @@
 
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
+#include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/naming_txns.h"

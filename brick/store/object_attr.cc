@@ -95,29 +95,30 @@ Result<void> apply_attr(const Object& object, const wire::SetattrBody& body, con
 // client that hears of no end of it sends it again. A copy that has missed a change before this one has to hear of that
 // first, but for the last `grown`.
 template <class Apply>
-Result<void> counted(Store& store, const Object& object, uint64_t change, Apply apply, bool times = false,
-                     uint32_t grown = 0) {
-  if (!object.directory()) return apply();
+Result<Counted> counted(Store& store, const Object& object, uint64_t change, Apply apply, bool times = false,
+                        uint32_t grown = 0) {
+  if (!object.directory()) return apply().map([] { return Counted(); });
   Directory& directory = *object.directory();
+  EntriesGuard entries{{times ? object.directory() : nullptr}};  // or KeepTimes would put the old ones back
   auto lock = store.name_locks().object(directory.id());
   const wire::DirRecord record = directory.record();
   const bool counts = change == 0;
   if (counts && !(record.role & wire::kRoleHome)) return fail(EINVAL);
-  if (!counts && change < record.change) return {};  // overtaken by a newer one
+  if (!counts && change < record.change) return Counted();  // overtaken by a newer one
   if (!counts && change > record.change + 1 + grown) return fail(wire::kDirBehind);
-  if (auto done = apply(); !done) return done;
+  if (auto done = apply(); !done) return fail(done.error());
   auto updated = directory.update([&](wire::DirRecord& now) -> Result<void> {
     now.change = counts ? next_change(store, now) : std::max(now.change, change);
     if (times) now.times_change = static_cast<uint32_t>(now.change);
     return {};
   });
   if (!updated) return fail(updated.error());
-  return {};
+  return Counted(*updated);
 }
 
 }  // namespace
 
-Result<void> set_attr(Store& store, const Object& object, const wire::SetattrBody& body, const Credentials& caller) {
+Result<Counted> set_attr(Store& store, const Object& object, const wire::SetattrBody& body, const Credentials& caller) {
   return counted(
       store, object, body.change, [&] { return apply_attr(object, body, caller); }, (body.valid & wire::kSetTimes) != 0,
       body.grown);
@@ -182,9 +183,9 @@ Result<bool> has_xattr(const Object& object, const std::string& name) {
 
 }  // namespace
 
-Result<void> set_user_xattr(Store& store, const Object& object, const std::string& name,
-                            std::span<const std::byte> value, const XattrChange& change,
-                            const std::function<void()>& before) {
+Result<Counted> set_user_xattr(Store& store, const Object& object, const std::string& name,
+                               std::span<const std::byte> value, const XattrChange& change,
+                               const std::function<void()>& before) {
   if (is_internal_xattr(name)) return fail(EPERM);
   RootScope root;
   auto lock = lock_file(store, object);
@@ -203,8 +204,8 @@ Result<void> set_user_xattr(Store& store, const Object& object, const std::strin
   });
 }
 
-Result<void> remove_user_xattr(Store& store, const Object& object, const std::string& name, uint64_t change,
-                               const std::function<void()>& before) {
+Result<Counted> remove_user_xattr(Store& store, const Object& object, const std::string& name, uint64_t change,
+                                  const std::function<void()>& before) {
   if (is_internal_xattr(name)) return fail(EPERM);
   RootScope root;
   auto lock = lock_file(store, object);
@@ -236,7 +237,7 @@ Result<uint32_t> get_flags(const Object& object) {
   return static_cast<uint32_t>(flags);
 }
 
-Result<void> set_flags(Store& store, const Object& object, uint32_t flags, uint64_t change) {
+Result<Counted> set_flags(Store& store, const Object& object, uint32_t flags, uint64_t change) {
   auto have = get_flags(object);
   if (!have) return fail(have.error());
   // A brick itself changes the directories that it has: what lies below comes and goes, and so does what it notes of

@@ -351,15 +351,15 @@ Result<wire::EntryBody> mark_leaving(Store& store, const DirectoryPtr& dir, cons
   return entry;
 }
 
-Result<void> unmark_leaving(Store& store, const DirectoryPtr& dir, const std::string& name,
-                            const wire::MarkBody& body) {
-  if (auto named = check_known_name(*dir, name); !named) return named;
+Result<Id> unmark_leaving(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::MarkBody& body) {
+  if (auto named = check_known_name(*dir, name); !named) return fail(named.error());
   auto lock = store.name_locks().name(dir->id(), name);
   auto mark = read_leaving_at(dir->fd(), name.c_str(), dir->id());
-  if (!mark && mark.error().code == ENOENT) return {};
+  if (!mark && mark.error().code == ENOENT) return Id{};
   if (!mark) return fail(mark.error());
-  if (!*mark || (*mark)->txn != body.txn) return {};
-  return remove_xattr_at(dir->fd(), name.c_str(), kXattrLeaving);
+  if (!*mark || (*mark)->txn != body.txn) return Id{};
+  if (auto removed = remove_xattr_at(dir->fd(), name.c_str(), kXattrLeaving); !removed) return fail(removed.error());
+  return get_id_at(dir->fd(), name.c_str()).value_or(Id{});
 }
 
 Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::MarkBody& body,

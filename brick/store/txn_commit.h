@@ -31,7 +31,8 @@ Result<void> finish_txn(Store& store, const Id& txn);
 // At the old name's authority. EBUSY: the file is marked already, by `other`, for another of its names.
 Result<wire::EntryBody> mark_leaving(Store& store, const DirectoryPtr& dir, const std::string& name,
                                      const wire::MarkBody& body, wire::EntryBody& met, Leaving& other);
-Result<void> unmark_leaving(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::MarkBody& body);
+// Returns the object whose mark it was, and whose ctime has changed; none: there was no mark, or a stub had it.
+Result<Id> unmark_leaving(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::MarkBody& body);
 // Removes the old name: deletes its stub, or parks the object that still lies there, until kSettle or kDirUpdate brings
 // it to its new path.
 Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::MarkBody& body,

@@ -82,7 +82,7 @@ enum class Op : uint16_t {
   kTxnStatus = 99,    // TxnRef -> TxnRecord; name, name2
   kTxnFinish = 100,   // TxnRef: everything is cleaned up, the record goes
   kTxnMark = 101,     // MarkBody; name; at the old name's authority: the name is leaving
-  kTxnUnmark = 102,   // MarkBody; name; after an abort
+  kTxnUnmark = 102,   // MarkBody; name; after an abort -> EntryBody: the id of the object that had the mark
   kTxnLeave = 103,    // MarkBody; name; after a commit: the old name's entry goes
   kTxnList = 104,     // data: nothing, or the Id to go on behind -> data: records with their names (WIRE.md)
   kVolumeLock = 105,  // VolumeLockBody; at the root's home: serializes renames of directories between parents
@@ -227,6 +227,8 @@ inline constexpr uint32_t kReaddirAttr = 1;       // with attributes and handles
 inline constexpr uint32_t kReaddirKeepAtime = 2;  // not on behalf of an application: leaves the access time alone
 // Instead: directories that something lies in or below here, and whose name another brick is to tell of.
 inline constexpr uint32_t kReaddirCopies = 4;
+// The reply is a ReaddirAfterReply, for reading may change the time of access. An older brick ignores it.
+inline constexpr uint32_t kReaddirTellAfter = 8;
 struct ReaddirBody {
   DirRef dir;
   uint64_t position;  // 0: from the start; otherwise a position of an earlier page, 53 bits
@@ -241,6 +243,11 @@ struct ReaddirReply {
   uint8_t reserved[3];
 };
 static_assert(sizeof(ReaddirReply) == 16);
+struct ReaddirAfterReply {
+  ReaddirReply page;
+  DirAfter after;  // the directory, when the page has been read
+};
+static_assert(sizeof(ReaddirAfterReply) == 136);
 struct DirentHeader {  // then EntryBody's attr and handle if size says so, then the name, then zeros to 8
   uint64_t position;   // just behind this entry
   uint16_t size;       // of the whole record, a multiple of 8

@@ -5,12 +5,21 @@
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
+#include <cstring>
+#include <mutex>
+#include <set>
 #include <string>
+#include <thread>
+#include <vector>
 
+#include "dht/backup_copies.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/steps.h"
 
-// What a stat shows of a directory that lies on several bricks, while one of them is away and after it is back.
+// What a stat shows of a directory that lies on several bricks, while one of them is away and after it is back, and
+// while two mounts change it.
 namespace voldfs::test {
 namespace {
 
@@ -183,6 +192,75 @@ TEST_F(RootAttrFault, HomesHasSetgidAndDefaultAcl_NewFilesOfAllBricksHaveThem) {
     const std::string file = cluster_.brick_path(ordinal) / name;
     EXPECT_EQ(::getxattr(file.c_str(), "system.posix_acl_access", nullptr, 0), static_cast<ssize_t>(sizeof kAcl));
   }
+}
+
+// Two mounts at one directory, which is at home on brick 1.
+class ContendedAttr : public testing::Test {
+ protected:
+  Cluster cluster_{Cluster::Options{}};
+  TreeMount mount_{cluster_}, other_{cluster_};
+  const std::string name_ = cluster_.name_at(1, mount_.root);
+  const dht::NodePtr dir_ = mount_.directory(mount_.root, name_),
+                     others_ = other_.volume->lookup(other_.root, name_, kRoot)->node;
+};
+
+// Copies take changes in the order of their numbers, and so end up with what home has.
+TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {
+  constexpr size_t kChanges = 1000, kThreads = 6;
+  mount_.volume->impl().backup_copies->tell_all();
+  std::mutex mutex;
+  std::set<uint64_t> numbers;
+  for (TreeMount* mount : {&mount_, &other_})
+    mount->volume->impl().before_request = [&](uint16_t brick, const wire::Request& request) {
+      if (brick == 2 && request.header().op == static_cast<uint16_t>(wire::Op::kSetattr)) {
+        wire::SetattrBody body;
+        std::memcpy(&body, request.body().data(), sizeof body);
+        std::lock_guard lock(mutex);
+        numbers.insert(body.change);
+      }
+      return Result<void>();
+    };
+  std::vector<std::jthread> threads;
+  for (uint32_t i = 0; i < kThreads; ++i)
+    threads.emplace_back([i, &volume = *(i % 2 ? mount_ : other_).volume, dir = i % 2 ? dir_ : others_] {
+      wire::Attr attr{};
+      attr.mode = 0700 + i;
+      for (size_t n = 0; n < kChanges; ++n)
+        EXPECT_EQ(code(volume.setattr(dir, nullptr, attr, wire::kSetMode, kRoot)), 0);
+    });
+  threads.clear();
+  for (TreeMount* mount : {&mount_, &other_}) mount->volume->impl().before_request = nullptr;
+  EXPECT_EQ(numbers.size(), kChanges * kThreads);
+}
+
+// The first file of a subdirectory on a brick brings a copy of that into the directory there.
+TEST_F(ContendedAttr, TimesSetWhileCopiesAreMadeInIt_AreWhatWasSet) {
+  std::vector<dht::NodePtr> below;
+  for (int i = 0; i < 500; ++i)
+    below.push_back(other_.directory(others_, cluster_.name_at(2, others_, std::to_string(i) + "-")));
+  std::atomic<bool> is_done = false;
+  const std::jthread maker([&] {
+    for (const dht::NodePtr& dir : below) other_.file(dir, cluster_.name_at(1, dir));
+    is_done = true;
+  });
+  for (wire::Attr attr{}; !is_done;) {
+    ++attr.mtime;
+    ASSERT_EQ(mount_.volume->setattr(dir_, nullptr, attr, wire::kSetMtime, kRoot).value().attr.mtime, attr.mtime);
+  }
+}
+
+// What voldfs does to a member's copy is no change that a user has made.
+TEST_F(ContendedAttr, CopyIsMadeInItOnAMember_CtimeStays) {
+  other_.file(others_, cluster_.name_at(2, others_));
+  const dht::NodePtr below = other_.directory(others_, cluster_.name_at(1, others_, "below"));
+  const auto ctime = [this] {
+    TreeMount fresh(cluster_);
+    const wire::Attr attr = fresh.volume->lookup(fresh.root, name_, kRoot).value().attr;
+    return std::pair(attr.ctime, attr.ctime_ns);
+  };
+  const auto before = ctime();
+  other_.file(below, cluster_.name_at(2, below));
+  EXPECT_EQ(ctime(), before);
 }
 
 INSTANTIATE_TEST_SUITE_P(Away, DirectoryAttrFault, testing::Range<uint16_t>(1, 4), testing::PrintToStringParamName());

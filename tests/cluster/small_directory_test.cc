@@ -78,7 +78,7 @@ TEST_P(SmallDirectory, RoundTrips_AreThoseOfTwoBricks) {
       for (size_t i = 0; i < kFiles / bricks.size(); ++i)
         make(mount_, dir, cluster_.name_at(brick, dir, "more" + std::to_string(i) + "-"));
   });
-  expect_rounds(mount_, "ls", 2, [&] { EXPECT_EQ(list(mount_, dir, 0), 2 * kFiles); });
+  expect_rounds(mount_, "ls", 1, [&] { EXPECT_EQ(list(mount_, dir, 0), 2 * kFiles); });
   mount_.volume->impl().backup_copies->tell_all();  // or the backup may be hearing of the directory right then
   expect_rounds(mount_, "chmod", 2, [&] {
     wire::Attr attr{};
@@ -89,7 +89,7 @@ TEST_P(SmallDirectory, RoundTrips_AreThoseOfTwoBricks) {
   TreeMount other(cluster_);
   dht::NodePtr others;
   expect_rounds(other, "another's lookup", 2, [&] { others = other.volume->lookup(other.root, "dir", kRoot)->node; });
-  expect_rounds(other, "another's ls -l", 2, [&] { EXPECT_EQ(list(other, others, 32u << 10), 2 * kFiles); });
+  expect_rounds(other, "another's ls -l", 1, [&] { EXPECT_EQ(list(other, others, 32u << 10), 2 * kFiles); });
   expect_rounds(other, "another's create", kFiles, [&] {
     for (size_t i = 0; i < kFiles; ++i)
       other.file(others, cluster_.name_at(bricks[i % bricks.size()], dir, "other" + std::to_string(i) + "-"));

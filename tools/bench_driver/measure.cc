@@ -1,5 +1,7 @@
 #include "tools/bench_driver/measure.h"
 
+#include <sched.h>
+
 #include <algorithm>
 #include <atomic>
 #include <barrier>
@@ -49,13 +51,27 @@ uint32_t nanoseconds(Clock::duration time) {
   return static_cast<uint32_t>(std::min<int64_t>(count, std::numeric_limits<uint32_t>::max()));
 }
 
-Done work(const Workload& workload, Worker& worker, double seconds, std::barrier<>& start) {
+// Threads that are woken together start on one CPU, and the shortest rows are over before the scheduler has spread
+// them. So the `number`th one waits on a CPU of its turn, and is free again from the start on.
+void wait_on_own_cpu(size_t number, std::barrier<>& start) {
+  cpu_set_t all, one;
+  check(::sched_getaffinity(0, sizeof all, &all) == 0, "read", "the CPU affinity");
+  CPU_ZERO(&one);
+  number %= static_cast<size_t>(CPU_COUNT(&all));
+  for (int cpu = 0; CPU_COUNT(&one) == 0; ++cpu)
+    if (CPU_ISSET(cpu, &all) && number-- == 0) CPU_SET(cpu, &one);
+  check(::sched_setaffinity(0, sizeof one, &one) == 0, "set", "the CPU affinity");
+  start.arrive_and_wait();
+  check(::sched_setaffinity(0, sizeof all, &all) == 0, "set", "the CPU affinity");
+}
+
+Done work(const Workload& workload, Worker& worker, double seconds, const std::function<void()>& await_start) {
   const auto limit = std::chrono::duration<double>(seconds);
   const uint64_t count = workload.count(worker);
   const uint64_t at_least = workload.parts.empty() ? 1 : kStepsForParts;
   Done done;
   done.latencies_ns.reserve(std::min<uint64_t>(count, 1 << 20));
-  start.arrive_and_wait();
+  await_start();
   done.begin = done.end = Clock::now();
   for (uint64_t step = 0; step < count && (step < at_least || done.end - done.begin < limit); ++step) {
     workload.step(worker, step);
@@ -111,7 +127,8 @@ std::vector<Measured> measure(const Workload& workload, const Workers& workers, 
   const Clock::time_point begin = Clock::now();
   auto cpu_before = cpu_seconds();
   for (size_t t = 0; t < workers.size(); ++t) {
-    threads.emplace_back([&, t] { done[t] = work(workload, *workers[t], options.seconds, start); });
+    const auto await_start = [&, t] { workers.size() == 1 ? start.arrive_and_wait() : wait_on_own_cpu(t, start); };
+    threads.emplace_back([&, t, await_start] { done[t] = work(workload, *workers[t], options.seconds, await_start); });
   }
   for (std::thread& thread : threads) thread.join();
   const double cpu_s = cpu_seconds_since(std::move(cpu_before));
