@@ -52,6 +52,11 @@ Result<Export> fetch_export(Volume::Impl& volume, const NodePtr& dir, const Call
   return export_from(dir, *reply);
 }
 
+// `told`: the reply's body, with the brick's record.
+void note_attr_from(const NodePtr& dir, const wire::Reply& reply, const wire::EntryBody& told) {
+  dir->note_attr({age_of(reply), told.attr, told.dir.subdirectories, told.dir.times_change});
+}
+
 Result<wire::DirRecord> record_from(const NodePtr& dir, const Result<wire::Reply>& reply) {
   if (!reply) {
     const int code = reply.error().code;
@@ -60,8 +65,7 @@ Result<wire::DirRecord> record_from(const NodePtr& dir, const Result<wire::Reply
   auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   dir->update_record(entry->dir);
-  if (entry->dir.role & wire::kRoleHome)
-    dir->note_attr({age_of(*reply), entry->attr, entry->dir.subdirectories, entry->dir.times_change});
+  if (entry->dir.role & wire::kRoleHome) note_attr_from(dir, *reply, *entry);
   return entry->dir;
 }
 
@@ -92,7 +96,7 @@ Result<void> tell_backup(Volume::Impl& volume, const NodePtr& dir, const wire::E
     return is_away || is_gone(told.error()) ? Result<void>{} : fail(told.error());
   }
   const auto member = told->body<wire::EntryBody>();
-  if (member) dir->note_attr({age_of(*told), member->attr, member->dir.subdirectories, member->dir.times_change});
+  if (member) note_attr_from(dir, *told, *member);
   return member ? Result<void>{} : fail(member.error());
 }
 
@@ -116,7 +120,7 @@ Result<wire::Reply> grow_set(Volume::Impl& volume, const NodePtr& dir, uint16_t 
   auto home = reply->body<wire::EntryBody>();
   if (!home) return fail(home.error());
   dir->update_record(home->dir);
-  dir->note_attr({age_of(*reply), home->attr, home->dir.subdirectories, home->dir.times_change});
+  note_attr_from(dir, *reply, *home);
   if (!has_xattrs(*reply)) home->attr.flags |= wire::kAttrNoXattrs;
   if (auto told = tell_backup(volume, dir, *home, name_at_home(*reply), ordinal, caller); !told)
     return fail(told.error());

@@ -359,6 +359,7 @@ Result<Id> unmark_leaving(Store& store, const DirectoryPtr& dir, const std::stri
   if (!mark) return fail(mark.error());
   if (!*mark || (*mark)->txn != body.txn) return Id{};
   if (auto removed = remove_xattr_at(dir->fd(), name.c_str(), kXattrLeaving); !removed) return fail(removed.error());
+  // A stub has no id. Nor is one that cannot be read a failure: the mark has gone, and only a ctime is not recalled.
   return get_id_at(dir->fd(), name.c_str()).value_or(Id{});
 }
 
