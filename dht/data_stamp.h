@@ -30,11 +30,6 @@ struct DataStamp {
     return known && other.known && size == other.size && mtime == other.mtime && mtime_ns == other.mtime_ns &&
            ctime == other.ctime && ctime_ns == other.ctime_ns;
   }
-  // Whether the two look the same to the kernel, which drops a file's pages when these change (fs/fuse/inode.c,
-  // fuse_change_attributes).
-  bool has_same_data_as(const DataStamp& other) const {
-    return size == other.size && mtime == other.mtime && mtime_ns == other.mtime_ns;
-  }
 
  private:
   // Younger changes may be followed by one with the same time stamp: file systems before Linux 6.13 count it in

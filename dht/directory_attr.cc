@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "brick/wire/statx.h"
 #include "dht/adoption.h"
 #include "dht/by_id.h"
 #include "dht/volume_impl.h"
@@ -46,11 +47,7 @@ class Merged {
  private:
   // A user has set the times since: its own say nothing.
   bool has_missed_times(const Node::BrickAttr& member) const { return member.times_change < times_change_; }
-  // Only a user can set a time of modification ahead of the change that it came with, and he sets it on all bricks.
-  static bool is_set_ahead(const wire::Attr& attr) {
-    return std::tie(attr.ctime, attr.ctime_ns) < std::tie(attr.mtime, attr.mtime_ns);
-  }
-  // So where it is not ahead any more the directory has been changed since, and that counts, though it is the earlier
+  // Where it is not ahead any more the directory has been changed since, and that counts, though it is the earlier
   // one.
   void merge_mtime(const wire::Attr& member) {
     const bool is_ahead = is_set_ahead(member);

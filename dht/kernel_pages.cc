@@ -14,50 +14,71 @@ DataStamp stamp_of(const Grants::Delivery& delivery, const Id& file, const wire:
 
 }  // namespace
 
-bool KernelPages::hides_a_change(const Grants::Delivery& delivery, const Id& file, const DataStamp& now) const {
-  if (!last_told_.has_same_data_as(now) || (last_told_.old_enough && last_told_.is_as(now))) return false;
-  return delivery.seconds(file, {&last_told_.grant, 1}) == 0;
+KernelPages::KernelPages(const wire::Attr& as_opened, const Grant& grant, const Grant& verified)
+    : size_(as_opened), dropped_(DataStamp::of(as_opened, grant)) {
+  verified_.grant = verified;
 }
 
-bool KernelPages::make_old(const Grants::Delivery& delivery, const Id& file, wire::Attr& attr,
-                           std::span<const Grant> grants) {
-  constexpr uint32_t kStep = 1'000, kSecond = 1'000'000'000;
-  const int64_t now = boottime_ms();
+// No page is read before the open that it is read by has returned.
+bool KernelPages::is_first_open_done() const {
   std::lock_guard lock(mutex_);
-  const bool is_pinned = attr.flags & wire::kAttrPinned;
-  if (is_pinned || hides_a_change(delivery, file, stamp_of(delivery, file, attr, grants)))
-    old_until_ms_ = now + kSettleMs;
-  if (now >= old_until_ms_) return false;
-  attr.mtime_ns = (attr.mtime_ns + 1 + times_told_++ % kStep) % kSecond;
+  return verified_.known || reading_.load() > 0 || last_read_ms_.load() >= 0;
+}
+
+// What holds goes on under its own grant: the new one may come behind a change of which the recall is on its way.
+bool KernelPages::are_as_new_as(const Grants::Delivery& delivery, const Id& file, const DataStamp& now) {
+  const Grant before = dropped_.grant;
+  const bool holds = delivery.seconds(file, {&before, 1}) > 0;
+  if (!holds && !(dropped_.old_enough && dropped_.is_as(now))) return false;
+  if (now.grant.may_be_kept) dropped_ = now;
+  if (holds) dropped_.grant = before;
   return true;
+}
+
+// The recall of an append may still be on its way. The last page has zeros where the file goes on now.
+void KernelPages::note_told(const wire::Attr& attr) {
+  if (size_.note_told(attr)) dropped_ = {};
+}
+
+KernelPages::BeforeRead KernelPages::before_read(const Grants::Delivery& delivery, const Id& file, wire::Attr& attr,
+                                                 std::span<const Grant> grants, bool may_wait) {
+  constexpr uint32_t kStep = 1'000, kSecond = 1'000'000'000;
+  std::lock_guard lock(mutex_);
+  note_told(attr);
+  const bool is_pinned = attr.flags & wire::kAttrPinned;
+  if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) return BeforeRead::kNothing;
+  if (may_wait && !size_.needs_answers())
+    return size_.is_exact() || attr.size == 0 ? BeforeRead::kDrop : BeforeRead::kDropAndExtend;
+  attr.mtime_ns = (attr.mtime_ns + 1 + times_told_++ % kStep) % kSecond;
+  return BeforeRead::kOtherTime;
+}
+
+void KernelPages::note_dropped(const DataStamp& now) {
+  std::lock_guard lock(mutex_);
+  dropped_ = now;
+}
+
+void KernelPages::note_reader() {
+  std::lock_guard lock(mutex_);
+  has_reader_ = true;
 }
 
 bool KernelPages::tell(const Grants::Delivery& delivery, const Id& file, bool is_open, const wire::Attr& attr,
                        std::span<const Grant> grants) {
-  DataStamp stamp = stamp_of(delivery, file, attr, grants);
-  const Grant grant = stamp.grant;
+  const DataStamp stamp = stamp_of(delivery, file, attr, grants);
   const int64_t now = boottime_ms();
   std::lock_guard lock(mutex_);
   is_new_ = false;
-  if (is_open && hides_a_change(delivery, file, stamp)) return false;  // the next read is to ask
-  // What holds goes on under its own grant: the new one may come behind a change of which the recall is on its way.
-  if (delivery.seconds(file, {&last_told_.grant, 1}) > 0) stamp.grant = last_told_.grant;
-  last_told_ = stamp;
-  if (grant.sequence == 0) return false;
-  if (delivery.seconds(file, {&told_, 1}) == 0) told_ = grant, settled_ms_ = now + kSettleMs;
+  note_told(attr);
+  if (!stamp.grant.may_be_kept) return false;
+  if (delivery.seconds(file, {&told_, 1}) == 0) told_ = stamp.grant, settled_ms_ = now + kKernelSettleMs;
+  if (is_open && !are_as_new_as(delivery, file, stamp) && has_reader_) return false;  // the next read is to ask
   return now >= settled_ms_;
-}
-
-void KernelPages::take_in(const Grants::Delivery& delivery, const Id& file, const wire::Attr& attr) {
-  std::lock_guard lock(mutex_);
-  const bool holds = delivery.seconds(file, {&last_told_.grant, 1}) > 0;
-  last_told_ = DataStamp::of(attr, holds ? last_told_.grant : Grant{});
-  last_told_.old_enough &= holds;
 }
 
 void KernelPages::begin(const Grant& grant) {
   std::lock_guard lock(mutex_);
-  if (is_new_) told_ = verified_.grant = grant;
+  if (is_new_) told_ = verified_.grant = dropped_.grant = grant;
   is_new_ = false;
 }
 
@@ -94,7 +115,7 @@ Grant KernelPages::verified_by() const {
 void KernelPages::note_verified(const DataStamp& now) {
   std::lock_guard lock(mutex_);
   is_new_ = false;
-  verified_ = now;
+  verified_ = dropped_ = now;
 }
 
 }  // namespace voldfs::dht

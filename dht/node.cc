@@ -229,11 +229,11 @@ std::vector<Grant> Node::grants_of_missing(std::string_view name) const {
                                                      : std::vector<Grant>();
 }
 
-bool Node::make_kernel_pages(const DataStamp& as_opened) {
+bool Node::make_kernel_pages(const wire::Attr& as_opened, const Grant& grant) {
   std::lock_guard guard(mutex_);
   std::shared_ptr<KernelPages>& pages = as_file().kernel_pages;
   if (pages) return false;
-  pages = std::make_shared<KernelPages>(as_opened, data_stamp_.is_known() ? Grant{} : data_stamp_.grant());
+  pages = std::make_shared<KernelPages>(as_opened, grant, data_stamp_.is_known() ? Grant{} : data_stamp_.grant());
   has_kernel_pages_.store(true, std::memory_order_release);
   return true;
 }
@@ -273,16 +273,11 @@ bool Node::was_closed_lately() const {
   return static_cast<uint32_t>(boottime_ms()) - closed_ms < kCloseTakesMs;
 }
 
-// The kernel counts from when it looks at the answer.
 void Node::note_kept(double seconds, uint32_t mode) {
-  constexpr int64_t kLateMs = 1'000;
   if (seconds <= 0) return;
   if (mode & (S_ISUID | S_ISGID)) kept_set_id_.store(true, std::memory_order_release);
-  const int64_t now_ms = kernel_ms(), until_ms = now_ms + static_cast<int64_t>(seconds * 1000) + kLateMs;
-  told_to_keep_ms_.store(now_ms, std::memory_order_release);
-  int64_t before = kept_until_ms_.load(std::memory_order_relaxed);
-  while (before < until_ms && !kept_until_ms_.compare_exchange_weak(before, until_ms, std::memory_order_acq_rel)) {
-  }
+  told_to_keep_ms_.store(kernel_ms(), std::memory_order_release);
+  is_kept_.store(true, std::memory_order_release);
 }
 
 namespace {

@@ -130,7 +130,7 @@ class Node : public std::enable_shared_from_this<Node> {
     std::lock_guard guard(mutex_);
     return as_file_ ? as_file_->kernel_pages : nullptr;
   }
-  bool make_kernel_pages(const DataStamp& as_opened);  // false: they are there
+  bool make_kernel_pages(const wire::Attr& as_opened, const Grant& grant);  // false: they are there
 
   // The clock by which the kernel counts how long it may keep an answer; it stands still while the host is suspended.
   static int64_t kernel_ms() { return monotonic_us() / 1'000; }
@@ -139,12 +139,18 @@ class Node : public std::enable_shared_from_this<Node> {
   int64_t told_to_keep_ms() const {
     return told_to_keep_ms_.load(std::memory_order_acquire);
   }  // when that was last, by kernel_ms()
-  bool may_be_kept() const { return kernel_ms() < kept_until_ms_.load(std::memory_order_acquire); }
+  // Not by the clock: the kernel counts from when it takes an answer in, which may be any time later.
+  bool may_be_kept() const { return is_kept_.load(std::memory_order_acquire); }
+  // Call when the kernel asks for the ACL. It keeps the answer until the attributes are invalidated.
+  void note_acl_kept() { is_acl_kept_.store(true, std::memory_order_release); }
   // Whether the kernel may have kept a mode with set-id bits. Resets that: call right before the mode is invalidated.
   bool end_kept_set_id() { return kept_set_id_.exchange(false, std::memory_order_acq_rel); }
-  // Whether the kernel may still keep the attributes. Resets that: call right before they are invalidated. REQUIRES:
-  // Grants::between_deliveries().
-  bool end_kept() { return kernel_ms() < kept_until_ms_.exchange(0, std::memory_order_acq_rel); }
+  // Whether the kernel may still keep the attributes, or, `with_acl`, the ACL. Resets that: call right before they are
+  // invalidated. REQUIRES: Grants::between_deliveries().
+  bool end_kept(bool with_acl) {
+    const bool had_acl = with_acl && is_acl_kept_.exchange(false, std::memory_order_acq_rel);
+    return is_kept_.exchange(false, std::memory_order_acq_rel) || had_acl;
+  }
 
   // The kernel takes an answer in when the thread that has asked runs again, which may be long after. So call this
   // before may_keep(), for each answer with attributes. `thread`: the application's; 0: not known.
@@ -239,10 +245,10 @@ class Node : public std::enable_shared_from_this<Node> {
   // Ordered so that there is little padding.
   std::atomic<uint16_t> told_to_ = 0;  // a hash of the thread, or that there are several
   const Id id_;
-  std::atomic<int64_t> kept_until_ms_ = 0, told_to_keep_ms_ = 0;
+  std::atomic<int64_t> told_to_keep_ms_ = 0;
   std::atomic<uint32_t> closed_ms_ = 0;  // CLOCK_BOOTTIME, wraps around
   const wire::ObjectType type_;
-  std::atomic<bool> kept_set_id_ = false, has_kernel_pages_ = false;
+  std::atomic<bool> is_kept_ = false, is_acl_kept_ = false, kept_set_id_ = false, has_kernel_pages_ = false;
 
   mutable SmallMutex mutex_;  // guards all below
   bool is_name_durable_ = false;

@@ -45,17 +45,21 @@ std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Rep
   return {};
 }
 
-bool leaves_older_answers_valid(wire::Op op) {
-  switch (op) {
+KernelsView kernels_view_after(const wire::Request& request) {
+  switch (static_cast<wire::Op>(request.header().op)) {
     case wire::Op::kSetattr:
     case wire::Op::kReadlink:
     case wire::Op::kOpen:
     case wire::Op::kCreate:
     case wire::Op::kWrite:
     case wire::Op::kCopyRange:
-    case wire::Op::kUnlink:
-    case wire::Op::kLink: return false;
-    default: return true;
+    case wire::Op::kLink: return KernelsView::kNew;
+    case wire::Op::kFlagsSet:
+    case wire::Op::kTxnUnmark: return KernelsView::kUnchanged;
+    case wire::Op::kUnlink:  // perhaps of another file than the kernel has looked up; with an id, perhaps a cleanup
+      return id_at(request, offsetof(wire::UnlinkBody, expected)).is_none() ? KernelsView::kAsksAgain
+                                                                            : KernelsView::kUnchanged;
+    default: return KernelsView::kAsksAgain;
   }
 }
 

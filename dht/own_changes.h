@@ -10,8 +10,12 @@ namespace voldfs::dht {
 // What they tell others is in brick/server/lease_effects.cc; this also has changes of the time of last access.
 std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Reply& reply);
 
-// Whether the kernel, behind such a change of a file, still takes in what was answered before it. It does not where it
-// gets or works out the new attributes itself (fs/fuse: attr_version).
-bool leaves_older_answers_valid(wire::Op op);
+// What the kernel makes of a file's attributes behind such a change.
+enum class KernelsView {
+  kNew,        // it gets or works out the new ones itself, and ignores older answers (fs/fuse: attr_version)
+  kAsksAgain,  // but still takes in what was answered before
+  kUnchanged,  // it expects no change of this file
+};
+KernelsView kernels_view_after(const wire::Request& request);
 
 }  // namespace voldfs::dht

@@ -248,11 +248,11 @@ void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, b
   const bool names = recall.what & (wire::kRecallEntry | wire::kRecallEntries);
   if (names || (by_other && node && node->is_directory())) held->drop_names(recall.object);
   if (names && delivered_pages.wait(recall.object)) held->drop_names(recall.object);
-  if (!node || !(recall.what & (wire::kRecallAttr | wire::kRecallData) || node->is_directory())) return;
+  if (!node) return;
   held->drop_open(node);
   // What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it
   // a size that is told nowhere else (kernel_pages.h).
-  const bool may_be_kept = grants.between_deliveries([&node] { return node->end_kept(); });
+  const bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(names); });
   if (may_be_kept || node->is_directory()) held->drop_attributes(node);
 }
 

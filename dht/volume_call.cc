@@ -108,16 +108,23 @@ void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
 // this: it is given up only when all that the brick has granted is void (brick/client/pending_call.cc).
 void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
-  Grant when = age_of(reply);
-  when.generation = grants.ask(when.brick).generation;  // sent before the brick restarted, it was carried out since
-  const auto op = static_cast<wire::Op>(request.header().op);
+  const Grant when = age_of_change(reply);
+  const KernelsView view = kernels_view_after(request);
   for (const Id& id : files_changed_by(request, reply)) {
     const NodePtr node = id.is_none() ? nullptr : nodes.find(id);
     if (!node || node->is_directory()) continue;
-    node->forget_file_attr(when);
-    // Of a rename that is taken back the kernel expects no change at all.
-    if (leaves_older_answers_valid(op)) outdate_answers(node, op == wire::Op::kTxnUnmark ? 0 : thread);
+    // Another brick has changed a name of it, and its numbers do not order the answers of the file's.
+    if (node->location().brick == when.brick) node->forget_file_attr(when);
+    if (view != KernelsView::kNew) outdate_answers(node, view == KernelsView::kUnchanged ? 0 : thread);
   }
+}
+
+// Sent before the brick restarted, it was carried out since; unless the answer was remembered, and then all that is
+// older is void anyway.
+Grant Volume::Impl::age_of_change(const wire::Reply& reply) const {
+  Grant when = age_of(reply);
+  if (!(reply.header.flags & wire::kReplyFlagReplayed)) when.generation = grants.ask(when.brick).generation;
+  return when;
 }
 
 // What directories look like after a change that this client has made. A remembered answer does not tell: then all is
@@ -134,8 +141,7 @@ void Volume::Impl::note_directories(const wire::Reply& reply, uint32_t thread) {
     const NodePtr node = nodes.find(after.id);
     if (!node || !node->is_directory()) continue;
     node->note_change_at(reply.asked_brick);
-    if (is_late) node->forget_attrs();
-    else if (after.attr.mode == 0) node->forget_attr(grant);
+    if (is_late || after.attr.mode == 0) node->forget_attr(age_of_change(reply));
     else note_after(node, after, grant);
     outdate_answers(node, thread);
   }

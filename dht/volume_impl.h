@@ -328,6 +328,8 @@ struct Volume::Impl {
   void heed_options(const VolumeMap& map);    // REQUIRES: mutex_
   bool ask_for_map(uint16_t ordinal);
   Result<void> fetch_root(uint16_t ordinal);
+  // The place among the brick's answers of one to a change of this mount's.
+  Grant age_of_change(const wire::Reply& reply) const;
   // `thread`: the application's, for which the request was sent.
   void note_answer(uint16_t ordinal, const wire::Reply& reply, uint32_t thread);
   void note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread);

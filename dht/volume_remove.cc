@@ -40,6 +40,7 @@ Result<void> unlink_stubbed(Volume::Impl& volume, const NodePtr& dir, std::strin
   }
   auto there = object_behind(volume, dir, name, found, caller);
   if (!there && there.error().code != ESTALE) return fail(there.error());
+  if (there && (there->attr.flags & wire::kAttrProtected)) return fail(EPERM);
   auto stub = volume.call_name(
       dir, name, IfAbsent::kNoEntry,
       [&](const wire::DirRef& ref) { return unlink_request(ref, name, found.object.id, wire::kUnlinkStub); }, caller);

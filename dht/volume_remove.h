@@ -19,7 +19,9 @@ Result<void> finish_removal(Volume::Impl& volume, const NodePtr& victim, const N
 // that does not exist.
 void drop_backup(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn);
 // Undoes begin_removal(). Success also if there is nothing to cancel.
-Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& txn, const Caller& caller);
+// `gone`: copies that it has removed, whose times of modification are to live on.
+Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& txn, const Caller& caller,
+                            std::span<const wire::DirAfter> gone = {});
 
 // Parks what lies in a brick's copy of the directory without a name that leads to it. ENOTEMPTY: there are names.
 Result<void> park_orphans(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, const Caller& caller);

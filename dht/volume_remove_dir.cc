@@ -33,8 +33,9 @@ std::vector<uint16_t> copies_of(Volume::Impl& volume, const wire::DirRecord& rec
 }
 
 // To all of the set at once. ENOTEMPTY of one wins over everything else. The backup's copy, when it is not in the set,
-// holds no name and may be down.
-Result<void> ask_members(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn, const Caller& caller) {
+// holds no name and may be down. `gone`: what those of the set looked like last that had none either.
+Result<void> ask_members(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn, const Caller& caller,
+                         std::vector<wire::DirAfter>& gone) {
   const auto make = [&](uint16_t) { return removal_request(wire::RemovePhase::kMember, {}, {}, record.id, txn); };
   std::vector<uint16_t> members = copies_of(volume, record, caller);
   const bool may_have_names = volume.is_unclean(record.home) && !volume.is_away(record.backup);
@@ -42,6 +43,9 @@ Result<void> ask_members(Volume::Impl& volume, const wire::DirRecord& record, co
   if (backup_alone) std::erase(members, record.backup);
   Result<void> result;
   for (const Answer& answer : volume.ask(members, make, caller)) {
+    const auto last = answer.reply.body<wire::EntryBody>();
+    if (answer.status && last && last->attr.mode != 0 && record.set.has(answer.ordinal))
+      gone.push_back({record.id, last->attr, 0, last->dir.times_change});
     if (answer.status || is_gone(answer.status.error())) continue;
     if (result || answer.status.error().code == ENOTEMPTY) result = answer.status;
   }
@@ -85,9 +89,10 @@ Result<void> park_all_orphans(Volume::Impl& volume, const NodePtr& dir, const Ca
 
 // From here on the set grows no more: whether it is empty on all of them. If not, it lives on.
 Result<void> empty_members(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn, const Caller& caller) {
-  const Result<void> empty = ask_members(volume, record, txn, caller);
+  std::vector<wire::DirAfter> gone;
+  const Result<void> empty = ask_members(volume, record, txn, caller, gone);
   if (empty) return {};
-  if (auto back = cancel_removal(volume, record.id, txn, caller); !back) return back;
+  if (auto back = cancel_removal(volume, record.id, txn, caller, gone); !back) return back;
   return empty;
 }
 
@@ -180,13 +185,16 @@ Result<void> finish_removal(Volume::Impl& volume, const NodePtr& victim, const N
   return commit_removal(volume, victim->record(), parent, name, txn, caller, 0);
 }
 
-Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& txn, const Caller& caller) {
+Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& txn, const Caller& caller,
+                            std::span<const wire::DirAfter> gone) {
   auto dir = volume.directory(victim, caller);
   if (!dir) return is_gone(dir.error()) ? Result<void>{} : fail(dir.error());
   const wire::DirRecord record = (*dir)->record();
   const auto make = [&](uint16_t) { return removal_request(wire::RemovePhase::kCancel, {}, {}, victim, txn); };
   // Home first: who removes it may live after all, and must not end it when a member takes names again.
-  const auto lives = volume.call(record.home, make(record.home), caller);
+  const wire::RmdirBody at_home{{}, victim, txn, wire::RemovePhase::kCancel, 0};
+  const auto lives =
+      volume.call(record.home, wire::Request(wire::Op::kRmdir, at_home, {}, {}, std::as_bytes(gone)), caller);
   if (!lives) return is_gone(lives.error()) ? Result<void>{} : fail(lives.error());
   Result<void> result;
   for (const Answer& answer : volume.ask(copies_of(volume, record, caller), make, caller))
@@ -223,13 +231,16 @@ Result<bool> look_unless_unknown(const Error& error) { return is_unknown(error) 
 
 // Most directories are at home where their name is: the name's authority is asked without a look first, removes what it
 // holds alone, begins with what others hold too, and refuses what needs more. False: look.
-Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller) {
+// `expected`: none, whatever the name leads to.
+Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& expected,
+                            const Caller& caller) {
   if (dir->record().epoch == 0) return false;
   const uint16_t ordinal = volume.hashed(dir, name);
   if (ordinal == 0) return false;
   const Id txn = Id::random();
   const wire::DirRef parent{dir->id(), 0, dir->record().epoch, 0};
-  const auto asked = volume.call(ordinal, removal_request(wire::RemovePhase::kWhole, parent, name, {}, txn), caller);
+  const auto asked = volume.call(
+      ordinal, removal_request(wire::RemovePhase::kWhole, parent, name, expected, txn, wire::kNameIsHere), caller);
   if (!asked) return look_unless_unknown(asked.error());
   const auto body = asked->body<wire::EntryBody>();
   if (!body) return fail(body.error());
@@ -254,8 +265,7 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
   Impl& impl = *impl_;
   if (auto good = wire::check_name(name); !good) return good;
   const NameChange change(impl, dir, name);
-  if (auto gone = expected.is_none() ? remove_at_once(impl, dir, name, caller) : false; !gone)
-    return fail(gone.error());
+  if (auto gone = remove_at_once(impl, dir, name, expected, caller); !gone) return fail(gone.error());
   else if (*gone) return {};
   Patience patience;
   Id removed_by_other;  // since it was looked at. The name may lead to another directory, and never have been missing

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "dht/ancestry.h"
+#include "dht/known_entries.h"
 #include "dht/name_wait.h"
 #include "dht/object_path.h"
 #include "dht/recent_names.h"
@@ -93,6 +94,21 @@ Result<void> check(const Rename& rename) {
   return {};
 }
 
+// A brick's file system guards an immutable or append-only file, but not a stub of it, and a transaction is decided
+// before the file is touched. EPERM.
+Result<void> check_unprotected(const Rename& rename, const NodePtr& dir, std::string_view name, const Resolved& found) {
+  if (!found.stub || found.type != wire::ObjectType::kFile) return {};
+  const auto check = [](const wire::Attr& attr) {
+    return attr.flags & wire::kAttrProtected ? fail(EPERM) : Result<void>{};
+  };
+  if (const NodePtr node = rename.volume.nodes.find(found.object.id))
+    if (const auto known = rename.volume.known_entries->attr(node)) return check(known->attr);
+  const auto there = object_behind(rename.volume, dir, name, found, unless_down(rename.caller));
+  if (there) return check(there->attr);
+  // Names do not wait for the brick of their file.
+  return there.error().code == ESTALE || there.error().code == EHOSTDOWN ? Result<void>{} : fail(there.error());
+}
+
 // EAGAIN: it has been removed since the name was looked at.
 Result<Entry> directory_at(const Rename& rename, const NodePtr& dir, std::string_view name, const Resolved& found) {
   wire::EntryBody body = found.body;
@@ -140,6 +156,12 @@ Result<wire::RenameReply> send_rename(const Rename& rename, uint16_t ordinal, co
   return fail(EIO);
 }
 
+// Its own change time is another, and so may be "..".
+void forget_moved(Node& directory) {
+  directory.forget_attrs();
+  directory.note_listing({});
+}
+
 // After the change on the disk: what the mount knows, and the copies' paths.
 void note_moved(const Rename& rename, const wire::EntryBody& moved, const NodePtr& to, std::string_view name) {
   if (moved.kind != wire::EntryKind::kObject) return;
@@ -150,7 +172,7 @@ void note_moved(const Rename& rename, const wire::EntryBody& moved, const NodePt
   auto entry = rename.volume.entry_from(moved, to, name, moved.dir.home);
   if (!entry) return;
   rename.volume.move_copies(moved, to, name, Id{}, rename.caller);
-  entry->node->forget_attrs();  // its own change time is another
+  forget_moved(*entry->node);
 }
 
 // The same after a transaction.
@@ -158,7 +180,7 @@ void note_name(const Rename& rename, const Id& object, const NodePtr& to, std::s
   const NodePtr node = rename.volume.nodes.find(object);
   if (!node) return;
   node->set_name(to, name);
-  if (node->is_directory()) node->forget_attrs();
+  if (node->is_directory()) forget_moved(*node);
 }
 
 // A directory that gave way shows its end to those who have it open.
@@ -244,6 +266,8 @@ Result<void> rename_once(Rename& rename, bool first) {
   const bool is_one_file = rename.source.object.id == rename.target.object.id;  // both names stay: rename(2)
   if (!good || is_one_file) return confirm_look(rename).and_then([&] { return good; });
   if (auto settled = settle_names(rename); !settled) return settled;
+  if (auto free = check_unprotected(rename, rename.from, rename.name, rename.source); !free) return free;
+  if (auto free = check_unprotected(rename, rename.to, rename.to_name, rename.target); !free) return free;
 
   std::optional<TreeLock> lock;
   if (rename.moves_directory() && rename.from != rename.to) {

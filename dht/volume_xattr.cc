@@ -90,7 +90,7 @@ Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::s
         return wire::Request(wire::Op::kSetxattr, body, name, {}, value);
       },
       caller, &brick);
-  if (reply) node->note_xattrs_changed(age_of(*reply), name == kCapability);
+  if (reply) node->note_xattrs_changed(impl_->age_of_change(*reply), name == kCapability);
   else if (is_unknown(reply.error()))
     node->note_xattrs_changed({UINT64_MAX, UINT32_MAX, 0, false}, name == kCapability);
   if (!reply) return fail(reply.error());

@@ -122,6 +122,13 @@ struct NotifyInvalEntry {                        // struct fuse_notify_inval_ent
 };
 static_assert(sizeof(NotifyInvalEntry) == 16);
 
+inline constexpr int32_t kNotifyStore = 4;  // FUSE_NOTIFY_STORE; the bytes follow
+struct NotifyStore {                        // struct fuse_notify_store_out
+  uint64_t nodeid, offset;
+  uint32_t size, padding;
+};
+static_assert(sizeof(NotifyStore) == 24);
+
 inline constexpr int32_t kNotifyPrune = 9;  // FUSE_NOTIFY_PRUNE (protocol 7.45); the nodes' numbers follow
 struct NotifyPrune {                        // struct fuse_notify_prune_out
   uint32_t count, padding;

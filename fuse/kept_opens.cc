@@ -38,7 +38,7 @@ bool KeptOpens::is_granted(const dht::OpenFile& file) const {
 
 bool KeptOpens::keep(std::unique_ptr<FileHandle>& handle, const dht::Caller& who) {
   const dht::OpenFile& file = *handle->file;
-  if (!only_reads(file.flags()) || handle->direct || !is_granted(file)) return false;
+  if (!only_reads(file.flags()) || handle->direct || !is_granted(file) || file.node()->removed()) return false;
   const dht::Node::Name name = file.node()->name();
   const size_t key = name.parent ? key_of(name.parent->id(), name.name) : 0;
   List ended;

@@ -1,6 +1,7 @@
 #include "fuse/kernel_caches.h"
 
 #include <spdlog/spdlog.h>
+#include <sys/uio.h>
 
 #include <chrono>
 #include <cstring>
@@ -12,6 +13,7 @@
 #include "dht/open_file.h"
 #include "fuse/fuse_protocol.h"
 #include "fuse/request.h"
+#include "fuse/workers.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -22,11 +24,15 @@ constexpr int64_t kNewInodeMs = 500;
 constexpr std::chrono::microseconds kNewInodeStep{50};  // as a rule it takes less
 
 // Of a directory the listing that the kernel keeps goes along: its pages are locked for moments only. A file's are
-// locked while they are read and written, which may wait for the one who waits for us; AUTO_INVAL_DATA drops them
-// later.
+// locked while they are read and written, which may wait for the one who waits for us; they go before the next
+// read.
 constexpr int64_t kFromStart = 0, kNone = -1;
 
 int64_t pages_of(const dht::Node& node) { return node.is_directory() ? kFromStart : kNone; }
+
+dht::DataStamp stamp_of(const dht::Entry& file) {
+  return dht::DataStamp::of(file.attr, file.attr_grants.empty() ? dht::Grant{} : file.attr_grants.front());
+}
 
 }  // namespace
 
@@ -71,12 +77,51 @@ void KernelCaches::drop_pages_soon(const dht::NodePtr& node, int64_t start, int6
   later_.run(std::chrono::milliseconds(0), [this, node, start, size] { invalidate(node, start, size); });
 }
 
-void KernelCaches::drop_all(uint16_t) {
+void KernelCaches::drop_all(uint16_t brick) {
   mount_.kept_opens->drop_all();
   advance_epoch();
+  dht::Grants& grants = mount_.volume->grants();
   mount_.volume->nodes().for_each([&](const dht::NodePtr& node) {
-    if (node->is_directory() || node->may_be_kept()) invalidate(node, pages_of(*node));
+    if (node->is_directory()) return void(invalidate(node, kFromStart));
+    if (node->location().brick == brick && grants.between_deliveries([&node] { return node->end_kept(true); }))
+      drop_attributes(node);
   });
+}
+
+// By storing its last byte (fs/fuse/dev.c, fuse_notify_store); a store of none does not do it in all kernels. The byte
+// is not left there, for this mount may have written another since it was read.
+Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller) {
+  const dht::NodePtr& node = file->node();
+  std::byte last{};
+  const auto got = mount_.volume->read(file, size - 1, {&last, 1}, caller);
+  if (!got) return fail(got.error());
+  if (*got == 0 || !node->kernel_pages()->size().may_extend(size)) return {};  // it is being cut
+  struct {
+    protocol::OutHeader header;
+    protocol::NotifyStore store;
+  } head{{sizeof head + sizeof last, protocol::kNotifyStore, 0},
+         {node_number(mount_, *node), size - 1, sizeof last, 0}};
+  const iovec parts[] = {{&head, sizeof head}, {&last, sizeof last}};
+  if (::writev(device_.get(), parts, std::size(parts)) < 0) return fail_errno();
+  invalidate(node, static_cast<int64_t>(size - 1), sizeof last);
+  node->kernel_pages()->size().note_extended(size);
+  return {};
+}
+
+Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, const dht::Caller& caller) {
+  using enum dht::KernelPages::BeforeRead;
+  const auto pages = now.node->kernel_pages();
+  // A page may be locked for a request that needs a worker.
+  const bool may_wait = !WorkerBuffers::current().is_last();
+  const auto step = pages->before_read(dht::Grants::Delivery(mount_.volume->grants()), now.node->id(), now.attr,
+                                       now.attr_grants, may_wait);
+  if (step == kOtherTime) now.attr_grants.clear();
+  if (step == kNothing || step == kOtherTime) return {};
+  invalidate(now.node, kFromStart);
+  if (step == kDropAndExtend)
+    if (const auto extended = extend(file, now.attr.size, caller); !extended) return extended;
+  pages->note_dropped(stamp_of(now));
+  return {};
 }
 
 void KernelCaches::verify_pages(const dht::OpenFilePtr& file, uint64_t ticket, uint32_t thread,
@@ -124,9 +169,7 @@ void KernelCaches::verify(const dht::OpenFilePtr& file, dht::KernelPages& pages)
   dht::Caller quick;
   quick.only_if_up = true;
   const auto found = mount_.volume->getattr(file->node(), file, quick);
-  dht::DataStamp now;
-  if (found)
-    now = dht::DataStamp::of(found->attr, found->attr_grants.empty() ? dht::Grant{} : found->attr_grants.front());
+  const dht::DataStamp now = found ? stamp_of(*found) : dht::DataStamp{};
   if (!pages.are_current(now)) invalidate(file->node(), kFromStart);
   pages.note_verified(now);
 }

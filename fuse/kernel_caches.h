@@ -16,7 +16,7 @@ struct Mount;
 // What the kernel keeps of the mount: attributes, names, pages. Taking something back never waits for an operation in
 // flight. The precise invalidation of a name (FUSE_NOTIFY_INVAL_ENTRY) would: it takes the directory's lock, which the
 // kernel holds while it waits for our answer to a create there, and that answer may wait for another client in the same
-// position. So attributes are invalidated one by one (pages follow by AUTO_INVAL_DATA), but names all at once, by the
+// position. So attributes are invalidated one by one (pages follow before the next read), but names all at once, by the
 // epoch that each dentry is compared with (fs/fuse/dir.c, fuse_dentry_revalidate): the kernel asks for them again when
 // it next uses them. Any thread.
 class KernelCaches final : public dht::Caches {
@@ -30,9 +30,13 @@ class KernelCaches final : public dht::Caches {
   void drop_attributes(const dht::NodePtr& node) override;
   void drop_open(const dht::NodePtr& node) override;
   void drop_names(const Id& directory) override;
-  // `brick`: whose grants are void. Only what the kernel may keep is invalidated: if that overtakes the answer to a
-  // GETATTR, the kernel ignores the answer (dht/kernel_pages.h), which tells nothing new then.
+  // `brick`: whose grants are void. Of files only what the kernel may keep is invalidated: if that overtakes the answer
+  // to a GETATTR, the kernel ignores the answer (dht/kernel_pages.h), which tells nothing new then.
   void drop_all(uint16_t brick) override;
+  // Call before a read is told `now`, of a file that is open through the daemon: it is not to find a page that is
+  // older. Waits for pages that are being read or written. May change what it is to be told. Errors: of a read. A
+  // worker's thread.
+  Result<void> drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, const dht::Caller& caller);
   // For a file that has just been locked: calls `then` when no page in the kernel is older than this call. At once if
   // nobody else can have changed the file since the pages were read; otherwise on a thread for the file's brick,
   // because reads that wait for the brick may have pages locked. `ticket`: of the lock; `thread`: the application's,
@@ -49,6 +53,7 @@ class KernelCaches final : public dht::Caches {
 
  private:
   bool advance_epoch();
+  Result<void> extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller);
   void verify(const dht::OpenFilePtr& file, dht::KernelPages& pages);
   void end_verifying(uint64_t ticket);
   bool invalidate(const dht::NodePtr& node, int64_t start, int64_t size = 0);  // start -1: none; size 0: to the end

@@ -12,6 +12,7 @@
 #include "fuse/interrupts.h"
 #include "fuse/kept_opens.h"
 #include "fuse/kernel_caches.h"
+#include "fuse/known_directories.h"
 #include "fuse/mount_metrics.h"
 #include "fuse/mount_status.h"
 #include "fuse/node_limit.h"
@@ -59,6 +60,7 @@ struct Mount {
   SecondLooks second_looks;  // before `later`, which works for it to the end
   dht::Later later;
   ForgottenNodes forgotten_nodes;
+  KnownDirectories known_directories;
   Interrupts interrupts;
   std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
   RequestCounts requests;

@@ -46,10 +46,6 @@ wire::Attr wire_attr(const struct stat& in) {
   return out;
 }
 
-bool is_through_daemon(const FileHandle* handle) {
-  return handle && handle->backing.mode() == BackingFiles::Mode::kDaemon;
-}
-
 Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, const dht::OpenFilePtr& file,
                               const dht::Caller& caller) {
   if (auto known = stat_pinned(mount, node)) return std::move(*known);
@@ -85,11 +81,9 @@ Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   if (!found) return fail(found.error());
   // The kernel asks at each read (the only one to ask with an open file) while it may not keep attributes. Who looks at
   // the time asks without one, and is told the truth.
-  const bool is_read = is_through_daemon(file_handle(info));
-  const dht::Grants& grants = request.volume().grants();
-  if (is_read &&
-      node->kernel_pages()->make_old(dht::Grants::Delivery(grants), node->id(), found->attr, found->attr_grants))
-    found->attr_grants.clear();
+  if (const FileHandle* handle = file_handle(info); handle && handle->reads_pages)
+    if (const auto done = request.mount().caches->drop_old_pages(handle->file, *found, request.caller()); !done)
+      return done;
   return request.reply_attr(*found);
 }
 
@@ -104,8 +98,6 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   const auto changed =
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
-  if (const auto pages = node->kernel_pages())
-    pages->take_in(dht::Grants::Delivery(request.volume().grants()), node->id(), changed->attr);
   return request.reply_attr(*changed);
 }
 

@@ -33,6 +33,12 @@ bool is_read_ahead(const Mount& mount, const fuse_file_info& info, size_t size) 
   return mount.reads_ahead_alone && is_for_pages(info) && size > static_cast<size_t>(::getpagesize());
 }
 
+// Call before a change of the content after which the kernel takes the file to reach to `end` at least.
+void will_write(dht::Node& node, uint64_t end) {
+  static_cast<void>(node.exchange_data_stamp({}));
+  if (const auto pages = node.kernel_pages()) pages->size().note_written(end);
+}
+
 }  // namespace
 
 Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
@@ -41,11 +47,13 @@ Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_
   // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
   // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
   caller.only_if_up = is_read_ahead(request.mount(), *info, size);
+  const auto pages = is_for_pages(*info) ? open_file(info)->node()->kernel_pages() : nullptr;
   const auto got = [&] {  // the file may be gone as soon as it is answered
-    const dht::KernelPages::Reading reading(is_for_pages(*info) ? open_file(info)->node()->kernel_pages() : nullptr);
+    const dht::KernelPages::Reading reading(pages);
     return request.volume().read(open_file(info), static_cast<uint64_t>(offset), into, caller);
   }();
   if (!got) return fail(got.error());
+  if (pages && *got < into.size()) pages->size().note_read_to(static_cast<uint64_t>(offset) + *got);
   request.mount().metrics.bytes_read.fetch_add(*got, std::memory_order_relaxed);
   return request.reply_data(into.first(*got));
 }
@@ -54,8 +62,10 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
                    fuse_file_info* info) {
   const FileHandle& handle = *file_handle(info);
   const dht::NodePtr node = request.node(ino);
+  // The kernel has let it be mapped, for it does not know that it is append-only. The brick would append the page.
+  if (info->writepage && (handle.file->attr_at_open().flags & wire::kAttrProtected)) return fail(EPERM);
   const uint32_t flags = io_flags(*info, *static_cast<const protocol::WriteIn*>(request.raw_argument()));
-  static_cast<void>(node->exchange_data_stamp({}));
+  will_write(*node, static_cast<uint64_t>(offset) + size);
   const auto pages = handle.direct ? node->kernel_pages() : nullptr;
   if (pages) pages->forget();
   const auto written = request.volume().write(handle.file, static_cast<uint64_t>(offset),
@@ -97,7 +107,7 @@ Result<void> fsync(Request& request, fuse_ino_t, int data_only, fuse_file_info* 
 
 // The kernel drops its pages of a range that was punched or zeroed, after the reply and under the inode's lock.
 Result<void> fallocate(Request& request, fuse_ino_t ino, int mode, off_t offset, off_t length, fuse_file_info* info) {
-  static_cast<void>(request.node(ino)->exchange_data_stamp({}));
+  will_write(*request.node(ino), mode & FALLOC_FL_KEEP_SIZE ? 0 : static_cast<uint64_t>(offset + length));
   const auto done =
       request.volume().fallocate(open_file(info), static_cast<uint32_t>(mode), static_cast<uint64_t>(offset),
                                  static_cast<uint64_t>(length), request.caller());
@@ -122,10 +132,11 @@ Result<void> lseek(Request& request, fuse_ino_t, off_t offset, int whence, fuse_
 Result<void> copy_file_range(Request& request, fuse_ino_t, off_t from_offset, fuse_file_info* from_info, fuse_ino_t to,
                              off_t to_offset, fuse_file_info* to_info, size_t size, int flags) {
   if (flags != 0) return fail(EINVAL);
-  static_cast<void>(request.node(to)->exchange_data_stamp({}));
+  size = std::min(size, kCopyMax);
+  will_write(*request.node(to), static_cast<uint64_t>(to_offset) + size);
   const auto copied =
       request.volume().copy_range(open_file(from_info), static_cast<uint64_t>(from_offset), open_file(to_info),
-                                  static_cast<uint64_t>(to_offset), std::min(size, kCopyMax), request.caller());
+                                  static_cast<uint64_t>(to_offset), size, request.caller());
   if (!copied) return fail(copied.error());
   return request.reply_written(copied->size);
 }

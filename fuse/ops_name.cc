@@ -33,14 +33,36 @@ Result<void> lookup_by_handle(Request& request, fuse_ino_t number, bool is_above
 }
 
 // `change` gets the id of what the caller may take the name from, and is repeated if the name leads elsewhere by then.
+// But for a directory that is to go, `doomed`, the kernel has to look again itself (known_directories.h): ESTALE.
 template <class Change>
-Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* name, const Change& change) {
-  for (int tries = 0; tries < kReplacedMax; ++tries) {
+Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* name, const dht::NodePtr& doomed,
+                       const Change& change) {
+  for (int tries = 0; tries < (doomed ? 1 : kReplacedMax); ++tries) {
     const Result<void> done = removable(request, dir, name).and_then(change);
     if (done) return request.sync_names().and_then([&] { return request.reply_ok(); });
     if (done.error().code != ESTALE) return done;
   }
   return fail(ESTALE);
+}
+
+// Of both what the caller may remove (none: anything) and what the kernel means (null: not known).
+Result<Id> meant(const Id& allowed, const dht::NodePtr& doomed) {
+  if (!doomed) return allowed;
+  return allowed.is_none() || allowed == doomed->id() ? Result<Id>(doomed->id()) : fail(ESTALE);
+}
+
+Result<void> rename_to(Request& request, const dht::NodePtr& from, const char* name, const Id& source,
+                       const dht::NodePtr& to, const char* new_name, const dht::NodePtr& doomed, unsigned flags) {
+  dht::Volume& volume = request.volume();
+  const auto target = flags & RENAME_NOREPLACE ? Id{} : removable(request, to, new_name);
+  if (target)
+    return meant(*target, doomed).and_then([&](const Id& replaced) {
+      return volume.rename(from, name, to, new_name, flags, request.caller(), source, replaced);
+    });
+  if (target.error().code != ENOENT || (flags & RENAME_EXCHANGE)) return fail(target.error());
+  if (doomed) return fail(ESTALE);
+  const auto done = volume.rename(from, name, to, new_name, flags | RENAME_NOREPLACE, request.caller(), source);
+  return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
 }
 
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
@@ -59,6 +81,7 @@ Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   const dht::NodePtr dir = request.node(parent);
   dht::Grant missing;
   const auto found = request.mount().second_looks.lookup(request.volume(), dir, name, request.caller(), &missing);
+  request.mount().known_directories.note(*dir, name, found ? found->node.get() : nullptr);
   if (found) return request.reply_entry(*found);
   if (found.error().code == ENOENT) return request.reply_negative(dir, missing);
   return fail(found.error());
@@ -80,7 +103,10 @@ Result<void> mknod(Request& request, fuse_ino_t parent, const char* name, mode_t
 }
 
 Result<void> mkdir(Request& request, fuse_ino_t parent, const char* name, mode_t mode) {
-  return reply_made(request, request.volume().mkdir(request.node_to_change(parent), name, mode, request.caller()));
+  const dht::NodePtr dir = request.node_to_change(parent);
+  const auto made = request.volume().mkdir(dir, name, mode, request.caller());
+  if (made) request.mount().known_directories.note(*dir, name, made->node.get());
+  return reply_made(request, made);
 }
 
 Result<void> symlink(Request& request, const char* target, fuse_ino_t parent, const char* name) {
@@ -90,27 +116,40 @@ Result<void> symlink(Request& request, const char* target, fuse_ino_t parent, co
 Result<void> unlink(Request& request, fuse_ino_t parent, const char* name) {
   const dht::NodePtr dir = request.node_to_change(parent);
   request.mount().kept_opens->end_name(*dir, name);
-  return take_name(request, dir, name,
+  return take_name(request, dir, name, nullptr,
                    [&](const Id& file) { return request.volume().unlink(dir, name, request.caller(), file); });
 }
 
 Result<void> rmdir(Request& request, fuse_ino_t parent, const char* name) {
   const dht::NodePtr dir = request.node_to_change(parent);
-  return take_name(request, dir, name,
-                   [&](const Id& victim) { return request.volume().rmdir(dir, name, request.caller(), victim); });
+  dht::Volume& volume = request.volume();
+  KnownDirectories& known = request.mount().known_directories;
+  const dht::NodePtr doomed = known.take(volume.nodes(), *dir, name);
+  return take_name(request, dir, name, doomed, [&](const Id& allowed) {
+    const auto done = meant(allowed, doomed).and_then([&](const Id& victim) {
+      return volume.rmdir(dir, name, request.caller(), victim);
+    });
+    if (!done && done.error().code != ESTALE) known.note(*dir, name, doomed.get());
+    return done;
+  });
 }
 
 Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
                     unsigned flags) {
   const dht::NodePtr from = request.node_to_change(parent), to = request.node_to_change(new_parent);
+  request.mount().kept_opens->end_name(*from, name);  // a later unlink would not find it
   request.mount().kept_opens->end_name(*to, new_name);
-  dht::Volume& volume = request.volume();
-  return take_name(request, from, name, [&](const Id& source) -> Result<void> {
-    const auto target = flags & RENAME_NOREPLACE ? Id{} : removable(request, to, new_name);
-    if (target) return volume.rename(from, name, to, new_name, flags, request.caller(), source, *target);
-    if (target.error().code != ENOENT || (flags & RENAME_EXCHANGE)) return fail(target.error());
-    const auto done = volume.rename(from, name, to, new_name, flags | RENAME_NOREPLACE, request.caller(), source);
-    return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
+  KnownDirectories& known = request.mount().known_directories;
+  const dht::NodePtr moved = known.take(request.volume().nodes(), *from, name);
+  const dht::NodePtr replaced = known.take(request.volume().nodes(), *to, new_name);
+  const bool exchanges = flags & RENAME_EXCHANGE;
+  const dht::NodePtr doomed = exchanges ? nullptr : replaced;
+  return take_name(request, from, name, doomed, [&](const Id& source) {
+    const auto done = rename_to(request, from, name, source, to, new_name, doomed, flags);
+    if (!done && done.error().code == ESTALE) return done;
+    known.note(*from, name, !done ? moved.get() : exchanges ? replaced.get() : nullptr);
+    known.note(*to, new_name, done ? moved.get() : replaced.get());
+    return done;
   });
 }
 

@@ -10,7 +10,7 @@ namespace voldfs::fuse {
 namespace {
 
 // True when the file is what it was when it was opened last, and nobody has written to it through this mount
-// since then. From here on, AUTO_INVAL_DATA watches.
+// since then. From here on, its KernelPages watch.
 bool pages_are_current(const dht::Grants& grants, dht::Node& node, const dht::SmallStamp& now) {
   const auto before = node.exchange_data_stamp(now);
   if (!before.is_as(now)) return false;
@@ -28,8 +28,9 @@ bool pages_hold_what_is_written(const dht::Grants& grants, const dht::Node& node
 bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
   dht::Node& node = *file.node();
   const auto now = dht::DataStamp::of(file.attr_at_open(), file.grant_at_open());
-  const bool was_closed = node.make_kernel_pages(now);
-  const bool current = pages_are_current(grants, node, dht::SmallStamp(now));
+  const bool was_closed = node.make_kernel_pages(file.attr_at_open(), file.grant_at_open());
+  const bool may_be_current = was_closed || node.kernel_pages()->is_first_open_done();
+  const bool current = may_be_current && pages_are_current(grants, node, dht::SmallStamp(now));
   if (current && was_closed) node.kernel_pages()->note_verified(now);
   return current || pages_hold_what_is_written(grants, node);
 }
@@ -55,6 +56,10 @@ void describe(const Mount& mount, const std::unique_ptr<FileHandle>& handle, fus
   const bool current = mode == BackingFiles::Mode::kDaemon && may_keep_pages(mount.volume->grants(), *file);
   // With a backing file the kernel takes no FOPEN_KEEP_CACHE (fs/fuse/iomode.c).
   info.keep_cache = current && !(info.flags & O_TRUNC);
+  handle->reads_pages = mode == BackingFiles::Mode::kDaemon && !handle->direct && (info.flags & O_ACCMODE) != O_WRONLY;
+  if (handle->reads_pages) file->node()->kernel_pages()->note_reader();
+  if (mode == BackingFiles::Mode::kDaemon && (info.flags & O_TRUNC))
+    file->node()->kernel_pages()->size().note_emptied();
   if (mode == BackingFiles::Mode::kDaemon || !writes) return;
   // What the kernel writes itself nobody tells us of.
   static_cast<void>(file->node()->exchange_data_stamp({}));
@@ -64,7 +69,13 @@ void describe(const Mount& mount, const std::unique_ptr<FileHandle>& handle, fus
 std::unique_ptr<FileHandle> fill_handle(const Mount& mount, const dht::OpenFilePtr& file, fuse_file_info& info) {
   auto handle = std::make_unique<FileHandle>();
   handle->file = file;
-  if (mount.backings) handle->backing = mount.backings->open(file->node(), file->take_descriptor(), info.flags);
+  if (mount.backings) {
+    unique_fd descriptor = file->take_descriptor();
+    // A deferred close would have it mapped by way of the backing file, which the brick has not agreed to.
+    if (!descriptor && (info.flags & O_ACCMODE) == O_RDWR && mount.backings->has(*file->node()))
+      mount.kept_opens->end(file->node()->id());
+    handle->backing = mount.backings->open(file->node(), std::move(descriptor), info.flags);
+  }
   describe(mount, handle, info);
   return handle;
 }

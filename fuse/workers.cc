@@ -137,9 +137,10 @@ Result<void> Workers::spawn() {
 }
 
 // The last idle worker, before it turns to its request, sees to it that another one waits for the next.
-bool Workers::begin_request() {
-  if (idle_.fetch_sub(1) > 1 || live_ >= kWorkersMax) return true;
-  return spawn().has_value();
+void Workers::begin_request(WorkerBuffers& own) {
+  const bool was_last = idle_.fetch_sub(1) <= 1, are_enough = live_ >= kWorkersMax;
+  own.is_followed_ = !was_last || are_enough || spawn().has_value();
+  own.is_last_ = was_last && (are_enough || !own.is_followed_);
 }
 
 // Who waits for a lock is not at work: what gives the lock back may be the next request of this very queue.
@@ -181,7 +182,7 @@ void Workers::run(const std::shared_ptr<Channel>& channel) {
       idle_.fetch_sub(1);
       break;
     }
-    buffers.is_followed_ = begin_request();
+    begin_request(buffers);
     if (!buffers.is_followed_) spdlog::warn("worker_not_started workers={}", count());
     {
       ReplyChannel reply_through(channel);

@@ -29,12 +29,14 @@ class WorkerBuffers {
 
   // Another worker takes the next request while this one is at work. False: the system has no thread left.
   bool is_followed() const { return is_followed_; }
+  // None does, for that reason or because there are kWorkersMax.
+  bool is_last() const { return is_last_; }
 
  private:
   friend class Workers;
   std::byte* memory_;
   std::span<std::byte> channel_room_;
-  bool is_followed_ = true;
+  bool is_followed_ = true, is_last_ = false;
   inline static thread_local WorkerBuffers* current_ = nullptr;
 };
 
@@ -63,7 +65,7 @@ class Workers {
   struct Thread;
   Result<void> spawn();
   void run(const std::shared_ptr<Channel>& channel);
-  bool begin_request();  // false: a further worker was wanted and could not be made
+  void begin_request(WorkerBuffers& own);
   void await_answer(Channel& channel);
   bool end_request();               // false: the worker is to go
   bool is_needless(unsigned idle);  // the worker that ends a request while so many wait

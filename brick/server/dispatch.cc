@@ -100,7 +100,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   if (changes) {
     if (!operation.reply_data) payloads.clear();
     if (const auto changed = changed_by(request, reply); !changed.empty()) {
-      reply.withheld = !server.leases.changed(session->id(), changed);
+      reply.withheld |= !server.leases.changed(session->id(), changed);
       reply.header.object_sequence = server.leases.now();  // before what follows is looked at
       tell_directories(server.store, request, changed, reply, told);
     }
@@ -108,8 +108,9 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     const Id unnamed = status == 0 ? unnamed_by(request, reply) : Id{};
     if (!unnamed.is_none() && !server.store.open_files().is_open(unnamed)) server.leases.gone(unnamed);
   }
-  // No grant for a client that caches nothing (WIRE.md, "Handshake").
-  if (!told.empty() && !session->ended() && !wire::caches_nothing(session->client())) {
+  // No grant for a client that caches nothing (WIRE.md, "Handshake"), or that a restart would not wait for.
+  const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
+  if (!told.empty() && !session->ended() && may_keep) {
     reply.header.grant_ms = server.leases.grant(session->id(), since, told, changes);
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);
   }
@@ -239,8 +240,8 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       open_again(server, session, request);  // before others may take the file's name away
       payloads.clear();                      // nobody needs it any more, however long this takes
       // What has happened before the restart may still be unknown to those who have not come back.
-      // Not kGrace, which says that nothing has happened.
-      if (operation.changes && !server.wait_out_grace()) return wire::kSlotBusy;
+      // So may be what a brick that stops has given up telling. Not kGrace, which says that nothing has happened.
+      if (operation.changes && (!server.wait_out_grace() || server.stopping.load())) return wire::kSlotBusy;
       session->file().recall(slot, reply);
       reply.header.flags = wire::kReplyFlagReplayed;  // and no descriptor
       reply.header.grant_ms = 0;

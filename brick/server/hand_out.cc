@@ -1,6 +1,8 @@
 #include "brick/server/hand_out.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
@@ -24,6 +26,14 @@ bool has_privileges(int fd, wire::Op op, const wire::EntryBody& entry) {
   return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0;
 }
 
+// The client's kernel does not know that it is, and would let it be mapped for writing: by this open, or by a later one
+// beside it.
+bool is_append_only(int fd, const wire::EntryBody& entry) {
+  int flags = 0;
+  return (entry.attr.flags & wire::kAttrProtected) &&
+         (::ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0 || (flags & FS_APPEND_FL));
+}
+
 }  // namespace
 
 bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
@@ -35,7 +45,8 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   auto file = server.store.open_files().find(session->id(), entry.open);
   if (!file || entry.type != wire::ObjectType::kFile) return false;
   const bool reclaimed = (request.header.flags & wire::kRequestFlagReclaim) != 0;
-  if (!reclaimed && has_privileges(file->fd.get(), request.op(), entry)) return false;
+  if (!reclaimed && (has_privileges(file->fd.get(), request.op(), entry) || is_append_only(file->fd.get(), entry)))
+    return false;
 
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
@@ -53,7 +64,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   }
   if (writable) {
     const LeaseItem item{entry.object.id, kLeaseAttr};
-    server.leases.changed(session->id(), {&item, 1});
+    reply.withheld |= !server.leases.changed(session->id(), {&item, 1});
   }
   if (reclaimed) return writable;
   server.metrics.descriptors.fetch_add(1, std::memory_order_relaxed);

@@ -89,17 +89,21 @@ void tell_entry(const wire::RequestView& request, wire::ReplyBuilder& reply, con
   tell_object(reply.body.data(), reply.header.body_size, telling);
 }
 
-void tell_page(const wire::RequestView& request, wire::ReplyBuilder& reply, const Telling& telling) {
+// False: it has a name that is on its way elsewhere, as above.
+bool tell_page(const wire::RequestView& request, wire::ReplyBuilder& reply, const Telling& telling) {
   std::byte* page = reply.data.empty() ? reply.data_room.data() : reply.data.data();
   const size_t size = reply.data.empty() ? reply.header.data_size : reply.data.size();
   telling.items.add(directory_of(request), kLeaseEntries);
   telling.items.attr(body_of<wire::ReaddirAfterReply>(reply).after.id);
   wire::DirentHeader entry;
+  bool is_settled = true;
   for (size_t at = 0; at + sizeof entry <= size; at += entry.size) {
     std::memcpy(&entry, page + at, sizeof entry);
     if (entry.size == 0) break;
     if (entry.with_attr) telling.attr(entry.id, entry.type, page + at + sizeof entry);
+    is_settled &= !entry.leaving;
   }
+  return is_settled;
 }
 
 void tell_many(wire::ReplyBuilder& reply, const Telling& telling) {
@@ -147,7 +151,12 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
     case Op::kSetattr:
     case Op::kOpen:
     case Op::kDirGet: tell_object(reply.body.data(), reply.header.body_size, telling); break;
-    case Op::kReaddir: tell_page(request, reply, telling); break;
+    case Op::kReaddir:
+      if (!tell_page(request, reply, telling)) return {};
+      break;
+    case Op::kGetxattr:  // the kernel keeps an ACL
+      if (request.name == kAccessAcl) items.add(object_of(request), kLeaseOwner);
+      break;
     case Op::kGetattrMany: tell_many(reply, telling); break;
     default: break;
   }
@@ -173,10 +182,15 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     case Op::kTxnMark:
     case Op::kTxnLeave: items.all(directory_of(request)); break;
     case Op::kTxnUnmark:
-    case Op::kUnlink:
       items.all(directory_of(request));
       items.attr(body_of<wire::EntryBody>(reply).object.id);
       break;
+    case Op::kUnlink: {  // who comes second in a cleanup finds nothing, and has to wait for the first one's recalls
+      const Id gone = body_of<wire::EntryBody>(reply).object.id;
+      items.all(directory_of(request));
+      items.attr(gone.is_none() ? body_of<wire::UnlinkBody>(request).expected : gone);
+      break;
+    }
     case Op::kPark:  // a link that was one too many may have gone
       items.all(directory_of(request));
       items.attr(body_of<wire::UnlinkBody>(request).expected);
@@ -217,8 +231,8 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     }
     case Op::kFlagsSet:
     case Op::kWrite:
-    case Op::kFallocate:
-    case Op::kRemovexattr: items.attr(object_of(request)); break;
+    case Op::kFallocate: items.attr(object_of(request)); break;
+    case Op::kRemovexattr:
     case Op::kSetxattr: {
       static_assert(kLeaseOwner == kLeaseNoCapability);
       const bool of_owner = request.name == kAccessAcl || request.name == kCapability;

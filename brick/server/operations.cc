@@ -54,7 +54,7 @@ const std::vector<Operation>& table() {
       make(Op::kSymlink, op_symlink, kBody<wire::MakeBody>, kName | kName2 | kChanges),
       make(Op::kMkdir, op_mkdir, kBody<wire::MkdirBody>, kName | kChanges),
       make(Op::kUnlink, op_unlink, kBody<wire::UnlinkBody>, kName | kData | kChanges),
-      make(Op::kRmdir, op_rmdir, kBody<wire::RmdirBody>, kName | kChanges),
+      make(Op::kRmdir, op_rmdir, kBody<wire::RmdirBody>, kName | kData | kChanges),
       make(Op::kRename, op_rename, kBody<wire::RenameBody>, kName | kName2 | kChanges),
       make(Op::kLink, op_link, kBody<wire::LinkBody>, kName | kChanges),
       make(Op::kTmpfile, op_tmpfile, kBody<wire::CreateBody>, 0),

@@ -85,6 +85,19 @@ Result<void> op_mkdir(Call& call) {
   return {};
 }
 
+namespace {
+
+// Of the copies that a removal has taken away before it is cancelled.
+Result<void> keep_members_times(Call& call, const wire::RmdirBody& body) {
+  const auto gone = wire::parse_array<wire::DirAfter>(call.request.data);
+  if (!gone || (!gone->empty() && body.phase != wire::RemovePhase::kCancel)) return fail(EPROTO);
+  for (const wire::DirAfter& copy : *gone)
+    if (auto kept = store::keep_time_of_copy(call.store, body.id, copy); !kept) return kept;
+  return {};
+}
+
+}  // namespace
+
 Result<void> op_rmdir(Call& call) {
   auto body = call.request.as<wire::RmdirBody>();
   if (!body) return fail(body.error());
@@ -94,11 +107,12 @@ Result<void> op_rmdir(Call& call) {
     if (!entered) return fail(entered.error());
     parent = *entered;
   }
+  if (auto kept = keep_members_times(call, *body); !kept) return kept;
   wire::EntryBody met{};
   auto removed = store::remove_directory(call.store, parent, std::string(call.request.name), *body,
                                          note_change(call, body->dir.id, {}, static_cast<uint32_t>(body->phase)), met);
   if (!removed) return refuse(call, removed.error(), met);
-  if (body->phase == wire::RemovePhase::kWhole) call.reply.set_body(met);
+  if (body->phase == wire::RemovePhase::kWhole || body->phase == wire::RemovePhase::kMember) call.reply.set_body(met);
   return {};
 }
 

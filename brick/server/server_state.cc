@@ -43,6 +43,7 @@ void ServerState::end_grace() {
     store.end_grace();
   }
   grace_ended.notify_all();
+  sessions.end_grace();
   store.remove_unclaimed();  // which nobody has to wait for
 }
 

@@ -93,9 +93,9 @@ Result<void> Sessions::load(store::Store& store) {
     if (!file && (file.error().code == ESTALE || file.error().code == EPROTO)) {
       spdlog::info("session_dropped session={} reason={}", name,
                    file.error().code == ESTALE ? "earlier_boot" : "cut_or_damaged");
-      rebooted_ |= file.error().code == ESTALE;
       ++died_;
-      remove_file(name);
+      if (file.error().code == ESTALE) of_earlier_boot_.push_back(name);
+      else remove_file(name);
       continue;
     }
     if (!file) return fail(file.error());
@@ -117,11 +117,17 @@ Result<void> Sessions::load(store::Store& store) {
   return {};
 }
 
+void Sessions::end_grace() {
+  if (frozen_.load()) return;
+  for (const std::string& name : of_earlier_boot_) remove_file(name);
+}
+
 Result<std::unique_ptr<SlotFile>> Sessions::make_file(uint64_t id, const Id& client) {
   auto file = SlotFile::create(dot_, boot_, id, client, wire::kSlotsMax);
   if (file) return file;
-  spdlog::warn("session_volatile session={} error={}: a resend over a restart of the brick will not be recognized", id,
-               file.error().code);
+  spdlog::warn(
+      "session_volatile session={} error={}: its client may cache nothing, and a resend over a restart of the brick will not be recognized",
+      id, file.error().code);
   return SlotFile::create_volatile(boot_, id, client, wire::kSlotsMax);
 }
 
@@ -231,7 +237,7 @@ size_t Sessions::expire() {
 
 bool Sessions::all_reclaimed() const {
   std::lock_guard lock(mutex_);
-  return !rebooted_ &&
+  return of_earlier_boot_.empty() &&
          std::none_of(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->to_reclaim(); });
 }
 

@@ -4,6 +4,7 @@
 #include <memory>
 #include <mutex>
 #include <set>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -21,8 +22,10 @@ class Sessions {
   Sessions(int dot, const Id& boot, uint32_t lease_ms, CleanUp clean_up);
 
   // At the start, before anybody connects: takes up the sessions that an earlier life of the brick has left, and
-  // settles what their slots noted without a result. Those of an earlier boot of the host are removed.
+  // settles what their slots noted without a result. Those of an earlier boot of the host have ended.
   Result<void> load(store::Store& store);
+  // Removes the files of these. Until then they tell a further restart that clients may still believe something.
+  void end_grace();
 
   // Starts a session, after the last requests of the client's earlier sessions have ended: so the new one finds what
   // they have done. EAGAIN: one of them takes longer than kSlotWaitMs. EUSERS: kSessionsMax are there. A full disk is
@@ -72,7 +75,7 @@ class Sessions {
   std::atomic<bool> frozen_{false};
   std::atomic<uint64_t> died_{0};
   std::atomic<int64_t> looked_ms_{boottime_ms()};  // expire()
-  bool rebooted_ = false;                          // load() alone sets it
+  std::vector<std::string> of_earlier_boot_;       // load() alone sets it
   std::set<Id> lock_holders_;                      // load() alone sets it
   mutable std::mutex mutex_;
   std::unordered_map<uint64_t, std::shared_ptr<Session>> sessions_;  // guarded by mutex_

@@ -70,6 +70,7 @@ Result<std::unique_ptr<SlotFile>> SlotFile::create_volatile(const Id& boot, uint
   void* memory = ::mmap(nullptr, bytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
   if (memory == MAP_FAILED) return fail_errno();
   std::unique_ptr<SlotFile> file(new SlotFile(memory, bytes));
+  file->is_volatile_ = true;
   fill_header(memory, boot, session, client, slots);
   return file;
 }

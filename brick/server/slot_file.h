@@ -60,6 +60,7 @@ class SlotFile {
   SlotFile& operator=(const SlotFile&) = delete;
 
   const SlotFileHeader& header() const { return *header_; }
+  bool is_volatile() const { return is_volatile_; }
   void set_lease_end(int64_t boottime_ms);
   void note_locks();  // the session may have some from now on
   uint32_t slots() const { return header_->slots; }
@@ -93,6 +94,7 @@ class SlotFile {
   void* memory_;
   size_t bytes_;
   SlotFileHeader* header_;
+  bool is_volatile_ = false;
   std::atomic<bool> frozen_{false};
 };
 

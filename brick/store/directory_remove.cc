@@ -8,9 +8,11 @@
 #include <array>
 #include <climits>
 #include <memory>
+#include <tuple>
 #include <vector>
 
 #include "brick/base/listing.h"
+#include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
@@ -19,6 +21,7 @@
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
 #include "brick/wire/status.h"
+#include "brick/wire/statx.h"
 
 namespace voldfs::store {
 namespace {
@@ -130,8 +133,8 @@ Result<void> note_removing(Directory& target, const Id& txn) {
   return updated ? Result<void>() : fail(updated.error());
 }
 
-// What is home's alone goes; of what others hold too, the removal begins (met.dir says so). `by_name`: the client does
-// not know what the name leads to, and has found it here by its path.
+// What is home's alone goes; of what others hold too, the removal begins (met.dir says so). `by_name`: the client has
+// not looked whether the name leads to it.
 Result<void> remove_or_begin(Store& store, const DirectoryPtr& parent, const DirectoryPtr& target,
                              const std::string& name, const wire::RmdirBody& body, bool by_name, const ChangeNote& note,
                              wire::EntryBody& met) {
@@ -265,6 +268,21 @@ Result<void> remove_copy(Store& store, const DirectoryPtr& target) {
   return removed;
 }
 
+Result<void> keep_time_of_copy(Store& store, const Id& id, const wire::DirAfter& copy) {
+  const auto dir = store.directories().find(id);
+  if (!dir) return fail(dir.error());
+  EntriesGuard entries{{*dir, true}};
+  const auto own = get_attr((*dir)->fd());
+  if (!own) return fail(own.error());
+  const bool is_later = std::tie(own->mtime, own->mtime_ns) < std::tie(copy.attr.mtime, copy.attr.mtime_ns);
+  const bool counts = copy.times_change >= (*dir)->record().times_change && !wire::is_set_ahead(copy.attr);
+  if (!counts || !(is_later || wire::is_set_ahead(*own))) return {};
+  const auto times = wire::to_times(copy.attr, wire::kSetMtime);
+  if (!times) return fail(times.error());
+  RootScope scope;
+  return futimens((*dir)->fd(), times->data()) == 0 ? Result<void>() : fail_errno();
+}
+
 bool is_alone(const Store& store, const wire::DirRecord& record) {
   if (store.unclean()) return false;
   wire::BrickSet others = record.set;
@@ -382,6 +400,12 @@ Result<Id> id_at(const Directory& parent, const std::string& name) {
   return id || id.error().code == ENOENT ? id : fail(wire::kOtherId);
 }
 
+Result<void> remove_member(Store& store, const DirectoryPtr& target, wire::EntryBody& met) {
+  if (auto removed = remove_copy(store, target); !removed) return removed;
+  met.attr = get_attr(target->fd()).value_or(wire::Attr{}), met.dir = target->record();
+  return {};
+}
+
 }  // namespace
 
 Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const std::string& name,
@@ -405,16 +429,17 @@ Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const st
   // Cleanup may be done twice. But of two that want to take the name away, one alone has done so.
   const bool takes_name = body.phase == Phase::kWhole || (body.flags & wire::kNameIsHere);
   if (!target && target.error().code == wire::kDirRemoved && !takes_name) return {};
+  const bool by_name = body.phase == Phase::kWhole && (asked.id.is_none() || (body.flags & wire::kNameIsHere));
   // A file, as a rule.
-  if (!target && asked.id.is_none() && target.error().code == wire::kDirAbsent) return fail(wire::kOtherId);
+  if (!target && by_name && target.error().code == wire::kDirAbsent) return fail(wire::kOtherId);
   if (!target) return fail(target.error());
   // What lies here by the path of a former name is not what the name leads to.
-  if (asked.id.is_none() && ((*target)->record().role & wire::kRoleOffHash)) return fail(wire::kOtherId);
+  if (by_name && ((*target)->record().role & wire::kRoleOffHash)) return fail(wire::kOtherId);
   switch (body.phase) {
     case Phase::kWhole:
-      return parent ? remove_or_begin(store, parent, *target, name, body, asked.id.is_none(), note, met) : fail(EINVAL);
+      return parent ? remove_or_begin(store, parent, *target, name, body, by_name, note, met) : fail(EINVAL);
     case Phase::kBegin: return begin_removal(*target, body);
-    case Phase::kMember: return remove_copy(store, *target);
+    case Phase::kMember: return remove_member(store, *target, met);
     case Phase::kCommit: return parent ? commit_removal(store, parent, *target, name, body, note, met) : fail(EINVAL);
     case Phase::kCancel: return cancel_removal(*target, body);
   }

@@ -10,9 +10,9 @@ namespace voldfs::store {
 //
 //   kWhole   home: removes it if the set is home alone. Otherwise as kBegin, which met.dir.state says.
 //   kBegin   home: from now on nothing is added. Takes over from another transaction that began and did not end.
-//   kMember  the set and the backup: removes the copy, and leaves a tombstone.
-//   kCommit  home: removes it. kTxnDecided: another transaction has taken over.
-//   kCancel  home: it lives on. Elsewhere: removes the tombstone; a copy is made anew when needed.
+//   kMember  the set and the backup: removes the copy, and leaves a tombstone. met.attr, met.dir: its last, if it was
+//   there. kCommit  home: removes it. kTxnDecided: another transaction has taken over. kCancel  home: it lives on.
+//   Elsewhere: removes the tombstone; a copy is made anew when needed.
 //
 // All can be repeated.
 Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const std::string& name,
@@ -20,6 +20,9 @@ Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const st
 
 // Removes a copy of a directory, and leaves a tombstone (kMember). ENOTEMPTY; EINVAL: this brick is its home.
 Result<void> remove_copy(Store& store, const DirectoryPtr& target);
+
+// At home: the directory's time of modification is the latest of its copies', and stays so when this one has gone.
+Result<void> keep_time_of_copy(Store& store, const Id& id, const wire::DirAfter& copy);
 
 // Removes skeletons from a directory and parks mere copies. ENOTEMPTY: there is something else. entries() is
 // held exclusively.

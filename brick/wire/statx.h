@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <array>
+#include <tuple>
 
 #include "brick/base/result.h"
 #include "brick/wire/ops.h"
@@ -13,7 +14,7 @@ namespace voldfs::wire {
 // What to ask statx(2) for.
 inline constexpr unsigned kStatxMask = STATX_BASIC_STATS | STATX_BTIME;
 
-// Its answer as the wire carries it, without flags.
+// Its answer as the wire carries it; of the flags kAttrProtected alone.
 inline Attr to_attr(const struct statx& s) {
   Attr out{};
   out.size = s.stx_size, out.blocks = s.stx_blocks;
@@ -24,7 +25,14 @@ inline Attr to_attr(const struct statx& s) {
   out.mode = s.stx_mode, out.nlink = s.stx_nlink, out.uid = s.stx_uid, out.gid = s.stx_gid;
   out.rdev = static_cast<uint64_t>(s.stx_rdev_major) << 32 | s.stx_rdev_minor;
   out.blksize = s.stx_blksize;
+  if (s.stx_attributes & (STATX_ATTR_IMMUTABLE | STATX_ATTR_APPEND)) out.flags = kAttrProtected;
   return out;
+}
+
+// Only a user can set a time of modification ahead of the change that it came with; a directory's he sets on all
+// bricks.
+inline bool is_set_ahead(const Attr& attr) {
+  return std::tie(attr.ctime, attr.ctime_ns) < std::tie(attr.mtime, attr.mtime_ns);
 }
 
 inline constexpr uint32_t kSetOwners = kSetUid | kSetGid;

@@ -125,6 +125,8 @@ inline constexpr uint32_t kAttrPinned = 1;
 // The object has no extended attributes but the volume's own. Not set: it may have some, or nobody has looked. Of a
 // directory it is told by kMkdir alone.
 inline constexpr uint32_t kAttrNoXattrs = 2;
+// Immutable or append-only: no name of it may go, on whichever brick.
+inline constexpr uint32_t kAttrProtected = 4;
 
 // The ordinals of the bricks that a directory is materialized on.
 struct BrickSet {

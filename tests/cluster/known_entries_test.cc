@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "dht/backup_copies.h"
+#include "dht/known_entries.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/turned_clock.h"
@@ -236,6 +237,14 @@ TEST_F(KnownEntries, SessionLost_IsAskedForAgain) {
     ASSERT_EQ(code(set_mode(*other_, dir_of_other_, name, 0600)), 0);
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return attr(name).mode == (S_IFREG | 0600u); })) << name;
   }
+}
+
+TEST_F(KnownEntries, LinkAcrossBricks_OvertakesALookup_HasTwoLinks) {
+  const auto before = look(files_.front());
+  ASSERT_EQ(code(before), 0);
+  ASSERT_EQ(code(volume_->link(before->node, dir_, cluster_.name_at(cluster_.count(), dir_, "link"), kRoot)), 0);
+  volume_->impl().known_entries->note_attr(*before);
+  EXPECT_EQ(volume_->getattr(before->node, nullptr, kRoot)->attr.nlink, 2u);
 }
 
 }  // namespace

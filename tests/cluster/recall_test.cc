@@ -3,7 +3,9 @@
 
 #include <array>
 #include <atomic>
+#include <cstdio>
 
+#include "tests/lib/meanwhile.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/steps.h"
 
@@ -78,6 +80,25 @@ TEST_F(Recall, ConnectionLostWhileAListingIsOnItsWay_NamesGoOnceMore) {
     return caches_.names > 0;
   }));
   EXPECT_EQ(caches_.all, 1);
+}
+
+// The commit is at another brick, and takes back nothing of this one.
+TEST(RecallAcrossBricks, ListingWithANameThatIsBeingRenamed_IsNotKept) {
+  Cluster cluster({.bricks = 2});
+  TreeMount mount(cluster), other(cluster);
+  const std::string from = cluster.name_at(1, other.root, "from"), to = cluster.name_at(2, other.root, "to");
+  other.file(other.root, from), other.file(other.root, cluster.name_at(2, other.root));
+  const auto is_kept = [&mount] {
+    const auto stream = mount.volume->open_directory(mount.root, kRoot);
+    EXPECT_EQ(code(mount.volume->read_directory(**stream, 0, 0, kRoot, [](const dht::ListedEntry&) { return true; })),
+              0);
+    return mount.volume->is_listing_current(mount.root);
+  };
+  ASSERT_TRUE(wait_until(20'000, is_kept));
+  const Meanwhile meanwhile(other, {{wire::Op::kTxnCommit, 0, [&] { EXPECT_FALSE(is_kept()); }}});
+  other.file(other.root, to);
+  EXPECT_EQ(other.rename(from, to, RENAME_EXCHANGE), 0);
+  EXPECT_TRUE(meanwhile.all_done());
 }
 
 }  // namespace

@@ -5,12 +5,15 @@
 #include <unistd.h>
 
 #include <array>
+#include <atomic>
 #include <barrier>
 #include <cstring>
 #include <filesystem>
+#include <functional>
 #include <numeric>
 #include <random>
 #include <set>
+#include <span>
 #include <sstream>
 #include <string>
 #include <thread>
@@ -22,12 +25,12 @@
 #include "tests/lib/seed.h"
 #include "tests/mount/two_mounts.h"
 
-// Two mounts change a small, new tree at once and look at it meanwhile. Whatever has come of that: when all calls have
-// returned, both show the same. A cache that has kept something from in between does not.
+// Mounts change a small, new tree at once and look at it meanwhile. Whatever has come of that: when all calls have
+// returned, all show the same. A cache that has kept something from in between does not.
 namespace voldfs::test {
 namespace {
 
-constexpr std::array kPaths = {".", "x", "y", "z", "d", "d/x", "d/y"};
+constexpr std::array kPaths = {".", "x", "y", "z", "d", "d/x", "d/y", "x/x"};
 
 // The errno, or 0. `number`: any.
 int write_to(const char* path, int flags, uint32_t number) {
@@ -66,10 +69,33 @@ constexpr Change kChanges[] = {
     {"removexattr", [](auto path, auto, auto) { return fails(::lremovexattr(path, "user.a")); }},
 };
 
+struct OpenChange {
+  const char* name;
+  int (*make)(int fd, const char* other, uint32_t number);
+};
+constexpr OpenChange kOpenChanges[] = {
+    {"pwrite",
+     [](int fd, auto, auto number) { return fails(static_cast<int>(::pwrite(fd, &number, 4, number % 20))); }},
+    {"ftruncate", [](int fd, auto, auto number) { return fails(::ftruncate(fd, number % 20)); }},
+    {"fallocate", [](int fd, auto, auto number) { return fails(::fallocate(fd, 0, 0, 1 + number % 30)); }},
+    {"punch",
+     [](int fd, auto, auto number) {
+       return fails(::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, number % 9, 2));
+     }},
+    {"fchmod", [](int fd, auto, auto number) { return fails(::fchmod(fd, number % 010000)); }},
+    {"futimens",
+     [](int fd, auto, auto number) {
+       const timespec times[2] = {{number % 1000, 0}, {number % 1000, 0}};
+       return fails(::futimens(fd, times));
+     }},
+    {"fsetxattr", [](int fd, auto, auto number) { return fails(::fsetxattr(fd, "user.a", &number, 4, 0)); }},
+    {"linkat", [](int fd, auto other, auto) { return fails(::linkat(fd, "", AT_FDCWD, other, AT_EMPTY_PATH)); }},
+};
+
 // What the others' changes may have made of the paths. ESTALE: of one twice within a call (fuse/README.md).
 bool is_expected(int error) {
-  return std::set{0, ENOENT, EEXIST, ENOTDIR, EISDIR, ENOTEMPTY, EINVAL, EPERM, ELOOP, ENODATA, EBUSY, ESTALE}.contains(
-      error);
+  return std::set{0, ENOENT, EEXIST, ENOTDIR, EISDIR, ENOTEMPTY, EINVAL, EPERM, ELOOP, ENODATA, EBUSY, ESTALE, EBADF}
+      .contains(error);
 }
 
 std::string to_text(const timespec& time) { return std::to_string(time.tv_sec) + "." + std::to_string(time.tv_nsec); }
@@ -82,34 +108,64 @@ std::string names_in(const std::string& path) {
   return testing::PrintToString(names) + " " + error.message();
 }
 
-std::string content_of(const std::string& path) {
-  const unique_fd fd(::open(path.c_str(), O_RDONLY));
+std::string content_of(int fd) {
   char text[4096];
-  const ssize_t size = fd ? ::read(fd.get(), text, sizeof text) : -1;
+  const ssize_t size = fd >= 0 ? ::pread(fd, text, sizeof text, 0) : -1;
   return size < 0 ? std::strerror(errno) : testing::PrintToString(std::string(text, static_cast<size_t>(size)));
 }
 
 // Not the time of access, of which nobody is told; nor a directory's ctime (dht/README.md, "Known limits").
+std::string to_text(const struct stat& is, uint32_t xattr) {
+  std::ostringstream text;
+  text << "inode " << is.st_ino << " links " << is.st_nlink << " owner " << is.st_uid << ":" << is.st_gid << " xattr "
+       << xattr << " mtime " << to_text(is.st_mtim) << " mode " << std::oct << is.st_mode << std::dec;
+  if (!S_ISDIR(is.st_mode)) text << " ctime " << to_text(is.st_ctim) << " size " << is.st_size;
+  return text.str();
+}
+
 std::string look_at(const std::string& path) {
   struct stat is;
   if (::lstat(path.c_str(), &is) != 0) return std::strerror(errno);
   uint32_t xattr = 0;
   static_cast<void>(::lgetxattr(path.c_str(), "user.a", &xattr, sizeof xattr));
-  std::ostringstream text;
-  text << "inode " << is.st_ino << " links " << is.st_nlink << " owner " << is.st_uid << ":" << is.st_gid << " xattr "
-       << xattr << " mtime " << to_text(is.st_mtim) << " mode " << std::oct << is.st_mode << std::dec;
-  if (S_ISDIR(is.st_mode)) text << " names " << names_in(path);
-  else text << " ctime " << to_text(is.st_ctim) << " size " << is.st_size;
-  if (S_ISREG(is.st_mode)) text << " content " << content_of(path);
-  return text.str();
+  std::string text = to_text(is, xattr);
+  if (S_ISDIR(is.st_mode)) text += " names " + names_in(path);
+  if (S_ISREG(is.st_mode)) text += " content " + content_of(unique_fd(::open(path.c_str(), O_RDONLY)).get());
+  return text;
 }
 
-class Agreement : public testing::TestWithParam<Pair> {
+std::string look_at(int fd) {
+  const std::string content = content_of(fd);
+  struct stat is;
+  if (::fstat(fd, &is) != 0) return std::strerror(errno);
+  uint32_t xattr = 0;
+  static_cast<void>(::fgetxattr(fd, "user.a", &xattr, sizeof xattr));
+  return to_text(is, xattr) + " content " + content;
+}
+
+struct Mounts {
+  const char* name;
+  std::vector<const char*> options;
+};
+
+// A mount's view of the tree.
+struct View {
+  std::string root;
+  std::array<unique_fd, kPaths.size()> open;  // some of the files that had these paths when the round began
+};
+
+class Agreement : public testing::TestWithParam<Mounts> {
  protected:
-  static constexpr size_t kChangers = 4;  // threads, two a mount
+  static constexpr size_t kBricks = 3, kChangersOfMount = 2;
   static constexpr int kRoundsOfTree = 4, kChangesOfRound = 3;
 
-  void try_trees(int count) {
+  Agreement() {
+    for (const char* options : GetParam().options) mounts_.push_back(volume_.mount(options));
+  }
+
+  // `meanwhile`: is called in each round, when some of its changes have been made.
+  void try_trees(
+      int count, const std::function<void()>& meanwhile = [] {}) {
     for (int number = 0; number < count && !HasFailure(); ++number) {
       const std::string tree = "/" + std::to_string(number) + "/";
       ASSERT_EQ(::mkdir((mounts_[0] + tree).c_str(), 0755), 0);
@@ -118,54 +174,125 @@ class Agreement : public testing::TestWithParam<Pair> {
       }
       std::string history;
       for (int round = 0; round < kRoundsOfTree && !HasFailure(); ++round) {
-        history += change_at_once(tree) + "\n";
-        for (const char* path : kPaths) {
-          const auto look = [&](size_t mount) { return look_at(mounts_[mount] + tree + path); };
-          const std::string first = look(0), second = look(1);
-          EXPECT_EQ(first, second) << tree << path << history << "now: " << look(0) << "\nand: " << look(1);
-        }
+        const std::vector<View> views = open_some(tree);
+        history += change_at_once(views, meanwhile) + "\n";
+        compare(views);
+        if (HasFailure()) ADD_FAILURE() << history << as_it_is(tree) << volume_.logs();
       }
     }
   }
 
+  MountedVolume volume_{kBricks};
+  std::mt19937_64 random_{begin_with_seed()};
+
  private:
+  std::vector<View> open_some(const std::string& tree) {
+    std::vector<View> views;
+    for (const std::string& mount : mounts_) views.push_back({mount + tree, {}});
+    for (size_t i = 0; i < kPaths.size(); ++i) {
+      if (random_() % 2 == 0 || !std::filesystem::is_regular_file(views[0].root + kPaths[i])) continue;
+      for (View& view : views) {
+        view.open[i].reset(::open((view.root + kPaths[i]).c_str(), random_() % 2 == 0 ? O_RDONLY : O_RDWR));
+        EXPECT_TRUE(view.open[i]) << view.root << kPaths[i] << ": " << std::strerror(errno);
+      }
+    }
+    return views;
+  }
+
+  // By a new mount, and on the bricks.
+  std::string as_it_is(const std::string& tree) {
+    const std::string root = volume_.mount().string() + tree;
+    std::string text;
+    for (const char* path : kPaths) text += std::string(path) + ": " + look_at(root + path) + "\n";
+    for (size_t brick = 0; brick < kBricks; ++brick)
+      for (const char* path : kPaths)
+        if (const std::string at = volume_.brick_path(brick).string() + tree + path; ::access(at.c_str(), F_OK) == 0)
+          text += at + ": " + look_at(at) + "\n";
+    return text;
+  }
+
+  // Open files first: an open drops old pages.
+  static void compare(const std::vector<View>& views) {
+    for (const bool by_name : {false, true})
+      for (size_t i = 0; i < kPaths.size(); ++i) {
+        const auto look = [&](const View& view) {
+          return by_name ? look_at(view.root + kPaths[i]) : look_at(view.open[i].get());
+        };
+        const std::string first = look(views[0]);
+        for (const View& view : std::span(views).subspan(1))
+          EXPECT_EQ(first, look(view)) << (by_name ? "" : "what was opened as ") << view.root << kPaths[i]
+                                       << "\nnow: " << look(views[0]) << "\nand: " << look(view);
+      }
+  }
+
   // Returns what was done, a line a thread.
-  std::string change_at_once(const std::string& tree) {
-    std::array<std::string, kChangers> done;
-    std::barrier start(kChangers);
+  std::string change_at_once(const std::vector<View>& views, const std::function<void()>& meanwhile) {
+    std::vector<std::string> done(views.size() * kChangersOfMount);
+    std::barrier start(std::ssize(done));
+    std::atomic<size_t> made_by_all = 0;
+    const size_t before_meanwhile = random_() % (done.size() * kChangesOfRound);
     std::vector<std::jthread> lookers, changers;
-    for (const std::string& mount : mounts_)
-      lookers.emplace_back([root = mount + tree, random = std::mt19937(random_())](std::stop_token stop) mutable {
-        while (!stop.stop_requested()) look_at(root + kPaths[random() % kPaths.size()]);
+    for (const View& view : views)
+      lookers.emplace_back([&view, random = std::mt19937(random_())](std::stop_token stop) mutable {
+        while (!stop.stop_requested()) {
+          const size_t i = random() % kPaths.size();
+          if (view.open[i] && random() % 2 == 0) look_at(view.open[i].get());
+          else look_at(view.root + kPaths[i]);
+        }
       });
-    for (size_t i = 0; i < kChangers; ++i)
+    for (size_t i = 0; i < done.size(); ++i)
       changers.emplace_back([&, i, random = std::mt19937(random_())]() mutable {
-        done[i] = "\nmount " + std::to_string(i % 2) + ":";
+        done[i] = "\nmount " + std::to_string(i % views.size()) + ":";
         start.arrive_and_wait();
-        for (int made = 0; made < kChangesOfRound;) made += change(mounts_[i % 2] + tree, random, done[i]);
+        for (int made = 0; made < kChangesOfRound; ++made) {
+          while (!change(views[i % views.size()], random, done[i])) continue;
+          ++made_by_all, made_by_all.notify_one();
+        }
       });
+    for (size_t made = 0; made < before_meanwhile; made = made_by_all) made_by_all.wait(made);
+    meanwhile();
     changers.clear();
     return std::accumulate(done.begin(), done.end(), std::string());
   }
+
   // False: it was refused.
-  static bool change(const std::string& root, std::mt19937& random, std::string& done) {
-    const Change& change = kChanges[random() % std::size(kChanges)];
-    const std::string path = kPaths[random() % kPaths.size()], other = kPaths[random() % kPaths.size()];
-    const int error = change.make((root + path).c_str(), (root + other).c_str(), static_cast<uint32_t>(random()));
-    EXPECT_TRUE(is_expected(error)) << change.name << " " << root << path << " " << other << ": " << strerror(error);
-    if (error != ENOENT)
-      done += " " + std::string(change.name) + "(" + path + ", " + other + ")=" + std::to_string(error);
+  static bool change(const View& view, std::mt19937& random, std::string& done) {
+    const size_t i = random() % kPaths.size();
+    const std::string path = kPaths[i], other = kPaths[random() % kPaths.size()];
+    const auto number = static_cast<uint32_t>(random());
+    std::string name;
+    int error = 0;
+    if (view.open[i] && random() % 2 == 0) {
+      const OpenChange& change = kOpenChanges[random() % std::size(kOpenChanges)];
+      name = change.name, error = change.make(view.open[i].get(), (view.root + other).c_str(), number);
+    } else {
+      const Change& change = kChanges[random() % std::size(kChanges)];
+      name = change.name, error = change.make((view.root + path).c_str(), (view.root + other).c_str(), number);
+    }
+    EXPECT_TRUE(is_expected(error)) << name << " " << view.root << path << " " << other << ": " << strerror(error);
+    if (error != ENOENT) done += " " + name + "(" + path + ", " + other + ")=" + std::to_string(error);
     return error == 0;
   }
 
-  MountedVolume volume_{3};
-  const std::array<std::string, 2> mounts_{volume_.mount(GetParam().a), volume_.mount(GetParam().b)};
-  std::mt19937_64 random_{begin_with_seed()};
+  std::vector<std::string> mounts_;
 };
 class AgreementSlow : public Agreement {};
+class AgreementFault : public Agreement {};
 
-TEST_P(Agreement, ChangedByBothAtOnce_BothShowTheSame) { try_trees(25); }
-TEST_P(AgreementSlow, ChangedByBothAtOnce_BothShowTheSame) { try_trees(400); }
+TEST_P(Agreement, ChangedByAllAtOnce_AllShowTheSame) { try_trees(25); }
+TEST_P(AgreementSlow, ChangedByAllAtOnce_AllShowTheSame) { try_trees(400); }
+
+TEST_P(AgreementFault, BricksKilledMeanwhile_AllShowTheSame) {
+  try_trees(10, [this] {
+    const size_t brick = random_() % kBricks;
+    volume_.kill_brick(brick);
+    volume_.start_brick(brick);
+  });
+}
+
+TEST_P(AgreementFault, ConnectionsCutMeanwhile_AllShowTheSame) {
+  try_trees(10, [this] { volume_.cut_connections(random_() % kBricks); });
+}
 
 // Within one mount too: a stat that was answered before a change may be taken in by the kernel behind it.
 TEST(OwnChanges, OtherThreadsLookAllTheTime_AreSeen) {
@@ -198,9 +325,12 @@ TEST(OwnChanges, OtherThreadsLookAllTheTime_AreSeen) {
   }
 }
 
-std::string name_of(const testing::TestParamInfo<Pair>& info) { return info.param.name; }
-INSTANTIATE_TEST_SUITE_P(All, Agreement, testing::ValuesIn(kPairs), name_of);
-INSTANTIATE_TEST_SUITE_P(All, AgreementSlow, testing::ValuesIn(kPairs), name_of);
+const Mounts kMounts[] = {{"Local", {"", ""}}, {"Tcp", {kTcp, kTcp}}, {"EachKind", {"", kTcp, "passthrough=off"}}};
+
+std::string name_of(const testing::TestParamInfo<Mounts>& info) { return info.param.name; }
+INSTANTIATE_TEST_SUITE_P(All, Agreement, testing::ValuesIn(kMounts), name_of);
+INSTANTIATE_TEST_SUITE_P(All, AgreementSlow, testing::ValuesIn(kMounts), name_of);
+INSTANTIATE_TEST_SUITE_P(All, AgreementFault, testing::ValuesIn(kMounts), name_of);
 
 }  // namespace
 }  // namespace voldfs::test

@@ -127,6 +127,18 @@ TEST_P(KeptOpens, RemovedByAnyone_BrickKeepsNothing) {
   }
 }
 
+TEST_P(KeptOpens, RenamedAndRemoved_BrickKeepsNothing) {
+  write(a_ + "/f", "text");
+  wait_for_closes();
+  ASSERT_TRUE(wait_until(kDeadlineMs, [&] {
+    const uint64_t before = opens_asked();
+    return read_to_the_end(a_ + "/f") == "text" && opens_asked() == before;
+  }));
+  ASSERT_EQ(::rename((a_ + "/f").c_str(), (a_ + "/old").c_str()), 0);
+  ASSERT_EQ(::unlink((a_ + "/old").c_str()), 0);
+  EXPECT_TRUE(nothing_is_kept_without_a_name());
+}
+
 TEST_P(KeptOpens, AnotherUser_OpensByHisOwnRights) {
   write(a_ + "/f", "text");
   ASSERT_EQ(::chmod((a_ + "/f").c_str(), 0600), 0);

@@ -33,13 +33,13 @@ TEST(Node, LastOpenEnds_OfThePagesOnlyTheirGrantIsLeft) {
   Node node(Id::random(), wire::ObjectType::kFile);
   const Grant grant{7, 1, 1, true};
   auto one = node.durability(), other = one;
-  EXPECT_TRUE(node.make_kernel_pages({}));
+  EXPECT_TRUE(node.make_kernel_pages({}, {}));
   node.kernel_pages()->begin(grant);
   node.end_open(std::move(one));
   EXPECT_NE(node.kernel_pages(), nullptr);
   node.end_open(std::move(other));
   EXPECT_EQ(node.kernel_pages(), nullptr);
-  EXPECT_TRUE(node.make_kernel_pages({}));
+  EXPECT_TRUE(node.make_kernel_pages({}, {}));
   EXPECT_EQ(node.kernel_pages()->verified_by().sequence, grant.sequence);
 }
 

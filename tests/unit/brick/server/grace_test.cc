@@ -31,6 +31,19 @@ TEST(BrickServerFault, Grace_ClientNeverReturns_EndsAndChangesGoOn) {
 }
 
 // Those who reclaim need the line that the payload would fill.
+TEST(BrickServerFault, Grace_KilledAgainBehindAReboot_BeginsAnew) {
+  RunningBrick brick;
+  auto client = brick.connect();
+  must_create(*client, "file");
+  brick.options.store.boot = Id::random(), brick.options.store.grace_ms = 60'000;
+  for (int life = 0; life < 2; ++life) {
+    brick.kill();
+    client.reset();
+    brick.start();
+    EXPECT_TRUE(nlohmann::json::parse(brick.server->status())["grace"].get<bool>()) << life;
+  }
+}
+
 TEST(BrickServerFault, Grace_ChangeWithPayload_IsSentOnceMoreBehindIt) {
   RunningBrick brick;
   brick.options.store.grace_ms = kGraceAnswerMs / 2;

@@ -150,6 +150,23 @@ TEST_F(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
   EXPECT_EQ(recalls, 1);
 }
 
+// The kernel would write without any brick.
+TEST_F(HandOut, BrickStopsBeforeOthersHaveHeard_NoDescriptor) {
+  std::atomic<bool> is_told = false;
+  client::Notifications notifications;
+  notifications.recall = [&is_told](const wire::RecallBody&, std::string_view) { is_told = true; };
+  const auto at_once = [](client::ClientOptions& options) { options.on_brick_down = client::OnBrickDown::kError; };
+  const auto client = brick_.connect({}, at_once, true), reader = brick_.connect(std::move(notifications));
+  const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();
+  ASSERT_GT(getattr(*reader, entry.object)->header.grant_ms, 0u);
+  brick_.server->faults().dial(Op::kAck).error = EIO;
+  client::PendingCall call(*client, {Op::kOpen, wire::OpenBody{entry.object, O_WRONLY, 0}}, taker());
+  call.send();
+  ASSERT_TRUE(eventually([&] { return is_told.load(); }));
+  brick_.server->stop();
+  EXPECT_FALSE(call.wait());
+}
+
 TEST_F(HandOut, Reclaimed_IsPinnedAgain_WithoutADescriptor) {
   const auto client = local();
   const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();

@@ -4,6 +4,8 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <filesystem>
+#include <fstream>
 
 #include "tests/lib/turned_clock.h"
 #include "tests/unit/brick/server/running_brick.h"
@@ -18,6 +20,18 @@ TEST(BrickServerSession, Bye_EndsTheSession) {
   must_create(*client, "file");
   client.reset();
   EXPECT_TRUE(eventually([&] { return brick.server->sessions() == 0; }));
+}
+
+// The brick's next life would not wait for it.
+TEST(BrickServerSession, WithoutAFile_IsGrantedNothing) {
+  RunningBrick brick;
+  const std::string folder = brick.options.store.path + "/.voldfs/sessions";
+  std::filesystem::remove(folder);
+  ASSERT_TRUE(std::ofstream(folder));
+  auto client = brick.connect();
+  const auto made = client->call(create_request("file"), kRoot);
+  ASSERT_TRUE(made);
+  EXPECT_EQ(0u, made->header.grant_ms);
 }
 
 TEST(BrickServerSessionFault, Silence_BeyondTheLease_EndsTheSession) {
