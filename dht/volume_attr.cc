@@ -98,6 +98,15 @@ Result<Entry> not_to_be_kept(Result<Entry> entry) {
   return entry;
 }
 
+// A member that is behind when times are set catches up with both of home's. If the time of access alone is set, its
+// time of modification is still to count: so it catches up before.
+void prepare_for_times(Volume::Impl& volume, const NodePtr& dir, uint32_t valid, const Caller& caller) {
+  if (!(valid & (wire::kSetAtime | wire::kSetAtimeNow)) || (valid & (wire::kSetMtime | wire::kSetMtimeNow))) return;
+  std::vector<uint16_t> members = volume.set_of(dir);
+  std::erase(members, dir->record().home);
+  if (!members.empty()) static_cast<void>(volume.refresh(dir, members, unless_down(caller)));  // or when it is back
+}
+
 }  // namespace
 
 Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr, uint32_t valid,
@@ -118,6 +127,7 @@ Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, cons
         truncates ? file->while_locked(caller) : caller);
     return note_removed(node, not_to_be_kept(entry_of_node(*impl_, node, reply, file->brick())));
   }
+  if (node->is_directory()) prepare_for_times(*impl_, node, valid, caller);
   uint16_t brick = 0;
   const wire::DirRecord before = node->is_directory() ? node->record() : wire::DirRecord{};
   const auto reply = change_object(

@@ -205,7 +205,8 @@ Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& tx
 Result<void> park_orphans(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
   uint64_t position = 0;
   for (;;) {
-    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kOrphanPageSize, 0};
+    const wire::ReaddirBody body{
+        {dir->id(), 0, dir->record().epoch, 0}, position, kOrphanPageSize, wire::kReaddirKeepAtime};
     auto reply = volume.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
     if (!reply) return is_gone(reply.error()) ? Result<void>{} : fail(reply.error());
     auto page = reply->body<wire::ReaddirReply>();

@@ -11,7 +11,9 @@
 namespace voldfs {
 
 Result<void> each_entry(int dir, const char* path, const std::function<bool(const dirent&)>& visit) {
-  unique_fd own(::openat(dir, path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  constexpr int kFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+  unique_fd own(::openat(dir, path, kFlags | O_NOATIME));              // no user reads it
+  if (!own && errno == EPERM) own.reset(::openat(dir, path, kFlags));  // somebody else's, and we are not root
   if (!own) return fail_errno();
   const std::unique_ptr<DIR, int (*)(DIR*)> stream(::fdopendir(own.get()), ::closedir);
   if (!stream) return fail_errno();

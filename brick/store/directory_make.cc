@@ -6,6 +6,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <functional>
+
 #include "brick/store/attr.h"
 #include "brick/store/backups.h"
 #include "brick/store/directory_move.h"
@@ -125,7 +128,10 @@ Result<void> merge(const DirectoryPtr& dir, const wire::DirRecord& wanted) {
     uint8_t role = record.role | (wanted.role & ~wire::kRoleHome);
     if (role & wire::kRoleMember) role &= static_cast<uint8_t>(~wire::kRoleSkeleton);
     const uint32_t subdirectories = record.subdirectories;
+    const wire::BrickSet known = record.set;
     if (newer) record = wanted;
+    // Nobody leaves a set; and it may be a skeleton's record, which hears of renames and not of who has joined.
+    std::ranges::transform(record.set.bits, known.bits, record.set.bits, std::bit_or<uint8_t>());
     record.role = role;
     record.subdirectories = subdirectories;
     record.state = wire::DirState::kLive;

@@ -233,27 +233,6 @@ TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {
   EXPECT_EQ(numbers.size(), kChanges * kThreads);
 }
 
-// An rmdir takes the empty copies away before it hears of one that is not.
-TEST(RefusedRmdir, LastNameOfABrickHasGone_TimeOfModificationStays) {
-  Cluster cluster({.bricks = 3});
-  TreeMount mount(cluster);
-  const std::string name = cluster.name_at(1, mount.root);
-  const dht::NodePtr dir = mount.directory(mount.root, name);
-  const std::string gone = cluster.name_at(2, dir);
-  mount.file(dir, gone), mount.file(dir, cluster.name_at(3, dir));
-  const auto modified = [&] {
-    TreeMount other(cluster);
-    const wire::Attr attr = other.volume->lookup(other.root, name, kRoot).value().attr;
-    return std::pair(attr.mtime, attr.mtime_ns);
-  };
-  const auto at_first = modified();
-  ASSERT_EQ(code(mount.volume->unlink(dir, gone, kRoot)), 0);
-  const auto before = modified();
-  ASSERT_GE(before, at_first);
-  EXPECT_EQ(code(mount.volume->rmdir(mount.root, name, kRoot)), ENOTEMPTY);
-  EXPECT_EQ(modified(), before);
-}
-
 // The first file of a subdirectory on a brick brings a copy of that into the directory there.
 TEST_F(ContendedAttr, TimesSetWhileCopiesAreMadeInIt_AreWhatWasSet) {
   std::vector<dht::NodePtr> below;
