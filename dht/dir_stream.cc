@@ -38,12 +38,6 @@ uint64_t inode_of_name(const Id& dir, std::string_view name) {
 
 bool is_down(const Error& error) { return error.code == EHOSTDOWN; }
 
-// Otherwise a name may be on any brick, and have come there without a recall.
-bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir) {
-  const auto is_unclean = [&volume](uint16_t ordinal) { return volume.is_unclean(ordinal); };
-  return dir.record().epoch != 0 && std::ranges::none_of(volume.all_ordinals(), is_unclean);
-}
-
 // Whether being read changes the directory's time of last access, as bricks are mounted (relatime).
 bool is_access_due(const wire::Attr& attr) {
   constexpr int64_t kDay_s = 24 * 3600;
@@ -53,6 +47,16 @@ bool is_access_due(const wire::Attr& attr) {
 }
 
 }  // namespace
+
+bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir) {
+  const auto is_unclean = [&volume](uint16_t ordinal) { return volume.is_unclean(ordinal); };
+  return dir.record().epoch != 0 && std::ranges::none_of(volume.all_ordinals(), is_unclean);
+}
+
+DirStream::~DirStream() {
+  *all_kept_bytes_ -= kept_bytes_;
+  if (adds_to_listing_) dir_->use_kernel_listing([](KernelListing& listing) { listing.end_reading(); });
+}
 
 // The record is current while home's attributes are: another client that lets the set grow has them recalled.
 Result<void> DirStream::start(const Caller& caller) {
@@ -64,7 +68,6 @@ Result<void> DirStream::start(const Caller& caller) {
   // Who stands in for home may not have heard of those that have joined the set last.
   const bool is_set_known = record_.epoch != 0 && record_.role & wire::kRoleHome;
   const auto home = volume_.known_attr(dir_, record_.home);  // before the set is read
-  set_grant_ = home ? home->grant : Grant{};
   order_ = is_set_known ? volume_.holders_of(dir_->record(), caller) : volume_.all_ordinals();
   std::sort(order_.begin(), order_.end());
   for (const uint16_t ordinal : dir_->postponed_bricks()) move_to_end(ordinal);
@@ -73,20 +76,23 @@ Result<void> DirStream::start(const Caller& caller) {
   ends_.clear();
   names_.clear();
   copies_.reset();
-  listing_ = {{}, dir_->changes.load()};
-  dir_->note_listing({});
+  changes_ = dir_->changes.load();
+  if (listing_use_ == ListingUse::kUnused) return {};
+  noted_ = {};
+  dir_->use_kernel_listing([&](KernelListing& listing) {
+    if (!std::exchange(adds_to_listing_, true)) listing.begin_reading(changes_);
+    // Home's from when the set was known: it may grow before home's page is asked for. Into an adopted directory names
+    // may be put by hand.
+    listing.note(home && record_.epoch != 0 ? home->grant : Grant{});
+  });
   return {};
 }
 
-// The first pages of all bricks make a listing whose end can be told: by any change of a name on any of them. Home's
-// counts from when the set was known: it may have grown before the page was asked for.
-void DirStream::note_first_page(const Page& page) {
-  if (record_.epoch == 0) return;  // names may be put there by hand
-  const Grant& grant = page.grant.brick == record_.home ? set_grant_ : page.grant;
-  for (const Grant& known : listing_.grants)
-    if (known.brick == grant.brick) return;  // asked once more
-  listing_.grants.push_back(grant);
-  if (listing_.grants.size() == order_.size()) dir_->note_listing(listing_);
+// The first page of each brick makes a listing whose end can be told: by any change of a name on any of them.
+void DirStream::note_page(uint16_t ordinal, const Page& page) {
+  if (!adds_to_listing_ || noted_.has(ordinal)) return;
+  noted_.add(ordinal);
+  dir_->use_kernel_listing([&page](KernelListing& listing) { listing.note(page.grant); });
 }
 
 Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take) {
@@ -351,7 +357,7 @@ bool DirStream::take_known(uint16_t ordinal, uint32_t attr_room, const Caller& c
     if (!body) return false;
     note_access(*reply, body->after);
   }
-  note_first_page(page);
+  note_page(ordinal, page);
   pages_[ordinal] = std::move(page);
   return true;
 }
@@ -409,13 +415,13 @@ Result<void> DirStream::accept(Answer& answer, uint64_t position) {
   page.end = body->page.position;
   page.last = body->page.end != 0;
   page.grant = grant_of(answer.reply);
-  if (position == 0) note_first_page(page);
+  note_page(answer.ordinal, page);
   note_access(answer.reply, body->after);
   page.reply = std::move(answer.reply);
   auto entries = parse_dirents(page.reply.data, body->page.count);
   if (!entries) return fail(entries.error());
   if (entries->empty() && !page.last) return fail(EPROTO);
-  if (position == 0) volume_.known_listings->note(*dir_, listing_.changes, body->page, *entries, page.grant);
+  if (position == 0) volume_.known_listings->note(*dir_, changes_, body->page, *entries, page.grant);
   page.entries = std::move(*entries);
   pages_[answer.ordinal] = std::move(page);
   return {};
@@ -475,25 +481,6 @@ Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentVie
   volume_.known_entries->note(dir_, entry.name, *found);
   out.entry = std::move(*found);
   return true;
-}
-
-bool Volume::is_listing_current(const NodePtr& dir) const {
-  const Node::Listing listing = dir->listing();
-  if (listing.grants.empty() || listing.changes != dir->changes.load() || dir->changing.load() != 0) return false;
-  if (listing.grants.size() < impl_->set_of(dir).size()) return false;  // this mount has let the set grow
-  return Grants::Delivery(impl_->grants).seconds(dir->id(), listing.grants) > 0;
-}
-
-bool Volume::streams_share_cookies(const NodePtr& dir) const { return are_names_at_authorities(*impl_, *dir); }
-
-Result<std::shared_ptr<DirStream>> Volume::open_directory(const NodePtr& dir, const Caller&) {
-  if (!dir->is_directory()) return fail(ENOTDIR);
-  return std::make_shared<DirStream>(*impl_, dir);
-}
-
-Result<void> Volume::read_directory(DirStream& stream, uint64_t cookie, uint32_t attr_room, const Caller& caller,
-                                    const std::function<bool(const ListedEntry&)>& take) {
-  return stream.read(cookie, attr_room, caller, take);
 }
 
 }  // namespace voldfs::dht

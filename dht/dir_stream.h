@@ -13,6 +13,9 @@
 
 namespace voldfs::dht {
 
+// Otherwise a name may be on any brick, and have come there without a recall.
+bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir);
+
 // A directory being read, brick after brick of its set; from each brick only the names that it is the authority of.
 // Positions are stateless ({ordinal 10 bits, the brick's position 53 bits}); what is kept here saves requests: the
 // pages at hand, where each brick's entries end and, of an adopted directory, the names that earlier bricks have had.
@@ -22,8 +25,9 @@ namespace voldfs::dht {
 // Threads that read one stream wait for each other, as the kernel has readers of one open directory wait.
 class DirStream {
  public:
-  DirStream(Volume::Impl& volume, const NodePtr& dir) : volume_(volume), dir_(dir) {}
-  ~DirStream() { *all_kept_bytes_ -= kept_bytes_; }
+  DirStream(Volume::Impl& volume, const NodePtr& dir, ListingUse use) : volume_(volume), dir_(dir), listing_use_(use) {}
+  ~DirStream();
+  ListingUse listing_use() const { return listing_use_; }
 
   // Of the pages that all streams of a mount keep between two reads. Beyond it a read asks for its page again.
   static constexpr size_t kKeptBytesMax = 16u << 20;
@@ -72,21 +76,23 @@ class DirStream {
   Result<void> list_copies(uint64_t position, const Caller& caller, const Take& take) const;
   void postpone(size_t at);
   void move_to_end(uint16_t ordinal);
-  void note_first_page(const Page& page);
+  void note_page(uint16_t ordinal, const Page& page);
 
   Volume::Impl& volume_;
   const NodePtr dir_;
+  const ListingUse listing_use_;
   const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_ = volume_.kept_page_bytes;
   std::mutex mutex_;
   wire::DirRecord record_{};        // guarded by mutex_, as all that follows
-  Grant set_grant_;                 // home's, by which order_ has the whole set
   std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started
   std::map<uint16_t, Page> pages_;  // at most one a brick
   std::optional<NextPage> next_;
   int credit_ = kCreditMax;  // one less for a page that was fetched ahead in vain, one more for one that was used
   size_t kept_bytes_ = 0;    // its part of all_kept_bytes_
   std::map<uint16_t, uint64_t> ends_;                // of bricks that were read to the end: the position there
-  Node::Listing listing_;                            // the first pages so far
+  uint64_t changes_ = 0;                             // the directory's, at the start
+  bool adds_to_listing_ = false;                     // of the kernel: it has begun to
+  wire::BrickSet noted_{};                           // whose grants that has, since the start
   bool has_shown_ = false;                           // this read has brought an entry
   std::unordered_map<std::string, uint16_t> names_;  // that others may have too: what was listed, and of which brick
   // Listed in the place of a brick that is down and is not waited for, see list_copies(). Its position is the index.

@@ -168,14 +168,9 @@ void Node::forget_attrs() {
   for (BrickAttr& known : as_directory().brick_attrs) known.grant.may_be_kept = false;
 }
 
-void Node::note_listing(Listing listing) {
+void Node::use_kernel_listing(const std::function<void(KernelListing&)>& use) {
   std::lock_guard lock(mutex_);
-  as_directory().listing = std::move(listing);
-}
-
-Node::Listing Node::listing() const {
-  std::lock_guard lock(mutex_);
-  return as_directory_ ? as_directory_->listing : Listing{};
+  use(as_directory().listing);
 }
 
 void Node::note_postponed(uint16_t brick) {

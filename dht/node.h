@@ -18,6 +18,7 @@
 #include "brick/wire/types.h"
 #include "dht/data_stamp.h"
 #include "dht/grant.h"
+#include "dht/kernel_listing.h"
 #include "dht/kernel_pages.h"
 #include "dht/known_attr.h"
 #include "dht/known_names.h"
@@ -158,14 +159,8 @@ class Node : public std::enable_shared_from_this<Node> {
   // Whether another thread has been told since the last call.
   bool end_told_to_others(uint32_t thread);
 
-  // Directories: the grants of the last whole listing, and the value of `changes` at that time. The kernel may use the
-  // listing that it has cached as long as all of these still hold.
-  struct Listing {
-    std::vector<Grant> grants;  // empty: the listing must not be cached
-    uint64_t changes = 0;
-  };
-  void note_listing(Listing listing);
-  Listing listing() const;
+  // Directories. Calls `use` with the node's lock held; it must not take another one.
+  void use_kernel_listing(const std::function<void(KernelListing&)>& use);
 
   // Directories: bricks that were down during a listing. Since then they are read last, in this order, by all readers:
   // with an order of its own, a reader that continues at another one's position would miss names.
@@ -221,7 +216,7 @@ class Node : public std::enable_shared_from_this<Node> {
   struct AsDirectory {
     std::optional<wire::DirRecord> record;
     std::vector<BrickAttr> brick_attrs;  // by no order
-    Listing listing;
+    KernelListing listing;
     std::vector<uint16_t> postponed;
     std::vector<std::pair<uint16_t, uint64_t>> unsynced;  // brick, and the last change there
     std::unique_ptr<KnownNames> known_names;

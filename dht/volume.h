@@ -154,13 +154,11 @@ class Volume {
   Result<wire::WriteReply> copy_range(const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
                                       uint64_t offset_to, uint64_t size, const Caller& caller);
 
-  // Directories (dir_stream.cc). Pages come from all bricks of the set; `cookie` 0 is the start.
+  // Directories (volume_open_dir.cc). Pages come from all bricks of the set; `cookie` 0 is the start.
   Result<std::shared_ptr<DirStream>> open_directory(const NodePtr& dir, const Caller& caller);
-  // Whether the directory's names are what they were when it was last read from its start.
+  // Whether the directory's names are what they were when the kernel's listing was begun (kernel_listing.h).
   bool is_listing_current(const NodePtr& dir) const;
-  // Whether one stream can go on at the cookie of another. Not while two bricks may tell of one name (adoption, an
-  // unclean brick): then each stream remembers what it has listed.
-  bool streams_share_cookies(const NodePtr& dir) const;
+  ListingUse listing_use(const DirStream& stream) const;  // as decided when it was opened
   // Calls `take` for the entries after the cookie until it returns false (the reply is full) or there are no more; with
   // attributes perhaps for fewer, but at least one. `attr_room`: bytes of the reply, for attributes too; 0: names
   // alone.

@@ -159,7 +159,7 @@ Result<wire::RenameReply> send_rename(const Rename& rename, uint16_t ordinal, co
 // Its own change time is another, and so may be "..".
 void forget_moved(Node& directory) {
   directory.forget_attrs();
-  directory.note_listing({});
+  directory.use_kernel_listing([](KernelListing& listing) { listing.note({}); });
 }
 
 // After the change on the disk: what the mount knows, and the copies' paths.

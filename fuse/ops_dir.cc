@@ -78,9 +78,9 @@ Result<void> opendir(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   auto stream = request.volume().open_directory(handle->node, request.caller());
   if (!stream) return fail(stream.error());
   handle->stream = std::move(*stream);
-  // If the kernel's cache is dropped under a reader, that one goes on at a cookie of the stream that has filled it.
-  info->cache_readdir = request.volume().streams_share_cookies(handle->node);
-  info->keep_cache = request.volume().is_listing_current(handle->node);
+  const dht::ListingUse use = request.volume().listing_use(*handle->stream);
+  info->cache_readdir = use != dht::ListingUse::kUnused;
+  info->keep_cache = use != dht::ListingUse::kRenewed;
   return request.reply_open(*info, std::move(handle));
 }
 

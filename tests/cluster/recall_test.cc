@@ -82,6 +82,23 @@ TEST_F(Recall, ConnectionLostWhileAListingIsOnItsWay_NamesGoOnceMore) {
   EXPECT_EQ(caches_.all, 1);
 }
 
+// The kernel would put what he reads on into the listing that it makes for the others.
+TEST_F(Recall, SomebodyReadsSinceBeforeAChange_OthersDoWithoutTheKernelsListing) {
+  const auto read = [this] {
+    const auto stream = mount_.volume->open_directory(mount_.root, kRoot).value();
+    EXPECT_EQ(code(mount_.volume->read_directory(*stream, 0, 0, kRoot, [](const auto&) { return true; })), 0);
+    return stream;
+  };
+  const auto use = [&] { return mount_.volume->listing_use(*read()); };
+  auto early = read();
+  EXPECT_EQ(use(), dht::ListingUse::kKept);
+  other_.file(other_.root, "new");
+  for (int i = 0; i < 2; ++i) EXPECT_EQ(use(), dht::ListingUse::kUnused);
+  early.reset();
+  EXPECT_EQ(use(), dht::ListingUse::kRenewed);
+  EXPECT_EQ(use(), dht::ListingUse::kKept);
+}
+
 // The commit is at another brick, and takes back nothing of this one.
 TEST(RecallAcrossBricks, ListingWithANameThatIsBeingRenamed_IsNotKept) {
   Cluster cluster({.bricks = 2});

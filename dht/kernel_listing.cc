@@ -1,0 +1,25 @@
+#include "dht/kernel_listing.h"
+
+#include <algorithm>
+
+namespace voldfs::dht {
+
+bool KernelListing::renew() {
+  if (readers_ > 0) return false;
+  *this = {};
+  return true;
+}
+
+void KernelListing::begin_reading(uint64_t changes) {
+  ++readers_;
+  changes_ = std::min(changes_, changes);
+}
+
+// That there is none has the ordinal 0.
+void KernelListing::note(const Grant& grant) {
+  const auto known = std::ranges::find(grants_, grant.brick, &Grant::brick);
+  if (known == grants_.end()) grants_.push_back(grant);
+  else if (age(grant) < age(*known)) *known = grant;
+}
+
+}  // namespace voldfs::dht

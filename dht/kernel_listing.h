@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "dht/grant.h"
+
+namespace voldfs::dht {
+
+// What an open of a directory does with the listing that the kernel keeps.
+enum class ListingUse {
+  kKept,
+  kRenewed,  // the kernel drops it first
+  kUnused,   // the open neither reads it nor adds to it
+};
+
+// By which grants the kernel's listing of a directory holds. The kernel puts it together from what any of the
+// directory's opens read (fs/fuse/readdir.c, fuse_add_dirent_to_cache): also from one that has begun before a change,
+// and is slow. So the oldest grants count, and it is not begun anew while such a reader is there. Guarded by its owner.
+class KernelListing {
+ public:
+  // Forgets all grants. False: not now, for somebody reads.
+  bool renew();
+  // `changes`: the directory's (Node::changes) when he begins.
+  void begin_reading(uint64_t changes);
+  void end_reading() { --readers_; }
+  // A reader has got something under this grant; none: that may not be kept.
+  void note(const Grant& grant);
+
+  const std::vector<Grant>& grants() const { return grants_; }  // one a brick
+  uint64_t changes() const { return changes_; }                 // when the first reader began
+
+ private:
+  static constexpr uint64_t kNoReader = UINT64_MAX;
+  std::vector<Grant> grants_;
+  uint64_t changes_ = kNoReader;
+  uint32_t readers_ = 0;
+};
+
+}  // namespace voldfs::dht
