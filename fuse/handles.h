@@ -11,7 +11,7 @@ namespace voldfs::fuse {
 struct FileHandle {
   dht::OpenFilePtr file;
   bool direct = false;        // the kernel keeps no pages of what goes through this open
-  bool reads_pages = false;   // the kernel's own of this mount
+  bool reads_pages = false;   // from the kernel's cache of this mount
   BackingFiles::Use backing;  // ends before the brick hears of the open's end
 };
 

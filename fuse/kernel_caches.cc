@@ -24,8 +24,7 @@ constexpr int64_t kNewInodeMs = 500;
 constexpr std::chrono::microseconds kNewInodeStep{50};  // as a rule it takes less
 
 // Of a directory the listing that the kernel keeps goes along: its pages are locked for moments only. A file's are
-// locked while they are read and written, which may wait for the one who waits for us; they go before the next
-// read.
+// locked while they are read and written, which may wait for the one who waits for us; they go before the next read.
 constexpr int64_t kFromStart = 0, kNone = -1;
 
 int64_t pages_of(const dht::Node& node) { return node.is_directory() ? kFromStart : kNone; }

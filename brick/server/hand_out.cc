@@ -26,8 +26,8 @@ bool has_privileges(int fd, wire::Op op, const wire::EntryBody& entry) {
   return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0;
 }
 
-// The client's kernel does not know that it is, and would let it be mapped for writing: by this open, or by a later one
-// beside it.
+// The client's kernel does not know of that flag, and would let the file be mapped for writing: by this open, or by a
+// later one beside it.
 bool is_append_only(int fd, const wire::EntryBody& entry) {
   int flags = 0;
   return (entry.attr.flags & wire::kAttrProtected) &&

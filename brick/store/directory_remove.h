@@ -10,9 +10,9 @@ namespace voldfs::store {
 //
 //   kWhole   home: removes it if the set is home alone. Otherwise as kBegin, which met.dir.state says.
 //   kBegin   home: from now on nothing is added. Takes over from another transaction that began and did not end.
-//   kMember  the set and the backup: removes the copy, and leaves a tombstone. met.attr, met.dir: its last, if it was
-//   there. kCommit  home: removes it. kTxnDecided: another transaction has taken over. kCancel  home: it lives on.
-//   Elsewhere: removes the tombstone; a copy is made anew when needed.
+//   kMember  the set and the backup: removes the copy, and leaves a tombstone. met.attr and met.dir are its last.
+//   kCommit  home: removes it. kTxnDecided: another transaction has taken over.
+//   kCancel  home: it lives on. Elsewhere: removes the tombstone; a copy is made anew when needed.
 //
 // All can be repeated.
 Result<void> remove_directory(Store& store, const DirectoryPtr& parent, const std::string& name,
