@@ -246,10 +246,10 @@ class Agreement : public testing::TestWithParam<Mounts> {
         start.arrive_and_wait();
         for (int made = 0; made < kChangesOfRound; ++made) {
           while (!change(views[i % views.size()], random, done[i])) continue;
-          ++made_by_all, made_by_all.notify_one();
+          ++made_by_all;
         }
       });
-    for (size_t made = 0; made < before_meanwhile; made = made_by_all) made_by_all.wait(made);
+    while (made_by_all < before_meanwhile) std::this_thread::yield();
     meanwhile();
     changers.clear();
     return std::accumulate(done.begin(), done.end(), std::string());
