@@ -7,15 +7,16 @@
 // The content of open files. Requests of up to wire::kDataMax bytes each, one after the other.
 namespace voldfs::dht {
 
-Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into, const Caller& caller) {
+Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into, const Caller& caller,
+                            uint32_t io_flags) {
   size_t done = 0;
   while (done < into.size()) {
     const auto piece = into.subspan(done, std::min<size_t>(into.size() - done, wire::kDataMax));
     const auto reply = call_file(
         *impl_, file, false,
         [&](const wire::ObjectRef& object, uint32_t open) {
-          return wire::Request(wire::Op::kRead,
-                               wire::IoBody{object, open, 0, offset + done, static_cast<uint32_t>(piece.size()), 0});
+          return wire::Request(wire::Op::kRead, wire::IoBody{object, open, io_flags, offset + done,
+                                                             static_cast<uint32_t>(piece.size()), 0});
         },
         file->while_locked(caller), piece);
     if (!reply) return done > 0 ? Result<size_t>(done) : fail(reply.error());

@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 #include <sys/fsuid.h>
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 #include <cerrno>
 #include <cstring>
@@ -12,12 +13,46 @@
 #include "fuse/rate_limit.h"
 
 namespace voldfs::fuse {
+namespace {
+
+// What the calling thread is to the file system meanwhile. User 0 gets ext4's reserved blocks also without
+// CAP_SYS_RESOURCE (fs/ext4/balloc.c, ext4_has_free_clusters).
+class AsNobody {
+ public:
+  AsNobody() = default;
+  ~AsNobody() { ::setfsuid(self_); }
+  AsNobody(const AsNobody&) = delete;
+  AsNobody& operator=(const AsNobody&) = delete;
+
+ private:
+  static constexpr uid_t kNobody = 65534;
+  const uid_t self_ = static_cast<uid_t>(::setfsuid(kNobody));
+};
+
+// The kernel lets one write at a time through to a backing file (fs/fuse/passthrough.c), and goes on with O_DIRECT
+// when that has been taken off the descriptor (F_SETFL): which is how dd(1) writes an end that is not aligned.
+bool writes_directly(int flags) { return (flags & O_DIRECT) && (flags & O_ACCMODE) != O_RDONLY; }
+
+}  // namespace
 
 void BackingFiles::Use::reset() {
   if (files_) files_->close(*node_, descriptor_.get());
   descriptor_.reset();
+  is_direct_ = false;
   files_ = nullptr;
   node_.reset();
+}
+
+std::optional<size_t> BackingFiles::Use::read_direct(std::span<std::byte> into, off_t offset) const {
+  const ssize_t size = is_direct_ ? ::pread(descriptor_.get(), into.data(), into.size(), offset) : -1;
+  return size < 0 ? std::nullopt : std::optional(static_cast<size_t>(size));
+}
+
+bool BackingFiles::Use::write_direct(std::span<const std::byte> data, off_t offset, uid_t uid) const {
+  if (!is_direct_) return false;
+  std::optional<AsNobody> nobody;
+  if (uid != 0) nobody.emplace();
+  return ::pwrite(descriptor_.get(), data.data(), data.size(), offset) == std::ssize(data);
 }
 
 bool BackingFiles::wants(const dht::Node& node) const {
@@ -45,13 +80,11 @@ BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descrip
   if (++file.opens == 1 && descriptor) file.backing_id = attach(descriptor);
   if (file.backing_id == 0) return use;
   use.backing_id_ = file.backing_id;
-  // The kernel writes to the backing file with O_DIRECT for as long as that is open, also when it has been taken off
-  // the descriptor (F_SETFL): which is how who writes a stream, as dd(1), ends it where that is not aligned.
-  const bool may_end_unaligned = (flags & O_DIRECT) && (flags & O_ACCMODE) == O_WRONLY;
   // Not handed out again: its writes may have to take suid away by now, which is for the brick.
-  use.mode_ = descriptor && !may_end_unaligned ? Mode::kPassthrough : Mode::kBesideIt;
-  if (use.mode_ != Mode::kPassthrough) return use;
+  use.mode_ = descriptor && !writes_directly(flags) ? Mode::kPassthrough : Mode::kBesideIt;
+  if (!descriptor) return use;
   use.descriptor_ = std::move(descriptor);
+  use.is_direct_ = writes_directly(flags) && (::fcntl(use.descriptor(), F_GETFL) & O_DIRECT);
   if (file.writer < 0 && file.borrowers == 0 && (flags & O_ACCMODE) != O_RDONLY) file.writer = use.descriptor();
   opens_.fetch_add(1, std::memory_order_relaxed);
   return use;
@@ -95,15 +128,13 @@ void BackingFiles::close(const dht::Node& node, int descriptor) {
 // libfuse has functions for it (fuse_passthrough_open), which want a request, log each refusal, and close with a
 // request in hand alone.
 int32_t BackingFiles::attach(const unique_fd& descriptor) {
-  constexpr uid_t kNobody = 65534;
   protocol::BackingMap map{};
   map.fd = descriptor.get();
-  // As whom the kernel will write, whoever asks it to. User 0 gets ext4's reserved blocks also without
-  // CAP_SYS_RESOURCE (fs/ext4/balloc.c, ext4_has_free_clusters).
-  const int self = ::setfsuid(kNobody);
-  const int id = ::ioctl(device_.get(), protocol::kDevIocBackingOpen, &map);
-  const int error = errno;
-  ::setfsuid(static_cast<uid_t>(self));
+  const auto [id, error] = [&] {
+    const AsNobody nobody;  // as whom the kernel will write, whoever asks it to
+    const int made = ::ioctl(device_.get(), protocol::kDevIocBackingOpen, &map);
+    return std::pair(made, errno);
+  }();
   if (id > 0) {
     backing_ids_.fetch_add(1, std::memory_order_relaxed);
     return id;

@@ -8,6 +8,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <unordered_map>
 #include <utility>
 
@@ -43,7 +44,7 @@ class BackingFiles {
       reset();
       files_ = std::exchange(other.files_, nullptr);
       node_ = std::move(other.node_), mode_ = other.mode_, backing_id_ = other.backing_id_,
-      descriptor_ = std::move(other.descriptor_);
+      descriptor_ = std::move(other.descriptor_), is_direct_ = other.is_direct_;
       return *this;
     }
     ~Use() { reset(); }
@@ -51,9 +52,13 @@ class BackingFiles {
 
     Mode mode() const { return mode_; }
     int32_t backing_id() const { return backing_id_; }  // 0: none
-    // With kPassthrough, for operations that the kernel does not pass through. This open's alone, because the kernel
-    // reports lost data once for each descriptor (errseq_t). -1: none.
+    // For operations that the kernel does not pass through. This open's alone, because the kernel reports lost data
+    // once for each descriptor (errseq_t). -1: none.
     int descriptor() const { return descriptor_.get(); }
+    // With O_DIRECT by that descriptor, for the user `uid`. Nothing, false: it cannot be done so, for whatever reason;
+    // then it is for the brick, which tells the error if there is one.
+    std::optional<size_t> read_direct(std::span<std::byte> into, off_t offset) const;
+    bool write_direct(std::span<const std::byte> data, off_t offset, uid_t uid) const;
 
    private:
     friend class BackingFiles;
@@ -62,6 +67,7 @@ class BackingFiles {
     Mode mode_ = Mode::kDaemon;
     int32_t backing_id_ = 0;
     unique_fd descriptor_;
+    bool is_direct_ = false;  // descriptor_ has O_DIRECT, and the kernel does not serve the open itself
   };
 
   // Whether an open of the node should ask for its descriptor. A hint: the node's other opens may end meanwhile.

@@ -19,6 +19,7 @@ uint32_t io_flags(const fuse_file_info& info, const protocol::WriteIn& raw) {
   if (info.writepage) return 0;  // a page that a mapping changed: it has its place, and fsync follows by itself
   uint32_t flags = 0;
   if (info.flags & O_APPEND) flags |= wire::kIoAppend;
+  if (info.flags & O_DIRECT) flags |= wire::kIoDirect;
   if ((info.flags & O_SYNC) == O_SYNC) flags |= wire::kIoSync;
   else if (info.flags & O_DSYNC) flags |= wire::kIoDataSync;
   if (raw.write_flags & protocol::kWriteKillPrivileges) flags |= wire::kIoKillPrivileges;
@@ -39,6 +40,28 @@ void will_write(dht::Node& node, uint64_t end) {
   if (const auto pages = node.kernel_pages()) pages->size().note_written(end);
 }
 
+// The open answers EIO, and so its descriptor is not to be used.
+bool is_refused(const dht::OpenFile& file) { return file.sync_failed() || file.lock_lost(); }
+
+Result<size_t> read_from(Request& request, const FileHandle& handle, off_t offset, std::span<std::byte> into,
+                         uint32_t flags, const dht::Caller& caller) {
+  if (flags == wire::kIoDirect && !is_refused(*handle.file))
+    if (const auto size = handle.backing.read_direct(into, offset)) return *size;
+  return request.volume().read(handle.file, static_cast<uint64_t>(offset), into, caller, flags);
+}
+
+// A write by the descriptor takes set-id bits away in any case.
+Result<wire::WriteReply> write_to(Request& request, const FileHandle& handle, off_t offset,
+                                  std::span<const std::byte> data, uint32_t flags) {
+  const dht::Caller caller = request.caller();
+  const bool is_plain = (flags & ~wire::kIoKillPrivileges) == wire::kIoDirect;
+  if (!is_plain || is_refused(*handle.file) || !handle.backing.write_direct(data, offset, caller.uid))
+    return request.volume().write(handle.file, static_cast<uint64_t>(offset), data, flags, caller);
+  wire::WriteReply written{};
+  written.offset = static_cast<uint64_t>(offset), written.size = static_cast<uint32_t>(data.size());
+  return written;
+}
+
 }  // namespace
 
 Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
@@ -48,9 +71,10 @@ Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_
   // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
   caller.only_if_up = is_read_ahead(request.mount(), *info, size);
   const auto pages = is_for_pages(*info) ? open_file(info)->node()->kernel_pages() : nullptr;
+  const uint32_t flags = (info->flags & O_DIRECT) && !is_for_pages(*info) ? wire::kIoDirect : 0;
   const auto got = [&] {  // the file may be gone as soon as it is answered
     const dht::KernelPages::Reading reading(pages);
-    return request.volume().read(open_file(info), static_cast<uint64_t>(offset), into, caller);
+    return read_from(request, *file_handle(info), offset, into, flags, caller);
   }();
   if (!got) return fail(got.error());
   if (pages && *got < into.size()) pages->size().note_read_to(static_cast<uint64_t>(offset) + *got);
@@ -68,8 +92,7 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   will_write(*node, static_cast<uint64_t>(offset) + size);
   const auto pages = handle.direct ? node->kernel_pages() : nullptr;
   if (pages) pages->forget();
-  const auto written = request.volume().write(handle.file, static_cast<uint64_t>(offset),
-                                              std::as_bytes(std::span(data, size)), flags, request.caller());
+  const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
   if (!written) return fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
   // What is written past the kernel's pages takes set-id bits away at the brick alone: the kernel keeps the mode.
@@ -90,8 +113,7 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
 Result<void> fsync(Request& request, fuse_ino_t, int data_only, fuse_file_info* info) {
   FileHandle& handle = *file_handle(info);
   const bool name_is_durable = handle.file->node()->is_name_durable(0);  // files have no counter of changes
-  const bool is_refused = handle.file->sync_failed() || handle.file->lock_lost();
-  if (handle.backing.mode() == BackingFiles::Mode::kPassthrough && name_is_durable && !is_refused) {
+  if (handle.backing.mode() == BackingFiles::Mode::kPassthrough && name_is_durable && !is_refused(*handle.file)) {
     const int fd = handle.backing.descriptor();
     if ((data_only ? ::fdatasync(fd) : ::fsync(fd)) != 0) {
       const Error error = Error::from_errno();

@@ -80,10 +80,6 @@ std::unique_ptr<FileHandle> fill_handle(const Mount& mount, const dht::OpenFileP
   return handle;
 }
 
-// Who writes with O_DIRECT may have many writes in flight. The kernel lets one at a time through to a backing file
-// (fs/fuse/passthrough.c), and those that wait for it spin.
-bool writes_directly(int flags) { return (flags & O_DIRECT) && (flags & O_ACCMODE) != O_RDONLY; }
-
 // ENFILE: this mount has as many files open at a brick as it may. Some of them may be no application's any more.
 template <class Ask>
 auto with_room(const Mount& mount, const Ask& ask) {
@@ -94,10 +90,10 @@ auto with_room(const Mount& mount, const Ask& ask) {
   return ask();
 }
 
-dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode, int flags) {
+dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode) {
   dht::Caller caller = request.maker(dir, mode);
   const auto& backings = request.mount().backings;
-  caller.takes_descriptor = backings && backings->is_on() && !writes_directly(flags);
+  caller.takes_descriptor = backings && backings->is_on();
   return caller;
 }
 
@@ -106,7 +102,7 @@ dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode
 Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& dir, const char* name, mode_t mode,
                                     int flags) {
   dht::Volume& volume = request.volume();
-  const dht::Caller caller = creator(request, dir, mode, flags);
+  const dht::Caller caller = creator(request, dir, mode);
   for (int tries = 0; tries < kReplacedMax; ++tries) {
     auto created = volume.create(dir, name, mode, static_cast<uint32_t>(flags), caller);
     if (created || created.error().code != EEXIST || (flags & O_EXCL)) return created;
@@ -147,9 +143,7 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
     describe(request.mount(), kept, *info);
     return request.reply_open(*info, std::move(kept));
   }
-  if (writes_directly(info->flags)) request.mount().kept_opens->end(node->id());  // it would decide how this is served
-  if (const auto& backings = request.mount().backings)
-    caller.takes_descriptor = writes_directly(info->flags) ? backings->has(*node) : backings->wants(*node);
+  if (const auto& backings = request.mount().backings) caller.takes_descriptor = backings->wants(*node);
   const auto file = with_room(request.mount(),
                               [&] { return request.volume().open(node, static_cast<uint32_t>(info->flags), caller); });
   if (!file) return fail(file.error());
@@ -166,7 +160,7 @@ Result<void> create(Request& request, fuse_ino_t parent, const char* name, mode_
 Result<void> tmpfile(Request& request, fuse_ino_t parent, mode_t mode, fuse_file_info* info) {
   const auto flags = static_cast<uint32_t>(info->flags);
   const dht::NodePtr dir = request.node(parent);
-  const dht::Caller caller = creator(request, dir, mode, info->flags);
+  const dht::Caller caller = creator(request, dir, mode);
   const auto created = with_room(request.mount(), [&] { return request.volume().tmpfile(dir, mode, flags, caller); });
   return reply_created(request, created, *info);
 }

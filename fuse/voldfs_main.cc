@@ -148,6 +148,7 @@ class Terminator {
     for (const int signal : {SIGTERM, SIGINT, SIGHUP}) ::sigaddset(&signals_, signal);
     ::pthread_sigmask(SIG_BLOCK, &signals_, nullptr);
     ::signal(SIGPIPE, SIG_IGN);
+    ::signal(SIGXFSZ, SIG_IGN);  // it writes files for applications, whose limit is not its own
   }
   ~Terminator() { stop(); }
   // Whether the mount is to end before it has begun. REQUIRES: nobody watches yet.

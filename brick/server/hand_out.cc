@@ -50,7 +50,8 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
 
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
-  unique_fd copy(reclaimed ? -1 : ::fcntl(file->fd.get(), F_DUPFD_CLOEXEC, 0));
+  const unique_fd& handed = file->direct ? file->direct : file->fd;
+  unique_fd copy(reclaimed ? -1 : ::fcntl(handed.get(), F_DUPFD_CLOEXEC, 0));
   if (!reclaimed && !copy) return false;
 
   const bool writable = is_writable(file->flags);

@@ -61,6 +61,9 @@ class Lane {
   bool borrow_payloads(const Operation* operation);
   void give_back_payloads(wire::ReplyBuilder& reply);
 
+  // Of a small reply. Aligned for O_DIRECT; pages are used only once touched.
+  alignas(4096) std::array<std::byte, kSmallRead> small_data_;
+
   ServerState& server_;
   const unique_fd socket_;
   const Peer peer_;
@@ -78,8 +81,7 @@ class Lane {
   int64_t send_deadline_us_ = 0;  // of the reply under way; 0: none
   wire::RequestHeader header_{};  // of the request under way
   wire::RequestView request_;
-  std::vector<Payload> payloads_;                 // of the request under way
-  std::array<std::byte, kSmallRead> small_data_;  // of a small reply; pages are used only once touched
+  std::vector<Payload> payloads_;  // of the request under way
   LaneCpu cpu_;
   std::span<std::byte> data_, data_room_;
 };

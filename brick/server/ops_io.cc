@@ -25,6 +25,7 @@ store::WriteHow write_how(const wire::IoBody& body, const store::Object& file) {
   how.append = (body.flags & wire::kIoAppend) != 0;
   how.data_sync = (body.flags & wire::kIoDataSync) != 0;
   how.sync = (body.flags & wire::kIoSync) != 0;
+  how.direct = (body.flags & wire::kIoDirect) != 0;
   if (const auto& open = file.open()) {
     how.sync |= (open->flags & O_SYNC) == O_SYNC;
     how.data_sync |= (open->flags & O_DSYNC) != 0;
@@ -67,7 +68,8 @@ Result<void> op_read(Call& call) {
   if (body->size > call.reply.data_room.size()) return fail(EINVAL);
   auto file = find_file(call, body->object, body->open, O_RDONLY);
   if (!file) return fail(file.error());
-  auto size = store::read_file(*file, call.reply.data_room.first(body->size), body->offset);
+  const bool direct = (body->flags & wire::kIoDirect) != 0;
+  auto size = store::read_file(*file, call.reply.data_room.first(body->size), body->offset, direct);
   if (!size) return fail(size.error());
   call.reply.header.data_size = static_cast<uint32_t>(*size);
   return {};

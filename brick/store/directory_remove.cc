@@ -22,6 +22,7 @@
 #include "brick/store/xattr.h"
 #include "brick/wire/status.h"
 #include "brick/wire/statx.h"
+#include "brick/store/magic_link.h"
 
 namespace voldfs::store {
 namespace {
@@ -338,9 +339,8 @@ namespace {
 // The last name of the path by which the kernel knows it. ENAMETOOLONG: the path is longer than PATH_MAX, which is no
 // limit of a directory's depth.
 Result<std::string> name_by_path(int dir) {
-  const std::string link = "/proc/self/fd/" + std::to_string(dir);
   char path[PATH_MAX];
-  const ssize_t size = readlink(link.c_str(), path, sizeof path);
+  const ssize_t size = readlink(MagicLink(dir).c_str(), path, sizeof path);
   if (size < 0) return fail_errno();
   if (size == sizeof path) return fail(ENAMETOOLONG);
   const std::string_view text(path, static_cast<size_t>(size));

@@ -17,6 +17,7 @@
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
 #include "brick/wire/statx.h"
+#include "brick/store/magic_link.h"
 
 namespace voldfs::store {
 
@@ -30,23 +31,13 @@ constexpr uint32_t kSetAll = wire::kSetMode | wire::kSetUid | wire::kSetGid | wi
 constexpr uint32_t kSafeFlags =
     FS_APPEND_FL | FS_IMMUTABLE_FL | FS_NOATIME_FL | FS_NODUMP_FL | FS_SYNC_FL | FS_DIRSYNC_FL | FS_TOPDIR_FL;
 
-// chmod and truncate have no form for an O_PATH descriptor, and truncate(2), unlike ftruncate(2), leaves the
-// times alone when the size stays, as the caller expects who asked for the size alone.
-class MagicLink {
- public:
-  explicit MagicLink(int fd) { std::snprintf(text_, sizeof text_, "/proc/self/fd/%d", fd); }
-  const char* c_str() const { return text_; }
-
- private:
-  char text_[32];
-};
-
 Result<void> set_size(const Object& object, const wire::SetattrBody& body, const Credentials& caller) {
   if (object.type() == wire::ObjectType::kDirectory) return fail(EISDIR);
   if (!object.is_file() || body.attr.size > LLONG_MAX) return fail(EINVAL);
   Credentials credentials = caller;
   credentials.plain = (body.valid & wire::kKillPrivileges) != 0;
   CallerScope scope(credentials);
+  // Unlike ftruncate(2), truncate(2) leaves the times alone when the size stays: the caller has asked for no more.
   if (::truncate(MagicLink(object.fd()).c_str(), static_cast<off_t>(body.attr.size)) < 0) return fail_errno();
   return {};
 }

@@ -7,6 +7,7 @@
 
 #include <algorithm>
 #include <climits>
+#include <optional>
 
 #include "brick/store/attr.h"
 #include "brick/store/name_lock.h"
@@ -17,6 +18,19 @@ namespace voldfs::store {
 namespace {
 
 bool fits(uint64_t offset, uint64_t size) { return offset <= LLONG_MAX && size <= LLONG_MAX - offset; }
+
+// Up to the end of the file. Only the first byte's error is told.
+Result<size_t> read_all(int fd, std::span<std::byte> out, uint64_t offset) {
+  size_t done = 0;
+  while (done < out.size()) {
+    const ssize_t size = ::pread(fd, out.data() + done, out.size() - done, static_cast<off_t>(offset + done));
+    if (size < 0 && errno == EINTR) continue;
+    if (size < 0 && done == 0) return fail_errno();
+    if (size <= 0) break;
+    done += static_cast<size_t>(size);
+  }
+  return done;
+}
 
 // Writes all of it unless something stops it; then what was written until then counts, and only the first
 // byte's error is told.
@@ -37,6 +51,29 @@ int rwf_flags(const WriteHow& how) {
   return (how.sync ? RWF_SYNC : how.data_sync ? RWF_DSYNC : 0) | (how.append ? RWF_APPEND : 0);
 }
 
+// Calls `transfer` with a descriptor of the file that has O_DIRECT. Nothing: it cannot be done so.
+template <class Transfer>
+std::optional<Result<size_t>> directly(const Object& file, const Transfer& transfer) {
+  const bool has_one = file.open() && file.open()->direct;  // not if it has got the flag by fcntl(2)
+  const unique_fd own = has_one ? unique_fd() : reopen_direct(file.fd());
+  if (!has_one && !own) return std::nullopt;
+  Result<size_t> size = transfer(has_one ? file.open()->direct.get() : own.get());
+  if (!size && size.error().code == EINVAL) return std::nullopt;
+  return size;
+}
+
+Result<size_t> write_as(const Credentials& caller, const Object& file, std::span<const std::byte> data, uint64_t offset,
+                        const WriteHow& how) {
+  CallerScope scope(caller);
+  const int rwf = rwf_flags(how);
+  if (!how.direct) return write_all(file.fd(), data, offset, rwf);
+  if (const auto size = directly(file, [&](int fd) { return write_all(fd, data, offset, rwf); })) return *size;
+  const auto size = write_all(file.fd(), data, offset, rwf | RWF_DSYNC);
+  // It may be an earlier write that the disk has lost, and the kernel tells of that once: fsync would not hear of it.
+  if (!size && size.error().code == EIO && file.open()) file.open()->failed = true;
+  return size;
+}
+
 // Where an append went that was to go to `planned`: the kernel put it at the end, also when somebody who needs
 // no lock (a write beyond the end, a process on the brick's host) has moved that end meanwhile.
 uint64_t append_offset(uint64_t planned, size_t size, const wire::Attr& after) {
@@ -45,17 +82,11 @@ uint64_t append_offset(uint64_t planned, size_t size, const wire::Attr& after) {
 
 }  // namespace
 
-Result<size_t> read_file(const Object& file, std::span<std::byte> out, uint64_t offset) {
+Result<size_t> read_file(const Object& file, std::span<std::byte> out, uint64_t offset, bool direct) {
   if (!fits(offset, out.size())) return fail(EINVAL);
-  size_t done = 0;
-  while (done < out.size()) {
-    const ssize_t size = ::pread(file.fd(), out.data() + done, out.size() - done, static_cast<off_t>(offset + done));
-    if (size < 0 && errno == EINTR) continue;
-    if (size < 0 && done == 0) return fail_errno();
-    if (size <= 0) break;
-    done += static_cast<size_t>(size);
-  }
-  return done;
+  const auto read = [&](int fd) { return read_all(fd, out, offset); };
+  const auto size = direct ? directly(file, read) : std::nullopt;
+  return size ? *size : read(file.fd());
 }
 
 Result<Written> write_file(Store& store, const Object& file, std::span<const std::byte> data, uint64_t offset,
@@ -70,10 +101,7 @@ Result<Written> write_file(Store& store, const Object& file, std::span<const std
   }
   if (!fits(offset, data.size())) return fail(EFBIG);
   if (how.append) note.begin(offset);
-  Result<size_t> size = [&] {
-    CallerScope scope(caller);
-    return write_all(file.fd(), data, offset, rwf_flags(how));
-  }();
+  const Result<size_t> size = write_as(caller, file, data, offset, how);
   if (!size) return fail(size.error());
   auto attr = attr_of(store, file);
   if (!attr) return fail(attr.error());

@@ -6,13 +6,16 @@
 #include "brick/store/credentials.h"
 #include "brick/store/object.h"
 
-// The data of files. Plain system calls of the calling thread on the brick's page cache: for one request at
-// a time they are as fast as a ring (measured: pread 2.7 us both, buffered pwrite 4.1 and 10.4 us). This is the place
-// where a ring with several requests in flight would come in.
+// The data of files. Plain system calls of the calling thread: for one request at a time they are as fast as a ring
+// (measured: pread 2.7 us both, buffered pwrite 4.1 and 10.4 us). This is the place where a ring with several requests
+// in flight would come in.
+//
+// `direct`: past the page cache, as with O_DIRECT; the memory should begin on a page. What the file system does not
+// take so, for it is not aligned, say, is not refused: it goes through the cache, and a write on to the disk.
 namespace voldfs::store {
 
 // Up to `out`'s size; less only at the end of the file.
-Result<size_t> read_file(const Object& file, std::span<std::byte> out, uint64_t offset);
+Result<size_t> read_file(const Object& file, std::span<std::byte> out, uint64_t offset, bool direct);
 
 struct Written {
   uint64_t offset;  // where it went
@@ -23,6 +26,7 @@ struct WriteHow {
   bool append = false;  // at the end, whatever the offset
   bool sync = false;    // O_SYNC
   bool data_sync = false;
+  bool direct = false;
 };
 // What is noted of an append, so that a restarted brick can tell whether it has happened: where it goes, right before
 // it is done, and what became of it. Both under the file's lock.

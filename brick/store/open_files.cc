@@ -9,6 +9,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/store/credentials.h"
+#include "brick/store/magic_link.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
@@ -31,7 +32,14 @@ Result<std::vector<Id>> ids_in(int dir) {
   return ids;
 }
 
+int descriptors_of(const OpenFile& file) { return file.direct ? 2 : 1; }
+
 }  // namespace
+
+unique_fd reopen_direct(int fd) {
+  const int flags = ::fcntl(fd, F_GETFL) & (O_ACCMODE | O_APPEND | O_NOATIME);
+  return unique_fd(::open(MagicLink(fd).c_str(), flags | O_DIRECT | O_CLOEXEC));
+}
 
 OpenFiles::OpenFiles(int open_dir, bool grace, uint64_t opens_max)
     : open_dir_(open_dir), opens_max_(opens_max), grace_(grace), next_number_(random_start()) {}
@@ -73,6 +81,7 @@ Result<std::shared_ptr<OpenFile>> OpenFiles::insert(uint64_t session, const Id& 
                                                     uint32_t wanted) {
   auto file = std::make_shared<OpenFile>();
   file->session = session, file->flags = flags, file->id = id, file->fd = std::move(fd);
+  if (flags & O_DIRECT) file->direct = reopen_direct(file->fd.get());
   if (auto held = hold(id); !held) return fail(held.error());
   for (;;) {
     const uint32_t number = wanted ? wanted : next_number_.fetch_add(1, std::memory_order_relaxed);
@@ -82,7 +91,7 @@ Result<std::shared_ptr<OpenFile>> OpenFiles::insert(uint64_t session, const Id& 
     std::unique_lock lock(numbers.mutex);
     auto [at, fresh] = numbers.files.try_emplace(Key{session, number}, file);
     if (fresh) {
-      count(session, 1);
+      count(session, descriptors_of(*file));
       return file;
     }
     if (!wanted) continue;
@@ -110,7 +119,7 @@ Result<std::shared_ptr<OpenFile>> OpenFiles::close(uint64_t session, uint32_t nu
     if (at == numbers.files.end()) return fail(wire::kOpenUnknown);
     file = std::move(at->second);
     numbers.files.erase(at);
-    count(session, -1);
+    count(session, -descriptors_of(*file));
   }
   release(file->id);
   return file;
@@ -129,7 +138,7 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::close_session(uint64_t session
         }
         closed.push_back(std::move(at->second));
         at = numbers.files.erase(at);
-        count(session, -1);
+        count(session, -descriptors_of(*closed.back()));
       }
     }
     for (auto& file : closed) {

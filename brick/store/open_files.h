@@ -21,9 +21,14 @@ struct OpenFile {
   int flags = 0;        // O_* that the client asked for
   Id id;
   unique_fd fd;                          // O_RDONLY or O_RDWR; reads may come also through an O_WRONLY open
+  unique_fd direct;                      // the same with O_DIRECT, if the client has asked for that and it could be had
   std::atomic<bool> failed = false;      // an fsync failed: EIO until reopened
   std::atomic<bool> handed_out = false;  // its client has the descriptor (pins.h)
 };
+
+// A further descriptor of an open file, with O_DIRECT. None: its file system or its flags (chattr) forbid that, or
+// there is none left.
+unique_fd reopen_direct(int fd);
 
 // The opens of all sessions, and the files that have no name any more but are kept for them in
 // `.voldfs/open/`. Any thread. The hot path (find) takes one of many mutexes, never for a system call.
@@ -75,7 +80,7 @@ class OpenFiles {
   void begin_grace() { grace_ = true; }
   // These files count as open, too, instead of those of the last call. By one thread.
   void spare(std::vector<Id> files);
-  uint64_t count() const;  // of opens
+  uint64_t count() const;  // of opens; one with a direct descriptor is two, as for `opens_max`
   uint64_t max() const { return opens_max_; }
   uint64_t nameless_count() const;
 

@@ -11,6 +11,8 @@
 #include <atomic>
 #include <cstdio>
 
+#include "brick/store/magic_link.h"
+
 namespace voldfs::store {
 
 namespace {
@@ -28,23 +30,6 @@ static_assert(sizeof(XattrArgs) == 16);
 constexpr size_t kValueMax = 65536, kListMax = 65536;
 
 std::atomic<bool> has_xattrat = true;  // until a kernel says ENOSYS
-
-// "/proc/self/fd/N" or "/proc/self/fd/N/ENTRY": a magic link leads to the object itself, also from an O_PATH
-// descriptor; with an entry the l*xattr calls follow no further.
-class ProcPath {
- public:
-  explicit ProcPath(int fd, const char* entry = nullptr) {
-    if (entry) {
-      std::snprintf(text_.data(), text_.size(), "/proc/self/fd/%d/%s", fd, entry);
-    } else {
-      std::snprintf(text_.data(), text_.size(), "/proc/self/fd/%d", fd);
-    }
-  }
-  const char* c_str() const { return text_.data(); }
-
- private:
-  std::array<char, 32 + 256> text_;
-};
 
 // One of the *xattrat calls, or `otherwise` where the kernel has none of them.
 template <class Fallback, class... Args>
@@ -90,13 +75,13 @@ Result<Out> read_whole(size_t size_max, Get get) {
 Result<size_t> list_into(int fd, std::span<std::byte> out) {
   char* const data = reinterpret_cast<char*>(out.data());
   ssize_t done = ::flistxattr(fd, data, out.size());
-  if (done < 0 && errno == EBADF) done = ::listxattr(ProcPath(fd).c_str(), data, out.size());
+  if (done < 0 && errno == EBADF) done = ::listxattr(MagicLink(fd).c_str(), data, out.size());
   return size_or_errno(done);
 }
 
 Result<size_t> list_into_at(int dir, const char* entry, std::span<std::byte> out) {
   char* const data = reinterpret_cast<char*>(out.data());
-  return size_or_errno(xattrat_or([&] { return ::llistxattr(ProcPath(dir, entry).c_str(), data, out.size()); },
+  return size_or_errno(xattrat_or([&] { return ::llistxattr(MagicLink(dir, entry).c_str(), data, out.size()); },
                                   kListxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, data, out.size()));
 }
 
@@ -126,14 +111,14 @@ Result<Id> to_id(Result<size_t> size, const Id& id) {
 
 Result<size_t> get_xattr(int fd, const char* name, std::span<std::byte> value) {
   ssize_t done = ::fgetxattr(fd, name, value.data(), value.size());
-  if (done < 0 && errno == EBADF) done = ::getxattr(ProcPath(fd).c_str(), name, value.data(), value.size());
+  if (done < 0 && errno == EBADF) done = ::getxattr(MagicLink(fd).c_str(), name, value.data(), value.size());
   return size_or_errno(done);
 }
 
 Result<size_t> get_xattr_at(int dir, const char* entry, const char* name, std::span<std::byte> value) {
   const XattrArgs args{reinterpret_cast<uint64_t>(value.data()), static_cast<uint32_t>(value.size()), 0};
   return size_or_errno(
-      xattrat_or([&] { return ::lgetxattr(ProcPath(dir, entry).c_str(), name, value.data(), value.size()); },
+      xattrat_or([&] { return ::lgetxattr(MagicLink(dir, entry).c_str(), name, value.data(), value.size()); },
                  kGetxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, name, &args, sizeof args));
 }
 
@@ -150,7 +135,7 @@ Result<std::vector<std::byte>> read_xattr_at(int dir, const char* entry, const c
 Result<void> set_xattr(int fd, const char* name, std::span<const std::byte> value, int flags) {
   int done = ::fsetxattr(fd, name, value.data(), value.size(), flags);
   if (done < 0 && errno == EBADF) {
-    done = ::setxattr(ProcPath(fd).c_str(), name, value.data(), value.size(), flags);
+    done = ::setxattr(MagicLink(fd).c_str(), name, value.data(), value.size(), flags);
   }
   return done_or_errno(done);
 }
@@ -159,18 +144,18 @@ Result<void> set_xattr_at(int dir, const char* entry, const char* name, std::spa
   const XattrArgs args{reinterpret_cast<uint64_t>(value.data()), static_cast<uint32_t>(value.size()),
                        static_cast<uint32_t>(flags)};
   return done_or_errno(
-      xattrat_or([&] { return ::lsetxattr(ProcPath(dir, entry).c_str(), name, value.data(), value.size(), flags); },
+      xattrat_or([&] { return ::lsetxattr(MagicLink(dir, entry).c_str(), name, value.data(), value.size(), flags); },
                  kSetxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, name, &args, sizeof args));
 }
 
 Result<void> remove_xattr(int fd, const char* name) {
   int done = ::fremovexattr(fd, name);
-  if (done < 0 && errno == EBADF) done = ::removexattr(ProcPath(fd).c_str(), name);
+  if (done < 0 && errno == EBADF) done = ::removexattr(MagicLink(fd).c_str(), name);
   return done_or_errno(done);
 }
 
 Result<void> remove_xattr_at(int dir, const char* entry, const char* name) {
-  return done_or_errno(xattrat_or([&] { return ::lremovexattr(ProcPath(dir, entry).c_str(), name); }, kRemovexattrat,
+  return done_or_errno(xattrat_or([&] { return ::lremovexattr(MagicLink(dir, entry).c_str(), name); }, kRemovexattrat,
                                   dir, entry, AT_SYMLINK_NOFOLLOW, name));
 }
 

@@ -326,6 +326,7 @@ inline constexpr uint32_t kIoAppend = 1;          // kWrite: to the file's end, 
 inline constexpr uint32_t kIoDataSync = 2;        // kWrite: as with O_DSYNC
 inline constexpr uint32_t kIoSync = 4;            // kWrite: as with O_SYNC
 inline constexpr uint32_t kIoKillPrivileges = 8;  // kWrite: takes suid and sgid away
+inline constexpr uint32_t kIoDirect = 16;         // kRead, kWrite: as with O_DIRECT, but of any alignment
 inline constexpr uint32_t kFsyncDataOnly = 1;     // kFsync: as fdatasync(2)
 struct IoBody {
   ObjectRef object;  // that `open` is of, if that is not 0; no id: whichever it is of

@@ -1,9 +1,14 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
 #include <signal.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <array>
 #include <atomic>
 #include <cstring>
 #include <memory>
@@ -52,35 +57,105 @@ INSTANTIATE_TEST_SUITE_P(All, DirectIoEnd, testing::Values("passthrough=on", "tr
 
 // As dd(1) does it: what is left at the end of a stream is written without O_DIRECT.
 TEST_P(DirectIoEnd, NotAligned_IsWrittenWithoutTheFlag) {
-  const unique_fd fd = open(O_CREAT | O_WRONLY | O_DIRECT);
-  ASSERT_TRUE(fd);
-  const auto block = block_of('a');
-  ASSERT_EQ(::write(fd.get(), block.get(), kBlock), static_cast<ssize_t>(kBlock));
-  ASSERT_EQ(::fcntl(fd.get(), F_SETFL, 0), 0);
-  EXPECT_EQ(::write(fd.get(), "end", 3), 3) << std::strerror(errno);
-  char end[4] = {};
-  EXPECT_EQ(::pread(open(O_RDONLY).get(), end, sizeof end, kBlock), 3);
-  EXPECT_STREQ(end, "end");
+  for (const int access : {O_WRONLY, O_RDWR}) {  // the latter with seek=
+    const unique_fd fd = open(O_CREAT | O_TRUNC | O_DIRECT | access);
+    ASSERT_TRUE(fd);
+    const auto block = block_of('a');
+    ASSERT_EQ(::write(fd.get(), block.get(), kBlock), static_cast<ssize_t>(kBlock));
+    ASSERT_EQ(::fcntl(fd.get(), F_SETFL, 0), 0);
+    EXPECT_EQ(::write(fd.get(), "end", 3), 3) << std::strerror(errno);
+    char end[4] = {};
+    EXPECT_EQ(::pread(open(O_RDONLY).get(), end, sizeof end, kBlock), 3);
+    EXPECT_STREQ(end, "end");
+  }
 }
 
-// Its close is deferred, and no application has it open any more: the writes need not go one after the other. (The
-// kernel tells of a close when it comes to it, once in a while behind the next open.)
-TEST(DirectIoLocal, FileWasReadBefore_WritesGoByWayOfTheDaemon) {
-  MountedVolume volume{1};
-  const std::string mount = volume.mount("passthrough=on");
-  const auto block = block_of('a');
-  bool is_asked = false;
-  for (int i = 0; i < 5 && !is_asked; ++i) {
-    const std::string path = mount + "/file" + std::to_string(i);
-    ASSERT_TRUE(unique_fd(::open(path.c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0644)));
-    const uint64_t releases = volume.requests(0, "release"), writes = volume.requests(0, "write");
-    ASSERT_TRUE(unique_fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC)));
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return volume.requests(0, "release") > releases; }));
-    const unique_fd fd(::open(path.c_str(), O_RDWR | O_DIRECT | O_CLOEXEC));
-    ASSERT_EQ(::write(fd.get(), block.get(), kBlock), static_cast<ssize_t>(kBlock));
-    is_asked = volume.requests(0, "write") > writes;
+// What the brick's ext4 has of the file.
+class DirectIoAtBrick : public testing::TestWithParam<const char*> {
+ protected:
+  static constexpr size_t kBlocks = 64, kSize = kBlocks * kBlock;
+
+  size_t cached_pages() const {
+    const unique_fd fd(::open(at_brick_.c_str(), O_RDONLY | O_CLOEXEC));
+    void* const at = ::mmap(nullptr, kSize, PROT_READ, MAP_SHARED, fd.get(), 0);
+    std::vector<unsigned char> pages(kSize / static_cast<size_t>(::getpagesize()));
+    EXPECT_EQ(::mincore(at, kSize, pages.data()), 0);
+    ::munmap(at, kSize);
+    return static_cast<size_t>(std::ranges::count_if(pages, [](unsigned char page) { return page & 1; }));
   }
-  EXPECT_TRUE(is_asked);
+  // Until then its first block has no place there, or an unwritten one.
+  bool has_reached_disk() const {
+    const unique_fd fd(::open(at_brick_.c_str(), O_RDONLY | O_CLOEXEC));
+    alignas(fiemap) std::byte room[sizeof(fiemap) + sizeof(fiemap_extent)] = {};
+    auto* const map = reinterpret_cast<fiemap*>(room);
+    map->fm_length = kBlock, map->fm_extent_count = 1;
+    EXPECT_EQ(::ioctl(fd.get(), FS_IOC_FIEMAP, map), 0);
+    constexpr uint32_t kNotYet = FIEMAP_EXTENT_DELALLOC | FIEMAP_EXTENT_UNWRITTEN;
+    return map->fm_mapped_extents == 1 && !(map->fm_extents[0].fe_flags & kNotYet);
+  }
+
+  MountedVolume volume_{MountedVolume::Options{.bricks = 1, .disk_mib = {64}}};
+  const std::string path_ = volume_.mount(GetParam()) / "file", at_brick_ = volume_.brick_path(0) / "file";
+  const unique_fd fd_{::open(path_.c_str(), O_CREAT | O_RDWR | O_DIRECT | O_CLOEXEC, 0644)};
+  const std::unique_ptr<char, Free> data_{static_cast<char*>(std::aligned_alloc(kBlock, kSize))};
+};
+INSTANTIATE_TEST_SUITE_P(All, DirectIoAtBrick, testing::Values("passthrough=on", "passthrough=off", "transport=tcp"),
+                         [](const auto& info) {
+                           return std::string(std::array{"Local", "Daemon", "Tcp"}[info.index]);
+                         });
+
+TEST_P(DirectIoAtBrick, Aligned_GoesPastItsCache) {
+  for (const size_t size : {kBlock, kSize}) {
+    std::memset(data_.get(), 'a', size);
+    ASSERT_EQ(::pwrite(fd_.get(), data_.get(), size, 0), static_cast<ssize_t>(size));
+    EXPECT_TRUE(has_reached_disk());
+    std::memset(data_.get(), 0, size);
+    ASSERT_EQ(::pread(fd_.get(), data_.get(), size, 0), static_cast<ssize_t>(size));
+    EXPECT_EQ(std::string_view(data_.get(), size), std::string(size, 'a'));
+    EXPECT_EQ(cached_pages(), 0u) << size;
+  }
+}
+
+TEST_P(DirectIoAtBrick, NotAligned_ReachesItsDiskAllTheSame) {
+  ASSERT_EQ(::pwrite(fd_.get(), "odd", 3, 5), 3);
+  EXPECT_TRUE(has_reached_disk());
+  ASSERT_EQ(::pread(fd_.get(), data_.get(), 100, 5), 3);
+  EXPECT_EQ(std::string_view(data_.get(), 3), "odd");
+  EXPECT_EQ(::pread(fd_.get(), data_.get(), kBlock, 0), 8);  // aligned, over an end that is not
+}
+
+TEST_P(DirectIoAtBrick, FlagIsTakenOffAndSet_CountsFromThenOn) {
+  std::memset(data_.get(), 'a', kSize);
+  ASSERT_EQ(::fcntl(fd_.get(), F_SETFL, 0), 0);
+  ASSERT_EQ(::pwrite(fd_.get(), data_.get(), kSize, 0), static_cast<ssize_t>(kSize));
+  EXPECT_GT(cached_pages(), 0u);
+  ASSERT_EQ(::fcntl(fd_.get(), F_SETFL, O_DIRECT), 0);
+  ASSERT_EQ(::pwrite(fd_.get(), data_.get(), kSize, 0), static_cast<ssize_t>(kSize));
+  EXPECT_EQ(cached_pages(), 0u);
+}
+
+TEST_P(DirectIoAtBrick, FileHasNoNameAnyMore_IsAppendedToAndRead) {
+  ASSERT_EQ(::unlink(path_.c_str()), 0);
+  ASSERT_EQ(::fcntl(fd_.get(), F_SETFL, O_DIRECT | O_APPEND), 0);
+  for (const size_t size : {kBlock, size_t{3}, kBlock})
+    ASSERT_EQ(::write(fd_.get(), block_of('a').get(), size), static_cast<ssize_t>(size));
+  ASSERT_EQ(::pread(fd_.get(), data_.get(), kSize, 0), static_cast<ssize_t>(2 * kBlock + 3));
+  EXPECT_EQ(std::string_view(data_.get(), 2 * kBlock + 3), std::string(2 * kBlock + 3, 'a'));
+}
+
+TEST(DirectIoLocal, Aligned_AsksNoBrick) {
+  MountedVolume volume{1};
+  const std::string path = volume.mount("passthrough=on") / "file";
+  const unique_fd fd(::open(path.c_str(), O_CREAT | O_RDWR | O_DIRECT | O_CLOEXEC, 0644));
+  if (!volume.mount_status(0)["passthrough"]["on"]) GTEST_SKIP() << "the kernel has no passthrough";
+  const auto round_trips = [&] { return volume.mount_status(0)["bricks"][0]["round_trips"].get<uint64_t>(); };
+  const uint64_t before = round_trips();
+  const auto block = block_of('a');
+  for (off_t at = 0; at < 20 * off_t{kBlock}; at += kBlock) {
+    ASSERT_EQ(::pwrite(fd.get(), block.get(), kBlock, at), static_cast<ssize_t>(kBlock));
+    ASSERT_EQ(::pread(fd.get(), block.get(), kBlock, at), static_cast<ssize_t>(kBlock));
+  }
+  EXPECT_LT(round_trips() - before, 5u);
 }
 
 TEST_P(DirectIo, WritesOfOneFile_AreUnderWayAtOnce) {

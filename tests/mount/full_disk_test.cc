@@ -174,7 +174,10 @@ TEST_F(FullDiskFault, OneBrickFullForUsers_UsersMakeTreesNevertheless) {
 
 // Also where the kernel writes to the brick's file itself, with voldfs's rights (fuse/README.md, "Passthrough").
 TEST_F(FullDiskFault, UserFillsTheDisk_RootsReserveIsLeft) {
-  for (const char* const options : {"", "transport=tcp"}) {
+  using Way = std::pair<const char*, int>;
+  for (const Way& way : {Way{"", 0}, Way{"transport=tcp", 0}, Way{"", O_DIRECT}, Way{"transport=tcp", O_DIRECT}}) {
+    const char* const options = way.first;
+    SCOPED_TRACE(way.second);
     MountedVolume volume(
         MountedVolume::Options{.bricks = 1, .brick_flags = {"--min_free=0"}, .disk_mib = {64}, .reserve_percent = 20});
     const fs::path file = volume.mount(options) / "f";
@@ -186,7 +189,10 @@ TEST_F(FullDiskFault, UserFillsTheDisk_RootsReserveIsLeft) {
     ASSERT_GT(reserve, 0u);
     Child user([&] {
       if (::setgid(1234) != 0 || ::setuid(1234) != 0) return 1;
-      return write_file(file, 128u << 20) == ENOSPC ? 0 : 2;
+      alignas(4096) static const char piece[64 << 10] = {};
+      const int fd = ::open(file.c_str(), O_WRONLY | O_CLOEXEC | way.second);
+      while (::write(fd, piece, sizeof piece) > 0) continue;
+      return errno == ENOSPC ? 0 : 2;
     });
     EXPECT_EQ(user.wait(60'000), 0) << options;
     ASSERT_EQ(::statvfs(volume.brick_path(0).c_str(), &disk), 0);

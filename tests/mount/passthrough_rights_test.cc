@@ -103,6 +103,16 @@ TEST_F(PassthroughRights, SuidGivenWhileOpen_IsTakenAwayByAWrite) {
   ::close(fd);
 }
 
+TEST_F(PassthroughRights, SuidGivenWhileOpen_IsTakenAwayByADirectWrite) {
+  alignas(4096) static const char block[4096] = {};
+  const int fd = ::open(a("f").c_str(), O_CREAT | O_WRONLY | O_DIRECT | O_CLOEXEC, 0777);
+  ASSERT_EQ(::chmod(b("f").c_str(), 04777), 0);
+  for (const std::string& path : {a("f"), b("f")}) EXPECT_EQ(mode_of(path), 04777u);
+  EXPECT_EQ(as_user([&] { return ::write(fd, block, sizeof block) > 0 ? 0 : errno; }), 0);
+  for (const std::string& path : {a("f"), b("f")}) EXPECT_EQ(mode_of(path), 0777u) << path;
+  ::close(fd);
+}
+
 TEST_F(PassthroughRights, FileCapability_IsTakenAwayByAWrite) {
   ::close(make(a("f"), "program"));
   vfs_cap_data capability{};
