@@ -92,12 +92,12 @@ void BackupCopies::tell_all() {
     std::lock_guard lock(mutex_);
     scheduled_ = false;
   }
-  std::set<uint16_t> deaf;                          // cannot be told now
+  std::set<uint16_t> done;                          // have heard all, or cannot be told now
   std::map<uint16_t, std::vector<Due>> incomplete;  // by backup: their homes do not tell now
-  std::vector<uint16_t> backups = waiting_but(deaf);
-  for (int round = 0; round < kRoundsMax && !backups.empty(); ++round, backups = waiting_but(deaf))
+  std::vector<uint16_t> backups = waiting_but(done);
+  for (int round = 0; round < kRoundsMax && !backups.empty(); ++round, backups = waiting_but(done))
     for (const uint16_t backup : backups)
-      if (!tell(backup, incomplete[backup])) deaf.insert(backup);
+      if (!tell(backup, incomplete[backup])) done.insert(backup);
   std::lock_guard lock(mutex_);
   if (!backups.empty()) schedule(kDelay);
   // Behind all others, which would not be reached otherwise.
@@ -105,11 +105,11 @@ void BackupCopies::tell_all() {
     if (!due.empty()) put_back(backup, due_[backup].end(), due);
 }
 
-std::vector<uint16_t> BackupCopies::waiting_but(const std::set<uint16_t>& deaf) {
+std::vector<uint16_t> BackupCopies::waiting_but(const std::set<uint16_t>& done) {
   std::vector<uint16_t> backups;
   std::lock_guard lock(mutex_);
   for (const auto& [backup, due] : due_)
-    if (!due.empty() && !deaf.contains(backup)) backups.push_back(backup);
+    if (!due.empty() && !done.contains(backup)) backups.push_back(backup);
   return backups;
 }
 
@@ -135,7 +135,7 @@ void BackupCopies::leave_if_too_many(uint16_t backup, std::vector<Due>& due) {
   leave(backup, due);
 }
 
-std::vector<BackupCopies::Due> BackupCopies::take(uint16_t backup) {
+std::vector<BackupCopies::Due> BackupCopies::take(uint16_t backup, bool& is_more_due) {
   std::vector<Due> taken;
   size_t asked = 0;
   std::lock_guard lock(mutex_);
@@ -152,6 +152,7 @@ std::vector<BackupCopies::Due> BackupCopies::take(uint16_t backup) {
     taken.push_back(std::move(*next));
   }
   waiting.erase(waiting.begin(), next);
+  is_more_due = !waiting.empty();
   return taken;
 }
 
@@ -204,10 +205,11 @@ bool BackupCopies::tell(uint16_t backup, std::vector<Due>& incomplete) {
   Caller quick;
   quick.only_if_up = true;
   std::vector<Due> untold;
+  bool is_more_due = false;
   // Before homes are asked for what cannot be told.
   bool is_told = volume_.is_up(backup) || volume_.call(backup, wire::Request(wire::Op::kStatus), quick);
   if (is_told) {
-    std::vector<Due> taken = take(backup);
+    std::vector<Due> taken = take(backup, is_more_due);
     untold = complete_all(taken);
     is_told = send_all(backup, taken);
     if (!is_told) std::ranges::move(taken, std::back_inserter(untold));
@@ -215,7 +217,7 @@ bool BackupCopies::tell(uint16_t backup, std::vector<Due>& incomplete) {
   }
   if (is_told) {
     std::ranges::move(untold, std::back_inserter(incomplete));
-    return true;
+    return is_more_due;
   }
   std::lock_guard lock(mutex_);
   put_back(backup, due_[backup].begin(), untold);

@@ -81,10 +81,11 @@ class BackupCopies {
   void tell_of(const wire::EntryBody& home, std::string_view name, bool is_there);
   void add(uint16_t backup, Due due);
   void schedule(std::chrono::milliseconds delay);                     // REQUIRES: mutex_
-  std::vector<uint16_t> waiting_but(const std::set<uint16_t>& deaf);  // backups that have something to hear
-  // Sends one packet. False: the brick cannot be told now. REQUIRES: telling_
+  std::vector<uint16_t> waiting_but(const std::set<uint16_t>& done);  // backups that have something to hear
+  // Sends one packet. True: another one is to follow at once. Not for what has come meanwhile, which would go in twos
+  // and threes. REQUIRES: telling_
   bool tell(uint16_t backup, std::vector<Due>& incomplete);
-  std::vector<Due> take(uint16_t backup);
+  std::vector<Due> take(uint16_t backup, bool& is_more_due);
   void leave(uint16_t backup, std::vector<Due>& due);              // REQUIRES: mutex_
   void leave_if_too_many(uint16_t backup, std::vector<Due>& due);  // REQUIRES: mutex_
   void end_packet(std::vector<Due>& untold);                       // what was taken has been told, but for these
