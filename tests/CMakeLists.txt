@@ -69,15 +69,17 @@ add_library(older_kernel SHARED lib/older_kernel.c)
 target_link_libraries(older_kernel PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(mount_tests older_kernel)
 # Where the kernel has FUSE over io_uring and it is switched on (tools/test does so), that was by it; and this is by /dev/fuse.
-gtest_discover_tests(mount_tests
-  TEST_PREFIX mount_tests.dev_fuse. TEST_FILTER "-*Slow.*" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-  PROPERTIES LABELS mount.dev_fuse TIMEOUT 180 ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
-gtest_discover_tests(mount_tests
-  TEST_PREFIX mount_tests.dev_fuse. TEST_FILTER "*Slow.*" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-  PROPERTIES LABELS mount.dev_fuse.slow TIMEOUT 1800 ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
+function(by_dev_fuse target filter label timeout_s)
+  gtest_discover_tests(${target}
+    TEST_PREFIX ${target}.dev_fuse. TEST_FILTER "${filter}" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
+    PROPERTIES LABELS ${label} TIMEOUT ${timeout_s} ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
+endfunction()
+by_dev_fuse(mount_tests "-*Slow.*" mount.dev_fuse 180)
+by_dev_fuse(mount_tests "*Slow.*" mount.dev_fuse.slow 1800)
 # Whole nodes, with daemons, bricks and mounts, each test in namespaces of its own.
 if(TARGET voldfs_mgmt)
   voldfs_tests(managed_tests mount.managed 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/managed/*_test.cc MAIN lib/sandbox_main.cc)
+  by_dev_fuse(managed_tests "BrickLife*:BrickOnADisk*:Options*:WithoutManagement*" mount.managed.dev_fuse.slow 180)  # those that mount
   add_library(jumping_clock SHARED lib/jumping_clock.c)
   target_link_libraries(jumping_clock PRIVATE ${CMAKE_DL_LIBS})
   add_dependencies(managed_tests jumping_clock)
@@ -108,11 +110,11 @@ set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(wire PROPERTIES LABELS unit TIMEOUT 60 ENVIRONMENT CXX=${CMAKE_CXX_COMPILER})
 # Not how fast it is, which nothing here depends on.
-foreach(what rows given profile killed)
+foreach(what rows threads verdicts given profile killed)
   add_test(NAME bench.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_bench.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${what})
   set_tests_properties(bench.${what} PROPERTIES LABELS bench.slow TIMEOUT 600)
 endforeach()
-set_tests_properties(bench.rows PROPERTIES LABELS bench)
+set_tests_properties(bench.rows bench.verdicts PROPERTIES LABELS bench)
 if(TARGET voldfs_mgmt)
   add_test(NAME manual COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_manual.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)
@@ -125,7 +127,8 @@ endif()
 add_test(NAME workloads COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --kill --build=${CMAKE_BINARY_DIR})
 add_test(NAME workloads.local.killed COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --kill --build=${CMAKE_BINARY_DIR})
-set_tests_properties(workloads workloads.killed workloads.local.killed PROPERTIES LABELS mount.slow TIMEOUT 1800)
+add_test(NAME workloads.dev_fuse COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/workloads/run --local --options=io-uring=off --build=${CMAKE_BINARY_DIR})
+set_tests_properties(workloads workloads.killed workloads.local.killed workloads.dev_fuse PROPERTIES LABELS mount.slow TIMEOUT 1800)
 
 # Fuzzers: with libFuzzer each fuzzes for a while; without, the same entry point is fed the corpus and plain
 # mutations of it.

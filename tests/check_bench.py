@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """tools/bench works: every row prints a number, and nothing is left behind, also when it is killed. Never how fast it was.
-usage: check_bench.py SOURCE BUILD rows|given|profile|killed"""
+usage: check_bench.py SOURCE BUILD rows|threads|verdicts|given|profile|killed"""
 
 import glob
 import json
@@ -17,7 +17,8 @@ DEADLINE_S = 120
 SOURCE, BUILD = sys.argv[1], sys.argv[2]
 sys.path.insert(0, f"{SOURCE}/tools")
 sys.dont_write_bytecode = True
-from benchmark.goals import GOALS  # noqa: E402
+from benchmark.goals import GOALS, TCP_GOALS, threads_verdict, verdict  # noqa: E402
+from benchmark.measure import Results  # noqa: E402
 
 
 def command(root, *more):
@@ -74,6 +75,38 @@ def check_rows(root):
     os.unlink(f"{root}/results.svg")
 
 
+def check_threads(root):
+    path = f"{root}/results.json"
+    subprocess.run(command(root, "--targets=voldfs,voldfs-tcp", "--threads=4", "--sections=names,data", f"--json={path}"), check=True)
+    results = Results.read(path)
+    wanted = [("voldfs", "ls -l of 10,000, first time"), ("voldfs", "rmdir"), *(("voldfs-tcp", row) for row in TCP_GOALS if "in flight" not in row)]
+    if missing := [(target, row) for target, row in wanted if not results.median(4, row, target)]:
+        sys.exit(f"no rate with threads of {missing}")
+    os.unlink(path)
+    os.unlink(f"{root}/results.svg")
+
+
+def check_verdicts(_):
+    def results_of(rates):
+        """Of chmod: {(threads, target): rate}. One thread keeps one of two CPUs busy."""
+        results = Results()
+        results.machine = {"cpus": 2, "fuse_over_io_uring": True}
+        for (threads, target), rate in rates.items():
+            results.add(threads, target, {"row": "chmod", "unit": "ops/s", "rate": rate, "busy_cpus": 1})
+        return results
+
+    def alone(floor, moosefs):
+        return verdict(results_of({(1, "voldfs"): 100, (1, "glusterfs"): 50, (1, "floor-uring"): floor, (1, "moosefs"): moosefs}), "chmod")
+
+    def with_threads(own, peer):
+        return threads_verdict(results_of({(1, "voldfs"): 100, (1, "glusterfs"): 10, (4, "voldfs"): own, (4, "glusterfs"): peer}), "chmod", "voldfs", [4])
+
+    have = [alone(250, 50), alone(251, 50), alone(120, 90), with_threads(150, 15), with_threads(140, 15), with_threads(190, 30), with_threads(170, 30)]
+    want = ["met", "not met: floor-uring", "not met: moosefs (nor by floor-uring)", "met", "within a tenth", "at the CPUs' limit", "not met"]
+    if have != want:
+        sys.exit(f"{have}, and not {want}")
+
+
 def check_given(root):
     done = subprocess.run(command(root, "--sections=names", root), check=True, stdout=subprocess.PIPE, text=True)
     if not re.search(r"^chmod +ops/s +[1-9]", done.stdout, re.MULTILINE):
@@ -112,7 +145,8 @@ def check_killed(root):
 
 def main():
     with tempfile.TemporaryDirectory(prefix="check-bench-", dir="/var/tmp") as root:
-        {"rows": check_rows, "given": check_given, "profile": check_profile, "killed": check_killed}[sys.argv[3]](root)
+        checks = {"rows": check_rows, "threads": check_threads, "verdicts": check_verdicts, "given": check_given, "profile": check_profile, "killed": check_killed}
+        checks[sys.argv[3]](root)
         expect_gone("loop devices", lambda: loop_devices(root))
         if os.listdir(root):
             sys.exit(f"files left behind: {os.listdir(root)}")

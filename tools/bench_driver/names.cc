@@ -86,7 +86,7 @@ void remove_directory(Worker& w, uint64_t i) {
 
 std::string listed_dir(const Options& options) { return options.dir + "/listed"; }
 
-// All of `ls -l` but the printing; one step lists everything.
+// All of `ls -l` but the printing; one step lists everything. Several threads list the same directory at once.
 void list(Worker& w, uint64_t) {
   const std::string dir = listed_dir(w.options);
   uint64_t seen = 0;
@@ -103,6 +103,7 @@ void list(Worker& w, uint64_t) {
 
 // Made by several threads: it is not what is measured. One of an earlier round is listed, for the servers' caches.
 void make_listed(Worker& w) {
+  if (w.number != 0) return;
   const std::string dir = listed_dir(w.options);
   if (std::filesystem::exists(dir)) return list(w, 0);
   check(::mkdir(dir.c_str(), 0755) == 0, "mkdir", dir);
@@ -126,7 +127,6 @@ uint64_t once(const Worker&) { return 1; }
 }  // namespace
 
 std::vector<Workload> names_workloads(const Options& options) {
-  const bool alone = options.threads == 1;
   std::vector<Workload> all = {
       {.name = "create empty", .unit = "ops/s", .count = as_many_as_asked, .step = create},
       {.name = "create, write 4 KiB, close", .unit = "ops/s", .count = as_many_as_asked, .step = create_small},
@@ -138,11 +138,7 @@ std::vector<Workload> names_workloads(const Options& options) {
        .prepare = make_listed,
        .step = list},
       // The listing has made these cold and touched none of them.
-      {.name = "stat, first time",
-       .unit = "ops/s",
-       .caches = alone ? Caches::kKept : Caches::kClientCold,
-       .count = created,
-       .step = stat_file},
+      {.name = "stat, first time", .unit = "ops/s", .count = created, .step = stat_file},
       {.name = "stat of a missing name, first time", .unit = "ops/s", .count = as_many_as_asked, .step = stat_missing},
       {.name = "open, read 4 KiB, close, first time", .unit = "ops/s", .count = small, .step = read_small},
       {.name = "stat, again", .unit = "ops/s", .caches = Caches::kAged, .count = created, .step = stat_file},
@@ -161,7 +157,6 @@ std::vector<Workload> names_workloads(const Options& options) {
        .count = [](const Worker& w) { return w.directories; },
        .step = remove_directory},
   };
-  if (!alone) std::erase_if(all, [](const Workload& workload) { return workload.amount == kListed; });
   for (Workload& workload : all) {
     if (workload.name != std::string_view("rename") || options.bricks.empty()) continue;
     workload.parts = {{"rename, same brick", [](const Worker& w, uint64_t i) { return !crossed_bricks(w, i); }},

@@ -54,8 +54,7 @@ TCP_GOALS = {
     "random write 4 KiB, O_DIRECT, 16 in flight": (3, 0.6, None),
 }
 MOOSEFS = 1.5  # times MooseFS, every row
-# With many threads no row is to fall below its one-thread ratio to GlusterFS; a tenth is what two runs differ by.
-THREADS = 0.9
+NOISE = 0.1  # of a ratio: what two runs differ by
 
 
 @dataclass
@@ -113,19 +112,18 @@ def verdict(results, row, subject="voldfs"):
     return "not met: " + ", ".join(missed(ratio) for ratio in goals if not ratio.met)
 
 
-def threads_limit(results, row):
+def threads_limit(results, row, subject):
     """By how much threads can raise a row's rate: until all CPUs are as busy as one thread keeps some. None: not known."""
-    busy, cpus = results.busy_cpus(1, row, "voldfs"), results.machine.get("cpus")
+    busy, cpus = results.busy_cpus(1, row, subject), results.machine.get("cpus")
     return cpus / busy if cpus and busy and busy > 0 else None
 
 
-def threads_verdict(results, row, counts):
-    """In words. A ratio must fall where GlusterFS gains more by threads than the CPUs leave to voldfs; then that limit is the goal."""
-    def keeps_ratio(threads):
-        return results.ratio(threads, row, "voldfs", "glusterfs") >= THREADS * results.ratio(1, row, "voldfs", "glusterfs")
-
-    fallen, limit = [threads for threads in counts if not keeps_ratio(threads)], threads_limit(results, row)
+def threads_verdict(results, row, subject, counts):
+    """In words, whether a row keeps its one-thread ratio to GlusterFS. That must fall where GlusterFS gains more by threads than the CPUs
+    leave to voldfs; then that limit is the goal."""
+    kept = {threads: results.ratio(threads, row, subject, "glusterfs") / results.ratio(1, row, subject, "glusterfs") for threads in counts}
+    fallen, limit = [threads for threads in counts if kept[threads] < 1 - NOISE], threads_limit(results, row, subject)
     if not fallen:
-        return "met"
-    gain = min(results.median(threads, row, "voldfs") for threads in fallen) / results.median(1, row, "voldfs")
-    return "at the CPUs' limit" if limit and gain >= THREADS * limit else "not met"
+        return "met" if min(kept.values()) >= 1 else "within a tenth"
+    gain = min(results.median(threads, row, subject) for threads in fallen) / results.median(1, row, subject)
+    return "at the CPUs' limit" if limit and gain >= (1 - NOISE) * limit else "not met"

@@ -14,7 +14,7 @@ from benchmark.machine import Failed, await_quiet, drop_caches, settle, sync
 
 ORDER = ("local", "voldfs", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "floor", "floor-passthrough", "floor-uring")
 TREES_ONCE_S = 45  # a target that takes longer for its trees has them measured once: GlusterFS takes minutes
-WITH_THREADS = ("voldfs", "glusterfs")  # what many threads are compared on
+WITH_THREADS = {"names": ("voldfs", "glusterfs"), "data": ("voldfs", "voldfs-tcp", "glusterfs")}  # what many threads are compared on
 # Each beside those that it is held to most closely.
 NEIGHBOURS = ("local", "floor-passthrough", "voldfs", "floor-uring", "floor", "voldfs-tcp", "moosefs", "glusterfs", "glusterfs-cache")
 TURN = object()  # the other targets are to come as far before this one goes on
@@ -178,4 +178,4 @@ def measure(targets, options, results):
 def applies(section, threads, target, machine):
     if section == "trees" and target.name.startswith("floor") and target.name != floor_of_transport(machine):
         return False
-    return section in target.sections and (threads == 1 or (section in ("names", "data") and target.name in WITH_THREADS))
+    return section in target.sections and (threads == 1 or target.name in WITH_THREADS.get(section, ()))

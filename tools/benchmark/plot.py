@@ -3,7 +3,7 @@
 import math
 from xml.sax.saxutils import escape
 
-from benchmark.goals import GOALS, ratios
+from benchmark.goals import GOALS, TCP_GOALS, ratios
 
 COLOURS = {"local": "#7f7f7f", "voldfs": "#d62728", "voldfs-tcp": "#ff9896", "glusterfs": "#1f77b4", "glusterfs-cache": "#aec7e8", "moosefs": "#9467bd",
            "floor": "#2ca02c", "floor-passthrough": "#98df8a", "floor-uring": "#bcbd22"}
@@ -53,6 +53,7 @@ def legend(names, left):
 
 def ratio_panel(results):
     rows = [(row, found) for row in GOALS if (found := ratios(results, row))]
+    rows += [(f"TCP: {row}", found) for row in TCP_GOALS if (found := ratios(results, row, "voldfs-tcp"))]
     if not rows:
         return [], 0
     values = [value for _, found in rows for ratio in found for value in (ratio.have, ratio.wanted) if value]

@@ -14,10 +14,6 @@ def first_line(path, prefix=""):
 
 def describe_machine(source):
     done = subprocess.run(["git", "-C", source, "describe", "--always", "--dirty"], check=False, text=True, capture_output=True)
-    try:
-        uring = first_line("/sys/module/fuse/parameters/enable_uring") == "Y"
-    except OSError:
-        uring = False
     return {
         "date": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
         "voldfs": done.stdout.strip() or "unknown",
@@ -26,7 +22,6 @@ def describe_machine(source):
         "cpus": os.cpu_count(),
         "memory_mib": int(first_line("/proc/meminfo", "MemTotal").split()[0]) // 1024,
         "distribution": first_line("/etc/os-release", "PRETTY_NAME=").strip('"'),
-        "fuse_over_io_uring": uring,
     }
 
 
@@ -69,16 +64,17 @@ def goal_table(results, subject, goals):
     return lines(table)
 
 
-def threads_table(results):
+def threads_table(results, subject):
     """No row is to fall below its one-thread ratio to GlusterFS. Gains are by the most threads."""
     counts = sorted({threads for threads, _ in results.rows if threads > 1})
-    table = [["voldfs, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "voldfs gains", "could gain", "glusterfs gains", "goal"]]
+    table = [[f"{subject}, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "voldfs gains", "could gain", "glusterfs gains", "goal"]]
     for row in rows_of(results, 1):
-        have = [results.ratio(n, row, "voldfs", "glusterfs") for n in (1, *counts)]
+        have = [results.ratio(n, row, subject, "glusterfs") for n in (1, *counts)]
         if not counts or not all(have):
             continue
-        own, peer = (results.median(counts[-1], row, name) / results.median(1, row, name) for name in ("voldfs", "glusterfs"))
-        table.append([row, *(f"{ratio:.2f}" for ratio in have), *map(shown, (own, threads_limit(results, row), peer)), threads_verdict(results, row, counts)])
+        own, peer = (results.median(counts[-1], row, name) / results.median(1, row, name) for name in (subject, "glusterfs"))
+        gains = (own, threads_limit(results, row, subject), peer)
+        table.append([row, *(f"{ratio:.2f}" for ratio in have), *map(shown, gains), threads_verdict(results, row, subject, counts)])
     return lines(table) if len(table) > 1 else []
 
 
@@ -96,7 +92,8 @@ def text(results):
     parts = [[f"{key}: {value}" for key, value in results.machine.items() if key != "versions"] +
              [f"{key}: {value}" for key, value in results.machine.get("versions", {}).items()]]
     parts += [rates(results, threads) for threads in sorted({threads for threads, _ in results.rows})]
-    parts += [goal_table(results, "voldfs", GOALS), goal_table(results, "voldfs-tcp", TCP_GOALS), threads_table(results), latencies(results)]
+    parts += [goal_table(results, "voldfs", GOALS), goal_table(results, "voldfs-tcp", TCP_GOALS)]
+    parts += [threads_table(results, "voldfs"), threads_table(results, "voldfs-tcp"), latencies(results)]
     parts.append(["Medians of the rounds. \"First time\": the client was mounted anew, the bricks' caches are warm (local: the machine's caches were",
                   "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Medians of ratios;",
                   "in brackets the goal: where columns disagree, the floor's counts."])

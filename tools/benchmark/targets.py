@@ -51,6 +51,10 @@ class Target:
     def versions(self):
         return {}
 
+    def facts(self):
+        """What it has found out about the machine."""
+        return {}
+
 
 class Again:
     def __init__(self, target, mount):
@@ -129,6 +133,9 @@ class Voldfs(Target):
 
     def attach(self, mount):
         run(f"{self.place.programs}/mount.voldfs", self.map_file, mount, "-o", ",".join(filter(None, (f"log-file={mount}.log", self.place.voldfs_options))))
+
+    def facts(self):
+        return {"fuse_over_io_uring": json.loads(os.getxattr(self.mount, "trusted.voldfs.status"))["over_io_uring"]}  # which floor counts depends on it
 
 
 class Gluster(Target):
