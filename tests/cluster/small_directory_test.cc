@@ -62,7 +62,7 @@ class SmallDirectory : public testing::TestWithParam<size_t> {
   TreeMount mount_{cluster_};
 };
 
-TEST_P(SmallDirectory, RoundTrips_AreThoseOfTwoBricks) {
+TEST_P(SmallDirectory, RoundTrips_GrowByOneForEachBrickThatJoins) {
   const dht::NodePtr dir = mount_.directory(mount_.root, "dir");
   const std::vector<uint16_t> bricks = bricks_of(dir);
   const int joined = static_cast<int>(bricks.size()) - 1;
@@ -95,9 +95,11 @@ TEST_P(SmallDirectory, RoundTrips_AreThoseOfTwoBricks) {
       other.file(others, cluster_.name_at(bricks[i % bricks.size()], dir, "other" + std::to_string(i) + "-"));
   });
 
-  other.remove_all();
+  for (const std::string& name : other.names(others)) EXPECT_EQ(code(other.volume->unlink(others, name, kRoot)), 0);
+  expect_rounds(other, "rmdir", 3, [&] { EXPECT_EQ(code(other.volume->rmdir(other.root, "dir", kRoot)), 0); });
   mount_.directory(mount_.root, "dir2");
-  expect_rounds(mount_, "rmdir", 1, [&] { EXPECT_EQ(code(mount_.volume->rmdir(mount_.root, "dir2", kRoot)), 0); });
+  expect_rounds(mount_, "rmdir of what home alone has", 1,
+                [&] { EXPECT_EQ(code(mount_.volume->rmdir(mount_.root, "dir2", kRoot)), 0); });
   mount_.volume->impl().backup_copies->tell_all();
   EXPECT_EQ(check_bricks(cluster_), "");
 }

@@ -66,8 +66,8 @@ fs::path ManagedVolume::mount(const std::string& volume, const std::string& opti
 
 Output ManagedVolume::try_mount(const std::string& source, const fs::path& where, const std::string& options) const {
   if (!fs::exists("/sbin/mount.voldfs")) fs::create_symlink(programs() / "mount.voldfs", "/sbin/mount.voldfs");
-  return shell("mount -t voldfs -o log-file=" + top_ + "/" + where.filename().string() + ".log," + options + " " +
-               source + " " + where.string());
+  return shell("mount -t voldfs -o log-file=" + top_ + "/" + where.filename().string() + ".log," +
+               mount_options(options) + " " + source + " " + where.string());
 }
 
 void ManagedVolume::unmount(const fs::path& where) {

@@ -10,11 +10,14 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <sys/syscall.h>
+#include <sys/un.h>
 #include <sys/vfs.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <cstdlib>
@@ -29,6 +32,7 @@
 #include "dht/secret.h"
 #include "dht/volume_map.h"
 #include "tests/lib/loopback.h"
+#include "tests/lib/programs.h"
 
 namespace voldfs::test {
 namespace {
@@ -61,9 +65,26 @@ void enter_private_namespace() {
   entered = true;
 }
 
-// bin/ of the build directory that the test itself lies in.
-std::filesystem::path programs() {
-  return std::filesystem::read_symlink("/proc/self/exe").parent_path().parent_path() / "bin";
+bool is_accepted_at(int socket, const std::string& path) {
+  sockaddr_un own{};
+  int listens = 0;
+  socklen_t own_size = sizeof own, flag_size = sizeof listens;
+  return ::getsockname(socket, reinterpret_cast<sockaddr*>(&own), &own_size) == 0 && own.sun_family == AF_UNIX &&
+         path == own.sun_path && ::getsockopt(socket, SOL_SOCKET, SO_ACCEPTCONN, &listens, &flag_size) == 0 && !listens;
+}
+
+// The connections that a process has accepted at a unix socket; returns how many they were.
+size_t shut_down_accepted(pid_t pid, const std::string& path) {
+  const unique_fd process(static_cast<int>(::syscall(SYS_pidfd_open, pid, 0)));
+  size_t count = 0;
+  std::error_code gone;
+  for (const auto& entry : std::filesystem::directory_iterator("/proc/" + std::to_string(pid) + "/fd", gone)) {
+    if (!entry.is_socket(gone)) continue;
+    const int number = std::stoi(entry.path().filename());
+    const unique_fd copy(static_cast<int>(::syscall(SYS_pidfd_getfd, process.get(), number, 0)));
+    count += is_accepted_at(copy.get(), path) && ::shutdown(copy.get(), SHUT_RDWR) == 0;
+  }
+  return count;
 }
 
 bool accepts(uint16_t port) {
@@ -93,6 +114,12 @@ uint64_t resident_kib(pid_t pid) {
   for (std::string line; std::getline(status, line);)
     if (line.starts_with("VmRSS:")) return std::strtoull(line.c_str() + 6, nullptr, 10);
   return 0;
+}
+
+std::string mount_options(const std::string& own) {
+  const char* const given = ::getenv("VOLDFS_TEST_MOUNT_OPTIONS");
+  if (!given) return own;
+  return own.empty() ? given : given + ("," + own);
 }
 
 bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
@@ -214,6 +241,7 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
 }
 
 MountedVolume::~MountedVolume() {
+  if (connections_cut_ == 0u) ADD_FAILURE() << "connections were to be cut, and none was";
   for (Mount& mount : mounts_) end(mount);
   mounts_.clear();
   if (!is_checked_ && !testing::Test::HasFailure() && check_bricks(client_was_killed_) != 0)
@@ -247,16 +275,13 @@ void MountedVolume::start_brick(size_t index) {
   if (!wait_until(kStartMs, is_decided) || !brick.process->is_running()) give_up_on(*brick.process, "a brick", logs());
 }
 
-// ss(8) needs a kernel with CONFIG_INET_DIAG_DESTROY; another cuts nothing.
+// ss(8) needs a kernel with CONFIG_INET_DIAG_DESTROY, and cannot cut unix sockets.
 void MountedVolume::cut_connections(size_t index) {
-  const std::string port = std::to_string(bricks_[index].reserved.port);
-  Child ss([&port] {
-    const int nowhere = ::open("/dev/null", O_RDWR | O_CLOEXEC);
-    ::dup2(nowhere, STDOUT_FILENO), ::dup2(nowhere, STDERR_FILENO);
-    ::execlp("ss", "ss", "-K", "-tn", "dport", "=", port.c_str(), nullptr);
-    return 127;
-  });
-  ss.wait(kStartMs);
+  const Brick& brick = bricks_[index];
+  const Output cut = shell("ss --kill --tcp --numeric --no-header dport = " + std::to_string(brick.reserved.port));
+  EXPECT_EQ(cut.code, 0) << cut;
+  connections_cut_ = connections_cut_.value_or(0) + static_cast<size_t>(std::ranges::count(cut.out, '\n')) +
+                     shut_down_accepted(brick.process->pid(), brick.unix_socket);
 }
 
 void MountedVolume::kill_brick(size_t index) { bricks_[index].process->kill_hard(); }
@@ -287,10 +312,7 @@ std::filesystem::path MountedVolume::mount(const std::string& options, const std
   mount.path = directory_ / ("mnt" + std::to_string(mounts_.size() + 1));
   std::filesystem::create_directory(mount.path);
   std::vector<std::string> arguments = {"--foreground", source.empty() ? map_file().string() : source, mount.path};
-  const char* const given = ::getenv("VOLDFS_TEST_MOUNT_OPTIONS");
-  std::string all = given ? given : "";
-  if (!options.empty()) all += (all.empty() ? "" : ",") + options;
-  if (!all.empty()) arguments.insert(arguments.begin(), {"-o", all});
+  if (const std::string all = mount_options(options); !all.empty()) arguments.insert(arguments.begin(), {"-o", all});
   const std::filesystem::path log = directory_ / (mount.path.filename().string() + ".log");
   mount.process = std::make_unique<Process>("voldfs", arguments, log);
   // It looks itself whether the mount works, and gives up if a brick is killed meanwhile.

@@ -6,6 +6,7 @@
 #include <functional>
 #include <memory>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -100,7 +101,8 @@ class MountedVolume {
   nlohmann::json mount_status(size_t index) const;
   // How many requests a mount's process has got from the kernel.
   uint64_t requests(size_t index, const std::string& operation) const;
-  void cut_connections(size_t index);  // of all clients to the brick, as a network may; both ends notice
+  // Of all clients to the brick, local ones too; both ends notice. A test in which this never finds any fails.
+  void cut_connections(size_t index);
   std::filesystem::path directory() const { return directory_; }
   std::filesystem::path map_file() const { return directory_ / "vol.json"; }
   // A directory of the local file system, for comparison.
@@ -129,9 +131,13 @@ class MountedVolume {
   std::vector<Brick> bricks_;
   std::vector<Mount> mounts_;
   Id volume_;
+  std::optional<size_t> connections_cut_;  // empty: nobody has tried
   bool is_checked_ = false;
   bool client_was_killed_ = false;  // it may have left a file that no name leads to (dht/README.md)
 };
+
+// What a test mounts with: VOLDFS_TEST_MOUNT_OPTIONS, by which all are run on either transport, and its own options.
+std::string mount_options(const std::string& own);
 
 // Resident memory of a process, KiB.
 uint64_t resident_kib(pid_t pid);

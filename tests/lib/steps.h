@@ -25,6 +25,7 @@ class TreeMount {
   Id file(const dht::NodePtr& dir, const std::string& name);
   dht::NodePtr directory(const dht::NodePtr& dir, const std::string& name);
   int rename(const std::string& from, const std::string& to, uint32_t flags = 0);
+  std::vector<std::string> names(const dht::NodePtr& dir);
   Tree tree();  // checks that each listed name can be looked up, and is listed once
   void remove_all();
 
@@ -32,7 +33,6 @@ class TreeMount {
   dht::NodePtr root;
 
  private:
-  std::vector<std::string> names(const dht::NodePtr& dir);
   void collect(const dht::NodePtr& dir, const std::string& prefix, Tree& found);
   void remove_below(const dht::NodePtr& dir);
 };

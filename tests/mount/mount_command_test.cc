@@ -56,7 +56,7 @@ class AtTerminal {
       : output_(std::move(pipe.out)), command_([&] {
           ::setpgid(0, 0);
           ::dup2(pipe.in.get(), STDOUT_FILENO), ::dup2(pipe.in.get(), STDERR_FILENO);
-          const std::string options = "log-file=" + where.string() + ".log";
+          const std::string options = mount_options("log-file=" + where.string() + ".log");
           ::execl((programs() / "voldfs").c_str(), "voldfs", "-o", options.c_str(), volume.map_file().c_str(),
                   where.c_str(), nullptr);
           return 127;

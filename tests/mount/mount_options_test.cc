@@ -111,7 +111,8 @@ TEST(MountOptions, LogFileAndLevel_SayWhereItLogsAndWhat) {
     const fs::path where = volume.directory() / level, log = where.string() + ".txt";
     fs::create_directory(where);
     Process client("voldfs",
-                   {"--foreground", "-o", "log-level=" + level + ",log-file=" + log.string(), volume.map_file(), where},
+                   {"--foreground", "-o", mount_options("log-level=" + level + ",log-file=" + log.string()),
+                    volume.map_file(), where},
                    where.string() + ".log");
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return ::access((where / "f").c_str(), F_OK) == 0; })) << volume.logs();
     EXPECT_EQ(client.terminate(kDeadlineMs), 0);

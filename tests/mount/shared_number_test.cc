@@ -71,6 +71,7 @@ INSTANTIATE_TEST_SUITE_P(
     testing::Values(Ways{"Local", "", ""}, Ways{"ByTheDaemon", "passthrough=off", "passthrough=off"},
                     Ways{"Remote", "transport=tcp", "transport=tcp"}, Ways{"LocalAndRemote", "", "transport=tcp"},
                     Ways{"RemoteCut", "transport=tcp", "transport=tcp", true},
+                    Ways{"LocalCut", "", "passthrough=off", true},
                     Ways{"RemoteNoise", "transport=tcp", "transport=tcp", false, true},
                     Ways{"LocalAndRemoteNoise", "", "transport=tcp", false, true},
                     Ways{"DirectCut", "transport=tcp,direct-io-mode=on", "transport=tcp,direct-io-mode=on", true}),
