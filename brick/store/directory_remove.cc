@@ -15,6 +15,7 @@
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/keep_times.h"
+#include "brick/store/magic_link.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/record.h"
@@ -22,7 +23,6 @@
 #include "brick/store/xattr.h"
 #include "brick/wire/status.h"
 #include "brick/wire/statx.h"
-#include "brick/store/magic_link.h"
 
 namespace voldfs::store {
 namespace {

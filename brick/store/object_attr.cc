@@ -13,11 +13,11 @@
 
 #include "brick/store/attr.h"
 #include "brick/store/directory_make.h"
+#include "brick/store/magic_link.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
 #include "brick/wire/statx.h"
-#include "brick/store/magic_link.h"
 
 namespace voldfs::store {
 
