@@ -6,12 +6,14 @@ namespace voldfs::dht {
 
 bool KernelListing::renew() {
   if (readers_ > 0) return false;
-  *this = {};
+  grants_.clear();
+  changes_ = kNoReader;
   return true;
 }
 
 void KernelListing::begin_reading(uint64_t changes) {
   ++readers_;
+  is_kept_ = true;
   changes_ = std::min(changes_, changes);
 }
 

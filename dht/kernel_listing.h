@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <utility>
 #include <vector>
 
 #include "dht/grant.h"
@@ -27,6 +28,9 @@ class KernelListing {
   // A reader has got something under this grant; none: that may not be kept.
   void note(const Grant& grant);
 
+  // Whether the kernel may have any of the listing. Resets that: call right before it is invalidated.
+  bool end_kept() { return std::exchange(is_kept_, readers_ > 0); }
+
   const std::vector<Grant>& grants() const { return grants_; }  // one a brick
   uint64_t changes() const { return changes_; }                 // when the first reader began
 
@@ -35,6 +39,7 @@ class KernelListing {
   std::vector<Grant> grants_;
   uint64_t changes_ = kNoReader;
   uint32_t readers_ = 0;
+  bool is_kept_ = false;
 };
 
 }  // namespace voldfs::dht

@@ -279,6 +279,14 @@ namespace {
 
 constexpr uint16_t kNobody = 0, kSeveral = UINT16_MAX;
 
+constexpr uint16_t kUnsettled = 0x4000;  // beside that hash: it is new, since told_to_keep_ms_
+
+// Never 0, and never the same for two modes with the same owners.
+uint16_t hash_of_permissions(const wire::Attr& attr) {
+  const uint32_t owners = attr.uid * 0x9e3779b1u + attr.gid * 0x85ebca6bu;
+  return static_cast<uint16_t>(0x8000 | ((attr.mode & 07777) ^ (owners >> 18)));
+}
+
 uint16_t hash_of_thread(uint32_t thread) {
   return thread == 0 ? kSeveral : static_cast<uint16_t>(1 + thread % (kSeveral - 1));
 }
@@ -290,6 +298,21 @@ void Node::note_told_to(uint32_t thread) {
   uint16_t before = kNobody;
   if (!told_to_.compare_exchange_strong(before, own) && before != own) told_to_ = kSeveral;
 }
+
+bool Node::tell_permissions(const wire::Attr& attr) {
+  const uint16_t hash = hash_of_permissions(attr);
+  uint16_t before = permissions_.load();
+  if (before == hash) return true;
+  if (before != 0 && before != (hash | kUnsettled)) {
+    told_to_keep_ms_ = kernel_ms();  // first, for another thread that tells the same
+    permissions_ = hash | kUnsettled;
+    return false;
+  }
+  if (before != 0 && kernel_ms() - told_to_keep_ms() < kKernelSettleMs) return false;
+  return permissions_.compare_exchange_strong(before, hash) || before == hash;
+}
+
+void Node::note_permissions_taken(const wire::Attr& attr) { permissions_ = hash_of_permissions(attr); }
 
 bool Node::end_told_to_others(uint32_t thread) {
   const uint16_t told = told_to_.exchange(kNobody);

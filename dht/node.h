@@ -135,11 +135,17 @@ class Node : public std::enable_shared_from_this<Node> {
 
   // The clock by which the kernel counts how long it may keep an answer; it stands still while the host is suspended.
   static int64_t kernel_ms() { return monotonic_us() / 1'000; }
-  // Files: call when the kernel is told that it may keep the attributes for so long, with this mode.
+  // Call for each answer with attributes. False while the kernel may not have taken in new permissions or owners yet:
+  // then it must not keep the answer. What is kept is recalled, and of an answer that an invalidation has overtaken the
+  // kernel takes in nothing: it would go by the permissions of before (fs/fuse/dir.c, fuse_permission).
+  bool tell_permissions(const wire::Attr& attr);
+  // Call before the answer to a SETATTR, which it takes in whatever has happened.
+  void note_permissions_taken(const wire::Attr& attr);
+  // Call when the kernel is told that it may keep the attributes for so long, with this mode.
   void note_kept(double seconds, uint32_t mode);
   int64_t told_to_keep_ms() const {
     return told_to_keep_ms_.load(std::memory_order_acquire);
-  }  // when that was last, by kernel_ms()
+  }  // when that was last, or when it was told of new permissions; by kernel_ms()
   // Not by the clock: the kernel counts from when it takes an answer in, which may be any time later.
   bool may_be_kept() const { return is_kept_.load(std::memory_order_acquire); }
   // Call when the kernel asks for the ACL. It keeps the answer until the attributes are invalidated.
@@ -244,6 +250,7 @@ class Node : public std::enable_shared_from_this<Node> {
   std::atomic<uint32_t> closed_ms_ = 0;  // CLOCK_BOOTTIME, wraps around
   const wire::ObjectType type_;
   std::atomic<bool> is_kept_ = false, is_acl_kept_ = false, kept_set_id_ = false, has_kernel_pages_ = false;
+  std::atomic<uint16_t> permissions_ = 0;  // a hash of those that the kernel was told last; 0: none
 
   mutable SmallMutex mutex_;  // guards all below
   bool is_name_durable_ = false;

@@ -251,9 +251,13 @@ void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, b
   if (!node) return;
   held->drop_open(node);
   // What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it
-  // a size that is told nowhere else (kernel_pages.h).
-  const bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(names); });
-  if (may_be_kept || node->is_directory()) held->drop_attributes(node);
+  // a size or permissions that are told nowhere else (kernel_pages.h, Node::tell_permissions()).
+  const bool is_directory = node->is_directory();
+  std::unique_lock<std::mutex> alone;
+  if (is_directory) alone = std::unique_lock(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
+  bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(names || is_directory); });
+  if (is_directory) node->use_kernel_listing([&](KernelListing& listing) { may_be_kept |= listing.end_kept(); });
+  if (may_be_kept) held->drop_attributes(node);
 }
 
 client::Notifications Volume::Impl::notifications(uint16_t ordinal) {

@@ -341,6 +341,9 @@ struct Volume::Impl {
   void drop_all(uint16_t ordinal);  // from the caches
   bool reclaim_all(uint16_t ordinal, bool lost);
 
+  // By a directory's id. Several bricks recall it: one that finds nothing left to invalidate must not be answered while
+  // another one's thread is still at it. Before the locks of Grants and Node.
+  std::array<std::mutex, 64> invalidating_;
   mutable std::mutex mutex_;              // leaf: never held across a request or a callback
   std::shared_ptr<const VolumeMap> map_;  // guarded by mutex_
   std::string map_text_;                  // guarded by mutex_; as it came: a newer voldfs may say more in it

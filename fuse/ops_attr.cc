@@ -98,6 +98,7 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   const auto changed =
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
+  node->note_permissions_taken(changed->attr);
   return request.reply_attr(*changed);
 }
 

@@ -35,7 +35,7 @@ Result<void> getxattr(Request& request, fuse_ino_t ino, const char* name, size_t
   }
   const dht::NodePtr node = request.node(ino);
   // Before the brick is asked: the kernel does not keep an ACL whose request an invalidation has overtaken.
-  if (std::string_view(name) == "system.posix_acl_access") node->note_acl_kept();
+  if (std::string_view(name).starts_with("system.posix_acl_")) node->note_acl_kept();
   return reply_value(request, request.volume().getxattr(node, name, request.caller()), size);
 }
 

@@ -103,12 +103,13 @@ fuse_ino_t node_number(const Mount& mount, const dht::Node& node) {
 Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery) {
   const MountBehaviour& fixed = mount.behaviour;
   entry.node->note_told_to(thread);
+  const bool is_settled = entry.node->tell_permissions(entry.attr);
   const auto attr_s = [&] {
     const dht::Node& node = *entry.node;
     if (const auto pages = node.kernel_pages();
         pages && !pages->tell(delivery, node.id(), node.is_open(), entry.attr, entry.attr_grants))
       return 0.0;
-    return node.may_keep(entry.attr_grants) ? delivery.seconds(node.id(), entry.attr_grants) : 0.0;
+    return is_settled && node.may_keep(entry.attr_grants) ? delivery.seconds(node.id(), entry.attr_grants) : 0.0;
   };
   Validity valid{delivery.seconds(entry.directory, {&entry.name_grant, 1}), attr_s()};
   // A name that led to the inode makes the kernel trust the owner that it knows (fs/attr.c, setattr_prepare), also when

@@ -12,7 +12,9 @@ namespace {
 using wire::Op;
 
 constexpr std::string_view kCapability = "security.capability";
-constexpr std::string_view kAccessAcl = "system.posix_acl_access";  // permissions follow it
+
+// The kernel keeps both kinds, and permissions follow one.
+bool is_acl(std::string_view name) { return name == "system.posix_acl_access" || name == "system.posix_acl_default"; }
 
 // The body, which dispatch has checked for its size.
 template <class Body>
@@ -154,8 +156,8 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
     case Op::kReaddir:
       if (!tell_page(request, reply, telling)) return {};
       break;
-    case Op::kGetxattr:  // the kernel keeps an ACL
-      if (request.name == kAccessAcl) items.add(object_of(request), kLeaseOwner);
+    case Op::kGetxattr:
+      if (is_acl(request.name)) items.add(object_of(request), kLeaseOwner);
       break;
     case Op::kGetattrMany: tell_many(reply, telling); break;
     default: break;
@@ -235,7 +237,7 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     case Op::kRemovexattr:
     case Op::kSetxattr: {
       static_assert(kLeaseOwner == kLeaseNoCapability);
-      const bool of_owner = request.name == kAccessAcl || request.name == kCapability;
+      const bool of_owner = is_acl(request.name) || request.name == kCapability;
       items.add(object_of(request), of_owner ? kLeaseAttr | kLeaseOwner : kLeaseAttr);
       break;
     }

@@ -80,21 +80,34 @@ TEST_F(SeveralReaders, FollowAnotherMountsAppends_MissNothing) {
 }
 
 // The kernel keeps an ACL without an end, also of a file whose attributes it may not keep.
-TEST_P(TwoMounts, Acl_ChangedThroughTheOther_IsSeenByWhoHasTheFileOpen) {
-  constexpr const char* kAcl = "system.posix_acl_access";
-  const unique_fd fd(::open((a_ + "/f").c_str(), O_CREAT | O_RDWR, 0640));
-  ASSERT_EQ(::write(fd.get(), "x", 1), 1);
+// `other`: the same as `fd`, through the other mount.
+void expect_acl_follows(const unique_fd& fd, const std::string& other, const char* name) {
+  SCOPED_TRACE(other + " " + name);
   // Version 2; user::rw-, user:USER:r--, group::r--, mask::r--, other::---.
   uint32_t acl[] = {2, 0x60001, UINT32_MAX, 0x40002, 0, 0x40004, UINT32_MAX, 0x40010, UINT32_MAX, 0x20, UINT32_MAX};
   constexpr size_t kUser = 4;
-  for (uint32_t user = 1; user <= 3; ++user) {
+  for (uint32_t user = 1; user <= 4; ++user) {
     acl[kUser] = user;
-    ASSERT_EQ(::setxattr((b_ + "/f").c_str(), kAcl, acl, sizeof acl, 0), 0);
-    ASSERT_EQ(::fgetxattr(fd.get(), kAcl, acl, sizeof acl), ssize_t{sizeof acl});
+    ASSERT_EQ(::setxattr(other.c_str(), name, acl, sizeof acl, 0), 0);
+    ASSERT_EQ(::fgetxattr(fd.get(), name, acl, sizeof acl), ssize_t{sizeof acl});
     EXPECT_EQ(acl[kUser], user);
+    if (user % 2 != 0) continue;
+    ASSERT_EQ(::removexattr(other.c_str(), name), 0);
+    EXPECT_EQ(fails(static_cast<int>(::fgetxattr(fd.get(), name, acl, sizeof acl))), ENODATA);
   }
-  ASSERT_EQ(::removexattr((b_ + "/f").c_str(), kAcl), 0);
-  EXPECT_EQ(fails(static_cast<int>(::fgetxattr(fd.get(), kAcl, acl, sizeof acl))), ENODATA);
+}
+
+TEST_P(TwoMounts, Acl_ChangedThroughTheOther_IsSeenByWhoHasTheFileOpen) {
+  const unique_fd fd(::open((a_ + "/f").c_str(), O_CREAT | O_RDWR, 0640));
+  ASSERT_EQ(::write(fd.get(), "x", 1), 1);
+  expect_acl_follows(fd, b_ + "/f", "system.posix_acl_access");
+}
+
+TEST_P(TwoMounts, Acl_ChangedThroughTheOther_IsSeenByWhoHasTheDirectoryOpen) {
+  ASSERT_EQ(::mkdir((a_ + "/d").c_str(), 0750), 0);
+  const unique_fd fd(::open((a_ + "/d").c_str(), O_RDONLY));
+  for (const char* name : {"system.posix_acl_access", "system.posix_acl_default"})
+    expect_acl_follows(fd, b_ + "/d", name);
 }
 
 // The kernel takes the directory that it has looked up for the one that has gone, and lets nobody into it any more.

@@ -2,10 +2,13 @@
 #include <grp.h>
 #include <gtest/gtest.h>
 #include <linux/capability.h>
+#include <sys/fsuid.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
+
+#include <thread>
 
 #include "tests/lib/mount.h"
 #include "tests/mount/calls.h"
@@ -86,6 +89,28 @@ TEST_F(RacedPermissions, Create_OfWhatAnotherHasJustMadeForAll_OpensIt) {
   Child one = in(a_, kUser, make_and_remove), other = in(b_, kOtherUser, make_and_remove);
   EXPECT_EQ(one.wait(kDeadlineMs), 0);
   EXPECT_EQ(other.wait(kDeadlineMs), 0);
+}
+
+// The kernel ignores an answer that an invalidation has overtaken, and goes by the mode that it has.
+TEST_F(RacedPermissions, Chmod_OfWhatTheOtherMountChangesAllTheTime_CountsAtOnce) {
+  ASSERT_EQ(::mkdir((a_ + "/dir").c_str(), 0755), 0);
+  make_file(a_ + "/file");
+  for (const std::string name : {"/dir", "/file"}) {
+    const std::string here = a_ + name;
+    const unique_fd there(::open((b_ + name).c_str(), O_PATH | O_CLOEXEC));
+    const std::jthread toucher([&here](std::stop_token stop) {
+      while (!stop.stop_requested()) EXPECT_EQ(::utimensat(AT_FDCWD, here.c_str(), nullptr, 0), 0);
+    });
+    int wrong = 0;
+    for (int i = 0; i < 2 * kTimes; ++i) {
+      const bool is_allowed = i % 2 == 0;
+      ASSERT_EQ(::chmod(here.c_str(), is_allowed ? 0755 : 0700), 0);
+      ::setfsuid(kUser), ::setfsgid(kUser);  // of this thread
+      wrong += (::faccessat(there.get(), "", R_OK, AT_EMPTY_PATH | AT_EACCESS) == 0) != is_allowed;
+      ::setfsuid(0), ::setfsgid(0);
+    }
+    EXPECT_EQ(wrong, 0) << name;
+  }
 }
 
 TEST_F(RacedPermissions, Sticky_Unlink_LeavesRootsFile) {
