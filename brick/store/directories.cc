@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <array>
+#include <chrono>
 
 #include "brick/base/listing.h"
 #include "brick/store/attr.h"
@@ -239,7 +240,8 @@ Result<DirectoryPtr> Directories::load(unique_fd fd, const Id& expected) {
 
 void Directories::count_changed_since(std::optional<int64_t> served_s) {
   miscounted_from_s_ = served_s.value_or(0) - kJournal_s;
-  miscounted_to_s_ = served_s ? time(nullptr) : 0;  // what is changed from now on is counted
+  // What is changed from now on is counted. Not time(2), which may be a tick behind a directory's ctime.
+  miscounted_to_s_ = served_s ? std::chrono::system_clock::to_time_t(std::chrono::system_clock::now()) : 0;
 }
 
 bool Directories::may_be_miscounted(int fd) const {
