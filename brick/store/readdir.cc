@@ -14,6 +14,7 @@
 
 #include "brick/store/attr.h"
 #include "brick/store/handle.h"
+#include "brick/store/name_lock.h"
 #include "brick/store/named_copy.h"
 #include "brick/store/names_entry.h"
 #include "brick/store/record.h"
@@ -103,9 +104,10 @@ Result<std::optional<wire::EntryKind>> listed_directory(const Directory& dir, co
   return record->role & wire::kRoleBackup ? Kind(wire::EntryKind::kObject) : Kind();
 }
 
-// What is known of an entry; nothing if it is gone meanwhile or not to be listed. No lock: an entry that is
-// being made has no id yet, and the client looks it up before it shows it.
+// What is known of an entry; nothing if it is gone meanwhile or not to be listed. One without an id has not been
+// adopted yet, and the client looks it up before it shows it.
 Result<std::optional<Listed>> describe(Store& store, const Directory& dir, const char* name, bool with_attr) {
+  const auto lock = store.name_locks().name(dir.id(), name);  // or id and handle might be of two files
   Listed listed;
   auto attr = get_attr_at(dir.fd(), name);
   if (!attr && attr.error().code == ENOENT) return std::optional<Listed>();

@@ -4,10 +4,11 @@
 
 #include <atomic>
 #include <fstream>
+#include <map>
 #include <set>
+#include <thread>
 
 #include "dht/backup_copies.h"
-#include "dht/dir_stream.h"
 #include "dht/dir_stream.h"
 #include "tests/lib/cluster.h"
 
@@ -90,6 +91,30 @@ TEST_F(Readdir, WhileNamesComeAndGo_TheOthersOnce) {
   } while (cookie != 0);
   std::erase_if(names, [](const std::string& name) { return name.starts_with("passing"); });
   EXPECT_EQ(names, expected);
+}
+
+TEST_F(Readdir, WhileTwoFilesChangeNames_EachHasItsOwnAttributes) {
+  Cluster cluster{{.bricks = 1}};
+  const auto volume = cluster.mount(), other = cluster.mount();
+  std::map<Id, uint32_t> modes;
+  for (const auto& [name, mode] : {std::pair("a", S_IFREG | 0600), std::pair("b", S_IFREG | 0400)})
+    modes[other->mknod(other->root(), name, mode, 0, kRoot)->node->id()] = mode;
+  std::atomic<bool> is_done = false;
+  const std::jthread exchanger([&] {
+    for (int i = 0; i < 2'000; ++i)
+      EXPECT_EQ(code(other->rename(other->root(), "a", other->root(), "b", RENAME_EXCHANGE, kRoot)), 0);
+    is_done = true;
+  });
+  int mixed = 0;
+  while (!is_done) {
+    const auto stream = volume->open_directory(volume->root(), kRoot).value();
+    const auto listed = volume->read_directory(*stream, 0, 4096, kRoot, [&](const dht::ListedEntry& each) {
+      mixed += each.has_attr && each.entry.attr.mode != modes[each.entry.node->id()];
+      return true;
+    });
+    EXPECT_EQ(code(listed), 0);
+  }
+  EXPECT_EQ(mixed, 0);
 }
 
 TEST_F(Readdir, Adopted_FilesOfAllBricks_OnceAndFound) {
