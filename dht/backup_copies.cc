@@ -38,6 +38,7 @@ bool BackupCopies::update(const wire::EntryBody& home, Xattrs xattrs) {
   const auto birth = births_.find(home.object.id);
   if (birth == births_.end()) return false;
   wire::MaterializeBody& body = birth->second.body;
+  if (home.dir.change < body.record.change) return true;           // answers overtake each other
   const bool is_next = home.dir.change <= body.record.change + 1;  // or others have changed it too
   const uint32_t had_none = xattrs == Xattrs::kAsBefore && is_next ? body.attr.flags & wire::kAttrNoXattrs : 0;
   body = copy_of(home);

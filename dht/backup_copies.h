@@ -34,8 +34,9 @@ class BackupCopies {
   // The same while the backup is down: it gets what home has by the time it is back.
   void renew_later(const wire::EntryBody& home) { tell_of(home, {}, true); }
   // Home has changed the directory. True: the backup has not been told of the directory yet, and will be told of this
-  // state of it. False: the caller has to tell the backup.
-  enum class Xattrs : uint8_t { kAsBefore, kChanged };
+  // state of it. False: the caller has to tell the backup. kAsBefore: the change that has home's counter as its number
+  // has left the extended attributes alone.
+  enum class Xattrs : uint8_t { kAsBefore, kMayDiffer };
   bool update(const wire::EntryBody& home, Xattrs xattrs);
   void rename(const Id& dir, const Id& parent, std::string_view name);
   // The backup has got the directory by other means.

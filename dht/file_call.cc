@@ -73,7 +73,7 @@ Result<wire::Reply> change_directory(Volume::Impl& volume, const NodePtr& dir,
   std::vector<uint16_t> others = volume.holders_of(record, quick);
   const bool xattrs = static_cast<wire::Op>(make(0).header().op) != wire::Op::kSetattr;
   const bool is_to_be_made =
-      volume.backup_copies->update(*body, xattrs ? BackupCopies::Xattrs::kChanged : BackupCopies::Xattrs::kAsBefore);
+      volume.backup_copies->update(*body, xattrs ? BackupCopies::Xattrs::kMayDiffer : BackupCopies::Xattrs::kAsBefore);
   if (record.backup != 0 && !is_to_be_made) others.push_back(record.backup);
   std::erase(others, record.home);
   if (others.empty()) return reply;

@@ -82,9 +82,14 @@ Result<void> tell_backup(Volume::Impl& volume, const NodePtr& dir, const wire::E
                          uint16_t ordinal, const Caller& caller) {
   const uint16_t backup = home.dir.backup;
   if (backup == 0 || backup == ordinal) return {};  // there, the record comes with the directory
-  if (volume.backup_copies->update(home, BackupCopies::Xattrs::kAsBefore)) return {};
+  if (volume.backup_copies->update(home, BackupCopies::Xattrs::kMayDiffer)) return {};
   if (!home.dir.set.has(backup)) {
     volume.backup_copies->renew(home, name);
+    return {};
+  }
+  // The set had the brick before, or somebody has changed the directory since: the counter is of more than growth.
+  if (home.dir.grown == 0) {
+    if (!volume.refresh(dir, {backup}, unless_down(caller))) volume.backup_copies->renew_later(home);
     return {};
   }
   const wire::SetGrowBody grow{dir->id(), ordinal, 0, 0, home.dir.change};
@@ -185,9 +190,17 @@ Result<wire::Reply> make_copy(Volume::Impl& volume, const Export& from, uint16_t
   return fail(ELOOP);
 }
 
+// Whether the brick has a copy that is to be as home has the directory: more than a way to something below.
+bool follows_home(const wire::DirRecord& record, uint16_t ordinal) {
+  return ordinal != record.home && (record.set.has(ordinal) || record.backup == ordinal);
+}
+
 // Brings a brick's copy of a directory to its place in a parent that lies in its own, or makes it there.
 Result<void> mend_place(Volume::Impl& volume, const Export& from, uint16_t ordinal, const Caller& caller) {
   const wire::DirRecord& record = from.body.dir;
+  // First, as in move_directory(): the counter may be of any change.
+  if (follows_home(record, ordinal))
+    if (auto made = make_copy(volume, from, ordinal, For::kWhatIsBelow, caller); !made) return fail(made.error());
   const wire::DirUpdateBody body{record.id, record.parent, record.txn, record.change};
   auto moved = volume.call(ordinal, wire::Request(wire::Op::kDirUpdate, body, from.name), caller);
   if (!moved && moved.error().code != wire::kDirAbsent) return fail(moved.error());
@@ -307,18 +320,28 @@ Result<void> Volume::Impl::move_directory(const Id& id, const NodePtr& to, std::
   if (!entry) return fail(entry.error());
   (*dir)->update_record(entry->dir);
   (*dir)->set_name(to, name);
-  move_copies(*entry, to, name, txn, caller);
+  // A copy that is one behind takes the counter for that of the rename. If it may be of another's chmod, the copy gets
+  // all that home has instead: it would never hear of that otherwise.
+  const bool counts = (before.role & wire::kRoleHome) && before.txn != txn && entry->dir.change == before.change + 1;
+  if (!counts) {
+    std::vector<uint16_t> copies = all_ordinals();
+    std::erase_if(copies, [&](uint16_t ordinal) { return !follows_home(entry->dir, ordinal); });
+    if (!copies.empty()) static_cast<void>(refresh(*dir, copies, unless_down(caller)));  // or they stay behind
+  }
+  move_copies(*entry, to, name, txn, counts, caller);
   return {};
 }
 
 // Any brick may hold it as a way to something below, which is to lie under its path there too.
 void Volume::Impl::move_copies(const wire::EntryBody& home, const NodePtr& to, std::string_view name, const Id& txn,
-                               const Caller& caller) {
+                               bool counts, const Caller& caller) {
   const wire::DirRecord& record = home.dir;
   backup_copies->rename(record.id, to->id(), name);
-  const bool is_backup_to_be_told = backup_copies->update(home, BackupCopies::Xattrs::kAsBefore);
-  const wire::DirUpdateBody body{record.id, to->id(), txn, record.change};
-  const auto make = [&](uint16_t) { return wire::Request(wire::Op::kDirUpdate, body, name); };
+  const bool is_backup_to_be_told = backup_copies->update(home, BackupCopies::Xattrs::kMayDiffer);
+  const auto body = [&](uint16_t ordinal) {
+    return wire::DirUpdateBody{record.id, to->id(), txn, counts || !follows_home(record, ordinal) ? record.change : 0};
+  };
+  const auto make = [&](uint16_t ordinal) { return wire::Request(wire::Op::kDirUpdate, body(ordinal), name); };
   std::vector<uint16_t> copies = all_ordinals();
   std::erase(copies, record.home);
   if (copies.empty()) return;
@@ -328,8 +351,8 @@ void Volume::Impl::move_copies(const wire::EntryBody& home, const NodePtr& to, s
     if (entry && !wire::parent_is_here(*entry)) {
       Result<void> moved = mend_way(*this, to, answer.ordinal, unless_down(caller));
       if (moved)
-        moved =
-            update_at(*this, answer.ordinal, body, to, name, unless_down(caller)).map([](const wire::EntryBody&) {});
+        moved = update_at(*this, answer.ordinal, body(answer.ordinal), to, name, unless_down(caller))
+                    .map([](const wire::EntryBody&) {});
       if (!moved) code = moved.error().code;
     }
     // Down, or not made yet: what it needs it gets with the record when it is asked for the directory next. The backup

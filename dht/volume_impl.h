@@ -257,8 +257,8 @@ struct Volume::Impl {
   // down, or has something in the way, keeps the old path: there the directory is found by its id.
   Result<void> move_directory(const Id& id, const NodePtr& to, std::string_view name, const Id& txn,
                               const Caller& caller);
-  // The second half of it. `home`: home's answer to the first.
-  void move_copies(const wire::EntryBody& home, const NodePtr& to, std::string_view name, const Id& txn,
+  // The second half of it. `home`: home's answer to the first. `counts`: its counter is the number of the rename.
+  void move_copies(const wire::EntryBody& home, const NodePtr& to, std::string_view name, const Id& txn, bool counts,
                    const Caller& caller);
   // A brick has answered kDirRemoved. Asks home whether that is final, and ends a removal whose client has died.
   // Success: repeat the request. ENOENT: it was removed. EBUSY: its removal did not end in time.

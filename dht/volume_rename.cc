@@ -171,7 +171,7 @@ void note_moved(const Rename& rename, const wire::EntryBody& moved, const NodePt
   }
   auto entry = rename.volume.entry_from(moved, to, name, moved.dir.home);
   if (!entry) return;
-  rename.volume.move_copies(moved, to, name, Id{}, rename.caller);
+  rename.volume.move_copies(moved, to, name, Id{}, true, rename.caller);
   forget_moved(*entry->node);
 }
 

@@ -404,8 +404,8 @@ Result<wire::EntryBody> update_directory(Store& store, const wire::DirUpdateBody
     } else {
       if (body.change < record.change) return {};
       // One that has missed something else stays behind until it is told of that: a member when it is asked for a name
-      // next. Of a mere way nobody needs more.
-      if (record.role == wire::kRoleSkeleton || body.change == record.change + 1) record.change = body.change;
+      // next. A mere way hears of no chmod, and so stays behind until it is to be more.
+      if (record.role != wire::kRoleSkeleton && body.change == record.change + 1) record.change = body.change;
     }
     record.parent = body.parent;
     return {};

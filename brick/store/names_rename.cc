@@ -157,7 +157,9 @@ Result<void> drop_dead_marks(const Rename& rename) {
 
 Result<wire::RenameReply> carry_out(Rename& rename, const ChangeNote& note) {
   auto& store = rename.store;
-  auto objects = store.name_locks().object(rename.target.object.id);
+  // Of a directory that moves: copies take the counter in the answer for that of the rename, and of nothing else.
+  const Id counted_one = is_directory(rename.moved) ? rename.moved.object.id : Id{};
+  auto objects = store.name_locks().objects(counted_one, rename.target.object.id);
   if (rename.has_target() && !is_directory(rename.target)) {
     auto links = count_links(rename.to->fd(), rename.new_name);
     if (!links) return fail(links.error());

@@ -14,8 +14,10 @@
 #include <vector>
 
 #include "dht/backup_copies.h"
+#include "dht/settle.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/meanwhile.h"
 #include "tests/lib/steps.h"
 
 // What a stat shows of a directory that lies on several bricks, while one of them is away and after it is back, and
@@ -203,6 +205,62 @@ class ContendedAttr : public testing::Test {
   const dht::NodePtr dir_ = mount_.directory(mount_.root, name_),
                      others_ = other_.volume->lookup(other_.root, name_, kRoot)->node;
 };
+
+// The other mount's chmod has reached home alone when this one tells a copy of home's counter for another reason.
+class ChmodOnItsWay : public testing::Test {
+ protected:
+  static constexpr uint16_t kHome = 1;
+
+  ChmodOnItsWay() {
+    mount_.file(dir_, cluster_.name_at(backup_, dir_));
+    mount_.volume->impl().backup_copies->tell_all();
+    others_ = other_.volume->lookup(other_.root, name_, kRoot)->node;
+  }
+  void begin_chmod() {
+    other_.volume->impl().before_request = [](uint16_t brick, const wire::Request&) {
+      return brick == kHome ? Result<void>{} : fail(EHOSTDOWN);
+    };
+    wire::Attr attr{};
+    attr.mode = 0700;
+    EXPECT_EQ(code(other_.volume->setattr(others_, nullptr, attr, wire::kSetMode, kRoot)), 0);
+  }
+  // It goes on as it does for a backup that was away.
+  void expect_copy_follows(const std::string& name) {
+    other_.volume->impl().before_request = nullptr;
+    other_.volume->impl().backup_copies->tell_all();
+    struct stat copy {};
+    ASSERT_EQ(::stat((cluster_.brick_path(backup_) / name).c_str(), &copy), 0);
+    EXPECT_EQ(copy.st_mode & 07777, 0700u);
+  }
+
+  Cluster cluster_{Cluster::Options{.bricks = 3}};
+  TreeMount mount_{cluster_}, other_{cluster_};
+  const std::string name_ = cluster_.name_at(kHome, mount_.root);
+  const dht::NodePtr dir_ = mount_.directory(mount_.root, name_);
+  const uint16_t backup_ = dir_->record().backup;
+  dht::NodePtr others_;
+};
+
+TEST_F(ChmodOnItsWay, RenameThatTheOtherHasEndedBefore_CopyDoesNotSkipIt) {
+  const std::string renamed = cluster_.name_at(2, mount_.root, "renamed");
+  const auto overtake = [this] {
+    other_.volume->impl().settle_after_ms = 0;
+    EXPECT_EQ(dht::settle_all(other_.volume->impl(), kRoot).value_or(0), 1u);
+    begin_chmod();
+  };
+  const Meanwhile meanwhile(mount_, {{wire::Op::kDirUpdate, kHome, overtake}});
+  ASSERT_EQ(mount_.rename(name_, renamed), 0);
+  ASSERT_TRUE(meanwhile.all_done());
+  expect_copy_follows(renamed);
+}
+
+TEST_F(ChmodOnItsWay, GrowthByABrickThatTheSetHasAlready_CopyDoesNotSkipIt) {
+  const uint16_t third = backup_ == 2 ? 3 : 2;
+  other_.file(others_, cluster_.name_at(third, others_, "others"));
+  begin_chmod();
+  mount_.file(dir_, cluster_.name_at(third, dir_, "own"));
+  expect_copy_follows(name_);
+}
 
 // Copies take changes in the order of their numbers, and so end up with what home has.
 TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {

@@ -378,6 +378,17 @@ TEST_F(OpsDirectory, DirUpdate_MovesACopyToItsNewPath) {
   EXPECT_EQ(0, brick_.call(Op::kDirUpdate, wire::DirUpdateBody{dir, to, Id::random(), 5}, "new").status);
 }
 
+// It has not heard of a chmod before the rename, and would not take that over when it is to be a member.
+TEST_F(OpsDirectory, DirUpdate_OfAMereWay_ItsCounterStays) {
+  const Id dir = Id::random();
+  const uint64_t change = materialize("dir", dir, wire::kRoleSkeleton).body<wire::EntryBody>().dir.change;
+  ASSERT_EQ(0, materialize("below", Id::random(), kMember, dir).status);
+  const auto moved = brick_.call(Op::kDirUpdate, wire::DirUpdateBody{dir, kRootId, Id::random(), change + 1}, "new");
+  ASSERT_EQ(0, moved.status);
+  EXPECT_TRUE(exists("new/below"));
+  EXPECT_EQ(change, moved.body<wire::EntryBody>().dir.change);
+}
+
 // Who renames it makes the way there first, and says it again; meanwhile another client's rmdir is refused.
 TEST_F(OpsDirectory, DirUpdate_ParentComesLater_HomeFollowsThen) {
   const Id dir = made("dir"), to = Id::random(), txn = Id::random(), removal = Id::random();
