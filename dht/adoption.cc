@@ -243,7 +243,9 @@ Result<void> unite(Volume::Impl& volume, const NodePtr& dir, std::string_view na
     if (ordinal == home || role == 0) continue;
     if (auto sent = send_part(volume, dir, name, *whole, ordinal, role, caller); !sent) return sent;
   }
-  return send_part(volume, dir, name, *whole, home, role_of(*whole, home), caller);
+  const auto ended = send_part(volume, dir, name, *whole, home, role_of(*whole, home), caller);
+  volume.drop_kept(dir);  // it counts among the parent's links now
+  return ended;
 }
 
 Result<void> unite_root(Volume::Impl& volume, uint16_t ordinal, const Caller& caller) {

@@ -45,7 +45,7 @@ std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Rep
   return {};
 }
 
-KernelsView kernels_view_after(const wire::Request& request) {
+KernelsView kernels_view_after(const wire::Request& request, const wire::Reply& reply) {
   switch (static_cast<wire::Op>(request.header().op)) {
     case wire::Op::kSetattr:
     case wire::Op::kReadlink:
@@ -55,7 +55,10 @@ KernelsView kernels_view_after(const wire::Request& request) {
     case wire::Op::kCopyRange:
     case wire::Op::kLink: return KernelsView::kNew;
     case wire::Op::kFlagsSet:
-    case wire::Op::kTxnUnmark: return KernelsView::kUnchanged;
+    case wire::Op::kTxnUnmark:
+    case wire::Op::kPark: return KernelsView::kUnchanged;
+    case wire::Op::kFallocate:  // one that fails keeps what it has got
+      return reply.header.status == 0 ? KernelsView::kAsksAgain : KernelsView::kUnchanged;
     case wire::Op::kUnlink:  // perhaps of another file than the kernel has looked up; with an id, perhaps a cleanup
       return id_at(request, offsetof(wire::UnlinkBody, expected)).is_none() ? KernelsView::kAsksAgain
                                                                             : KernelsView::kUnchanged;

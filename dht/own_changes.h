@@ -16,6 +16,6 @@ enum class KernelsView {
   kAsksAgain,  // but still takes in what was answered before
   kUnchanged,  // it expects no change of this file
 };
-KernelsView kernels_view_after(const wire::Request& request);
+KernelsView kernels_view_after(const wire::Request& request, const wire::Reply& reply);
 
 }  // namespace voldfs::dht

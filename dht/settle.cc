@@ -58,7 +58,16 @@ Result<Txn> txn_from(uint16_t authority, wire::Reply& reply) {
   return Txn{authority, *record, reply.name, reply.name2};
 }
 
+// This mount may have changed directories and files for another one, in a call that is refused in the end or is about
+// something else: its kernel expects no change then, and no brick recalls a mount's own. Before the record goes, for
+// until then the driver repeats each step, and has that recalled.
+void drop_kept_of(Volume::Impl& volume, const wire::TxnRecord& txn) {
+  for (const Id& id : {txn.from.dir, txn.to.dir, txn.object.object, txn.replaced.object})
+    if (const NodePtr node = volume.nodes.find(id)) volume.drop_kept(node);
+}
+
 Result<void> finish(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  drop_kept_of(volume, txn.record);
   return done_or(volume.call(txn.authority, txn_request(wire::Op::kTxnFinish, txn.record.txn), caller));
 }
 

@@ -250,15 +250,27 @@ void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, b
   if (names && delivered_pages.wait(recall.object)) held->drop_names(recall.object);
   if (!node) return;
   held->drop_open(node);
-  // What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it
-  // a size or permissions that are told nowhere else (kernel_pages.h, Node::tell_permissions()).
+  drop_kept(node, names);
+}
+
+// What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it a
+// size or permissions that are told nowhere else (kernel_pages.h, Node::tell_permissions()).
+void Volume::Impl::drop_kept(const NodePtr& node, bool with_acl) {
+  Caches* const held = caches.load();
+  if (!held) return;
   const bool is_directory = node->is_directory();
-  std::unique_lock<std::mutex> alone;
-  if (is_directory) alone = std::unique_lock(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
-  bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(names || is_directory); });
+  std::lock_guard alone(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
+  bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(with_acl || is_directory); });
   if (is_directory) node->use_kernel_listing([&](KernelListing& listing) { may_be_kept |= listing.end_kept(); });
   if (may_be_kept) held->drop_attributes(node);
 }
+
+void Volume::Impl::drop_kept_names(const NodePtr& dir) {
+  if (Caches* const held = caches.load()) held->drop_names(dir->id());
+  drop_kept(dir);
+}
+
+void Volume::drop_kept_names(const NodePtr& dir) { impl_->drop_kept_names(dir); }
 
 client::Notifications Volume::Impl::notifications(uint16_t ordinal) {
   client::Notifications notify;

@@ -98,6 +98,8 @@ class Volume {
   std::vector<BrickUse> brick_use() const;
   // The cache that bricks recall from: the kernel's, through fuse/. Set before the first request.
   void set_caches(Caches* caches);
+  // For a call that fails and has changed names in the directory all the same: the kernel would keep what it has of it.
+  void drop_kept_names(const NodePtr& dir);
 
   // Names (volume_lookup.cc, volume_create.cc, volume_mkdir.cc, volume_remove.cc, volume_remove_dir.cc,
   // volume_rename.cc, volume_link.cc)

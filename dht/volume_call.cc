@@ -109,13 +109,14 @@ void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
 void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   const Grant when = age_of_change(reply);
-  const KernelsView view = kernels_view_after(request);
+  const KernelsView view = kernels_view_after(request, reply);
   for (const Id& id : files_changed_by(request, reply)) {
     const NodePtr node = id.is_none() ? nullptr : nodes.find(id);
     if (!node || node->is_directory()) continue;
     // Another brick has changed a name of it, and its numbers do not order the answers of the file's.
     if (node->location().brick == when.brick) node->forget_file_attr(when);
-    if (view != KernelsView::kNew) outdate_answers(node, view == KernelsView::kUnchanged ? 0 : thread);
+    if (view == KernelsView::kAsksAgain) outdate_answers(node, thread);
+    if (view == KernelsView::kUnchanged) drop_kept(node);
   }
 }
 

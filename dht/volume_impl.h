@@ -282,6 +282,10 @@ struct Volume::Impl {
   void drop(const Reclaimable* what);
   // The reply to an open of an existing file has brought the file's descriptor.
   void opened_for_mapping(uint16_t ordinal, const wire::Reply& reply, const Id& file, uint32_t flags);
+  // Has the kernel forget what it may keep of the node: attributes, a directory's listing and ACL, `with_acl` a file's.
+  // Also for this mount's own changes where the kernel expects none.
+  void drop_kept(const NodePtr& node, bool with_acl = false);
+  void drop_kept_names(const NodePtr& dir);  // as Volume's
   void set_lock_granted(std::function<void(uint16_t ordinal, const wire::LockBody&)> take);
 
   uint32_t dir_copies() const;  // of a directory's record, home's included
@@ -341,8 +345,8 @@ struct Volume::Impl {
   void drop_all(uint16_t ordinal);  // from the caches
   bool reclaim_all(uint16_t ordinal, bool lost);
 
-  // By a directory's id. Several bricks recall it: one that finds nothing left to invalidate must not be answered while
-  // another one's thread is still at it. Before the locks of Grants and Node.
+  // By a node's id, for drop_kept(): a recall that finds nothing left to invalidate must not be answered while another
+  // thread is still at it. Before the locks of Grants and Node.
   std::array<std::mutex, 64> invalidating_;
   mutable std::mutex mutex_;              // leaf: never held across a request or a callback
   std::shared_ptr<const VolumeMap> map_;  // guarded by mutex_

@@ -11,11 +11,14 @@ constexpr std::string_view kCapability = "security.capability";
 // The kernel asks for a directory's whenever somebody else than its owner changes names in it.
 constexpr std::string_view kAccessAcl = "system.posix_acl_access";
 
+bool holds(const Volume::Impl& volume, const Node& node, const Grant& grant) {
+  return Grants::Delivery(volume.grants).seconds(node.id(), {&grant, 1}) > 0;
+}
+
 // `name`: that is asked for; empty: all.
 bool has_none(const Volume::Impl& volume, const NodePtr& node, std::string_view name = {}) {
   if (node->is_directory() && name != kAccessAcl) return false;
-  const Grant grant = node->no_xattrs();
-  return Grants::Delivery(volume.grants).seconds(node->id(), {&grant, 1}) > 0;
+  return holds(volume, *node, node->no_xattrs());
 }
 
 // Of which ENODATA is what an absent one is; the brick knows what else there is.
@@ -26,8 +29,9 @@ bool is_usual(std::string_view name) {
   return is_in("user.") || is_in("security.") || is_in("trusted.");
 }
 
+// `grant`, if not null, gets the answer's, also with an error.
 Result<std::vector<std::byte>> ask_value(Volume::Impl& volume, wire::Op op, const NodePtr& node, std::string_view name,
-                                         const Caller& caller, wire::Reply* refusal = nullptr) {
+                                         const Caller& caller, Grant* grant = nullptr) {
   wire::XattrBody body{};
   body.size_max = kValueMax;
   const auto make = [&](const wire::ObjectRef& object) {
@@ -37,7 +41,9 @@ Result<std::vector<std::byte>> ask_value(Volume::Impl& volume, wire::Op op, cons
   // A directory's backup answers while home is down.
   const uint16_t backup = node->is_directory() ? node->record().backup : uint16_t{0};
   const Caller quick = backup != 0 ? unless_down(caller) : caller;
-  auto reply = volume.call_object(node, make, quick, refusal);
+  wire::Reply refusal;
+  auto reply = volume.call_object(node, make, quick, &refusal);
+  if (grant) *grant = grant_of(reply ? *reply : refusal);
   if (!reply && reply.error().code == EHOSTDOWN && backup != 0) {
     reply = volume.call(backup, make(volume.object_ref(node)), quick);
     if (!reply && reply.error().code == EHOSTDOWN) reply = volume.call_object(node, make, caller);
@@ -54,18 +60,19 @@ bool is_of_removed(const Node& node, const Result<std::vector<std::byte>>& value
 }  // namespace
 
 Result<std::vector<std::byte>> Volume::getxattr(const NodePtr& node, std::string_view name, const Caller& caller) {
+  const bool is_acl = name.starts_with("system.posix_acl_"), is_directory = node->is_directory();
+  // Before the brick is asked: the kernel does not keep an ACL whose request an invalidation has overtaken.
+  if (is_acl) node->note_acl_kept();
   if (is_usual(name) && has_none(*impl_, node, name)) return fail(ENODATA);
-  const bool is_directory = node->is_directory();
-  if (name == kCapability && !is_directory) {
-    const Grant grant = node->no_capability();
-    if (Grants::Delivery(impl_->grants).seconds(node->id(), {&grant, 1}) > 0) return fail(ENODATA);
-  }
-  wire::Reply refusal;
-  auto value = ask_value(*impl_, wire::Op::kGetxattr, node, name, caller, &refusal);
+  if (name == kCapability && !is_directory && holds(*impl_, *node, node->no_capability())) return fail(ENODATA);
+  Grant grant;
+  auto value = ask_value(*impl_, wire::Op::kGetxattr, node, name, caller, &grant);
   if (!value && value.error().code == ENODATA) {
-    if (name == kCapability && !is_directory) node->note_no_capability(grant_of(refusal));
-    if (name == kAccessAcl && is_directory) node->note_no_xattrs(grant_of(refusal));
+    if (name == kCapability && !is_directory) node->note_no_capability(grant);
+    if (name == kAccessAcl && is_directory) node->note_no_xattrs(grant);
   }
+  // Otherwise it does, and cannot be told not to; but without a grant no change would recall it.
+  if (is_acl && !holds(*impl_, *node, grant)) impl_->drop_kept(node, true);
   // The kernel asks for the ACL of a removed directory before it says that nothing is in it.
   return is_of_removed(*node, value) ? fail(ENODATA) : value;
 }

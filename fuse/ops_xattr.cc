@@ -33,10 +33,7 @@ Result<void> getxattr(Request& request, fuse_ino_t ino, const char* name, size_t
     const auto bytes = std::as_bytes(std::span(status));
     return reply_value(request, std::vector<std::byte>(bytes.begin(), bytes.end()), size);
   }
-  const dht::NodePtr node = request.node(ino);
-  // Before the brick is asked: the kernel does not keep an ACL whose request an invalidation has overtaken.
-  if (std::string_view(name).starts_with("system.posix_acl_")) node->note_acl_kept();
-  return reply_value(request, request.volume().getxattr(node, name, request.caller()), size);
+  return reply_value(request, request.volume().getxattr(request.node(ino), name, request.caller()), size);
 }
 
 Result<void> listxattr(Request& request, fuse_ino_t ino, size_t size) {

@@ -48,7 +48,11 @@ Result<void> Request::sync_names() {
   for (const auto& changed : changing_) {
     if (!changed || changed->node() == last) continue;
     last = changed->node();
-    if (const auto synced = volume().fsync_directory(last, caller()); !synced) return synced;
+    const auto synced = volume().fsync_directory(last, caller());
+    if (synced) continue;
+    for (const auto& each : changing_)
+      if (each) volume().drop_kept_names(each->node());
+    return synced;
   }
   return {};
 }

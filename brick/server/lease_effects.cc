@@ -216,11 +216,14 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
       items.all(directory_of(request));
       items.attr(body_of<wire::LinkBody>(request).object.id);
       break;
+    case Op::kDirUnite:  // it may count among the parent's links from now on
+      items.all(object_of(request));
+      if (object_of(request) != kRootId) items.all(body_of<wire::MaterializeBody>(request).record.parent);
+      break;
     case Op::kSetGrow:
     case Op::kMaterialize:
     case Op::kDirRefresh:
     case Op::kDirUpdate:
-    case Op::kDirUnite:
     case Op::kDirEpoch: items.all(object_of(request)); break;  // the id comes first in the body of each
     case Op::kOpen:
       if (body_of<wire::OpenBody>(request).flags & O_TRUNC) items.attr(object_of(request));

@@ -190,6 +190,18 @@ TEST_F(Adoption, RemoveEverything_NothingIsLeft) {
   EXPECT_EQ(check_bricks(cluster_), "");
 }
 
+TEST_F(Adoption, SubdirectoryTakenIn_AllMountsCountItsLink) {
+  put_files();
+  const auto volume = cluster_.mount(), other = cluster_.mount();
+  const auto links = [this](dht::Volume& mount) {
+    return mount.getattr(walk(mount, "shared0"), nullptr, kRoot).value().attr.nlink;
+  };
+  links(*volume), links(*other);
+  ASSERT_TRUE(walk(*volume, "shared0/below"));
+  EXPECT_EQ(links(*volume), 3u);
+  EXPECT_EQ(links(*other), 3u);
+}
+
 TEST_F(Adoption, UnlinkWithoutALookup_FileIsGone) {
   put_files();
   auto volume = cluster_.mount();

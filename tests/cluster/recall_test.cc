@@ -4,6 +4,7 @@
 #include <array>
 #include <atomic>
 #include <cstdio>
+#include <future>
 
 #include "tests/lib/meanwhile.h"
 #include "tests/lib/mount.h"
@@ -15,11 +16,11 @@ namespace {
 
 class CountingCaches final : public dht::Caches {
  public:
-  void drop_attributes(const dht::NodePtr&) override {}
+  void drop_attributes(const dht::NodePtr&) override { ++attributes; }
   void drop_open(const dht::NodePtr&) override { ++files; }
   void drop_names(const Id&) override { ++names; }
   void drop_all(uint16_t) override { ++all; }
-  std::atomic<int> files = 0, names = 0, all = 0;
+  std::atomic<int> attributes = 0, files = 0, names = 0, all = 0;
 };
 
 class Recall : public testing::Test {
@@ -63,6 +64,29 @@ TEST_F(Recall, FilesOwnerOrPermissionsChanged_NamesGo) {
     change([&](const dht::NodePtr& node) { return code(other_.volume->setattr(node, nullptr, attr, what, kRoot)); });
     EXPECT_GT(caches_.names, 0);
   }
+}
+
+// The kernel keeps every ACL that it is told, and no change would recall this one.
+TEST_F(Recall, AclAnsweredWithoutAGrant_IsDroppedAtOnce) {
+  constexpr std::string_view kAcl = "system.posix_acl_default";
+  server::Faults& faults = cluster_.brick(1).faults();
+  other_.directory(other_.root, "dir");
+  const dht::NodePtr dir = mount_.volume->lookup(mount_.root, "dir", kRoot)->node;
+  const auto touch = [this] {
+    const dht::NodePtr others = other_.volume->lookup(other_.root, "dir", kRoot)->node;
+    EXPECT_EQ(code(other_.volume->setattr(others, nullptr, {}, wire::kSetMtimeNow, kRoot)), 0);
+  };
+  touch();  // from here on there is nothing to recall
+  faults.dial(wire::Op::kGetxattr).hold_before = 1;
+  auto asked = std::async(std::launch::async, [&] { return code(mount_.volume->getxattr(dir, kAcl, kRoot)); });
+  EXPECT_TRUE(wait_until(20'000, [&] { return faults.held == 1; }));
+  touch();
+  caches_.attributes = 0;
+  faults.release = true;
+  EXPECT_EQ(asked.get(), ENODATA);
+  EXPECT_EQ(caches_.attributes, 1);
+  EXPECT_EQ(code(mount_.volume->getxattr(dir, kAcl, kRoot)), ENODATA);
+  EXPECT_EQ(caches_.attributes, 1);
 }
 
 // The kernel dates names when it links them, which may be behind drop_all().

@@ -58,6 +58,26 @@ TEST_F(FullDiskFault, BrickBelowMinFree_NewFilesGoToAnother_OldOnesWork) {
   EXPECT_EQ(volume.check_bricks(), 0) << volume.logs();
 }
 
+// ext4 keeps what it has allocated until then, and the kernel expects no change of a call that has failed.
+TEST_F(FullDiskFault, FallocateOfTooMuch_FileShowsWhatItHasGot) {
+  MountedVolume volume(MountedVolume::Options{1, {"--min_free=0"}, {64}});
+  const fs::path file = volume.mount("transport=tcp") / "f";
+  const unique_fd fd(::open(file.c_str(), O_CREAT | O_RDWR, 0644));
+  struct stat seen {
+  }, truth{};
+  const auto asked = [&] { return volume.requests(0, "getattr") + volume.requests(0, "statx"); };
+  ASSERT_TRUE(wait_until(20'000, [&] {  // the kernel keeps the attributes
+    const uint64_t before = asked();
+    return ::fstat(fd.get(), &seen) == 0 && asked() == before;
+  }));
+  ASSERT_EQ(fails(::fallocate(fd.get(), 0, 0, 128 << 20)), ENOSPC);
+  ASSERT_EQ(::fstat(fd.get(), &seen), 0);
+  ASSERT_EQ(::stat((volume.brick_path(0) / "f").c_str(), &truth), 0);
+  EXPECT_GT(truth.st_size, 0);
+  EXPECT_EQ(seen.st_size, truth.st_size);
+  EXPECT_EQ(fails(::ftruncate(fd.get(), 0)), 0);
+}
+
 // From large to small, until there is nothing.
 void fill(const fs::path& brick) {
   for (size_t size = 4u << 20; size >= 4096; size /= 2)
