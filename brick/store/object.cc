@@ -45,9 +45,6 @@ Result<Object> find_object(Store& store, uint64_t session, const wire::ObjectRef
   }
   if (ref.handle.size != 0 && Handles::type_of(ref.handle) != wire::ObjectType::kDirectory) {
     auto fd = store.handles().open(ref, flags);
-    // A listing takes no locks, and may have told the handle of what has just replaced the file. No name mends that.
-    if (!fd && fd.error().code == wire::kStaleHandle && store.open_files().is_nameless(ref.id))
-      return find_nameless(store, {ref.id, {}}, flags);
     if (!fd) return fail(fd.error());
     return Object(ref, std::move(*fd), Handles::type_of(ref.handle));
   }

@@ -291,19 +291,6 @@ TEST_F(OpsObjectTest, OpenUnlinked_AcrossARestart_IsReclaimedAndHasNoLinks) {
   EXPECT_EQ(wire::kStaleHandle, brick_.call(Op::kGetattr, by_id).status);
 }
 
-TEST_F(OpsObjectTest, OpenUnlinked_AskedForByAnothersHandle_IsFoundAndTellsItsOwn) {
-  const wire::ObjectRef ref = brick_.make_file("file", "content");
-  ASSERT_EQ(0, open(ref, O_RDWR).status);
-  wire::ObjectBody body{};
-  body.object = {ref.id, brick_.make_file("other").handle};
-  EXPECT_EQ(wire::kStaleHandle, brick_.call(Op::kGetattr, body).status);
-  ASSERT_TRUE(brick_.store().open_files().keep(brick_.store().root(), "file", ref.id).has_value());
-  const auto answer = brick_.call(Op::kGetattr, body);
-  ASSERT_EQ(0, answer.status);
-  EXPECT_EQ(7u, answer.body<wire::EntryBody>().attr.size);
-  EXPECT_EQ(ref.handle.mac, answer.body<wire::EntryBody>().object.handle.mac);
-}
-
 TEST_F(OpsObjectTest, OpenUnlinked_NobodyReclaimsIt_GoesBehindTheGracePeriod) {
   const wire::ObjectRef ref = brick_.make_file("file");
   ASSERT_EQ(0, open(ref, O_RDWR).status);
