@@ -399,6 +399,8 @@ Result<wire::EntryBody> update_directory(Store& store, const wire::DirUpdateBody
   auto updated = (*dir)->update([&](wire::DirRecord& record) -> Result<void> {
     if (is_home(record)) {
       if (record.parent == body.parent && record.txn == body.txn) return {};  // said before
+      // As above: another rename may have come and gone since that look.
+      if (record.txn != body.txn && store.settled_txns().contains(body.txn, body.id)) return fail(wire::kTxnUnknown);
       record.change = next_change(store, record);
       if (record.state == wire::DirState::kLive) record.txn = body.txn;
     } else {

@@ -106,6 +106,22 @@ Result<void> remove_named(Store& store, const DirectoryPtr& target, const Direct
   return there && *there == target->id() ? remove_at(store, target, parent.fd(), name) : remove_anywhere(store, target);
 }
 
+// Locks the name, and the place of a home whose name is a stub: otherwise another directory might come to lie there
+// while it is removed.
+Result<NameLocks::Guard> lock_name_and_place(Store& store, const Directory& parent, const std::string& name,
+                                             const Directory& target) {
+  if (!(target.record().role & wire::kRoleOffHash) || target.removed())
+    return store.name_locks().name(parent.id(), name);
+  for (int tries = 0; tries < kPlaceTries; ++tries) {
+    const auto place = find_place(target);
+    if (!place) return fail(place.error());
+    const Id above = get_id(place->parent.get()).value_or(Id{});  // none: it is parked
+    auto locks = store.name_locks().names(parent.id(), name, above, place->name);
+    if (get_id_at(place->parent.get(), place->name.c_str()) == target.id()) return locks;
+  }
+  return fail(EBUSY);
+}
+
 // Home's entry at the name: what the request wants to remove, and nothing else. Where the directory's name is a stub on
 // another brick, its path here says nothing: it may be another's.
 Result<void> check_name_of(Store& store, const Directory& parent, const std::string& name, const wire::RmdirBody& body,
@@ -139,7 +155,7 @@ Result<void> note_removing(Directory& target, const Id& txn) {
 Result<void> remove_or_begin(Store& store, const DirectoryPtr& parent, const DirectoryPtr& target,
                              const std::string& name, const wire::RmdirBody& body, bool by_name, const ChangeNote& note,
                              wire::EntryBody& met) {
-  EntriesGuard entries{{target, true}};
+  EntriesGuard entries{{target, true}, {parent}};
   const auto record = target->record();
   if (!(record.role & wire::kRoleHome)) return fail(wire::kDirAbsent);
   const bool alone = is_alone(store, record);
@@ -150,7 +166,8 @@ Result<void> remove_or_begin(Store& store, const DirectoryPtr& parent, const Dir
   } else if (may_have_subdirectories(*target)) {
     if (auto cleared = clear_copies(store, *target); !cleared) return cleared;
   }
-  auto lock = store.name_locks().name(parent->id(), name);
+  const auto locks = lock_name_and_place(store, *parent, name, *target);
+  if (!locks) return fail(locks.error());
   const bool is_name = !(record.role & wire::kRoleOffHash);
   if (auto checked = check_name_of(store, *parent, name, body, is_name, met); !checked) return checked;
   const bool counts = is_name && met.kind == wire::EntryKind::kObject && met.object.id == body.id;
@@ -179,9 +196,10 @@ Result<void> begin_removal(const DirectoryPtr& target, const wire::RmdirBody& bo
 Result<void> commit_removal(Store& store, const DirectoryPtr& parent, const DirectoryPtr& target,
                             const std::string& name, const wire::RmdirBody& body, const ChangeNote& note,
                             wire::EntryBody& met) {
-  EntriesGuard entries{{target, true}};
+  EntriesGuard entries{{target, true}, {parent}};
   if (auto cleared = clear_copies(store, *target); !cleared) return cleared;
-  auto lock = store.name_locks().name(parent->id(), name);
+  const auto locks = lock_name_and_place(store, *parent, name, *target);
+  if (!locks) return fail(locks.error());
   const auto record = target->record();
   const bool is_name = !(record.role & wire::kRoleOffHash);
   if (auto checked = check_name_of(store, *parent, name, body, is_name, met); !checked) return checked;

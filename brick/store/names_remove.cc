@@ -93,7 +93,7 @@ bool is_named_anew(const Id& named_by, const wire::UnlinkBody& body) {
 
 // A file that had the name here and has made way for another: it waits in .voldfs/parked, and says which name that was.
 Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const std::string& name,
-                                    const wire::UnlinkBody& body) {
+                                    const wire::UnlinkBody& body, unique_fd& large) {
   const std::string parked = body.expected.hex();
   auto object_lock = store.name_locks().object(body.expected);
   auto id = get_id_at(store.parked(), parked.c_str());
@@ -110,6 +110,7 @@ Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const st
   entry.object.id = *id;
   entry.attr = *attr;
   RootScope scope;
+  large = hold_large(store.parked(), parked, entry);
   if (auto dropped = drop_name(store, store.parked(), parked, entry, &entry.attr); !dropped)
     return fail(dropped.error());
   return entry;
@@ -121,13 +122,14 @@ Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const
                                     const wire::UnlinkBody& body, const ChangeNote& note, wire::EntryBody& met) {
   if (auto named = check_known_name(*dir, name); !named) return fail(named.error());
   unique_fd large;
+  EntriesGuard entries{{dir}};  // or KeepTimes would put the old ones back
   auto lock = store.name_locks().name(dir->id(), name);
   auto entry = read_name(store, *dir, name);
   // Also where there is nothing to take away: a step of the transaction that would make it may be under way still.
   if (!entry && entry.error().code == ENOENT) store.settled_txns().add(body.txn, body.expected);
   const bool is_off_hash = body.flags & wire::kUnlinkOffHash;
   if (is_off_hash && (entry ? entry->object.id != body.expected : entry.error().code == ENOENT)) {
-    auto dropped = drop_parked(store, *dir, name, body);
+    auto dropped = drop_parked(store, *dir, name, body, large);
     if (dropped || dropped.error().code != ENOENT) return dropped;
   }
   if (!entry) return entry;
@@ -173,9 +175,11 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
   const bool is_file = entry->kind == wire::EntryKind::kObject && entry->type != wire::ObjectType::kDirectory;
   if (is_file && !is_led_to && is_named_anew(entry->link.txn, body)) return fail(wire::kOtherId);
   auto object_lock = store.name_locks().object(entry->object.id);
+  const auto links = count_links(dir->fd(), name);
+  if (!links) return fail(links.error());
   const uint32_t kept = is_file && store.open_files().is_nameless(entry->object.id) ? 1 : 0;
   // A link that was there before voldfs is a user's.
-  const bool is_one_too_many = is_file && !is_led_to && !entry->object.id.is_adopted() && entry->attr.nlink > 1 + kept;
+  const bool is_one_too_many = is_file && !is_led_to && !entry->object.id.is_adopted() && *links > 1 + kept;
   RootScope scope;
   KeepTimes times(dir->fd());
   const bool leads_to_directory = entry->kind == wire::EntryKind::kStub && entry->type == wire::ObjectType::kDirectory;

@@ -225,6 +225,9 @@ Result<TxnValue> record_txn(Store& store, const TxnValue& txn) {
 template <class Act>
 Result<TxnValue> committing(Store& store, const DirectoryPtr& to, const TxnValue& known, const Act& act) {
   const auto clear = replaced_directory(store, known);
+  unique_fd replaced_file;  // as hold_large()
+  if (known.record.replaced.type == wire::ObjectType::kFile)
+    replaced_file.reset(openat(to->fd(), known.new_name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   EntriesGuard entries{{to}, {clear, true}};
   if (clear && known.record.state == wire::TxnState::kPrepared) {
     if (auto cleared = clear_copies(store, *clear); !cleared) return fail(cleared.error());

@@ -308,6 +308,25 @@ TEST_F(ContendedAttr, TimesSetWhileCopiesAreMadeInIt_AreWhatWasSet) {
 }
 
 // What voldfs does to a member's copy is no change that a user has made.
+TEST_F(ContendedAttr, NamesRemovedWhileCopiesAreMadeInIt_EachChangesItsTime) {
+  std::vector<dht::NodePtr> below;
+  for (int i = 0; i < 500; ++i)
+    below.push_back(other_.directory(others_, cluster_.name_at(2, others_, std::to_string(i) + "-")));
+  std::atomic<bool> is_done = false;
+  const std::jthread maker([&] {
+    for (const dht::NodePtr& dir : below) other_.file(dir, cluster_.name_at(1, dir));
+    is_done = true;
+  });
+  const std::string name = cluster_.name_at(1, dir_);
+  for (bool is_file = true; !is_done; is_file = !is_file) {
+    if (is_file) mount_.file(dir_, name);
+    else mount_.directory(dir_, name);
+    ASSERT_EQ(code(mount_.volume->setattr(dir_, nullptr, {}, wire::kSetMtime, kRoot)), 0);
+    ASSERT_EQ(code(is_file ? mount_.volume->unlink(dir_, name, kRoot) : mount_.volume->rmdir(dir_, name, kRoot)), 0);
+    ASSERT_NE(mount_.volume->getattr(dir_, nullptr, kRoot).value().attr.mtime, 0) << is_file;
+  }
+}
+
 TEST_F(ContendedAttr, CopyIsMadeInItOnAMember_CtimeStays) {
   other_.file(others_, cluster_.name_at(2, others_));
   const dht::NodePtr below = other_.directory(others_, cluster_.name_at(1, others_, "below"));
