@@ -269,7 +269,9 @@ Result<Entry> entry_of(Volume::Impl& volume, const NodePtr& dir, std::string_vie
   }
   auto entry = volume.entry_from(body, dir, name, found.brick, grant);
   volume.look_ahead->forget(dir, name);  // a page that has it may have come meanwhile
-  if (entry && found.stub && !found.marked && found.grant.brick == found.authority) entry->name_grant = found.grant;
+  // Not the object's grant, also where a stub leads to its own brick: that is of attributes alone.
+  if (entry && found.stub)
+    entry->name_grant = !found.marked && found.grant.brick == found.authority ? found.grant : Grant{};
   if (!entry || !entry->node->is_directory()) return entry;
   auto attr = volume.merge_directory(entry->node, body, caller, entry->attr_grants);
   if (!attr) return fail(attr.error());

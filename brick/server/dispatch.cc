@@ -86,6 +86,10 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     if (session->ended()) return wire::kSessionGone;
   }
   if (since == 0) since = server.leases.now();
+  // No grant for a client that caches nothing (WIRE.md, "Handshake"), or that a restart would not wait for.
+  const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
+  if (const auto held = held_before(request); held && may_keep)
+    server.leases.grant(session->id(), server.leases.now(), {&*held, 1}, true);
   std::optional<LeaseTable::Move> move;
   if (auto directories = moves_in(request); !directories.empty())
     move.emplace(server.leases, session->id(), std::move(directories));
@@ -108,8 +112,6 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     const Id unnamed = status == 0 ? unnamed_by(request, reply) : Id{};
     if (!unnamed.is_none() && !server.store.open_files().is_open(unnamed)) server.leases.gone(unnamed);
   }
-  // No grant for a client that caches nothing (WIRE.md, "Handshake"), or that a restart would not wait for.
-  const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
   if (!told.empty() && !session->ended() && may_keep) {
     reply.header.grant_ms = server.leases.grant(session->id(), since, told, changes);
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);

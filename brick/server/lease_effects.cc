@@ -149,6 +149,9 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
       items.add(body_of<wire::EntryBody>(reply).object.id, kLeaseEntries);
       break;
     case Op::kMaterialize: items.add(body_of<wire::EntryBody>(reply).object.id, kLeaseEntries); break;
+    case Op::kSettle:  // it may have brought the directory along (kReplyFlagNewHere)
+      items.add(body_of<wire::SettleBody>(request).to_dir, kLeaseEntries);
+      break;
     case Op::kGetattr:
     case Op::kSetattr:
     case Op::kOpen:
@@ -260,6 +263,13 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     default: break;
   }
   return items.take();
+}
+
+std::optional<LeaseItem> held_before(const wire::RequestView& request) {
+  if (request.op() != Op::kMaterialize) return std::nullopt;
+  const wire::DirRecord record = body_of<wire::MaterializeBody>(request).record;
+  if (!(record.role & wire::kRoleMember)) return std::nullopt;
+  return LeaseItem{record.id, kLeaseEntries};
 }
 
 std::vector<Id> moves_in(const wire::RequestView& request) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <vector>
 
 #include "brick/server/lease_table.h"
@@ -18,6 +19,10 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
 // What other sessions may not cache any longer. Also of a request that failed: it may have done half of its work. Only
 // operations with Operation::changes can change anything.
 std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply);
+
+// What the client keeps already, and this brick has to recall from the request's beginning on. Who lets a directory's
+// set grow has home's word that the new member has no names, and home does not recall that for his own change.
+std::optional<LeaseItem> held_before(const wire::RequestView& request);
 
 // The directories whose names the request moves within the brick.
 std::vector<Id> moves_in(const wire::RequestView& request);

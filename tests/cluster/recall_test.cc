@@ -4,6 +4,8 @@
 #include <array>
 #include <atomic>
 #include <cstdio>
+#include <filesystem>
+#include <functional>
 #include <future>
 
 #include "tests/lib/meanwhile.h"
@@ -18,9 +20,14 @@ class CountingCaches final : public dht::Caches {
  public:
   void drop_attributes(const dht::NodePtr&) override { ++attributes; }
   void drop_open(const dht::NodePtr&) override { ++files; }
-  void drop_names(const Id&) override { ++names; }
+  void drop_names(const Id&) override {
+    ++names;
+    if (is_armed.exchange(false)) before_acknowledging();
+  }
   void drop_all(uint16_t) override { ++all; }
   std::atomic<int> attributes = 0, files = 0, names = 0, all = 0;
+  std::function<void()> before_acknowledging;  // once, when armed
+  std::atomic<bool> is_armed = false;
 };
 
 class Recall : public testing::Test {
@@ -121,6 +128,38 @@ TEST_F(Recall, SomebodyReadsSinceBeforeAChange_OthersDoWithoutTheKernelsListing)
   early.reset();
   EXPECT_EQ(use(), dht::ListingUse::kRenewed);
   EXPECT_EQ(use(), dht::ListingUse::kKept);
+}
+
+// Its kernel may keep that the name is missing, by home's word of before; and home does not recall a mount's own
+// change.
+TEST(RecallAcrossBricks, OtherMakesANameRightWhenTheMountHasBroughtTheDirectory_NamesGo) {
+  constexpr uint16_t kHome = 1, kJoins = 2;
+  CountingCaches caches, slow_caches;
+  Cluster cluster({.bricks = 2, .dir_copies = 1});
+  TreeMount mount(cluster), other(cluster), slow(cluster);
+  mount.volume->set_caches(&caches), slow.volume->set_caches(&slow_caches);
+  const std::string dir_name = cluster.name_at(kHome, mount.root);
+  const dht::NodePtr dir = mount.directory(mount.root, dir_name);
+  const std::string name = cluster.name_at(kJoins, dir, "other");
+  const dht::NodePtr others = other.volume->lookup(other.root, dir_name, kRoot)->node;
+  const dht::NodePtr slows = slow.volume->lookup(slow.root, dir_name, kRoot)->node;
+  std::future<void> made;
+  slow_caches.before_acknowledging = [&] {
+    made = std::async(std::launch::async, [&] { other.file(others, name); });
+    EXPECT_TRUE(wait_until(20'000, [&] { return exists(cluster.brick_path(kJoins) / dir_name / name); }));
+  };
+  const auto hear_of_growth = [&] {
+    EXPECT_EQ(code(other.volume->impl().home_record(others, kRoot)), 0);
+    EXPECT_EQ(code(slow.volume->impl().home_record(slows, kRoot)), 0);
+    EXPECT_EQ(code(slow.volume->lookup(slows, name, kRoot)), ENOENT);  // which is recalled when the directory comes
+    slow_caches.is_armed = true;
+    caches.names = 0;
+  };
+  const Meanwhile meanwhile(mount, {{wire::Op::kCreate, kJoins, hear_of_growth}});
+  mount.file(dir, cluster.name_at(kJoins, dir, "own"));
+  ASSERT_TRUE(made.valid());
+  made.get();
+  EXPECT_GT(caches.names, 0);
 }
 
 // The commit is at another brick, and takes back nothing of this one.

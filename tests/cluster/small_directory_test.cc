@@ -170,6 +170,21 @@ TEST_F(JoiningBrick, OtherMakesANameInBetween_IsFound) {
   EXPECT_EQ(code(mount_.volume->lookup(dir_, others, kRoot)), 0);
 }
 
+TEST_F(JoiningBrick, OtherMakesANameWhileAFileIsRenamedIntoIt_IsFound) {
+  const std::string from = cluster_.name_at(kJoins, mount_.root, "from");
+  const std::string to = cluster_.name_at(dir_->record().home, dir_), others = cluster_.name_at(kJoins, dir_, "other");
+  mount_.file(mount_.root, from);
+  server::Faults& faults = cluster_.brick(kJoins).faults();
+  faults.dial(wire::Op::kSettle).hold_before = 1;
+  std::thread mover([&] { EXPECT_EQ(code(mount_.volume->rename(mount_.root, from, dir_, to, 0, kRoot)), 0); });
+  EXPECT_TRUE(wait_until(10'000, [&] { return faults.held == 1; }));
+  EXPECT_EQ(code(other_.volume->impl().home_record(others_, kRoot)), 0);  // or it would ask home to let the set grow
+  EXPECT_EQ(create(other_, others_, others), 0);
+  faults.release = true;
+  mover.join();
+  EXPECT_EQ(code(mount_.volume->lookup(dir_, others, kRoot)), 0);
+}
+
 TEST_F(JoiningBrick, DirectoryIsRemoved_MakerHearsSo) {
   const int result = create_while([&] { EXPECT_EQ(code(other_.volume->rmdir(other_.root, dir_name_, kRoot)), 0); });
   EXPECT_EQ(result, ENOENT);
