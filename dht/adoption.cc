@@ -217,6 +217,7 @@ Result<Searched> search(Volume::Impl& volume, const NodePtr& dir, std::string_vi
     spdlog::info("name_found brick={} dir={} name=\"{}\"", first->ordinal, dir->id().hex(), name);
   const Result<void> led = is_found(*first) ? unite(volume, dir, name, first->body.object.id, caller)
                                             : leave_stub(volume, dir, name, first->ordinal, first->body, caller);
+  if (!led && led.error().code == ENOENT) return Searched::kNothing;
   return led ? Result<Searched>(Searched::kLedTo) : fail(led.error());
 }
 

@@ -24,7 +24,7 @@ Result<Searched> search(Volume::Impl& volume, const NodePtr& dir, std::string_vi
                         const Caller& caller);
 
 // Makes a stub at the authority that leads to what the brick has under the name. Leaves none if the name exists by now,
-// or if the file has been removed.
+// or if the file has been removed. ENOENT: the name has.
 Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
                         const wire::EntryBody& object, const Caller& caller);
 

@@ -269,7 +269,9 @@ Result<void> Housework::name_again(const Orphan& nameless) {
   const auto spoken_for = is_spoken_for(nameless);
   if (!spoken_for || *spoken_for) return spoken_for ? Result<void>{} : fail(spoken_for.error());
   spdlog::info("named_again dir={} name=\"{}\" object={}", nameless.dir.hex(), nameless.name, nameless.object.hex());
-  if (auto led = leave_stub(volume_, *dir, nameless.name, own_, *here, caller_); !led || is_file(*here)) return led;
+  const auto led = leave_stub(volume_, *dir, nameless.name, own_, *here, caller_);
+  if (!led && led.error().code != ENOENT) return led;
+  if (!led || is_file(*here)) return {};
   // It may have gone, or say that it is in another directory.
   const auto found = resolve_at_rest(volume_, *dir, nameless.name, caller_);
   if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());

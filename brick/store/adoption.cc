@@ -3,18 +3,26 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
+#include <xxhash.h>
 
 #include "brick/store/credentials.h"
 #include "brick/store/keep_times.h"
 #include "brick/store/name_lock.h"
 #include "brick/store/names_create.h"
 #include "brick/store/record.h"
+#include "brick/store/settled_txns.h"
 #include "brick/store/store.h"
 #include "brick/store/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
 namespace {
+
+// Stands for the transaction that an adopted file's name has none of.
+Id id_of_name(const Directory& dir, const std::string& name) {
+  const XXH128_hash_t hash = XXH3_128bits_withSeed(name.data(), name.size(), IdHash{}(dir.id()));
+  return Id::from_bytes(&hash);
+}
 
 bool is_found(const wire::DirRecord& record) { return record.role & wire::kRoleFound; }
 bool is_settled_home(const wire::DirRecord& record) { return (record.role & wire::kRoleHome) && !is_found(record); }
@@ -119,6 +127,8 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
     const bool same = met.kind == wire::EntryKind::kStub && met.object.id == link.object;
     return same ? Result<wire::EntryBody>(met) : fail(free.error());
   }
+  // Otherwise the stub may have been lost.
+  if (!store.unclean() && store.settled_txns().contains(id_of_name(*dir, name), link.object)) return fail(ENOENT);
   RootScope scope;
   const std::string built = Id::random().hex();
   unique_fd fd(openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
@@ -139,8 +149,15 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
     if (auto counted = dir->count_subdirectory(+1); !counted) return fail(counted.error());
   }
   auto entry = read_entry(store, *dir, name);
-  if (entry) note.done_with(*entry);
+  if (!entry) return entry;
+  note_led_to(store, *dir, name, *entry);
+  note.done_with(*entry);
   return entry;
+}
+
+void note_led_to(Store& store, const Directory& dir, const std::string& name, const wire::EntryBody& stub) {
+  if (stub.type != wire::ObjectType::kDirectory && stub.object.id.is_adopted() && dir.record().epoch == 0)
+    store.settled_txns().add(id_of_name(dir, name), stub.object.id);
 }
 
 }  // namespace voldfs::store

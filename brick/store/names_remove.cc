@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "brick/store/adoption.h"
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/keep_times.h"
@@ -152,6 +153,7 @@ Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const
   if (counts) {
     if (auto counted = dir->count_subdirectory(-1); !counted) return fail(counted.error());
   }
+  if (stub) note_led_to(store, *dir, name, *entry);
   store.settled_txns().add(body.txn, entry->object.id);
   note.done_with(*entry);
   return entry;
