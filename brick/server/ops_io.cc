@@ -46,12 +46,11 @@ Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
   intent.object = file.id();
   intent.offset = at;
   intent.size = data.size();
-  // If another process has the file's descriptor, the file may have grown by what that process has appended.
-  if (call.server == nullptr || call.server->pins.is_pinned(file.id())) {
-    const uint64_t hash = XXH3_64bits(data.data(), data.size());
-    std::memcpy(intent.name, &hash, sizeof hash);
-    intent.name_size = sizeof hash;
-  }
+  // The file may grow by something else: another write, a truncation, or what a process with its descriptor appends.
+  const uint64_t hash = XXH3_64bits(data.data(), data.size());
+  std::memcpy(intent.name, &hash, sizeof hash);
+  intent.name_size = sizeof hash;
+  if (call.server != nullptr && !call.server->pins.is_pinned(file.id())) intent.flags = kAppendsAlone;
   // How the next life finds the file; without it the append cannot be decided there.
   if (auto handle = call.store.handles().make(file.fd(), file.id(), file.type())) {
     std::memcpy(intent.name2, &*handle, sizeof *handle);

@@ -214,8 +214,8 @@ bool is_there(int fd, const Intent& intent) {
   return size == static_cast<ssize_t>(intent.size) && std::memcmp(intent.name, &hash, sizeof hash) == 0;
 }
 
-// An append: the file's end tells how much of it is there, and a part is answered as a short write. Where others may
-// have appended without the brick, the intent has a hash: their data is not to pass for the client's.
+// An append: its hash tells whether it is there, for others' data is not to pass for the client's. What is shorter is
+// answered as a short write, unless somebody may have appended without the brick.
 Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBuilder& reply) {
   wire::ObjectRef object{intent.object, {}};
   if (intent.name2_size != sizeof object.handle) return Outcome::kUnknown;
@@ -225,7 +225,8 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   auto attr = store::get_attr(fd->get());
   if (!attr) return unknown(intent, attr.error());
   if (attr->size <= intent.offset) return Outcome::kDidNot;
-  if (intent.name_size != 0 && !is_there(fd->get(), intent)) return unknown(intent, Error(EIO));
+  const bool is_part = (intent.flags & kAppendsAlone) && attr->size - intent.offset < intent.size;
+  if (intent.name_size != 0 && !is_part && !is_there(fd->get(), intent)) return unknown(intent, Error(EIO));
   wire::WriteReply answer{};
   answer.size = static_cast<uint32_t>(std::min(attr->size - intent.offset, intent.size));
   answer.offset = intent.offset;

@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
+#include <xxhash.h>
 
 #include <cstring>
 #include <fstream>
@@ -277,6 +278,17 @@ class AppendFault : public SettleFault {
     out << std::ifstream(brick_ / name).rdbuf();
     return out.str();
   }
+  // Of "mine " behind "old ", to a file that was not handed out and has this content now.
+  Outcome recover_alone(const std::string& content, wire::ReplyBuilder& reply) {
+    const wire::ObjectRef file = brick_.make_file("file", content);
+    const uint64_t hash = XXH3_64bits("mine ", 5);
+    Intent intent;
+    intent.op = static_cast<uint16_t>(Op::kWrite);
+    intent.object = file.id, intent.offset = 4, intent.size = 5, intent.flags = kAppendsAlone;
+    std::memcpy(intent.name, &hash, intent.name_size = sizeof hash);
+    std::memcpy(intent.name2, &file.handle, intent.name2_size = sizeof file.handle);
+    return recover_intent(brick_.store(), 1, intent, reply);
+  }
 };
 
 // As a process on the brick's host does that has the file itself: also while the brick is down.
@@ -300,16 +312,15 @@ TEST_F(AppendFault, CutAnywhere_OthersAppendWithoutTheBrick_IsNeverSaidToHaveHap
   EXPECT_GT(happened, 0);
 }
 
+TEST_F(AppendFault, CutBeforeItsData_FileIsLongerByATruncation_IsUnknown) {
+  wire::ReplyBuilder reply;
+  EXPECT_EQ(Outcome::kUnknown, recover_alone("old " + std::string(100, '\0'), reply));
+}
+
 // The brick alone has appended: the size tells.
 TEST_F(AppendFault, CutInTheMiddle_IsAShortWrite) {
-  const wire::ObjectRef file = brick_.make_file("file", "old mi");
-  Intent intent;
-  intent.op = static_cast<uint16_t>(Op::kWrite);
-  intent.object = file.id, intent.offset = 4, intent.size = 5;
-  std::memcpy(intent.name2, &file.handle, sizeof file.handle);
-  intent.name2_size = sizeof file.handle;
   wire::ReplyBuilder reply;
-  ASSERT_EQ(Outcome::kHappened, recover_intent(brick_.store(), 1, intent, reply));
+  ASSERT_EQ(Outcome::kHappened, recover_alone("old mi", reply));
   wire::WriteReply answer;
   std::memcpy(&answer, reply.body.data(), sizeof answer);
   EXPECT_EQ(4u, answer.offset);
