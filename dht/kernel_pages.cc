@@ -82,8 +82,25 @@ void KernelPages::begin(const Grant& grant) {
   is_new_ = false;
 }
 
+void KernelPages::note_first_open_drops(const Grant& grant) {
+  std::lock_guard lock(mutex_);
+  first_open_ = grant;
+}
+
+void KernelPages::note_writing() {
+  std::lock_guard lock(mutex_);
+  const Grant opened = std::exchange(first_open_, {});
+  if (opened.may_be_kept && age(verified_.grant) < age(opened)) verified_.grant = opened;
+}
+
+void KernelPages::note_recalled() {
+  std::lock_guard lock(mutex_);
+  verified_.old_enough = dropped_.old_enough = false;
+}
+
 void KernelPages::forget() {
   std::lock_guard lock(mutex_);
+  first_open_ = {};
   verified_ = {};
 }
 

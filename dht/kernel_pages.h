@@ -64,6 +64,12 @@ class KernelPages {
   // kernel has been told anything else of the file.
   void begin(const Grant& grant);
 
+  // The first open, with this grant, has the kernel drop the older pages. They have gone when it sends what it has
+  // written to new ones: from then on those are verified by the grant.
+  void note_first_open_drops(const Grant& grant);
+  void note_writing();
+  // Another mount has changed the file, though its size and times may not show it: one write sets them before its data.
+  void note_recalled();
   // Call when this mount changes the file other than through the kernel's pages.
   void forget();
 
@@ -109,6 +115,7 @@ class KernelPages {
   bool is_new_ = true;       // guarded by mutex_: the kernel has been told nothing yet
   Grant told_;               // guarded by mutex_: unbroken since the kernel was told what the file looks like
   int64_t settled_ms_ = 0;   // guarded by mutex_: when the kernel has surely taken that in
+  Grant first_open_;         // guarded by mutex_: until it has become verified_'s, or never will
   DataStamp verified_;       // guarded by mutex_
   DataStamp dropped_;        // guarded by mutex_: no page is older; nobody has changed the file under its grant
   uint32_t times_told_ = 0;  // guarded by mutex_: how many other times of modification

@@ -250,6 +250,10 @@ void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, b
   if (names && delivered_pages.wait(recall.object)) held->drop_names(recall.object);
   if (!node) return;
   held->drop_open(node);
+  if (by_other && node->is_file()) {
+    static_cast<void>(node->exchange_data_stamp({}));
+    if (const auto pages = node->kernel_pages()) pages->note_recalled();
+  }
   drop_kept(node, names);
 }
 

@@ -12,6 +12,7 @@
 #include "brick/client/brick_client.h"
 #include "dht/open_file.h"
 #include "fuse/fuse_protocol.h"
+#include "fuse/limits.h"
 #include "fuse/request.h"
 #include "fuse/workers.h"
 
@@ -92,9 +93,17 @@ void KernelCaches::drop_all(uint16_t brick) {
 Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller) {
   const dht::NodePtr& node = file->node();
   std::byte last{};
-  const auto got = mount_.volume->read(file, size - 1, {&last, 1}, caller);
-  if (!got) return fail(got.error());
-  if (*got == 0 || !node->kernel_pages()->size().may_extend(size)) return {};  // it is being cut
+  for (int tries = 0;; ++tries) {
+    const auto got = mount_.volume->read(file, size - 1, {&last, 1}, caller);
+    if (!got) return fail(got.error());
+    if (*got != 0) break;
+    // It has been cut since, and may still be longer than the kernel knows.
+    const auto now = mount_.volume->getattr(node, file, caller);
+    if (!now) return fail(now.error());
+    size = std::min(size, now->attr.size);
+    if (size == 0 || tries == kReplacedMax) return {};
+  }
+  if (!node->kernel_pages()->size().may_extend(size)) return {};  // it is being cut
   struct {
     protocol::OutHeader header;
     protocol::NotifyStore store;

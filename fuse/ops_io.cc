@@ -92,6 +92,7 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   will_write(*node, static_cast<uint64_t>(offset) + size);
   const auto pages = handle.direct ? node->kernel_pages() : nullptr;
   if (pages) pages->forget();
+  else if (const auto written_to = node->kernel_pages()) written_to->note_writing();
   const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
   if (!written) return fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);

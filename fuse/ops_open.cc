@@ -32,7 +32,9 @@ bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
   const bool may_be_current = was_closed || node.kernel_pages()->is_first_open_done();
   const bool current = may_be_current && pages_are_current(grants, node, dht::SmallStamp(now));
   if (current && was_closed) node.kernel_pages()->note_verified(now);
-  return current || pages_hold_what_is_written(grants, node);
+  if (current || pages_hold_what_is_written(grants, node)) return true;
+  if (was_closed) node.kernel_pages()->note_first_open_drops(file.grant_at_open());
+  return false;
 }
 
 // Whether the kernel's page cache is left out. It must be for appends: the kernel puts an append's data into its

@@ -1,5 +1,6 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -10,6 +11,7 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
+#include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 
 // What one process has written it reads again, whatever others of the same mount do with the file meanwhile.
@@ -53,6 +55,22 @@ TEST_P(OwnWrites, FileOpenedByOthersAllTheTime_AreReadBack) {
   stop = true;
   opener.join();
   EXPECT_EQ(old, 0u) << "of " << written;
+}
+
+// An open that dropped them might do so before the brick has what was written, and the old page would be read again.
+TEST(OwnPages, OfAFileThatAnotherMountHasMade_StayOverAnOpen) {
+  MountedVolume volume;
+  const std::string path = volume.mount("transport=tcp") / "file";
+  ASSERT_EQ(write_file(volume.mount("transport=tcp") / "file", 4096), 0);
+  std::string page(4096, 'w');
+  const unique_fd fd(::open(path.c_str(), O_RDWR | O_CLOEXEC));
+  ASSERT_EQ(::pwrite(fd.get(), page.data(), page.size(), 0), 4096);
+  const unique_fd other(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  unsigned char is_there = 0;
+  void* const mapped = ::mmap(nullptr, page.size(), PROT_READ, MAP_SHARED, other.get(), 0);
+  ASSERT_EQ(::mincore(mapped, page.size(), &is_there), 0);
+  ::munmap(mapped, page.size());
+  EXPECT_EQ(is_there & 1, 1);
 }
 
 std::string name_of(const testing::TestParamInfo<const char*>& info) {
