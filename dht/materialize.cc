@@ -251,6 +251,7 @@ Result<std::vector<std::byte>> Volume::Impl::join(const NodePtr& dir, uint16_t o
 }
 
 Result<void> Volume::Impl::materialize(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  const bool is_new_to_mount = dir != root && !dir->record().set.has(ordinal);
   auto grown = grow_set(*this, dir, ordinal, 0, caller);
   if (!grown) return fail(grown.error());
   const auto from = export_from(dir, *grown);
@@ -258,8 +259,10 @@ Result<void> Volume::Impl::materialize(const NodePtr& dir, uint16_t ordinal, con
   auto made = make_copy(*this, *from, ordinal, For::kItself, caller);
   if (!made) return fail(made.error());
   // Nobody had a name there before the set grew: what is known of the directory's names goes for this brick too.
-  if (const auto copy = made->body<wire::EntryBody>(); copy && !wire::may_have_had_names(*copy))
+  const auto copy = made->body<wire::EntryBody>();
+  if (copy && !wire::may_have_had_names(*copy) && made->header.grant_ms != 0)
     dir->use_known_names([&](KnownNames& names) { names.grow(grant_of(*made)); });
+  else if (is_new_to_mount) drop_kept_names(dir);  // missing ones, by home's word of before
   return {};
 }
 

@@ -109,6 +109,9 @@ void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
 void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   const Grant when = age_of_change(reply);
+  // The kernel moves the old name's entry with the time that is left of it, and nobody would recall the new name.
+  if (gives_name(request) && reply.header.status == 0 && reply.header.grant_ms == 0)
+    if (Caches* const held = caches.load()) held->drop_names({});
   const KernelsView view = kernels_view_after(request, reply);
   for (const Id& id : files_changed_by(request, reply)) {
     const NodePtr node = id.is_none() ? nullptr : nodes.find(id);
@@ -170,6 +173,7 @@ void note_joined(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, con
   // Nobody had a name there before the set grew: what is known of the directory's names goes for this brick too.
   if (reply.header.flags & wire::kReplyFlagNewHere)
     dir->use_known_names([&](KnownNames& names) { names.grow(grant_of(reply)); });
+  else volume.drop_kept_names(dir);  // missing ones, by home's word of before
 }
 
 }  // namespace

@@ -191,7 +191,7 @@ int make_directories(ServerState& server, const std::shared_ptr<Session>& sessio
     if (made.withheld) return wire::kSlotBusy;  // the brick stops
     wire::EntryBody entry;
     std::memcpy(&entry, made.body.data(), sizeof entry);
-    is_new_here = !wire::may_have_had_names(entry);
+    is_new_here = !wire::may_have_had_names(entry) && made.header.grant_ms != 0;
   }
   return 0;
 }

@@ -45,6 +45,10 @@ class Recall : public testing::Test {
     EXPECT_EQ(change(other_.volume->lookup(other_.root, name_, kRoot)->node), 0);
     EXPECT_EQ(caches_.files, 1);
   }
+  dht::NodePtr others(const std::string& name) { return other_.volume->lookup(other_.root, name, kRoot)->node; }
+  void touch(const dht::NodePtr& others) {
+    EXPECT_EQ(code(other_.volume->setattr(others, nullptr, {}, wire::kSetMtimeNow, kRoot)), 0);
+  }
 
   CountingCaches caches_;
   Cluster cluster_{Cluster::Options{.bricks = 1}};
@@ -78,22 +82,36 @@ TEST_F(Recall, AclAnsweredWithoutAGrant_IsDroppedAtOnce) {
   constexpr std::string_view kAcl = "system.posix_acl_default";
   server::Faults& faults = cluster_.brick(1).faults();
   other_.directory(other_.root, "dir");
-  const dht::NodePtr dir = mount_.volume->lookup(mount_.root, "dir", kRoot)->node;
-  const auto touch = [this] {
-    const dht::NodePtr others = other_.volume->lookup(other_.root, "dir", kRoot)->node;
-    EXPECT_EQ(code(other_.volume->setattr(others, nullptr, {}, wire::kSetMtimeNow, kRoot)), 0);
-  };
-  touch();  // from here on there is nothing to recall
+  const dht::NodePtr dir = mount_.volume->lookup(mount_.root, "dir", kRoot)->node, others_dir = others("dir");
+  touch(others_dir);  // from here on there is nothing to recall
   faults.dial(wire::Op::kGetxattr).hold_before = 1;
   auto asked = std::async(std::launch::async, [&] { return code(mount_.volume->getxattr(dir, kAcl, kRoot)); });
   EXPECT_TRUE(wait_until(20'000, [&] { return faults.held == 1; }));
-  touch();
+  touch(others_dir);
   caches_.attributes = 0;
   faults.release = true;
   EXPECT_EQ(asked.get(), ENODATA);
   EXPECT_EQ(caches_.attributes, 1);
   EXPECT_EQ(code(mount_.volume->getxattr(dir, kAcl, kRoot)), ENODATA);
   EXPECT_EQ(caches_.attributes, 1);
+}
+
+// The kernel keeps the new name for as long as it was to keep the old one.
+TEST_F(Recall, OwnRenameAnsweredWithoutAGrant_NamesGo) {
+  server::Faults& faults = cluster_.brick(1).faults();
+  const dht::NodePtr to = mount_.directory(mount_.root, "to"), others_to = others("to");
+  touch(others_to);  // from here on there is nothing to recall
+  faults.dial(wire::Op::kRename).hold_before = 1;
+  auto renamed = std::async(std::launch::async,
+                            [&] { return code(mount_.volume->rename(mount_.root, name_, to, "new", 0, kRoot)); });
+  EXPECT_TRUE(wait_until(20'000, [&] { return faults.held == 1; }));
+  touch(others_to);
+  caches_.names = 0;
+  faults.release = true;
+  ASSERT_EQ(renamed.get(), 0);
+  EXPECT_EQ(caches_.names, 1);
+  ASSERT_EQ(code(mount_.volume->rename(to, "new", to, "newer", 0, kRoot)), 0);
+  EXPECT_EQ(caches_.names, 1);
 }
 
 // The kernel dates names when it links them, which may be behind drop_all().
