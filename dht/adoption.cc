@@ -58,6 +58,19 @@ bool is_copy_of_name(const Part& part, const NodePtr& dir, uint16_t authority) {
          part.body.dir.parent == dir->id();
 }
 
+Result<void> take_back(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& file,
+                       const Caller& caller) {
+  auto gone = volume.call_name(
+      dir, name, IfAbsent::kNoEntry,
+      [&](const wire::DirRef& ref) {
+        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, file, wire::kUnlinkStub, 0, {}}, name);
+      },
+      caller);
+  const bool done = gone || gone.error().code == ENOENT || gone.error().code == wire::kOtherId ||
+                    gone.error().code == wire::kLeaving || gone.error().code == EBUSY;  // somebody else's name by now
+  return done ? Result<void>{} : fail(gone.error());
+}
+
 }  // namespace
 
 Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
@@ -66,15 +79,7 @@ Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::st
   const auto entry = there ? there->body<wire::EntryBody>() : fail(there.error());
   if (entry && entry->attr.nlink > 0) return {};
   if (!entry && entry.error().code != wire::kStaleHandle) return fail(entry.error());
-  auto gone = volume.call_name(
-      dir, name, IfAbsent::kNoEntry,
-      [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkStub, 0, {}}, name);
-      },
-      caller);
-  const bool done = gone || gone.error().code == ENOENT || gone.error().code == wire::kOtherId ||
-                    gone.error().code == wire::kLeaving || gone.error().code == EBUSY;  // somebody else's name by now
-  return done ? Result<void>{} : fail(gone.error());
+  return take_back(volume, dir, name, object.id, caller);
 }
 
 Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
@@ -96,7 +101,11 @@ Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_vi
   if (!made && (made.error().code == EEXIST || made.error().code == wire::kLeaving))
     return {};  // another was faster: ask again
   if (!made) return fail(made.error());
-  return is_directory ? Result<void>{} : take_back_if_gone(volume, dir, name, brick, object.object, caller);
+  if (is_directory) return {};
+  // By its path: the handle leads to it also if it has been renamed since it was found.
+  const auto there = entry_at(volume, brick, dir->id(), name, caller);
+  if (!there && there.error().code != ENOENT && !is_gone(there.error())) return fail(there.error());
+  return there && there->object.id == link.object ? Result<void>{} : take_back(volume, dir, name, link.object, caller);
 }
 
 // --- A directory's parts ------------------------------------------------------------------------------------

@@ -149,13 +149,11 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
     if (auto counted = dir->count_subdirectory(+1); !counted) return fail(counted.error());
   }
   auto entry = read_entry(store, *dir, name);
-  if (!entry) return entry;
-  note_led_to(store, *dir, name, *entry);
-  note.done_with(*entry);
+  if (entry) note.done_with(*entry);
   return entry;
 }
 
-void note_led_to(Store& store, const Directory& dir, const std::string& name, const wire::EntryBody& stub) {
+void note_stub_removed(Store& store, const Directory& dir, const std::string& name, const wire::EntryBody& stub) {
   if (stub.type != wire::ObjectType::kDirectory && stub.object.id.is_adopted() && dir.record().epoch == 0)
     store.settled_txns().add(id_of_name(dir, name), stub.object.id);
 }

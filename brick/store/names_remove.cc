@@ -153,7 +153,7 @@ Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const
   if (counts) {
     if (auto counted = dir->count_subdirectory(-1); !counted) return fail(counted.error());
   }
-  if (stub) note_led_to(store, *dir, name, *entry);
+  if (stub) note_stub_removed(store, *dir, name, *entry);
   store.settled_txns().add(body.txn, entry->object.id);
   note.done_with(*entry);
   return entry;
