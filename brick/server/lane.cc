@@ -77,7 +77,8 @@ bool Lane::shake_hands(Stream& stream) {
     if (taken && handshake.done() && handshake.session()) connection_ = handshake.session()->number_connection();
     // Before the client hears that it is let in: what it is granted from then on must not be forgotten again.
     if (taken && handshake.done() && handshake.kind() == ConnectionKind::kControl && handshake.session()) {
-      control_token_ = handshake.session()->notifications().attach();
+      control_token_ = handshake.session()->notifications().attach(accepted_us_);
+      if (control_token_ == 0) return false;
       server_.leases.forget(handshake.session()->id());  // a client drops everything before it connects for control
     }
     stream.begin_send(gather(reply));

@@ -67,6 +67,7 @@ class Lane {
   ServerState& server_;
   const unique_fd socket_;
   const Peer peer_;
+  const int64_t accepted_us_ = monotonic_us();
   pthread_t thread_{};
   bool started_ = false;
   std::atomic<bool> finished_{false}, let_in_{false}, sent_away_{false};

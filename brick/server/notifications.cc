@@ -71,10 +71,12 @@ void Notifications::give_up() {
   wake();
 }
 
-uint64_t Notifications::attach() {
+uint64_t Notifications::attach(int64_t accepted_us) {
   uint64_t token;
   {
     std::lock_guard lock(mutex_);
+    if (accepted_us < accepted_us_) return 0;
+    accepted_us_ = accepted_us;
     token = ++token_;
     sent_ = 0;
     acknowledged_.notify_all();

@@ -29,8 +29,9 @@ class Notifications {
   // The brick stops: ends all waits for acknowledgements, and wakes the control connection.
   void give_up();
 
-  // A new control connection takes over; returns its token. That of the one before is void.
-  uint64_t attach();
+  // A new control connection takes over; returns its token. That of the one before is void. 0: the one that has taken
+  // over was accepted later (monotonic_us()), so that the client has given this one up.
+  uint64_t attach(int64_t accepted_us = INT64_MAX);
   // Frames to be sent by the holder of `token`, in order; marks them as sent. The others are there once some of
   // kNotificationsSentMax are acknowledged.
   std::vector<std::string> take(uint64_t token);
@@ -57,6 +58,7 @@ class Notifications {
   size_t sent_ = 0;              // guarded by mutex_: how many of pending_, from the front
   uint64_t last_sequence_ = 0;   // guarded by mutex_
   uint64_t token_ = 0;           // guarded by mutex_
+  int64_t accepted_us_ = 0;      // guarded by mutex_: of token_'s connection
   bool given_up_ = false;        // guarded by mutex_
 };
 

@@ -24,5 +24,14 @@ TEST(Notifications, AllSent_MoreThanMayBeOnTheirWay_OnceSomeAreAcknowledged) {
   EXPECT_FALSE(notifications.all_sent());
 }
 
+// The brick would forget what it has granted since, as it does when a client connects anew.
+TEST(Notifications, Attach_OfAConnectionThatALaterOneHasOvertaken_IsRefused) {
+  Notifications notifications;
+  const uint64_t token = notifications.attach(200);
+  EXPECT_EQ(notifications.attach(100), 0u);
+  EXPECT_TRUE(notifications.attached(token));
+  EXPECT_NE(notifications.attach(300), 0u);
+}
+
 }  // namespace
 }  // namespace voldfs::server
