@@ -46,15 +46,24 @@ KernelPages::BeforeRead KernelPages::before_read(const Grants::Delivery& deliver
   std::lock_guard lock(mutex_);
   note_told(attr);
   const bool is_pinned = attr.flags & wire::kAttrPinned;
-  if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) return BeforeRead::kNothing;
-  if (may_wait && !size_.needs_answers())
+  if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) {
+    are_answers_overtaken_ = false;
+    return BeforeRead::kNothing;
+  }
+  if (may_wait && (are_answers_overtaken_ || !size_.needs_answers()))
     return size_.is_exact() || attr.size == 0 ? BeforeRead::kDrop : BeforeRead::kDropAndExtend;
   attr.mtime_ns = (attr.mtime_ns + 1 + times_told_++ % kStep) % kSecond;
   return BeforeRead::kOtherTime;
 }
 
+void KernelPages::note_answers_overtaken() {
+  std::lock_guard lock(mutex_);
+  are_answers_overtaken_ = true;
+}
+
 void KernelPages::note_dropped(const DataStamp& now) {
   std::lock_guard lock(mutex_);
+  are_answers_overtaken_ = false;
   dropped_ = now;
 }
 

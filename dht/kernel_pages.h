@@ -53,6 +53,8 @@ class KernelPages {
   // What is to be done before the kernel gets the attributes that it asks for before a read. `may_wait`: for pages.
   BeforeRead before_read(const Grants::Delivery& delivery, const Id& file, wire::Attr& attr,
                          std::span<const Grant> grants, bool may_wait);
+  // The kernel will ignore the answers to reads that wait now, and kOtherTime with them.
+  void note_answers_overtaken();
   // No page in the kernel is older than what the stamp tells of.
   void note_dropped(const DataStamp& now);
 
@@ -111,8 +113,9 @@ class KernelPages {
   std::atomic<int> reading_ = 0;
   std::atomic<int64_t> last_read_ms_ = -kOnItsWayMs;
   mutable std::mutex mutex_;
-  bool has_reader_ = false;  // guarded by mutex_: or has had one
-  bool is_new_ = true;       // guarded by mutex_: the kernel has been told nothing yet
+  bool has_reader_ = false;             // guarded by mutex_: or has had one
+  bool are_answers_overtaken_ = false;  // guarded by mutex_: until the pages are known to be new enough
+  bool is_new_ = true;                  // guarded by mutex_: the kernel has been told nothing yet
   Grant told_;               // guarded by mutex_: unbroken since the kernel was told what the file looks like
   int64_t settled_ms_ = 0;   // guarded by mutex_: when the kernel has surely taken that in
   Grant first_open_;         // guarded by mutex_: until it has become verified_'s, or never will

@@ -268,8 +268,21 @@ bool Node::was_closed_lately() const {
   return static_cast<uint32_t>(boottime_ms()) - closed_ms < kCloseTakesMs;
 }
 
+int64_t Node::end_of_validity(double seconds) {
+  constexpr int64_t kTicksMs = 20;    // the kernel rounds up to its own
+  constexpr double kMaxMs = 1 << 30;  // of attribute-timeout, which asks for no coherence
+  return kernel_ms() + static_cast<int64_t>(std::min(seconds * 1'000, kMaxMs)) + kTicksMs;
+}
+
+// One that is weeks old may seem not to have, which costs an invalidation.
+bool Node::has_run_out() const {
+  const uint32_t until_ms = kept_until_ms_.load(std::memory_order_relaxed);
+  return until_ms != 0 && static_cast<int32_t>(static_cast<uint32_t>(kernel_ms()) - until_ms) > 0;
+}
+
 void Node::note_kept(double seconds, uint32_t mode) {
   if (seconds <= 0) return;
+  kept_until_ms_.store(static_cast<uint32_t>(end_of_validity(seconds)), std::memory_order_relaxed);
   if (mode & (S_ISUID | S_ISGID)) kept_set_id_.store(true, std::memory_order_release);
   told_to_keep_ms_.store(kernel_ms(), std::memory_order_release);
   is_kept_.store(true, std::memory_order_release);

@@ -148,6 +148,14 @@ class Node : public std::enable_shared_from_this<Node> {
   }  // when that was last, or when it was told of new permissions; by kernel_ms()
   // Not by the clock: the kernel counts from when it takes an answer in, which may be any time later.
   bool may_be_kept() const { return is_kept_.load(std::memory_order_acquire); }
+  // When the kernel is through with a validity that it is told now, if it takes that in at once; by kernel_ms().
+  static int64_t end_of_validity(double seconds);
+  // By that measure, of the last one that it was told. False: it was told none.
+  bool has_run_out() const;
+  // Then it counts as not kept. REQUIRES: Grants::between_deliveries().
+  void end_if_run_out() {
+    if (has_run_out()) is_kept_.store(false, std::memory_order_release);
+  }
   // Call when the kernel asks for the ACL. It keeps the answer until the attributes are invalidated.
   void note_acl_kept() { is_acl_kept_.store(true, std::memory_order_release); }
   // Whether the kernel may have kept a mode with set-id bits. Resets that: call right before the mode is invalidated.
@@ -250,7 +258,8 @@ class Node : public std::enable_shared_from_this<Node> {
   std::atomic<uint32_t> closed_ms_ = 0;  // CLOCK_BOOTTIME, wraps around
   const wire::ObjectType type_;
   std::atomic<bool> is_kept_ = false, is_acl_kept_ = false, kept_set_id_ = false, has_kernel_pages_ = false;
-  std::atomic<uint16_t> permissions_ = 0;  // a hash of those that the kernel was told last; 0: none
+  std::atomic<uint16_t> permissions_ = 0;    // a hash of those that the kernel was told last; 0: none
+  std::atomic<uint32_t> kept_until_ms_ = 0;  // kernel_ms(), wraps around; 0: never
 
   mutable SmallMutex mutex_;  // guards all below
   bool is_name_durable_ = false;

@@ -232,7 +232,15 @@ uint32_t Volume::Impl::dir_copies() const {
 void Volume::Impl::drop_all(uint16_t ordinal) {
   Caches* const held = caches.load();
   if (!held) return;
-  held->drop_all(ordinal);
+  held->drop_all();
+  nodes.for_each([&](const NodePtr& node) {
+    if (!node->is_directory() && node->location().brick != ordinal) return;
+    // Behind a lease's end calls may be waiting for attributes that others have changed since, and the kernel must not
+    // be made to ignore them.
+    grants.between_deliveries([&] { node->end_if_run_out(); });
+    if (!drop_kept(node, true)) return;
+    if (const auto pages = node->kernel_pages()) pages->note_answers_overtaken();
+  });
   if (delivered_pages.wait({})) held->drop_names({});
 }
 
@@ -259,14 +267,15 @@ void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, b
 
 // What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it a
 // size or permissions that are told nowhere else (kernel_pages.h, Node::tell_permissions()).
-void Volume::Impl::drop_kept(const NodePtr& node, bool with_acl) {
+bool Volume::Impl::drop_kept(const NodePtr& node, bool with_acl) {
   Caches* const held = caches.load();
-  if (!held) return;
+  if (!held) return false;
   const bool is_directory = node->is_directory();
   std::lock_guard alone(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
   bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(with_acl || is_directory); });
   if (is_directory) node->use_kernel_listing([&](KernelListing& listing) { may_be_kept |= listing.end_kept(); });
   if (may_be_kept) held->drop_attributes(node);
+  return may_be_kept;
 }
 
 void Volume::Impl::drop_kept_names(const NodePtr& dir) {

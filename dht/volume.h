@@ -72,7 +72,7 @@ class Caches {
   virtual void drop_attributes(const NodePtr& node) = 0;  // with them go a file's pages, or a directory's listing
   virtual void drop_open(const NodePtr& node) = 0;        // closes the file now if its close was deferred
   virtual void drop_names(const Id& directory) = 0;
-  virtual void drop_all(uint16_t brick) = 0;
+  virtual void drop_all() = 0;  // names, and deferred closes
 };
 
 // A brick as this mount uses it.

@@ -283,8 +283,8 @@ struct Volume::Impl {
   // The reply to an open of an existing file has brought the file's descriptor.
   void opened_for_mapping(uint16_t ordinal, const wire::Reply& reply, const Id& file, uint32_t flags);
   // Has the kernel forget what it may keep of the node: attributes, a directory's listing and ACL, `with_acl` a file's.
-  // Also for this mount's own changes where the kernel expects none.
-  void drop_kept(const NodePtr& node, bool with_acl = false);
+  // Also for this mount's own changes where the kernel expects none. False: it keeps nothing.
+  bool drop_kept(const NodePtr& node, bool with_acl = false);
   void drop_kept_names(const NodePtr& dir);  // as Volume's
   void set_lock_granted(std::function<void(uint16_t ordinal, const wire::LockBody&)> take);
 

@@ -9,6 +9,7 @@
 
 #include "brick/base/clock.h"
 #include "fuse/fuse_protocol.h"
+#include "fuse/late_reply.h"
 #include "fuse/limits.h"
 
 namespace voldfs::fuse {
@@ -29,6 +30,7 @@ class DevFuseTransport::DeviceChannel final : public Channel {
       : device_(std::move(device)), pause_(std::move(pause)) {}
 
   Result<std::span<std::byte>> receive(std::span<std::byte> buffer) override {
+    see_to_late_reply();
     if (!pause_->is_on) return read(buffer);
     std::lock_guard lock(pause_->mutex);
     std::this_thread::sleep_for(std::chrono::microseconds(pause_->until_us - monotonic_us()));

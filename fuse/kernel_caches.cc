@@ -77,14 +77,14 @@ void KernelCaches::drop_pages_soon(const dht::NodePtr& node, int64_t start, int6
   later_.run(std::chrono::milliseconds(0), [this, node, start, size] { invalidate(node, start, size); });
 }
 
-void KernelCaches::drop_all(uint16_t brick) {
+void KernelCaches::drop_all() {
   mount_.kept_opens->drop_all();
   advance_epoch();
-  dht::Grants& grants = mount_.volume->grants();
-  mount_.volume->nodes().for_each([&](const dht::NodePtr& node) {
-    if (node->is_directory()) return void(invalidate(node, kFromStart));
-    if (node->location().brick == brick && grants.between_deliveries([&node] { return node->end_kept(true); }))
-      drop_attributes(node);
+}
+
+void KernelCaches::drop_run_out() {
+  mount_.volume->nodes().for_each([this](const dht::NodePtr& node) {
+    if (node->has_run_out()) drop_attributes(node);
   });
 }
 

@@ -30,9 +30,9 @@ class KernelCaches final : public dht::Caches {
   void drop_attributes(const dht::NodePtr& node) override;
   void drop_open(const dht::NodePtr& node) override;
   void drop_names(const Id& directory) override;
-  // `brick`: whose grants are void. Of files only what the kernel may keep is invalidated: if that overtakes the answer
-  // to a GETATTR, the kernel ignores the answer (dht/kernel_pages.h), which tells nothing new then.
-  void drop_all(uint16_t brick) override;
+  void drop_all() override;
+  // The attributes of all nodes whose validity seems to have run out (late_reply.h).
+  void drop_run_out();
   // Call before a read is told `now`, of a file that is open through the daemon: it is not to find a page that is
   // older. Waits for pages that are being read or written. May change what it is to be told. Errors: of a read. A
   // worker's thread.

@@ -6,6 +6,8 @@
 #include <cstring>
 #include <utility>
 
+#include "fuse/late_reply.h"
+
 namespace voldfs::fuse {
 
 Request::Request(fuse_req_t request) : request_(request), mount_(*static_cast<Mount*>(fuse_req_userdata(request))) {
@@ -122,6 +124,7 @@ Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, 
   const double owner_s = entry.pinned ? delivery.seconds(entry.node->id(), {&entry.owner_grant, 1}) : valid.attr_s;
   if (!entry.node->is_directory()) valid.name_s = std::min(valid.name_s, owner_s);
   valid = {fixed.entry_timeout_s.value_or(valid.name_s), fixed.attribute_timeout_s.value_or(valid.attr_s)};
+  note_reply_lasts(*mount.caches, valid.attr_s);
   entry.node->note_kept(valid.attr_s, entry.attr.mode);
   return valid;
 }

@@ -14,6 +14,7 @@
 
 #include "brick/base/ring_wait.h"
 #include "fuse/fuse_protocol.h"
+#include "fuse/late_reply.h"
 #include "fuse/limits.h"
 
 namespace voldfs::fuse {
@@ -89,6 +90,7 @@ class RingChannel final : public Channel {
     state_ = State::kListening;
     for (;;) {
       if (waits_idle) idle_wait_.begin();
+      see_to_late_reply();
       const int result = submit_and_wait(ring_, 1);
       idle_wait_.end();
       if (result < 0 && result != -EINTR) return fail(-result);

@@ -280,7 +280,8 @@ void Control::serve() {
       ::poll(ready, 2, static_cast<int>(std::max<int64_t>(until - now, 1)));
       eventfd_t ignored;
       if (ready[1].revents != 0) ::eventfd_read(wake_.get(), &ignored);
-      if (ready[0].revents == 0) continue;
+      // A lease that has ended meanwhile comes before the recalls that have waited.
+      if (ready[0].revents == 0 || boottime_ms() >= lease_end_ms_) continue;
     }
     if (!take_message()) return lose_connection();
   }

@@ -24,7 +24,7 @@ class CountingCaches final : public dht::Caches {
     ++names;
     if (is_armed.exchange(false)) before_acknowledging();
   }
-  void drop_all(uint16_t) override { ++all; }
+  void drop_all() override { ++all; }
   std::atomic<int> attributes = 0, files = 0, names = 0, all = 0;
   std::function<void()> before_acknowledging;  // once, when armed
   std::atomic<bool> is_armed = false;
