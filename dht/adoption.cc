@@ -58,19 +58,6 @@ bool is_copy_of_name(const Part& part, const NodePtr& dir, uint16_t authority) {
          part.body.dir.parent == dir->id();
 }
 
-Result<void> take_back(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& file,
-                       const Caller& caller) {
-  auto gone = volume.call_name(
-      dir, name, IfAbsent::kNoEntry,
-      [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, file, wire::kUnlinkStub, 0, {}}, name);
-      },
-      caller);
-  const bool done = gone || gone.error().code == ENOENT || gone.error().code == wire::kOtherId ||
-                    gone.error().code == wire::kLeaving || gone.error().code == EBUSY;  // somebody else's name by now
-  return done ? Result<void>{} : fail(gone.error());
-}
-
 }  // namespace
 
 Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
@@ -79,7 +66,15 @@ Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::st
   const auto entry = there ? there->body<wire::EntryBody>() : fail(there.error());
   if (entry && entry->attr.nlink > 0) return {};
   if (!entry && entry.error().code != wire::kStaleHandle) return fail(entry.error());
-  return take_back(volume, dir, name, object.id, caller);
+  auto gone = volume.call_name(
+      dir, name, IfAbsent::kNoEntry,
+      [&](const wire::DirRef& ref) {
+        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkStub, 0, {}}, name);
+      },
+      caller);
+  const bool done = gone || gone.error().code == ENOENT || gone.error().code == wire::kOtherId ||
+                    gone.error().code == wire::kLeaving || gone.error().code == EBUSY;  // somebody else's name by now
+  return done ? Result<void>{} : fail(gone.error());
 }
 
 Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
@@ -87,25 +82,26 @@ Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_vi
   wire::Link link{};
   link.brick = volume.brick_id(brick);
   link.object = object.object.id;
-  link.state = wire::LinkState::kCommitted;
+  link.state = wire::LinkState::kPending;
   link.type = object.type;
   link.txn = object.link.txn;
   const bool is_directory = object.type == wire::ObjectType::kDirectory;
   if (!is_directory) link.handle = object.object.handle;
-  auto made = volume.call_name(
-      dir, name, IfAbsent::kMaterialize,
-      [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kStubMake, wire::StubBody{ref, link}, name);
-      },
-      caller);
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kStubMake, wire::StubBody{ref, link}, name);
+  };
+  auto made = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
+  if (!made && made.error().code == EAGAIN) {  // renamed since it was found, unless a power failure has undone that
+    const auto there = entry_at(volume, brick, dir->id(), name, caller);
+    if (!there && !is_gone(there.error())) return fail(there.error());
+    if (!there || there->object.id != link.object) return fail(ENOENT);
+    link.state = wire::LinkState::kCommitted;
+    made = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
+  }
   if (!made && (made.error().code == EEXIST || made.error().code == wire::kLeaving))
     return {};  // another was faster: ask again
   if (!made) return fail(made.error());
-  if (is_directory) return {};
-  // By its path: the handle leads to it also if it has been renamed since it was found.
-  const auto there = entry_at(volume, brick, dir->id(), name, caller);
-  if (!there && there.error().code != ENOENT && !is_gone(there.error())) return fail(there.error());
-  return there && there->object.id == link.object ? Result<void>{} : take_back(volume, dir, name, link.object, caller);
+  return is_directory ? Result<void>{} : take_back_if_gone(volume, dir, name, brick, object.object, caller);
 }
 
 // --- A directory's parts ------------------------------------------------------------------------------------

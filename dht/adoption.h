@@ -24,12 +24,12 @@ Result<Searched> search(Volume::Impl& volume, const NodePtr& dir, std::string_vi
                         const Caller& caller);
 
 // Makes a stub at the authority that leads to what the brick has under the name. Leaves none if the name exists by now,
-// or if the file does not lie there any more. ENOENT: this name of it has been removed.
+// or if the file has been removed. ENOENT: it has lost this name.
 Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
                         const wire::EntryBody& object, const Caller& caller);
 
 // Removes the stub of a file that was removed after a search had found it: the stub would lead to nothing. Called by
-// the client that has removed a file for which others may search.
+// the client that has left a stub, and by the client that has removed a file for which others may search.
 Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
                                const wire::ObjectRef& object, const Caller& caller);
 

@@ -18,10 +18,17 @@
 namespace voldfs::store {
 namespace {
 
-// Stands for the transaction that an adopted file's name has none of.
-Id id_of_name(const Directory& dir, const std::string& name) {
-  const XXH128_hash_t hash = XXH3_128bits_withSeed(name.data(), name.size(), IdHash{}(dir.id()));
+// What the brick remembers of an adopted file's stub, beside what transactions have done and under an id like theirs.
+enum class Stub : uint8_t { kMade, kRemoved };
+Id id_of(Stub event, const Directory& dir, const std::string& name) {
+  const XXH128_hash_t hash =
+      XXH3_128bits_withSeed(name.data(), name.size(), IdHash{}(dir.id()) + static_cast<uint8_t>(event));
   return Id::from_bytes(&hash);
+}
+
+void note_stub(Store& store, Stub event, const Directory& dir, const std::string& name, const wire::EntryBody& stub) {
+  if (stub.type != wire::ObjectType::kDirectory && stub.object.id.is_adopted() && dir.record().epoch == 0)
+    store.settled_txns().add(id_of(event, dir, name), stub.object.id);
 }
 
 bool is_found(const wire::DirRecord& record) { return record.role & wire::kRoleFound; }
@@ -127,8 +134,9 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
     const bool same = met.kind == wire::EntryKind::kStub && met.object.id == link.object;
     return same ? Result<wire::EntryBody>(met) : fail(free.error());
   }
-  // Otherwise the stub may have been lost.
-  if (!store.unclean() && store.settled_txns().contains(id_of_name(*dir, name), link.object)) return fail(ENOENT);
+  const auto was = [&](Stub event) { return store.settled_txns().contains(id_of(event, *dir, name), link.object); };
+  if (was(Stub::kRemoved) && !store.unclean()) return fail(ENOENT);
+  if (was(Stub::kMade) && link.state == wire::LinkState::kPending) return fail(EAGAIN);
   RootScope scope;
   const std::string built = Id::random().hex();
   unique_fd fd(openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
@@ -149,13 +157,14 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
     if (auto counted = dir->count_subdirectory(+1); !counted) return fail(counted.error());
   }
   auto entry = read_entry(store, *dir, name);
-  if (entry) note.done_with(*entry);
+  if (!entry) return entry;
+  note_stub(store, Stub::kMade, *dir, name, *entry);
+  note.done_with(*entry);
   return entry;
 }
 
 void note_stub_removed(Store& store, const Directory& dir, const std::string& name, const wire::EntryBody& stub) {
-  if (stub.type != wire::ObjectType::kDirectory && stub.object.id.is_adopted() && dir.record().epoch == 0)
-    store.settled_txns().add(id_of_name(dir, name), stub.object.id);
+  note_stub(store, Stub::kRemoved, dir, name, stub);
 }
 
 }  // namespace voldfs::store

@@ -21,12 +21,13 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
 Result<wire::EntryBody> set_epoch(Store& store, const wire::DirRef& ref);
 
 // Makes a stub, under a free name, that leads to an object from before voldfs (kStubMake). EEXIST with `met`, unless
-// that is the same stub. ENOENT: this name of the file has been removed.
+// that is the same stub. ENOENT: this name of the file has been removed. EAGAIN, if `link` is pending: the name has
+// led to the file before, and the client is to look whether that still lies there.
 Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const std::string& name,
                                   const wire::Link& link, const ChangeNote& note, wire::EntryBody& met);
 
 // Call under the name's lock. A file from before voldfs is found by its path, also between its stub's end and its own:
-// make_stub() is not to give it the name back. Not for a rename, which a power failure of the file's brick may undo.
+// make_stub() is not to give it the name back.
 void note_stub_removed(Store& store, const Directory& dir, const std::string& name, const wire::EntryBody& stub);
 
 }  // namespace voldfs::store

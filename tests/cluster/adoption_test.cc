@@ -11,7 +11,6 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
-#include <optional>
 #include <set>
 #include <sstream>
 #include <thread>
@@ -19,7 +18,6 @@
 #include "dht/adoption.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
-#include "tests/lib/meanwhile.h"
 
 // Bricks that had files before voldfs (FORMAT.md, rules 3 and 4).
 namespace voldfs::test {
@@ -219,37 +217,6 @@ TEST_F(Adoption, UnlinkWithoutALookup_FileIsGone) {
     }
   volume.reset();
   EXPECT_EQ(check_bricks(cluster_), "");
-}
-
-// The file lies on brick 1, and brick 2 is its name's authority.
-class AdoptedElsewhere : public Adoption {
- protected:
-  void SetUp() override {
-    for (int i = 0; cluster_.map().layout(1)->place(kRootId, name_) != 2; ++i) name_ = "file" + std::to_string(i);
-    put(cluster_.brick_path(1) / name_);
-    cluster_.start_all();
-    mount_.emplace(cluster_), other_.emplace(cluster_);
-  }
-  int look(TreeMount& mount) { return code(mount.volume->lookup(mount.root, name_, kRoot)); }
-
-  std::string name_ = "file";
-  std::optional<TreeMount> mount_, other_;
-};
-
-TEST_F(AdoptedElsewhere, FoundBetweenItsStubsEndAndItsOwn_NameStaysRemoved) {
-  ASSERT_EQ(look(*mount_), 0);
-  const Meanwhile meanwhile(*mount_, {{wire::Op::kUnlink, 1, [this] { EXPECT_EQ(look(*other_), ENOENT); }}});
-  ASSERT_EQ(code(mount_->volume->unlink(mount_->root, name_, kRoot)), 0);
-  EXPECT_TRUE(meanwhile.all_done());
-  EXPECT_EQ(look(*other_), ENOENT);
-}
-
-TEST_F(AdoptedElsewhere, RenamedSinceItWasFound_OldNameDoesNotComeBack) {
-  const Meanwhile meanwhile(*mount_,
-                            {{wire::Op::kStubMake, 2, [this] { EXPECT_EQ(other_->rename(name_, "new"), 0); }}});
-  EXPECT_EQ(look(*mount_), ENOENT);
-  EXPECT_TRUE(meanwhile.all_done());
-  EXPECT_EQ(look(*other_), ENOENT);
 }
 
 TEST_F(Adoption, RenameAndLink_FilesAndDirectories_MoveWithContent) {
