@@ -41,16 +41,13 @@ void KernelPages::note_told(const wire::Attr& attr) {
 }
 
 KernelPages::BeforeRead KernelPages::before_read(const Grants::Delivery& delivery, const Id& file, wire::Attr& attr,
-                                                 std::span<const Grant> grants, bool may_wait) {
+                                                 std::span<const Grant> grants, bool may_wait, int64_t asked_ms) {
   constexpr uint32_t kStep = 1'000, kSecond = 1'000'000'000;
   std::lock_guard lock(mutex_);
   note_told(attr);
   const bool is_pinned = attr.flags & wire::kAttrPinned;
-  if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) {
-    are_answers_overtaken_ = false;
-    return BeforeRead::kNothing;
-  }
-  if (may_wait && (are_answers_overtaken_ || !size_.needs_answers()))
+  if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) return BeforeRead::kNothing;
+  if (may_wait && (asked_ms < overtaken_ms_ || !size_.needs_answers()))
     return size_.is_exact() || attr.size == 0 ? BeforeRead::kDrop : BeforeRead::kDropAndExtend;
   attr.mtime_ns = (attr.mtime_ns + 1 + times_told_++ % kStep) % kSecond;
   return BeforeRead::kOtherTime;
@@ -58,12 +55,11 @@ KernelPages::BeforeRead KernelPages::before_read(const Grants::Delivery& deliver
 
 void KernelPages::note_answers_overtaken() {
   std::lock_guard lock(mutex_);
-  are_answers_overtaken_ = true;
+  overtaken_ms_ = boottime_ms() + kKernelSettleMs;  // a request may be on its way
 }
 
 void KernelPages::note_dropped(const DataStamp& now) {
   std::lock_guard lock(mutex_);
-  are_answers_overtaken_ = false;
   dropped_ = now;
 }
 

@@ -7,6 +7,7 @@
 #include <span>
 #include <utility>
 
+#include "brick/base/clock.h"
 #include "brick/base/id.h"
 #include "dht/data_stamp.h"
 #include "dht/grants.h"
@@ -51,8 +52,9 @@ class KernelPages {
     kOtherTime,
   };
   // What is to be done before the kernel gets the attributes that it asks for before a read. `may_wait`: for pages.
+  // `asked_ms`: when its request came, by CLOCK_BOOTTIME.
   BeforeRead before_read(const Grants::Delivery& delivery, const Id& file, wire::Attr& attr,
-                         std::span<const Grant> grants, bool may_wait);
+                         std::span<const Grant> grants, bool may_wait, int64_t asked_ms = boottime_ms());
   // The kernel will ignore the answers to reads that wait now, and kOtherTime with them.
   void note_answers_overtaken();
   // No page in the kernel is older than what the stamp tells of.
@@ -113,15 +115,15 @@ class KernelPages {
   std::atomic<int> reading_ = 0;
   std::atomic<int64_t> last_read_ms_ = -kOnItsWayMs;
   mutable std::mutex mutex_;
-  bool has_reader_ = false;             // guarded by mutex_: or has had one
-  bool are_answers_overtaken_ = false;  // guarded by mutex_: until the pages are known to be new enough
-  bool is_new_ = true;                  // guarded by mutex_: the kernel has been told nothing yet
-  Grant told_;               // guarded by mutex_: unbroken since the kernel was told what the file looks like
-  int64_t settled_ms_ = 0;   // guarded by mutex_: when the kernel has surely taken that in
-  Grant first_open_;         // guarded by mutex_: until it has become verified_'s, or never will
-  DataStamp verified_;       // guarded by mutex_
-  DataStamp dropped_;        // guarded by mutex_: no page is older; nobody has changed the file under its grant
-  uint32_t times_told_ = 0;  // guarded by mutex_: how many other times of modification
+  bool has_reader_ = false;   // guarded by mutex_: or has had one
+  bool is_new_ = true;        // guarded by mutex_: the kernel has been told nothing yet
+  Grant told_;                // guarded by mutex_: unbroken since the kernel was told what the file looks like
+  int64_t settled_ms_ = 0;    // guarded by mutex_: when the kernel has surely taken that in
+  int64_t overtaken_ms_ = 0;  // guarded by mutex_: the kernel may ignore the answers to what has come before
+  Grant first_open_;          // guarded by mutex_: until it has become verified_'s, or never will
+  DataStamp verified_;        // guarded by mutex_
+  DataStamp dropped_;         // guarded by mutex_: no page is older; nobody has changed the file under its grant
+  uint32_t times_told_ = 0;   // guarded by mutex_: how many other times of modification
 };
 
 }  // namespace voldfs::dht

@@ -82,10 +82,9 @@ void KernelCaches::drop_all() {
   advance_epoch();
 }
 
-void KernelCaches::drop_run_out() {
-  mount_.volume->nodes().for_each([this](const dht::NodePtr& node) {
-    if (node->has_run_out()) drop_attributes(node);
-  });
+void KernelCaches::drop_late(const dht::NodePtr& node) {
+  if (!invalidate(node, pages_of(*node))) advance_epoch();
+  if (const auto pages = node->kernel_pages()) pages->note_answers_overtaken();
 }
 
 // By storing its last byte (fs/fuse/dev.c, fuse_notify_store); a store of none does not do it in all kernels. The byte
@@ -116,13 +115,14 @@ Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, c
   return {};
 }
 
-Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, const dht::Caller& caller) {
+Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, int64_t asked_ms,
+                                          const dht::Caller& caller) {
   using enum dht::KernelPages::BeforeRead;
   const auto pages = now.node->kernel_pages();
   // A page may be locked for a request that needs a worker.
   const bool may_wait = !WorkerBuffers::current().is_last();
   const auto step = pages->before_read(dht::Grants::Delivery(mount_.volume->grants()), now.node->id(), now.attr,
-                                       now.attr_grants, may_wait);
+                                       now.attr_grants, may_wait, asked_ms);
   if (step == kOtherTime) now.attr_grants.clear();
   if (step == kNothing || step == kOtherTime) return {};
   invalidate(now.node, kFromStart);

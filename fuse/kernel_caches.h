@@ -31,12 +31,13 @@ class KernelCaches final : public dht::Caches {
   void drop_open(const dht::NodePtr& node) override;
   void drop_names(const Id& directory) override;
   void drop_all() override;
-  // The attributes of all nodes whose validity seems to have run out (late_reply.h).
-  void drop_run_out();
+  // As drop_attributes(), but waits for no inode: the caller may have the reply in hand that makes it (late_reply.h).
+  void drop_late(const dht::NodePtr& node);
   // Call before a read is told `now`, of a file that is open through the daemon: it is not to find a page that is
   // older. Waits for pages that are being read or written. May change what it is to be told. Errors: of a read. A
-  // worker's thread.
-  Result<void> drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, const dht::Caller& caller);
+  // worker's thread. `asked_ms`: when it got the request, by CLOCK_BOOTTIME.
+  Result<void> drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, int64_t asked_ms,
+                              const dht::Caller& caller);
   // For a file that has just been locked: calls `then` when no page in the kernel is older than this call. At once if
   // nobody else can have changed the file since the pages were read; otherwise on a thread for the file's brick,
   // because reads that wait for the brick may have pages locked. `ticket`: of the lock; `thread`: the application's,

@@ -77,12 +77,14 @@ Result<void> as_chown(Request& request, const dht::NodePtr& node, wire::Attr& at
 
 Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   const dht::NodePtr node = request.node(ino);
+  const int64_t asked_ms = boottime_ms();
   auto found = attributes(request.mount(), node, open_file(info), request.caller());
   if (!found) return fail(found.error());
   // The kernel asks at each read (the only one to ask with an open file) while it may not keep attributes. Who looks at
   // the time asks without one, and is told the truth.
   if (const FileHandle* handle = file_handle(info); handle && handle->reads_pages)
-    if (const auto done = request.mount().caches->drop_old_pages(handle->file, *found, request.caller()); !done)
+    if (const auto done = request.mount().caches->drop_old_pages(handle->file, *found, asked_ms, request.caller());
+        !done)
       return done;
   return request.reply_attr(*found);
 }

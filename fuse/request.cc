@@ -124,7 +124,7 @@ Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, 
   const double owner_s = entry.pinned ? delivery.seconds(entry.node->id(), {&entry.owner_grant, 1}) : valid.attr_s;
   if (!entry.node->is_directory()) valid.name_s = std::min(valid.name_s, owner_s);
   valid = {fixed.entry_timeout_s.value_or(valid.name_s), fixed.attribute_timeout_s.value_or(valid.attr_s)};
-  note_reply_lasts(*mount.caches, valid.attr_s);
+  note_in_reply(*mount.caches, entry.node, valid.attr_s);
   entry.node->note_kept(valid.attr_s, entry.attr.mode);
   return valid;
 }

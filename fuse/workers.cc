@@ -12,6 +12,7 @@
 #include "brick/base/clock.h"
 #include "brick/client/limits.h"
 #include "fuse/fuse_protocol.h"
+#include "fuse/late_reply.h"
 #include "fuse/limits.h"
 
 namespace voldfs::fuse {
@@ -193,6 +194,7 @@ void Workers::run(const std::shared_ptr<Channel>& channel) {
     if (!channel->is_free()) await_answer(*channel);
     if (!end_request()) break;
   }
+  see_to_late_reply();
   WorkerBuffers::current_ = nullptr;
 }
 
