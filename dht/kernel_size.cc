@@ -24,7 +24,7 @@ bool KernelSize::note_told(const wire::Attr& attr) {
   const Access access(attr.mode, attr.uid, attr.gid);
   const int64_t now = boottime_ms();
   std::lock_guard lock(mutex_);
-  is_exact_ &= attr.size == size_;
+  if (attr.size != size_) is_exact_ = false, resized_ms_ = now;
   if (is_overtaken(attr, now)) return false;  // the kernel ignores it, as a rule
   if (changed != changed_) changed_ms_ = now;
   if (attr.size < size_ || access != access_) needs_answers_until_ms_ = now + kKernelSettleMs;
@@ -48,9 +48,10 @@ bool KernelSize::may_extend(uint64_t size) const {
   return size <= size_;
 }
 
+// An answer with the size of before may still be taken in: that to a SETATTR is, whatever has overtaken it.
 void KernelSize::note_extended(uint64_t size) {
   std::lock_guard lock(mutex_);
-  is_exact_ = size == size_;
+  is_exact_ = size == size_ && boottime_ms() >= resized_ms_ + kKernelSettleMs;
 }
 
 void KernelSize::note_written(uint64_t end) {

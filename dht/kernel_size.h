@@ -44,6 +44,7 @@ class KernelSize {
   uint64_t written_ = 0;    // how far this mount has written
   Time changed_;            // the latest ctime that was told
   int64_t changed_ms_ = 0;  // when first, by CLOCK_BOOTTIME
+  int64_t resized_ms_ = 0;  // when it was last told of another size than size_
   Access access_;
   int64_t needs_answers_until_ms_ = 0;
 };

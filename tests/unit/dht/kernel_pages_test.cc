@@ -125,6 +125,15 @@ TEST_F(KernelPagesTest, Read_WrittenAnewBehindAShortRead_IsToldItsSize) {
   EXPECT_EQ(read(), kDropAndExtend);
 }
 
+// An answer with the size of before may reach the kernel behind the first read's.
+TEST_F(KernelPagesTest, Read_RightBehindAnotherSize_IsToldItsSizeOnceMore_AndLaterOnesNot) {
+  const auto read_behind_change = [this] { return change_by_another(), read(); };
+  attr_.size += 10;
+  EXPECT_EQ(read_behind_change(), kDropAndExtend);
+  EXPECT_EQ(read_behind_change(), kDropAndExtend);
+  EXPECT_TRUE(test::eventually([&] { return read_behind_change() == kDrop; }));
+}
+
 TEST_F(KernelPagesTest, Read_OvertakesTheRecallOfAnAppend_Drops) {
   pages_.size().note_written(attr_.size += 10);
   EXPECT_EQ(read(), kNothing);
