@@ -199,6 +199,17 @@ TEST_F(RootAttrFault, HomesHasSetgidAndDefaultAcl_NewFilesOfAllBricksHaveThem) {
 // Two mounts at one directory, which is at home on brick 1.
 class ContendedAttr : public testing::Test {
  protected:
+  // By the other mount: the first file of a subdirectory on a brick brings a copy of that into the directory there.
+  std::jthread make_copies_at_home(std::atomic<bool>& is_done) {
+    std::vector<dht::NodePtr> below;
+    for (int i = 0; i < 500; ++i)
+      below.push_back(other_.directory(others_, cluster_.name_at(2, others_, std::to_string(i) + "-")));
+    return std::jthread([this, below = std::move(below), &is_done] {
+      for (const dht::NodePtr& dir : below) other_.file(dir, cluster_.name_at(1, dir));
+      is_done = true;
+    });
+  }
+
   Cluster cluster_{Cluster::Options{}};
   TreeMount mount_{cluster_}, other_{cluster_};
   const std::string name_ = cluster_.name_at(1, mount_.root);
@@ -291,32 +302,18 @@ TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {
   EXPECT_EQ(numbers.size(), kChanges * kThreads);
 }
 
-// The first file of a subdirectory on a brick brings a copy of that into the directory there.
 TEST_F(ContendedAttr, TimesSetWhileCopiesAreMadeInIt_AreWhatWasSet) {
-  std::vector<dht::NodePtr> below;
-  for (int i = 0; i < 500; ++i)
-    below.push_back(other_.directory(others_, cluster_.name_at(2, others_, std::to_string(i) + "-")));
   std::atomic<bool> is_done = false;
-  const std::jthread maker([&] {
-    for (const dht::NodePtr& dir : below) other_.file(dir, cluster_.name_at(1, dir));
-    is_done = true;
-  });
+  const std::jthread maker = make_copies_at_home(is_done);
   for (wire::Attr attr{}; !is_done;) {
     ++attr.mtime;
     ASSERT_EQ(mount_.volume->setattr(dir_, nullptr, attr, wire::kSetMtime, kRoot).value().attr.mtime, attr.mtime);
   }
 }
 
-// What voldfs does to a member's copy is no change that a user has made.
 TEST_F(ContendedAttr, NamesRemovedWhileCopiesAreMadeInIt_EachChangesItsTime) {
-  std::vector<dht::NodePtr> below;
-  for (int i = 0; i < 500; ++i)
-    below.push_back(other_.directory(others_, cluster_.name_at(2, others_, std::to_string(i) + "-")));
   std::atomic<bool> is_done = false;
-  const std::jthread maker([&] {
-    for (const dht::NodePtr& dir : below) other_.file(dir, cluster_.name_at(1, dir));
-    is_done = true;
-  });
+  const std::jthread maker = make_copies_at_home(is_done);
   const std::string name = cluster_.name_at(1, dir_);
   for (bool is_file = true; !is_done; is_file = !is_file) {
     if (is_file) mount_.file(dir_, name);
@@ -327,6 +324,7 @@ TEST_F(ContendedAttr, NamesRemovedWhileCopiesAreMadeInIt_EachChangesItsTime) {
   }
 }
 
+// What voldfs does to a member's copy is no change that a user has made.
 TEST_F(ContendedAttr, CopyIsMadeInItOnAMember_CtimeStays) {
   other_.file(others_, cluster_.name_at(2, others_));
   const dht::NodePtr below = other_.directory(others_, cluster_.name_at(1, others_, "below"));
