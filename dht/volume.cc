@@ -193,7 +193,8 @@ bool Volume::Impl::is_up(uint16_t ordinal) const {
 
 std::vector<uint16_t> Volume::Impl::all_ordinals() const {
   std::vector<uint16_t> ordinals;
-  for (const BrickEntry& brick : map()->bricks)
+  const auto current = map();
+  for (const BrickEntry& brick : current->bricks)
     if (brick.state != BrickState::kGone) ordinals.push_back(brick.ordinal);
   std::sort(ordinals.begin(), ordinals.end());
   return ordinals;

@@ -236,7 +236,8 @@ Json Api::rotate_logs(const Json& request) const {
 Json Api::local_rotate(const Json& request) const {
   Json rotated = Json::object();
   const Id me = node_.identity().node;
-  for (const auto& [name, volume] : node_.state()->volumes) {
+  const auto state = node_.state();
+  for (const auto& [name, volume] : state->volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->owners.at(brick.id) != me) continue;
       for (const Json& wanted : request.at("bricks")) {
