@@ -33,6 +33,7 @@
 #include "dht/volume_map.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/time_scale.h"
 
 namespace voldfs::test {
 namespace {
@@ -123,7 +124,7 @@ std::string mount_options(const std::string& own) {
 }
 
 bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
-  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(deadline_ms);
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(deadline_ms) * time_scale();
   while (!condition()) {
     if (std::chrono::steady_clock::now() > deadline) return false;
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
