@@ -13,7 +13,7 @@ namespace voldfs::dht {
 
 namespace {
 
-bool is_gone(int status) { return status == wire::kDirRemoved || status == wire::kDirAbsent; }
+bool is_copy_gone(int status) { return status == wire::kDirRemoved || status == wire::kDirAbsent; }
 
 wire::MaterializeBody copy_of(const wire::EntryBody& home) {
   wire::MaterializeBody body{home.dir, home.attr};
@@ -257,7 +257,7 @@ bool BackupCopies::send(uint16_t backup, std::span<const std::byte> requests, st
   if (std::find(statuses->begin(), statuses->end(), uint32_t{wire::kGrace}) != statuses->end())
     return false;  // it has just started
   for (size_t i = 0; i < due.size(); ++i)
-    if (const auto status = static_cast<int>((*statuses)[i]); status != 0 && !is_gone(status))
+    if (const auto status = static_cast<int>((*statuses)[i]); status != 0 && !is_copy_gone(status))
       spdlog::warn("backup_copy_left brick={} dir={} made={} error={}", backup, due[i].dir.hex(),
                    due[i].birth != nullptr, status);
   return true;

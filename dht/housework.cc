@@ -17,7 +17,7 @@ namespace voldfs::dht {
 
 namespace {
 
-constexpr uint32_t kPageSize = 128u << 10;
+constexpr uint32_t kListPageSize = 128u << 10;
 constexpr size_t kOrphansMax = 4096;      // found at a time; the rest another time
 constexpr int64_t kNewMax_s = 24 * 3600;  // an older directory is not what a client that has just died was making
 constexpr auto kPause = std::chrono::milliseconds(2);  // after each page, at least: others work here
@@ -102,7 +102,7 @@ Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const V
   uint64_t position = 0;
   for (;;) {
     if (auto go = pause(); !go) return go;
-    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kPageSize, 0};
+    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kListPageSize, 0};
     auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
     if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, dir->id()))) return {};
     if (!reply) return fail(reply.error());

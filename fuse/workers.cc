@@ -18,9 +18,9 @@
 namespace voldfs::fuse {
 namespace {
 
-constexpr size_t kPage = 4096;
+constexpr size_t kPageBytes = 4096;
 // The page that ends with a request's headers, its payload, and the reply's payload.
-constexpr size_t kBytes = kPage + kPayloadMax + kPage + kPayloadMax;
+constexpr size_t kBytes = kPageBytes + kPayloadMax + kPageBytes + kPayloadMax;
 
 static_assert(client::kDownWaitsMax < kWorkersMax);
 
@@ -35,7 +35,7 @@ WorkerBuffers::WorkerBuffers() {
 WorkerBuffers::~WorkerBuffers() { ::munmap(memory_, kBytes); }
 
 std::span<std::byte> WorkerBuffers::request() {
-  const size_t start = kPage - protocol::kWriteHeaderSize;
+  const size_t start = kPageBytes - protocol::kWriteHeaderSize;
   return {memory_ + start, kBytes - kPayloadMax - start};
 }
 

@@ -23,7 +23,7 @@ namespace {
 
 constexpr auto kChangeWait = std::chrono::seconds(10);  // for others that this node makes
 // A status takes a second at most, and uses it: a brick of a busy machine is not down.
-constexpr int kStatusMs = 850, kPeerTimeoutMs = 800;
+constexpr int kStatusMs = 850, kAskPeerMs = 800;
 constexpr uint32_t kBrickTimeoutMs = 650;
 constexpr int64_t kFindPidsMinMs = 120;  // to find the processes of bricks that have used up that time
 // Of all volumes less: whoever asked takes the answer apart and prints it within the same second.
@@ -288,7 +288,7 @@ Api::PeerStatus Api::peer_status(const ClusterState& state, const Peer& peer, co
   const int64_t until = boottime_ms() + kStatusMs - printing;
   auto called = std::async(std::launch::async, [&] {
     return node_.call_peer(peer, "GET", "/v1/local/bricks" + (only ? "?volume=" + *only : ""), nullptr,
-                           kPeerTimeoutMs - printing);
+                           kAskPeerMs - printing);
   });
   std::optional<Explained<Json>> answer;
   if (called.wait_for(kPeerSilent) == std::future_status::ready) answer = called.get();

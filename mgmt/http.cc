@@ -26,7 +26,7 @@ namespace {
 constexpr size_t kThreads = 128;
 // On TCP, where strangers may keep so many of them busy. Nodes that ask all at once are no strangers for long, and must
 // not be taken for some.
-constexpr size_t kStrangersMax = 112;
+constexpr size_t kHttpStrangersMax = 112;
 constexpr time_t kIoTimeoutS = 5;
 
 constexpr int64_t kPlainWarningMs = 10'000;  // between two warnings of those who speak no TLS
@@ -184,7 +184,7 @@ struct HttpServer::Impl {
   std::function<Credentials()> credentials;  // null: the unix socket
   Handler handler;
   Tls::Current tls;                    // before the server, which asks it
-  Strangers strangers{kStrangersMax};  // as tls
+  Strangers strangers{kHttpStrangersMax};  // as tls
   std::unique_ptr<httplib::Server> server;
   std::thread thread;
 

@@ -31,7 +31,7 @@ namespace fs = std::filesystem;
 namespace {
 
 constexpr auto kReadyTimeout = std::chrono::seconds(10);
-constexpr int kPeerTimeoutMs = 700;
+constexpr int kNodeTimeoutMs = 700;
 
 // Of a node without others. It begins a log with what it knows. If that is nothing, and bricks were served here, it has
 // lost a cluster's state, and they are no strays: it waits for `voldctl restore`.
@@ -486,7 +486,7 @@ std::vector<std::string> Node::unreachable_peers() const {
   for (const auto& [id, peer] : known->peers) {
     if (id == me.node || known->retired.contains(peer.voter)) continue;
     pings.emplace_back(peer.name, std::async(std::launch::async,
-                                             [this, peer = peer] { return ping(peer, kPeerTimeoutMs).has_value(); }));
+                                             [this, peer = peer] { return ping(peer, kNodeTimeoutMs).has_value(); }));
   }
   std::vector<std::string> missing;
   for (auto& [name, answered] : pings) {

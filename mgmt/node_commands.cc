@@ -22,7 +22,7 @@ constexpr int kAskTimeoutMs = 700;
 
 constexpr char kNoMajority[] = "Nothing was changed: a change needs a majority of the voters, and ";
 
-Json refusal(std::string sentence) { return {{"ok", false}, {"error", std::move(sentence)}}; }
+Json refused_command(std::string sentence) { return {{"ok", false}, {"error", std::move(sentence)}}; }
 
 // Whether those that are not missing could choose a leader.
 bool is_majority_without(const std::vector<std::string>& missing, const ClusterState& known) {
@@ -39,12 +39,12 @@ bool is_majority_without(const std::vector<std::string>& missing, const ClusterS
 
 Json Node::commit_here(Json command) {
   const auto running = log();
-  if (!running) return refusal("The node is changing its part in the cluster. Try again in a moment.");
+  if (!running) return refused_command("The node is changing its part in the cluster. Try again in a moment.");
   // A log begins with the cluster itself: what came before that would be refused. So does what follows a recovery:
   // what came before that would be lost.
   const std::string op = command.value("op", "");
   if ((has_no_cluster_ || recovering()) && op != "cluster-init" && op != "cluster-replace") {
-    Json result = refusal("This node does not lead the cluster yet.");
+    Json result = refused_command("This node does not lead the cluster yet.");
     result["not_leading"] = true;
     return result;
   }
@@ -68,12 +68,12 @@ Json Node::commit_here(Json command) {
     if (shown) return result;
   }
   if (outcome == Outcome::kNoSpace)
-    return refusal("Nothing was changed: the file system of " + options_.state_dir + " is full on " + who_is_full() +
+    return refused_command("Nothing was changed: the file system of " + options_.state_dir + " is full on " + who_is_full() +
                    ". Make room there.");
   Json result =
       outcome == Outcome::kNotLeading
-          ? refusal("This node does not lead the cluster.")
-          : refusal(
+          ? refused_command("This node does not lead the cluster.")
+          : refused_command(
                 "The cluster lost its leader while it took the change: the change has happened, or not, on all nodes alike.");
   result[outcome == Outcome::kNotLeading ? "not_leading" : "in_doubt"] = true;
   return result;
@@ -148,7 +148,7 @@ Json Node::commit(Json command) {
     std::this_thread::sleep_for(std::chrono::milliseconds(50));
   }
   if (missing.empty()) missing = unreachable_peers();
-  Json result = refusal(
+  Json result = refused_command(
       (in_doubt ? "The change was begun, and happens or not when there is a majority again, on all nodes alike: "
                 : kNoMajority) +
       why_nobody_leads(missing));

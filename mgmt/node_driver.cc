@@ -20,7 +20,7 @@ constexpr auto kDrivePeriod = std::chrono::milliseconds(200);
 constexpr int64_t kLeftOutMs = 2'000;  // without a leader: the others are asked whether they have one
 // Election times, above what a probe takes to commit the place that it has handed out.
 constexpr int64_t kPlaceElections = 20;
-constexpr int kPeerTimeoutMs = 700;
+constexpr int kDriverTimeoutMs = 700;
 // For a change of the log's members. libraft gives up itself on one that does not take the log, after 5 s without a
 // sign of it, and takes no other change before.
 constexpr auto kMembersTimeout = std::chrono::seconds(6);
@@ -267,7 +267,7 @@ Json Node::ask_with_majority(uint64_t voter) const {
   const Identity me = identity();
   const Peer peer = contact(voter);
   if (peer.api_port == 0 || voter == me.voter) return nullptr;
-  const auto answer = call_peer(peer, "GET", "/v1/state?volume=", nullptr, kPeerTimeoutMs);
+  const auto answer = call_peer(peer, "GET", "/v1/state?volume=", nullptr, kDriverTimeoutMs);
   if (!answer || !answer->contains("known") || !answer->at("known").value("quorum", false)) return nullptr;
   const Json& theirs = answer->at("state");
   return theirs.value("cluster", "") == me.cluster.uuid() ? theirs : Json();

@@ -15,7 +15,7 @@ namespace {
 // RFC 5280, 4.1.2.5: a certificate without a well-defined end.
 constexpr char kNotBefore[] = "20000101000000Z", kNotAfter[] = "99991231235959Z";
 
-const unsigned char* bytes(std::string_view text) { return reinterpret_cast<const unsigned char*>(text.data()); }
+const unsigned char* unsigned_bytes(std::string_view text) { return reinterpret_cast<const unsigned char*>(text.data()); }
 
 // OpenSSL does not fail here but for want of memory, or of Ed25519.
 void must(bool done) {
@@ -23,14 +23,14 @@ void must(bool done) {
 }
 
 void set_serial(X509* certificate, std::string_view number) {
-  BIGNUM* value = ::BN_bin2bn(bytes(number), static_cast<int>(number.size()), nullptr);
+  BIGNUM* value = ::BN_bin2bn(unsigned_bytes(number), static_cast<int>(number.size()), nullptr);
   must(value && ::BN_to_ASN1_INTEGER(value, ::X509_get_serialNumber(certificate)));
   ::BN_free(value);
 }
 
 void set_name(X509_NAME* name, const std::string& common_name) {
   for (const auto& [field, value] : {std::pair<const char*, std::string>("O", "voldfs"), {"CN", common_name}})
-    must(::X509_NAME_add_entry_by_txt(name, field, MBSTRING_ASC, bytes(value), static_cast<int>(value.size()), -1, 0) ==
+    must(::X509_NAME_add_entry_by_txt(name, field, MBSTRING_ASC, unsigned_bytes(value), static_cast<int>(value.size()), -1, 0) ==
          1);
 }
 
@@ -70,7 +70,7 @@ Tls::Tls(std::string_view secret, const std::string& name, const std::string& ad
   // the same on every node, byte by byte.
   const std::string seed = mac(secret, {"voldfs tls authority"});
   authority_key_.reset(
-      ::EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nullptr, bytes(std::string_view(seed)), seed.size()));
+      ::EVP_PKEY_new_raw_private_key(EVP_PKEY_ED25519, nullptr, unsigned_bytes(std::string_view(seed)), seed.size()));
   must(authority_key_ != nullptr);
   const std::string issuer = "voldfs cluster " + to_hex(mac(secret, {"voldfs tls name"})).substr(0, 16);
   authority_ = new_certificate(std::string_view("\1", 1), issuer, issuer, authority_key_.get());

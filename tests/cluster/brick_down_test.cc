@@ -18,7 +18,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kDownDeadlineMs = 20'000;
 
 // Its requests to a brick that is down wait for longer than a test has time.
 class FullBrickFault : public testing::TestWithParam<wire::Op> {
@@ -34,7 +34,7 @@ class FullBrickFault : public testing::TestWithParam<wire::Op> {
     mount_->file(mount_->root, cluster_->name_at(2, mount_->root, "other"));
     cluster_->fail_operation(1, GetParam(), ENOSPC);
     cluster_->stop(2);
-    ASSERT_TRUE(wait_until(kDeadlineMs, [this] { return !mount_->volume->impl().is_up(2); }));
+    ASSERT_TRUE(wait_until(kDownDeadlineMs, [this] { return !mount_->volume->impl().is_up(2); }));
   }
   std::future<int> make() {
     return std::async(std::launch::async, [this] {
@@ -60,7 +60,7 @@ class FullBrickFault : public testing::TestWithParam<wire::Op> {
 TEST_P(FullBrickFault, NextOneDown_AnotherHasRoom_IsMadeThere) {
   begin(3);
   auto made = make();
-  EXPECT_EQ(made.wait_for(std::chrono::milliseconds(kDeadlineMs)), std::future_status::ready);
+  EXPECT_EQ(made.wait_for(std::chrono::milliseconds(kDownDeadlineMs)), std::future_status::ready);
   cluster_->restart(2);
   EXPECT_EQ(made.get(), 0);
   expect_there();
@@ -74,7 +74,7 @@ TEST_P(FullBrickFault, TheOnlyOtherOneDown_IsWaitedFor) {
     return {};
   };
   auto made = make();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return is_refused.load(); }));
+  EXPECT_TRUE(wait_until(kDownDeadlineMs, [&] { return is_refused.load(); }));
   cluster_->restart(2);
   EXPECT_EQ(made.get(), 0);
   mount_->volume->impl().before_request = nullptr;
@@ -100,14 +100,14 @@ TEST_F(NoAnswerFault, BrickCannotEndASession_CountsAsDown) {
     auto made = volume_.create(mount_.root, name_, 0644, O_RDWR | O_CREAT, kRoot);
     if (made) volume_.release(made->file, kRoot);
   });
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return faults.held == 1; }));
+  ASSERT_TRUE(wait_until(kDownDeadlineMs, [&] { return faults.held == 1; }));
   cluster_.brick(1).end_sessions(volume_.impl().client_options->client);
   auto asked = std::async(std::launch::async, [this] {
     dht::Caller quick;
     quick.only_if_up = true;
     return code(volume_.impl().call(1, wire::Request(wire::Op::kStatfs), quick));
   });
-  EXPECT_EQ(asked.wait_for(std::chrono::milliseconds(kDeadlineMs)), std::future_status::ready);
+  EXPECT_EQ(asked.wait_for(std::chrono::milliseconds(kDownDeadlineMs)), std::future_status::ready);
   faults.release = true;
   EXPECT_EQ(asked.get(), EHOSTDOWN);
   makes.wait();
@@ -130,7 +130,7 @@ TEST_F(NoAnswerFault, BrickGoesWhenAFileIsOpenedAgain_WhoIsKilledDoesNotWait) {
     std::byte data[1];
     return code(volume_.read(made->file, 0, data, caller));
   });
-  EXPECT_EQ(read.wait_for(std::chrono::milliseconds(kDeadlineMs)), std::future_status::ready);
+  EXPECT_EQ(read.wait_for(std::chrono::milliseconds(kDownDeadlineMs)), std::future_status::ready);
   EXPECT_TRUE(is_down);
   cluster_.restart(1);
   EXPECT_EQ(read.get(), EINTR);
@@ -215,7 +215,7 @@ TEST_F(CommittedRenameFault, NewDirectorysHomeIsLost_OldNameStaysGone) {
     cluster_.lose_disk(3);
     if (!is_known) volume = cluster_.mount();
     volume->impl().settle_after_ms = 0;
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] {  // it may not have noticed yet that brick 3 is back
+    EXPECT_TRUE(wait_until(kDownDeadlineMs, [&] {  // it may not have noticed yet that brick 3 is back
       const auto ended = dht::settle_all(volume->impl(), kRoot);
       return ended && *ended == 1;
     }));

@@ -14,7 +14,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 60'000;
+constexpr int kKillDeadlineMs = 60'000;
 
 enum class Death { kClient, kBrickBefore, kBrickAfter, kBoth };
 
@@ -68,10 +68,10 @@ class KillPointsFaultSlow : public testing::TestWithParam<Point>, protected Step
     std::atomic<bool> ended = false;
     std::thread thread([&] { result = run(), ended = true; });
     if (death == Death::kBrickBefore || death == Death::kBrickAfter) {
-      EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return asked != 0 || ended; }));
+      EXPECT_TRUE(wait_until(kKillDeadlineMs, [&] { return asked != 0 || ended; }));
       if (asked != 0 && death == Death::kBrickAfter) {
         auto& dial = cluster_.brick(asked).faults().dial(static_cast<wire::Op>(op.load()));
-        EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return dial.cut_after == 0; }));
+        EXPECT_TRUE(wait_until(kKillDeadlineMs, [&] { return dial.cut_after == 0; }));
       }
       if (asked != 0) {
         cluster_.kill(asked);

@@ -17,7 +17,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kEntryDeadlineMs = 20'000;
 constexpr uint32_t kLeaseMs = 10'000;
 
 class KnownEntries : public testing::Test {
@@ -79,7 +79,7 @@ class KnownEntries : public testing::Test {
     for (int i = 0; i < 10; ++i) {
       turn_clock_forward(kLeaseMs / 4);
       for (const dht::Entry& entry : held)
-        ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return validity(entry) > kLeaseMs / 2'000.0; }));
+        ASSERT_TRUE(wait_until(kEntryDeadlineMs, [&] { return validity(entry) > kLeaseMs / 2'000.0; }));
     }
   }
 
@@ -144,7 +144,7 @@ TEST_F(KnownEntries, ChangedByItself_IsSeen) {
     ASSERT_EQ(code(volume_->rename(dir_, name, dir_, moved, 0, kRoot)), 0);
     EXPECT_EQ(code(look(name)), ENOENT) << name;
     EXPECT_EQ(look(moved)->node, held.node) << name;
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return requests_of(moved) == 0; })) << name;  // cleaned up a little later
+    EXPECT_TRUE(wait_until(kEntryDeadlineMs, [&] { return requests_of(moved) == 0; })) << name;  // cleaned up a little later
     ASSERT_EQ(code(volume_->unlink(dir_, moved, kRoot)), 0);
     EXPECT_EQ(code(look(moved)), ENOENT) << name;
   }
@@ -212,7 +212,7 @@ TEST_F(KnownEntries, RenameByOtherIsMet_WhatElseIsKnownOfTheBrickStays) {
     EXPECT_EQ(code(volume_->lookup(root, unrelated, kRoot)), 0);
     return requests.count();
   };
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return requests() == 0; }));
+  ASSERT_TRUE(wait_until(kEntryDeadlineMs, [&] { return requests() == 0; }));
   EXPECT_EQ(code(look(to)), ENOENT);
   int met = 0;
   other_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
@@ -235,7 +235,7 @@ TEST_F(KnownEntries, SessionLost_IsAskedForAgain) {
     cluster_.brick(ordinal).end_sessions(volume_->impl().client_options->client);
   for (const std::string& name : files_) {
     ASSERT_EQ(code(set_mode(*other_, dir_of_other_, name, 0600)), 0);
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return attr(name).mode == (S_IFREG | 0600u); })) << name;
+    EXPECT_TRUE(wait_until(kEntryDeadlineMs, [&] { return attr(name).mode == (S_IFREG | 0600u); })) << name;
   }
 }
 

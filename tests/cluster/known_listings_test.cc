@@ -18,7 +18,7 @@
 namespace voldfs::test {
 namespace {
 
-using Names = std::set<std::string>;
+using NameSet = std::set<std::string>;
 constexpr uint32_t kAttrRoom = 32u << 10;
 
 class Listings : public testing::Test {
@@ -40,9 +40,9 @@ class Listings : public testing::Test {
     return name;
   }
   // Holds what is listed with attributes, as the kernel does. `at_most`: entries beside "." and "..".
-  Names list(size_t at_most = SIZE_MAX) {
+  NameSet list(size_t at_most = SIZE_MAX) {
     const auto stream = mount_.volume->open_directory(dir_, kRoot);
-    Names names;
+    NameSet names;
     uint64_t cookie = 0, before = 0;
     const auto take = [&](const dht::ListedEntry& entry) {
       if (entry.has_attr) held_.push_back(entry.entry.node);
@@ -67,7 +67,7 @@ class Listings : public testing::Test {
   TreeMount mount_{cluster_}, other_{cluster_};
   const dht::NodePtr others_ = other_.directory(other_.root, "dir");
   dht::NodePtr dir_;
-  Names names_;
+  NameSet names_;
   int made_ = 0;
   std::vector<dht::NodePtr> held_;
 };
@@ -82,7 +82,7 @@ TEST_F(Listings, OtherLetsTheSetGrow_ThenOwnChangeAtHome_AllNamesAreListed) {
 TEST_F(Listings, OtherLetsTheSetGrow_RightBeforeThePage_TheListingIsNotKept) {
   {
     const Meanwhile meanwhile(mount_, {{wire::Op::kReaddir, home(), [this] { make(other_, away()); }}});
-    EXPECT_EQ(list(), Names{});
+    EXPECT_EQ(list(), NameSet{});
     EXPECT_TRUE(meanwhile.all_done());
   }
   EXPECT_FALSE(mount_.volume->is_listing_current(dir_));

@@ -23,7 +23,7 @@ namespace voldfs::test {
 namespace {
 
 namespace fs = std::filesystem;
-constexpr int kDeadlineMs = 30'000;
+constexpr int kLateWaitMs = 30'000;
 
 wire::Op op_of(const wire::Request& request) {
   wire::Request copy = request;
@@ -45,7 +45,7 @@ class LateSettler {
 
   void begin() {
     thread_ = std::thread([this] { (void)dht::settle_all(mount_.volume->impl(), kRoot); });
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return is_there_.load(); }));
+    EXPECT_TRUE(wait_until(kLateWaitMs, [&] { return is_there_.load(); }));
   }
   void go_on() {
     goes_on_ = true;

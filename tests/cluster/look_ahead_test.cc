@@ -15,9 +15,9 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 10'000;
+constexpr int kAheadWaitMs = 10'000;
 
-void make_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
+void add_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
   auto made = volume.create(dir, name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
   ASSERT_EQ(code(made), 0);
   volume.release(made->file, kRoot);
@@ -39,7 +39,7 @@ class LookAhead : public testing::Test {
   inline static const std::string kPrefix = std::string(60, 'f');
 
   LookAhead() {
-    for (int i = 0; i < kFiles; ++i) make_file(*other_, dir_of_other_, name(i));
+    for (int i = 0; i < kFiles; ++i) add_file(*other_, dir_of_other_, name(i));
     // A mount's, to which nothing is known.
     volume_ = cluster_.mount();
     dir_ = volume_->lookup(volume_->root(), "dir", kRoot)->node;
@@ -47,7 +47,7 @@ class LookAhead : public testing::Test {
   }
   static std::string name(int i) { return kPrefix + std::to_string(i); }
   void await_fetch() {
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_->fetched_ahead; }));
+    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_->fetched_ahead; }));
   }
 
   Result<dht::Entry> lookup(int i) { return volume_->lookup(dir_, name(i), kRoot); }
@@ -61,7 +61,7 @@ class LookAhead : public testing::Test {
   int look_until_ahead() {
     constexpr int kLooked = kFiles / 3;
     for (int i = kFiles - 1; i >= kFiles - kLooked; --i) EXPECT_EQ(code(lookup(i)), 0) << i;
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return volume_->impl().look_ahead->size() >= kFiles - kLooked; }));
+    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return volume_->impl().look_ahead->size() >= kFiles - kLooked; }));
     return kFiles - kLooked;
   }
 
@@ -87,11 +87,11 @@ TEST_F(LookAhead, NamesThatWereNotListed_AreMissingUntilSomebodyMakesThem) {
     EXPECT_EQ(code(volume_->lookup(dir_, missing, kRoot)), ENOENT) << missing;
     return requests.count();
   };
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return costs("missing") == 0; }));
+  EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return costs("missing") == 0; }));
   for (dht::Volume* maker : {volume_.get(), other_.get()}) {
     for (uint16_t ordinal : {1, 2}) {
       const std::string made = cluster_.name_at(ordinal, dir_, maker == other_.get() ? "other" : "own");
-      make_file(*maker, maker == other_.get() ? dir_of_other_ : dir_, made);
+      add_file(*maker, maker == other_.get() ? dir_of_other_ : dir_, made);
       EXPECT_EQ(code(volume_->lookup(dir_, made, kRoot)), 0) << made;
     }
   }
@@ -141,7 +141,7 @@ TEST_F(LookAhead, PageComesDuringALookup_ItsEntryOfThatFileIsNeverUsed) {
 TEST_F(LookAhead, ThreadIsBusy_LookupsInAnotherDirectoryFetchForThemselves) {
   const dht::NodePtr made = other_->mkdir(other_->root(), "middling", 0755, kRoot)->node;
   constexpr int kFewer = 200;
-  for (int i = 0; i < kFewer; ++i) make_file(*other_, made, name(i));
+  for (int i = 0; i < kFewer; ++i) add_file(*other_, made, name(i));
   other_->impl().backup_copies->tell_all();
   const dht::NodePtr middling = volume_->lookup(volume_->root(), "middling", kRoot)->node;
   std::promise<void> go_on;  // at its end
@@ -175,7 +175,7 @@ TEST_F(LookAhead, NamesThatTheirMakerHasRemoved_AreSoonKnownToBeMissing) {
   const uint64_t before = dht::rounds_waited;
   for (int i = 0; i < kFiles; ++i) {
     EXPECT_EQ(code(other_->lookup(dir_of_other_, name(i), kRoot)), ENOENT);
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return !dir_of_other_->fetched_ahead; }));
+    ASSERT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_of_other_->fetched_ahead; }));
   }
   EXPECT_LT(dht::rounds_waited - before, kFiles / 3u);
 }
@@ -250,7 +250,7 @@ class WalkByNames : public testing::Test {
   Small make_small(const std::string& dir_name) {
     const dht::NodePtr made = other_->mkdir(other_->root(), dir_name, 0755, kRoot)->node;
     for (const uint16_t ordinal : {1, 2})
-      for (int i = 0; i < kFilesOfBrick; ++i) make_file(*other_, made, name(made, ordinal, i));
+      for (int i = 0; i < kFilesOfBrick; ++i) add_file(*other_, made, name(made, ordinal, i));
     other_->impl().backup_copies->tell_all();  // later it would recall what is counted on
     return {volume_->lookup(volume_->root(), dir_name, kRoot)->node, made};
   }
@@ -287,9 +287,9 @@ TEST_F(WalkByNames, NamesThatAPageHasNot_AreMissingUntilSomebodyMakesThem) {
   for (const int i : {100, 101}) EXPECT_EQ(code(lookup(next_, 1, i)), ENOENT);
   EXPECT_EQ(requests.count(), 0);
   EXPECT_EQ(code(lookup(next_, 2, 0)), 0) << "it speaks for its own brick alone";
-  make_file(*volume_, next_.dir, name(next_.dir, 1, 100));
+  add_file(*volume_, next_.dir, name(next_.dir, 1, 100));
   EXPECT_EQ(code(lookup(next_, 1, 100)), 0);
-  make_file(*other_, next_.dir_of_other, name(next_.dir, 1, 101));
+  add_file(*other_, next_.dir_of_other, name(next_.dir, 1, 101));
   EXPECT_EQ(code(lookup(next_, 1, 101)), 0);
 }
 

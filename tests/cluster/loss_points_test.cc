@@ -16,7 +16,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 60'000;
+constexpr int kLossDeadlineMs = 60'000;
 
 enum class Loss {
   kConnectionBefore,  // the request does not arrive
@@ -89,7 +89,7 @@ class LossPointsFault : public testing::TestWithParam<Point>, protected StepPoin
     });
     if (!is_of_connection(loss)) {
       const auto is_there = [&] { return asked != 0 && (is_before(loss) || cluster_.brick(asked).faults().held != 0); };
-      EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return ended || is_there(); }));
+      EXPECT_TRUE(wait_until(kLossDeadlineMs, [&] { return ended || is_there(); }));
       if (asked != 0) {
         lose_sessions(victim, witness);
         goes_on = true;
@@ -142,7 +142,7 @@ TEST(SessionLossFault, Open_IsAskedForAgain_UnlessItTruncates) {
       result = code(opened);
       if (opened) mount.volume->release(*opened, kRoot);
     });
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return faults.held != 0; }));
+    EXPECT_TRUE(wait_until(kLossDeadlineMs, [&] { return faults.held != 0; }));
     cluster.brick(1).end_sessions(mount.volume->impl().client_options->client);
     faults.release = true;
     opener.join();

@@ -14,7 +14,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr size_t kFiles = 10;
+constexpr size_t kSmallFiles = 10;
 
 class SmallDirectory : public testing::TestWithParam<size_t> {
  protected:
@@ -22,7 +22,7 @@ class SmallDirectory : public testing::TestWithParam<size_t> {
   std::vector<uint16_t> bricks_of(const dht::NodePtr& dir) const {
     const wire::DirRecord record = dir->record();
     std::vector<uint16_t> ordinals{record.home};
-    for (uint16_t ordinal = 1; ordinal <= cluster_.count() && ordinals.size() < kFiles; ++ordinal)
+    for (uint16_t ordinal = 1; ordinal <= cluster_.count() && ordinals.size() < kSmallFiles; ++ordinal)
       if (ordinal != record.home && (ordinal != record.backup || cluster_.count() == 2)) ordinals.push_back(ordinal);
     return ordinals;
   }
@@ -67,18 +67,18 @@ TEST_P(SmallDirectory, RoundTrips_GrowByOneForEachBrickThatJoins) {
   const std::vector<uint16_t> bricks = bricks_of(dir);
   const int joined = static_cast<int>(bricks.size()) - 1;
   std::vector<std::string> names;
-  for (size_t i = 0; i < kFiles; ++i)
+  for (size_t i = 0; i < kSmallFiles; ++i)
     names.push_back(cluster_.name_at(bricks[i % bricks.size()], dir, "f" + std::to_string(i) + "-"));
 
-  expect_rounds(mount_, "create", kFiles + joined, [&] {
+  expect_rounds(mount_, "create", kSmallFiles + joined, [&] {
     for (const std::string& name : names) make(mount_, dir, name);
   });
-  expect_rounds(mount_, "create once more", kFiles, [&] {
+  expect_rounds(mount_, "create once more", kSmallFiles, [&] {
     for (const uint16_t brick : bricks)
-      for (size_t i = 0; i < kFiles / bricks.size(); ++i)
+      for (size_t i = 0; i < kSmallFiles / bricks.size(); ++i)
         make(mount_, dir, cluster_.name_at(brick, dir, "more" + std::to_string(i) + "-"));
   });
-  expect_rounds(mount_, "ls", 1, [&] { EXPECT_EQ(list(mount_, dir, 0), 2 * kFiles); });
+  expect_rounds(mount_, "ls", 1, [&] { EXPECT_EQ(list(mount_, dir, 0), 2 * kSmallFiles); });
   mount_.volume->impl().backup_copies->tell_all();  // or the backup may be hearing of the directory right then
   expect_rounds(mount_, "chmod", 2, [&] {
     wire::Attr attr{};
@@ -89,9 +89,9 @@ TEST_P(SmallDirectory, RoundTrips_GrowByOneForEachBrickThatJoins) {
   TreeMount other(cluster_);
   dht::NodePtr others;
   expect_rounds(other, "another's lookup", 2, [&] { others = other.volume->lookup(other.root, "dir", kRoot)->node; });
-  expect_rounds(other, "another's ls -l", 1, [&] { EXPECT_EQ(list(other, others, 32u << 10), 2 * kFiles); });
-  expect_rounds(other, "another's create", kFiles, [&] {
-    for (size_t i = 0; i < kFiles; ++i)
+  expect_rounds(other, "another's ls -l", 1, [&] { EXPECT_EQ(list(other, others, 32u << 10), 2 * kSmallFiles); });
+  expect_rounds(other, "another's create", kSmallFiles, [&] {
+    for (size_t i = 0; i < kSmallFiles; ++i)
       other.file(others, cluster_.name_at(bricks[i % bricks.size()], dir, "other" + std::to_string(i) + "-"));
   });
 

@@ -18,9 +18,9 @@ namespace voldfs::test {
 namespace {
 
 constexpr uint32_t kMountWaitMs = 10'000;
-constexpr int kCheckMs = 300'000;  // of a very deep tree, under a sanitizer, on a busy machine
+constexpr int kClusterCheckMs = 300'000;  // of a very deep tree, under a sanitizer, on a busy machine
 
-[[noreturn]] void give_up(const std::string& why) {
+[[noreturn]] void abort_test(const std::string& why) {
   std::fprintf(stderr, "cluster: %s\n", why.c_str());
   std::abort();
 }
@@ -34,7 +34,7 @@ std::string hex(const std::vector<uint8_t>& bytes) {
 
 void write_file(const std::filesystem::path& path, const std::string& text) {
   std::ofstream(path) << text;
-  if (::chmod(path.c_str(), 0600) != 0) give_up("cannot write " + path.string());
+  if (::chmod(path.c_str(), 0600) != 0) abort_test("cannot write " + path.string());
 }
 
 }  // namespace
@@ -97,7 +97,7 @@ uint16_t Cluster::add_brick() {
     address.host = brick.host;
     address.port = brick.port;
     if (!client::ask(address, options, wire::Op::kMapPut, std::as_bytes(std::span(text))))
-      give_up("a brick does not take the new map");
+      abort_test("a brick does not take the new map");
   }
   return count();
 }
@@ -120,7 +120,7 @@ void Cluster::start(uint16_t ordinal, bool init, bool is_lost) {
   options.port = brick.reserved.port;
   options.lease_ms = options_.lease_ms;
   auto server = server::BrickServer::start(std::move(options));
-  if (!server) give_up(server.error());
+  if (!server) abort_test(server.error());
   brick.server = std::move(*server);
 }
 
@@ -132,7 +132,7 @@ std::unique_ptr<dht::Volume> Cluster::mount(client::OnBrickDown on_down, uint32_
   options.client.down_timeout_ms = down_timeout_ms;
   options.client.use_unix_sockets = false;
   auto volume = dht::Volume::open(map_, secret_, std::move(options), kMountWaitMs);
-  if (!volume) give_up(volume.error());
+  if (!volume) abort_test(volume.error());
   return std::move(*volume);
 }
 
@@ -183,7 +183,7 @@ std::string Cluster::check() {
   }
   const std::filesystem::path log = directory_ / "voldcheck.log";
   Process voldcheck("voldcheck", arguments, log);
-  const bool ended = wait_until(kCheckMs, [&] { return !voldcheck.is_running(); });
+  const bool ended = wait_until(kClusterCheckMs, [&] { return !voldcheck.is_running(); });
   if (ended && voldcheck.terminate(0) == 0) return "";
   std::ostringstream text;
   text << std::ifstream(log).rdbuf();

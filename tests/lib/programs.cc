@@ -16,7 +16,7 @@ namespace fs = std::filesystem;
 
 namespace {
 
-[[noreturn]] void die(const std::string& what) {
+[[noreturn]] void die_of_errno(const std::string& what) {
   std::fprintf(stderr, "%s failed\n", what.c_str());
   std::_Exit(1);  // and with it everything in the sandbox
 }
@@ -51,17 +51,17 @@ Output run_program(const std::vector<std::string>& arguments, const std::string&
   for (std::string& word : words) argv.push_back(word.data());
   argv.push_back(nullptr);
   int in[2], out[2], err[2];
-  if (::pipe2(in, O_CLOEXEC) || ::pipe2(out, O_CLOEXEC) || ::pipe2(err, O_CLOEXEC)) die("pipe");
+  if (::pipe2(in, O_CLOEXEC) || ::pipe2(out, O_CLOEXEC) || ::pipe2(err, O_CLOEXEC)) die_of_errno("pipe");
   const auto begun = std::chrono::steady_clock::now();
   const pid_t pid = ::fork();
-  if (pid < 0) die("fork");
+  if (pid < 0) die_of_errno("fork");
   if (pid == 0) {
     ::dup2(in[0], 0), ::dup2(out[1], 1), ::dup2(err[1], 2);
     ::execvp(argv[0], argv.data());
     ::_exit(127);
   }
   for (const int fd : {in[0], out[1], err[1]}) ::close(fd);
-  if (::write(in[1], input.data(), input.size()) < 0 && !input.empty()) die("write");
+  if (::write(in[1], input.data(), input.size()) < 0 && !input.empty()) die_of_errno("write");
   ::close(in[1]);
   Output output;
   drain(out[0], err[0], output);

@@ -24,7 +24,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kDirectWaitMs = 20'000;
 constexpr size_t kBlock = 4096;
 
 struct Free {
@@ -172,7 +172,7 @@ TEST_P(DirectIo, WritesOfOneFile_AreUnderWayAtOnce) {
       EXPECT_EQ(::pwrite(fd.get(), block.get(), kBlock, static_cast<off_t>(i * kBlock)), static_cast<ssize_t>(kBlock));
     });
   // None of them is answered.
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return volume_.requests(0, "write") == before + kWriters; }))
+  EXPECT_TRUE(wait_until(kDirectWaitMs, [&] { return volume_.requests(0, "write") == before + kWriters; }))
       << volume_.logs();
   ASSERT_EQ(::kill(volume_.brick(0).pid(), SIGCONT), 0);
   for (std::thread& writer : writers) writer.join();
@@ -223,7 +223,7 @@ TEST_P(DirectIo, BesideReaders_WhatTheyReadMeanwhileDoesNotStay) {
   for (int i = 0; i < 300 && is_new; ++i) {
     std::memset(out.get(), 'a' + i % 26, kSize);
     EXPECT_EQ(::pwrite(direct.get(), out.get(), kSize, 0), static_cast<ssize_t>(kSize));
-    is_new = wait_until(kDeadlineMs, reads_new);
+    is_new = wait_until(kDirectWaitMs, reads_new);
   }
   over = true;
   for (std::thread& reader : readers) reader.join();

@@ -20,7 +20,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr int kDeadlineMs = 20'000;
-constexpr uid_t kUser = 1234;
+constexpr uid_t kOpener = 1234;
 
 class KeptOpens : public testing::TestWithParam<const char*> {
  protected:
@@ -144,7 +144,7 @@ TEST_P(KeptOpens, AnotherUser_OpensByHisOwnRights) {
   ASSERT_EQ(::chmod((a_ + "/f").c_str(), 0600), 0);
   EXPECT_EQ(read(a_ + "/f"), "text");
   Child user([&] {
-    if (::setresgid(kUser, kUser, kUser) != 0 || ::setresuid(kUser, kUser, kUser) != 0) return 2;
+    if (::setresgid(kOpener, kOpener, kOpener) != 0 || ::setresuid(kOpener, kOpener, kOpener) != 0) return 2;
     return read(a_ + "/f") == "errno " + std::to_string(EACCES) ? 0 : 1;
   });
   EXPECT_EQ(user.wait(kDeadlineMs), 0);
@@ -157,7 +157,7 @@ TEST_P(KeptOpens, RightsTakenAway_AreGone) {
     int ready[2];
     ASSERT_EQ(::pipe2(ready, O_CLOEXEC), 0);
     Child user([&] {
-      if (::setresgid(kUser, kUser, kUser) != 0 || ::setresuid(kUser, kUser, kUser) != 0) return 2;
+      if (::setresgid(kOpener, kOpener, kOpener) != 0 || ::setresuid(kOpener, kOpener, kOpener) != 0) return 2;
       if (read(a_ + "/f") != "text") return 3;
       char byte;
       if (::read(ready[0], &byte, 1) != 1) return 4;

@@ -19,7 +19,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000, kTries = 100;
+constexpr int kKillWaitMs = 20'000, kTries = 100;
 constexpr off_t kSize = 8 << 20, kStep = 64 << 10;
 
 // Whether a thread of the process sleeps so that no signal wakes it, and stays so.
@@ -48,7 +48,7 @@ std::unique_ptr<Child> repeat(const std::string& path, const std::function<bool(
 }
 
 // Reads pages that the kernel does not have.
-bool read_all(int fd) {
+bool reads_to_end(int fd) {
   std::vector<char> buffer(kStep);
   if (::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED) != 0) return false;
   for (off_t at = 0; at < kSize; at += kStep)
@@ -62,7 +62,7 @@ class StuckClientFault : public testing::Test {
  protected:
   void SetUp() override {
     std::ofstream(path_) << std::string(kSize, 'x');
-    for (int i = 0; i < 2; i++) readers_.push_back(repeat(path_, read_all));
+    for (int i = 0; i < 2; i++) readers_.push_back(repeat(path_, reads_to_end));
     for (off_t byte = 0; byte < 4; byte++)
       lockers_.push_back(repeat(path_, [byte](int fd) {
         return ::lseek(fd, byte, SEEK_SET) == byte && ::lockf(fd, F_LOCK, 1) == 0 && ::lockf(fd, F_ULOCK, 1) == 0;
@@ -72,7 +72,7 @@ class StuckClientFault : public testing::Test {
     bool is_stuck = false;
     for (int i = 0; i < kTries && !is_stuck; i++) {
       const uint64_t locks = volume_.requests(0, "setlk");
-      ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return volume_.requests(0, "setlk") > locks + 20; })) << volume_.logs();
+      ASSERT_TRUE(wait_until(kKillWaitMs, [&] { return volume_.requests(0, "setlk") > locks + 20; })) << volume_.logs();
       for (size_t brick = 0; brick < 2; brick++) ::kill(volume_.brick(brick).pid(), SIGKILL);
       for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
       is_stuck = has_stuck_thread(volume_.client(0).pid());
@@ -93,18 +93,18 @@ class StuckClientFault : public testing::Test {
 
 TEST_F(StuckClientFault, Killed_Goes_AndSoDoWhoWaitForIt) {
   ::kill(volume_.client(0).pid(), SIGKILL);
-  const bool has_gone = wait_until(kDeadlineMs, [&] { return !volume_.client(0).is_running(); });
+  const bool has_gone = wait_until(kKillWaitMs, [&] { return !volume_.client(0).is_running(); });
   if (!has_gone) ::umount2(mount_.c_str(), MNT_FORCE);  // or the test could not end
   EXPECT_TRUE(has_gone);
   for (const auto* users : {&readers_, &lockers_})
-    for (const auto& user : *users) EXPECT_EQ(user->wait(kDeadlineMs), 0);
+    for (const auto& user : *users) EXPECT_EQ(user->wait(kKillWaitMs), 0);
   EXPECT_EQ(::umount2(mount_.c_str(), 0), 0) << std::strerror(errno);
 }
 
 // The readers live, and so does what they wait for.
 TEST_F(StuckClientFault, LockersKilled_Go) {
   for (const auto& locker : lockers_) locker->signal(SIGKILL);
-  for (const auto& locker : lockers_) EXPECT_EQ(locker->wait(kDeadlineMs), 256);
+  for (const auto& locker : lockers_) EXPECT_EQ(locker->wait(kKillWaitMs), 256);
   start_bricks();  // or the readers could not end
 }
 
@@ -131,7 +131,7 @@ TEST(KilledClientFault, ThatHoldsLocks_WhoWaitsThroughAnotherMountGetsThem) {
     EXPECT_EQ(waiters.back()->wait(300), -1) << name << " is not waited for";
   }
   volume.client(0).kill_hard();
-  for (const auto& waiter : waiters) EXPECT_EQ(waiter->wait(kDeadlineMs), 0) << volume.logs();
+  for (const auto& waiter : waiters) EXPECT_EQ(waiter->wait(kKillWaitMs), 0) << volume.logs();
 }
 
 }  // namespace

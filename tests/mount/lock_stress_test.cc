@@ -22,7 +22,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kStressWaitMs = 20'000;
 constexpr size_t kWorkers = 6;
 constexpr off_t kBytes = 24;
 
@@ -72,7 +72,7 @@ class Worker {
   // errno ETIME: none came.
   Answer answer() {
     Answer out{ETIME, {}};
-    if (has_answered(kDeadlineMs) && ::recv(socket_, &out, sizeof out, 0) != static_cast<ssize_t>(sizeof out))
+    if (has_answered(kStressWaitMs) && ::recv(socket_, &out, sizeof out, 0) != static_cast<ssize_t>(sizeof out))
       out.error = EPIPE;
     return out;
   }
@@ -266,9 +266,9 @@ TEST_P(LockStress, RandomLocks_OfManyProcesses_AreAsTheModelSays) {
   RecordProperty("steps", static_cast<int>(steps));
 }
 
-constexpr const char* kLocal = "";
-constexpr const char* kTcp = "transport=tcp";
-const Mounts kMounts[] = {{"One", {kTcp}}, {"Two", {kLocal, kTcp}}, {"Three", {kTcp, kTcp, kLocal}}};
+constexpr const char* kLocalOptions = "";
+constexpr const char* kTcpOptions = "transport=tcp";
+const Mounts kMounts[] = {{"One", {kTcpOptions}}, {"Two", {kLocalOptions, kTcpOptions}}, {"Three", {kTcpOptions, kTcpOptions, kLocalOptions}}};
 INSTANTIATE_TEST_SUITE_P(All, LockStress, testing::ValuesIn(kMounts),
                          [](const auto& info) { return std::string(info.param.name); });
 

@@ -22,7 +22,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kCommandWaitMs = 20'000;
 
 // voldfs as mount(8) starts it at a terminal: who presses Ctrl-C there interrupts all of its process group.
 class AtTerminal {
@@ -100,7 +100,7 @@ TEST(MountCommand, Sigterm_WhileBusy_UnmountsAndEndsClean) {
   const std::string path = volume.mount();
   const int fd = ::open((path + "/f").c_str(), O_CREAT | O_RDWR, 0600);
   EXPECT_EQ(::write(fd, "x", 1), 1);
-  EXPECT_EQ(volume.client(0).terminate(kDeadlineMs), 0) << volume.logs();
+  EXPECT_EQ(volume.client(0).terminate(kCommandWaitMs), 0) << volume.logs();
   EXPECT_FALSE(std::filesystem::exists(path + "/f"));
   ::close(fd);
 }
@@ -112,7 +112,7 @@ TEST(MountCommand, CtrlCWhileItWaitsForBricks_NothingIsMountedLater) {
   std::filesystem::create_directory(where);
   for (size_t brick = 0; brick < 2; brick++) volume.kill_brick(brick);
   AtTerminal terminal(volume, where);
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return terminal.has_child(); }));
+  ASSERT_TRUE(wait_until(kCommandWaitMs, [&] { return terminal.has_child(); }));
   terminal.press_ctrl_c();
   for (size_t brick = 0; brick < 2; brick++) volume.start_brick(brick);
   terminal.await_end_of_output();
@@ -127,12 +127,12 @@ TEST(MountCommand, CtrlCWhenItIsMounted_ReachesNobody) {
   AtTerminal terminal(volume, where);
   const pid_t group = terminal.command().pid();
   terminal.await_end_of_output();
-  EXPECT_EQ(terminal.command().wait(kDeadlineMs), 0) << volume.logs();
+  EXPECT_EQ(terminal.command().wait(kCommandWaitMs), 0) << volume.logs();
   EXPECT_TRUE(is_mounted(where));
   EXPECT_EQ(::kill(-group, 0), -1);
   EXPECT_EQ(errno, ESRCH);
   EXPECT_EQ(::umount2(where.c_str(), 0), 0);
-  EXPECT_TRUE(wait_until(kDeadlineMs,
+  EXPECT_TRUE(wait_until(kCommandWaitMs,
                          [&] { return read_text(where.string() + ".log").find("mount_ended") != std::string::npos; }));
 }
 
@@ -150,9 +150,9 @@ TEST(MountCommand, KilledWhileItEnds_ABrickDown_IsGone) {
     return false;
   };
   ASSERT_EQ(::kill(client, SIGTERM), 0);
-  EXPECT_TRUE(wait_until(kDeadlineMs, is_asking)) << volume.logs();
+  EXPECT_TRUE(wait_until(kCommandWaitMs, is_asking)) << volume.logs();
   ASSERT_EQ(::kill(client, SIGKILL), 0);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !volume.client(0).is_running(); }));
+  EXPECT_TRUE(wait_until(kCommandWaitMs, [&] { return !volume.client(0).is_running(); }));
   EXPECT_NE(::fchmod(fd, 0600), 0);  // which the kernel never answers itself
   ::close(fd);
 }
@@ -161,8 +161,8 @@ TEST(MountCommandFault, Killed_IsThereUntilUnmounted_ButWithAutoUnmount) {
   MountedVolume volume;
   const std::string stays = volume.mount(), goes = volume.mount("auto_unmount");
   for (size_t mount = 0; mount < 2; ++mount) volume.client(mount).kill_hard();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !is_mounted(goes); }));
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+  EXPECT_TRUE(wait_until(kCommandWaitMs, [&] { return !is_mounted(goes); }));
+  EXPECT_TRUE(wait_until(kCommandWaitMs, [&] {
     const unique_fd root(::open(stays.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
     return !root && errno == ENOTCONN;
   }));
@@ -189,7 +189,7 @@ TEST(MountCommand, RemountAndRestart_InodeNumbers_Stay) {
   EXPECT_EQ(numbers(volume.mount()), before);
   for (size_t mount = 0; mount < 2; ++mount) volume.unmount(mount);
   for (size_t brick = 0; brick < 2; ++brick) {
-    EXPECT_EQ(volume.brick(brick).terminate(kDeadlineMs), 0);
+    EXPECT_EQ(volume.brick(brick).terminate(kCommandWaitMs), 0);
     volume.start_brick(brick);
   }
   EXPECT_EQ(numbers(volume.mount()), before);

@@ -20,7 +20,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kOptionWaitMs = 20'000;
 constexpr uid_t kOtherUser = 1234;
 
 // The errno of stat(2) by somebody who is not root.
@@ -31,7 +31,7 @@ int error_for_others(const fs::path& path) {
       return -1;
     return fails(::stat(path.c_str(), &stat));
   });
-  return other.wait(kDeadlineMs);
+  return other.wait(kOptionWaitMs);
 }
 
 uint64_t fsyncs(const MountedVolume& volume) {
@@ -51,7 +51,7 @@ TEST(MountOptions, Dirsync_EachChangeOfAName_IsSynced) {
   for (const auto& change : changes) {
     const uint64_t before = fsyncs(volume);
     ASSERT_EQ(change(), 0);
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fsyncs(volume) > before; })) << &change - changes;
+    EXPECT_TRUE(wait_until(kOptionWaitMs, [&] { return fsyncs(volume) > before; })) << &change - changes;
   }
 }
 
@@ -60,7 +60,7 @@ TEST(MountOptions, Sync_WriteToALocalBrick_IsSynced) {
   const unique_fd file(::creat((volume.mount("sync") / "f").c_str(), 0644));
   const uint64_t before = fsyncs(volume);
   ASSERT_EQ(::write(file.get(), "text", 4), 4);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return fsyncs(volume) > before; }));
+  EXPECT_TRUE(wait_until(kOptionWaitMs, [&] { return fsyncs(volume) > before; }));
 }
 
 TEST(MountOptions, ReadOnly_RefusesChanges_AndARemountLetsThemIn) {
@@ -114,8 +114,8 @@ TEST(MountOptions, LogFileAndLevel_SayWhereItLogsAndWhat) {
                    {"--foreground", "-o", mount_options("log-level=" + level + ",log-file=" + log.string()),
                     volume.map_file(), where},
                    where.string() + ".log");
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return ::access((where / "f").c_str(), F_OK) == 0; })) << volume.logs();
-    EXPECT_EQ(client.terminate(kDeadlineMs), 0);
+    EXPECT_TRUE(wait_until(kOptionWaitMs, [&] { return ::access((where / "f").c_str(), F_OK) == 0; })) << volume.logs();
+    EXPECT_EQ(client.terminate(kOptionWaitMs), 0);
     return read_text(log);
   };
   EXPECT_NE(log_of("info").find("[info]"), std::string::npos);
@@ -146,7 +146,7 @@ TEST(MountOptions, CacheTimes_OfZero_HaveTheKernelAskEachTime) {
     return volume.requests(mount, operation) - before;
   };
   // The brick vouches for nothing until it has heard that the writer is gone.
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+  EXPECT_TRUE(wait_until(kOptionWaitMs, [&] {
     return asked(0, "f", "getattr") + asked(0, "f", "lookup") + asked(0, "none", "lookup") < kTimes / 2;
   }));
   EXPECT_GE(asked(1, "f", "getattr"), kTimes);

@@ -17,7 +17,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr int kDeadlineMs = 60'000, kFiles = 20'000, kDirectories = 20;
+constexpr int kForgetWaitMs = 60'000, kFiles = 20'000, kDirectories = 20;
 
 // Whether the kernel is one before 6.18 (tests/lib/older_kernel.c).
 class NodeLimit : public testing::TestWithParam<bool> {
@@ -53,7 +53,7 @@ TEST_P(NodeLimit, OfManyFilesThoseInUseStay_AndAllAreAsTheyWere) {
     inodes.push_back(stat.st_ino);
   }
   const auto nodes = [&] { return volume.mount_status(0)["nodes"].get<int>(); };
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return nodes() < 1'250; })) << nodes();
+  EXPECT_TRUE(wait_until(kForgetWaitMs, [&] { return nodes() < 1'250; })) << nodes();
 
   char text[20];
   EXPECT_EQ(::pread(open.get(), text, sizeof text, 0), 10);

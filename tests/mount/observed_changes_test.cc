@@ -52,7 +52,7 @@ struct Seen {
   std::string text;
 };
 
-Seen look_at(const std::string& path) {
+Seen observe(const std::string& path) {
   const unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
   if (!fd) return {errno, 0, {}};
   struct stat stat {};
@@ -119,8 +119,8 @@ class ObservedChanges : public testing::TestWithParam<const char*> {
     const auto look = [&](const fs::path& mount, uint64_t turn) -> std::string {
       const size_t which = turn % below.size();
       const uint64_t before = changes_.done();
-      const Seen from = look_at(mount / (names[before % 2] + below[which]));
-      const Seen to = look_at(mount / (names[(before + 1) % 2] + below[which]));
+      const Seen from = observe(mount / (names[before % 2] + below[which]));
+      const Seen to = observe(mount / (names[(before + 1) % 2] + below[which]));
       const bool moved_once = changes_.begun() - before <= 1;
       for (const Seen& each : {from, to}) {
         if (each.error != 0 && each.error != ENOENT) return "errno " + std::to_string(each.error);
@@ -178,7 +178,7 @@ void ObservedChanges::replace_file() {
   };
   run(replace, [&](const fs::path& mount, uint64_t) -> std::string {
     const uint64_t oldest = changes_.done();
-    const Seen seen = look_at(mount / name);
+    const Seen seen = observe(mount / name);
     const uint64_t newest = changes_.begun();
     if (seen.error != 0) return "errno " + std::to_string(seen.error);
     const uint64_t version = std::strtoull(seen.text.c_str(), nullptr, 10);
@@ -244,9 +244,9 @@ TEST_P(ObservedChangesSlow, FileReplacedByOneOfAnotherBrick_IsOldOrNewAndWhole) 
 TEST_P(ObservedChangesSlow, DirectoryListedWhileItChanges_ShowsWhatStaysOnce) { list_directory(); }
 
 const auto kTransports = testing::Values("", "transport=tcp");
-std::string name_of(const testing::TestParamInfo<const char*>& info) { return *info.param ? "Tcp" : "Local"; }
-INSTANTIATE_TEST_SUITE_P(All, ObservedChanges, kTransports, name_of);
-INSTANTIATE_TEST_SUITE_P(All, ObservedChangesSlow, kTransports, name_of);
+std::string transport_name(const testing::TestParamInfo<const char*>& info) { return *info.param ? "Tcp" : "Local"; }
+INSTANTIATE_TEST_SUITE_P(All, ObservedChanges, kTransports, transport_name);
+INSTANTIATE_TEST_SUITE_P(All, ObservedChangesSlow, kTransports, transport_name);
 
 }  // namespace
 }  // namespace voldfs::test

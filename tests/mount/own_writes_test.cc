@@ -73,11 +73,11 @@ TEST(OwnPages, OfAFileThatAnotherMountHasMade_StayOverAnOpen) {
   EXPECT_EQ(is_there & 1, 1);
 }
 
-std::string name_of(const testing::TestParamInfo<const char*>& info) {
+std::string options_name(const testing::TestParamInfo<const char*>& info) {
   const char* const names[] = {"Local", "ByTheDaemon", "Tcp"};
   return names[info.index];
 }
-INSTANTIATE_TEST_SUITE_P(Mounts, OwnWrites, testing::Values("", "passthrough=off", "transport=tcp"), name_of);
+INSTANTIATE_TEST_SUITE_P(Mounts, OwnWrites, testing::Values("", "passthrough=off", "transport=tcp"), options_name);
 
 }  // namespace
 }  // namespace voldfs::test

@@ -190,7 +190,7 @@ void devices(const std::string& d, Transcript& out) {
     c.mknod("odd", type | 0600), c.look("odd"), c.clear("odd");
 }
 
-void inode_flags(const std::string& d, Transcript& out) {
+void open_inode_flags(const std::string& d, Transcript& out) {
   Calls c(d, out);
   for (const long flag : {long{FS_IMMUTABLE_FL}, long{FS_APPEND_FL}})
     for (const char type : {'f'}) {  // not of directories, which the mount refuses
@@ -314,7 +314,7 @@ const std::vector<ParityCase> kOpenCases = {
     {"OpenPrograms", programs},
     {"OpenPipesAndSockets", pipes_and_sockets},
     {"OpenDevices", devices},
-    {"OpenInodeFlags", inode_flags},
+    {"OpenInodeFlags", open_inode_flags},
     {"OpenErrors", errors_of_descriptors},
 };
 

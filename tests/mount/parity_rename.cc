@@ -9,7 +9,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr char kKinds[] = {'f', 'd', 'D', 's', 'p', 'k', 'c', '-'};
+constexpr char kObjectKinds[] = {'f', 'd', 'D', 's', 'p', 'k', 'c', '-'};
 
 void look_below(Calls& c, const std::string& name) {
   c.look(name);
@@ -22,8 +22,8 @@ void matrix(const std::string& d, Transcript& out, bool two_directories) {
   const std::string other = two_directories ? "b/" : "a/";
   int count = 0;
   for (const unsigned flags : {0u, unsigned{RENAME_NOREPLACE}, unsigned{RENAME_EXCHANGE}})
-    for (const char from : kKinds)
-      for (const char to : kKinds)
+    for (const char from : kObjectKinds)
+      for (const char to : kObjectKinds)
         for (int i = 0; i < 2; i++) {  // other names, other bricks
           const std::string x = "a/x" + std::to_string(count), y = other + "y" + std::to_string(count++);
           c.make(from, x), c.make(to, y);

@@ -13,7 +13,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr uint32_t kNone = 0xffffffff;
-constexpr uid_t kUser = 65'531, kOther = 65'532;
+constexpr uid_t kXattrUser = 65'531, kXattrOther = 65'532;
 
 struct AclEntry {
   uint16_t tag, perm;
@@ -122,10 +122,10 @@ void who_may(const std::string& d, Transcript& out) {
   for (const char type : {'f', 'd', 'p', 's'})
     for (const mode_t mode : {0644, 0600, 0666, 01777, 0400, 0222}) {
       c.make(type, "x");
-      if (::lchown(c.path("x").c_str(), kUser, kUser) < 0) c.note("lchown", -1);
+      if (::lchown(c.path("x").c_str(), kXattrUser, kXattrUser) < 0) c.note("lchown", -1);
       if (type != 's') c.chmod("x", mode);
       set(c, "x", "user.a", "root's"), set(c, "x", "trusted.a", "root's"), set(c, "x", "security.a", "root's");
-      for (const uid_t uid : {kUser, kOther})
+      for (const uid_t uid : {kXattrUser, kXattrOther})
         c.as(uid, {uid}, [](Calls& who) {
           for (const char* name : {"user.a", "trusted.a", "security.a", "security.capability"})
             get(who, "x", name), set(who, "x", name, "theirs"), list(who, "x"),
@@ -143,18 +143,18 @@ void valid_acls(const std::string& d, Transcript& out) {
   const std::string acls[] = {
       acl({{kUserObj, 7, kNone}, {kGroupObj, 5, kNone}, {kOthers, 5, kNone}}),
       acl({{kUserObj, 6, kNone},
-           {kNamedUser, 4, kUser},
+           {kNamedUser, 4, kXattrUser},
            {kGroupObj, 0, kNone},
            {kMask, 7, kNone},
            {kOthers, 0, kNone}}),
       acl({{kUserObj, 6, kNone}, {kGroupObj, 0, kNone}, {kMask, 6, kNone}, {kOthers, 0, kNone}}),
       acl({{kUserObj, 6, kNone},
-           {kNamedUser, 4, kUser},
+           {kNamedUser, 4, kXattrUser},
            {kGroupObj, 0, kNone},
            {kOthers, 0, kNone}}),  // without a mask
       acl({{kUserObj, 6, kNone},
-           {kNamedUser, 4, kUser},
-           {kNamedUser, 4, kUser},
+           {kNamedUser, 4, kXattrUser},
+           {kNamedUser, 4, kXattrUser},
            {kGroupObj, 0, kNone},
            {kMask, 7, kNone},
            {kOthers, 0, kNone}}),
@@ -168,10 +168,10 @@ void valid_acls(const std::string& d, Transcript& out) {
       std::string(),
       acl({{kUserObj, 7, kNone},
            {kNamedUser, 7, 0},
-           {kNamedUser, 5, kUser},
+           {kNamedUser, 5, kXattrUser},
            {kGroupObj, 5, kNone},
            {kNamedGroup, 6, 0},
-           {kNamedGroup, 1, kOther},
+           {kNamedGroup, 1, kXattrOther},
            {kMask, 7, kNone},
            {kOthers, 5, kNone}}),
   };
@@ -193,13 +193,13 @@ void access_by_acl(const std::string& d, Transcript& out) {
     for (const uint16_t mask : {uint16_t{7}, uint16_t{4}, uint16_t{2}, uint16_t{0}}) {
       c.file("x", 0666), c.make('d', "y");
       const std::string value = acl({{kUserObj, 7, kNone},
-                                     {kNamedUser, named, kUser},
+                                     {kNamedUser, named, kXattrUser},
                                      {kGroupObj, 0, kNone},
-                                     {kNamedGroup, named, kOther},
+                                     {kNamedGroup, named, kXattrOther},
                                      {kMask, mask, kNone},
                                      {kOthers, 7, kNone}});
       set(c, "x", "system.posix_acl_access", value), set(c, "y", "system.posix_acl_access", value);
-      for (const uid_t uid : {kUser, kOther, uid_t{1000}})
+      for (const uid_t uid : {kXattrUser, kXattrOther, uid_t{1000}})
         c.as(uid, {uid, 2000}, [](Calls& who) {
           who.create("x", O_RDONLY), who.create("x", O_WRONLY), who.create("x", O_RDWR), who.access("x", X_OK);
           who.list("y"), who.create("y/f", O_CREAT | O_WRONLY), who.look("y/f"), who.unlink("y/f");
@@ -214,12 +214,12 @@ void inheritance(const std::string& d, Transcript& out) {
   const std::string defaults[] = {
       acl({{kUserObj, 7, kNone}, {kGroupObj, 5, kNone}, {kOthers, 1, kNone}}),
       acl({{kUserObj, 7, kNone},
-           {kNamedUser, 6, kUser},
+           {kNamedUser, 6, kXattrUser},
            {kGroupObj, 5, kNone},
            {kMask, 6, kNone},
            {kOthers, 0, kNone}}),
       acl({{kUserObj, 0, kNone},
-           {kNamedGroup, 7, kUser},
+           {kNamedGroup, 7, kXattrUser},
            {kGroupObj, 7, kNone},
            {kMask, 7, kNone},
            {kOthers, 7, kNone}}),
@@ -227,7 +227,7 @@ void inheritance(const std::string& d, Transcript& out) {
   for (const std::string& value : defaults)
     for (const mode_t dir_mode : {0777, 02777}) {
       c.make('d', "w");
-      c.chown("w", 0, kOther), c.chmod("w", dir_mode);
+      c.chown("w", 0, kXattrOther), c.chmod("w", dir_mode);
       set(c, "w", "system.posix_acl_default", value);
       for (const uid_t uid : {uid_t{0}, uid_t{1000}})
         for (const mode_t mask : {0, 027, 0777})

@@ -18,7 +18,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr uid_t kUser = 1234;
+constexpr uid_t kPlainUser = 1234;
 
 using PassthroughRights = Passthrough;
 
@@ -28,7 +28,7 @@ mode_t mode_of(const std::string& path) {
 }
 
 // In a process of its own, as a user who is not root.
-int as_user(const std::function<int()>& run, uid_t user = kUser) {
+int as_user(const std::function<int()>& run, uid_t user = kPlainUser) {
   const pid_t child = ::fork();
   if (child == 0) ::_exit(::setresgid(user, user, user) == 0 && ::setresuid(user, user, user) == 0 ? run() : 99);
   int status = 0;
@@ -42,7 +42,7 @@ TEST_F(PassthroughRights, Owner_ChangedByTheOtherMountWhileOpen_IsKnownAtOnce) {
   const int fd = ::open(a("f").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0644);
   ASSERT_GE(fd, 0);
   for (const auto& [by, other] : {std::pair(a("f"), b("f")), std::pair(b("f"), a("f"))}) {
-    for (const uid_t user : {kUser, kUser + 1}) {
+    for (const uid_t user : {kPlainUser, kPlainUser + 1}) {
       EXPECT_GE(size_of(other), 0);  // its kernel knows the name, and the owner so far
       ASSERT_EQ(::chown(by.c_str(), user, user), 0);
       const auto change = [&other] { return ::chmod(other.c_str(), 0600) == 0 ? 0 : errno; };

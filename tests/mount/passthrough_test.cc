@@ -24,7 +24,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kPassWaitMs = 20'000;
 
 std::string read_at(int fd, off_t offset, size_t size) {
   std::string out(size, 0);
@@ -77,14 +77,14 @@ TEST_F(Passthrough, Data_OfALocalFile_ReachesNeitherDaemonNorBrick) {
 
   for (const int each : {fd, append, direct}) ::close(each);
   mapping.unmap();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
       << volume_.brick_status(0).dump(1);
   EXPECT_EQ(volume_.mount_status(0)["passthrough"]["files"].get<int>(), 0);
 }
 
 TEST_F(Passthrough, OpensForReading_OneAfterTheOther_AllWork) {
   ::close(make(a("f"), "text"));
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return nothing_is_pinned(); }));
+  ASSERT_TRUE(wait_until(kPassWaitMs, [&] { return nothing_is_pinned(); }));
   for (int i = 0; i < 5; i++) {  // what the kernel has of it counts as current from the second time on
     const int fd = ::open(a("f").c_str(), O_RDONLY);
     ASSERT_GE(fd, 0) << std::strerror(errno);
@@ -196,19 +196,19 @@ TEST_F(Passthrough, Mapping_ThatOutlivesItsOpen_IsStillCoherent) {
   Mapping mapping(fd);
   ASSERT_TRUE(mapping.valid());
   ::close(fd);
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 0; }));
+  ASSERT_TRUE(wait_until(kPassWaitMs, [&] { return descriptors("held") == 0; }));
   for (char c = 'a'; c <= 'z'; c++) {
     mapping.store(c);
     ASSERT_EQ(read_at(other, 0, 1), std::string(1, c));
     ASSERT_EQ(descriptors("pinned"), 1u);
   }
   mapping.unmap();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return nothing_is_pinned(); })) << volume_.brick_status(0).dump(1);
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] { return nothing_is_pinned(); })) << volume_.brick_status(0).dump(1);
   // And from then on it may be kept again, when those who have it open have read it.
   const auto asked = [this] {
     return volume_.requests(1, "getattr") + volume_.requests(1, "lookup") + volume_.requests(1, "statx");
   };
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] {
     EXPECT_EQ(read_at(other, 0, 1), "z");
     const uint64_t before = asked();
     for (int i = 0; i < 10; i++) size_of(b("f"));
@@ -269,7 +269,7 @@ TEST_F(Passthrough, Unlinked_ByTheOtherMount_StaysReadable) {
   EXPECT_EQ(::pwrite(fd, "still", 5, 0), 5);
   EXPECT_EQ(read_at(fd, 0, 10), "still");
   ::close(fd);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }));
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }));
 }
 
 TEST_F(Passthrough, CopyFileRange_BetweenSuchFiles) {
@@ -314,7 +314,7 @@ TEST_F(Passthrough, OpensOfAllKinds_OfOneFile_NeverFail) {
   stop = true;
   toggle.join();
   EXPECT_EQ(failures, 0) << volume_.logs();
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
       << volume_.brick_status(0).dump(1);
 }
 
@@ -371,7 +371,7 @@ TEST_F(PassthroughFault, BrickDown_DataGoesOn_AndTheFileIsPinnedAgain) {
   }
   EXPECT_EQ(::fsync(fd), 0) << std::strerror(errno);
   ::close(fd), ::close(other);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
+  EXPECT_TRUE(wait_until(kPassWaitMs, [&] { return descriptors("held") == 0 && nothing_is_pinned(); }))
       << volume_.brick_status(0).dump(1);
 }
 

@@ -15,7 +15,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kPinWaitMs = 20'000;
 
 TEST_F(Passthrough, Fstat_BehindEachWrite_AsksNoBrick) {
   ::close(make(b("old"), ""));
@@ -41,7 +41,7 @@ TEST_F(Passthrough, Fstat_AfterTheFirstWriterHasGone_IsOfTheSameFile) {
   unique_fd first(make(a("f"), "text"));
   const unique_fd second(make(a("f"), ""));
   first.reset();
-  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return descriptors("held") == 1; }));
+  ASSERT_TRUE(wait_until(kPinWaitMs, [&] { return descriptors("held") == 1; }));
   const unique_fd other(make(a("other"), "has the number of its descriptor"));
   EXPECT_EQ(::lseek(second.get(), 0, SEEK_END), 4);
 }
@@ -66,7 +66,7 @@ TEST_F(Passthrough, TimesOfAFileBeingWritten_AskNoBrick_AndAllSeeThem) {
     };
     expect_times(b(name));
     fd.reset();
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return nothing_is_pinned(); }));
+    ASSERT_TRUE(wait_until(kPinWaitMs, [&] { return nothing_is_pinned(); }));
     expect_times(a(name));
     expect_times(b(name));
   }

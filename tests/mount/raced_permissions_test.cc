@@ -20,7 +20,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr uid_t kUser = 1234, kOtherUser = 1235;
-constexpr int kDeadlineMs = 120'000, kTimes = 500;
+constexpr int kRaceWaitMs = 120'000, kTimes = 500;
 
 void become(uid_t user) {
   if (::setgroups(0, nullptr) != 0 || ::setgid(user) != 0 || ::setuid(user) != 0) ::_exit(errno);
@@ -55,7 +55,7 @@ class RacedPermissions : public testing::Test {
       ::unlink((a_ + "/f").c_str());
     }
     make_file(a_ + "/end");
-    EXPECT_EQ(user.wait(kDeadlineMs), 0);
+    EXPECT_EQ(user.wait(kRaceWaitMs), 0);
     EXPECT_EQ(taken, 0);
   }
 
@@ -76,7 +76,7 @@ TEST_F(RacedPermissions, Create_OfWhatRootHasJustMade_DoesNotOpenIt) {
   });
   for (int i = 0; i < 10 * kTimes; ++i) ::mknod((a_ + "/f").c_str(), S_IFREG | 0600, 0);
   make_file(a_ + "/end");
-  EXPECT_EQ(user.wait(kDeadlineMs), 0);
+  EXPECT_EQ(user.wait(kRaceWaitMs), 0);
 }
 
 TEST_F(RacedPermissions, Create_OfWhatAnotherHasJustMadeForAll_OpensIt) {
@@ -87,8 +87,8 @@ TEST_F(RacedPermissions, Create_OfWhatAnotherHasJustMadeForAll_OpensIt) {
     return 0;
   };
   Child one = in(a_, kUser, make_and_remove), other = in(b_, kOtherUser, make_and_remove);
-  EXPECT_EQ(one.wait(kDeadlineMs), 0);
-  EXPECT_EQ(other.wait(kDeadlineMs), 0);
+  EXPECT_EQ(one.wait(kRaceWaitMs), 0);
+  EXPECT_EQ(other.wait(kRaceWaitMs), 0);
 }
 
 // The kernel ignores an answer that an invalidation has overtaken, and goes by the mode that it has.
@@ -135,7 +135,7 @@ TEST_F(RacedPermissions, Sticky_UserWithTheCapability_RemovesRootsFile) {
     __user_cap_data_struct keeps[_LINUX_CAPABILITY_U32S_3] = {{CAP_TO_MASK(CAP_FOWNER), CAP_TO_MASK(CAP_FOWNER), 0}};
     return ::syscall(SYS_capset, &self, keeps) == 0 && ::unlink("f") == 0 ? 0 : errno;
   });
-  EXPECT_EQ(user.wait(kDeadlineMs), 0);
+  EXPECT_EQ(user.wait(kRaceWaitMs), 0);
 }
 
 }  // namespace

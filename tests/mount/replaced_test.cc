@@ -16,7 +16,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 60'000, kTimes = 2'000, kUsers = 3;
+constexpr int kReplaceWaitMs = 60'000, kTimes = 2'000, kUsers = 3;
 
 class Replaced : public testing::TestWithParam<const char*> {
  protected:
@@ -25,7 +25,7 @@ class Replaced : public testing::TestWithParam<const char*> {
     std::vector<std::unique_ptr<Child>> running;
     for (const auto& part : parts) running.push_back(std::make_unique<Child>(part));
     for (const auto& each : running) {
-      const int error = each->wait(kDeadlineMs);
+      const int error = each->wait(kReplaceWaitMs);
       EXPECT_EQ(error, 0) << std::strerror(error) << volume_.logs();
     }
   }

@@ -27,8 +27,8 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr uint64_t kSecondsDefault = 2;
-constexpr int kDeadlineMs = 30'000;
-constexpr uint32_t kOtherUser = 1234;
+constexpr int kStressWaitMs = 30'000;
+constexpr uint32_t kStressUser = 1234;
 
 // The options of each mount: operations go through them by turns.
 struct Mounts {
@@ -92,7 +92,7 @@ class Stress : public testing::TestWithParam<Mounts> {
     for (size_t i = 0; i < kBricks; i++) {
       const fs::path brick = volume_.brick_path(i);
       // What a client does after its answer, and what was open, is done soon.
-      EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return left_in(brick).empty(); }))
+      EXPECT_TRUE(wait_until(kStressWaitMs, [&] { return left_in(brick).empty(); }))
           << how_to_repeat() << brick << " keeps " << left_in(brick) << "\n"
           << volume_.logs();
     }
@@ -102,11 +102,11 @@ class Stress : public testing::TestWithParam<Mounts> {
     for (size_t i = 0; i < mounts_.size(); i++) volume_.unmount(i);
     std::vector<std::string> arguments{"--map=" + volume_.map_file().string()};
     for (size_t i = 0; i < kBricks; i++) {
-      EXPECT_EQ(volume_.brick(i).terminate(kDeadlineMs), 0);
+      EXPECT_EQ(volume_.brick(i).terminate(kStressWaitMs), 0);
       arguments.push_back(volume_.brick_path(i).string());
     }
     Process check("voldcheck", arguments, volume_.directory() / "voldcheck.log");
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&check] { return !check.is_running(); }));
+    ASSERT_TRUE(wait_until(kStressWaitMs, [&check] { return !check.is_running(); }));
     EXPECT_EQ(check.terminate(1000), 0) << how_to_repeat() << volume_.logs();
   }
 
@@ -127,7 +127,7 @@ class Stress : public testing::TestWithParam<Mounts> {
   static constexpr size_t kBricks = 3;
   const uint64_t seed_ = begin_with_seed();
   std::chrono::milliseconds time_{environment("VOLDFS_STRESS_SECONDS", kSecondsDefault) * 1000};
-  uint32_t other_user_ = kOtherUser;
+  uint32_t other_user_ = kStressUser;
   MountedVolume volume_;
   std::vector<std::string> mounts_;
 };
@@ -262,23 +262,23 @@ TEST_P(StressFault, Tree_OthersFrozen_IsAsOnTheLocalFileSystem) {
 // With the kernel's own access to the bricks' files, through the daemon on their host, and as from another host.
 constexpr const char* kLocal = "";
 constexpr const char* kDaemon = "passthrough=off";
-constexpr const char* kTcp = "transport=tcp";
+constexpr const char* kOverTcp = "transport=tcp";
 const Mounts kMounts[] = {
     {"Local", {kLocal}},
     {"Daemon", {kDaemon}},
-    {"Tcp", {kTcp}},
+    {"Tcp", {kOverTcp}},
     {"TwoLocal", {kLocal, kLocal}},
-    {"TwoTcp", {kTcp, kTcp}},
-    {"LocalAndTcp", {kLocal, kTcp}},
-    {"DaemonLocalAndTcp", {kDaemon, kLocal, kTcp}},
-    {"TwoWithReaders", {kLocal, kTcp}, true},
-    {"Ten", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}},
-    {"TenWithReaders", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}, true}};
+    {"TwoTcp", {kOverTcp, kOverTcp}},
+    {"LocalAndTcp", {kLocal, kOverTcp}},
+    {"DaemonLocalAndTcp", {kDaemon, kLocal, kOverTcp}},
+    {"TwoWithReaders", {kLocal, kOverTcp}, true},
+    {"Ten", {kLocal, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp}},
+    {"TenWithReaders", {kLocal, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp}, true}};
 const Mounts kUnderFaults[] = {
-    {"Two", {kDaemon, kTcp}, true},
-    {"TwoWithLocal", {kLocal, kTcp}, true},
-    {"Ten", {kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp, kDaemon, kTcp}, true},
-    {"TenWithLocal", {kLocal, kTcp, kLocal, kTcp, kDaemon, kTcp, kLocal, kTcp, kDaemon, kTcp}, true}};
+    {"Two", {kDaemon, kOverTcp}, true},
+    {"TwoWithLocal", {kLocal, kOverTcp}, true},
+    {"Ten", {kDaemon, kOverTcp, kDaemon, kOverTcp, kDaemon, kOverTcp, kDaemon, kOverTcp, kDaemon, kOverTcp}, true},
+    {"TenWithLocal", {kLocal, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp, kLocal, kOverTcp, kDaemon, kOverTcp}, true}};
 
 std::string name_of(const testing::TestParamInfo<Mounts>& info) { return info.param.name; }
 INSTANTIATE_TEST_SUITE_P(All, Stress, testing::ValuesIn(kMounts), name_of);

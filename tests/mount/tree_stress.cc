@@ -85,7 +85,7 @@ static_assert(std::size(kNames) == kKinds);
 
 std::string answer(long result) { return result < 0 ? ::strerrorname_np(errno) : "ok"; }
 
-std::string stat_of(const std::string& path) {
+std::string stat_text(const std::string& path) {
   struct stat found {};
   if (::lstat(path.c_str(), &found) < 0) return ::strerrorname_np(errno);
   char line[200];
@@ -121,7 +121,7 @@ std::vector<std::string> names_of(const std::string& path, std::string& error) {
   return out;
 }
 
-std::string list_of(const std::string& path) {
+std::string listing_of(const std::string& path) {
   std::string out;
   for (const std::string& name : names_of(path, out)) out += name + " ";
   return out;
@@ -221,7 +221,7 @@ void describe_tree(const std::string& root, const std::string& below, std::strin
     const std::string at = below.empty() ? name : below + "/" + name, whole = root + "/" + at;
     struct stat found {};
     ::lstat(whole.c_str(), &found);
-    out += at + "\t" + each.substr(each.find('\t') + 1) + " " + stat_of(whole) + xattrs_of(whole);
+    out += at + "\t" + each.substr(each.find('\t') + 1) + " " + stat_text(whole) + xattrs_of(whole);
     if (S_ISREG(found.st_mode)) out += " " + content_of(whole);
     if (S_ISLNK(found.st_mode)) {
       char target[200] = {};
@@ -248,7 +248,7 @@ std::string first_difference(const std::string& a, const std::string& b) {
 }  // namespace
 
 std::string tree_of(const std::string& root) {
-  std::string out = stat_of(root) + "\n";
+  std::string out = stat_text(root) + "\n";
   describe_tree(root, "", out);
   return out;
 }
@@ -374,8 +374,8 @@ std::string TreeStress::carry_out(const Operation& operation, const std::string&
       return answer(::lsetxattr(a.c_str(), n % 2 ? "user.x" : "trusted.x", std::to_string(n).data(), n % 10,
                                 static_cast<int>(n / 10 % 3)));
     case kRemovexattr: return answer(::lremovexattr(a.c_str(), n % 2 ? "user.x" : "trusted.x"));
-    case kStat: return stat_of(a);
-    case kList: return list_of(a);
+    case kStat: return stat_text(a);
+    case kList: return listing_of(a);
     case kReadlink: {
       char target[100] = {};
       return answer(::readlink(a.c_str(), target, sizeof target - 1)) + target;

@@ -18,7 +18,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 20'000;
+constexpr int kLockWaitMs = 20'000;
 
 // The signal does nothing else.
 void let_end_waits(int signal) {
@@ -48,13 +48,13 @@ TEST_P(TwoMountsLocks, RecordLock_HeldThroughOne_RefusedThroughTheOther) {
     if (::fcntl(b, F_GETLK, &probe) != 0) return 2;
     return probe.l_type == F_WRLCK && probe.l_pid == ::getppid() ? 0 : 3;
   });
-  EXPECT_EQ(other.wait(kDeadlineMs), 0);
+  EXPECT_EQ(other.wait(kLockWaitMs), 0);
   ::close(a);  // and with it the lock
   Child after([&] {
     auto probe = whole(F_WRLCK);
     return ::fcntl(b, F_SETLK, &probe);
   });
-  EXPECT_EQ(after.wait(kDeadlineMs), 0) << volume_.logs();
+  EXPECT_EQ(after.wait(kLockWaitMs), 0) << volume_.logs();
 }
 
 // The lock belongs to what open(2) has made, of which dup(2) and fork(2) make no second one.
@@ -79,7 +79,7 @@ TEST_P(TwoMountsLocks, OpenFileDescriptionLock_OutlivesOtherCloses_EndsWithItsLa
     EXPECT_EQ(lock(there), EAGAIN);
   }
   // The kernel tells of the end of an open file after the last close.
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return lock(there) == 0; })) << volume_.logs();
+  EXPECT_TRUE(wait_until(kLockWaitMs, [&] { return lock(there) == 0; })) << volume_.logs();
   EXPECT_EQ(lock(here), EAGAIN);
 }
 
@@ -90,7 +90,7 @@ TEST_P(TwoMountsLocks, WaitForLock_Unlocked_IsGranted) {
   EXPECT_EQ(waiter.wait(300), -1);  // it waits
   EXPECT_EQ(::mkdir((b_ + "/meanwhile").c_str(), 0700), 0);
   ASSERT_EQ(::flock(a, LOCK_UN), 0);
-  EXPECT_EQ(waiter.wait(kDeadlineMs), 0) << volume_.logs();
+  EXPECT_EQ(waiter.wait(kLockWaitMs), 0) << volume_.logs();
 }
 
 TEST_P(TwoMountsLocks, WaitForLock_Signal_EndsWithEintr) {
@@ -104,7 +104,7 @@ TEST_P(TwoMountsLocks, WaitForLock_Signal_EndsWithEintr) {
   });
   EXPECT_EQ(waiter.wait(300), -1);
   waiter.signal(SIGUSR1);
-  EXPECT_EQ(waiter.wait(kDeadlineMs), 0) << volume_.logs();
+  EXPECT_EQ(waiter.wait(kLockWaitMs), 0) << volume_.logs();
 }
 
 // So soon after the wait has begun that the kernel's INTERRUPT may overtake it.
@@ -125,7 +125,7 @@ TEST_P(TwoMountsLocks, WaitsForLock_SignalsAllTheTime_EachEndsWithEintr) {
     }
     return 0;
   });
-  EXPECT_EQ(waiter.wait(kDeadlineMs), 0) << volume_.logs();
+  EXPECT_EQ(waiter.wait(kLockWaitMs), 0) << volume_.logs();
 }
 
 TEST_P(TwoMountsLocks, FlockAfterReopen_OldCloseTakesNothingAway) {
@@ -158,7 +158,7 @@ TEST_P(TwoMountsLocks, OpenFileDescriptionLockAfterReopen_OldCloseTakesNothingAw
     fd.reset();
     fd = open(a_);
     ASSERT_EQ(lock(fd, F_OFD_SETLKW, i % 2), 0) << i;
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return held() == 1; })) << i << " " << held();
+    ASSERT_TRUE(wait_until(kLockWaitMs, [&] { return held() == 1; })) << i << " " << held();
     ASSERT_EQ(lock(other, F_OFD_SETLK, i % 2), EAGAIN) << i;
   }
 }
@@ -193,7 +193,7 @@ TEST_P(TwoMountsLocks, CycleOfWaits_OverFilesOfAllBricks_IsEdeadlk) {
     lock = whole(F_WRLCK);
     const int mine = ::fcntl(a2, F_SETLKW, &lock) == 0 ? 0 : errno;
     for (const int fd : {a1, a2}) ::close(fd);
-    const int theirs = other.wait(kDeadlineMs);
+    const int theirs = other.wait(kLockWaitMs);
     EXPECT_TRUE(mine == EDEADLK || theirs == EDEADLK) << "mine " << mine << " theirs " << theirs;
     for (const int fd : {b1, b2, ready[0], ready[1]}) ::close(fd);
   }

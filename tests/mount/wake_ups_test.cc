@@ -22,7 +22,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kDeadlineMs = 60'000;
+constexpr int kWakeUpWaitMs = 60'000;
 
 bool is_polling(const std::filesystem::path& task) {
   const long call = std::atol(read_text(task / "syscall").c_str());
@@ -57,7 +57,7 @@ TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
   EXPECT_EQ(threads_waiting_idle(1), 0);
   // A new mount does so until it has seen that the machine is busy, as it may be with other tests.
   size_t next = 2;
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+  EXPECT_TRUE(wait_until(kWakeUpWaitMs, [&] {
     static_cast<void>(volume_.mount());
     const bool waits_idle = threads_waiting_idle(next) > 0;
     volume_.unmount(next++);
@@ -80,7 +80,7 @@ TEST_F(WakeUps, WorkerWithARequest_HasItsOwnPolicy) {
     ASSERT_EQ(::waitpid(volume_.brick(0).pid(), nullptr, WUNTRACED), volume_.brick(0).pid());
     const std::jthread asking(ask);
     pid_t worker = 0;
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+    EXPECT_TRUE(wait_until(kWakeUpWaitMs, [&] {
       for (const auto& task : std::filesystem::directory_iterator(tasks))
         if (read_text(task.path() / "comm") == "voldfs-worker\n" && is_polling(task.path()))
           worker = std::stoi(task.path().filename());
@@ -100,7 +100,7 @@ TEST_F(WakeUps, ManyUnlinks_AreForgottenTogether_AndAllOfThem) {
   const int64_t begin_us = monotonic_us();
   const uint64_t forgets_before = forgets();
   for (int i = 0; i < kFiles; ++i) ASSERT_EQ(::unlink(path(i).c_str()), 0);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return nodes() == nodes_before; }));
+  EXPECT_TRUE(wait_until(kWakeUpWaitMs, [&] { return nodes() == nodes_before; }));
   const auto requests = static_cast<int64_t>(forgets() - forgets_before);
   EXPECT_LE(requests, (monotonic_us() - begin_us) / fuse::kForgetPauseUs + 2);  // however slow the machine is
 }

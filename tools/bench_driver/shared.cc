@@ -24,13 +24,13 @@ void make_files(Worker& w) {
   for (uint64_t i = 0; i < kFiles; ++i) make_file(shared_file(w.dir, i));
 }
 
-void list(const std::string& dir, uint64_t) {
+void list_shared(const std::string& dir, uint64_t) {
   uint64_t seen = 0;
   for (const auto& entry : std::filesystem::directory_iterator(dir)) seen += !entry.path().empty();
   if (seen < kFiles) give_up("list", dir);
 }
 
-void change_mode(const std::string& dir, uint64_t i) {
+void change_mode_in(const std::string& dir, uint64_t i) {
   const std::string path = shared_file(dir, i);
   check(::chmod(path.c_str(), i / kFiles % 2 ? 0600 : 0644) == 0, "chmod", path);
 }
@@ -63,8 +63,8 @@ void add(int fd, const std::string& path) {
   check(::fcntl(fd, F_SETLK, &lock) == 0, "unlock", path);
 }
 
-uint64_t as_many_as_asked(const Worker& w) { return w.options.files; }
-uint64_t without_end(const Worker&) { return UINT64_MAX; }
+uint64_t files_asked_for(const Worker& w) { return w.options.files; }
+uint64_t endless(const Worker&) { return UINT64_MAX; }
 
 // A row in which both do the same to one file that each has open. The other opens it in its first step.
 Workload on_one_file(const char* name, int flags, void (*act)(int fd, const std::string& path)) {
@@ -72,7 +72,7 @@ Workload on_one_file(const char* name, int flags, void (*act)(int fd, const std:
   return {.name = name,
           .unit = "ops/s",
           .threads = 1,
-          .count = without_end,
+          .count = endless,
           .prepare = [file](Worker& w) { make_file(w.dir + file); },
           .open = [file, flags](Worker& w) { w.fd.reset(::open((w.dir + file).c_str(), flags | O_CLOEXEC)); },
           .step = [file, act](Worker& w, uint64_t) { act(w.fd.get(), w.dir + file); },
@@ -89,27 +89,27 @@ std::vector<Workload> shared_workloads() {
   return {{.name = "create beside another mount's ls",
            .unit = "ops/s",
            .threads = 1,
-           .count = as_many_as_asked,
+           .count = files_asked_for,
            .prepare = make_files,
            .step = [](Worker& w, uint64_t i) { make_file(w.file('l', i)); },
-           .beside = list},
+           .beside = list_shared},
           {.name = "create beside another mount's create",
            .unit = "ops/s",
            .threads = 1,
-           .count = as_many_as_asked,
+           .count = files_asked_for,
            .step = [](Worker& w, uint64_t i) { make_file(w.file('c', i)); },
            .beside = [](const std::string& dir, uint64_t i) { make_file(dir + "/o" + std::to_string(i)); }},
           {.name = "open, read beside another mount's chmod",
            .unit = "ops/s",
            .threads = 1,
-           .count = without_end,
+           .count = endless,
            .step = [](Worker& w, uint64_t i) { open_and_read(w.dir, i); },
-           .beside = change_mode},
+           .beside = change_mode_in},
           {.name = "chmod beside another mount's open, read",
            .unit = "ops/s",
            .threads = 1,
-           .count = without_end,
-           .step = [](Worker& w, uint64_t i) { change_mode(w.dir, i); },
+           .count = endless,
+           .step = [](Worker& w, uint64_t i) { change_mode_in(w.dir, i); },
            .beside = open_and_read},
           on_one_file("append beside another mount's append", O_WRONLY | O_APPEND, append),
           on_one_file("lock, add, unlock beside another mount's", O_RDWR, add)};

@@ -23,7 +23,7 @@ namespace voldfs::check {
 
 namespace {
 
-constexpr size_t kDepthMax = 4096;            // of PATH_MAX: what is deeper is a loop
+constexpr size_t kExportDepthMax = 4096;            // of PATH_MAX: what is deeper is a loop
 constexpr char kParked[] = "/voldfs-parked";  // in the copy: a tree of what lay in .voldfs/parked and has no name
 
 // Owner, attributes, mode, times: in the order in which none undoes another.
@@ -160,7 +160,7 @@ class Export {
   // brick's. None: it is a mere backup.
   std::optional<std::string> path_of(const ScannedDirectory& dir, size_t depth = 0) const {
     if (dir.id == kRootId || (!dir.entry && dir.path_in_dot.empty())) return std::string();
-    const auto named = depth < kDepthMax ? directory_names_.find(dir.id) : directory_names_.end();
+    const auto named = depth < kExportDepthMax ? directory_names_.find(dir.id) : directory_names_.end();
     const ScannedDirectory* parent = dir.entry ? dir.entry->dir : nullptr;
     if (named != directory_names_.end())
       for (const BrickScan* scan : scans_)

@@ -20,7 +20,7 @@
 namespace voldfs::ctl {
 namespace {
 
-constexpr uint32_t kAnswerMs = 1'000;  // of a brick that serves
+constexpr uint32_t kRootAnswerMs = 1'000;  // of a brick that serves
 constexpr uint32_t kMountMs = 5'000;
 
 bool answers(const dht::BrickEntry& brick, const Id& volume, const std::vector<uint8_t>& secret) {
@@ -32,7 +32,7 @@ bool answers(const dht::BrickEntry& brick, const Id& volume, const std::vector<u
   options.volume = volume;
   options.client = Id::random();
   options.secret = secret;
-  options.connect_timeout_ms = kAnswerMs;
+  options.connect_timeout_ms = kRootAnswerMs;
   return client::ask(address, options, wire::Op::kMapGet).has_value();
 }
 

@@ -10,7 +10,7 @@
 namespace voldfs::mgmt {
 namespace {
 
-Id id_of(uint64_t number) {
+Id numbered_id(uint64_t number) {
   Id id;
   std::memcpy(id.bytes.data(), &number, 8);
   id.bytes[15] = 7;
@@ -29,7 +29,7 @@ class RandomCommands {
     Json json = pick(8) == 0 ? make_rare() : make();
     // Now and then a retry of an earlier command.
     if (!sent_.empty() && pick(10) == 0) return sent_[pick(sent_.size())];
-    json["id"] = id_of(++last_).uuid();
+    json["id"] = numbered_id(++last_).uuid();
     sent_.push_back(json);
     return json;
   }
@@ -37,7 +37,7 @@ class RandomCommands {
  private:
   uint64_t pick(uint64_t n) { return random_() % n; }
   std::string name() { return (pick(20) ? "v" : "_") + std::to_string(pick(6)); }
-  std::string peer_id() { return id_of(1'000'000 + pick(8)).uuid(); }
+  std::string peer_id() { return numbered_id(1'000'000 + pick(8)).uuid(); }
 
   Json make() {
     static const char* const keys[] = {"brick.min-free", "client.on-brick-down", "user.x", "nonsense"};
@@ -47,11 +47,11 @@ class RandomCommands {
       case 1: {
         Json bricks = Json::array();
         for (uint64_t i = 0, n = 1 + pick(4); i < n; ++i) {
-          bricks.push_back({{"id", id_of(10'000 + pick(1000)).uuid()},
+          bricks.push_back({{"id", numbered_id(10'000 + pick(1000)).uuid()},
                             {"peer", peer_id()},
                             {"path", "/d" + std::to_string(pick(5)) + "/b" + std::to_string(pick(20))}});
         }
-        return {{"op", "volume-create"},          {"volume", name()}, {"volume_id", id_of(2000 + pick(500)).uuid()},
+        return {{"op", "volume-create"},          {"volume", name()}, {"volume_id", numbered_id(2000 + pick(500)).uuid()},
                 {"secret", std::string(64, 'b')}, {"created", 5},     {"bricks", bricks}};
       }
       case 2: return {{"op", "volume-start"}, {"volume", name()}, {"force", pick(2) == 0}};
@@ -102,7 +102,7 @@ class RandomCommands {
                 {"brick", bricks[pick(bricks.size())]["id"]}};
       }
       case 7: {
-        Json back = {{"op", "volume-return"}, {"incarnation", id_of(4000 + last_).uuid()}};
+        Json back = {{"op", "volume-return"}, {"incarnation", numbered_id(4000 + last_).uuid()}};
         const Json known = kept_.is_null() ? Json::object() : kept_.at("volumes");
         for (const auto& [name, volume] : known.items()) {
           const Json one = {{"map", volume.at("map").dump()}, {"secret", volume.at("secret")}, {"created", 1}};
@@ -111,7 +111,7 @@ class RandomCommands {
         return back;
       }
       default: {
-        Json replace = {{"op", "cluster-replace"}, {"incarnation", id_of(3000 + last_).uuid()}};
+        Json replace = {{"op", "cluster-replace"}, {"incarnation", numbered_id(3000 + last_).uuid()}};
         if (pick(2)) replace["state"] = kept_;
         if (pick(2)) replace["lost"] = {peer_id()};
         if (pick(2)) replace["peers"] = {peer_to_json(peer(pick(8), 400 + pick(50)))};
@@ -123,7 +123,7 @@ class RandomCommands {
 
   static Peer peer(uint64_t n, uint64_t voter) {
     Peer peer;
-    peer.id = id_of(1'000'000 + n);
+    peer.id = numbered_id(1'000'000 + n);
     peer.name = "node" + std::to_string(n);
     peer.address = "127.0.0." + std::to_string(n);
     peer.api_port = peer.raft_port = 1000;
@@ -165,15 +165,15 @@ TEST_P(ClusterStateRandomTest, TwoReplicas_AndSnapshotPlusReplay_AreEqual) {
   RandomCommands commands(GetParam());
   ClusterState one, two;
   Peer first;
-  first.id = id_of(1'000'000);
+  first.id = numbered_id(1'000'000);
   first.name = "node0";
   first.address = "127.0.0.0";
   first.api_port = first.raft_port = 1000;
   first.voter = 99;
-  const Json init = {{"id", id_of(1).uuid()},
+  const Json init = {{"id", numbered_id(1).uuid()},
                      {"op", "cluster-init"},
-                     {"cluster", id_of(2).uuid()},
-                     {"incarnation", id_of(3).uuid()},
+                     {"cluster", numbered_id(2).uuid()},
+                     {"incarnation", numbered_id(3).uuid()},
                      {"peer", peer_to_json(first)}};
   ASSERT_EQ(one.apply(init), two.apply(init));
   size_t done = 0;

@@ -15,7 +15,7 @@
 namespace voldfs::store {
 namespace {
 
-constexpr std::array<uint8_t, 32> kKey{1, 2, 3};
+constexpr std::array<uint8_t, 32> kPinKey{1, 2, 3};
 
 class PinsTest : public testing::Test {
  protected:
@@ -29,7 +29,7 @@ class PinsTest : public testing::Test {
   int open(int flags) { return ::openat(dir_.fd(), "file", flags | O_CLOEXEC); }
 
   ScratchDirectory dir_;
-  Handles handles_{dir_.fd(), kKey};
+  Handles handles_{dir_.fd(), kPinKey};
   int freed_ = 0;
   Pins pins_{handles_, [this](const Id&) {
                EXPECT_TRUE(pins_.is_pinned(ref_.id));  // until nobody can be told of it as it was
