@@ -4,6 +4,8 @@ project(voldfs VERSION 0.1.0 LANGUAGES C CXX DESCRIPTION "A distributed file sys
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/tools/cmake)
 include(Options)       # how everything is compiled
 include(Dependencies)  # what tools/install-deps installs
+include(PrecompiledHeaders)
+include(Unity)         # voldfs_unity()
 include(Layers)        # voldfs_layer(), voldfs_executable()
 
 enable_testing()

@@ -8,7 +8,7 @@ if(NOT RAFT_FOUND OR NOT LIBUV_FOUND OR NOT HTTPLIB_FOUND)
   return()
 endif()
 
-voldfs_layer(voldfs_mgmt voldfs_dht OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::HTTPLIB)
+voldfs_layer(voldfs_mgmt voldfs_dht OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::HTTPLIB PCH pch_light)
 voldfs_compile_lightly(voldfs_mgmt)
 
 # openapi.json as a string of the program, which serves it.

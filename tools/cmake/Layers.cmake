@@ -4,12 +4,19 @@
 # voldfs_layer(NAME LIBRARIES...): the library NAME of the folder's .cc files, *_main.cc aside, with the layers
 # and libraries it may use.
 # DIRECTORY: the folder, if it is not the calling one.
+# Behind the libraries may stand: PCH, the precompiled header if it is not pch_common; SOURCES, further ones; ALONE, as in
+# voldfs_unity().
 function(voldfs_layer name)
-  cmake_parse_arguments(arg "" "DIRECTORY" "" ${ARGN})
+  cmake_parse_arguments(arg "" "DIRECTORY;PCH" "SOURCES;ALONE" ${ARGN})
   set(directory ${CMAKE_CURRENT_SOURCE_DIR}/${arg_DIRECTORY})
   file(GLOB sources CONFIGURE_DEPENDS ${directory}/*.cc)
   list(FILTER sources EXCLUDE REGEX "_main\\.cc$")
-  add_library(${name} STATIC ${sources})
+  add_library(${name} STATIC ${sources} ${arg_SOURCES})
+  voldfs_unity(${name} ALONE ${arg_ALONE})
+  if(NOT arg_PCH)
+    set(arg_PCH pch_common)
+  endif()
+  voldfs_use_pch(${name} ${arg_PCH})
   target_include_directories(${name} PUBLIC ${CMAKE_SOURCE_DIR})
   target_link_libraries(${name} PUBLIC ${arg_UNPARSED_ARGUMENTS})
 endfunction()
@@ -22,6 +29,7 @@ function(voldfs_executable name main)
     set(arg_DESTINATION ${CMAKE_INSTALL_SBINDIR})
   endif()
   add_executable(${name} ${main})
+  voldfs_use_pch(${name} pch_common)
   set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
   target_link_libraries(${name} PRIVATE ${arg_UNPARSED_ARGUMENTS})
   target_compile_definitions(${name} PRIVATE VOLDFS_VERSION="${PROJECT_VERSION}")
