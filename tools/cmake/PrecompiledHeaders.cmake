@@ -22,6 +22,8 @@ function(voldfs_pch name)
   target_link_libraries(${name} PRIVATE spdlog::spdlog nlohmann_json::nlohmann_json)
   target_compile_options(${name} PRIVATE ${VOLDFS_PCH_OPTIONS})
   target_precompile_headers(${name} PRIVATE ${VOLDFS_COMMON_HEADERS} ${ARGN})
+  set_property(TARGET ${name} PROPERTY CXX_COMPILER_LAUNCHER ${CMAKE_SOURCE_DIR}/tools/cmake/remove-old-pch
+    ${CMAKE_CXX_COMPILER_LAUNCHER})
 endfunction()
 
 # voldfs_use_pch(TARGET PCH): compiles TARGET with the precompiled header of the target PCH.
