@@ -1,0 +1,53 @@
+#!/bin/bash
+# check_lint.sh SOURCE BUILD: tools/lint tells new files from released ones, in a repository without history.
+# shellcheck source=tests/lib/check.sh
+. "$(dirname "$0")/lib/check.sh"
+cd "$work"
+git init -q tree
+cd tree
+mkdir -p tools dht/cache fuse build
+cp "$source/tools/lint" "$source/tools/debian-source" tools
+echo /build/ >.gitignore
+printf '%s\n' '# A comment.' tools/lint tools/debian-source dht/old.cc dht/limits.h dht/deleted.cc >tools/lint-exempt.txt
+touch dht/old.cc dht/limits.h build/generated.cc README.md
+git add .
+
+expect() { # CASE LINE...
+	local listed wanted
+	listed=$(tools/lint --list) || fail "$1: tools/lint has failed"
+	wanted=$(printf '%s\n' "${@:2}")
+	[[ $listed == "$wanted" ]] || fail "$1: '$listed' instead of '$wanted'"
+}
+
+expect_refusal() { # MESSAGE ARGUMENT...
+	! tools/lint --list "${@:2}" 2>"$work/said" >/dev/null || fail "'$1' is not refused"
+	grep -qF "$1" "$work/said" || fail "'$(<"$work/said")' lacks '$1'"
+}
+
+expect "nothing is new"
+mv dht/old.cc dht/cache/old.cc
+expect "a file has moved"
+touch fuse/limits.h
+expect "a new file has an old one's name" "c fuse/limits.h"
+
+mv dht/limits.h dht/cache/limits.h
+expect_refusal "fuse/limits.h may be new or moved"
+sed -i 's|dht/limits.h|dht/cache/limits.h|' tools/lint-exempt.txt
+expect "the list follows the move" "c fuse/limits.h"
+rm fuse/limits.h
+
+echo '#!/bin/bash' >tools/a
+echo '#!/usr/bin/env sh' >tools/b
+echo '# shellcheck shell=bash' >tools/c
+echo '#!/usr/bin/env python3' >tools/d
+printf 'Text\n#!/bin/sh\n' >tools/e
+touch tools/f.py tools/g.sh
+expect "scripts" "shell tools/"{a,b,c} "python tools/"{d,f.py} "shell tools/g.sh"
+
+[[ $(cd dht && ../tools/lint --list cache/old.cc) == "c dht/cache/old.cc" ]] || fail "a file that is given is not taken"
+expect_refusal "absent.cc is not a file" absent.cc
+expect_refusal "README.md is not C, C++, shell or Python" README.md
+touch ../outside.cc
+expect_refusal "../outside.cc is outside of" ../outside.cc
+
+exit $failed
