@@ -116,6 +116,10 @@ add_test(NAME units COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_units.sh ${CMAKE_S
 set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(wire PROPERTIES LABELS unit TIMEOUT 60 ENVIRONMENT CXX=${CMAKE_CXX_COMPILER})
+foreach(tool gate lint)
+  add_test(NAME ${tool} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_${tool}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
+  set_tests_properties(${tool} PROPERTIES LABELS unit TIMEOUT 60)
+endforeach()
 # Not how fast it is, which nothing here depends on.
 foreach(what rows threads verdicts given profile killed)
   add_test(NAME bench.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/check_bench.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${what})
