@@ -13,6 +13,7 @@
 #include "fuse/kept_opens.h"
 #include "fuse/kernel_caches.h"
 #include "fuse/known_directories.h"
+#include "fuse/mappable_opens.h"
 #include "fuse/mount_metrics.h"
 #include "fuse/mount_status.h"
 #include "fuse/node_limit.h"
@@ -56,6 +57,10 @@ struct Mount {
   bool waits_idle = false;                                    // the rings' workers do (idle_wait.h)
   bool reads_ahead_alone = false;          // a READ of several pages is read-ahead, which nobody waits for (ops_io.cc)
   std::unique_ptr<BackingFiles> backings;  // null: no passthrough
+  // The kernel writes back and drops the cached pages that FOPEN_DIRECT_IO goes past, and lets such an open be mapped
+  // (FUSE_DIRECT_IO_ALLOW_MMAP, Linux 6.6). Otherwise the mount sees to the pages (ops_io.cc).
+  bool direct_io_is_coherent = false;
+  MappableOpens mappable_opens;
   std::unique_ptr<NodeLimit> node_limit;
   SecondLooks second_looks;  // before `later`, which works for it to the end
   dht::Later later;

@@ -21,9 +21,8 @@ constexpr uint64_t kWanted[] = {
     FUSE_CAP_DONT_MASK,           // the brick's file system applies it, or the default ACL
     FUSE_CAP_HANDLE_KILLPRIV_V2,  // it clears suid and sgid too: no GETXATTR before every write
     FUSE_CAP_SETXATTR_EXT,
-    FUSE_CAP_DIRECT_IO_ALLOW_MMAP,  // for files opened O_APPEND
-    FUSE_CAP_CACHE_SYMLINKS,        // where one leads to never changes
-    FUSE_CAP_EXPORT_SUPPORT,        // file handles of what the kernel has forgotten: lookups of "." by its number
+    FUSE_CAP_CACHE_SYMLINKS,  // where one leads to never changes
+    FUSE_CAP_EXPORT_SUPPORT,  // file handles of what the kernel has forgotten: lookups of "." by its number
 };
 constexpr uint64_t kUnwanted[] = {FUSE_CAP_WRITEBACK_CACHE, FUSE_CAP_SPLICE_READ, FUSE_CAP_SPLICE_WRITE,
                                   FUSE_CAP_SPLICE_MOVE};
@@ -80,6 +79,13 @@ void init(void* userdata, fuse_conn_info* connection) {
   for (const uint64_t capability : kWanted)
     if (!fuse_set_feature_flag(connection, capability)) spdlog::warn("kernel_lacks capability={:#x}", capability);
   for (const uint64_t capability : kUnwanted) fuse_unset_feature_flag(connection, capability);
+  mount.direct_io_is_coherent = fuse_set_feature_flag(connection, FUSE_CAP_DIRECT_IO_ALLOW_MMAP);
+  if (!mount.direct_io_is_coherent) {
+    // O_DIRECT takes the kernel's generic code then (ops_open.cc). With ASYNC_DIO that code truncates the file after a
+    // write that fails or is short, and sends the pieces of an append in any order.
+    fuse_unset_feature_flag(connection, FUSE_CAP_ASYNC_DIO);
+    spdlog::info("direct_io_is_synchronous reason=\"the kernel is older than 6.6\"");
+  }
   // Not for bricks that lie on a stacked file system (depth 0): others could not be stacked on the mount then.
   mount.kernel_passes_through = mount.behaviour.passthrough && !mount.behaviour.sync_data &&
                                 mount.behaviour.direct_io != DirectIo::kOn &&

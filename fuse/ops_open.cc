@@ -39,10 +39,23 @@ bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
 
 // Whether the kernel's page cache is left out. It must be for appends: the kernel puts an append's data into its
 // pages where it believes the file to end, and another client may have appended meanwhile. It is for O_DIRECT, whose
-// writes exclude each other otherwise (fs/fuse/file.c, fuse_cache_write_iter).
+// writes exclude each other otherwise (fs/fuse/file.c, fuse_cache_write_iter). A kernel that cannot map such an open
+// serves O_DIRECT by its generic code instead, which is coherent with the page cache.
 bool is_direct(const Mount& mount, int flags) {
-  if (mount.behaviour.direct_io == DirectIo::kOn || (flags & O_DIRECT)) return true;
+  if (mount.behaviour.direct_io == DirectIo::kOn) return true;
+  if ((flags & O_DIRECT) && mount.direct_io_is_coherent) return true;
   return (flags & O_APPEND) && (flags & O_ACCMODE) != O_RDONLY;
+}
+
+// Whether the open belongs in Mount::mappable_opens. The answer is the same at its release, because F_SETFL does not
+// change the access mode. A reply that the kernel refuses leaves the open counted; the connection has ended then.
+bool is_counted_as_mappable(const Mount& mount, const FileHandle& handle, int flags) {
+  if ((flags & O_ACCMODE) != O_RDWR || handle.backing.mode() != BackingFiles::Mode::kDaemon) return false;
+  return !handle.direct || mount.direct_io_is_coherent;
+}
+
+void count_if_mappable(Mount& mount, const FileHandle& handle, int flags) {
+  if (is_counted_as_mappable(mount, handle, flags)) mount.mappable_opens.add(*handle.file->node());
 }
 
 // How the kernel is to serve the open.
@@ -133,6 +146,7 @@ Result<void> reply_created(Request& request, const Result<dht::Created>& created
   const bool is_new = !request.volume().nodes().is_counted(*node);
   if (const auto pages = node->kernel_pages(); pages && is_new && !created->entry.attr_grants.empty())
     pages->begin(created->entry.attr_grants.front());
+  count_if_mappable(request.mount(), *handle, info.flags);
   return request.reply_create(created->entry, info, std::move(handle));
 }
 
@@ -143,13 +157,16 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   dht::Caller caller = request.caller();
   if (auto kept = request.mount().kept_opens->take(*node, static_cast<uint32_t>(info->flags), caller)) {
     describe(request.mount(), kept, *info);
+    count_if_mappable(request.mount(), *kept, info->flags);
     return request.reply_open(*info, std::move(kept));
   }
   if (const auto& backings = request.mount().backings) caller.takes_descriptor = backings->wants(*node);
   const auto file = with_room(request.mount(),
                               [&] { return request.volume().open(node, static_cast<uint32_t>(info->flags), caller); });
   if (!file) return fail(file.error());
-  return request.reply_open(*info, fill_handle(request.mount(), *file, *info));
+  auto handle = fill_handle(request.mount(), *file, *info);
+  count_if_mappable(request.mount(), *handle, info->flags);
+  return request.reply_open(*info, std::move(handle));
 }
 
 Result<void> create(Request& request, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
@@ -180,6 +197,8 @@ Result<void> flush(Request& request, fuse_ino_t, fuse_file_info* info) {
 // The last descriptor has gone.
 Result<void> release(Request& request, fuse_ino_t, fuse_file_info* info) {
   std::unique_ptr<FileHandle> handle(file_handle(info));
+  if (is_counted_as_mappable(request.mount(), *handle, info->flags))
+    request.mount().mappable_opens.remove(*handle->file->node());
   dht::Caller caller = request.caller();
   caller.interrupted = nullptr;
   // Nobody waits for this, and the kernel has it as one of kBackgroundMax: a brick that is down is told later.
