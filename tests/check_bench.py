@@ -6,6 +6,7 @@ import glob
 import json
 import os
 import re
+import shlex
 import signal
 import subprocess
 import sys
@@ -18,7 +19,8 @@ SOURCE, BUILD = sys.argv[1], sys.argv[2]
 sys.path.insert(0, f"{SOURCE}/tools")
 sys.dont_write_bytecode = True
 from benchmark.goals import GOALS, TCP_GOALS, threads_verdict, verdict  # noqa: E402
-from benchmark.measure import Results  # noqa: E402
+from benchmark.measure import Results, section_of  # noqa: E402
+from benchmark.report import compared, text  # noqa: E402
 
 
 def command(root, *more):
@@ -57,6 +59,11 @@ def expect_gone(what, find):
         time.sleep(0.02)
 
 
+def expect(what, have, want):
+    if have != want:
+        sys.exit(f"{what}: {have}, and not {want}")
+
+
 def check_rows(root):
     subprocess.run(command(root, f"--json={root}/results.json"), check=True)
     with open(f"{root}/results.json", encoding="utf-8") as file:
@@ -73,6 +80,70 @@ def check_rows(root):
         sys.exit(f"the plot does not have {missing}")
     os.unlink(f"{root}/results.json")
     os.unlink(f"{root}/results.svg")
+    check_against(root)
+
+
+def check_against(root):
+    """The other build is this one behind scripts that note each call."""
+    with tempfile.TemporaryDirectory(dir=root) as other:
+        os.mkdir(f"{other}/bin")
+        for program in ("voldbrick", "voldfs", "voldctl", "mount.voldfs"):
+            with open(f"{other}/bin/{program}", "w", encoding="utf-8") as file:
+                real = shlex.quote(os.path.abspath(f"{BUILD}/bin/{program}"))
+                file.write(f'#!/bin/sh\necho {program} "$@" >>{other}/calls\nexec {real} "$@"\n')
+            os.chmod(file.name, 0o755)
+        alone, beside, path = "sequential write, 1 MiB", "append beside another mount's append", f"{other}/results.json"
+        base = [word for word in command(root, f"--against={other}", f"--json={path}") if not word.startswith("--targets")]
+        done = subprocess.run([*base, f"--row={alone}", "--row=append*"], check=True, capture_output=True, text=True)
+        order = re.findall(r"round 1 of 1: (\w+), 1 thread\(s\), (.*)", done.stderr)
+        expect("order", order, [("data", "voldfs, against"), ("shared", "voldfs"), ("shared", "against")])
+        with open(f"{other}/calls", encoding="utf-8") as file:
+            calls = file.read().splitlines()
+        expect("programs of the other build", {call.split()[0] for call in calls}, {"voldctl", "voldbrick", "mount.voldfs"})
+        expect("its calls for another volume", [call for call in calls if "/against.json" not in call], [])
+
+        subprocess.run([*base, "--row=append*", f"--add-to={path}"], check=True)
+        with open(path, encoding="utf-8") as file:
+            written = json.load(file)
+        medians = {row["row"]: row["medians"] for row in written["rows"]}
+        expect("rows", set(medians), {alone, beside})
+        for part, name, rounds in (("rows", alone, 1), ("beside_another_mount", beside, 2)):
+            have = [(row["row"], row["this"], row["against"], len(row["ratios"])) for row in written["comparison"][part]]
+            expect(part, have, [(name, medians[name]["voldfs"], medians[name]["against"], rounds)])
+
+
+def check_comparison():
+    results = Results()
+    rates = {"chmod": ((80, 400, 90), (100, 200, 300)), "mkdir": ((85,), (100,)), "rmdir": ((50,), ()),
+             "create beside another mount's ls": ((10,), (100,))}
+    for row, (this, against) in rates.items():
+        for target, rounds in (("voldfs", this), ("against", against)):
+            for rate in rounds:
+                results.add(1, target, {"row": row, "unit": "ops/s", "rate": rate})
+    expect("ratios", [(row["row"], row["ratio"]) for row in compared(results)["rows"]], [("mkdir", 0.85), ("chmod", 0.8)])
+    expect("text", [re.sub(r" +", " ", line) for line in text(results).splitlines()[-9:]], [
+        "compared with the other build unit this against ratio range",
+        "mkdir ops/s 85.0 100 0.85 0.85 to 0.85",
+        "chmod ops/s 90.0 200 0.80 0.30 to 2.00",
+        "",
+        "beside another mount unit this against ratio range",
+        "create beside another mount's ls ops/s 10.0 100 0.10 0.10 to 0.10",
+        "",
+        "Rows below 0.85 of the other build: 1 of 2",
+        " chmod: 0.800"])
+    sections = [section_of(row) for row in GOALS]
+    expect("sections", sections, ["names"] * 17 + ["data"] * 8 + ["shared"] * 6 + ["trees"] * 7)
+
+
+def check_refusals(root):
+    for arguments, sentence in (([f"--against={root}"], "needs a build directory"),
+                                (["--targets=against"], "need --against"),
+                                ([f"--against={BUILD}", "--targets=local"], "needs voldfs"),
+                                ([f"--against={BUILD}", "--mgmt"], "neither with directories nor with --mgmt"),
+                                (["--row=chmod", "--sections=data"], "no row matches 'chmod'")):
+        done = subprocess.run(command(root, *arguments), check=False, capture_output=True, text=True)
+        if done.returncode != 2 or sentence not in done.stderr:
+            sys.exit(f"{arguments}: exit status {done.returncode}, and not 2 with {sentence!r}:\n{done.stderr}")
 
 
 def check_threads(root):
@@ -86,7 +157,7 @@ def check_threads(root):
     os.unlink(f"{root}/results.svg")
 
 
-def check_verdicts(_):
+def check_verdicts(root):
     def results_of(rates):
         """Of chmod: {(threads, target): rate}. One thread keeps one of two CPUs busy."""
         results = Results()
@@ -105,6 +176,8 @@ def check_verdicts(_):
     want = ["met", "not met: floor-uring", "not met: moosefs (nor by floor-uring)", "met", "within a tenth", "at the CPUs' limit", "not met"]
     if have != want:
         sys.exit(f"{have}, and not {want}")
+    check_comparison()
+    check_refusals(root)
 
 
 def check_given(root):

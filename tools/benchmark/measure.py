@@ -1,6 +1,5 @@
 """Runs the driver on the targets, one after the other, round by round."""
 
-import functools
 import itertools
 import json
 import statistics
@@ -8,15 +7,16 @@ import subprocess
 import sys
 import time
 
+from benchmark.comparison import BESIDE
 from benchmark.goals import floor_of_transport
 from benchmark.machine import Failed, await_quiet, drop_caches, settle, sync
 
 
-ORDER = ("local", "voldfs", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "floor", "floor-passthrough", "floor-uring")
+ORDER = ("local", "voldfs", "against", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "against-tcp", "floor", "floor-passthrough", "floor-uring")
 TREES_ONCE_S = 45  # a target that takes longer for its trees has them measured once: GlusterFS takes minutes
-WITH_THREADS = {"names": ("voldfs", "glusterfs"), "data": ("voldfs", "voldfs-tcp", "glusterfs")}  # what many threads are compared on
+WITH_THREADS = {"names": ("voldfs", "against", "glusterfs"), "data": ("voldfs", "against", "voldfs-tcp", "against-tcp", "glusterfs")}  # what many threads are compared on
 # Each beside those that it is held to most closely.
-NEIGHBOURS = ("local", "floor-passthrough", "voldfs", "floor-uring", "floor", "voldfs-tcp", "moosefs", "glusterfs", "glusterfs-cache")
+NEIGHBOURS = ("local", "floor-passthrough", "voldfs", "against", "floor-uring", "floor", "voldfs-tcp", "against-tcp", "moosefs", "glusterfs", "glusterfs-cache")
 TURN = object()  # the other targets are to come as far before this one goes on
 
 
@@ -59,6 +59,14 @@ def measure_section(section, target, threads, options):
             yield from run_driver([*driver_command(section, target, threads, options), f"--beside={directory}"], target)
     else:
         yield from run_driver(driver_command(section, target, threads, options), target)
+
+
+def section_of(row):
+    if BESIDE in row:
+        return "shared"
+    if row.startswith(("sequential", "random")):
+        return "data"
+    return "trees" if row.startswith(("tar ", "git ", "rm ", "cp ", "ninja ")) else "names"
 
 
 def driver_command(section, target, threads, options):
@@ -112,11 +120,11 @@ class Results:
         seen = {target for entry in self.rows.values() for target in entry["rounds"]}
         return [name for name in ORDER if name in seen] + sorted(seen - set(ORDER))
 
-    def write(self, path):
+    def write(self, path, comparison=None):
         rows = [{"threads": threads, "row": row, **entry, "medians": {t: self.median(threads, row, t) for t in entry["rounds"]}}
                 for (threads, row), entry in self.rows.items()]
         with open(path, "w", encoding="utf-8") as file:
-            json.dump({"machine": self.machine, "rows": rows}, file, indent=1)
+            json.dump({"machine": self.machine, "rows": rows, **({"comparison": comparison} if comparison else {})}, file, indent=1)
 
     @staticmethod
     def read(path):
@@ -152,6 +160,8 @@ def groups(section, targets, machine):
     alone: the peers' caches last a second, and would be gone after the others' turns; and a remount of `local` makes everybody's cold."""
     targets = sorted(targets, key=lambda target: NEIGHBOURS.index(target.name) if target.name in NEIGHBOURS else 0)
     pair = ("voldfs", floor_of_transport(machine)) if section == "names" else ()
+    if any(target.name == "against" for target in targets):
+        pair = ()  # both builds are measured alike: alone, so that no name expires during another target's turn
     together = [target for target in targets if section == "data" or target.name in pair]
     return ([together] if together else []) + [[target] for target in targets if target not in together]
 
@@ -159,6 +169,11 @@ def groups(section, targets, machine):
 def measure(targets, options, results):
     """Targets take turns, there and back: A B C, C B A, ... One that fails is left out from then on, and named."""
     failed, slow_trees = {}, set()
+
+    def note(name, row):
+        if not options.rows or row["row"] in options.rows:
+            results.add(threads, name, row)
+
     for number, section, threads in itertools.product(range(options.rounds), options.sections, options.threads):
         left_out = failed.keys() | (slow_trees if section == "trees" else set())
         chosen = [target for target in targets if target.name not in left_out and applies(section, threads, target, results.machine)]
@@ -169,7 +184,7 @@ def measure(targets, options, results):
             print(f"{begin - options.begin:4.0f} s, round {number + 1} of {options.rounds}: {section}, {threads} thread(s), {', '.join(runs)}", file=sys.stderr)
             if not settle(options.settle):
                 print("the machine is busy with something else: the figures will show it", file=sys.stderr)
-            failed |= in_turns(runs, functools.partial(results.add, threads))
+            failed |= in_turns(runs, note)
             if section == "trees" and time.monotonic() - begin > TREES_ONCE_S:
                 slow_trees |= runs.keys()
     return failed

@@ -6,7 +6,7 @@ from xml.sax.saxutils import escape
 from benchmark.goals import GOALS, TCP_GOALS, ratios
 
 COLOURS = {"local": "#7f7f7f", "voldfs": "#d62728", "voldfs-tcp": "#ff9896", "glusterfs": "#1f77b4", "glusterfs-cache": "#aec7e8", "moosefs": "#9467bd",
-           "floor": "#2ca02c", "floor-passthrough": "#98df8a", "floor-uring": "#bcbd22"}
+           "floor": "#2ca02c", "floor-passthrough": "#98df8a", "floor-uring": "#bcbd22", "against": "#ff7f0e", "against-tcp": "#ffbb78"}
 LABELS, WIDTH, LINE, GAP, TOP = 300, 620, 12, 8, 60  # pixels
 
 

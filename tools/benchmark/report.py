@@ -4,6 +4,7 @@ import datetime
 import os
 import subprocess
 
+from benchmark import comparison
 from benchmark.goals import GOALS, TCP_GOALS, ratios, threads_limit, threads_verdict, verdict
 
 
@@ -88,6 +89,12 @@ def latencies(results):
     return lines(table) if len(table) > 1 else []
 
 
+def compared(results):
+    """The comparison with the other build, in the order of the tables; None if there is no other build."""
+    counts = sorted({threads for threads, _ in results.rows})
+    return comparison.compare(results, [(n, row, results.rows[(n, row)]["unit"]) for n in counts for row in rows_of(results, n)])
+
+
 def text(results):
     parts = [[f"{key}: {value}" for key, value in results.machine.items() if key != "versions"] +
              [f"{key}: {value}" for key, value in results.machine.get("versions", {}).items()]]
@@ -97,4 +104,6 @@ def text(results):
     parts.append(["Medians of the rounds. \"First time\": the client was mounted anew, the bricks' caches are warm (local: the machine's caches were",
                   "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Medians of ratios;",
                   "in brackets the goal: where columns disagree, the floor's counts."])
+    if builds := compared(results):
+        parts += [*map(lines, comparison.tables(builds)), comparison.summary(builds)]
     return "\n\n".join("\n".join(part) for part in parts if part)

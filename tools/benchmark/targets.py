@@ -109,33 +109,37 @@ class Voldfs(Target):
     sections = (*Target.sections, "shared")
     client, servers = ("voldfs",), ("voldbrick",)
 
-    def __init__(self, name, place, tcp=False, **options):
+    def __init__(self, name, place, tcp=False, against=False, **options):
+        """`against`: run the programs of the other build."""
         super().__init__(name, place, **options)
-        self.tcp = tcp
+        self.tcp, self.against = tcp, against
+        self.programs = place.against_programs if against else place.programs
         self.map_file = f"{self.mount}.json"
 
     def prepare(self):
         bricks = self.fresh_bricks()
         first = 11 if self.tcp else 1  # of the addresses: two volumes may be up at once
+        first += 20 if self.against else 0
         specs = [f"127.0.0.{first + n}:{path}" for n, path in enumerate(bricks)]
         sockets = "" if self.tcp else self.place.work
-        voldctl = f"{self.place.programs}/voldctl"
+        voldctl = f"{self.programs}/voldctl"
         run(voldctl, "map", "create", f"--out={self.map_file}", "--unix-dir", sockets, self.name, *specs)
         with open(self.map_file, encoding="utf-8") as file:
             volume = json.load(file)
         for brick in volume["bricks"]:
             os.mkdir(brick["path"])
             run(voldctl, "brick", "init", f"--path={brick['path']}", f"--map={self.map_file}")
-            start(f"{self.place.programs}/voldbrick", f"--path={brick['path']}", f"--map={self.map_file}",
+            start(f"{self.programs}/voldbrick", f"--path={brick['path']}", f"--map={self.map_file}",
                   f"--listen={brick['host']}:{brick['port']}", f"--unix={brick['unix']}", log=f"{self.mount}-bricks.log")
             wait_for(f"voldbrick {brick['path']}", lambda b=brick: answers(b["host"], b["port"]))
         self.bricks = [f"{path}/bench" for path in bricks]
 
     def attach(self, mount):
-        run(f"{self.place.programs}/mount.voldfs", self.map_file, mount, "-o", ",".join(filter(None, (f"log-file={mount}.log", self.place.voldfs_options))))
+        run(f"{self.programs}/mount.voldfs", self.map_file, mount, "-o", ",".join(filter(None, (f"log-file={mount}.log", self.place.voldfs_options))))
 
     def facts(self):
-        return {"fuse_over_io_uring": json.loads(os.getxattr(self.mount, "trusted.voldfs.status"))["over_io_uring"]}  # which floor counts depends on it
+        key = "against_fuse_over_io_uring" if self.against else "fuse_over_io_uring"
+        return {key: json.loads(os.getxattr(self.mount, "trusted.voldfs.status"))["over_io_uring"]}  # which floor counts depends on it
 
 
 class Gluster(Target):
