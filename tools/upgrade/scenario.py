@@ -1,0 +1,239 @@
+"""The steps of the check, in their order."""
+
+import contextlib
+import re
+import sys
+import time
+import traceback
+from collections.abc import Iterator
+from pathlib import Path
+
+from upgrade import checks, coherence, interfaces, tree
+from upgrade.builds import Build
+from upgrade.checks import Failed, eventually, expect
+from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
+from upgrade.mounts import Mount
+from upgrade.workload import Workload
+
+OPTIONS = {"brick.min-free": "0", "client.brick-down-timeout": "600", "client.on-brick-down": "wait",
+           "user.owner": "the old release"}
+TRANSPORTS = ("auto", "tcp")
+ERROR_LINE = re.compile(r"^\S+ (error|critical) |\[(error|critical)\]")
+ROUTINE_LINE = re.compile(r"^\S+ info |\[info\]|^voldbrick: serving ")
+LOG_LINES_SHOWN = 6
+
+
+class Scenario:
+    def __init__(self, old: Build, new: Build, work: Path, seed: int) -> None:
+        self.old, self.new, self.work, self.seed = old, new, work, seed
+        self.begin = time.monotonic()
+        self.options = dict(OPTIONS)
+        self.reference = work / "reference"
+        self.backup = work / "backup.json"
+        self.cluster = Cluster(work, old)
+        self.workload = Workload(self.cluster, seed)
+        self.mounts: list[Mount] = []  # the old ones first, each build in the order of TRANSPORTS
+        self.identities: tree.Snapshot = {}
+        self.voldctl_keys: set[str] = set()
+        self.daemon_keys: set[str] = set()
+
+    @contextlib.contextmanager
+    def step(self, title: str) -> Iterator[list[str]]:
+        """Prints one line when the step has ended. What the step appends to the list is added to the line."""
+        notes: list[str] = []
+        outcome = "FAILED"
+        try:
+            yield notes
+            outcome = "ok"
+        finally:
+            details = f" ({', '.join(notes)})" if notes else ""
+            print(f"{time.monotonic() - self.begin:4.0f} s  {outcome:6} {title}{details}", flush=True)
+
+    def play(self) -> None:
+        self.set_up_release()
+        with self.step("new mounts join the old ones, and run the workload too"):
+            self.add_mounts(self.new)
+        self.check_stage(0)
+        for updated, node in enumerate(self.cluster.nodes, start=1):
+            self.update(node)
+            self.check_stage(updated)
+        # This order is needed. After a total loss, bricks refuse the map of a backup that is older than a restore.
+        self.restore_after_total_loss()
+        self.restore_in_running_cluster()
+        self.update_mounts()
+        self.restore_deleted_volume()
+        self.finish()
+
+    def set_up_release(self) -> None:
+        with self.step("the old programs make a cluster of three nodes and a volume with options"):
+            self.cluster.join()
+            self.cluster.create_volume(self.options)
+            self.cluster.expect_options(self.options)
+        with self.step("old mounts start the workload and write a tree") as notes:
+            self.add_mounts(self.old)
+            tree.make(self.reference, self.seed)
+            tree.make(self.mounts[0].path / "tree", self.seed)
+            self.identities = tree.identities(self.mounts[0].path / "tree")
+            self.verify_tree()
+            self.workload.checkpoint()
+            notes.append(f"{len(self.identities)} names")
+        with self.step("the old voldctl makes a backup; JSON keys and metric names are recorded"):
+            first = self.cluster.first
+            first.ctl("backup", self.backup)
+            self.voldctl_keys = self.exercise_voldctl(first, self.old)
+            self.daemon_keys = interfaces.of_daemons(first, self.mounts[0])
+
+    def add_mounts(self, build: Build) -> None:
+        for transport in TRANSPORTS:
+            self.mounts.append(Mount(self.work, self.cluster, build, transport))
+            self.workload.start_on(self.mounts[-1])
+
+    def verify_tree(self) -> None:
+        wanted = tree.snapshot(self.reference)
+        for mount in self.mounts:
+            root = mount.path / "tree"
+            mount.expect("the tree", lambda: tree.snapshot(root), wanted)
+            mount.expect("the tree's inode numbers and times", lambda: tree.identities(root), self.identities)
+
+    def exercise_voldctl(self, node: Node, build: Build) -> set[str]:
+        return interfaces.of_changes(self.cluster, node, build) | interfaces.of_reads(node, build)
+
+    def check_voldctl(self, node: Node, build: Build) -> None:
+        with self.step(f"the {build.age} voldctl changes and reads the cluster through the {node.build.age} voldmgmt "
+                       f"of {node.name}") as notes:
+            interfaces.expect_kept("the JSON keys", self.voldctl_keys, self.exercise_voldctl(node, build))
+            notes.append(f"{len(self.voldctl_keys)} JSON keys")
+
+    def set_option_through_each_node(self, label: str) -> None:
+        for node in self.cluster.nodes:
+            key = f"user.set-on-{node.name}"
+            self.options[key] = label
+            node.ctl("volume", "set", VOLUME, key, label)
+            self.cluster.expect_options(self.options)
+
+    def update(self, node: Node) -> None:
+        with self.step(f"{node.name}: voldmgmt is updated and adopts the old brick; every node sets an option"):
+            brick = node.brick_pid()
+            node.stop()
+            node.start(self.new)
+            self.cluster.await_agreement()
+            self.cluster.await_bricks()
+            self.set_option_through_each_node(f"new voldmgmt on {node.name}")
+            expect("the brick's process", node.brick_pid(), brick)
+            node.expect_brick_of(self.old)
+        with self.step(f"{node.name}: the brick is updated; every node sets an option"):
+            terminate(brick)
+            eventually(lambda: node.expect_brick_of(self.new))
+            self.cluster.await_bricks()
+            self.set_option_through_each_node(f"new brick on {node.name}")
+        # Each pairing of voldctl and voldmgmt that an update brings about is tried once.
+        first, second, last = self.cluster.nodes
+        pairings = {first: [(last, self.new)], second: [(second, self.old)], last: [(last, self.new)]}
+        for asked, build in pairings[node]:
+            self.check_voldctl(asked, build)
+
+    def check_stage(self, updated: int) -> None:
+        stage = f"{updated} of {len(self.cluster.nodes)} bricks new"
+        with self.step(f"{stage}: all mounts show the tree, every acknowledged change and the locks") as notes:
+            notes.append(f"{self.workload.checkpoint()} rounds")
+            self.verify_tree()
+        old_local, old_tcp, new_local, new_tcp = self.mounts
+        one, other = ((old_local, new_tcp), (old_tcp, new_local))[updated % 2]
+        with self.step(f"{stage}: {one.name} and {other.name} see each other's changes") as notes:
+            notes.append(f"{coherence.check(self.cluster, f'stage{updated}', one, other)} cases")
+
+    def restore_in_running_cluster(self) -> None:
+        with self.step("the new voldctl restores the old backup in the running cluster") as notes:
+            self.options = dict(OPTIONS)
+            self.set_option_through_each_node("to be undone")
+            self.cluster.first.ctl("restore", self.backup)
+            self.cluster.expect_options(OPTIONS)
+            self.cluster.await_bricks()
+            notes.append(f"{self.workload.checkpoint(last=True)} rounds")
+
+    def update_mounts(self) -> None:
+        with self.step("the old mounts are replaced by new ones, which change the old tree"):
+            for mount in self.mounts[:len(TRANSPORTS)]:
+                mount.unmount()
+                mount.mount(self.new)
+            self.verify_files()
+            tree.change(self.reference)
+            tree.change(self.mounts[0].path / "tree")
+            self.identities = tree.identities(self.mounts[0].path / "tree")
+            self.verify_tree()
+        with self.step("the HTTP API, the mounts' status and the metrics have all that the old ones had") as notes:
+            eventually(lambda: interfaces.expect_kept("the keys and metric names", self.daemon_keys,
+                                                      interfaces.of_daemons(self.cluster.first, self.mounts[0])))
+            notes.append(f"{len(self.daemon_keys)} keys and names")
+
+    def verify_files(self) -> None:
+        self.verify_tree()
+        for mount in self.mounts:
+            self.workload.verify(mount)
+
+    def restore_after_total_loss(self) -> None:
+        with self.step("all nodes lose their state, and the old backup brings the cluster back") as notes:
+            for node in self.cluster.nodes:
+                node.stop()
+            for node in self.cluster.nodes:
+                terminate(node.brick_pid())
+                node.erase()
+                node.start(self.new)
+            first = self.cluster.first
+            first.await_daemon()
+            first.ctl("restore", self.backup, f"--as={first.address}", statuses=DONE)
+            self.cluster.join(replace=True)
+            self.cluster.expect_options(OPTIONS)
+            self.cluster.await_bricks()
+            notes.append(f"{self.workload.checkpoint()} rounds")
+
+    def stop_volume(self) -> None:
+        for mount in self.mounts:
+            mount.unmount()
+        self.cluster.first.ctl("volume", "stop", VOLUME, statuses=DONE)
+        self.cluster.await_bricks(online=False)
+
+    def restore_deleted_volume(self) -> None:
+        with self.step("the volume is deleted, and the old voldctl's backup from its bricks brings it back"):
+            first = self.cluster.first
+            self.stop_volume()
+            first.ctl("volume", "delete", VOLUME)
+            backup = self.work / "backup-from-bricks.json"
+            first.ctl("backup", backup, "--from-bricks", first.brick, build=self.old)
+            first.ctl("restore", backup)
+            first.ctl("volume", "start", VOLUME, statuses=DONE)
+            self.cluster.await_bricks()
+            self.cluster.expect_options(OPTIONS)
+            for mount in self.mounts:
+                mount.mount(self.new)
+            self.verify_files()
+
+    def finish(self) -> None:
+        with self.step("voldcheck finds the bricks sound"):
+            self.stop_volume()
+            checks.run(self.new.bin / "voldcheck", *(node.brick for node in self.cluster.nodes))
+        with self.step("no daemon and no mount has logged an error"):
+            errors = [f"{log.relative_to(self.work)}: {line}" for log in logs(self.work)
+                      for line in log.read_text(errors="replace").splitlines() if ERROR_LINE.search(line)]
+            if errors:
+                raise Failed("\n".join(errors))
+
+
+def logs(work: Path) -> list[Path]:
+    return sorted(log for pattern in ("*.log", "node*/*.log", "node*/log/*.log") for log in work.glob(pattern))
+
+
+def run(old: Build, new: Build, work: Path, seed: int) -> int:
+    """Plays the scenario in the empty directory `work`. Returns the exit status."""
+    try:
+        Scenario(old, new, work, seed).play()
+    except Exception as error:
+        for log in logs(work):
+            lines = [line for line in log.read_text(errors="replace").splitlines() if not ROUTINE_LINE.search(line)]
+            if lines:
+                print(f"--- from {log.relative_to(work)}", *lines[-LOG_LINES_SHOWN:], sep="\n", file=sys.stderr)
+        reason = str(error) if isinstance(error, Failed) else traceback.format_exc()
+        print(f"upgrade-check: {reason}", file=sys.stderr, flush=True)
+        return 1
+    print("What was released keeps working.", flush=True)
+    return 0
