@@ -10,6 +10,8 @@ endif()
 
 voldfs_layer(voldfs_mgmt voldfs_dht OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::HTTPLIB PCH pch_light)
 voldfs_compile_lightly(voldfs_mgmt)
+# In a batch, GCC 12 at -O1 reports an overflow on the growing path of a std::string::resize() that only shrinks.
+target_compile_options(voldfs_mgmt PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overflow>)
 
 # openapi.json as a string of the program, which serves it.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi.json)
