@@ -1,5 +1,3 @@
-#include <dirent.h>
-
 #include <algorithm>
 #include <ctime>
 
@@ -38,19 +36,6 @@ Entry change_removed(const NodePtr& node, wire::Attr last, const wire::Attr& att
 // last is what there is to show when it has gone there too.
 Result<Entry> note_removed(const NodePtr& node, Result<Entry> entry) {
   if (entry && node->removed()) node->set_removed(entry->attr);
-  return entry;
-}
-
-// A file that has lost its last name since the kernel looked it up, and that nobody has open: nobody can see what
-// becomes of it, so that the change succeeds, as it does on a local file system.
-Entry change_gone(const NodePtr& node, const wire::Attr& attr, uint32_t valid, const Caller& caller) {
-  wire::Attr last{};
-  last.uid = caller.uid, last.gid = caller.gid;
-  last.mode = static_cast<uint32_t>(DTTOIF(static_cast<uint32_t>(node->type()))) | 0600;
-  if (valid & wire::kSetSize) last.size = attr.size;
-  Entry entry;
-  entry.node = node;
-  entry.attr = last;
   return entry;
 }
 
@@ -139,8 +124,7 @@ Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, cons
       },
       caller, &brick);
   if (reply && node->is_directory()) return not_to_be_kept(impl_->stat_directory(node, caller));
-  if (!reply && reply.error().code == ESTALE && !node->is_directory())
-    return last ? change_removed(node, *last, attr, valid) : change_gone(node, attr, valid, caller);
+  if (last && !reply && reply.error().code == ESTALE) return change_removed(node, *last, attr, valid);
   return note_removed(node, not_to_be_kept(entry_of_node(*impl_, node, reply, brick)));
 }
 
