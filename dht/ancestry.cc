@@ -119,8 +119,8 @@ Result<void> TreeLock::acquire() {
 }
 
 Result<void> TreeLock::check_fresh() const {
-  constexpr int64_t kHalfLeaseMs = 5'000;  // of brick/store/volume_lock.h
-  return boottime_ms() - asked_ms_ < kHalfLeaseMs ? Result<void>{} : fail(EBUSY);
+  constexpr int64_t kUseMs = wire::kGrantsMsMax - 500;  // the brick keeps the lock for kGrantsMsMax at least
+  return boottime_ms() - asked_ms_ < kUseMs ? Result<void>{} : fail(EBUSY);
 }
 
 Result<void> check_not_below(Volume::Impl& volume, const Id& moved, const NodePtr& dir, const Caller& caller) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <limits>
+#include <utility>
 
 #include "brick/base/clock.h"
 
@@ -41,6 +42,18 @@ Grant attr_grant_of(const wire::Reply& reply, const wire::Attr& attr) {
 void Grants::lease_renewed(uint16_t ordinal, int64_t until_ms) {
   std::unique_lock lock(mutex_);
   brick(ordinal).lease_end_ms = until_ms;
+}
+
+void Grants::connected(uint16_t ordinal, bool recalls_names) {
+  std::unique_lock lock(mutex_);
+  if (std::exchange(brick(ordinal).recalls_names, recalls_names) == recalls_names) return;
+  bricks_without_names_ = recalls_names ? bricks_without_names_ - 1 : bricks_without_names_ + 1;
+}
+
+int64_t Grants::term_ms(uint16_t ordinal) const {
+  std::shared_lock lock(mutex_);
+  const Brick* known = find(ordinal);
+  return known ? std::max<int64_t>(0, known->lease_end_ms - boottime_ms()) : 0;
 }
 
 void Grants::Recalls::note(const Id& object, uint64_t sequence) {

@@ -48,6 +48,11 @@ class Grants {
   // The lease of the session with the brick now ends at `until_ms`, by CLOCK_BOOTTIME.
   void lease_renewed(uint16_t brick, int64_t until_ms);
 
+  // A control connection has been made. A brick without wire::kFeatureNameRecall does not say which name has changed.
+  void connected(uint16_t brick, bool recalls_names);
+  // For how many ms from now the brick's grants hold.
+  int64_t term_ms(uint16_t brick) const;
+
   // The brick has recalled what it granted of the object (none: of all objects) before `sequence`. After this call no
   // worker tells the kernel to keep it. What the kernel has already, the caller must invalidate before it acknowledges
   // the recall.
@@ -69,6 +74,8 @@ class Grants {
     // For how many seconds the kernel may keep what these grants say of the object. 0: one of them is void, or there
     // are none.
     double seconds(const Id& object, std::span<const Grant> grants) const;
+    // Whether the kernel may cache names at all: every brick that has been reached recalls them one by one.
+    bool recalls_names() const { return grants_.bricks_without_names_ == 0; }
 
    private:
     const Grants& grants_;
@@ -95,6 +102,7 @@ class Grants {
   struct Brick {
     uint32_t generation = 1;
     int64_t lease_end_ms = 0;
+    bool recalls_names = true;
     uint64_t all_recalled = 0;  // the highest recall of everything
     Recalls recalled;
   };
@@ -103,6 +111,7 @@ class Grants {
 
   mutable std::shared_mutex mutex_;
   std::array<std::unique_ptr<Brick>, wire::kOrdinalMax + 1> bricks_;  // guarded by mutex_
+  size_t bricks_without_names_ = 0;                                   // guarded by mutex_
 };
 
 }  // namespace voldfs::dht

@@ -262,7 +262,7 @@ Result<void> Volume::Impl::materialize(const NodePtr& dir, uint16_t ordinal, con
   const auto copy = made->body<wire::EntryBody>();
   if (copy && !wire::may_have_had_names(*copy) && made->header.grant_ms != 0)
     dir->use_known_names([&](KnownNames& names) { names.grow(grant_of(*made)); });
-  else if (is_new_to_mount) drop_kept_names(dir);  // missing ones, by home's word of before
+  else if (is_new_to_mount) drop_kept(dir);  // its listing, by home's word of before
   return {};
 }
 

@@ -45,11 +45,6 @@ std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Rep
   return {};
 }
 
-bool gives_name(const wire::Request& request) {
-  const auto op = static_cast<wire::Op>(request.header().op);
-  return op == wire::Op::kRename || op == wire::Op::kTxnDecide || op == wire::Op::kTxnCommit;
-}
-
 KernelsView kernels_view_after(const wire::Request& request, const wire::Reply& reply) {
   switch (static_cast<wire::Op>(request.header().op)) {
     case wire::Op::kSetattr:

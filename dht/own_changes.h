@@ -10,9 +10,6 @@ namespace voldfs::dht {
 // What they tell others is in brick/server/lease_effects.cc; this also has changes of the time of last access.
 std::array<Id, 2> files_changed_by(const wire::Request& request, const wire::Reply& reply);
 
-// Whether the request is the one by which a rename's new name comes to be.
-bool gives_name(const wire::Request& request);
-
 // What the kernel makes of a file's attributes behind such a change.
 enum class KernelsView {
   kNew,        // it gets or works out the new ones itself, and ignores older answers (fs/fuse: attr_version)

@@ -304,7 +304,8 @@ void forget_new_name(Volume::Impl& volume, const Txn& txn, const Caller& caller)
   const auto next = volume.call(txn.authority, txn_request(wire::Op::kTxnStatus, txn.record.txn), caller);
   if (next) volume.grants.recalled(txn.authority, txn.record.to.dir, next->header.object_sequence + 1);
   else volume.grants.dropped(txn.authority);
-  if (Caches* const caches = volume.caches.load()) caches->drop_names(txn.record.to.dir);
+  if (NameCache* const names = volume.name_cache.load())
+    names->await_current(txn.record.to.dir, txn.new_name, txn.record.object.object);
 }
 
 }  // namespace

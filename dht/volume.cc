@@ -45,8 +45,11 @@ Volume::~Volume() = default;
 
 NodePtr Volume::root() { return impl_->root; }
 Grants& Volume::grants() { return impl_->grants; }
-DeliveredPages& Volume::delivered_pages() { return impl_->delivered_pages; }
-void Volume::set_caches(Caches* caches) { impl_->caches = caches; }
+void Volume::set_caches(Caches* caches, NameCache* names) { impl_->name_cache = names, impl_->caches = caches; }
+int64_t Volume::recall_term_ms(const NodePtr& dir, std::string_view name) const {
+  if (!Grants::Delivery(impl_->grants).recalls_names()) return 0;
+  return impl_->grants.term_ms(impl_->hashed(dir, name));
+}
 std::vector<BrickUse> Volume::brick_use() const {
   std::vector<BrickUse> all;
   for (const uint16_t ordinal : impl_->all_ordinals())
@@ -230,61 +233,72 @@ uint32_t Volume::Impl::dir_copies() const {
   return copies;
 }
 
-void Volume::Impl::drop_all(uint16_t ordinal) {
+Result<void> Volume::Impl::drop_all(uint16_t ordinal) {
   Caches* const held = caches.load();
-  if (!held) return;
-  held->drop_all();
+  if (!held) return {};
+  held->drop_opens();
+  Result<void> result;
   nodes.for_each([&](const NodePtr& node) {
     if (!node->is_directory() && node->location().brick != ordinal) return;
     // Behind a lease's end calls may be waiting for attributes that others have changed since, and the kernel must not
     // be made to ignore them.
     grants.between_deliveries([&] { node->end_if_run_out(); });
-    if (!drop_kept(node, true)) return;
+    const auto was_kept = drop_kept(node, true);
+    if (!was_kept) result = fail(was_kept.error());
+    if (!was_kept.value_or(false)) return;
     if (const auto pages = node->kernel_pages()) pages->note_answers_overtaken();
   });
-  if (delivered_pages.wait({})) held->drop_names({});
+  return result;
 }
 
 // In this order: nothing older gets to the caches any more, then what is there goes; the acknowledgement follows.
-void Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, bool by_other) {
+Result<void> Volume::Impl::take_back(uint16_t ordinal, const wire::RecallBody& recall, bool by_other) {
   grants.recalled(ordinal, recall.object, recall.object_sequence);
   Caches* const held = caches.load();
-  if (!held) return;
+  if (!held) return {};
   if (recall.object.is_none()) return drop_all(ordinal);  // of all that was granted before
   const NodePtr node = nodes.find(recall.object);
-  // With a change of the owner too, which the kernel looks at again when it comes by a name: a file's is told of as if
-  // it were an entry, a directory's comes with its attributes.
-  const bool names = recall.what & (wire::kRecallEntry | wire::kRecallEntries);
-  if (names || (by_other && node && node->is_directory())) held->drop_names(recall.object);
-  if (names && delivered_pages.wait(recall.object)) held->drop_names(recall.object);
-  if (!node) return;
+  if (!node) return {};
   held->drop_open(node);
   if (by_other && node->is_file()) {
     static_cast<void>(node->exchange_data_stamp({}));
     if (const auto pages = node->kernel_pages()) pages->note_recalled();
   }
-  drop_kept(node, names);
+  // Of a file, kRecallEntries stands for its owner, permissions and ACL.
+  return drop_kept(node, recall.what & wire::kRecallEntries).map([](bool) {});
+}
+
+void Volume::Impl::answer_recall(uint16_t ordinal, const wire::RecallBody& recall, std::string_view name,
+                                 client::Acknowledge acknowledge) {
+  const auto taken = take_back(ordinal, recall, true);
+  NameCache* const names = name_cache.load();
+  const NodePtr node = names && !recall.object.is_none() ? nodes.find(recall.object) : nullptr;
+  const bool keeps =
+      node && node->is_directory() && (recall.what & wire::kRecallEntries) && names->has_names_in(recall.object);
+  auto done = [acknowledge = std::move(acknowledge), kept = keeps ? recall.object : Id{}] { acknowledge(kept); };
+  if (!taken) return late_acknowledgements_.run(std::chrono::milliseconds(grants.term_ms(ordinal)), std::move(done));
+  if (!node) return done();
+  if (recall.what & wire::kRecallOwner) return names->expire_names_of(node, std::move(done));
+  // Other bricks have files under the same name, but only the authority decides what it leads to.
+  if ((recall.what & wire::kRecallEntry) && node->is_directory() && hashed(node, name) == ordinal)
+    return names->drop(node, name, std::move(done));
+  done();
 }
 
 // What the kernel does not keep is not taken back: it would ignore the answer that it may be waiting for, and with it a
 // size or permissions that are told nowhere else (kernel_pages.h, Node::tell_permissions()).
-bool Volume::Impl::drop_kept(const NodePtr& node, bool with_acl) {
+Result<bool> Volume::Impl::drop_kept(const NodePtr& node, bool with_acl) {
   Caches* const held = caches.load();
   if (!held) return false;
   const bool is_directory = node->is_directory();
   std::lock_guard alone(invalidating_[IdHash{}(node->id()) % invalidating_.size()]);
   bool may_be_kept = grants.between_deliveries([&] { return node->end_kept(with_acl || is_directory); });
   if (is_directory) node->use_kernel_listing([&](KernelListing& listing) { may_be_kept |= listing.end_kept(); });
-  if (may_be_kept) held->drop_attributes(node);
-  return may_be_kept;
+  if (!may_be_kept) return false;
+  return held->drop_attributes(node).map([] { return true; });
 }
 
-void Volume::Impl::drop_kept_names(const NodePtr& dir) {
-  if (Caches* const held = caches.load()) held->drop_names(dir->id());
-  drop_kept(dir);
-}
-
-void Volume::drop_kept_names(const NodePtr& dir) { impl_->drop_kept_names(dir); }
+void Volume::drop_kept(const NodePtr& dir) { static_cast<void>(impl_->drop_kept(dir)); }
 
 client::Notifications Volume::Impl::notifications(uint16_t ordinal) {
   client::Notifications notify;
@@ -296,12 +310,15 @@ client::Notifications Volume::Impl::notifications(uint16_t ordinal) {
     }
     if (take) take(ordinal, lock);
   };
-  notify.recall = [this, ordinal](const wire::RecallBody& recall, std::string_view) {
-    take_back(ordinal, recall, true);
+  notify.recall = [this, ordinal](const wire::RecallBody& recall, std::string_view name,
+                                  client::Acknowledge acknowledge) {
+    answer_recall(ordinal, recall, name, std::move(acknowledge));
   };
+  notify.connected = [this](uint16_t brick, bool recalls_names) { grants.connected(brick, recalls_names); };
   notify.drop_cached = [this](uint16_t brick) {
     grants.dropped(brick);
-    drop_all(brick);
+    // The next control connection says that nothing is cached, so what the kernel has refused to drop runs out first.
+    if (!drop_all(brick)) std::this_thread::sleep_for(std::chrono::milliseconds(grants.term_ms(brick)));
   };
   notify.lease_renewed = [this](uint16_t brick, int64_t until_ms) { grants.lease_renewed(brick, until_ms); };
   notify.map_changed = [this](uint16_t ordinal) { map_watch_->behind(ordinal); };

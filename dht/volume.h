@@ -10,8 +10,8 @@
 #include <vector>
 
 #include "brick/client/brick_client.h"
-#include "dht/delivered_pages.h"
 #include "dht/grants.h"
+#include "dht/name_cache.h"
 #include "dht/node.h"
 #include "dht/volume_map.h"
 
@@ -69,10 +69,16 @@ struct ListedEntry {
 class Caches {
  public:
   virtual ~Caches() = default;
-  virtual void drop_attributes(const NodePtr& node) = 0;  // with them go a file's pages, or a directory's listing
-  virtual void drop_open(const NodePtr& node) = 0;        // closes the file now if its close was deferred
-  virtual void drop_names(const Id& directory) = 0;
-  virtual void drop_all() = 0;  // names, and deferred closes
+  // With them go a file's pages, or a directory's listing. After an error they may still be cached.
+  virtual Result<void> drop_attributes(const NodePtr& node) = 0;
+  virtual void drop_open(const NodePtr& node) = 0;  // closes the file now if its close was deferred
+  virtual void drop_opens() = 0;                    // the same for all files
+};
+
+// What a rename has moved.
+struct Renamed {
+  Id moved;    // to the new name; none: both names led to one file, and stay
+  Id swapped;  // to the old name, by an exchange
 };
 
 // A brick as this mount uses it.
@@ -94,16 +100,19 @@ class Volume {
   NodeTable& nodes();
   std::shared_ptr<const VolumeMap> map() const;
   Grants& grants();
-  DeliveredPages& delivered_pages();
   std::vector<BrickUse> brick_use() const;
-  // The cache that bricks recall from: the kernel's, through fuse/. Set before the first request.
-  void set_caches(Caches* caches);
-  // For a call that fails and has changed names in the directory all the same: the kernel would keep what it has of it.
-  void drop_kept_names(const NodePtr& dir);
+  // The caches that bricks recall from: the kernel's, through fuse/. Set before the first request.
+  void set_caches(Caches* caches, NameCache* names);
+  // For a call that fails and has changed the directory all the same: the kernel would keep its attributes and listing.
+  void drop_kept(const NodePtr& dir);
+  // For how many ms from now another mount's change of the name waits for this mount's acknowledgement, provided that
+  // the name's authority has a hold on the directory.
+  int64_t recall_term_ms(const NodePtr& dir, std::string_view name) const;
 
   // Names (volume_lookup.cc, volume_create.cc, volume_mkdir.cc, volume_remove.cc, volume_remove_dir.cc,
   // volume_rename.cc, volume_link.cc)
   // `missing`, if not null, gets the permission to cache that the name is missing (ENOENT), by the directory's id.
+  // Only the name's authority gives it, because no other brick would recall the name.
   Result<Entry> lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing = nullptr);
   // A new file alone, as with O_EXCL: who may open one that is there is for the caller to check.
   Result<Created> create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
@@ -115,9 +124,10 @@ class Volume {
   // `expected`, `expected_target`: ESTALE, and nothing is changed, if the name leads to another object. None: any.
   Result<void> unlink(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected = {});
   Result<void> rmdir(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected = {});
-  // flags: RENAME_NOREPLACE, RENAME_EXCHANGE; others EINVAL.
+  // flags: RENAME_NOREPLACE, RENAME_EXCHANGE; others EINVAL. `renamed` may be null.
   Result<void> rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
-                      uint32_t flags, const Caller& caller, const Id& expected = {}, const Id& expected_target = {});
+                      uint32_t flags, const Caller& caller, const Id& expected = {}, const Id& expected_target = {},
+                      Renamed* renamed = nullptr);
   Result<Entry> link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller);
 
   // Objects (volume_attr.cc, volume_xattr.cc, volume_open.cc). `file` may be null.

@@ -101,7 +101,8 @@ void Volume::Impl::note_answer(uint16_t ordinal, const wire::Reply& reply, uint3
 void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
   Caches* const held = caches.load();
   if (!held || !changed->end_told_to_others(thread)) return;
-  if (grants.between_deliveries([&] { return changed->may_be_kept(); })) held->drop_attributes(changed);
+  if (grants.between_deliveries([&] { return changed->may_be_kept(); }))
+    static_cast<void>(held->drop_attributes(changed));
 }
 
 // Of files, which are changed by call() alone; directories follow. A request whose answer is lost needs nothing of
@@ -109,9 +110,6 @@ void Volume::Impl::outdate_answers(const NodePtr& changed, uint32_t thread) {
 void Volume::Impl::note_own_changes(const wire::Request& request, const wire::Reply& reply, uint32_t thread) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   const Grant when = age_of_change(reply);
-  // The kernel moves the old name's entry with the time that is left of it, and nobody would recall the new name.
-  if (gives_name(request) && reply.header.status == 0 && reply.header.grant_ms == 0)
-    if (Caches* const held = caches.load()) held->drop_names({});
   const KernelsView view = kernels_view_after(request, reply);
   for (const Id& id : files_changed_by(request, reply)) {
     const NodePtr node = id.is_none() ? nullptr : nodes.find(id);
@@ -173,7 +171,7 @@ void note_joined(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, con
   // Nobody had a name there before the set grew: what is known of the directory's names goes for this brick too.
   if (reply.header.flags & wire::kReplyFlagNewHere)
     dir->use_known_names([&](KnownNames& names) { names.grow(grant_of(reply)); });
-  else volume.drop_kept_names(dir);  // missing ones, by home's word of before
+  else volume.drop_kept(dir);  // its listing, by home's word of before
 }
 
 }  // namespace

@@ -14,6 +14,7 @@
 
 #include "brick/base/clock.h"
 #include "dht/directory_ids.h"
+#include "dht/later.h"
 #include "dht/map_watch.h"
 #include "dht/told_later.h"
 #include "dht/volume.h"
@@ -283,14 +284,14 @@ struct Volume::Impl {
   // The reply to an open of an existing file has brought the file's descriptor.
   void opened_for_mapping(uint16_t ordinal, const wire::Reply& reply, const Id& file, uint32_t flags);
   // Has the kernel forget what it may keep of the node: attributes, a directory's listing and ACL, `with_acl` a file's.
-  // Also for this mount's own changes where the kernel expects none. False: it keeps nothing.
-  bool drop_kept(const NodePtr& node, bool with_acl = false);
-  void drop_kept_names(const NodePtr& dir);  // as Volume's
+  // Also for this mount's own changes where the kernel expects none. False: it keeps nothing. After an error, which the
+  // cache has logged, it may keep it until the validity ends.
+  Result<bool> drop_kept(const NodePtr& node, bool with_acl = false);
   void set_lock_granted(std::function<void(uint16_t ordinal, const wire::LockBody&)> take);
 
   uint32_t dir_copies() const;  // of a directory's record, home's included
   // After this long a transaction's driver counts as dead, and any client that meets the transaction ends it.
-  std::atomic<uint32_t> settle_after_ms = 10'000;
+  std::atomic<uint32_t> settle_after_ms = wire::kGrantsMsMax;
   // Longer than two servers that have lost their power together may differ in the time they take to start.
   std::atomic<uint32_t> away_after_ms = 300'000;
 
@@ -303,10 +304,10 @@ struct Volume::Impl {
   NodeTable nodes;
   Grants grants;
   DirectoryIds directory_ids;
-  DeliveredPages delivered_pages;
   // Bytes of pages that open directories keep for their next read (dir_stream.h). A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
   std::atomic<Caches*> caches = nullptr;
+  std::atomic<NameCache*> name_cache = nullptr;
   NodePtr root;
   const std::unique_ptr<BackupCopies> backup_copies;
   // Opens that have ended (volume_open.cc).
@@ -341,8 +342,11 @@ struct Volume::Impl {
   void outdate_answers(const NodePtr& changed, uint32_t thread);
   Result<void> stamp(uint16_t ordinal, wire::Request& request);  // before_request, map version
   client::Notifications notifications(uint16_t ordinal);
-  void take_back(uint16_t ordinal, const wire::RecallBody& recall, bool by_other = false);
-  void drop_all(uint16_t ordinal);  // from the caches
+  void answer_recall(uint16_t ordinal, const wire::RecallBody& recall, std::string_view name,
+                     client::Acknowledge acknowledge);
+  // These drop all but names from the caches. After an error something is left until the brick's grants end.
+  Result<void> take_back(uint16_t ordinal, const wire::RecallBody& recall, bool by_other = false);
+  Result<void> drop_all(uint16_t ordinal);
   bool reclaim_all(uint16_t ordinal, bool lost);
 
   // By a node's id, for drop_kept(): a recall that finds nothing left to invalidate must not be answered while another
@@ -358,6 +362,7 @@ struct Volume::Impl {
 
   std::array<std::atomic<bool>, wire::kOrdinalMax + 1> unclean_{};  // by ordinal
   std::unique_ptr<MapWatch> map_watch_;                             // made by open(), ended before the clients
+  Later late_acknowledgements_;                                     // of recalls that the kernel has refused
 
   friend class Volume;
 };

@@ -351,12 +351,14 @@ std::optional<Result<Entry>> from_memory(Volume::Impl& volume, const NodePtr& di
 
 Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
-  if (auto known = from_memory(*impl_, dir, name, missing)) return std::move(*known);
-  if (impl_->look_ahead->fetch_part(dir, name, caller))
-    if (auto known = from_memory(*impl_, dir, name, missing)) return std::move(*known);
-  auto found = impl_->lookup(dir, name, caller, missing);
-  impl_->look_ahead->asked(dir, found);
-  return found;
+  auto found = from_memory(*impl_, dir, name, missing);
+  if (!found && impl_->look_ahead->fetch_part(dir, name, caller)) found = from_memory(*impl_, dir, name, missing);
+  if (!found) {
+    found = impl_->lookup(dir, name, caller, missing);
+    impl_->look_ahead->asked(dir, *found);
+  }
+  if (!*found && missing && missing->brick != impl_->hashed(dir, name)) *missing = {};
+  return std::move(*found);
 }
 
 }  // namespace voldfs::dht

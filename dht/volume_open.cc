@@ -8,7 +8,7 @@ namespace voldfs::dht {
 Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Caller& caller) {
   if (node->is_directory()) return fail(EISDIR);
   wire::OpenBody body{};
-  body.flags = flags;
+  body.flags = caller.needs_name ? flags | wire::kOpenIfNamed : flags;
   uint16_t brick = 0;
   const auto make = [&body](const wire::ObjectRef& object) {
     body.object = object;
@@ -32,7 +32,8 @@ Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Call
 // Of a file that can be mapped for writing the kernel may keep no attributes, for nobody tells it of a store. The brick
 // grants none from here on; what it granted before is given up as if it asked for it.
 void Volume::Impl::opened_for_mapping(uint16_t ordinal, const wire::Reply& reply, const Id& file, uint32_t flags) {
-  if ((flags & O_ACCMODE) == O_RDWR) take_back(ordinal, {file, reply.header.object_sequence, wire::kRecallAttr, 0});
+  if ((flags & O_ACCMODE) == O_RDWR)
+    static_cast<void>(take_back(ordinal, {file, reply.header.object_sequence, wire::kRecallAttr, 0}));
 }
 
 // Locks that are left are of the open itself (F_OFD_SETLK): the kernel does not tell when they end.

@@ -54,7 +54,7 @@ Result<void> unlink_stubbed(Volume::Impl& volume, const NodePtr& dir, std::strin
   // After a power cut others, and the scrub, look for what has lost its name, and may take this for it.
   const bool may_be_led_to = there && (volume.is_unclean(found.authority) || volume.is_unclean(found.brick));
   auto removed = remove_object(volume, found.brick, dir, name, found.object, gone->link.txn, caller);
-  if (!removed) volume.drop_kept_names(dir);
+  if (!removed) volume.drop_kept(dir);
   // It is removed, whatever comes of this: a stub that stays is the scrub's, which has still to come.
   if (removed && may_be_led_to)
     static_cast<void>(take_back_if_gone(volume, dir, name, found.brick, there->object, caller));

@@ -137,7 +137,7 @@ Result<void> finish_or_name_again(Volume::Impl& volume, const NodePtr& dir, std:
   if (!named)
     spdlog::warn("nameless_directory dir={} name=\"{}\" error={} reason=\"its removal was taken back too late\"",
                  victim->id().hex(), name, named.error().code);
-  volume.drop_kept_names(dir);
+  volume.drop_kept(dir);
   return done;
 }
 

@@ -30,7 +30,11 @@ struct Rename {
   Resolved source{};
   Resolved target{};
   bool has_target = false;
+  Renamed* renamed = nullptr;
 
+  void note_done(const Id& moved, const Id& replaced) const {
+    if (renamed) *renamed = {moved, exchange() ? replaced : Id{}};
+  }
   bool exchange() const { return flags & RENAME_EXCHANGE; }
   bool moves_directory() const { return source.is_directory() || (exchange() && has_target && target.is_directory()); }
 };
@@ -206,6 +210,7 @@ Result<void> rename_here(Rename& rename) {
   auto reply = send_rename(rename, rename.source.authority, rename.source.object.id,
                            rename.has_target ? rename.target.object.id : Id{});
   if (!reply) return fail(reply.error());
+  rename.note_done(rename.source.object.id, rename.target.object.id);
   note_moved(rename, reply->moved, rename.to, rename.to_name);
   if (rename.exchange()) note_moved(rename, reply->replaced, rename.from, rename.name);
   else note_replaced(rename, reply->replaced);
@@ -240,6 +245,7 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
     if (auto safe = lock->check_fresh(); !safe) return safe;
   if (auto committed = at_once ? txn.decide() : txn.commit(); !committed) return committed;
   txn.finish();
+  rename.note_done(rename.source.object.id, rename.target.object.id);
   if (victim.node) victim.node->set_removed(victim.attr);
   note_name(rename, rename.source.object.id, rename.to, rename.to_name);
   if (rename.exchange()) note_name(rename, rename.target.object.id, rename.from, rename.name);
@@ -294,6 +300,7 @@ Result<bool> rename_across_at_once(Rename& rename) {
   if (!done && (is_conflict(done.error()) || done.error().code == ENOENT || done.error().code == EEXIST)) return false;
   if (!done) return fail(done.error());
   txn.finish();
+  rename.note_done(txn.object(), {});
   note_name(rename, txn.object(), rename.to, rename.to_name);
   return true;
 }
@@ -308,6 +315,7 @@ Result<bool> rename_at_once(Rename& rename) {
   if (ordinal != rename.volume.hashed(rename.to, rename.to_name)) return rename_across_at_once(rename);
   auto reply = send_rename(rename, ordinal, {}, {});
   if (reply) {
+    rename.note_done(reply->moved.object.id, {});
     note_moved(rename, reply->moved, rename.to, rename.to_name);
     note_replaced(rename, reply->replaced);
     return true;
@@ -319,13 +327,15 @@ Result<bool> rename_at_once(Rename& rename) {
 }  // namespace
 
 Result<void> Volume::rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
-                            uint32_t flags, const Caller& caller, const Id& expected, const Id& expected_target) {
+                            uint32_t flags, const Caller& caller, const Id& expected, const Id& expected_target,
+                            Renamed* renamed) {
   if (flags & ~static_cast<uint32_t>(RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (flags == (RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (auto good = wire::check_name(name); !good) return good;
   if (auto good = wire::check_name(to_name); !good) return good;
   to->will_have(to_name);
   Rename rename{*impl_, from, name, to, to_name, flags, caller, expected, expected_target};
+  rename.renamed = renamed;
   const NameChange old_name(*impl_, from, name), new_name(*impl_, to, to_name);
   if (auto done = rename_at_once(rename); !done) return fail(done.error());
   else if (*done) return {};

@@ -105,8 +105,6 @@ struct StatxOut {       // struct fuse_statx_out
 };
 static_assert(sizeof(StatxOut) == 288);
 
-inline constexpr int32_t kNotifyIncEpoch = 8;  // FUSE_NOTIFY_INC_EPOCH (protocol 7.44), in OutHeader::error
-
 inline constexpr int32_t kNotifyInvalInode = 2;  // FUSE_NOTIFY_INVAL_INODE
 struct NotifyInvalInode {                        // struct fuse_notify_inval_inode_out
   uint64_t nodeid;
@@ -121,6 +119,8 @@ struct NotifyInvalEntry {                        // struct fuse_notify_inval_ent
   uint32_t name_size, flags;
 };
 static_assert(sizeof(NotifyInvalEntry) == 16);
+inline constexpr uint32_t kExpireOnly = 1;                // FUSE_EXPIRE_ONLY, in `flags`
+inline constexpr uint32_t kInit2HasExpireOnly = 1u << 3;  // FUSE_HAS_EXPIRE_ONLY, in InitIn::flags2
 
 inline constexpr int32_t kNotifyStore = 4;  // FUSE_NOTIFY_STORE; the bytes follow
 struct NotifyStore {                        // struct fuse_notify_store_out

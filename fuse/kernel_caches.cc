@@ -1,7 +1,6 @@
 #include "fuse/kernel_caches.h"
 
 #include <spdlog/spdlog.h>
-#include <sys/uio.h>
 
 #include <chrono>
 #include <cstring>
@@ -11,8 +10,8 @@
 
 #include "brick/client/brick_client.h"
 #include "dht/open_file.h"
-#include "fuse/fuse_protocol.h"
 #include "fuse/limits.h"
+#include "fuse/rate_limit.h"
 #include "fuse/request.h"
 #include "fuse/workers.h"
 
@@ -36,39 +35,25 @@ dht::DataStamp stamp_of(const dht::Entry& file) {
 
 }  // namespace
 
-bool KernelCaches::advance_epoch() {
-  // What is mounted on a name of an older epoch is unmounted (fs/dcache.c, d_invalidate).
-  if (!mount_.behaviour.keeps_names()) return true;
-  const protocol::OutHeader notification{sizeof notification, protocol::kNotifyIncEpoch, 0};
-  return ::write(device_.get(), &notification, sizeof notification) == sizeof notification;
-}
-
-bool KernelCaches::can_drop_names() { return advance_epoch(); }
-
-void KernelCaches::drop_names(const Id&) {
-  // EINVAL: a kernel without epochs, where no name is kept on a lease. ENODEV: unmounted.
-  if (!advance_epoch() && errno != ENODEV && errno != EINVAL)
-    spdlog::warn("names_not_taken_back error=\"{}\"", std::strerror(errno));
-}
-
-// False: the kernel has no such inode.
-bool KernelCaches::invalidate(const dht::NodePtr& node, int64_t start, int64_t size) {
-  struct {
-    protocol::OutHeader header;
-    protocol::NotifyInvalInode inode;
-  } const notification{{sizeof notification, protocol::kNotifyInvalInode, 0},
-                       {node_number(mount_, *node), start, size}};
-  return ::write(device_.get(), &notification, sizeof notification) >= 0 || errno != ENOENT;
+Result<bool> KernelCaches::invalidate(const dht::NodePtr& node, int64_t start, int64_t size) {
+  auto found = mount_.notifier->invalidate_inode(node_number(mount_, *node), start, size);
+  static RateLimit limit(1'000'000);
+  if (uint64_t skipped = 0; !found && limit.allow(&skipped))
+    spdlog::error("inode_not_invalidated error=\"{}\" skipped={}", std::strerror(found.error().code), skipped);
+  return found;
 }
 
 void KernelCaches::drop_open(const dht::NodePtr& node) { mount_.kept_opens->drop(node->id()); }
 
-void KernelCaches::drop_attributes(const dht::NodePtr& node) {
-  while (!invalidate(node, pages_of(*node))) {
+Result<void> KernelCaches::drop_attributes(const dht::NodePtr& node) {
+  for (;;) {
+    const auto found = invalidate(node, pages_of(*node));
+    if (!found) return fail(found.error());
+    if (*found) return {};
     // It has forgotten the inode, if it had one; or will make it of a reply that is on its way, which has been counted.
     const bool may_come =
         mount_.volume->nodes().is_counted(*node) && dht::Node::kernel_ms() - node->told_to_keep_ms() <= kNewInodeMs;
-    if (!may_come) return void(advance_epoch());  // whoever comes by name asks again
+    if (!may_come) return {};
     std::this_thread::sleep_for(kNewInodeStep);
   }
 }
@@ -77,13 +62,10 @@ void KernelCaches::drop_pages_soon(const dht::NodePtr& node, int64_t start, int6
   later_.run(std::chrono::milliseconds(0), [this, node, start, size] { invalidate(node, start, size); });
 }
 
-void KernelCaches::drop_all() {
-  mount_.kept_opens->drop_all();
-  advance_epoch();
-}
+void KernelCaches::drop_opens() { mount_.kept_opens->drop_all(); }
 
 void KernelCaches::drop_late(const dht::NodePtr& node) {
-  if (!invalidate(node, pages_of(*node))) advance_epoch();
+  invalidate(node, pages_of(*node));
   if (const auto pages = node->kernel_pages()) pages->note_answers_overtaken();
 }
 
@@ -103,14 +85,8 @@ Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, c
     if (size == 0 || tries == kReplacedMax) return {};
   }
   if (!node->kernel_pages()->size().may_extend(size)) return {};  // it is being cut
-  struct {
-    protocol::OutHeader header;
-    protocol::NotifyStore store;
-  } head{{sizeof head + sizeof last, protocol::kNotifyStore, 0},
-         {node_number(mount_, *node), size - 1, sizeof last, 0}};
-  const iovec parts[] = {{&head, sizeof head}, {&last, sizeof last}};
-  if (::writev(device_.get(), parts, std::size(parts)) < 0) return fail_errno();
-  invalidate(node, static_cast<int64_t>(size - 1), sizeof last);
+  if (auto stored = mount_.notifier->store(node_number(mount_, *node), size - 1, {&last, 1}); !stored) return stored;
+  if (!invalidate(node, static_cast<int64_t>(size - 1), sizeof last)) return fail(EIO);
   node->kernel_pages()->size().note_extended(size);
   return {};
 }
@@ -125,7 +101,7 @@ Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Ent
                                        now.attr_grants, may_wait, asked_ms);
   if (step == kOtherTime) now.attr_grants.clear();
   if (step == kNothing || step == kOtherTime) return {};
-  invalidate(now.node, kFromStart);
+  if (!invalidate(now.node, kFromStart)) return fail(EIO);
   if (step == kDropAndExtend)
     if (const auto extended = extend(file, now.attr.size, caller); !extended) return extended;
   pages->note_dropped(stamp_of(now));
@@ -178,8 +154,8 @@ void KernelCaches::verify(const dht::OpenFilePtr& file, dht::KernelPages& pages)
   quick.only_if_up = true;
   const auto found = mount_.volume->getattr(file->node(), file, quick);
   const dht::DataStamp now = found ? stamp_of(*found) : dht::DataStamp{};
-  if (!pages.are_current(now)) invalidate(file->node(), kFromStart);
-  pages.note_verified(now);
+  // After an error the next read asks first, and fails unless it can drop the pages.
+  if (pages.are_current(now) || invalidate(file->node(), kFromStart)) pages.note_verified(now);
 }
 
 void KernelCaches::stop_verifying() {

@@ -5,7 +5,6 @@
 #include <mutex>
 #include <unordered_map>
 
-#include "brick/base/unique_fd.h"
 #include "dht/later.h"
 #include "dht/volume.h"
 
@@ -13,24 +12,16 @@ namespace voldfs::fuse {
 
 struct Mount;
 
-// What the kernel keeps of the mount: attributes, names, pages. Taking something back never waits for an operation in
-// flight. The precise invalidation of a name (FUSE_NOTIFY_INVAL_ENTRY) would: it takes the directory's lock, which the
-// kernel holds while it waits for our answer to a create there, and that answer may wait for another client in the same
-// position. So attributes are invalidated one by one (pages follow before the next read), but names all at once, by the
-// epoch that each dentry is compared with (fs/fuse/dir.c, fuse_dentry_revalidate): the kernel asks for them again when
-// it next uses them. Any thread.
+// What the kernel keeps of the mount's inodes: attributes and pages. A recall never waits for an operation in flight:
+// it invalidates the attributes, and the pages follow before the next read. Names are in kernel_names.h. Any thread.
 class KernelCaches final : public dht::Caches {
  public:
-  // `device`: a descriptor of the mount's /dev/fuse, for this object alone. The mount outlives this.
-  KernelCaches(unique_fd device, const Mount& mount) : device_(std::move(device)), mount_(mount) {}
+  // The mount outlives this.
+  explicit KernelCaches(const Mount& mount) : mount_(mount) {}
 
-  // Whether the kernel has epochs (6.16 and later). Without them names may not be kept on a lease.
-  bool can_drop_names();
-
-  void drop_attributes(const dht::NodePtr& node) override;
+  Result<void> drop_attributes(const dht::NodePtr& node) override;
   void drop_open(const dht::NodePtr& node) override;
-  void drop_names(const Id& directory) override;
-  void drop_all() override;
+  void drop_opens() override;
   // As drop_attributes(), but waits for no inode: the caller may have the reply in hand that makes it (late_reply.h).
   void drop_late(const dht::NodePtr& node);
   // Call before a read is told `now`, of a file that is open through the daemon: it is not to find a page that is
@@ -53,18 +44,17 @@ class KernelCaches final : public dht::Caches {
   void drop_pages_soon(const dht::NodePtr& node, int64_t start, int64_t size = 0);
 
  private:
-  bool advance_epoch();
   Result<void> extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller);
   void verify(const dht::OpenFilePtr& file, dht::KernelPages& pages);
   void end_verifying(uint64_t ticket);
-  bool invalidate(const dht::NodePtr& node, int64_t start, int64_t size = 0);  // start -1: none; size 0: to the end
+  // As Notifier::invalidate_inode(); logs an error.
+  Result<bool> invalidate(const dht::NodePtr& node, int64_t start, int64_t size = 0);
 
   struct Waiter {
     uint32_t thread;
     std::function<void()> then;
   };
 
-  const unique_fd device_;
   const Mount& mount_;
   dht::Later later_;
   std::mutex mutex_;

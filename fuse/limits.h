@@ -7,9 +7,16 @@
 namespace voldfs::fuse {
 
 inline constexpr size_t kPayloadMax = 1u << 20;  // of one read, write or page of a directory
-inline constexpr double kNameTimeoutS = 1;       // of names, where the kernel lets nobody take them back
 inline constexpr unsigned kBackgroundMax = 256;  // read-ahead, asynchronous direct requests, mappings' pages in flight
 inline constexpr unsigned kReadaheadKib = 1024;  // of the mount, when its sysfs file can be written
+
+// Names in the kernel (name_table.h). Validity and margin together are the longest that a recall takes.
+inline constexpr int64_t kNameValidityMaxMs = 3'000;
+// The kernel counts a validity from when the calling thread runs again, which may be this much after the reply.
+inline constexpr int64_t kNameMarginMs = 500;
+inline constexpr int64_t kSharedMs = 180'000;     // a directory's names get no validity for this long after a recall
+inline constexpr size_t kNameNotesMax = 262'144;  // two for each present name; beyond, names get no validity
+inline constexpr size_t kInvalidatingDirectoriesMax = 64;  // each has a thread; beyond, recalled names run out
 
 // Workers. A request that waits for a brick that is down keeps its worker, so the bound is generous; beyond it
 // requests wait in the kernel. A worker costs a stack of some 20 KiB, and the buffer pages that it has used.

@@ -12,14 +12,14 @@
 #include "fuse/interrupts.h"
 #include "fuse/kept_opens.h"
 #include "fuse/kernel_caches.h"
+#include "fuse/kernel_names.h"
 #include "fuse/known_directories.h"
 #include "fuse/mappable_opens.h"
 #include "fuse/mount_metrics.h"
 #include "fuse/mount_status.h"
 #include "fuse/node_limit.h"
+#include "fuse/notifier.h"
 #include "fuse/second_looks.h"
-
-struct fuse_session;
 
 namespace voldfs::fuse {
 
@@ -29,7 +29,7 @@ enum class DirectIo : uint8_t { kAuto, kOn, kOff };
 
 // How the volume is mounted, as far as the operations need to know.
 struct MountBehaviour {
-  // Seconds, when the user has fixed them; otherwise what the bricks' leases allow.
+  // Seconds, when the user has fixed them; otherwise what the bricks' leases allow. Those of names only shorten that.
   std::optional<double> attribute_timeout_s, entry_timeout_s, negative_timeout_s;
   DirectIo direct_io = DirectIo::kAuto;
   OverIoUring over_io_uring = OverIoUring::kAuto;
@@ -46,13 +46,14 @@ struct MountBehaviour {
 
 // A mounted volume, as every operation finds it. Set up before the first request, constant from then on; any thread.
 struct Mount {
+  std::unique_ptr<Notifier> notifier;
   std::unique_ptr<KernelCaches> caches;   // before the volume, whose threads call it to the end
+  std::unique_ptr<KernelNames> names;     // the same
   std::unique_ptr<KeptOpens> kept_opens;  // the same; closed before the volume ends
   std::unique_ptr<dht::Volume> volume;
   dht::NodePtr root;  // of the volume, or the directory that is mounted
   MountBehaviour behaviour;
   std::string options;                                        // of -o, as they were given
-  fuse_session* session = nullptr;                            // for notifications
   bool kernel_passes_through = false, over_io_uring = false;  // agreed upon by INIT
   bool waits_idle = false;                                    // the rings' workers do (idle_wait.h)
   bool reads_ahead_alone = false;          // a READ of several pages is read-ahead, which nobody waits for (ops_io.cc)

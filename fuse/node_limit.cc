@@ -1,13 +1,9 @@
 #include "fuse/node_limit.h"
 
-#include <fuse_lowlevel.h>
-#include <sys/uio.h>
-
 #include <algorithm>
 #include <chrono>
 #include <utility>
 
-#include "fuse/fuse_protocol.h"
 #include "fuse/request.h"
 
 namespace voldfs::fuse {
@@ -16,13 +12,6 @@ namespace {
 constexpr std::chrono::seconds kTaken{1};  // what the kernel is told of it has by then, as a rule
 constexpr size_t kNodesMax = 1'000'000;
 constexpr size_t kSteps = 8;  // in which the limit is reached: each looks at all nodes
-
-template <class Body>
-bool notify(const Mount& mount, int32_t code, Body body, const void* data, size_t size) {
-  protocol::OutHeader header{static_cast<uint32_t>(sizeof header + sizeof body + size), code, 0};
-  const iovec parts[] = {{&header, sizeof header}, {&body, sizeof body}, {const_cast<void*>(data), size}};
-  return ::writev(fuse_session_fd(mount.session), parts, std::size(parts)) >= 0;
-}
 
 }  // namespace
 
@@ -50,8 +39,7 @@ void NodeLimit::forget_oldest() {
 
 // False: the kernel is older than 6.18.
 bool NodeLimit::prune(const std::vector<uint64_t>& numbers) const {
-  const protocol::NotifyPrune body{static_cast<uint32_t>(numbers.size()), 0, 0};
-  return notify(mount_, protocol::kNotifyPrune, body, numbers.data(), numbers.size() * sizeof(uint64_t));
+  return mount_.notifier->prune(numbers).has_value();
 }
 
 // An older kernel forgets a file when its name is invalidated. That takes the directory's lock: not while a brick is
@@ -63,8 +51,9 @@ void NodeLimit::take_name(dht::NodePtr node) const {
   node.reset();
   const auto bricks = mount_.volume->brick_use();
   if (!name.parent || !std::ranges::all_of(bricks, &dht::BrickUse::up)) return;
-  const protocol::NotifyInvalEntry body{node_number(mount_, *name.parent), static_cast<uint32_t>(name.name.size()), 0};
-  notify(mount_, protocol::kNotifyInvalEntry, body, name.name.c_str(), name.name.size() + 1);
+  // After an error the kernel keeps the node, and is asked again with the next ones.
+  static_cast<void>(
+      mount_.notifier->invalidate_entry(node_number(mount_, *name.parent), name.name, Notifier::Entry::kDrop));
 }
 
 }  // namespace voldfs::fuse

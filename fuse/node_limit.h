@@ -15,7 +15,7 @@ struct Mount;
 // has locked. Any thread.
 class NodeLimit {
  public:
-  // The mount outlives this, and its session.
+  // The mount outlives this.
   explicit NodeLimit(const Mount& mount);
   // Call before the kernel is told of a node that it does not have.
   void note_new();

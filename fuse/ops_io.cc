@@ -72,13 +72,7 @@ bool ignores_pages(const Mount& mount, const FileHandle& handle, const fuse_file
 // ENOMEM: no other worker is left for the reads and writes that the pages may be waiting for.
 Result<void> drop_pages(Request& request, fuse_ino_t ino, off_t offset, size_t size) {
   if (WorkerBuffers::current().is_last()) return fail(ENOMEM);
-  const struct {
-    protocol::OutHeader header;
-    protocol::NotifyInvalInode inode;
-  } notification{{sizeof notification, protocol::kNotifyInvalInode, 0}, {ino, offset, static_cast<int64_t>(size)}};
-  // libfuse would send it through the request's channel, and an entry of a ring takes nothing but the reply.
-  if (::write(fuse_session_fd(request.mount().session), &notification, sizeof notification) < 0) return fail_errno();
-  return {};
+  return request.mount().notifier->invalidate_inode(ino, offset, static_cast<int64_t>(size)).map([](bool) {});
 }
 
 // Brings what mappings have stored in a range to the brick.

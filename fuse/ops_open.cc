@@ -161,8 +161,12 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
     return request.reply_open(*info, std::move(kept));
   }
   if (const auto& backings = request.mount().backings) caller.takes_descriptor = backings->wants(*node);
+  const bool writes = (info->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
+  caller.needs_name = writes && request.mount().second_looks.must_have_name(caller.pid, *node);
   const auto file = with_room(request.mount(),
                               [&] { return request.volume().open(node, static_cast<uint32_t>(info->flags), caller); });
+  if (!file && file.error().code == ESTALE && caller.needs_name)
+    request.mount().second_looks.note_nameless(caller.pid, *node);
   if (!file) return fail(file.error());
   auto handle = fill_handle(request.mount(), *file, *info);
   count_if_mappable(request.mount(), *handle, info->flags);
@@ -170,7 +174,7 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
 }
 
 Result<void> create(Request& request, fuse_ino_t parent, const char* name, mode_t mode, fuse_file_info* info) {
-  const dht::NodePtr dir = request.node_to_change(parent);
+  const dht::NodePtr dir = request.node_to_change(parent, name);
   const auto created =
       with_room(request.mount(), [&] { return create_or_open(request, dir, name, mode, info->flags); });
   return reply_created(request, created, *info);

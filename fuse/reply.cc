@@ -41,6 +41,7 @@ Result<void> Request::reply_ok() { return sent(fuse_reply_err(finish(), 0)); }
 
 Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
+  if (code == EIO || code == ENOTCONN || code == EHOSTDOWN) await_changed_names();  // the outcome is unknown
   if (code == ESTALE) mount_.second_looks.note(mount_, caller().pid);
   return sent(fuse_reply_err(finish(), code));
 }
@@ -54,24 +55,23 @@ void Request::count(const dht::NodePtr& node) {
   if (volume().nodes().count(node, 1)) mount_.node_limit->note_new();
 }
 
-Result<void> Request::reply_entry(const dht::Entry& entry) {
+Result<void> Request::reply_entry(const dht::Entry& entry, const NameRef& name) {
   fuse_entry_param param = entry_param(entry);
   count(entry.node);
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, caller().pid, delivery));
+    set_validity(param, validity(mount_, entry, caller().pid, delivery, name));
     result = sent(fuse_reply_entry(finish(), &param));
   }
   if (!result) volume().nodes().forget(entry.node.get(), 1);
   return result;
 }
 
-Result<void> Request::reply_negative(const dht::NodePtr& dir, const dht::Grant& missing) {
+Result<void> Request::reply_negative(const NameRef& name, const dht::Grant& missing) {
   fuse_entry_param param{};
   const dht::Grants::Delivery delivery(volume().grants());
-  const auto& fixed_s = mount_.behaviour.negative_timeout_s;
-  param.entry_timeout = fixed_s ? *fixed_s : delivery.seconds(dir->id(), {&missing, 1});
+  param.entry_timeout = validity_of_missing(mount_, name, missing, delivery);
   if (param.entry_timeout == 0) return reply_error(Error(ENOENT));
   return sent(fuse_reply_entry(finish(), &param));
 }
@@ -111,7 +111,7 @@ Result<void> Request::reply_create(const dht::Entry& entry, const fuse_file_info
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, who.pid, delivery));
+    set_validity(param, validity(mount_, entry, who.pid, delivery, made_name()));
     result = sent(fuse_reply_create(finish(), &param, &out));
   }
   if (result) {
@@ -131,22 +131,19 @@ Result<void> Request::reply_data(std::span<const std::byte> data) {
   return sent(fuse_reply_buf(finish(), reinterpret_cast<const char*>(data.data()), data.size()));
 }
 
-Result<void> Request::reply_directory(DirectoryHandle& handle, std::span<std::byte> page,
-                                      std::span<const Looked> looked) {
+Result<void> Request::reply_directory(const Id& dir, std::span<std::byte> page, std::span<const Looked> looked) {
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
     for (const Looked& each : looked) {
-      const Validity valid = validity(mount_, each.entry, caller().pid, delivery);
+      const Validity valid = validity(mount_, each.entry, caller().pid, delivery, {dir, each.name});
       const protocol::EntryValidity out{whole(valid.name_s), whole(valid.attr_s), rest(valid.name_s),
                                         rest(valid.attr_s)};
       std::memcpy(page.data() + each.offset + protocol::kEntryValidityOffset, &out, sizeof out);
     }
-    if (!looked.empty()) handle.last_page.begin(volume().delivered_pages(), handle.node->id());
     result = reply_data(page);
   }
   if (result) return {};
-  handle.last_page.end();
   for (const Looked& each : looked) volume().nodes().forget(each.entry.node.get(), 1);
   return result;
 }

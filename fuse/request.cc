@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "fuse/late_reply.h"
+#include "fuse/limits.h"
 
 namespace voldfs::fuse {
 
@@ -38,10 +39,20 @@ dht::NodePtr Request::node(fuse_ino_t number) const {
   return reinterpret_cast<dht::Node*>(number)->shared_from_this();
 }
 
-dht::NodePtr Request::node_to_change(fuse_ino_t number) {
+dht::NodePtr Request::node_to_change(fuse_ino_t number, std::string_view name) {
   dht::NodePtr node = this->node(number);
-  if (node->is_directory()) (changing_[0] ? changing_[1] : changing_[0]).emplace(node);
+  if (!node->is_directory()) return node;
+  const size_t place = changing_[0] ? 1 : 0;
+  changing_[place].emplace(node);
+  names_[place] = name;
   return node;
+}
+
+// For a call that fails and may have changed its names all the same. The kernel leaves their dentries as they are, and
+// holds the directory's lock, so they have to run out.
+void Request::await_changed_names() {
+  for (size_t place = 0; place < std::size(names_); ++place)
+    if (!names_[place].empty()) mount_.names->await_current(changing_[place]->node()->id(), names_[place], {});
 }
 
 Result<void> Request::sync_names() {
@@ -53,7 +64,8 @@ Result<void> Request::sync_names() {
     const auto synced = volume().fsync_directory(last, caller());
     if (synced) continue;
     for (const auto& each : changing_)
-      if (each) volume().drop_kept_names(each->node());
+      if (each) volume().drop_kept(each->node());
+    await_changed_names();
     return synced;
   }
   return {};
@@ -92,6 +104,20 @@ uint32_t generation(const Id& id) {
   return out;
 }
 
+// Notes the name and returns its validity. `granted_s`: for how long the grants hold; the name ends before they do.
+double tell_name(const Mount& mount, const NameRef& name, const dht::Node* node, double granted_s,
+                 const dht::Grants::Delivery& delivery) {
+  if (name.name.empty()) return 0;
+  const auto& wanted_s = node ? mount.behaviour.entry_timeout_s : mount.behaviour.negative_timeout_s;
+  double validity_ms = delivery.recalls_names() ? granted_s * 1'000 - kNameMarginMs : 0;
+  validity_ms = std::clamp<double>(validity_ms, 0, kNameValidityMaxMs);
+  if (wanted_s) validity_ms = std::min(validity_ms, *wanted_s * 1'000);
+  const auto target = node ? NameTable::Target{node->id(), node->is_directory()} : NameTable::Target{};
+  const int64_t told_ms =
+      mount.names->table().tell(name, target, static_cast<int64_t>(validity_ms), dht::Node::kernel_ms());
+  return static_cast<double>(told_ms) / 1'000;
+}
+
 }  // namespace
 
 fuse_entry_param Request::entry_param(const dht::Entry& entry) const {
@@ -106,8 +132,8 @@ fuse_ino_t node_number(const Mount& mount, const dht::Node& node) {
   return &node == mount.root.get() ? FUSE_ROOT_ID : reinterpret_cast<fuse_ino_t>(&node);
 }
 
-Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery) {
-  const MountBehaviour& fixed = mount.behaviour;
+Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery,
+                  const NameRef& name) {
   entry.node->note_told_to(thread);
   const bool is_settled = entry.node->tell_permissions(entry.attr);
   const auto attr_s = [&] {
@@ -117,16 +143,26 @@ Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, 
       return 0.0;
     return is_settled && node.may_keep(entry.attr_grants) ? delivery.seconds(node.id(), entry.attr_grants) : 0.0;
   };
-  Validity valid{delivery.seconds(entry.directory, {&entry.name_grant, 1}), attr_s()};
-  // A name that led to the inode makes the kernel trust the owner that it knows (fs/attr.c, setattr_prepare), also when
-  // the other attributes are to be asked for again. A directory's are kept for less long than this mount would be told
-  // of changes.
-  const double owner_s = entry.pinned ? delivery.seconds(entry.node->id(), {&entry.owner_grant, 1}) : valid.attr_s;
-  if (!entry.node->is_directory()) valid.name_s = std::min(valid.name_s, owner_s);
-  valid = {fixed.entry_timeout_s.value_or(valid.name_s), fixed.attribute_timeout_s.value_or(valid.attr_s)};
+  Validity valid{0, attr_s()};
+  if (!name.name.empty()) {
+    // A name that led to the inode makes the kernel trust the owner that it knows (fs/attr.c, setattr_prepare), also
+    // when the other attributes are to be asked for again. A directory's are kept for less long than this mount would
+    // be told of changes.
+    double owner_s = valid.attr_s;
+    if (entry.pinned) owner_s = delivery.seconds(entry.node->id(), {&entry.owner_grant, 1});
+    if (entry.node->is_directory()) owner_s = is_settled ? delivery.seconds(entry.node->id(), entry.attr_grants) : 0;
+    const double granted_s = std::min(delivery.seconds(entry.directory, {&entry.name_grant, 1}), owner_s);
+    valid.name_s = tell_name(mount, name, entry.node.get(), granted_s, delivery);
+  }
+  valid.attr_s = mount.behaviour.attribute_timeout_s.value_or(valid.attr_s);
   note_in_reply(*mount.caches, entry.node, valid.attr_s);
   entry.node->note_kept(valid.attr_s, entry.attr.mode);
   return valid;
+}
+
+double validity_of_missing(const Mount& mount, const NameRef& name, const dht::Grant& missing,
+                           const dht::Grants::Delivery& delivery) {
+  return tell_name(mount, name, nullptr, delivery.seconds(name.dir, {&missing, 1}), delivery);
 }
 
 struct stat to_stat(const Id& id, const wire::Attr& attr) {

@@ -7,6 +7,8 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <string>
+#include <string_view>
 
 #include "dht/volume.h"
 #include "fuse/fuse_protocol.h"
@@ -41,7 +43,8 @@ class Request {
   dht::NodePtr node(fuse_ino_t number) const;
   // As node(), of a directory whose attributes or names this request changes: until it is answered, no other answer
   // lets the kernel keep the directory's attributes. Twice at most.
-  dht::NodePtr node_to_change(fuse_ino_t number);
+  // `name`: that it changes, if any; it stays valid until the reply.
+  dht::NodePtr node_to_change(fuse_ino_t number, std::string_view name = {});
   // Call between a change of names and its reply. With -o dirsync it makes those directories durable.
   Result<void> sync_names();
   // The process that asks. Its wait for a brick that is down is ended by a signal that ends the process, and by no
@@ -58,8 +61,11 @@ class Request {
   Result<void> reply_ok();
   Result<void> reply_error(Error error);
   Result<void> reply_none();
-  Result<void> reply_entry(const dht::Entry& entry);
-  Result<void> reply_negative(const dht::NodePtr& dir, const dht::Grant& missing);
+  // An entry without a name is one that was found by a file handle, or made by O_TMPFILE.
+  Result<void> reply_entry(const dht::Entry& entry, const NameRef& name);
+  Result<void> reply_negative(const NameRef& name, const dht::Grant& missing);
+  // The name of a request that makes one, as node_to_change() got it.
+  NameRef made_name() const { return changing_[0] ? NameRef{changing_[0]->node()->id(), names_[0]} : NameRef{}; }
   Result<void> reply_attr(const dht::Entry& entry);
   Result<void> reply_open(const fuse_file_info& info, std::unique_ptr<FileHandle> handle);
   Result<void> reply_open(const fuse_file_info& info, std::unique_ptr<DirectoryHandle> handle);
@@ -69,9 +75,10 @@ class Request {
   // Entries of a page that are whole lookup results: where they stand in it.
   struct Looked {
     size_t offset;
+    std::string name;
     dht::Entry entry;
   };
-  Result<void> reply_directory(DirectoryHandle& handle, std::span<std::byte> page, std::span<const Looked> looked);
+  Result<void> reply_directory(const Id& dir, std::span<std::byte> page, std::span<const Looked> looked);
   Result<void> reply_written(size_t size);
   Result<void> reply_offset(uint64_t offset);
   Result<void> reply_xattr_size(size_t size);
@@ -96,22 +103,29 @@ class Request {
 
  private:
   fuse_req_t finish();
+  void await_changed_names();
 
   fuse_req_t request_;
   const uint64_t unique_ = raw->unique;
   Mount& mount_;
   std::atomic<bool> interrupted_ = false;
   std::optional<dht::Changing> changing_[2];
+  std::string_view names_[2];  // in those directories
 };
 
 // The number by which the kernel knows a node. 1 is the mount's root.
 fuse_ino_t node_number(const Mount& mount, const dht::Node& node);
 // For how many seconds the kernel may keep what it is about to be given. Hold `delivery` until the kernel has it.
-// `thread`: the application's that has asked.
+// `thread`: the application's that has asked. `name`: by which the kernel gets the entry, if it does; it is noted in
+// the table of names.
 struct Validity {
   double name_s, attr_s;
 };
-Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery);
+Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery,
+                  const NameRef& name = {});
+// The same for a name that is missing.
+double validity_of_missing(const Mount& mount, const NameRef& name, const dht::Grant& missing,
+                           const dht::Grants::Delivery& delivery);
 
 // What stat(2) says of it.
 struct stat to_stat(const Id& id, const wire::Attr& attr);

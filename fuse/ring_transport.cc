@@ -132,8 +132,7 @@ class RingChannel final : public Channel {
  private:
   enum class State { kClosed, kListening, kWorking, kAnswered };
 
-  // Whether the reply may leave under SCHED_IDLE. Not a listing's: a recall waits for its names for a short time only
-  // (dht/delivered_pages.h).
+  // Whether the reply may leave under SCHED_IDLE. Not a listing's, which keeps the directory locked against recalls.
   bool may_be_late() {
     return state_ == State::kAnswered && opcode_ != protocol::kOpReaddirplus &&
            memory_->headers().entry.payload_size <= kIdleWaitReplyMax;

@@ -2,14 +2,21 @@
 
 #include <fcntl.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 
 #include "brick/base/clock.h"
+#include "dht/open_file.h"
 #include "fuse/limits.h"
 #include "fuse/mount.h"
 
 namespace voldfs::fuse {
+namespace {
+
+uint64_t hash_of_open(uint32_t thread, const dht::Node& file) { return IdHash{}(file.id()) + thread; }
+
+}  // namespace
 
 void SecondLooks::note(Mount& mount, uint32_t thread) {
   std::lock_guard lock(mutex_);
@@ -36,6 +43,23 @@ bool SecondLooks::is_due(uint32_t thread) {
   if (!used_.load(std::memory_order_relaxed)) return false;
   std::lock_guard lock(mutex_);
   return looks_.contains(thread);
+}
+
+bool SecondLooks::must_have_name(uint32_t thread, const dht::Node& file) {
+  if (file.removed() || !file.name().parent) return false;  // the kernel knows that it has none
+  uint64_t refused = hash_of_open(thread, file);
+  if (nameless_[refused % nameless_.size()].compare_exchange_strong(refused, 0)) return false;
+  if (!used_.load(std::memory_order_relaxed)) return true;
+  std::lock_guard lock(mutex_);
+  const auto look = looks_.find(thread);
+  return look == looks_.end() || std::ranges::none_of(look->second.held, [&file](const dht::OpenFilePtr& held) {
+           return held && held->node().get() == &file;
+         });
+}
+
+void SecondLooks::note_nameless(uint32_t thread, const dht::Node& file) {
+  const uint64_t refused = hash_of_open(thread, file);
+  nameless_[refused % nameless_.size()] = refused;
 }
 
 dht::OpenFilePtr SecondLooks::hold(uint32_t thread, dht::OpenFilePtr file) {

@@ -25,6 +25,13 @@ class SecondLooks {
   Result<dht::Entry> lookup(dht::Volume& volume, const dht::NodePtr& dir, std::string_view name,
                             const dht::Caller& caller, dht::Grant* missing);
 
+  // Whether an open for writing has to fail with ESTALE if the file has no name. The kernel may have come by a name
+  // that is gone, and what is written would be lost. It then looks again; if it comes to the same file, it has come
+  // through /proc/PID/fd or a handle, and the open succeeds.
+  bool must_have_name(uint32_t thread, const dht::Node& file);
+  // Call when such an open has failed.
+  void note_nameless(uint32_t thread, const dht::Node& file);
+
  private:
   static constexpr int64_t kDueMs = 1'000;
   static constexpr size_t kThreadsMax = 1'024;  // at a time; further ones look up as always
@@ -38,6 +45,7 @@ class SecondLooks {
   dht::OpenFilePtr hold(uint32_t thread, dht::OpenFilePtr file);  // returns what is not held any more, or null
   void end_later(Mount& mount, uint32_t thread);
 
+  std::array<std::atomic<uint64_t>, kThreadsMax> nameless_{};  // hashes of a thread and the file that it was refused
   std::atomic<bool> used_ = false;
   std::mutex mutex_;
   std::unordered_map<uint32_t, Look> looks_;  // guarded by mutex_; by thread

@@ -89,6 +89,7 @@ Session::~Session() {
   mount_.interrupts.stop();
   mount_.later.stop();
   mount_.node_limit.reset();
+  if (mount_.names) mount_.names->stop();
   if (mount_.caches) mount_.caches->stop_verifying();
   if (mount_.kept_opens) mount_.kept_opens->close_all();
   if (session_) fuse_session_destroy(session_);
@@ -97,7 +98,6 @@ Session::~Session() {
 Explained<std::unique_ptr<Session>> Session::start(Mount& mount, unique_fd device) {
   std::unique_ptr<Session> session(new Session(mount, std::move(device)));
   if (auto ready = session->negotiate(); !ready) return explain(std::move(ready.error()));
-  mount.session = session->session_;
   if (auto caches = session->serve_caches(); !caches) return explain(std::move(caches.error()));
   if (const auto started = session->start_workers(); !started)
     return explain(std::string("cannot start a thread that serves the mount: ") + std::strerror(started.error().code));
@@ -130,6 +130,7 @@ Explained<void> Session::negotiate() {
               std::min(sizeof init, request->size() - sizeof(protocol::InHeader)));
   ring_offered_ = mount_.behaviour.over_io_uring == OverIoUring::kAuto && (init.flags & protocol::kInitExt) &&
                   (init.flags2 & protocol::kInit2OverIoUring) && can_make_rings();
+  can_expire_ = (init.flags & protocol::kInitExt) && (init.flags2 & protocol::kInit2HasExpireOnly);
   accept_ring = mount_.over_io_uring = ring_offered_;
   process(*request);
   accept_ring = false;
@@ -143,15 +144,15 @@ Explained<void> Session::serve_caches() {
   unique_fd device(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));
   if (!device) return explain(std::string("cannot duplicate the descriptor of /dev/fuse: ") + std::strerror(errno));
   mount_.kept_opens = std::make_unique<KeptOpens>(mount_);
-  mount_.caches = std::make_unique<KernelCaches>(std::move(device), mount_);
-  MountBehaviour& behaviour = mount_.behaviour;
-  if (!mount_.caches->can_drop_names()) {
-    spdlog::info("names_kept_for_fixed_times reason=\"the kernel is older than 6.16\"");
-    behaviour.entry_timeout_s = behaviour.entry_timeout_s.value_or(kNameTimeoutS);
-    behaviour.negative_timeout_s = behaviour.negative_timeout_s.value_or(0);
-  }
+  mount_.notifier = std::make_unique<Notifier>(std::move(device));
+  mount_.caches = std::make_unique<KernelCaches>(mount_);
+  mount_.names = std::make_unique<KernelNames>(KernelNames::Kernel{
+      [&mount = mount_](const dht::Node& dir, const std::string& name, Notifier::Entry how) {
+        return mount.notifier->invalidate_entry(node_number(mount, dir), name, how);
+      },
+      [&mount = mount_] { return std::ranges::all_of(mount.volume->brick_use(), &dht::BrickUse::up); }, can_expire_});
   mount_.node_limit = std::make_unique<NodeLimit>(mount_);
-  mount_.volume->set_caches(mount_.caches.get());
+  mount_.volume->set_caches(mount_.caches.get(), mount_.names.get());
   if (mount_.kernel_passes_through) {
     unique_fd own(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));
     if (!own) return explain(std::string("cannot duplicate the descriptor of /dev/fuse: ") + std::strerror(errno));

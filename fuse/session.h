@@ -21,7 +21,7 @@ namespace voldfs::fuse {
 // transport of our own, and the workers. Made and ended by the main thread.
 class Session {
  public:
-  // Answers INIT and starts serving. `mount.session` is set. The mount outlives the session.
+  // Answers INIT and starts serving. The mount outlives the session.
   static Explained<std::unique_ptr<Session>> start(Mount& mount, unique_fd device);
   ~Session();  // REQUIRES: the mount has ended, or the process is about to
   Session(const Session&) = delete;
@@ -55,6 +55,7 @@ class Session {
     RingTransport transport;
     Workers workers;
   };
+  bool can_expire_ = false;    // the kernel has FUSE_EXPIRE_ONLY
   bool ring_offered_ = false;  // by the kernel's INIT, and taken by our answer
   MachineLoad load_;
   std::vector<std::unique_ptr<Queue>> queues_;

@@ -88,6 +88,8 @@ struct Caller {
   // Of an open: its descriptor is wanted (Reply::descriptor), where the brick is on this host and hands it out. Of one
   // that is reclaimed: it was handed out before.
   bool takes_descriptor = false;
+  // Of an open: it fails with ESTALE if the file has lost its last name.
+  bool needs_name = false;
 };
 
 // Whether a signal is about to interrupt what the thread waits in. False also if that cannot be told: without /proc, or
@@ -119,14 +121,21 @@ class PendingCall {
   std::unique_ptr<State> state_;
 };
 
+// Acknowledges one recall. Call it once, from any thread; it may outlive the client. `keeps`: a directory of which the
+// brick is to go on recalling names (wire::AckKeepBody); none: there is no such.
+using Acknowledge = std::function<void(const Id& keeps)>;
+
 // What a brick told without being asked, on the control connection's thread; short, never blocking.
 struct Notifications {
   std::function<void(const wire::LockBody&)> lock_granted;
-  std::function<void(const wire::RecallBody&, std::string_view name)> recall;
+  // The same recall may come again over the next control connection.
+  std::function<void(const wire::RecallBody&, std::string_view name, Acknowledge)> recall;
+  // A control connection has been made. `recalls_names`: the brick has wire::kFeatureNameRecall.
+  std::function<void(uint16_t ordinal, bool recalls_names)> connected;
   std::function<void(uint16_t ordinal)> map_changed;
   // Drop everything that the brick has granted. Called when the lease is over, and before the control connection is
   // made again: recalls may have been missed, and the brick takes the new connection as our word that nothing of it is
-  // cached any more.
+  // cached any more. Names that the kernel caches are the exception: the brick goes on recalling those.
   std::function<void(uint16_t ordinal)> drop_cached;
   // What the brick has granted, or will grant over this control connection's life, holds until then (CLOCK_BOOTTIME,
   // ms) if it is not recalled. In the order of the recalls.

@@ -175,7 +175,8 @@ Result<void> Control::connect() {
   connection_ = std::move(*connection);
   may_have_cached_ = true;
   const wire::WelcomeBody& welcome = connection_->welcome();
-  renew_lease(asked_ms, welcome.lease_ms);
+  connection_number_ = acks_->begin_connection();
+  begin_grants(asked_ms);
 
   bool lost, restarted;
   Standing standing;
@@ -211,6 +212,17 @@ Result<void> Control::connect() {
   return {};
 }
 
+void Control::begin_grants(int64_t asked_ms) {
+  const wire::WelcomeBody& welcome = connection_->welcome();
+  const bool recalls_names = welcome.grants_ms != 0;
+  if (notifications_.connected) notifications_.connected(address_.ordinal, recalls_names);
+  // A brick that was put back to an older release would not recall the names that the kernel still caches. It changes
+  // nothing before our first heartbeat.
+  if (const int64_t left_ms = names_end_ms_ - boottime_ms(); !recalls_names && left_ms > 0)
+    sleep(static_cast<uint32_t>(left_ms));
+  renew_lease(asked_ms, recalls_names ? welcome.grants_ms : welcome.lease_ms);
+}
+
 Result<void> Control::reclaim() {
   const bool is_done = !reclaim_due_ || !notifications_.reclaim || notifications_.reclaim(address_.ordinal, lost_);
   {
@@ -244,7 +256,9 @@ Result<void> Control::heartbeat() {
   request.header().sequence = ++sequence_;
   const int64_t now = boottime_ms();
   if (heartbeat_sent_ms_ == 0) heartbeat_sent_ms_ = now, heartbeat_ = sequence_;
-  next_heartbeat_ms_ = now + connection_->welcome().lease_ms / kHeartbeatsPerLease;
+  const wire::WelcomeBody& welcome = connection_->welcome();
+  next_heartbeat_ms_ =
+      now + (welcome.grants_ms != 0 ? welcome.grants_ms / kHeartbeatsPerGrant : welcome.lease_ms / kHeartbeatsPerLease);
   return connection_->send(request);
 }
 
@@ -258,6 +272,7 @@ void Control::serve() {
       if (stopping_) break;
       if (gone_session_ == standing_.session) return;
     }
+    send_acks();
     const int64_t now = boottime_ms();
     if (now >= lease_end_ms_) drop_cached();
     if (now >= next_tick_ms) {
@@ -275,9 +290,9 @@ void Control::serve() {
     if (tell_map_.exchange(false) && notifications_.map_changed) notifications_.map_changed(address_.ordinal);
 
     if (!connection_->has_input()) {
-      pollfd ready[2] = {{connection_->fd(), POLLIN, 0}, {wake_.get(), POLLIN, 0}};
-      const int64_t until = std::min(next_tick_ms, next_heartbeat_ms_);
-      ::poll(ready, 2, static_cast<int>(std::max<int64_t>(until - now, 1)));
+      pollfd ready[3] = {{connection_->fd(), POLLIN, 0}, {wake_.get(), POLLIN, 0}, {acks_->wake_fd(), POLLIN, 0}};
+      const int64_t until = std::min({next_tick_ms, next_heartbeat_ms_, lease_end_ms_});
+      ::poll(ready, 3, static_cast<int>(std::max<int64_t>(until - now, 1)));
       eventfd_t ignored;
       if (ready[1].revents != 0) ::eventfd_read(wake_.get(), &ignored);
       // A lease that has ended meanwhile comes before the recalls that have waited.
@@ -312,6 +327,7 @@ void Control::drop_cached() {
 void Control::renew_lease(int64_t asked_ms, uint32_t lease_ms) {
   if (asked_ms >= lease_end_ms_) drop_cached();
   lease_end_ms_ = asked_ms + lease_ms;
+  if (connection_->welcome().grants_ms != 0) names_end_ms_ = lease_end_ms_;
   if (notifications_.lease_renewed) notifications_.lease_renewed(address_.ordinal, lease_end_ms_);
 }
 
@@ -321,20 +337,33 @@ void Control::deliver(const wire::Reply& message) {
   if (op == wire::Op::kHeartbeat) return heartbeat_answered(message);
   const bool is_new = message.header.sequence > last_notification_;
   last_notification_ = std::max(last_notification_, message.header.sequence);
+  Acknowledge acknowledge = [acks = acks_, connection = connection_number_,
+                             sequence = message.header.sequence](const Id& keeps) {
+    acks->add(connection, {sequence, keeps});
+  };
+  // A recall that comes again may not have been completed, so it is carried out again.
+  if (op == wire::Op::kNotifyRecall && notifications_.recall)
+    if (const auto recall = message.body<wire::RecallBody>())
+      return notifications_.recall(*recall, message.name, std::move(acknowledge));
   if (!is_new) {
     // Acted upon already. A lock that was granted then may have been given back, and taken again.
   } else if (op == wire::Op::kNotifyLock && notifications_.lock_granted) {
     if (const auto lock = message.body<wire::LockBody>()) notifications_.lock_granted(*lock);
-  } else if (op == wire::Op::kNotifyRecall && notifications_.recall) {
-    if (const auto recall = message.body<wire::RecallBody>()) notifications_.recall(*recall, message.name);
   } else if (op == wire::Op::kNotifyMap && notifications_.map_changed) {
     notifications_.map_changed(address_.ordinal);
   }
-  // Whatever it was: the brick is not to send it again.
-  wire::Request ack(wire::Op::kAck, wire::AckBody{message.header.sequence});
-  ack.header().session = connection_->welcome().session;
-  // A failure shows at the next receive.
-  (void)connection_->send(ack);
+  acknowledge({});  // whatever it was: the brick is not to send it again
+}
+
+void Control::send_acks() {
+  for (const wire::AckKeepBody& ack : acks_->take()) {
+    const bool keeps = !ack.directory.is_none() && connection_->welcome().grants_ms != 0;
+    wire::Request request =
+        keeps ? wire::Request(wire::Op::kAck, ack) : wire::Request(wire::Op::kAck, wire::AckBody{ack.sequence});
+    request.header().session = connection_->welcome().session;
+    // A failure shows at the next receive.
+    (void)connection_->send(request);
+  }
 }
 
 void Control::say_bye() {

@@ -4,9 +4,11 @@
 #include <condition_variable>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <mutex>
 #include <thread>
 
+#include "brick/client/ack_queue.h"
 #include "brick/client/connection.h"
 
 namespace voldfs::client {
@@ -69,6 +71,8 @@ class Control {
   Result<void> heartbeat();
   bool take_message();
   void deliver(const wire::Reply& message);
+  void send_acks();
+  void begin_grants(int64_t asked_ms);
   void heartbeat_answered(const wire::Reply& answer);
   void renew_lease(int64_t asked_ms, uint32_t lease_ms);  // from when the brick was asked to
   // Also when the lease is over: the kernel may not know, for its clock stands still while the host is suspended.
@@ -108,8 +112,11 @@ class Control {
   uint64_t heartbeat_ = 0;         // its sequence
   int64_t next_heartbeat_ms_ = 0;
   int64_t lease_end_ms_ = INT64_MAX;  // of what may be cached; INT64_MAX: nothing
+  int64_t names_end_ms_ = 0;          // the last lease_end_ms_ of a brick that recalls names
   uint64_t sequence_ = 0;
-  const unique_fd wake_;  // eventfd
+  const std::shared_ptr<AckQueue> acks_ = std::make_shared<AckQueue>();
+  uint64_t connection_number_ = 0;  // in acks_
+  const unique_fd wake_;            // eventfd
   std::atomic<std::thread::id> thread_id_;
   std::thread thread_;  // guarded by mutex_ until stopping_
 };

@@ -64,7 +64,9 @@ struct BrickServer::Impl : LeaseTeller {
     recall.object_sequence = sequence;
     recall.what =
         (item.what & kLeaseAttr ? wire::kRecallAttr : 0) | (item.what & kLeaseEntries ? wire::kRecallEntries : 0);
-    return state.notify(found, wire::Op::kNotifyRecall, &recall, sizeof recall);
+    if (!item.name.empty()) recall.what |= wire::kRecallEntry;
+    if (item.what & kLeaseOwnerOfNames) recall.what |= wire::kRecallOwner;
+    return state.notify(found, wire::Op::kNotifyRecall, &recall, sizeof recall, item.name);
   }
 
   int64_t believes_until(uint64_t session) override { return sessions.believes_until(session); }

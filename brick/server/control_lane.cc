@@ -78,26 +78,20 @@ class ControlLane {
 
   bool answer(const wire::RequestView& request) {
     if (request.header.session != session_->id()) return refuse();
-    if (request.op() == wire::Op::kAck) {
-      const auto ack = request.as<wire::AckBody>();
-      if (!ack) return refuse();
-      if (server_.faults.any.load() && server_.faults.dial(request.op()).error.load() != 0) return true;  // lost
-      session_->notifications().acknowledge(ack->sequence);
-      return true;
-    }
     if (server_.faults.any.load() && server_.faults.dial(request.op()).error.load() != 0) return true;  // lost
+    if (request.op() == wire::Op::kAck) return take_ack(request);
     wire::ReplyBuilder reply;
     if (request.op() == wire::Op::kHeartbeat && request.header.body_size == 0) {
       // In this order: who recalls something from now on waits until the new end, and all that was to be recalled
       // before is on its way when the client hears of it.
-      session_->touch();
+      session_->renew();
       if (session_->ended() || !send_notifications()) return false;
       const bool is_told_all = session_->notifications().all_sent();
       if (session_->to_reclaim()) {
         spdlog::info("session_reclaimed session={}", session_->id());
         session_->reclaimed();
       }
-      reply.set_body(wire::HeartbeatBody{session_->lease_ms(), is_told_all ? session_->lease_ms() : 0});
+      reply.set_body(wire::HeartbeatBody{session_->lease_ms(), is_told_all ? session_->grants_ms() : 0});
     } else if (request.op() == wire::Op::kBye && request.header.body_size == 0) {
       spdlog::info("session_ended session={} client={}", session_->id(), session_->client().hex());
       // Unmounted: nobody is left who could show what it was told, and nobody who would acknowledge.
@@ -105,6 +99,7 @@ class ControlLane {
       server_.sessions.note_bye(session_->id());
       if (request.header.flags & wire::kRequestFlagUnfinished) server_.sessions.note_unfinished();
       session_->notifications().attach();
+      session_->notifications().give_up();
       server_.sessions.end(session_);
     } else {
       return refuse();
@@ -114,6 +109,19 @@ class ControlLane {
     std::memcpy(out.data(), &reply.header, sizeof reply.header);
     std::memcpy(out.data() + sizeof reply.header, reply.body.data(), reply.header.body_size);
     return send_all(socket_, out.data(), sizeof reply.header + reply.header.body_size);
+  }
+
+  bool take_ack(const wire::RequestView& request) {
+    if (const auto ack = request.as<wire::AckBody>()) {
+      session_->notifications().acknowledge(ack->sequence);
+      return true;
+    }
+    const auto ack = request.as<wire::AckKeepBody>();
+    if (!ack || !session_->recalls_names()) return refuse();
+    // In this order, so that a change finds the recall or the hold.
+    server_.leases.hold_names(session_->id(), ack->directory);
+    session_->notifications().acknowledge(ack->sequence);
+    return true;
   }
 
   bool refuse() {

@@ -1,5 +1,6 @@
 #include "brick/server/dispatch.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstring>
 #include <thread>
@@ -88,8 +89,11 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   if (since == 0) since = server.leases.now();
   // No grant for a client that caches nothing (WIRE.md, "Handshake"), or that a restart would not wait for.
   const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
+  const bool by_name = session->recalls_names();
   if (const auto held = held_before(request); held && may_keep)
-    server.leases.grant(session->id(), server.leases.now(), {&*held, 1}, true);
+    server.leases.grant(session->id(), server.leases.now(), {&*held, 1}, true, by_name);
+  if (by_name && !wire::caches_nothing(session->client()))
+    for (const Id& directory : rename_targets(request)) server.leases.hold_names(session->id(), directory);
   std::optional<LeaseTable::Move> move;
   if (auto directories = moves_in(request); !directories.empty())
     move.emplace(server.leases, session->id(), std::move(directories));
@@ -104,7 +108,9 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   if (changes) {
     if (!operation.reply_data) payloads.clear();
     if (const auto changed = changed_by(request, reply); !changed.empty()) {
-      reply.withheld |= !server.leases.changed(session->id(), changed);
+      std::vector<LeaseItem> recalled = names_changed_by(request, reply, status);
+      recalled.insert(recalled.end(), changed.begin(), changed.end());
+      reply.withheld |= !server.leases.changed(session->id(), recalled, move ? &*move : nullptr);
       reply.header.object_sequence = server.leases.now();  // before what follows is looked at
       tell_directories(server.store, request, changed, reply, told);
     }
@@ -113,7 +119,8 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     if (!unnamed.is_none() && !server.store.open_files().is_open(unnamed)) server.leases.gone(unnamed);
   }
   if (!told.empty() && !session->ended() && may_keep) {
-    reply.header.grant_ms = server.leases.grant(session->id(), since, told, changes);
+    const uint32_t grant_ms = server.leases.grant(session->id(), since, told, changes, by_name);
+    reply.header.grant_ms = std::min(grant_ms, session->grants_ms());
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);
   }
   return status;
@@ -220,10 +227,21 @@ void open_again(ServerState& server, const std::shared_ptr<Session>& session, co
   if (entry.open == 0 || server.store.open_files().find(session->id(), entry.open)) return;
   const auto made = request.as<wire::CreateBody>();
   const auto found = request.as<wire::OpenBody>();
-  const uint32_t flags = made ? made->flags : found ? found->flags : 0;
+  const uint32_t flags = made ? made->flags : found ? found->flags & ~wire::kOpenIfNamed : 0;
   static_cast<void>(store::open_file(server.store, session->id(), entry.object, flags, entry.open,
                                      store::Credentials::of(request.header)));
   if (session->ended()) server.sessions.clean_up(session->id());
+}
+
+// The brick may have been killed between a change and its recalls. Other clients have come back with the names that
+// their kernels cache, which end within kGrantsMsMax.
+void recall_again(ServerState& server, const Session& session, const wire::RequestView& request,
+                  wire::ReplyBuilder& reply) {
+  if (boottime_ms() > server.started_ms + wire::kGrantsMsMax) return;
+  std::vector<LeaseItem> recalled = names_changed_by(request, reply, static_cast<int>(reply.header.status));
+  for (const LeaseItem& item : changed_by(request, reply))
+    if (item.what & kLeaseOwnerOfNames) recalled.push_back(item);
+  reply.withheld |= !server.leases.changed(session.id(), recalled);
 }
 
 // In its slot, so that it runs once however often it is sent.
@@ -247,6 +265,7 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       session->file().recall(slot, reply);
       reply.header.flags = wire::kReplyFlagReplayed;  // and no descriptor
       reply.header.grant_ms = 0;
+      recall_again(server, *session, request, reply);
       name_directories(request, changed_by(request, reply), reply);
       server.metrics.operation(operation.op).replayed.fetch_add(1, std::memory_order_relaxed);
       return static_cast<int>(reply.header.status);

@@ -12,7 +12,7 @@ namespace {
 
 // Those that a connection from `peer` has.
 uint64_t features_of(const Peer& peer) {
-  return wire::kFeatureDirectories | (peer.trusted ? wire::kFeatureDescriptors : 0);
+  return wire::kFeatureDirectories | wire::kFeatureNameRecall | (peer.trusted ? wire::kFeatureDescriptors : 0);
 }
 
 }  // namespace
@@ -50,6 +50,7 @@ Result<void> Handshake::hello(const wire::RequestView& request, wire::ReplyBuild
   parts_.brick = identity.brick;
   kind_ = hello->kind;
   wanted_session_ = hello->session;
+  recalls_names_ = (hello->features & wire::kFeatureNameRecall) != 0;
   // Who only asks may not know the volume's id yet.
   const bool any_volume = kind_ == ConnectionKind::kAsk && hello->volume.is_none();
   if (hello->volume != identity.volume && !any_volume) return fail(ENODEV);
@@ -108,7 +109,14 @@ Result<void> Handshake::join(wire::WelcomeBody& welcome) {
   const bool is_extra = kind_ == ConnectionKind::kRequests && peer_.is_extra;
   if (session_->connections.load() >= (is_extra ? kConnectionsAlways : kConnectionsPerSessionMax)) return fail(EUSERS);
   session_->touch();
-  if (kind_ == ConnectionKind::kControl) session_->set_peer(peer_.name);
+  if (recalls_names_) session_->set_recalls_names();
+  if (kind_ == ConnectionKind::kControl) {
+    session_->set_peer(peer_.name);
+    session_->renew();
+    // A client that comes back has dropped all but the names in its kernel. The brick may not know which those are.
+    if (recalls_names_ && wanted_session_ != 0) server_.leases.hold_all_names(session_->id());
+  }
+  if (recalls_names_) welcome.grants_ms = static_cast<uint16_t>(session_->grants_ms());
   welcome.session = session_->id();
   welcome.lease_ms = session_->lease_ms();
   welcome.slots = static_cast<uint16_t>(session_->slots());

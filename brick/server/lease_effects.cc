@@ -115,6 +115,22 @@ void tell_many(wire::ReplyBuilder& reply, const Telling& telling) {
     tell_object(bodies + at, sizeof(wire::EntryBody), telling);
 }
 
+// An id of -1 leaves the owner or the group as it is, as in chown(2).
+bool sets_owner(const wire::SetattrBody& body) {
+  return ((body.valid & wire::kSetUid) && body.attr.uid != UINT32_MAX) ||
+         ((body.valid & wire::kSetGid) && body.attr.gid != UINT32_MAX);
+}
+
+// The other phases of a removal leave the name as it is, or clean up after it has gone.
+bool rmdir_takes_name(const wire::RequestView& request, const wire::ReplyBuilder& reply) {
+  const auto body = body_of<wire::RmdirBody>(request);
+  if (body.phase == wire::RemovePhase::kCommit) return body.flags & wire::kNameIsHere;
+  return body.phase == wire::RemovePhase::kWhole &&
+         body_of<wire::EntryBody>(reply).dir.state != wire::DirState::kRemoving;
+}
+
+LeaseItem name_in(const Id& directory, std::string_view name) { return {directory, kLeaseAttr | kLeaseEntries, name}; }
+
 }  // namespace
 
 std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuilder& reply, int status,
@@ -233,8 +249,9 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
       break;
     case Op::kSetattr: {
       constexpr uint32_t kOwners = wire::kSetUid | wire::kSetGid | wire::kSetMode;
-      const bool of_owner = body_of<wire::SetattrBody>(request).valid & kOwners;
-      items.add(object_of(request), of_owner ? kLeaseAttr | kLeaseOwner : kLeaseAttr);
+      const auto body = body_of<wire::SetattrBody>(request);
+      const uint8_t what = body.valid & kOwners ? kLeaseAttr | kLeaseOwner : kLeaseAttr;
+      items.add(object_of(request), sets_owner(body) ? what | kLeaseOwnerOfNames : what);
       break;
     }
     case Op::kFlagsSet:
@@ -263,6 +280,39 @@ std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::
     default: break;
   }
   return items.take();
+}
+
+std::vector<LeaseItem> names_changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply, int status) {
+  if (status != 0 && status != EIO && status != wire::kUnsettled) return {};  // those two may have done the work
+  bool changes_own_name = false;
+  switch (request.op()) {
+    case Op::kCreate: changes_own_name = !body_of<wire::EntryBody>(reply).existed; break;
+    case Op::kUnlink: changes_own_name = !(body_of<wire::UnlinkBody>(request).flags & wire::kUnlinkOffHash); break;
+    case Op::kRmdir: changes_own_name = rmdir_takes_name(request, reply); break;
+    case Op::kMknod:
+    case Op::kSymlink:
+    case Op::kMkdir:
+    case Op::kLink:
+    case Op::kStubMake:
+    case Op::kTxnMark: changes_own_name = true; break;  // a marked name is not granted until its fate is known
+    case Op::kRename: {
+      const auto body = body_of<wire::RenameBody>(request);
+      return {name_in(body.to.id, request.name2), name_in(body.from.id, request.name)};
+    }
+    case Op::kTxnDecide:
+    case Op::kTxnCommit:
+      if (reply.name2.empty()) return {};
+      return {name_in(body_of<wire::TxnRecord>(reply).to.dir, reply.name2)};
+    default: break;
+  }
+  if (!changes_own_name) return {};
+  return {name_in(directory_of(request), request.name)};
+}
+
+std::vector<Id> rename_targets(const wire::RequestView& request) {
+  if (request.op() == Op::kRename) return moves_in(request);
+  if (request.op() != Op::kTxnPrepare && request.op() != Op::kTxnDecide) return {};
+  return {body_of<wire::TxnRecord>(request).to.dir};
 }
 
 std::optional<LeaseItem> held_before(const wire::RequestView& request) {

@@ -20,6 +20,15 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
 // operations with Operation::changes can change anything.
 std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply);
 
+// The names that now lead to something else, as items of their directories; a new name comes before the old one. A
+// client's kernel unmounts what is mounted on a recalled name, so the names of a refused request are left out. The
+// items borrow from `request` and `reply`.
+std::vector<LeaseItem> names_changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply, int status);
+
+// The directories into which the request may move a name. The client's kernel moves its cached entry along, with or
+// without a grant.
+std::vector<Id> rename_targets(const wire::RequestView& request);
+
 // What the client keeps already, and this brick has to recall from the request's beginning on. Who lets a directory's
 // set grow has home's word that the new member has no names, and home does not recall that for his own change.
 std::optional<LeaseItem> held_before(const wire::RequestView& request);

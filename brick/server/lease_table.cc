@@ -2,19 +2,22 @@
 
 #include <algorithm>
 #include <iterator>
+#include <set>
 #include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/server/limits.h"
+#include "brick/wire/ops.h"
 
 namespace voldfs::server {
 
 LeaseTable::LeaseTable(uint32_t lease_ms, LeaseTeller& teller, const store::Pins* pins)
     : lease_ms_(lease_ms), teller_(teller), pins_(pins) {}
 
-uint32_t LeaseTable::grant(uint64_t session, uint64_t since, std::span<const LeaseItem> items, bool by_change) {
+uint32_t LeaseTable::grant(uint64_t session, uint64_t since, std::span<const LeaseItem> items, bool by_change,
+                           bool by_name) {
   for (const LeaseItem& item : items) {
-    if (grant_one(session, since, item, by_change)) continue;
+    if (grant_one(session, since, item, by_change, by_name)) continue;
     refused_.fetch_add(1, std::memory_order_relaxed);
     return 0;  // what was granted before it is recalled for nothing, once
   }
@@ -28,7 +31,7 @@ bool LeaseTable::is_recalled(const Shard& shard, uint64_t session, const LeaseIt
   });
 }
 
-bool LeaseTable::grant_one(uint64_t session, uint64_t since, const LeaseItem& item, bool by_change) {
+bool LeaseTable::grant_one(uint64_t session, uint64_t since, const LeaseItem& item, bool by_change, bool by_name) {
   Shard& shard = shard_of(item.object);
   std::lock_guard lock(shard.mutex);
   const Change& change = change_of(shard, item.object);
@@ -38,6 +41,13 @@ bool LeaseTable::grant_one(uint64_t session, uint64_t since, const LeaseItem& it
   if ((change.session == session && !own_count ? change.newest_of_others : change.newest) > since) return false;
   if ((item.what & kLeaseEntries) && change.moves > 0) return false;
   if (is_recalled(shard, session, item)) return false;
+  auto what = static_cast<uint8_t>(item.what & (kLeaseAttr | kLeaseEntries));
+  if (by_name) what |= kLeaseOwnerOfNames;
+  return add_hold(shard, session, {item.object, what}, by_name);
+}
+
+// False: kLeasesMax are out.
+bool LeaseTable::add_hold(Shard& shard, uint64_t session, const LeaseItem& item, bool by_name) {
   auto& holds = shard.holds[item.object];
   auto hold = std::find_if(holds.begin(), holds.end(), [&](const Hold& h) { return h.session == session; });
   if (hold == holds.end()) {
@@ -45,18 +55,41 @@ bool LeaseTable::grant_one(uint64_t session, uint64_t since, const LeaseItem& it
       if (holds.empty()) shard.holds.erase(item.object);
       return false;
     }
-    holds.push_back({session, 0, 0});
+    holds.push_back({session, 0, 0, by_name});
     hold = holds.end() - 1;
     size_.fetch_add(1, std::memory_order_relaxed);
   }
   hold->sequence = now();
-  hold->what |= item.what & (kLeaseAttr | kLeaseEntries);
+  hold->what |= item.what;
   return true;
 }
 
-bool LeaseTable::changed(uint64_t session, std::span<const LeaseItem> items) {
+void LeaseTable::hold_names(uint64_t session, const Id& directory) {
+  Shard& shard = shard_of(directory);
+  std::lock_guard lock(shard.mutex);
+  if (!add_hold(shard, session, {directory, kLeaseEntries}, true)) hold_all_names(session);
+}
+
+void LeaseTable::hold_all_names(uint64_t session) {
+  std::lock_guard lock(all_names_mutex_);
+  all_names_until_[session] = boottime_ms() + wire::kGrantsMsMax;
+  has_all_names_ = true;
+}
+
+std::vector<uint64_t> LeaseTable::holders_of_all_names() {
+  if (!has_all_names_) return {};
+  std::lock_guard lock(all_names_mutex_);
+  std::erase_if(all_names_until_, [now = boottime_ms()](const auto& holder) { return holder.second < now; });
+  has_all_names_ = !all_names_until_.empty();
+  std::vector<uint64_t> sessions;
+  for (const auto& [session, until] : all_names_until_) sessions.push_back(session);
+  return sessions;
+}
+
+bool LeaseTable::changed(uint64_t session, std::span<const LeaseItem> items, Move* move) {
   std::vector<RecallPtr> recalls;
   for (const LeaseItem& item : items) take_from_others(session, item, recalls);
+  if (move != nullptr) move->begin_recalling(recalls);
   for (const RecallPtr& recall : recalls) std::call_once(recall->told, [&] { tell(*recall); });
   bool all_know = true;
   for (const RecallPtr& recall : recalls) all_know &= wait_for(recall);
@@ -71,43 +104,82 @@ void LeaseTable::tell(Recall& recall) {
     // a session that lives on, for the brick was stopped itself, is prolonged again.
     const int64_t end = teller_.believes_until(recall.session);
     if (end > boottime_ms()) recall.end = end;
+    else if (recall.by_name && recall.is_of_hold) revoke_if_lapsed(recall.session);
   }
-  recall.is_told = true;
-  recall.is_told.notify_all();
 }
 
-LeaseTable::Move::Move(LeaseTable& table, uint64_t session, std::vector<Id> directories)
-    : table_(table), directories_(std::move(directories)) {
-  for (const Id& directory : directories_) {
-    table_.count_moves(directory, 1);
-    std::vector<RecallPtr> recalls;  // changed() tells of them
-    table_.take_from_others(session, {directory, kLeaseEntries}, recalls);
-    for (const RecallPtr& recall : recalls) recall->is_of_move = true;
+// A session outlives its grants. One recall for all of them keeps its queue short, so that others' changes do not end
+// the session and its locks (kNotificationsMax).
+void LeaseTable::revoke_if_lapsed(uint64_t session) {
+  const uint64_t sequence = sequence_.fetch_add(1) + 1;
+  teller_.tell(session, {Id{}, kLeaseAttr | kLeaseEntries}, sequence);
+  // After that: a renewal from here on reaches the client after the recall.
+  if (teller_.believes_until(session) <= boottime_ms()) forget_before(session, sequence);
+}
+
+std::vector<uint64_t> LeaseTable::holders_of_names(const Id& directory) {
+  Shard& shard = shard_of(directory);
+  std::lock_guard lock(shard.mutex);
+  std::vector<uint64_t> sessions = holders_of_all_names();
+  for (const RecallPtr& recall : shard.recalls)
+    if (recall->item.object == directory && (recall->item.what & kLeaseEntries)) sessions.push_back(recall->session);
+  if (const auto found = shard.holds.find(directory); found != shard.holds.end())
+    for (const Hold& hold : found->second)
+      if (hold.what & kLeaseEntries) sessions.push_back(hold.session);
+  return sessions;
+}
+
+LeaseTable::Move::Move(LeaseTable& table, uint64_t session, std::vector<Id> directories) : table_(table) {
+  moving_->directories = std::move(directories);
+  std::vector<uint64_t> holders;
+  for (const Id& directory : moving_->directories) {
+    Shard& shard = table_.shard_of(directory);
+    {
+      std::lock_guard lock(shard.mutex);
+      ++change_of(shard, directory).moves;  // from here on its names are granted to nobody
+    }
+    std::ranges::copy(table_.holders_of_names(directory), std::back_inserter(holders));
+  }
+  std::erase(holders, session);
+  if (holders.empty()) return;
+  for (const Id& directory : moving_->directories) {
+    Shard& shard = table_.shard_of(directory);
+    std::lock_guard lock(shard.mutex);
+    for (const uint64_t holder : holders) shard.move_holders.push_back({holder, directory, moving_});
   }
 }
 
 LeaseTable::Move::~Move() {
-  for (const Id& directory : directories_) table_.count_moves(directory, -1);
+  if (!moving_->is_recalling) begin_recalling({});
+  for (const Id& directory : moving_->directories) {
+    Shard& shard = table_.shard_of(directory);
+    std::lock_guard lock(shard.mutex);
+    --change_of(shard, directory).moves;
+    std::erase_if(shard.move_holders, [this](const MoveHolder& holder) { return holder.move == moving_; });
+  }
 }
 
-void LeaseTable::count_moves(const Id& directory, int by) {
-  Shard& shard = shard_of(directory);
-  std::lock_guard lock(shard.mutex);
-  change_of(shard, directory).moves += by;
+void LeaseTable::Move::begin_recalling(std::vector<RecallPtr> recalls) {
+  moving_->recalls = std::move(recalls);
+  moving_->is_recalling = true;
+  moving_->is_recalling.notify_all();
 }
 
 void LeaseTable::await_moved(uint64_t session, std::span<const LeaseItem> items) {
-  std::vector<RecallPtr> recalls;
+  std::vector<std::shared_ptr<Moving>> moves;
   for (const LeaseItem& item : items) {
     Shard& shard = shard_of(item.object);
     std::lock_guard lock(shard.mutex);
-    std::ranges::copy_if(shard.recalls, std::back_inserter(recalls), [&](const RecallPtr& recall) {
-      return recall->is_of_move && recall->session == session && recall->item.object == item.object;
-    });
+    for (const MoveHolder& holder : shard.move_holders)
+      if (holder.session == session && holder.directory == item.object) moves.push_back(holder.move);
   }
-  for (const RecallPtr& recall : recalls) {
-    recall->is_told.wait(false);
-    wait_for(recall);
+  for (const auto& move : moves) {
+    move->is_recalling.wait(false);
+    for (const RecallPtr& recall : move->recalls) {
+      if (recall->session != session) continue;
+      std::call_once(recall->told, [&] { tell(*recall); });
+      wait_for(recall);
+    }
   }
 }
 
@@ -139,25 +211,36 @@ void LeaseTable::take_from_others(uint64_t session, const LeaseItem& item, std::
   Shard& shard = shard_of(item.object);
   std::lock_guard lock(shard.mutex);
   const uint64_t sequence = note_change(shard, item.object, session);
+  // What sessions that recall by name have to hear of this very change, and those of them that may have no hold.
+  const auto of_names =
+      static_cast<uint8_t>((item.name.empty() ? 0 : kLeaseEntries) | (item.what & kLeaseOwnerOfNames));
+  std::set<uint64_t> name_holders;
+  if (of_names != 0)
+    for (const uint64_t holder : holders_of_all_names()) name_holders.insert(holder);
   for (const RecallPtr& recall : shard.recalls) {
     const bool concerns = recall->item.object == item.object && (recall->item.what & item.what);
-    if (concerns && recall->session != session) recalls.push_back(recall);
+    if (!concerns || recall->session == session) continue;
+    recalls.push_back(recall);
+    if (recall->by_name && (recall->item.what & of_names & kLeaseEntries)) name_holders.insert(recall->session);
   }
-  auto found = shard.holds.find(item.object);
-  if (found == shard.holds.end()) return;
-  auto& holds = found->second;
-  std::erase_if(holds, [&](Hold& hold) {
-    if (hold.session == session) return false;
-    const LeaseItem taken{item.object, static_cast<uint8_t>(item.what & hold.what)};
-    if (taken.what == 0) return false;
-    recalls.push_back(std::make_shared<Recall>(hold.session, taken, sequence));
-    shard.recalls.push_back(recalls.back());
-    hold.what = static_cast<uint8_t>(hold.what & ~taken.what);
-    if (hold.what != 0) return false;
-    size_.fetch_sub(1, std::memory_order_relaxed);
-    return true;
-  });
-  if (holds.empty()) shard.holds.erase(found);
+  name_holders.erase(session);
+  const auto add_recall = [&](uint64_t holder, bool by_name, uint8_t what) -> Recall& {
+    recalls.push_back(std::make_shared<Recall>(holder, by_name, LeaseItem{item.object, what, item.name}, sequence));
+    return *shard.recalls.emplace_back(recalls.back());
+  };
+  if (const auto found = shard.holds.find(item.object); found != shard.holds.end()) {
+    const size_t emptied = std::erase_if(found->second, [&](Hold& hold) {
+      auto taken = static_cast<uint8_t>(item.what & hold.what);
+      if (hold.session == session || taken == 0) return false;
+      if (name_holders.erase(hold.session) != 0) taken |= of_names;
+      add_recall(hold.session, hold.by_name, taken).is_of_hold = true;
+      hold.what = static_cast<uint8_t>(hold.what & ~taken);
+      return hold.what == 0;
+    });
+    size_.fetch_sub(emptied, std::memory_order_relaxed);
+    if (found->second.empty()) shard.holds.erase(found);
+  }
+  for (const uint64_t holder : name_holders) add_recall(holder, true, of_names);
 }
 
 void LeaseTable::remove_if(Shard& shard, const std::function<bool(const Hold&)>& gone) {
@@ -176,10 +259,12 @@ void LeaseTable::gone(const Id& object) {
   shard.holds.erase(found);
 }
 
-void LeaseTable::forget(uint64_t session) {
+void LeaseTable::forget(uint64_t session) { forget_before(session, UINT64_MAX); }
+
+void LeaseTable::forget_before(uint64_t session, uint64_t sequence) {
   for (Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    remove_if(shard, [session](const Hold& hold) { return hold.session == session; });
+    remove_if(shard, [&](const Hold& hold) { return hold.session == session && hold.sequence < sequence; });
   }
 }
 
@@ -203,6 +288,7 @@ void LeaseTable::sweep() {
 void LeaseTable::make_room() {
   struct Held {
     size_t all = 0;
+    bool by_name = false;
     std::vector<uint64_t> old;  // when granted
   };
   std::unordered_map<uint64_t, Held> by_session;
@@ -212,6 +298,7 @@ void LeaseTable::make_room() {
       for (const Hold& hold : holds) {
         Held& held = by_session[hold.session];
         ++held.all;
+        held.by_name = hold.by_name;
         if (hold.sequence < old_) held.old.push_back(hold.sequence);
       }
   }
@@ -223,17 +310,15 @@ void LeaseTable::make_room() {
   const auto middle = sequences.begin() + static_cast<std::ptrdiff_t>(sequences.size() / 2);
   std::ranges::nth_element(sequences, middle);
   const uint64_t before = *middle + 1;
-  asked_back_ = {session, before, teller_.tell(session, {Id{}, kLeaseAttr | kLeaseEntries}, before)};
+  asked_back_ = {session, before, teller_.tell(session, {Id{}, kLeaseAttr | kLeaseEntries}, before), held.by_name};
 }
 
 // Drops the grants that were asked back, once the session has answered: until then it still gets recalls for them.
 void LeaseTable::take_what_was_asked_back() {
   const AskedBack asked = asked_back_;
   if (!teller_.await(asked.session, asked.recall, 0) && teller_.believes_until(asked.session) > boottime_ms()) return;
-  for (Shard& shard : shards_) {
-    std::lock_guard lock(shard.mutex);
-    remove_if(shard, [&](const Hold& hold) { return hold.session == asked.session && hold.sequence < asked.sequence; });
-  }
+  if (asked.by_name) hold_all_names(asked.session);
+  forget_before(asked.session, asked.sequence);
   asked_back_ = {};
 }
 

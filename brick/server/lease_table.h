@@ -7,6 +7,8 @@
 #include <memory>
 #include <mutex>
 #include <span>
+#include <string>
+#include <string_view>
 #include <unordered_map>
 #include <vector>
 
@@ -23,10 +25,14 @@ inline constexpr uint8_t kLeaseNoCapability = kLeaseEntries;
 inline constexpr uint8_t kLeaseOwner = kLeaseEntries;  // and its owner and permissions, also of a pinned one
 // The attributes of a file that the session has just made, also if it has it pinned (WIRE.md, "Descriptors").
 inline constexpr uint8_t kLeaseNewAttr = kLeaseAttr | 4;
+// An object's owner and group, which a kernel trusts for as long as it caches a name of the object. It comes with every
+// grant to a session that has wire::kFeatureNameRecall, and only a change of owner takes it.
+inline constexpr uint8_t kLeaseOwnerOfNames = 8;
 
 struct LeaseItem {
   Id object;
-  uint8_t what;  // kLease*
+  uint8_t what;             // kLease*
+  std::string_view name{};  // of a change with kLeaseEntries: the name that now leads to something else
 };
 
 // Sends recalls to sessions that hold grants. Called without a lock.
@@ -55,7 +61,12 @@ class LeaseTeller {
 // While an object is being recalled from a session, nothing of it is granted to that session: it would have an older
 // grant and a newer one at a time, and take the state that it knows by the first for that of the second.
 //
-// Any thread. Shard locks are leaf locks, but for Pins' own and that of LeaseTeller::believes_until().
+// A session with wire::kFeatureNameRecall ("by name") drops only the changed name from its kernel. So each change of a
+// name is recalled from it while it has a hold on the directory's names, while a recall of that hold is under way, and
+// after hold_all_names().
+//
+// Any thread. Shard locks are leaf locks, but for all_names_mutex_, Pins' own and that of
+// LeaseTeller::believes_until().
 class LeaseTable {
  public:
   // `pins`: the files whose attributes no client may keep; null: none. It is asked under a shard's lock, so that no
@@ -68,24 +79,20 @@ class LeaseTable {
   // not, for one of them has changed or is being recalled from it, or kLeasesMax are out. `by_change`: they are in the
   // answer to a change of the session's own. Otherwise attributes that the session itself has changed meanwhile are
   // refused too: its kernel may take in the older answer after the newer.
-  uint32_t grant(uint64_t session, uint64_t since, std::span<const LeaseItem> items, bool by_change);
-  // Call after a request of `session` has changed the items. Recalls them from all other sessions, and waits until no
-  // client can show the old state any more. False: one may, for the brick stops.
-  bool changed(uint64_t session, std::span<const LeaseItem> items);
-  // Lives while one request of `session` moves names within the brick. Other sessions' answers wait in await_moved()
-  // meanwhile, so that no client that finds the old name missing still believes the same of the new one. Call changed()
-  // for the same directories before this ends, whatever becomes of the request.
-  class [[nodiscard]] Move {
-   public:
-    Move(LeaseTable& table, uint64_t session, std::vector<Id> directories);
-    ~Move();
-    Move(const Move&) = delete;
-    Move& operator=(const Move&) = delete;
+  uint32_t grant(uint64_t session, uint64_t since, std::span<const LeaseItem> items, bool by_change,
+                 bool by_name = false);
+  // Recalls the next change of a name in the directory from the session, although it has no grant.
+  void hold_names(uint64_t session, const Id& directory);
+  // Recalls every change of a name or an owner from the session for wire::kGrantsMsMax, after which its kernel has
+  // dropped the names that it caches now. Call it before the session's holds are forgotten.
+  void hold_all_names(uint64_t session);
 
-   private:
-    LeaseTable& table_;
-    const std::vector<Id> directories_;
-  };
+  // Lives while one request of `session` moves names within the brick. Other sessions' answers wait in await_moved()
+  // meanwhile, so that no client that finds the old name missing still believes the same of the new one.
+  class Move;
+  // Call after a request of `session` has changed the items. Recalls them from all other sessions, and waits until no
+  // client can show the old state any more. False: one may, for the brick stops. `move`: the request's, if it has one.
+  bool changed(uint64_t session, std::span<const LeaseItem> items, Move* move = nullptr);
   // Call before answering a reader, who may have seen the state after such a move: waits until the session has given
   // back what it knew from before the move.
   void await_moved(uint64_t session, std::span<const LeaseItem> items);
@@ -110,23 +117,41 @@ class LeaseTable {
   struct Hold {
     uint64_t session;
     uint64_t sequence;  // now() when it was granted last
-    uint8_t what;       // kLeaseAttr, kLeaseEntries
+    uint8_t what;       // kLeaseAttr, kLeaseEntries, kLeaseOwnerOfNames
+    bool by_name;
   };
   // Lives from when a hold is taken until its session has answered: so long its client may show the old state. Shared
   // by all changes that wait for that session meanwhile; the first of them sends the recall.
   struct Recall {
-    Recall(uint64_t holder, const LeaseItem& what, uint64_t change) : session(holder), item(what), sequence(change) {}
+    Recall(uint64_t holder, bool holds_by_name, const LeaseItem& taken, uint64_t change)
+        : session(holder),
+          by_name(holds_by_name),
+          name(holds_by_name && (taken.what & kLeaseEntries) ? taken.name : std::string_view()),
+          item{taken.object, taken.what, name},
+          sequence(change) {}
     const uint64_t session;
+    const bool by_name;
+    const std::string name;
     const LeaseItem item;
     const uint64_t sequence;
-    std::atomic<bool> is_of_move = false;  // or names have moved while it was under way
+    bool is_of_hold = false;  // set before it is shared
     std::once_flag told;
-    std::atomic<bool> is_told = false;
-    // Known when it is:
+    // Known when it is told:
     uint64_t number = 0;  // for await()
     int64_t end = 0;      // until when to wait; 0: not at all, the lease was over
   };
   using RecallPtr = std::shared_ptr<Recall>;
+  // A Move as its readers see it.
+  struct Moving {
+    std::vector<Id> directories;
+    std::vector<RecallPtr> recalls;  // written before is_recalling
+    std::atomic<bool> is_recalling = false;
+  };
+  struct MoveHolder {  // a session that may know names of the directory from before the move
+    uint64_t session;
+    Id directory;
+    std::shared_ptr<Moving> move;
+  };
   static constexpr size_t kShards = 64;
   // The newest changes of the ids that share a slot. A session's own changes do not make its names old: its kernel
   // knows of them. So two numbers: the newest of all, and the newest by any other session than that one's.
@@ -139,6 +164,7 @@ class LeaseTable {
     std::mutex mutex;
     std::unordered_map<Id, std::vector<Hold>> holds;  // guarded by mutex
     std::vector<RecallPtr> recalls;                   // guarded by mutex; under way, as a rule none
+    std::vector<MoveHolder> move_holders;             // guarded by mutex; as a rule none
     std::array<Change, kChangeSlots> changes{};       // guarded by mutex; by a hash of the id
   };
 
@@ -149,9 +175,13 @@ class LeaseTable {
   void remove_if(Shard& shard, const std::function<bool(const Hold&)>& gone);  // REQUIRES: shard.mutex
   uint64_t note_change(Shard& shard, const Id& object, uint64_t session);      // its number; REQUIRES: shard.mutex
   static bool is_recalled(const Shard& shard, uint64_t session, const LeaseItem& item);  // REQUIRES: shard.mutex
-  bool grant_one(uint64_t session, uint64_t since, const LeaseItem& item, bool by_change);
-  void count_moves(const Id& directory, int by);
+  bool grant_one(uint64_t session, uint64_t since, const LeaseItem& item, bool by_change, bool by_name);
+  bool add_hold(Shard& shard, uint64_t session, const LeaseItem& item, bool by_name);  // REQUIRES: shard.mutex
+  std::vector<uint64_t> holders_of_all_names();
+  std::vector<uint64_t> holders_of_names(const Id& directory);
   void take_from_others(uint64_t session, const LeaseItem& item, std::vector<RecallPtr>& recalls);
+  void forget_before(uint64_t session, uint64_t sequence);
+  void revoke_if_lapsed(uint64_t session);
   void tell(Recall& recall);
   bool wait_for(const RecallPtr& recall);  // as changed()
   void make_room();
@@ -170,10 +200,29 @@ class LeaseTable {
   struct AskedBack {
     uint64_t session = 0;  // 0: none has been asked
     uint64_t sequence = 0, recall = 0;
+    bool by_name = false;
   };
   AskedBack asked_back_;  // sweep()'s
   std::atomic<uint64_t> granted_{0}, refused_{0}, recalls_{0}, expiries_{0};
   std::array<Shard, kShards> shards_;
+  std::mutex all_names_mutex_;
+  std::unordered_map<uint64_t, int64_t> all_names_until_;  // guarded by all_names_mutex_; by session, CLOCK_BOOTTIME
+  std::atomic<bool> has_all_names_ = false;                // that is not empty
+};
+
+class [[nodiscard]] LeaseTable::Move {
+ public:
+  Move(LeaseTable& table, uint64_t session, std::vector<Id> directories);
+  ~Move();
+  Move(const Move&) = delete;
+  Move& operator=(const Move&) = delete;
+
+ private:
+  friend class LeaseTable;
+  void begin_recalling(std::vector<RecallPtr> recalls);
+
+  LeaseTable& table_;
+  const std::shared_ptr<Moving> moving_ = std::make_shared<Moving>();
 };
 
 }  // namespace voldfs::server

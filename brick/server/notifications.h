@@ -23,10 +23,10 @@ class Notifications {
   uint64_t push(wire::Op op, const void* body, size_t body_size, std::string_view name, uint64_t map_version);
   void acknowledge(uint64_t sequence);
   // Waits until the client has acknowledged the notification, or has connected anew: before that it drops all that a
-  // recall could ask it to drop. False: `deadline` (CLOCK_BOOTTIME, ms) or give_up() came first.
+  // recall could ask it to drop, except names. False: `deadline` (CLOCK_BOOTTIME, ms) or give_up() came first.
   bool await_acknowledged(uint64_t sequence, int64_t deadline);
 
-  // The brick stops: ends all waits for acknowledgements, and wakes the control connection.
+  // The brick stops, or the client has left: ends all waits for acknowledgements, and wakes the control connection.
   void give_up();
 
   // A new control connection takes over; returns its token. That of the one before is void. 0: the one that has taken
@@ -45,7 +45,8 @@ class Notifications {
  private:
   struct Pending {
     uint64_t sequence;
-    uint64_t token;  // of the control connection at that time
+    uint64_t token;    // of the control connection at that time
+    bool is_of_names;  // a recall that a new control connection does not settle
     std::string frame;
   };
 

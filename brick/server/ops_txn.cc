@@ -153,6 +153,8 @@ Result<void> op_txn_list(Call& call) {
 Result<void> op_volume_lock(Call& call) {
   auto body = call.request.as<wire::VolumeLockBody>();
   if (!body) return fail(body.error());
+  if (body->acquire && call.session != nullptr && call.session->recalls_names())
+    return call.store.volume_lock().acquire(body->txn, std::chrono::milliseconds(wire::kGrantsMsMax));
   if (body->acquire) return call.store.volume_lock().acquire(body->txn);
   call.store.volume_lock().release(body->txn);
   return {};

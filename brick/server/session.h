@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <condition_variable>
@@ -36,6 +37,16 @@ class Session {
   void touch() { lease_end_.store(boottime_ms() + lease_ms_); }
   int64_t lease_end() const { return lease_end_.load(); }
   void save_lease() { file_->set_lease_end(lease_end()); }
+  // Whether the client has wire::kFeatureNameRecall. Without it, grants hold as long as the session's lease.
+  bool recalls_names() const { return recalls_names_.load(); }
+  void set_recalls_names() { recalls_names_.store(true); }
+  uint32_t grants_ms() const { return recalls_names() ? std::min(lease_ms_, wire::kGrantsMsMax) : lease_ms_; }
+  // As touch(), and prolongs the grants too. For heartbeats and new control connections.
+  void renew() {
+    grants_end_.store(boottime_ms() + grants_ms());
+    touch();
+  }
+  int64_t grants_end() const { return recalls_names() ? grants_end_.load() : lease_end(); }
   bool ended() const { return ended_.load(); }
   void end();
   // Known from an earlier life of the brick, and its client has not yet said (by a heartbeat) that it has reclaimed.
@@ -102,6 +113,8 @@ class Session {
   const uint32_t slot_count_;
   const uint32_t lease_ms_;
   std::atomic<int64_t> lease_end_;
+  std::atomic<int64_t> grants_end_{boottime_ms()};
+  std::atomic<bool> recalls_names_{false};
   std::atomic<bool> ended_{false};
   std::atomic<bool> to_reclaim_;
   std::array<Slot, wire::kSlotsMax> slots_;

@@ -180,7 +180,7 @@ void Sessions::end(const std::shared_ptr<Session>& session) {
     std::lock_guard lock(mutex_);
     if (sessions_.erase(session->id()) == 0) return;
     session->end();
-    lately_ended_.try_emplace(session->id(), Ended{session->lease_end(), false});
+    lately_ended_.try_emplace(session->id(), Ended{session->grants_end(), false});
     ended_.push_back(session);
   }
   if (!said_bye(session->id())) ++died_;
@@ -207,7 +207,7 @@ bool Sessions::said_bye(uint64_t id) const {
 
 int64_t Sessions::believes_until(uint64_t id) const {
   std::lock_guard lock(mutex_);
-  if (const auto found = sessions_.find(id); found != sessions_.end()) return found->second->lease_end();
+  if (const auto found = sessions_.find(id); found != sessions_.end()) return found->second->grants_end();
   const auto found = lately_ended_.find(id);
   return found == lately_ended_.end() || found->second.said_bye ? 0 : found->second.lease_end;
 }

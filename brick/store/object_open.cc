@@ -5,6 +5,7 @@
 
 #include "brick/store/name_lock.h"
 #include "brick/store/store.h"
+#include "brick/wire/ops.h"
 
 namespace voldfs::store {
 
@@ -44,6 +45,12 @@ Result<Opened> open_file(Store& store, uint64_t session, const wire::ObjectRef& 
   auto object = find_for_open(store, ref, flags);
   if (!object) return object.error().code == EMFILE ? fail(ENFILE) : fail(object.error());
   if (auto done = refuse_special(*object); !done) return fail(done.error());
+  if (flags & wire::kOpenIfNamed) {
+    const auto attr = attr_of(store, *object);
+    if (!attr) return fail(attr.error());
+    if (attr->nlink == 0) return fail(ESTALE);
+    flags &= ~wire::kOpenIfNamed;
+  }
   if ((flags & O_TRUNC) && reclaim == 0) {
     CallerScope scope(caller);
     if (::ftruncate(object->fd(), 0) < 0) return fail_errno();

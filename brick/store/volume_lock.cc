@@ -9,14 +9,14 @@ void VolumeLock::keep_for_former_holder() {
   kept_until_ = std::chrono::steady_clock::now() + kUse;
 }
 
-Result<void> VolumeLock::acquire(const Id& txn) {
+Result<void> VolumeLock::acquire(const Id& txn, std::chrono::milliseconds lease) {
   if (txn.is_none()) return fail(EINVAL);
   const auto now = std::chrono::steady_clock::now();
   std::lock_guard lock(mutex_);
   if (now < kept_until_) return fail(wire::kGrace);
   if (!holder_.is_none() && holder_ != txn && now < until_) return fail(EAGAIN);
   holder_ = txn;
-  until_ = now + kLease;
+  until_ = now + lease;
   return {};
 }
 

@@ -14,12 +14,12 @@ namespace voldfs::store {
 class VolumeLock {
  public:
   static constexpr std::chrono::seconds kLease{10};
-  static constexpr std::chrono::seconds kUse{5};  // what a client allows itself of it (dht/ancestry.cc)
+  static constexpr std::chrono::seconds kUse{5};  // the most that a client allows itself of it
 
   // Call after a restart: grants nothing for kUse, in which a former holder may still commit.
   void keep_for_former_holder();
   // EAGAIN: another transaction has it. Asking again for one's own prolongs it. kGrace: kept for a former holder.
-  Result<void> acquire(const Id& txn);
+  Result<void> acquire(const Id& txn, std::chrono::milliseconds lease = kLease);
   void release(const Id& txn);
 
  private:

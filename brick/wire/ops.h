@@ -18,7 +18,7 @@ enum class Op : uint16_t {
   kMapGet = 5,     // -> data: the map document
   kMapPut = 6,     // data: a newer map document
   kStatus = 7,     // -> data: JSON for people and monitoring
-  kAck = 8,        // AckBody; control connection: a notification has been acted upon
+  kAck = 8,        // AckBody or AckKeepBody; control connection: a notification has been acted upon
   kBatch = 9,      // data: requests (message.h, append_request()) -> data: u32 each, its status
   // Names. DirRef is the parent.
   kLookup = 16,   // NameBody; name -> EntryBody
@@ -89,7 +89,7 @@ enum class Op : uint16_t {
   kTxnDecide = 106,   // TxnRecord; name, name2: prepares and commits, or leaves nothing -> TxnRecord; name, name2
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one
   // Sent by a brick on a control connection, answered by kAck
-  kNotifyRecall = 128,  // RecallBody
+  kNotifyRecall = 128,  // RecallBody; name
   kNotifyLock = 129,    // LockBody: a wait has ended; flags 0: the lock is held now, otherwise an errno (EDEADLK)
   kNotifyMap = 130,     // none: the map is newer
 };
@@ -97,6 +97,11 @@ enum class Op : uint16_t {
 // The descriptor of an opened file comes along; the unix socket alone.
 inline constexpr uint64_t kFeatureDescriptors = 1;
 inline constexpr uint64_t kFeatureDirectories = 2;  // kRequestFlagBringsDirectories
+// Recalls carry the changed name and report a change of owner, and grants have a term of their own, shorter than the
+// session's lease.
+inline constexpr uint64_t kFeatureNameRecall = 4;
+// The longest term of grants with that feature. A client that does not answer holds up a change for this long.
+inline constexpr uint32_t kGrantsMsMax = 4'500;
 
 // What a connection is for.
 enum class ConnectionKind : uint8_t {
@@ -139,7 +144,8 @@ struct WelcomeBody {
   uint16_t ordinal;      // the brick's
   uint8_t resumed;       // 1: the session was known
   uint8_t grace;         // 1: reclaim opens and locks now
-  uint16_t reserved[3];
+  uint16_t grants_ms;    // the term of grants with kFeatureNameRecall; 0: without it, and the term is lease_ms
+  uint16_t reserved[2];
 };
 static_assert(sizeof(WelcomeBody) == 32);
 struct HeartbeatBody {
@@ -149,6 +155,12 @@ struct HeartbeatBody {
 struct AckBody {
   uint64_t sequence;
 };  // of the notification
+// Acknowledges a recall while the client's kernel still caches other names of the directory. Takes kFeatureNameRecall.
+struct AckKeepBody {
+  uint64_t sequence;
+  Id directory;  // the brick goes on recalling its names
+};
+static_assert(sizeof(AckKeepBody) == 24);
 
 struct NameBody {
   DirRef dir;
@@ -309,9 +321,11 @@ struct SetattrBody {
   uint32_t grown;       // kSetattr, with `change`: of home's changes right before it, so many were of the set alone
 };
 static_assert(sizeof(SetattrBody) == 184);
+// OpenBody::flags, beside O_*: ESTALE, and nothing is truncated, if the file has no name. An older brick ignores it.
+inline constexpr uint32_t kOpenIfNamed = 0x40000000;
 struct OpenBody {
   ObjectRef object;
-  uint32_t flags;  // O_*; kKillPrivileges semantics follow from the caller's uid
+  uint32_t flags;  // O_*, kOpenIfNamed; kKillPrivileges semantics follow from the caller's uid
   uint32_t open;   // kRequestFlagReclaim: the number that it had; otherwise 0
 };
 static_assert(sizeof(OpenBody) == 72);
@@ -442,11 +456,11 @@ struct VolumeLockBody {
 };
 static_assert(sizeof(VolumeLockBody) == 24);
 
-inline constexpr uint32_t kRecallAttr = 1, kRecallData = 2, kRecallEntry = 4, kRecallEntries = 8;
+inline constexpr uint32_t kRecallAttr = 1, kRecallData = 2, kRecallEntry = 4, kRecallEntries = 8, kRecallOwner = 16;
 struct RecallBody {
   Id object;                 // a directory or a file
   uint64_t object_sequence;  // of the change: what was granted with a lower one is void
-  uint32_t what;             // kRecall*: attributes (and by them data), data, the entry `name`, all entries
+  uint32_t what;             // kRecall*: attributes (and by them data), data, the entry `name`, all entries, owner
   uint32_t reserved;
 };  // name: the entry's
 static_assert(sizeof(RecallBody) == 32);

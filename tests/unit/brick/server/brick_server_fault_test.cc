@@ -298,7 +298,10 @@ class UnheardAppend {
  public:
   explicit UnheardAppend(RunningBrick& brick) {
     client::Notifications notifications;
-    notifications.recall = [this](const wire::RecallBody&, std::string_view) { told_ = true; };
+    notifications.recall = [this](const wire::RecallBody&, std::string_view, const auto& acknowledge) {
+      told_ = true;
+      acknowledge({});
+    };
     client_ = brick.connect(), reader_ = brick.connect(notifications);
     must_create(*client_, "file");
     const auto seen = reader_->call(create_request("file"), kRoot);

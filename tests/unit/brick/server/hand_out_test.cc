@@ -139,9 +139,10 @@ TEST_F(HandOut, OpenForReading_PinsNothing) {
 TEST_F(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
   std::atomic<int> recalls = 0;
   client::Notifications notifications;
-  notifications.recall = [&recalls](const wire::RecallBody& recall, std::string_view) {
+  notifications.recall = [&recalls](const wire::RecallBody& recall, std::string_view, const auto& acknowledge) {
     EXPECT_EQ(recall.what, wire::kRecallAttr);
     recalls++;
+    acknowledge({});
   };
   const auto client = local(), reader = brick_.connect(std::move(notifications));
   const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();
@@ -154,7 +155,10 @@ TEST_F(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
 TEST_F(HandOut, BrickStopsBeforeOthersHaveHeard_NoDescriptor) {
   std::atomic<bool> is_told = false;
   client::Notifications notifications;
-  notifications.recall = [&is_told](const wire::RecallBody&, std::string_view) { is_told = true; };
+  notifications.recall = [&is_told](const wire::RecallBody&, std::string_view, const auto& acknowledge) {
+    is_told = true;
+    acknowledge({});
+  };
   const auto at_once = [](client::ClientOptions& options) { options.on_brick_down = client::OnBrickDown::kError; };
   const auto client = brick_.connect({}, at_once, true), reader = brick_.connect(std::move(notifications));
   const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();

@@ -131,7 +131,7 @@ TEST_F(LeaseTableTest, Move_WhoReadsMeanwhile_IsAnsweredWhenHeHasGivenBackWhatHe
     answered = true;
   });
   table.await_moved(kOther, std::array{LeaseItem{kDir, kLeaseEntries}});  // who has known nothing
-  std::thread writer([&] { change(kWriter, kDir, kLeaseEntries); });
+  std::thread writer([&] { table.changed(kWriter, std::array{LeaseItem{kDir, kLeaseEntries}}, &*move); });
   EXPECT_FALSE(answered);
   acknowledged = true;
   writer.join();
