@@ -9,6 +9,7 @@ namespace voldfs::test {
 // tools/on-kernel sets it for an emulated CPU. A value that is not a whole number from 1 to 100 ends the process.
 inline int time_scale() {
   constexpr long kScaleMax = 100;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): tests change the environment only before they start threads
   const char* const text = std::getenv("VOLDFS_TEST_TIME_SCALE");
   if (text == nullptr) return 1;
   char* end = nullptr;

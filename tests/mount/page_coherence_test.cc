@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <thread>
 
 #include "brick/base/unique_fd.h"
@@ -49,7 +50,7 @@ template <size_t Size>
 struct alignas(kPageBytes) AlignedBuffer {
   char bytes[Size];
 
-  [[nodiscard]] std::string_view view() const { return {bytes, Size}; }
+  [[nodiscard]] std::string_view view() const { return {std::begin(bytes), std::end(bytes)}; }
 };
 
 bool write_whole(const unique_fd& fd, std::string_view text) {
@@ -59,12 +60,12 @@ bool write_whole(const unique_fd& fd, std::string_view text) {
 std::string read_first_page(const unique_fd& fd) {
   std::string text(kPageBytes, 0);
   const ssize_t size = ::pread(fd.get(), text.data(), text.size(), 0);
-  return size < 0 ? std::strerror(errno) : text.substr(0, static_cast<size_t>(size));
+  return size < 0 ? std::generic_category().message(errno) : text.substr(0, static_cast<size_t>(size));
 }
 
 unique_fd open_or_create(const std::filesystem::path& path, int flags) {
   unique_fd fd(::open(path.c_str(), flags | O_CREAT | O_CLOEXEC, 0644));
-  EXPECT_TRUE(fd) << path << ": " << std::strerror(errno);
+  EXPECT_TRUE(fd) << path << ": " << std::generic_category().message(errno);
   return fd;
 }
 
