@@ -26,6 +26,7 @@
 #include "brick/base/metrics_server.h"
 #include "dht/volume.h"
 #include "fuse/guard.h"
+#include "fuse/kernel_version.h"
 #include "fuse/limits.h"
 #include "fuse/mount_options.h"
 #include "fuse/mount_point.h"
@@ -334,6 +335,7 @@ int run(const std::string& source, const std::string& directory) {
     return std::cerr << "voldfs: " << parsed.error() << "\n", kFailed;
   if (job.options.remount) return remount(job);
   if (is_mounted(directory)) return std::cerr << "voldfs: " << directory << " is mounted already\n", kAlreadyMounted;
+  if (auto kernel = check_running_kernel(); !kernel) return std::cerr << "voldfs: " << kernel.error() << "\n", kFailed;
   auto what = MountSource::parse(source);
   if (!what) return std::cerr << "voldfs: " << what.error() << "\n", kFailed;
   job.source = std::move(*what);
