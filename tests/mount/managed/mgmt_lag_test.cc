@@ -195,7 +195,37 @@ TEST_F(MgmtLagFault, BrickHangs_OthersHearOfChangesMeanwhile) {
   }));
 }
 
-class MgmtRecoverFault : public MgmtLagFault {};
+class MgmtRecoverFault : public MgmtLagFault {
+ protected:
+  static bool has_saved(const Node& node, const std::string& value) {
+    return read_text(node.state() + "/state.json").find('"' + value + '"') != std::string::npos;
+  }
+};
+
+// A change is acknowledged when a majority has it in the log. state.json is written after that, and a node that starts
+// without a majority cannot tell which entries of its log are committed.
+TEST_F(MgmtRecoverFault, KilledBeforeItSavesAChange_ShowsThePastAsUncertain_AndLosesNothing) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+  join_all();
+  create_volume("vol");
+  Node& asked = nodes_[1];
+  ASSERT_EQ(set(asked, "saved").code, 0);
+  ASSERT_TRUE(eventually([&] { return has_saved(asked, "saved"); }));
+  slow_down(asked, "file.state.json.created", 120'000);
+  ASSERT_EQ(set(asked, "unsaved").code, 0);
+  ASSERT_TRUE(eventually([&] { return has(asked, "unsaved"); }));
+  for (Node& node : nodes_) kill_node(node);
+  slow_down(asked, "file.state.json.created", 0);
+
+  ASSERT_NO_FATAL_FAILURE(start_node(asked));
+  const Output alone = ctl(asked, {"volume", "get", "vol", "user.x"});
+  EXPECT_EQ(alone.code, 3) << alone;
+  EXPECT_NE(alone.out.find(" saved"), std::string::npos) << alone;
+  EXPECT_NE(alone.err.find("majority"), std::string::npos) << alone;
+
+  ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
+  EXPECT_TRUE(eventually([&] { return has(asked, "unsaved"); }, 60s));
+}
 
 TEST_F(MgmtRecoverFault, Three_TwoLost_OneGoesOn) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));
@@ -203,6 +233,8 @@ TEST_F(MgmtRecoverFault, Three_TwoLost_OneGoesOn) {
   create_volume("vol");
   ASSERT_EQ(set(nodes_[1], "before").code, 0);
   ASSERT_TRUE(eventually([&] { return has(nodes_[0], "before"); }));
+  // The second node will start without a majority, and can then show only what its state.json holds.
+  ASSERT_TRUE(eventually([&] { return has_saved(nodes_[1], "before"); }));
   for (size_t i : {1, 2}) kill_node(nodes_[i]);
   ASSERT_TRUE(eventually([&] { return ctl(nodes_[0], {"volume", "list"}).code == 3; }));
   Output output = ctl(nodes_[0], {"peer", "recover", nodes_[1].address});
