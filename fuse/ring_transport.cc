@@ -248,8 +248,9 @@ bool can_make_rings() {
   if (::sched_getaffinity(0, sizeof allowed, &allowed) != 0 || CPU_COUNT(&allowed) < ::get_nprocs()) return false;
   io_uring ring;
   if (make_ring(ring) != 0) return false;
+  const bool entered = try_enter(ring) >= 0;
   io_uring_queue_exit(&ring);
-  return true;
+  return entered;
 }
 
 Result<std::shared_ptr<Channel>> RingTransport::open_channel() {

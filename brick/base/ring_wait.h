@@ -26,4 +26,8 @@ inline int submit_and_wait(io_uring& ring, unsigned count, const __kernel_timesp
                            reinterpret_cast<sigset_t*>(&wait), sizeof wait);
 }
 
+// Enters a new ring without work. A seccomp filter may permit io_uring_setup and refuse io_uring_enter. Returns below 0
+// as liburing does.
+inline int try_enter(io_uring& ring) { return submit_and_wait(ring, 0); }
+
 }  // namespace voldfs

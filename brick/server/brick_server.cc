@@ -15,7 +15,7 @@
 #include "brick/server/lane.h"
 #include "brick/server/listener.h"
 #include "brick/server/ops_session.h"
-#include "brick/server/stream.h"
+#include "brick/server/stream_factory.h"
 #include "brick/store/directories.h"
 #include "brick/store/open_files.h"
 #include "brick/store/txn_log.h"
@@ -28,16 +28,6 @@ uint64_t random_number() {
   uint64_t number;
   std::memcpy(&number, Id::random().bytes.data(), sizeof number);
   return number;
-}
-
-// Each connection has a ring: without, the brick would let everybody in and answer nobody.
-Explained<void> check_ring(const std::string& path) {
-  const auto opened = Stream(-1).open();
-  if (opened) return {};
-  return explain("The brick " + path + " cannot serve: the kernel refuses io_uring (" +
-                 std::strerror(opened.error().code) +
-                 "). Set the sysctl kernel.io_uring_disabled to 0; in a container, let its seccomp profile permit "
-                 "io_uring_setup, io_uring_enter and io_uring_register.");
 }
 
 }  // namespace
@@ -116,6 +106,7 @@ struct BrickServer::Impl : LeaseTeller {
   Faults faults;
   ServerState state;
   Listener listener;
+  StreamFactory streams;
 
   std::mutex lanes_mutex;
   std::list<std::unique_ptr<Lane>> lanes;  // guarded by lanes_mutex
@@ -134,7 +125,6 @@ struct BrickServer::Impl : LeaseTeller {
 };
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
-  if (auto ring = check_ring(options.store.path); !ring) return explain(ring.error());
   auto store = store::Store::open(options.store);
   if (!store) return explain(store.error());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
@@ -162,6 +152,7 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
       return explain(listening.error());
     }
   }
+  impl->streams.probe();
   impl->accept_thread = std::thread([raw = impl.get()] { raw->accept_loop(); });
   impl->housekeeping_thread = std::thread([raw = impl.get()] { raw->housekeeping_loop(); });
   // Monitoring must not keep a brick from serving.
@@ -272,7 +263,7 @@ void BrickServer::Impl::admit(Listener::Accepted accepted) {
     metrics.connections_refused.fetch_add(1);
     return;  // the socket closes
   }
-  auto lane = std::make_unique<Lane>(state, std::move(accepted.socket), std::move(accepted.peer));
+  auto lane = std::make_unique<Lane>(state, streams, std::move(accepted.socket), std::move(accepted.peer));
   if (auto started = lane->start(); !started) {
     spdlog::error("lane_failed error={}: no thread for a connection", started.error().code);
     return;

@@ -45,15 +45,7 @@ void* Lane::thread_main(void* lane) {
 }
 
 void Lane::serve() {
-  {
-    Stream stream(socket_.get());
-    if (auto opened = stream.open(); !opened) {
-      spdlog::error("lane_failed peer={} error={}: no io_uring (memory, or the limit of open files)", peer_.name,
-                    opened.error().code);
-    } else if (shake_hands(stream)) {
-      serve_requests(stream);
-    }
-  }
+  if (const auto stream = streams_.make(socket_.get()); shake_hands(*stream)) serve_requests(*stream);
   payloads_.clear();
   if (session_) session_->connections.fetch_sub(1);
   session_.reset();
@@ -81,7 +73,7 @@ bool Lane::shake_hands(Stream& stream) {
       if (control_token_ == 0) return false;
       server_.leases.forget(handshake.session()->id());  // a client drops everything before it connects for control
     }
-    stream.begin_send(gather(reply));
+    stream.begin_send(gather(reply), {});
     if (!stream.finish_send(deadline) || !taken) return false;
   }
   session_ = handshake.session();

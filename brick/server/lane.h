@@ -10,7 +10,7 @@
 #include "brick/server/handshake.h"
 #include "brick/server/lane_cpu.h"
 #include "brick/server/limits.h"
-#include "brick/server/stream.h"
+#include "brick/server/stream_factory.h"
 
 namespace voldfs::server {
 
@@ -18,8 +18,8 @@ namespace voldfs::server {
 // sends the reply, all itself. A system call that is slow holds up this connection and no other.
 class Lane {
  public:
-  Lane(ServerState& server, unique_fd socket, Peer peer)
-      : server_(server), socket_(std::move(socket)), peer_(std::move(peer)) {}
+  Lane(ServerState& server, StreamFactory& streams, unique_fd socket, Peer peer)
+      : server_(server), streams_(streams), socket_(std::move(socket)), peer_(std::move(peer)) {}
   ~Lane();  // REQUIRES: started and finished(), or never started
   Lane(const Lane&) = delete;
   Lane& operator=(const Lane&) = delete;
@@ -65,6 +65,7 @@ class Lane {
   alignas(4096) std::array<std::byte, kSmallRead> small_data_;
 
   ServerState& server_;
+  StreamFactory& streams_;
   const unique_fd socket_;
   const Peer peer_;
   const int64_t accepted_us_ = monotonic_us();

@@ -25,8 +25,11 @@ namespace {
 using client::Caller;
 using wire::Op;
 
-TEST(BrickServerFault, Cut_AfterTheOperation_ReplaysItsAnswer) {
-  RunningBrick brick;
+using ConnectionFault = testing::TestWithParam<Backend>;
+INSTANTIATE_TEST_SUITE_P(Streams, ConnectionFault, both_backends(), testing::PrintToStringParamName());
+
+TEST_P(ConnectionFault, Cut_AfterTheOperation_ReplaysItsAnswer) {
+  RunningBrick brick(GetParam());
   auto client = brick.connect();
   const uint32_t open = must_create(*client, "file");
   const auto data = pattern(100);
@@ -39,8 +42,8 @@ TEST(BrickServerFault, Cut_AfterTheOperation_ReplaysItsAnswer) {
   }
 }
 
-TEST(BrickServerFault, Cut_BeforeTheOperation_RunsItOnce) {
-  RunningBrick brick;
+TEST_P(ConnectionFault, Cut_BeforeTheOperation_RunsItOnce) {
+  RunningBrick brick(GetParam());
   auto client = brick.connect();
   const uint32_t open = must_create(*client, "file");
   brick.server->faults().dial(Op::kWrite).cut_before = 3;
@@ -50,8 +53,8 @@ TEST(BrickServerFault, Cut_BeforeTheOperation_RunsItOnce) {
   EXPECT_EQ(100u, written->body<wire::WriteReply>()->attr.size);
 }
 
-TEST(BrickServerFault, Resend_WhileTheFirstStillRuns_WaitsForItsAnswer) {
-  RunningBrick brick;
+TEST_P(ConnectionFault, Resend_WhileTheFirstStillRuns_WaitsForItsAnswer) {
+  RunningBrick brick(GetParam());
   auto client = brick.connect();
   const uint32_t open = must_create(*client, "file");
   brick.server->faults().dial(Op::kWrite).delay_ms = 1500;  // beyond kSlotWaitMs: kSlotBusy is met too
@@ -105,8 +108,8 @@ TEST(BrickServerFault, CallsThatHang_HoldUpNobodyElse) {
   for (std::thread& reader : readers) reader.join();
 }
 
-TEST(BrickServerFault, Restart_BringsTheSessionBack) {
-  RunningBrick brick;
+TEST_P(ConnectionFault, Restart_BringsTheSessionBack) {
+  RunningBrick brick(GetParam());
   std::atomic<int> reclaims{0}, lost{0};
   client::Notifications notifications;
   notifications.reclaim = [&](uint16_t, bool session_lost) { return ++reclaims, lost += session_lost, true; };
@@ -253,8 +256,8 @@ TEST(BrickServerSessionFault, EndsWhileAnAnswerIsHeldBack_IsNotCarriedOutAgain) 
   EXPECT_EQ(wire::kUnsettled, result.error().code);
 }
 
-TEST(BrickServerFault, Kill_BetweenCreateAndReply_CreatesOnce) {
-  RunningBrick brick;
+TEST_P(ConnectionFault, Kill_BetweenCreateAndReply_CreatesOnce) {
+  RunningBrick brick(GetParam());
   auto client = brick.connect();
   ASSERT_TRUE(client->connect(10'000));
   brick.server->faults().dial(Op::kCreate).delay_ms = 200;

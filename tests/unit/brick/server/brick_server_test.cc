@@ -1,10 +1,6 @@
 #include "brick/server/brick_server.h"
 
 #include <gmock/gmock.h>
-#include <linux/filter.h>
-#include <linux/seccomp.h>
-#include <sys/prctl.h>
-#include <sys/syscall.h>
 
 #include <atomic>
 #include <cstddef>
@@ -24,13 +20,17 @@ namespace {
 
 using wire::Op;
 
-class BrickServerTest : public testing::TestWithParam<bool> {
+// The parameters: whether clients use the unix socket, and the brick's streams.
+class BrickServerTest : public testing::TestWithParam<std::tuple<bool, Backend>> {
  protected:
-  std::unique_ptr<client::BrickClient> connect() { return brick_.connect({}, {}, GetParam()); }
-  RunningBrick brick_;
+  std::unique_ptr<client::BrickClient> connect() { return brick_.connect({}, {}, std::get<bool>(GetParam())); }
+  RunningBrick brick_{std::get<Backend>(GetParam())};
 };
-INSTANTIATE_TEST_SUITE_P(Transports, BrickServerTest, testing::Bool(),
-                         [](const auto& info) { return info.param ? "Unix" : "Tcp"; });
+INSTANTIATE_TEST_SUITE_P(Transports, BrickServerTest, testing::Combine(testing::Bool(), both_backends()),
+                         [](const auto& info) {
+                           return (std::get<bool>(info.param) ? "Unix" : "Tcp") +
+                                  testing::PrintToString(std::get<Backend>(info.param));
+                         });
 
 TEST_P(BrickServerTest, Connect_RightSecret_MakesASession) {
   auto client = connect();
@@ -256,25 +256,6 @@ TEST(BrickServerDown, StoppedVolume_IsENOTCONNAtOnceAlsoForWhoWaits) {
   // Started again: nothing is to be done about it.
   brick.start();
   EXPECT_TRUE(eventually([&] { return client->call(wire::Request(Op::kStatfs), kRoot).has_value(); }));
-}
-
-// As by kernel.io_uring_disabled, or by what containers are allowed.
-TEST(BrickServer, IoUringIsForbidden_RefusesToStart) {
-  RunningBrick brick;
-  brick.kill();
-  const auto start = [&] {
-    sock_filter filter[] = {BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(seccomp_data, nr)),
-                            BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_io_uring_setup, 0, 1),
-                            BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
-                            BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
-    const sock_fprog program{std::size(filter), filter};
-    ASSERT_EQ(0, ::prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
-    ASSERT_EQ(0, ::prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &program));
-    const auto started = BrickServer::start(brick.options);
-    ASSERT_FALSE(started);
-    EXPECT_THAT(started.error(), testing::HasSubstr("kernel.io_uring_disabled"));
-  };
-  std::thread(start).join();  // which alone has the filter
 }
 
 }  // namespace

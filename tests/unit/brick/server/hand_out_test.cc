@@ -20,7 +20,7 @@ Caller taker() {
   return caller;
 }
 
-class HandOut : public testing::Test {
+class HandOut : public testing::TestWithParam<Backend> {
  protected:
   Result<wire::Reply> create(client::BrickClient& client, const std::string& name, uint32_t mode = 0644,
                              const Caller& caller = taker()) {
@@ -50,10 +50,11 @@ class HandOut : public testing::Test {
   std::unique_ptr<client::BrickClient> local() { return brick_.connect({}, {}, true); }
   std::unique_ptr<client::BrickClient> remote() { return brick_.connect({}, {}, false); }
 
-  RunningBrick brick_;
+  RunningBrick brick_{GetParam()};
 };
+INSTANTIATE_TEST_SUITE_P(Streams, HandOut, both_backends(), testing::PrintToStringParamName());
 
-TEST_F(HandOut, UnixSocket_TheFileItself_PinnedUntilItsRelease) {
+TEST_P(HandOut, UnixSocket_TheFileItself_PinnedUntilItsRelease) {
   const auto client = local(), other = remote();
   auto created = create(*client, "f");
   ASSERT_TRUE(created.has_value());
@@ -79,7 +80,7 @@ TEST_F(HandOut, UnixSocket_TheFileItself_PinnedUntilItsRelease) {
 }
 
 // Its kernel knows of all that happens to a file that nobody else has opened, until it has something to map.
-TEST_F(HandOut, NewFile_ItsMakerKeepsItsAttributes_UntilSomebodyElseChangesOrOpensIt) {
+TEST_P(HandOut, NewFile_ItsMakerKeepsItsAttributes_UntilSomebodyElseChangesOrOpensIt) {
   const auto client = local(), other = local();
   const auto recalls = [&] {
     return nlohmann::json::parse(brick_.server->status())["leases"]["recalls"].get<uint64_t>();
@@ -105,7 +106,7 @@ TEST_F(HandOut, NewFile_ItsMakerKeepsItsAttributes_UntilSomebodyElseChangesOrOpe
   }
 }
 
-TEST_F(HandOut, NotAskedFor_OrOverTcp_Nothing) {
+TEST_P(HandOut, NotAskedFor_OrOverTcp_Nothing) {
   const auto near = local(), far = remote();
   const auto without = create(*near, "f", 0644, {});
   ASSERT_TRUE(without.has_value());
@@ -116,7 +117,7 @@ TEST_F(HandOut, NotAskedFor_OrOverTcp_Nothing) {
   EXPECT_EQ(count("held"), 0u);
 }
 
-TEST_F(HandOut, FilesThatAWriteTakesPrivilegesFrom_AreKept) {
+TEST_P(HandOut, FilesThatAWriteTakesPrivilegesFrom_AreKept) {
   const auto client = local();
   for (const uint32_t mode : {04755u, 02755u}) {
     const auto created = create(*client, "f" + std::to_string(mode), mode);
@@ -126,7 +127,7 @@ TEST_F(HandOut, FilesThatAWriteTakesPrivilegesFrom_AreKept) {
   EXPECT_EQ(count("held"), 0u);
 }
 
-TEST_F(HandOut, OpenForReading_PinsNothing) {
+TEST_P(HandOut, OpenForReading_PinsNothing) {
   const auto client = local();
   const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();
   const auto opened = open(*client, entry.object, O_RDONLY);
@@ -136,7 +137,7 @@ TEST_F(HandOut, OpenForReading_PinsNothing) {
   EXPECT_EQ(count("pinned"), 0u);
 }
 
-TEST_F(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
+TEST_P(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
   std::atomic<int> recalls = 0;
   client::Notifications notifications;
   notifications.recall = [&recalls](const wire::RecallBody& recall, std::string_view, const auto& acknowledge) {
@@ -152,7 +153,7 @@ TEST_F(HandOut, WhatOthersKeep_IsTakenBackBeforeTheReply) {
 }
 
 // The kernel would write without any brick.
-TEST_F(HandOut, BrickStopsBeforeOthersHaveHeard_NoDescriptor) {
+TEST_P(HandOut, BrickStopsBeforeOthersHaveHeard_NoDescriptor) {
   std::atomic<bool> is_told = false;
   client::Notifications notifications;
   notifications.recall = [&is_told](const wire::RecallBody&, std::string_view, const auto& acknowledge) {
@@ -171,7 +172,7 @@ TEST_F(HandOut, BrickStopsBeforeOthersHaveHeard_NoDescriptor) {
   EXPECT_FALSE(call.wait());
 }
 
-TEST_F(HandOut, Reclaimed_IsPinnedAgain_WithoutADescriptor) {
+TEST_P(HandOut, Reclaimed_IsPinnedAgain_WithoutADescriptor) {
   const auto client = local();
   const auto entry = *create(*client, "f", 0644, {})->body<wire::EntryBody>();
   const auto again = open(*client, entry.object, O_RDWR, entry.open);
@@ -184,7 +185,7 @@ TEST_F(HandOut, Reclaimed_IsPinnedAgain_WithoutADescriptor) {
   EXPECT_EQ(count("held"), 0u);
 }
 
-TEST_F(HandOut, ClientGone_ApplicationStillWrites_StaysPinned) {
+TEST_P(HandOut, ClientGone_ApplicationStillWrites_StaysPinned) {
   auto client = local();
   auto created = create(*client, "f");
   ASSERT_TRUE(created.has_value());

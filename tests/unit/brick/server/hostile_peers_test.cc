@@ -27,7 +27,7 @@ using client::Connection;
 using client::ConnectionKind;
 using wire::Op;
 
-class HostilePeers : public testing::Test {
+class HostilePeers : public testing::TestWithParam<Backend> {
  protected:
   void SetUp() override {
     ASSERT_TRUE(make_room_for_descriptors());  // both ends of all connections are in this process
@@ -80,7 +80,7 @@ class HostilePeers : public testing::Test {
   }
   uint64_t connections() const { return nlohmann::json::parse(brick_.server->status())["connections"]; }
 
-  RunningBrick brick_;
+  RunningBrick brick_{GetParam()};
   const client::ClientOptions member_ = brick_.client_options();
   const Id friend_id_ = Id::random();
   const std::unique_ptr<client::BrickClient> friend_ =
@@ -89,6 +89,7 @@ class HostilePeers : public testing::Test {
  private:
   uint64_t sequence_ = 0;  // of slot 0, whatever the session
 };
+INSTANTIATE_TEST_SUITE_P(Streams, HostilePeers, both_backends(), testing::PrintToStringParamName());
 
 struct Damage {
   const char* name;
@@ -109,7 +110,7 @@ const Damage kDamages[] = {
     {"a payload where none belongs", [](auto& header) { header.data_size = 1; }},
 };
 
-TEST_F(HostilePeers, DamagedHeader_OfAStranger_IsHungUpOn) {
+TEST_P(HostilePeers, DamagedHeader_OfAStranger_IsHungUpOn) {
   for (const Damage& damage : kDamages) {
     const unique_fd socket = stranger();
     wire::Request request = hello();
@@ -119,7 +120,7 @@ TEST_F(HostilePeers, DamagedHeader_OfAStranger_IsHungUpOn) {
   }
 }
 
-TEST_F(HostilePeers, DamagedHeader_OfAMember_IsHungUpOn) {
+TEST_P(HostilePeers, DamagedHeader_OfAMember_IsHungUpOn) {
   const auto control = open(ConnectionKind::kControl);
   for (const ConnectionKind kind : {ConnectionKind::kRequests, ConnectionKind::kControl, ConnectionKind::kAsk}) {
     for (const Damage& damage : kDamages) {
@@ -134,7 +135,7 @@ TEST_F(HostilePeers, DamagedHeader_OfAMember_IsHungUpOn) {
   }
 }
 
-TEST_F(HostilePeers, WrongShape_OfAMember_IsEPROTOAndTheConnectionLasts) {
+TEST_P(HostilePeers, WrongShape_OfAMember_IsEPROTOAndTheConnectionLasts) {
   const auto control = open(ConnectionKind::kControl);
   const auto connection = open(ConnectionKind::kRequests, control->welcome().session);
   EXPECT_EQ(EPROTO, ask(*connection, {Op::kStatfs, wire::OpenRef{}}));
@@ -145,7 +146,7 @@ TEST_F(HostilePeers, WrongShape_OfAMember_IsEPROTOAndTheConnectionLasts) {
 }
 
 // More often than there are payload buffers.
-TEST_F(HostilePeers, FrameCutInTheMiddle_IsNotCarriedOut) {
+TEST_P(HostilePeers, FrameCutInTheMiddle_IsNotCarriedOut) {
   const auto control = open(ConnectionKind::kControl);
   const uint64_t session = control->welcome().session;
   const uint64_t before = connections();
@@ -166,7 +167,7 @@ TEST_F(HostilePeers, FrameCutInTheMiddle_IsNotCarriedOut) {
   EXPECT_EQ(ENOENT, found.error().code);
 }
 
-TEST_F(HostilePeers, HandshakeThatDoesNotGoOn_IsHungUpOnInTime) {
+TEST_P(HostilePeers, HandshakeThatDoesNotGoOn_IsHungUpOnInTime) {
   const std::string greeting = bytes_of(hello());
   std::vector<unique_fd> sockets;
   for (const size_t said : {size_t{0}, size_t{1}, sizeof(wire::RequestHeader), greeting.size() - 1, greeting.size()}) {
@@ -178,7 +179,7 @@ TEST_F(HostilePeers, HandshakeThatDoesNotGoOn_IsHungUpOnInTime) {
 }
 
 // Programs of different releases agree on a version that both know, or part with a reason.
-TEST_F(HostilePeers, Versions_TheCommonOneIsSpoken) {
+TEST_P(HostilePeers, Versions_TheCommonOneIsSpoken) {
   const struct {
     uint16_t min, max;
     int status;
@@ -197,7 +198,7 @@ TEST_F(HostilePeers, Versions_TheCommonOneIsSpoken) {
 }
 
 // Whoever may come to the socket by its file's permissions: the brick asks the kernel who it is.
-TEST_F(HostilePeers, UnixSocket_LetsInRootAlone) {
+TEST_P(HostilePeers, UnixSocket_LetsInRootAlone) {
   const std::filesystem::path path = brick_.options.unix_socket;
   std::filesystem::permissions(path.parent_path(), std::filesystem::perms(0711));
   std::filesystem::permissions(path, std::filesystem::perms(0777));
@@ -222,7 +223,7 @@ TEST_F(HostilePeers, UnixSocket_LetsInRootAlone) {
   }
 }
 
-TEST_F(HostilePeers, ManySilentStrangers_TheOldestGoesForWhoComes) {
+TEST_P(HostilePeers, ManySilentStrangers_TheOldestGoesForWhoComes) {
   std::vector<unique_fd> strangers;
   for (uint32_t i = 0; i < kUnauthenticatedMax; ++i) strangers.push_back(stranger());
   expect_others_are_served(kHandshakeMs / 2);  // not when the strangers' time is over
@@ -230,7 +231,7 @@ TEST_F(HostilePeers, ManySilentStrangers_TheOldestGoesForWhoComes) {
   for (uint32_t i = 0; i < 2 * kUnauthenticatedMax; ++i) strangers.push_back(stranger());
 }
 
-TEST_F(HostilePeers, TooManyConnectionsOfASession_AreEUSERS) {
+TEST_P(HostilePeers, TooManyConnectionsOfASession_AreEUSERS) {
   const auto control = open(ConnectionKind::kControl);
   const uint64_t session = control->welcome().session;
   std::vector<std::unique_ptr<Connection>> connections;
@@ -248,7 +249,7 @@ TEST_F(HostilePeers, TooManyConnectionsOfASession_AreEUSERS) {
 }
 
 // As those of a client that was cut off, of which the brick has not heard: it comes back, and needs new ones.
-TEST_F(HostilePeers, TooManyConnections_OneThatWasSilentForLongGoesForWhoComes) {
+TEST_P(HostilePeers, TooManyConnections_OneThatWasSilentForLongGoesForWhoComes) {
   constexpr uint32_t kConnections = 8;
   brick_.server.reset();
   brick_.options.connections_max = kConnections, brick_.options.silent_ms = 0;
@@ -266,7 +267,7 @@ TEST_F(HostilePeers, TooManyConnections_OneThatWasSilentForLongGoesForWhoComes) 
 }
 
 // Each would be missed, and its client come back for another's.
-TEST_F(HostilePeers, TooManyConnections_NoneInUseGoesForWhoComes) {
+TEST_P(HostilePeers, TooManyConnections_NoneInUseGoesForWhoComes) {
   constexpr uint32_t kConnections = 8;
   brick_.server.reset();
   brick_.options.connections_max = kConnections;
@@ -313,7 +314,7 @@ TEST(HostilePeersSlow, TooManySessions_AreEUSERS) {
 
 // It waits for locks, is given them all, and acknowledges none. As many waits as it may have are not enough: it does so
 // twice.
-TEST_F(HostilePeers, ClientThatTakesNoNotifications_LosesItsSession) {
+TEST_P(HostilePeers, ClientThatTakesNoNotifications_LosesItsSession) {
   constexpr uint64_t kFiles = 64, kWaits = kNotificationsMax / 2 + 1;
   static_assert(kWaits <= kLocksPerSessionMax);
   const auto control = open(ConnectionKind::kControl);

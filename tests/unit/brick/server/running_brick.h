@@ -19,6 +19,8 @@
 #include "brick/wire/status.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/loopback.h"
+#include "tests/lib/failing_call.h"
+#include "tests/unit/brick/server/backend.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
 namespace voldfs::server {
@@ -28,7 +30,8 @@ using test::eventually;
 // A brick server in this process, on a scratch directory, and clients of it.
 class RunningBrick {
  public:
-  explicit RunningBrick(uint32_t lease_ms = 20'000) {
+  explicit RunningBrick(Backend backend) : RunningBrick(20'000, backend) {}
+  explicit RunningBrick(uint32_t lease_ms = 20'000, Backend backend = Backend::kRing) : backend_(backend) {
     store::RootScope root;
     const std::string path = scratch_ / "brick";
     EXPECT_EQ(0, ::mkdir(path.c_str(), 0755));
@@ -48,7 +51,10 @@ class RunningBrick {
   }
 
   void start() {
-    auto started = BrickServer::start(options);
+    Explained<std::unique_ptr<BrickServer>> started;
+    const auto run = [&] { started = BrickServer::start(options); };
+    if (backend_ == Backend::kRing) run();
+    else test::with_failing_call({SYS_io_uring_setup, EPERM}, run);
     if (!started) {
       ADD_FAILURE() << started.error();
       return;
@@ -83,6 +89,7 @@ class RunningBrick {
   std::unique_ptr<BrickServer> server;
 
  private:
+  const Backend backend_;
   const test::Loopback reserved_ = test::bind_loopback();  // its port, also while it is down
   store::ScratchDirectory scratch_;
 };

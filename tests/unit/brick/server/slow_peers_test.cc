@@ -19,8 +19,13 @@ using client::Connection;
 using client::ConnectionKind;
 using wire::Op;
 
-TEST(HostilePeersSlow, FrameThatDoesNotGoOn_IsHungUpOnInTime) {
-  RunningBrick brick(120'000);
+using StalledPeers = testing::TestWithParam<Backend>;
+using StalledPeersSlow = StalledPeers;
+INSTANTIATE_TEST_SUITE_P(Streams, StalledPeers, both_backends(), testing::PrintToStringParamName());
+INSTANTIATE_TEST_SUITE_P(Streams, StalledPeersSlow, both_backends(), testing::PrintToStringParamName());
+
+TEST_P(StalledPeersSlow, FrameThatDoesNotGoOn_IsHungUpOnInTime) {
+  RunningBrick brick(120'000, GetParam());
   const auto options = brick.client_options();
   const auto control = Connection::open(brick.address(), options, ConnectionKind::kControl, 0);
   ASSERT_TRUE(control);
@@ -79,8 +84,8 @@ void ask_for_much(Member& member, const wire::ObjectRef& file) {
   for (size_t i = 0; i < kReads; ++i) send_bytes(member.connection->fd(), member.frame(Op::kRead, file));
 }
 
-TEST(HostilePeersSlow, ReplyThatNobodyTakes_IsHungUpOnInTime) {
-  RunningBrick brick(120'000);
+TEST_P(StalledPeersSlow, ReplyThatNobodyTakes_IsHungUpOnInTime) {
+  RunningBrick brick(120'000, GetParam());
   const wire::ObjectRef file = make_long_file(brick);
   Member member(brick);
   ASSERT_TRUE(member.connection);
@@ -91,11 +96,11 @@ TEST(HostilePeersSlow, ReplyThatNobodyTakes_IsHungUpOnInTime) {
 }
 
 // Over a slow line a megabyte may take a minute.
-TEST(HostilePeersSlow, TransfersThatGoOn_AreNotHungUpOn) {
+TEST_P(StalledPeersSlow, TransfersThatGoOn_AreNotHungUpOn) {
   constexpr size_t kPieces = 4, kTaken = 600'000;
   constexpr int kPauseMs = kFrameMs / 3 * 2;
   static_assert(kSendMs == kFrameMs);
-  RunningBrick brick(120'000);
+  RunningBrick brick(120'000, GetParam());
   const wire::ObjectRef file = make_long_file(brick);
   Member reader(brick), writer(brick);
   ASSERT_TRUE(reader.connection && writer.connection);
@@ -121,8 +126,8 @@ TEST(HostilePeersSlow, TransfersThatGoOn_AreNotHungUpOn) {
 }
 
 // Nor does the brick wait for such a peer when it is to end: who stops it would kill it.
-TEST(HostileClients, OneThatTakesNoReply_BrickStopsInTime) {
-  RunningBrick brick;
+TEST_P(StalledPeers, OneThatTakesNoReply_BrickStopsInTime) {
+  RunningBrick brick(GetParam());
   const wire::ObjectRef file = make_long_file(brick);
   Member member(brick);
   ASSERT_TRUE(member.connection);

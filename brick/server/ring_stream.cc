@@ -1,10 +1,9 @@
-#include "brick/server/stream.h"
+#include "brick/server/ring_stream.h"
 
 #include <sys/socket.h>
 
 #include <algorithm>
 #include <cstdlib>
-#include <cstring>
 
 #include "brick/base/clock.h"
 #include "brick/base/ring_wait.h"
@@ -12,15 +11,16 @@
 
 namespace voldfs::server {
 
-Result<void> Stream::open() {
+Result<void> RingStream::open() {
   const unsigned flags = IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_DEFER_TASKRUN;
   const int error = ::io_uring_queue_init(kLaneRingEntries, &ring_, flags);
   if (error < 0) return fail(-error);
   open_ = true;
+  if (const int entered = try_enter(ring_); entered < 0) return fail(-entered);
   return {};
 }
 
-Stream::~Stream() {
+RingStream::~RingStream() {
   if (!open_) return;
   if (send_.pending || receive_.pending) ::shutdown(socket_, SHUT_RDWR);
   while (send_.pending || receive_.pending) {
@@ -29,36 +29,23 @@ Stream::~Stream() {
   ::io_uring_queue_exit(&ring_);
 }
 
-io_uring_sqe* Stream::entry(Completion& completion) {
+io_uring_sqe* RingStream::entry(Completion& completion) {
   io_uring_sqe* sqe = ::io_uring_get_sqe(&ring_);
   if (sqe == nullptr) std::abort();  // three operations at most are ever under way
   completion.pending = true;
   return sqe;
 }
 
-void Stream::begin_receive(std::span<std::byte> into) {
+void RingStream::begin_receive(std::span<std::byte> into) {
   io_uring_sqe* sqe = entry(receive_);
   ::io_uring_prep_recv(sqe, socket_, into.data(), into.size(), 0);
   ::io_uring_sqe_set_data(sqe, &receive_);
 }
 
-void Stream::begin_send(wire::Gather message, unique_fd descriptor) {
+void RingStream::begin_send(wire::Gather message, unique_fd descriptor) {
   sending_ = message;
-  message_ = {};
-  message_.msg_iov = sending_.parts.data();
-  message_.msg_iovlen = sending_.count;
-  if (descriptor) {
-    message_.msg_control = control_.data();
-    message_.msg_controllen = control_.size();
-    cmsghdr* const control = CMSG_FIRSTHDR(&message_);
-    control->cmsg_level = SOL_SOCKET;
-    control->cmsg_type = SCM_RIGHTS;
-    const int fd = descriptor.get();
-    control->cmsg_len = CMSG_LEN(sizeof fd);
-    std::memcpy(CMSG_DATA(control), &fd, sizeof fd);
-  }
   io_uring_sqe* sqe = entry(send_);
-  ::io_uring_prep_sendmsg(sqe, socket_, &message_, MSG_NOSIGNAL | MSG_WAITALL);
+  ::io_uring_prep_sendmsg(sqe, socket_, message_.prepare(sending_, descriptor.get()), MSG_NOSIGNAL | MSG_WAITALL);
   ::io_uring_sqe_set_data(sqe, &send_);
   if (descriptor) close_behind(*sqe, std::move(descriptor));
 }
@@ -66,7 +53,7 @@ void Stream::begin_send(wire::Gather message, unique_fd descriptor) {
 // The ring closes it, whatever becomes of the send: a system call of its own between send and receive would let the
 // peer, which the send wakes, run on this CPU before this thread sleeps, and the scheduler then takes the peer's caller
 // elsewhere.
-void Stream::close_behind(io_uring_sqe& send, unique_fd descriptor) {
+void RingStream::close_behind(io_uring_sqe& send, unique_fd descriptor) {
   send.flags |= IOSQE_IO_HARDLINK;
   io_uring_sqe* const sqe = ::io_uring_get_sqe(&ring_);
   if (sqe == nullptr) std::abort();  // as in entry()
@@ -76,15 +63,15 @@ void Stream::close_behind(io_uring_sqe& send, unique_fd descriptor) {
 }
 
 // After a completion of the send: takes off what went out, and begins again if something is left.
-Result<void> Stream::continue_send() {
+Result<void> RingStream::continue_send() {
   if (send_.pending || sending_.bytes == 0) return {};
   if (send_.result < 0 && send_.result != -EINTR && send_.result != -EAGAIN) return fail(-send_.result);
   sending_.advance(static_cast<size_t>(std::max(send_.result, 0)));
-  if (sending_.bytes != 0) begin_send(sending_);
+  if (sending_.bytes != 0) begin_send(sending_, {});
   return {};
 }
 
-Result<void> Stream::finish_send(int64_t deadline_us) {
+Result<void> RingStream::finish_send(int64_t deadline_us) {
   for (;;) {
     if (auto sent = continue_send(); !sent) return sent;
     if (!send_.pending) return {};
@@ -92,7 +79,7 @@ Result<void> Stream::finish_send(int64_t deadline_us) {
   }
 }
 
-Result<size_t> Stream::finish_receive(int64_t deadline_us, int64_t send_deadline_us) {
+Result<size_t> RingStream::finish_receive(int64_t deadline_us, int64_t send_deadline_us) {
   for (;;) {
     if (auto sent = continue_send(); !sent) return fail(sent.error());
     if (!receive_.pending) {
@@ -112,7 +99,7 @@ Result<size_t> Stream::finish_receive(int64_t deadline_us, int64_t send_deadline
   }
 }
 
-Result<void> Stream::submit_and_wait(unsigned count, int64_t deadline_us) {
+Result<void> RingStream::submit_and_wait(unsigned count, int64_t deadline_us) {
   const int64_t left_us = deadline_us == 0 ? 0 : std::max<int64_t>(deadline_us - monotonic_us(), 0);
   const __kernel_timespec left{left_us / 1'000'000, left_us % 1'000'000 * 1000};
   const int error = voldfs::submit_and_wait(ring_, count, deadline_us == 0 ? nullptr : &left);
@@ -122,7 +109,7 @@ Result<void> Stream::submit_and_wait(unsigned count, int64_t deadline_us) {
   return {};
 }
 
-void Stream::reap() {
+void RingStream::reap() {
   io_uring_cqe* cqe;
   unsigned head, seen = 0;
   io_uring_for_each_cqe(&ring_, head, cqe) {
