@@ -135,9 +135,10 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job) {
 void give_up_rights() {
   __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
   __user_cap_data_struct sets[2]{};
-  if (::syscall(SYS_capget, &header, sets) < 0) return;
+  const bool known = ::syscall(SYS_capget, &header, sets) == 0;
   sets[0].effective &= ~(1u << CAP_SYS_RESOURCE | 1u << CAP_FSETID);
-  if (::syscall(SYS_capset, &header, sets) < 0) spdlog::warn("rights_not_given_up error=\"{}\"", std::strerror(errno));
+  if (!known || ::syscall(SYS_capset, &header, sets) < 0)
+    spdlog::warn("rights_not_given_up error=\"{}\"", std::strerror(errno));
 }
 
 // Ends the mount at SIGTERM or SIGINT.

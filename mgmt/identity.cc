@@ -95,7 +95,8 @@ static Result<Identity> load(const std::string& path) {
 Explained<Identity> load_or_make_identity(const std::string& path, const std::string& copy, const std::string& name) {
   const auto first = load(path);
   if (first) return *first;
-  if (const auto second = load(copy)) {
+  const auto second = load(copy);
+  if (second) {
     spdlog::warn("identity_taken_from_copy path={} copy={}", path, copy);
     if (auto saved = save_identity(*second, path, copy); !saved) return explain(saved.error());
     return *second;
@@ -104,6 +105,10 @@ Explained<Identity> load_or_make_identity(const std::string& path, const std::st
     return explain(
         "The identity of this node in " + path + " is damaged, and so is its copy in " + copy +
         ". Remove both files to make this a new node, and take it into the cluster again with `voldctl peer probe`.");
+  if (second.error().code != ENOENT)
+    return explain("The identity of this node in " + path + " is missing, and its copy in " + copy +
+                   " is damaged or cannot be read. Remove the copy to make this a new node, and take it into the "
+                   "cluster again with `voldctl peer probe`.");
   Identity made = Identity::make(name);
   if (auto saved = save_identity(made, path, copy); !saved) return explain(saved.error());
   return made;

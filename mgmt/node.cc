@@ -100,7 +100,10 @@ Explained<void> Node::open() {
     }
     if (identity_.standing != Identity::Standing::kMember && identity_.contacts.empty())
       identity_.standing = standing_alone(*state_, options_.conf_dir);
-    if (auto begun = read_document(recovery_path())) recovery_ = std::move(*begun);
+    auto begun = read_document(recovery_path());
+    if (begun) recovery_ = std::move(*begun);
+    else if (begun.error().code != ENOENT)
+      spdlog::error("recovery_not_resumed path={} error={}", recovery_path(), begun.error().code);
   }
   const std::lock_guard change(change_log_);
   return open_log();

@@ -477,7 +477,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
   for (const auto& file : fs::directory_iterator(node_.options().state_dir + "/maps", ignored)) {
     std::string name = file.path().filename();
     for (const char* suffix : {".secret", ".json"}) {
-      if (name.ends_with(suffix)) name.resize(name.size() - std::strlen(suffix));
+      if (name.ends_with(suffix)) name.erase(name.size() - std::strlen(suffix));
     }
     if (state.volumes.contains(name)) continue;
     derived_.erase(file.path());
@@ -486,7 +486,12 @@ void Reconciler::remove_strays(const ClusterState& state) {
   for (const auto& file : fs::directory_iterator(node_.options().conf_dir + "/bricks", ignored)) {
     const auto id = Id::parse(file.path().stem().string());
     if (!id || bricks.contains(*id)) continue;
-    const std::string conf = read_file(file.path()).value_or("");
+    const auto text = read_file(file.path());
+    if (!text && text.error().code != ENOENT) {  // it alone tells which process to end
+      spdlog::warn("stray_brick_not_read path={} error={}", file.path().string(), text.error().code);
+      continue;
+    }
+    const std::string conf = text.value_or("");
     const size_t at = conf.find("--path=");
     const std::string path = at == std::string::npos ? "" : conf.substr(at + 7, conf.find('\n', at) - at - 7);
     if (!find_hung({path}).empty()) continue;

@@ -51,7 +51,10 @@ std::string former_use(const std::string& directory, const std::string& mark) {
   if (!may_see_trusted())
     return "it holds files, and whose they are cannot be read without CAP_SYS_ADMIN, which root has unless a unit of "
            "systemd takes it away (CapabilityBoundingSet=).";
-  if (!has_attribute(directory, "trusted.voldfs.id")) return "";
+  if (!has_attribute(directory, "trusted.voldfs.id")) {
+    if (errno == ENODATA || errno == EOPNOTSUPP) return "";
+    return "it holds files, and whose they are cannot be read: " + std::generic_category().message(errno) + ".";
+  }
   std::array<char, 33> value{};  // one more than it has
   const ssize_t size = ::getxattr(directory.c_str(), kXattrBrick, value.data(), value.size());
   if (!mark.empty() && size >= 0 && mark == std::string_view(value.data(), static_cast<size_t>(size))) return "";

@@ -108,7 +108,8 @@ Explained<void> Listener::listen_tcp(const std::string& address, uint16_t port, 
   if (!map_port) {
     sockaddr_storage own{};
     socklen_t size = sizeof own;
-    ::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&own), &size);
+    if (::getsockname(fd.get(), reinterpret_cast<sockaddr*>(&own), &size) != 0)
+      return explain("Cannot tell the port of " + where + ": " + error_text(errno) + ".");
     port_ = ntohs(own.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(own).sin6_port
                                             : reinterpret_cast<sockaddr_in&>(own).sin_port);
   }

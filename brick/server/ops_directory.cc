@@ -29,7 +29,10 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
   auto xattrs = store::export_xattrs((*dir)->fd());
   if (!xattrs) return fail(xattrs.error());
   // The name that it has here; a directory outside of the tree has none.
-  if (auto place = store::find_place(**dir); place && store::is_in_tree(*place)) call.reply.name = place->name;
+  const auto place = store::find_place(**dir);
+  const auto in_tree = place ? store::is_in_tree(*place) : false;
+  if (!in_tree) return fail(in_tree.error());
+  if (*in_tree) call.reply.name = place->name;
   call.reply.data = std::move(*xattrs);
   call.reply.set_body(*entry);
   return {};
@@ -42,7 +45,9 @@ Result<std::vector<std::byte>> request_copy(const store::Directory& dir, uint16_
   const auto entry = store::describe_directory(dir);
   if (!entry) return fail(entry.error());
   const auto place = store::find_place(dir);
-  if (!place || !store::is_in_tree(*place)) return request;
+  const auto in_tree = place ? store::is_in_tree(*place) : false;
+  if (!in_tree) return fail(in_tree.error());
+  if (!*in_tree) return request;
   const auto xattrs = store::export_xattrs(dir.fd());
   if (!xattrs) return fail(xattrs.error());
   wire::MaterializeBody body{entry->dir, entry->attr};

@@ -68,7 +68,9 @@ Result<bool> rename_backup(Store& store, const Directory& dir, const Id& parent,
   std::lock_guard outside(store.outside());
   auto at = find_place(dir);
   if (!at) return fail(at.error());
-  if (is_in_tree(*at)) return false;
+  const auto in_tree = is_in_tree(*at);
+  if (!in_tree) return fail(in_tree.error());
+  if (*in_tree) return false;
   if (auto there = get_id_at(store.backups(), path_of(parent, name).c_str()); there && *there == dir.id()) return true;
   return place(store, at->parent.get(), at->name, parent, name).map([] { return true; });
 }
@@ -81,7 +83,9 @@ Result<void> join_tree(Store& store, const DirectoryPtr& dir, const Id& parent, 
   std::lock_guard outside(store.outside());
   auto at = find_place(*dir);
   if (!at) return fail(at.error());
-  if (is_in_tree(*at) || is_parked(store, *at)) return {};
+  const auto in_tree = is_in_tree(*at);
+  if (!in_tree) return fail(in_tree.error());
+  if (*in_tree || is_parked(store, *at)) return {};
   RootScope scope;
   return park(store, at->parent.get(), at->name, dir->id().hex());
 }

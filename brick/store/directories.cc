@@ -212,6 +212,7 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   if (!fd && fd.error().code != ESTALE && fd.error().code != EINVAL) return fail(fd.error());
   if (fd) {
     auto own = get_id(fd->get());
+    if (!own && own.error().code != ENODATA) return fail(own.error());
     if (own && *own == id) {
       auto directory = load(std::move(*fd), id);
       if (!directory) return directory;

@@ -25,14 +25,6 @@ namespace {
 constexpr size_t kDepthMax = 4096;  // of PATH_MAX: what is deeper is a loop
 constexpr int kMoveTries = 10;      // a directory that others move at the same time
 
-// The parent that a directory has here; null when it is in .voldfs/parked.
-DirectoryPtr parent_of(Store& store, const PhysicalPlace& place) {
-  auto id = get_id(place.parent.get());
-  if (!id) return nullptr;
-  auto found = store.directories().find(*id);
-  return found ? *found : nullptr;
-}
-
 // The new place's stub gives way to the directory that it leads to, and lies where that was for a moment: in
 // .voldfs/parked, where a kill cannot make a name of it.
 Result<void> take_stubs_place(Store& store, PhysicalPlace place, Directory& dir, const Directory& to,
@@ -130,7 +122,9 @@ Result<void> untangle(Store& store, const Directory& above, const DirectoryPtr& 
   for (size_t depth = 0; depth < kDepthMax; ++depth) {
     auto place = find_place(*at);
     if (!place) return fail(place.error());
-    const DirectoryPtr parent = parent_of(store, *place);
+    const auto found = parent_of(store, *place);
+    if (!found) return fail(found.error());
+    const DirectoryPtr& parent = *found;
     if (!parent) return fail(EINVAL);  // it is not below
     auto named = lies_under_its_name(*at, *parent, place->name);
     if (!named && named.error().code == ENOENT) return {};  // others are at it: look again
@@ -164,7 +158,9 @@ Result<bool> has_another_name(Store& store, const Directory& dir, const Id& pare
   if (dir.record().txn != txn && store.settled_txns().contains(txn, dir.id())) return true;
   auto place = find_place(dir);
   if (!place) return fail(place.error());
-  const DirectoryPtr from = parent_of(store, *place);
+  const auto found = parent_of(store, *place);
+  if (!found) return fail(found.error());
+  const DirectoryPtr& from = *found;
   if (!from || (from->id() == parent && place->name == name)) return false;
   auto was_name = is_leaving(*place, from, txn);
   if (!was_name || *was_name) return was_name ? Result<bool>(false) : was_name;
@@ -181,7 +177,9 @@ Result<bool> move_directory(Store& store, const DirectoryPtr& dir, const Id& par
   for (int tries = 0; tries < kMoveTries; ++tries) {
     auto place = find_place(*dir);
     if (!place) return fail(place.error());
-    const DirectoryPtr from = parent_of(store, *place);
+    const auto found = parent_of(store, *place);
+    if (!found) return fail(found.error());
+    const DirectoryPtr& from = *found;
     if (from == *to && place->name == name) return true;
     // Not so in the volume: the new parent has still to come to its own place.
     auto tangled = lies_below(store, **to, *dir);

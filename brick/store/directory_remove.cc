@@ -115,8 +115,9 @@ Result<NameLocks::Guard> lock_name_and_place(Store& store, const Directory& pare
   for (int tries = 0; tries < kPlaceTries; ++tries) {
     const auto place = find_place(target);
     if (!place) return fail(place.error());
-    const Id above = get_id(place->parent.get()).value_or(Id{});  // none: it is parked
-    auto locks = store.name_locks().names(parent.id(), name, above, place->name);
+    const auto above = parent_id_of(*place);
+    if (!above) return fail(above.error());
+    auto locks = store.name_locks().names(parent.id(), name, *above, place->name);
     if (get_id_at(place->parent.get(), place->name.c_str()) == target.id()) return locks;
   }
   return fail(EBUSY);
@@ -256,9 +257,10 @@ Result<void> remove_where_it_lies(Store& store, const DirectoryPtr& target, Dire
   for (int tries = 0; tries < kPlaceTries; ++tries) {
     auto place = find_place(*target);
     if (!place) return target->removed() ? Result<void>() : fail(place.error());
-    auto parent_id = get_id(place->parent.get());  // none: it is parked
-    auto parent = parent_id ? store.directories().find(*parent_id) : Result<DirectoryPtr>(nullptr);
-    above = parent ? *parent : nullptr;
+    const auto in_tree = is_in_tree(*place);
+    const auto parent = in_tree ? parent_of(store, *place) : fail(in_tree.error());
+    if (!parent) return fail(parent.error());
+    above = *parent;
     EntriesGuard entries{{target, true}, {above, true}};
     if (target->removed()) return {};
     // Outside of the tree it is no name, and rmdir(2) may tell whether it is empty.
@@ -268,7 +270,7 @@ Result<void> remove_where_it_lies(Store& store, const DirectoryPtr& target, Dire
     if (!above) outside = std::unique_lock(store.outside());
     auto still = get_id_at(place->parent.get(), place->name.c_str());
     if (!still || *still != target->id()) continue;
-    KeepTimes times(parent_id ? place->parent.get() : -1);
+    KeepTimes times(*in_tree ? place->parent.get() : -1);
     const auto left = above ? leave_stub(store, *above, place->name, *target) : Result<bool>(false);
     if (!left) return fail(left.error());
     return *left ? remove_anywhere(store, target) : remove_at(store, target, place->parent.get(), place->name);
@@ -407,7 +409,23 @@ bool is_parked(const Store& store, const PhysicalPlace& place) {
 }
 
 // Directories of the tree have ids, those of `.voldfs` have none.
-bool is_in_tree(const PhysicalPlace& place) { return get_id(place.parent.get()).has_value(); }
+// What is above the root may be on a file system without attributes.
+Result<Id> parent_id_of(const PhysicalPlace& place) {
+  auto id = get_id(place.parent.get());
+  return !id && (id.error().code == ENODATA || id.error().code == EOPNOTSUPP) ? Id{} : id;
+}
+
+Result<DirectoryPtr> parent_of(Store& store, const PhysicalPlace& place) {
+  const auto id = parent_id_of(place);
+  if (!id) return fail(id.error());
+  if (id->is_none()) return nullptr;
+  auto found = store.directories().find(*id);
+  return found || found.error().is_errno() ? found : nullptr;
+}
+
+Result<bool> is_in_tree(const PhysicalPlace& place) {
+  return parent_id_of(place).map([](const Id& id) { return !id.is_none(); });
+}
 
 namespace {
 
@@ -420,7 +438,9 @@ Result<Id> id_at(const Directory& parent, const std::string& name) {
 
 Result<void> remove_member(Store& store, const DirectoryPtr& target, wire::EntryBody& met) {
   if (auto removed = remove_copy(store, target); !removed) return removed;
-  met.attr = get_attr(target->fd()).value_or(wire::Attr{}), met.dir = target->record();
+  const auto attr = get_attr(target->fd());
+  if (!attr) return fail(attr.error());
+  met.attr = *attr, met.dir = target->record();
   return {};
 }
 

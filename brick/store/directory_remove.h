@@ -41,7 +41,11 @@ struct PhysicalPlace {
 };
 Result<PhysicalPlace> find_place(const Directory& dir);
 bool is_parked(const Store& store, const PhysicalPlace& place);
-bool is_in_tree(const PhysicalPlace& place);  // and not in .voldfs
+// The id of the directory above the place. None: the place is in .voldfs.
+Result<Id> parent_id_of(const PhysicalPlace& place);
+// That directory itself. Null: the place is in .voldfs, or the brick no longer knows the directory.
+Result<DirectoryPtr> parent_of(Store& store, const PhysicalPlace& place);
+Result<bool> is_in_tree(const PhysicalPlace& place);  // and not in .voldfs
 
 // Whether no other brick has names in the directory. False on an unclean brick: its set may have lost the latest
 // member.

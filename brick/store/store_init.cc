@@ -172,7 +172,7 @@ Result<void> empty_folder(int dir, int parked) {
 bool has_files(int dir) {
   if (dir < 0) return false;
   auto names = names_in(dir);
-  return names && !names->empty();
+  return !names || !names->empty();
 }
 
 Explained<void> Store::init(const StoreOptions& options) {

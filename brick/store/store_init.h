@@ -7,6 +7,6 @@ namespace voldfs::store {
 
 // Removes what a kill has left in `.voldfs/tmp`. A directory with something in it is parked.
 Result<void> empty_folder(int dir, int parked);
-bool has_files(int dir);  // of an open directory; -1: no
+bool has_files(int dir);  // of an open directory; -1: no; yes if it cannot be listed
 
 }  // namespace voldfs::store

@@ -111,8 +111,9 @@ Result<void> put_stub(Store& store, const Directory& to, const TxnValue& txn, co
 Result<void> tidy_committed(Store& store, const TxnValue& txn) {
   const std::string stub = stub_name(txn.record.txn);
   auto id = get_id_at(store.txn(), stub.c_str());
-  if (!id) return {};
+  if (!id) return id.error().code == ENOENT || id.error().code == ENODATA ? Result<void>() : fail(id.error());
   auto directory = store.directories().find(*id);
+  if (!directory && directory.error().is_errno()) return fail(directory.error());
   const bool is_copy = directory && !((*directory)->record().role & wire::kRoleHome);
   if (is_copy || txn.record.kind == wire::TxnKind::kExchange) return park_exchanged(store, stub, *id);
   if (auto forgotten = store.directories().forget(*id, true); !forgotten) return forgotten;

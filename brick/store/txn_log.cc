@@ -21,10 +21,12 @@ namespace {
 constexpr std::string_view kStubSuffix = ".stub";
 
 // T.stub is a link of T until the commit puts it in place; an exchange leaves there what it replaced.
-bool has_prepared_stub(int dir, const Id& txn) {
+Result<bool> has_prepared_stub(int dir, const Id& txn) {
   struct stat record, stub;
-  return fstatat(dir, txn.hex().c_str(), &record, AT_SYMLINK_NOFOLLOW) == 0 &&
-         fstatat(dir, stub_name(txn).c_str(), &stub, AT_SYMLINK_NOFOLLOW) == 0 && record.st_ino == stub.st_ino;
+  if (fstatat(dir, txn.hex().c_str(), &record, AT_SYMLINK_NOFOLLOW) != 0 ||
+      fstatat(dir, stub_name(txn).c_str(), &stub, AT_SYMLINK_NOFOLLOW) != 0)
+    return errno == ENOENT ? Result<bool>(false) : fail_errno();
+  return record.st_ino == stub.st_ino;
 }
 
 // A stub that is not of a record, whole or not. What an exchange has left there has an id.
@@ -45,8 +47,9 @@ Result<TxnValue> read_value(int dir, const std::string& name) {
 
 Result<TxnValue> with_state(int dir, TxnValue txn) {
   if (txn.record.state == wire::TxnState::kAborted) return txn;
-  const bool prepared = has_prepared_stub(dir, txn.record.txn);
-  txn.record.state = prepared ? wire::TxnState::kPrepared : wire::TxnState::kCommitted;
+  const auto prepared = has_prepared_stub(dir, txn.record.txn);
+  if (!prepared) return fail(prepared.error());
+  txn.record.state = *prepared ? wire::TxnState::kPrepared : wire::TxnState::kCommitted;
   return txn;
 }
 
@@ -61,7 +64,9 @@ Result<TxnValue> read_txn(const Store& store, const Id& txn) {
 }
 
 bool is_unsettled(const Store& store, const wire::EntryBody& entry) {
-  return entry.link.state == wire::LinkState::kPending && read_txn(store, entry.link.txn).has_value();
+  if (entry.link.state != wire::LinkState::kPending) return false;
+  const auto txn = read_txn(store, entry.link.txn);
+  return txn || txn.error().code != wire::kTxnUnknown;  // a record that cannot be read is still there
 }
 
 Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire::Link& link) {

@@ -208,16 +208,20 @@ std::vector<Id> ids_of(const std::vector<std::string>& names) {
   return ids;
 }
 
+// A folder of .voldfs that is missing is empty: the brick makes it when it starts.
+std::vector<std::string> list_folder(BrickScan& scan, const std::string& folder) {
+  auto names = names_in(scan.dot.get(), folder.c_str());
+  if (names) return std::move(*names);
+  if (names.error().code != ENOENT)
+    scan.find_unreadable("/.voldfs/" + folder, std::string("cannot be listed: ") + std::strerror(names.error().code));
+  return {};
+}
+
 void read_folders(BrickScan& scan) {
-  const int dot = scan.dot.get();
-  if (auto names = names_in(dot, "open")) scan.open = ids_of(*names);
-  if (auto names = names_in(dot, "txn")) scan.transactions = ids_of(*names);
-  auto shards = names_in(dot, "tombs");
-  if (!shards) return;
-  for (const std::string& shard : *shards) {
-    auto names = names_in(dot, ("tombs/" + shard).c_str());
-    if (!names) continue;
-    const auto ids = ids_of(*names);
+  scan.open = ids_of(list_folder(scan, "open"));
+  scan.transactions = ids_of(list_folder(scan, "txn"));
+  for (const std::string& shard : list_folder(scan, "tombs")) {
+    const auto ids = ids_of(list_folder(scan, "tombs/" + shard));
     scan.tombs.insert(scan.tombs.end(), ids.begin(), ids.end());
   }
 }
@@ -237,6 +241,9 @@ Explained<void> read_dot(BrickScan& scan) {
   scan.identity = **identity;
   scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!scan.lock) scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
+  if (!scan.lock && errno != ENOENT)
+    return explain("Cannot tell whether " + scan.path + " is being served: .voldfs/lock: " + std::strerror(errno) +
+                   ".");
   if (scan.lock && ::flock(scan.lock.get(), LOCK_EX | LOCK_NB) < 0) {
     return explain(scan.path + " is being served: stop its voldbrick first, the check is an offline one.");
   }
@@ -246,6 +253,8 @@ Explained<void> read_dot(BrickScan& scan) {
     auto map = dht::VolumeMap::parse(*text);
     if (map) scan.map = std::move(*map);
     if (!map) scan.find(Severity::kError, "map", "/.voldfs/map.json", map.error());
+  } else if (text.error().code != ENOENT) {
+    scan.find_unreadable("/.voldfs/map.json", std::string("cannot be read: ") + std::strerror(text.error().code));
   }
   return {};
 }

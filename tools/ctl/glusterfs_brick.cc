@@ -79,7 +79,7 @@ Explained<void> check_unserved(const std::string& brick) {
                      "). Stop its volume first: gluster volume stop VOLUME.");
     }
   }
-  return {};
+  return error ? failed("/proc", error.value()) : Explained<void>();
 }
 
 Explained<void> check_place(const std::string& brick) {
@@ -152,6 +152,7 @@ Explained<void> remove_handle(const std::string& brick, const fs::path& path, Gl
   struct stat st {};
   if (::lstat(path.c_str(), &st) != 0) return failed(path, errno);
   const bool is_of_directory = S_ISLNK(st.st_mode) && !has_attribute(path, kGfid);
+  if (is_of_directory && errno != ENODATA) return failed(path, errno);
   if (st.st_nlink > 1 || is_of_directory || leads_elsewhere(path, st)) {
     return ::unlink(path.c_str()) == 0 ? Explained<void>() : failed(path, errno);
   }
@@ -166,7 +167,7 @@ Explained<void> remove_handle(const std::string& brick, const fs::path& path, Gl
 Explained<void> remove_store(const std::string& brick, GlusterfsRemains& remains, std::atomic<uint64_t>* seen) {
   const fs::path store = fs::path(brick) / ".glusterfs";
   std::error_code error;
-  if (!fs::exists(fs::symlink_status(store, error))) return {};
+  if (fs::symlink_status(store, error).type() == fs::file_type::not_found) return {};
   std::vector<fs::path> handles;
   for (fs::directory_iterator first(store, error), end; !error && first != end; first.increment(error)) {
     if (!is_hex_folder(first->path())) continue;

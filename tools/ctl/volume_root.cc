@@ -82,12 +82,15 @@ Explained<FoundRoot> find_volume_root(const std::string& map_file) {
   if (!has_names(**volume) && !has_directories((*volume)->impl())) return FoundRoot{};
   const auto entry = (*volume)->getattr((*volume)->root(), nullptr, {});
   const auto names = (*volume)->listxattr((*volume)->root(), {});
-  if (!entry) return explain("The root directory of volume " + map->name + " cannot be read: look at its bricks.");
+  const std::string unreadable = "The root directory of volume " + map->name + " cannot be read: look at its bricks.";
+  if (!entry || !names) return explain(unreadable);
   VolumeRoot root{entry->attr, {}};
-  const std::string list = names ? std::string(reinterpret_cast<const char*>(names->data()), names->size()) : "";
+  const std::string list(reinterpret_cast<const char*>(names->data()), names->size());
   for (size_t at = 0; at < list.size(); at += std::strlen(list.c_str() + at) + 1) {
     const char* const name = list.c_str() + at;
-    if (auto value = (*volume)->getxattr((*volume)->root(), name, {})) root.xattrs.emplace_back(name, *value);
+    const auto value = (*volume)->getxattr((*volume)->root(), name, {});
+    if (value) root.xattrs.emplace_back(name, *value);
+    else if (value.error().code != ENODATA) return explain(unreadable);
   }
   return FoundRoot{std::move(root)};
 }

@@ -9,6 +9,7 @@
 #include <filesystem>
 #include <thread>
 
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
 namespace voldfs {
@@ -39,6 +40,13 @@ TEST(FormerUse, AttributesCannotBeSeen_SaysSo) {
     give_up_sys_admin();
     EXPECT_THAT(former_use(directory), testing::HasSubstr("CAP_SYS_ADMIN"));
   }).join();
+}
+
+TEST(FormerUse, AttributesCannotBeRead_SaysSo) {
+  const store::ScratchDirectory scratch;
+  std::filesystem::create_directory(scratch / "dir");
+  test::with_failing_call({SYS_getxattr, EIO},
+                          [&] { EXPECT_THAT(former_use(scratch.path()), testing::HasSubstr("cannot be read: ")); });
 }
 
 }  // namespace

@@ -1,6 +1,8 @@
 #include <filesystem>
 
+#include "brick/store/txn_log.h"
 #include "brick/store/xattr.h"
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/server/names_fixture.h"
 
 namespace voldfs::server {
@@ -61,6 +63,24 @@ TEST_F(OpsTxn, Commit_PutsThePreparedStubInPlace) {
   EXPECT_EQ(0, ask(Op::kTxnFinish, record.txn).status);
   EXPECT_EQ(wire::LinkState::kCommitted, lookup("new").body<wire::EntryBody>().link.state);
   EXPECT_EQ(wire::kTxnUnknown, ask(Op::kTxnStatus, record.txn).status);
+}
+
+TEST_F(OpsTxn, Status_StubCannotBeLookedAt_IsTheErrorAndNotCommitted) {
+  const auto record = prepared(Id::random());
+  test::with_failing_call({SYS_newfstatat, EIO}, [&] {
+    EXPECT_EQ(EIO, ask(Op::kTxnStatus, record.txn).status);
+    EXPECT_EQ(EIO, ask(Op::kTxnCommit, record.txn).status);
+  });
+  EXPECT_EQ(wire::TxnState::kPrepared, state(record.txn));
+}
+
+TEST_F(OpsTxn, PendingStub_RecordCannotBeRead_IsUnsettled) {
+  const auto record = prepared(Id::random());
+  ASSERT_EQ(0, ask(Op::kTxnCommit, record.txn).status);
+  const auto entry = lookup("new").body<wire::EntryBody>();
+  const store::RootScope root;
+  ASSERT_TRUE(store::remove_xattr_at(brick_.store().txn(), record.txn.hex().c_str(), store::kXattrTxn));
+  EXPECT_TRUE(store::is_unsettled(brick_.store(), entry));
 }
 
 TEST_F(OpsTxn, Decide_PutsTheStubInPlace_OrLeavesNothing) {

@@ -29,6 +29,18 @@ TEST_F(CheckTest, ServedBrick_IsRefused) {
   EXPECT_FALSE(scan_brick(path(1)).has_value());
 }
 
+TEST_F(CheckTest, LockCannotBeOpened_IsRefused) {
+  std::filesystem::remove(path(1) + "/.voldfs/lock");
+  std::filesystem::create_symlink("lock", path(1) + "/.voldfs/lock");
+  EXPECT_FALSE(scan_brick(path(1)).has_value());
+}
+
+TEST_F(CheckTest, FolderOfTransactionsCannotBeListed_IsFound) {
+  std::filesystem::remove(path(1) + "/.voldfs/txn");
+  std::filesystem::create_symlink("txn", path(1) + "/.voldfs/txn");
+  expect_error("unreadable");
+}
+
 TEST_F(CheckTest, KeyReadableByOthers_IsFound) {
   ASSERT_EQ(0, ::chmod((path(1) + "/.voldfs/key").c_str(), 0644));
   expect_error("secret");
