@@ -26,6 +26,9 @@ RingStream::~RingStream() {
   while (send_.pending || receive_.pending) {
     if (!submit_and_wait(1, 0)) break;
   }
+  // A close that is linked to the last send may not have run yet. The ring's end would cancel it and leak the
+  // descriptor.
+  try_enter(ring_);
   ::io_uring_queue_exit(&ring_);
 }
 
