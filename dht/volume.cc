@@ -361,6 +361,10 @@ Result<void> Volume::Impl::adopt_map(std::string_view json) {
     connect_bricks(*map_);
     heed_options(*map_);
   }
+  // A brick without a session counts as down, and names cannot be moved to it with their validity.
+  if (name_cache.load())
+    for (const uint16_t ordinal : all_ordinals())
+      if (client::BrickClient* each = brick(ordinal)) static_cast<void>(each->connect(0));
   if (options.save_map) options.save_map(json);
   if (options.heed_map) options.heed_map(*map());
   return {};

@@ -58,7 +58,7 @@ void NameTable::note_name_of(const Target& target, Key name, int64_t until, int6
   bool has_others = false;
   if (const Note* before = find(node, now); before != nullptr && before->link != name && !target.is_directory) {
     const Note* other = find(before->link, now);
-    has_others = before->link == 0 || (other != nullptr && other->link == node && !other->has_left);
+    has_others = before->link == 0 || (other != nullptr && other->link == node);
   }
   extend(node, until, now, now).link = has_others ? 0 : name;
 }
@@ -68,12 +68,11 @@ int64_t NameTable::tell(const NameRef& name, const Target& target, int64_t valid
   const Key node = key_of(target.id);
   const std::lock_guard lock(mutex_);
   const bool has_room = make_room(now);
-  Note* note = find(key, now);
-  // An answer that this mount's rename has overtaken would make the dentry valid under its new name.
-  if (note != nullptr && note->has_left && note->link == node) return 0;
-  if (note != nullptr) note->link = node, note->has_left = false;
+  if (Note* note = find(key, now)) note->link = node;
+  const bool is_leaving = leaving(key).name == key && leaving(key).until > now;
   const bool is_shared =
       shared_directories_.is_running(name.dir, now) || (node != 0 && shared_nodes_.is_running(target.id, now));
+  if (is_leaving) return 0;
   if (validity_ms > 0 && has_room && !is_shared) {
     const int64_t until = now + validity_ms + kNameMarginMs;
     if (node != 0) note_name_of(target, key, until, now);
@@ -123,19 +122,21 @@ bool NameTable::end(const NameRef& name, const Note& recalled) {
   const Key key = key_of(name);
   const std::lock_guard lock(mutex_);
   const auto found = notes_.find(key);
-  if (found == notes_.end()) return true;
-  if (found->second.serial != recalled.serial) return false;
+  if (found == notes_.end() || found->second.serial != recalled.serial) return false;
   notes_.erase(found);
   return true;
 }
+
+void NameTable::note_leaving(Key name, int64_t now) { leaving(name) = {name, now + kNameValidityMaxMs}; }
 
 int64_t NameTable::carry(const NameRef& from, const NameRef& to, int64_t now) {
   const Key key = key_of(from);
   const std::lock_guard lock(mutex_);
   // Otherwise each name that comes from there would be recalled here.
   if (shared_directories_.is_running(to.dir, now)) shared_directories_.extend(from.dir, now + kSharedMs);
+  note_leaving(key, now);
   Note* note = find(key, now);
-  if (note == nullptr || note->link == 0 || note->has_left) return 0;
+  if (note == nullptr || note->link == 0) return 0;
   note->serial = ++serial_;
   extend(to, note->until, note->told, now);
   return note->until;
@@ -144,9 +145,9 @@ int64_t NameTable::carry(const NameRef& from, const NameRef& to, int64_t now) {
 // `from`: the old name's note as it was before the rename.
 int64_t NameTable::move(const Note& from, Key from_key, const NameRef& to, const Id& moved, int64_t now) {
   const Key key = key_of(to);
-  const bool is_carried = from.link != 0 && !from.has_left;
+  const bool is_carried = from.link != 0;
   Note* note = is_carried ? &extend(to, from.until, from.told, now) : find(key, now);
-  if (note != nullptr) note->link = key_of(moved), note->has_left = false;
+  if (note != nullptr) note->link = key_of(moved);
   if (!is_carried) return 0;
   if (Note* names = find(from.link, now); names != nullptr && names->link == from_key) names->link = key;
   return from.link == key_of(moved) ? 0 : from.until;
@@ -157,7 +158,7 @@ int64_t NameTable::renamed(const NameRef& from, const NameRef& to, const Id& mov
   const Key from_key = key_of(from);
   const Key to_key = key_of(to);
   const std::lock_guard lock(mutex_);
-  const bool has_room = make_room(now);
+  make_room(now);
   const auto copy_of = [&](Key key) {
     const Note* note = find(key, now);
     return note != nullptr ? *note : Note{};
@@ -166,10 +167,8 @@ int64_t NameTable::renamed(const NameRef& from, const NameRef& to, const Id& mov
   const Note target = copy_of(to_key);
   const int64_t wrong_until = move(source, from_key, to, moved, now);
   if (swapped) return std::max(wrong_until, move(target, to_key, from, *swapped, now));
-  if (!moved.is_none() && (has_room || source.until != 0)) {
-    Note& left = extend(from_key, now + kNameValidityMaxMs + kNameMarginMs, 0, now);
-    left.link = key_of(moved), left.has_left = true;
-  }
+  note_leaving(from_key, now);
+  notes_.erase(from_key);
   return wrong_until;
 }
 

@@ -27,11 +27,10 @@ class NameTable {
   // Names and nodes are known by 64-bit hashes. 0 is no key.
   using Key = uint64_t;
   struct Note {
-    int64_t until = 0;      // the kernel has stopped using the name by then; includes kNameMarginMs
-    int64_t told = 0;       // when the kernel was last given a validity for it
-    Key link = 0;           // of a name: its node, 0 if it is missing. Of a node: its name, 0 if it has several
-    uint32_t serial = 0;    // changes whenever the kernel's dentry may have been made valid, or moved
-    bool has_left = false;  // of a name: this mount has renamed `link` away from it
+    int64_t until = 0;    // the kernel has stopped using the name by then; includes kNameMarginMs
+    int64_t told = 0;     // when the kernel was last given a validity for it
+    Key link = 0;         // of a name: its node, 0 if it is missing. Of a node: its name, 0 if it has several
+    uint32_t serial = 0;  // changes whenever the kernel's dentry may have been made valid, or moved
   };
   // What a name leads to. No id: the name is missing.
   struct Target {
@@ -55,11 +54,11 @@ class NameTable {
   };
   // The same for the names of a node whose owner has changed. `name`: the one by which it was found last.
   std::optional<OwnerRecall> recall_owner(const Id& node, const NameRef& name, int64_t now);
-  // The kernel has invalidated the name. False: the note has changed since `recalled` was returned, and stays.
+  // The kernel has invalidated the name. False: its note has changed or gone since `recalled` was returned.
   bool end(const NameRef& name, const Note& recalled);
 
   // Call before a rename by this mount, because the kernel moves the dentry with the validity that it has left.
-  // Returns when that ends; 0: it has none.
+  // Returns when that ends; 0: it has none. The old name gets no validity during the rename and for a while after it.
   int64_t carry(const NameRef& from, const NameRef& to, int64_t now);
   // Call when the rename has succeeded. `moved`, `swapped`: what the brick has moved to `to` and, in an exchange, to
   // `from`. Returns until when the kernel would take either name to lead to something else; 0: it is right.
@@ -83,6 +82,12 @@ class NameTable {
     std::array<int64_t, 8'192> slots_{};
   };
 
+  // A name that this mount renames away. An answer for it would make the dentry valid under the new name.
+  struct Leaving {
+    Key name = 0;
+    int64_t until = 0;
+  };
+
   Key key_of(const NameRef& name) const;
   static Key key_of(const Id& node);
   // These REQUIRE mutex_.
@@ -90,18 +95,21 @@ class NameTable {
   Note& extend(Key key, int64_t until, int64_t told, int64_t now);
   Note& extend(const NameRef& name, int64_t until, int64_t told, int64_t now);
   bool make_room(int64_t now);
+  Leaving& leaving(Key name) { return leaving_[name / 2 % leaving_.size()]; }
+  void note_leaving(Key name, int64_t now);
   void note_name_of(const Target& target, Key name, int64_t until, int64_t now);
   int64_t move(const Note& from, Key from_key, const NameRef& to, const Id& moved, int64_t now);
 
   const size_t notes_max_;
   const uint64_t seed_ = IdHash{}(Id::random());  // so that nobody can choose two names with one key
   mutable std::mutex mutex_;
-  std::unordered_map<Key, Note> notes_;  // guarded by mutex_; those that have run out stay until the next sweep
-  int64_t swept_ = 0;                    // guarded by mutex_
-  uint32_t serial_ = 0;                  // guarded by mutex_
-  Deadlines names_in_;                   // guarded by mutex_; by directory: the latest `until` of its names
-  Deadlines shared_directories_;         // guarded by mutex_
-  Deadlines shared_nodes_;               // guarded by mutex_; those whose owner was recalled
+  std::unordered_map<Key, Note> notes_;   // guarded by mutex_; those that have run out stay until the next sweep
+  int64_t swept_ = 0;                     // guarded by mutex_
+  uint32_t serial_ = 0;                   // guarded by mutex_
+  std::array<Leaving, 1'024> leaving_{};  // guarded by mutex_; a later one takes the slot over
+  Deadlines names_in_;                    // guarded by mutex_; by directory: the latest `until` of its names
+  Deadlines shared_directories_;          // guarded by mutex_
+  Deadlines shared_nodes_;                // guarded by mutex_; those whose owner was recalled
 };
 
 }  // namespace voldfs::fuse

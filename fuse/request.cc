@@ -154,7 +154,8 @@ Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, 
     const double granted_s = std::min(delivery.seconds(entry.directory, {&entry.name_grant, 1}), owner_s);
     valid.name_s = tell_name(mount, name, entry.node.get(), granted_s, delivery);
   }
-  valid.attr_s = mount.behaviour.attribute_timeout_s.value_or(valid.attr_s);
+  // Attributes end before their grant by the same margin as names.
+  valid.attr_s = mount.behaviour.attribute_timeout_s.value_or(std::max(0.0, valid.attr_s - kNameMarginMs / 1e3));
   note_in_reply(*mount.caches, entry.node, valid.attr_s);
   entry.node->note_kept(valid.attr_s, entry.attr.mode);
   return valid;

@@ -43,7 +43,7 @@ bool needs_no_session(wire::Op op) {
 }
 
 int handle(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
-           const wire::RequestView& request, IntentNote& note, wire::ReplyBuilder& reply) {
+           const wire::RequestView& request, SlotNote& note, wire::ReplyBuilder& reply) {
   Call call{request,
             reply,
             server.store,
@@ -68,7 +68,7 @@ int handle(ServerState& server, const std::shared_ptr<Session>& session, const O
 // With what others have to be told before the reply, and what the reply lets the client keep: nothing that somebody
 // else has changed `since` (LeaseTable::now()), 0: since the operation began.
 int run(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
-        const wire::RequestView& request, IntentNote& note, std::vector<Payload>& payloads, wire::ReplyBuilder& reply,
+        const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads, wire::ReplyBuilder& reply,
         uint64_t since = 0) {
   if (!session) return handle(server, session, operation, request, note, reply);
   const bool changes = operation.changes;
@@ -107,8 +107,12 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   reply.header.object_sequence = pinned ? server.leases.now() : since;
   if (changes) {
     if (!operation.reply_data) payloads.clear();
-    if (const auto changed = changed_by(request, reply); !changed.empty()) {
-      std::vector<LeaseItem> recalled = names_changed_by(request, reply, status);
+    // A request that has met a directory's removal waits for that, and not first for a client that has died in it.
+    const bool has_begun = status != wire::kDirRemoved || request.op() == wire::Op::kRmdir;
+    if (const auto changed = changed_by(request, reply); has_begun && !changed.empty()) {
+      const bool was_committed = request.op() == wire::Op::kTxnCommit && !note.is_done();  // by an earlier request
+      std::vector<LeaseItem> recalled;
+      if (!was_committed) recalled = names_changed_by(request, reply, status);
       recalled.insert(recalled.end(), changed.begin(), changed.end());
       reply.withheld |= !server.leases.changed(session->id(), recalled, move ? &*move : nullptr);
       reply.header.object_sequence = server.leases.now();  // before what follows is looked at
@@ -205,7 +209,7 @@ int make_directories(ServerState& server, const std::shared_ptr<Session>& sessio
 
 // With the directories that come along, or without.
 int run_with_directories(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
-                         const wire::RequestView& request, IntentNote& note, std::vector<Payload>& payloads,
+                         const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads,
                          wire::ReplyBuilder& reply) {
   if (!(request.header.flags & wire::kRequestFlagBringsDirectories))
     return run(server, session, operation, request, note, payloads, reply);

@@ -18,7 +18,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr int kEntryDeadlineMs = 20'000;
-constexpr uint32_t kLeaseMs = 10'000;
+constexpr uint32_t kLeaseMs = wire::kGrantsMsMax;
 
 class KnownEntries : public testing::Test {
  protected:
@@ -144,7 +144,8 @@ TEST_F(KnownEntries, ChangedByItself_IsSeen) {
     ASSERT_EQ(code(volume_->rename(dir_, name, dir_, moved, 0, kRoot)), 0);
     EXPECT_EQ(code(look(name)), ENOENT) << name;
     EXPECT_EQ(look(moved)->node, held.node) << name;
-    EXPECT_TRUE(wait_until(kEntryDeadlineMs, [&] { return requests_of(moved) == 0; })) << name;  // cleaned up a little later
+    EXPECT_TRUE(wait_until(kEntryDeadlineMs, [&] { return requests_of(moved) == 0; }))
+        << name;  // cleaned up a little later
     ASSERT_EQ(code(volume_->unlink(dir_, moved, kRoot)), 0);
     EXPECT_EQ(code(look(moved)), ENOENT) << name;
   }

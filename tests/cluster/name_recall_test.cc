@@ -123,6 +123,25 @@ TEST_F(RecalledNames, Rename_WithinAndAcrossBricks_RecallsBothNames) {
   EXPECT_THAT(kernel_.take(), ElementsAre(far_));
 }
 
+// Every client that cleans up after an exchange commits its second half once more.
+TEST_F(RecalledNames, CommitThatIsRepeated_RecallsNoName) {
+  prepare({a_, far_});
+  std::vector<std::pair<uint16_t, wire::Request>> sent;
+  const auto note_commits = [&sent](uint16_t brick, const wire::Request& request) -> Result<void> {
+    if (request.header().op == static_cast<uint16_t>(wire::Op::kTxnCommit)) sent.emplace_back(brick, request);
+    if (request.header().op == static_cast<uint16_t>(wire::Op::kTxnFinish)) return fail(EIO);  // the records stay
+    return {};
+  };
+  other_.volume->impl().before_request = note_commits;
+  ASSERT_EQ(other_.rename(a_, far_, RENAME_EXCHANGE), 0);
+  const auto commits = sent;
+  ASSERT_FALSE(commits.empty());
+  kernel_.take();
+  for (const auto& [brick, request] : commits) EXPECT_EQ(code(other_.volume->impl().call(brick, request, kRoot)), 0);
+  other_.volume->impl().before_request = nullptr;
+  EXPECT_THAT(kernel_.take(), IsEmpty());
+}
+
 TEST_F(RecalledNames, Rmdir_RecallsTheNameOnlyIfItGoes) {
   const dht::NodePtr dir = other_.directory(other_.root, a_);
   const std::string inside = cluster_.name_at(2, dir);

@@ -110,10 +110,23 @@ TEST_F(NameTableTest, Rename_NameMadeAgainWithoutValidity_IsRight) {
   EXPECT_EQ(table_.renamed(a_, b_, other_file_.id, std::nullopt, kStart), 0);
 }
 
-TEST_F(NameTableTest, Rename_LateAnswerForTheOldName_GetsNoValidity) {
-  table_.renamed(a_, b_, file_.id, std::nullopt, kStart);
+TEST_F(NameTableTest, Rename_AnswersForTheOldName_GetNoValidityForAWhile) {
+  table_.carry(a_, b_, kStart);
   EXPECT_EQ(tell(a_, file_), 0);
-  EXPECT_EQ(tell(a_, other_file_), kValidity);
+  table_.renamed(a_, b_, file_.id, std::nullopt, kStart + 1);
+  EXPECT_EQ(tell(a_, file_, kStart + kNameValidityMaxMs), 0);
+  EXPECT_EQ(tell(a_, file_, kStart + kNameValidityMaxMs + 1), kValidity);
+}
+
+// Each note may cost a recall 3.5 s, so two mounts that replace one name would wait for each other again and again.
+TEST_F(NameTableTest, Rename_InASharedDirectory_LeavesNoNote) {
+  table_.share(dir_, kStart);
+  for (const auto& file : {file_, other_file_}) {
+    tell(a_, file);
+    EXPECT_EQ(table_.carry(a_, b_, kStart), 0);
+    EXPECT_EQ(table_.renamed(a_, b_, file.id, std::nullopt, kStart), 0);
+  }
+  EXPECT_EQ(table_.size(), 0U);
 }
 
 TEST_F(NameTableTest, Rename_IntoASharedDirectory_SharesTheSource) {
