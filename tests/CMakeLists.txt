@@ -18,6 +18,14 @@ if(TARGET voldfs_mgmt)
 endif()
 voldfs_layer(voldfs_testlib DIRECTORY lib ${layers} GTest::gmock PCH pch_tests ALONE lib/turned_clock.cc)
 
+# The linker keeps the first copy of each template instance. With the tests' unoptimized copies of nlohmann/json, the tests of
+# the cluster's state take several times as long, so mgmt's objects come first.
+function(voldfs_link_mgmt_first target)
+  if(TARGET voldfs_mgmt AND NOT VOLDFS_SANITIZE)
+    target_link_options(${target} PRIVATE LINKER:--whole-archive $<TARGET_FILE:voldfs_mgmt> LINKER:--no-whole-archive)
+  endif()
+endfunction()
+
 # Label and time limit of a test by the end of its suite's name.
 function(voldfs_discover_tests executable label timeout_s)
   if(VOLDFS_SANITIZE)
@@ -66,6 +74,7 @@ function(voldfs_tests name label timeout_s glob)
 endfunction()
 
 voldfs_tests(unit_tests unit 60 ${CMAKE_CURRENT_SOURCE_DIR}/unit/*_test.cc)
+voldfs_link_mgmt_first(unit_tests)
 voldfs_tests(cluster_tests cluster 120 ${CMAKE_CURRENT_SOURCE_DIR}/cluster/*_test.cc)
 file(GLOB mount_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/mount/*.cc)
 list(FILTER mount_sources EXCLUDE REGEX "_test\\.cc$")
@@ -164,6 +173,7 @@ foreach(source ${fuzzers})
   target_link_libraries(${fuzzer} PRIVATE voldfs_server voldfs_dht voldfs_fuse fuzz_support)
   if(name MATCHES "^mgmt_")
     target_link_libraries(${fuzzer} PRIVATE voldfs_mgmt)
+    voldfs_link_mgmt_first(${fuzzer})
   endif()
   add_dependencies(fuzzers ${fuzzer})
   if(VOLDFS_FUZZ)
