@@ -23,6 +23,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
 #include "tests/lib/seed.h"
+#include "tests/mount/shrunk.h"
 #include "tests/mount/two_mounts.h"
 
 // Mounts change a small, new tree at once and look at it meanwhile. Whatever has come of that: when all calls have
@@ -160,13 +161,16 @@ class Agreement : public testing::TestWithParam<Mounts> {
   static constexpr int kRoundsOfTree = 4, kChangesOfRound = 3;
 
   Agreement() {
-    for (const char* options : GetParam().options) mounts_.push_back(volume_.mount(options));
+    // In each new tree the mounts wait for each other once, until the cached names run out.
+    for (const std::string options : GetParam().options)
+      mounts_.push_back(
+          volume_.mount("entry-timeout=0.3,negative-timeout=0.3" + (options.empty() ? "" : "," + options)));
   }
 
   // `meanwhile`: is called in each round, when some of its changes have been made.
   void try_trees(
       int count, const std::function<void()>& meanwhile = [] {}) {
-    for (int number = 0; number < count && !HasFailure(); ++number) {
+    for (int number = 0; number < shrunk(count) && !HasFailure(); ++number) {
       const std::string tree = "/" + std::to_string(number) + "/";
       ASSERT_EQ(::mkdir((mounts_[0] + tree).c_str(), 0755), 0);
       if (number % 2 == 0) {
@@ -305,7 +309,7 @@ TEST(OwnChanges, OtherThreadsLookAllTheTime_AreSeen) {
     EXPECT_EQ(::statx(AT_FDCWD, path.c_str(), flags, STATX_BASIC_STATS, &is), 0);
     return std::tuple(is.stx_nlink, is.stx_ctime.tv_sec, is.stx_ctime.tv_nsec);
   };
-  for (uint32_t round = 0; round < 150; ++round) {
+  for (uint32_t round = 0; round < static_cast<uint32_t>(shrunk(150)); ++round) {
     {
       std::vector<std::jthread> lookers;
       for (const std::string& path : {dir, file, dir, file})

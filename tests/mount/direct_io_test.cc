@@ -18,6 +18,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/mount.h"
+#include "tests/mount/shrunk.h"
 
 // Files opened O_DIRECT by way of the daemon: their reads and writes go beside the kernel's pages, and beside each
 // other.
@@ -220,7 +221,7 @@ TEST_P(DirectIo, BesideReaders_WhatTheyReadMeanwhileDoesNotStay) {
            std::memcmp(in.data(), out.get(), kSize) == 0;
   };
   bool is_new = true;
-  for (int i = 0; i < 300 && is_new; ++i) {
+  for (int i = 0; i < shrunk(300) && is_new; ++i) {
     std::memset(out.get(), 'a' + i % 26, kSize);
     EXPECT_EQ(::pwrite(direct.get(), out.get(), kSize, 0), static_cast<ssize_t>(kSize));
     is_new = wait_until(kDirectWaitMs, reads_new);

@@ -20,6 +20,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
+#include "tests/mount/shrunk.h"
 #include "tests/mount/two_mounts.h"
 
 // After a change of a name has returned on one mount, the other's kernel has forgotten that name, and no other.
@@ -247,6 +248,19 @@ TEST_F(NameRecall, BothMountsChangeTheSameNames_NobodyHangsOrSeesAnOldName) {
   auto by_a = std::async(std::launch::async, [&] { return replace(a_, b_, names[0]); });
   EXPECT_EQ(replace(b_, a_, names[1]), 0);
   EXPECT_EQ(by_a.get(), 0);
+}
+
+// If each overlap of two renames waited for names to run out, this would take a quarter of an hour.
+TEST_F(NameRecall, BothMountsReplaceOneName_DoNotWaitAgainAndAgain) {
+  const std::string dir = fresh_directory();
+  const auto replace = [&dir](const std::string& mount, const std::string& temporary) {
+    for (int i = 0; i < shrunk(300); ++i) {
+      ASSERT_EQ(put(mount + dir + temporary, "text"), 0);
+      ASSERT_EQ(fails(::rename((mount + dir + temporary).c_str(), (mount + dir + "/data").c_str())), 0);
+    }
+  };
+  const auto by_a = std::async(std::launch::async, [&] { replace(a_, "/of a"); });
+  replace(b_, "/of b");
 }
 
 TEST_F(NameRecall, LongTimeouts_AreCapped_AndNamesAreStillRecalled) {

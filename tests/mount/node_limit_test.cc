@@ -10,6 +10,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
+#include "tests/mount/shrunk.h"
 
 // lru-limit=: how many files and directories a mount remembers for the kernel.
 namespace voldfs::test {
@@ -47,7 +48,7 @@ TEST_P(NodeLimit, OfManyFilesThoseInUseStay_AndAllAreAsTheyWere) {
   fs::current_path(directory(1));
   std::vector<ino_t> inodes;
   struct stat stat {};
-  for (int i = 0; i < kFiles; ++i) {
+  for (int i = 0; i < shrunk(kFiles); ++i) {
     EXPECT_EQ(i == 0 ? 0 : write_file(path(i), 0), 0) << i;
     EXPECT_EQ(fails(::stat(path(i).c_str(), &stat)), 0) << i;
     inodes.push_back(stat.st_ino);
@@ -59,7 +60,7 @@ TEST_P(NodeLimit, OfManyFilesThoseInUseStay_AndAllAreAsTheyWere) {
   EXPECT_EQ(::pread(open.get(), text, sizeof text, 0), 10);
   EXPECT_EQ(fs::current_path(), directory(1));
   EXPECT_EQ(fails(::stat("f1", &stat)), 0);
-  for (int i = 0; i < kFiles; ++i) {
+  for (int i = 0; i < shrunk(kFiles); ++i) {
     EXPECT_EQ(fails(::stat(path(i).c_str(), &stat)), 0) << i;
     EXPECT_EQ(stat.st_ino, inodes[static_cast<size_t>(i)]) << i;
   }

@@ -10,6 +10,7 @@
 #include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <sys/wait.h>
+#include <sys/utsname.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -208,8 +209,11 @@ void attributes(const std::string& d, Transcript& out) {
   out.note("mtime now", std::to_string(std::abs(found.st_mtim.tv_sec - ::time(nullptr)) < 10));
   struct statx btime {};
   out.call("statx", ::statx(AT_FDCWD, (d + "/f").c_str(), 0, STATX_BTIME, &btime));
+  utsname kernel{};
+  const bool fuse_has_btime = ::uname(&kernel) != 0 || ::strverscmp(kernel.release, "6.6") >= 0;
   out.note("btime",
-           std::to_string((btime.stx_mask & STATX_BTIME) && std::abs(btime.stx_btime.tv_sec - ::time(nullptr)) < 60));
+           std::to_string(btime.stx_mask & STATX_BTIME ? std::abs(btime.stx_btime.tv_sec - ::time(nullptr)) < 60
+                                                       : !fuse_has_btime));
   out.call("chmod directory", ::chmod(d.c_str(), 0711));
   const timespec old[2] = {{1, 0}, {2, 0}};
   out.call("utimens directory", ::utimensat(AT_FDCWD, d.c_str(), old, 0));

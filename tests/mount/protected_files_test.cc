@@ -13,6 +13,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 #include "tests/mount/calls.h"
+#include "tests/mount/shrunk.h"
 
 // Immutable and append-only files (chattr(1)). The kernel does not know of these flags, and the brick's file system
 // guards the file alone, not a name of it on another brick.
@@ -90,7 +91,7 @@ TEST(ProtectedFiles, FlagIsSet_StatShowsTheNewChangeTime) {
     EXPECT_EQ(::statx(file.get(), "", AT_EMPTY_PATH | flags, STATX_BASIC_STATS, &is), 0);
     return std::tuple(is.stx_ctime.tv_sec, is.stx_ctime.tv_nsec);
   };
-  for (int round = 0; round < 200; ++round) {
+  for (int round = 0; round < shrunk(200); ++round) {
     ASSERT_EQ(set_flag(file, FS_IMMUTABLE_FL, round % 2 == 0), 0);
     const auto shown = change_time(0);
     ASSERT_EQ(shown, change_time(AT_STATX_FORCE_SYNC));

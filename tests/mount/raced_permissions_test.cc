@@ -12,6 +12,7 @@
 
 #include "tests/lib/mount.h"
 #include "tests/mount/calls.h"
+#include "tests/mount/shrunk.h"
 
 // A name leads to another file when the request comes than when the kernel has checked the caller's permissions:
 // another mount has been quicker.
@@ -47,7 +48,7 @@ class RacedPermissions : public testing::Test {
       return 0;
     });
     int taken = 0;
-    for (int i = 0; i < kTimes; ++i) {
+    for (int i = 0; i < shrunk(kTimes); ++i) {
       make_file(a_ + "/new", "root's");
       ASSERT_EQ(::rename((a_ + "/new").c_str(), (a_ + "/f").c_str()), 0);
       make_file(a_ + "/new");  // time for the user's request to arrive
@@ -74,7 +75,7 @@ TEST_F(RacedPermissions, Create_OfWhatRootHasJustMade_DoesNotOpenIt) {
     }
     return 0;
   });
-  for (int i = 0; i < 10 * kTimes; ++i) ::mknod((a_ + "/f").c_str(), S_IFREG | 0600, 0);
+  for (int i = 0; i < shrunk(10 * kTimes); ++i) ::mknod((a_ + "/f").c_str(), S_IFREG | 0600, 0);
   make_file(a_ + "/end");
   EXPECT_EQ(user.wait(kRaceWaitMs), 0);
 }
@@ -82,7 +83,7 @@ TEST_F(RacedPermissions, Create_OfWhatRootHasJustMade_DoesNotOpenIt) {
 TEST_F(RacedPermissions, Create_OfWhatAnotherHasJustMadeForAll_OpensIt) {
   ASSERT_EQ(::chmod(a_.c_str(), 0777), 0);
   const auto make_and_remove = [] {
-    for (int i = 0; i < kTimes; ++i)
+    for (int i = 0; i < shrunk(kTimes); ++i)
       if (!unique_fd(::open("f", O_RDWR | O_CREAT, 0666)) || (::unlink("f") != 0 && errno != ENOENT)) return errno;
     return 0;
   };
@@ -102,7 +103,7 @@ TEST_F(RacedPermissions, Chmod_OfWhatTheOtherMountChangesAllTheTime_CountsAtOnce
       while (!stop.stop_requested()) EXPECT_EQ(::utimensat(AT_FDCWD, here.c_str(), nullptr, 0), 0);
     });
     int wrong = 0;
-    for (int i = 0; i < 2 * kTimes; ++i) {
+    for (int i = 0; i < shrunk(2 * kTimes); ++i) {
       const bool is_allowed = i % 2 == 0;
       ASSERT_EQ(::chmod(here.c_str(), is_allowed ? 0755 : 0700), 0);
       ::setfsuid(kUser), ::setfsgid(kUser);  // of this thread

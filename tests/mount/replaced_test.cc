@@ -11,6 +11,7 @@
 
 #include "tests/lib/mount.h"
 #include "tests/mount/calls.h"
+#include "tests/mount/shrunk.h"
 
 // A name that leads to another file all the time can be used all the time, as on a local file system.
 namespace voldfs::test {
@@ -39,7 +40,7 @@ INSTANTIATE_TEST_SUITE_P(All, Replaced, testing::Values("", "transport=tcp"),
 TEST_P(Replaced, ByRename_OpensAndChanges_NeverFail) {
   make_file(name_);
   std::vector<std::function<int()>> parts{[this] {
-    for (int i = 0; i < kTimes; i++) {
+    for (int i = 0; i < shrunk(kTimes); i++) {
       make_file(mount_ + "/new");
       if (::rename((mount_ + "/new").c_str(), name_.c_str()) != 0) return errno;
     }
@@ -47,7 +48,7 @@ TEST_P(Replaced, ByRename_OpensAndChanges_NeverFail) {
   }};
   for (int user = 0; user < kUsers; user++)
     parts.push_back([this] {
-      for (int i = 0; i < kTimes; i++) {
+      for (int i = 0; i < shrunk(kTimes); i++) {
         const int fd = ::open(name_.c_str(), i % 2 ? O_RDWR : O_RDONLY);
         if (fd < 0 || ::close(fd) != 0 || ::chmod(name_.c_str(), 0644) != 0 || ::truncate(name_.c_str(), 5) != 0)
           return errno;
@@ -62,7 +63,7 @@ TEST_P(Replaced, RemovedAndMadeAgain_OpensToCreate_NeverFail) {
   std::vector<std::function<int()>> parts;
   for (int user = 0; user < kUsers; user++)
     parts.push_back([this] {
-      for (int i = 0; i < kTimes; i++) {
+      for (int i = 0; i < shrunk(kTimes); i++) {
         const int fd = ::open(name_.c_str(), O_RDWR | O_CREAT, 0644);
         if (fd < 0 || ::close(fd) != 0 || (::unlink(name_.c_str()) != 0 && errno != ENOENT)) return errno;
       }

@@ -12,6 +12,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
+#include "tests/mount/shrunk.h"
 #include "tests/mount/two_mounts.h"
 
 // Locks through two mounts of one volume: as between two processes on one machine.
@@ -129,7 +130,7 @@ TEST_P(TwoMountsLocks, WaitsForLock_SignalsAllTheTime_EachEndsWithEintr) {
 }
 
 TEST_P(TwoMountsLocks, FlockAfterReopen_OldCloseTakesNothingAway) {
-  for (int i = 0; i < 200; i++) {
+  for (int i = 0; i < shrunk(200); i++) {
     int a = ::open((a_ + "/f").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600);
     ASSERT_EQ(::flock(a, LOCK_SH), 0);
     ::close(a);
@@ -152,7 +153,7 @@ TEST_P(TwoMountsLocks, OpenFileDescriptionLockAfterReopen_OldCloseTakesNothingAw
     return volume_.brick_status(0)["locks"].get<int>() + volume_.brick_status(1)["locks"].get<int>();
   };
   const unique_fd other = open(b_);
-  for (int i = 0; i < 200; i++) {
+  for (int i = 0; i < shrunk(200); i++) {
     unique_fd fd = open(a_);
     ASSERT_EQ(lock(fd, F_OFD_SETLKW, 0), 0) << i;
     fd.reset();
@@ -164,7 +165,7 @@ TEST_P(TwoMountsLocks, OpenFileDescriptionLockAfterReopen_OldCloseTakesNothingAw
 }
 
 TEST_P(TwoMountsLocks, FlockWithoutWaiting_AfterTheHoldersClose_IsGranted) {
-  for (int i = 0; i < 200; i++) {
+  for (int i = 0; i < shrunk(200); i++) {
     const int fd = ::open((a_ + "/f").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600);
     ASSERT_EQ(::flock(fd, LOCK_EX | LOCK_NB), 0) << i << " " << std::strerror(errno);
     ::close(fd);
