@@ -11,18 +11,13 @@ constexpr int64_t kNameSweepMs = 1'000;  // between two searches for notes that 
 
 }  // namespace
 
-void NameTable::Deadlines::extend(const Id& object, int64_t until) {
-  int64_t& slot = slots_[IdHash{}(object) % slots_.size()];
-  slot = std::max(slot, until);
-}
-
-// The keys of names are odd, those of nodes even.
 NameTable::Key NameTable::key_of(const NameRef& name) const {
   return XXH3_64bits_withSeed(name.name.data(), name.name.size(), key_of(name.dir) ^ seed_) | 1;
 }
 
-NameTable::Key NameTable::key_of(const Id& node) {
-  return node.is_none() ? 0 : (XXH3_64bits(node.bytes.data(), node.bytes.size()) & ~Key{3}) | 2;
+NameTable::Key NameTable::key_of(const Id& object, Kind kind) {
+  if (object.is_none()) return 0;
+  return (XXH3_64bits(object.bytes.data(), object.bytes.size()) << 4) | 8 | static_cast<Key>(kind);
 }
 
 NameTable::Note* NameTable::find(Key key, int64_t now) {
@@ -40,7 +35,7 @@ NameTable::Note& NameTable::extend(Key key, int64_t until, int64_t told, int64_t
 }
 
 NameTable::Note& NameTable::extend(const NameRef& name, int64_t until, int64_t told, int64_t now) {
-  names_in_.extend(name.dir, until);
+  extend(key_of(name.dir, Kind::kNamesIn), until, 0, now);
   return extend(key_of(name), until, told, now);
 }
 
@@ -52,15 +47,17 @@ bool NameTable::make_room(int64_t now) {
   return notes_.size() < notes_max_;
 }
 
-// A directory has one dentry. A file has one for each hard link.
-void NameTable::note_name_of(const Target& target, Key name, int64_t until, int64_t now) {
+// Returns until when any name of the node is valid. A directory has one dentry; a file has one for each hard link.
+int64_t NameTable::note_name_of(const Target& target, Key name, int64_t until, int64_t now) {
   const Key node = key_of(target.id);
   bool has_others = false;
   if (const Note* before = find(node, now); before != nullptr && before->link != name && !target.is_directory) {
     const Note* other = find(before->link, now);
     has_others = before->link == 0 || (other != nullptr && other->link == node);
   }
-  extend(node, until, now, now).link = has_others ? 0 : name;
+  Note& names = extend(node, until, now, now);
+  names.link = has_others ? 0 : name;
+  return names.until;
 }
 
 int64_t NameTable::tell(const NameRef& name, const Target& target, int64_t validity_ms, int64_t now) {
@@ -69,15 +66,13 @@ int64_t NameTable::tell(const NameRef& name, const Target& target, int64_t valid
   const std::lock_guard lock(mutex_);
   const bool has_room = make_room(now);
   if (Note* note = find(key, now)) note->link = node;
-  const bool is_leaving = leaving(key).name == key && leaving(key).until > now;
-  const bool is_shared =
-      shared_directories_.is_running(name.dir, now) || (node != 0 && shared_nodes_.is_running(target.id, now));
-  if (is_leaving) return 0;
-  if (validity_ms > 0 && has_room && !is_shared) {
+  if (leaving(key).name == key && leaving(key).until > now) return 0;
+  if (validity_ms > 0 && has_room && !is_shared(name.dir, Kind::kSharedDirectory, now) &&
+      !is_shared(target.id, Kind::kSharedNode, now)) {
     const int64_t until = now + validity_ms + kNameMarginMs;
-    if (node != 0) note_name_of(target, key, until, now);
+    const int64_t node_until = node != 0 ? note_name_of(target, key, until, now) : until;
     // Any lookup moves a directory's dentry, and an earlier answer may still make it valid.
-    extend(name, target.is_directory ? find(node, now)->until : until, now, now).link = node;
+    extend(name, target.is_directory ? node_until : until, now, now).link = node;
     return validity_ms;
   }
   if (Note* moved = target.is_directory ? find(node, now) : nullptr; moved != nullptr && moved->link != key) {
@@ -91,8 +86,7 @@ std::optional<NameTable::Note> NameTable::recall(const NameRef& name, int64_t no
   const Key key = key_of(name);
   const std::lock_guard lock(mutex_);
   const Note* note = find(key, now);
-  if (note != nullptr || shared_directories_.is_running(name.dir, now))
-    shared_directories_.extend(name.dir, now + kSharedMs);
+  if (note != nullptr || is_shared(name.dir, Kind::kSharedDirectory, now)) share(name.dir, Kind::kSharedDirectory, now);
   return note != nullptr ? std::optional(*note) : std::nullopt;
 }
 
@@ -113,8 +107,8 @@ std::optional<NameTable::OwnerRecall> NameTable::recall_owner(const Id& node, co
   if (names == nullptr) return std::nullopt;
   const Note* note = names->link == 0 ? names : find(names->link, now);
   if (note == nullptr || (note != names && note->link != key_of(node))) return std::nullopt;
-  shared_nodes_.extend(node, now + kSharedMs);
-  shared_directories_.extend(name.dir, now + kSharedMs);
+  share(node, Kind::kSharedNode, now);
+  share(name.dir, Kind::kSharedDirectory, now);
   return OwnerRecall{*note, names->link == key};
 }
 
@@ -133,7 +127,7 @@ int64_t NameTable::carry(const NameRef& from, const NameRef& to, int64_t now) {
   const Key key = key_of(from);
   const std::lock_guard lock(mutex_);
   // Otherwise each name that comes from there would be recalled here.
-  if (shared_directories_.is_running(to.dir, now)) shared_directories_.extend(from.dir, now + kSharedMs);
+  if (is_shared(to.dir, Kind::kSharedDirectory, now)) share(from.dir, Kind::kSharedDirectory, now);
   note_leaving(key, now);
   Note* note = find(key, now);
   if (note == nullptr || note->link == 0) return 0;
@@ -174,12 +168,12 @@ int64_t NameTable::renamed(const NameRef& from, const NameRef& to, const Id& mov
 
 void NameTable::share(const Id& dir, int64_t now) {
   const std::lock_guard lock(mutex_);
-  shared_directories_.extend(dir, now + kSharedMs);
+  share(dir, Kind::kSharedDirectory, now);
 }
 
-bool NameTable::has_names_in(const Id& dir, int64_t now) const {
+bool NameTable::has_names_in(const Id& dir, int64_t now) {
   const std::lock_guard lock(mutex_);
-  return names_in_.is_running(dir, now);
+  return find(key_of(dir, Kind::kNamesIn), now) != nullptr;
 }
 
 size_t NameTable::size() const {

@@ -67,21 +67,11 @@ class NameTable {
 
   // The directory's names get no validity for kSharedMs.
   void share(const Id& dir, int64_t now);
-  // May be true of a directory that has none.
-  bool has_names_in(const Id& dir, int64_t now) const;
+  // Stays true until the directory's names would have run out, even if they were all recalled.
+  bool has_names_in(const Id& dir, int64_t now);
   size_t size() const;
 
  private:
-  // A time for each object, by a hash of its id. Objects that share a slot get the later time.
-  class Deadlines {
-   public:
-    void extend(const Id& object, int64_t until);
-    bool is_running(const Id& object, int64_t now) const { return slots_[IdHash{}(object) % slots_.size()] > now; }
-
-   private:
-    std::array<int64_t, 8'192> slots_{};
-  };
-
   // A name that this mount renames away. An answer for it would make the dentry valid under the new name.
   struct Leaving {
     Key name = 0;
@@ -89,15 +79,24 @@ class NameTable {
   };
 
   Key key_of(const NameRef& name) const;
-  static Key key_of(const Id& node);
+  // What a note says of an object. These are the low bits of its key; the keys of names are odd.
+  enum class Kind : Key {
+    kNode = 0,             // until when any of its names is valid
+    kNamesIn = 2,          // until when any name in the directory is valid
+    kSharedDirectory = 4,  // until when the names in it get no validity
+    kSharedNode = 6,       // until when its own names get none, because its owner was recalled
+  };
+  static Key key_of(const Id& object, Kind kind = Kind::kNode);
   // These REQUIRE mutex_.
   Note* find(Key key, int64_t now);
   Note& extend(Key key, int64_t until, int64_t told, int64_t now);
   Note& extend(const NameRef& name, int64_t until, int64_t told, int64_t now);
   bool make_room(int64_t now);
+  bool is_shared(const Id& object, Kind kind, int64_t now) { return find(key_of(object, kind), now) != nullptr; }
+  void share(const Id& object, Kind kind, int64_t now) { extend(key_of(object, kind), now + kSharedMs, 0, now); }
   Leaving& leaving(Key name) { return leaving_[name / 2 % leaving_.size()]; }
   void note_leaving(Key name, int64_t now);
-  void note_name_of(const Target& target, Key name, int64_t until, int64_t now);
+  int64_t note_name_of(const Target& target, Key name, int64_t until, int64_t now);
   int64_t move(const Note& from, Key from_key, const NameRef& to, const Id& moved, int64_t now);
 
   const size_t notes_max_;
@@ -107,9 +106,6 @@ class NameTable {
   int64_t swept_ = 0;                     // guarded by mutex_
   uint32_t serial_ = 0;                   // guarded by mutex_
   std::array<Leaving, 1'024> leaving_{};  // guarded by mutex_; a later one takes the slot over
-  Deadlines names_in_;                    // guarded by mutex_; by directory: the latest `until` of its names
-  Deadlines shared_directories_;          // guarded by mutex_
-  Deadlines shared_nodes_;                // guarded by mutex_; those whose owner was recalled
 };
 
 }  // namespace voldfs::fuse

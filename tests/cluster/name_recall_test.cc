@@ -28,8 +28,8 @@ class RecordingKernel final : public dht::Caches, public dht::NameCache {
   Result<void> drop_attributes(const dht::NodePtr& /*node*/) override { return refuses ? fail(EIO) : Result<void>(); }
   void drop_open(const dht::NodePtr& /*node*/) override {}
   void drop_opens() override { ++drops_of_all; }
-  void drop(const dht::NodePtr& /*dir*/, std::string_view name, Done done) override { record(name, std::move(done)); }
-  void expire_names_of(const dht::NodePtr& /*node*/, Done done) override { record("owner", std::move(done)); }
+  void drop(const dht::NodePtr& /*dir*/, std::string_view name, Done done) override { record(name, done); }
+  void expire_names_of(const dht::NodePtr& /*node*/, Done done) override { record("owner", done); }
   bool has_names_in(const Id& /*dir*/) override { return has_names; }
   void await_current(const Id& /*dir*/, std::string_view /*name*/, const Id& /*object*/) override {}
 

@@ -253,10 +253,12 @@ TEST_F(NameRecall, BothMountsChangeTheSameNames_NobodyHangsOrSeesAnOldName) {
 // If each overlap of two renames waited for names to run out, this would take a quarter of an hour.
 TEST_F(NameRecall, BothMountsReplaceOneName_DoNotWaitAgainAndAgain) {
   const std::string dir = fresh_directory();
-  const auto replace = [&dir](const std::string& mount, const std::string& temporary) {
+  const auto replace = [&dir](const std::string& mount, const std::string& own_name) {
+    const std::string temporary = mount + dir + own_name;
+    const std::string data = mount + dir + "/data";
     for (int i = 0; i < shrunk(300); ++i) {
-      ASSERT_EQ(put(mount + dir + temporary, "text"), 0);
-      ASSERT_EQ(fails(::rename((mount + dir + temporary).c_str(), (mount + dir + "/data").c_str())), 0);
+      ASSERT_EQ(put(temporary, "text"), 0);
+      ASSERT_EQ(fails(::rename(temporary.c_str(), data.c_str())), 0);
     }
   };
   const auto by_a = std::async(std::launch::async, [&] { replace(a_, "/of a"); });

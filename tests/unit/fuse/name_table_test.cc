@@ -15,15 +15,9 @@ class NameTableTest : public testing::Test {
   int64_t tell(const NameRef& name, const NameTable::Target& target, int64_t now = kStart) {
     return table_.tell(name, target, kValidity, now);
   }
-  // Fixed ids, because directories share the slots of their deadlines by a hash.
-  static Id numbered_id(int number) {
-    Id id;
-    for (auto& byte : id.bytes) byte = static_cast<uint8_t>(number = number * 37 + 11, number %= 251);
-    return id;
-  }
 
-  const Id dir_ = numbered_id(1), other_dir_ = numbered_id(2);
-  const NameTable::Target file_{numbered_id(3)}, other_file_{numbered_id(4)}, subdirectory_{numbered_id(5), true};
+  const Id dir_ = Id::random(), other_dir_ = Id::random();
+  const NameTable::Target file_{Id::random()}, other_file_{Id::random()}, subdirectory_{Id::random(), true};
   const NameRef a_{dir_, "a"}, b_{dir_, "b"}, elsewhere_{other_dir_, "a"};
   NameTable table_;
 };
@@ -56,6 +50,11 @@ TEST_F(NameTableTest, Recall_CachedName_SharesItsDirectoryAloneWhileRecallsGoOn)
   EXPECT_EQ(tell(b_, other_file_, later + kSharedMs), kValidity);
 }
 
+TEST_F(NameTableTest, Share_VeryManyOtherDirectories_LeavesThisOneUnshared) {
+  for (int i = 0; i < 100'000; ++i) table_.share(Id::random(), kStart);
+  EXPECT_EQ(tell(a_, file_), kValidity);
+}
+
 TEST_F(NameTableTest, Tell_WithoutValidityAfterOneWith_StaysNoted) {
   tell(a_, file_);
   EXPECT_EQ(table_.tell(a_, file_, 0, kStart + 1), 0);
@@ -64,11 +63,12 @@ TEST_F(NameTableTest, Tell_WithoutValidityAfterOneWith_StaysNoted) {
 
 TEST_F(NameTableTest, Tell_TableFull_GivesNoValidityUntilNotesHaveRunOut) {
   NameTable small(10);
-  for (int i = 0; i < 10; ++i) ASSERT_EQ(small.tell({dir_, std::to_string(i)}, {}, kValidity, kStart), kValidity);
+  // One note is the directory's.
+  for (int i = 0; i < 9; ++i) ASSERT_EQ(small.tell({dir_, std::to_string(i)}, {}, kValidity, kStart), kValidity);
   EXPECT_EQ(small.tell(a_, {}, kValidity, kStart), 0);
   EXPECT_EQ(small.size(), 10U);
   EXPECT_EQ(small.tell(a_, {}, kValidity, kUntil), kValidity);
-  EXPECT_EQ(small.size(), 1U);
+  EXPECT_EQ(small.size(), 2U);
 }
 
 TEST_F(NameTableTest, Tell_DirectoryUnderAnotherName_TakesItsValidityAlong) {
@@ -126,7 +126,8 @@ TEST_F(NameTableTest, Rename_InASharedDirectory_LeavesNoNote) {
     EXPECT_EQ(table_.carry(a_, b_, kStart), 0);
     EXPECT_EQ(table_.renamed(a_, b_, file.id, std::nullopt, kStart), 0);
   }
-  EXPECT_EQ(table_.size(), 0U);
+  EXPECT_FALSE(table_.recall(a_, kStart));
+  EXPECT_FALSE(table_.recall(b_, kStart));
 }
 
 TEST_F(NameTableTest, Rename_IntoASharedDirectory_SharesTheSource) {
