@@ -12,7 +12,8 @@ namespace {
 
 TEST(IdentityTest, MissingWithADamagedCopy_IsNotMadeAnewUntilTheCopyIsRemoved) {
   const test::PrivateDirectory directory;
-  const std::string top = directory.path(), path = top + "/node.json", copy = top + "/copy.json";
+  const std::string& top = directory.path();
+  const std::string path = top + "/node.json", copy = top + "/copy.json";
   std::ofstream(copy) << "{";
   const auto refused = load_or_make_identity(path, copy, "name");
   ASSERT_FALSE(refused);
