@@ -14,8 +14,9 @@ inline constexpr unsigned kReadaheadKib = 1024;  // of the mount, when its sysfs
 inline constexpr int64_t kNameValidityMaxMs = 3'000;
 // The kernel counts a validity from when the calling thread runs again, which may be this much after the reply.
 inline constexpr int64_t kNameMarginMs = 500;
-inline constexpr int64_t kSharedMs = 180'000;     // a directory's names get no validity for this long after a recall
-inline constexpr size_t kNameNotesMax = 262'144;  // two for each present name; beyond, names get no validity
+inline constexpr int64_t kSharedMs = 180'000;  // a directory's names get no validity for this long after a recall
+// Two for each present name, of some 70 bytes each; beyond, names get no validity.
+inline constexpr size_t kNameNotesMax = 65'536;
 inline constexpr size_t kInvalidatingDirectoriesMax = 64;  // each has a thread; beyond, recalled names run out
 
 // Workers. A request that waits for a brick that is down keeps its worker, so the bound is generous; beyond it

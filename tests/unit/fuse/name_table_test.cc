@@ -51,7 +51,7 @@ TEST_F(NameTableTest, Recall_CachedName_SharesItsDirectoryAloneWhileRecallsGoOn)
 }
 
 TEST_F(NameTableTest, Share_VeryManyOtherDirectories_LeavesThisOneUnshared) {
-  for (int i = 0; i < 100'000; ++i) table_.share(Id::random(), kStart);
+  for (int i = 0; i < 50'000; ++i) table_.share(Id::random(), kStart);
   EXPECT_EQ(tell(a_, file_), kValidity);
 }
 
