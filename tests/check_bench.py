@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """tools/bench works: every row prints a number, and nothing is left behind, also when it is killed. Never how fast it was.
-usage: check_bench.py SOURCE BUILD rows|threads|verdicts|given|profile|killed"""
+usage: check_bench.py SOURCE BUILD rows|threads|ratios|given|profile|killed"""
 
 import glob
 import json
@@ -18,8 +18,8 @@ DEADLINE_S = 120
 SOURCE, BUILD = sys.argv[1], sys.argv[2]
 sys.path.insert(0, f"{SOURCE}/tools")
 sys.dont_write_bytecode = True
-from benchmark.goals import GOALS, TCP_GOALS, threads_verdict, verdict  # noqa: E402
 from benchmark.measure import Results, section_of  # noqa: E402
+from benchmark.ratios import ROWS, TCP_ROWS  # noqa: E402
 from benchmark.report import compared, text  # noqa: E402
 
 
@@ -68,14 +68,14 @@ def check_rows(root):
     subprocess.run(command(root, f"--json={root}/results.json"), check=True)
     with open(f"{root}/results.json", encoding="utf-8") as file:
         rows = {row["row"]: row for row in json.load(file)["rows"]}
-    for row in GOALS:
+    for row in ROWS:
         wanted = ["voldfs"] if "brick" in row else ["local", "voldfs"]
         for target in wanted:
             rate = rows.get(row, {"medians": {}})["medians"].get(target)
             if not rate or rate <= 0:
                 sys.exit(f"{row}: no rate of {target}: {rows.get(row)}")
     texts = [element.text for element in xml.etree.ElementTree.parse(f"{root}/results.svg").iter() if element.tag.endswith("text")]
-    missing = [row for row in GOALS if row not in texts and "local" in rows[row]["medians"]]
+    missing = [row for row in ROWS if row not in texts and "local" in rows[row]["medians"]]
     if missing:
         sys.exit(f"the plot does not have {missing}")
     os.unlink(f"{root}/results.json")
@@ -131,7 +131,7 @@ def check_comparison():
         "",
         "Rows below 0.85 of the other build: 1 of 2",
         " chmod: 0.800"])
-    sections = [section_of(row) for row in GOALS]
+    sections = [section_of(row) for row in ROWS]
     expect("sections", sections, ["names"] * 17 + ["data"] * 8 + ["shared"] * 6 + ["trees"] * 7)
 
 
@@ -150,32 +150,24 @@ def check_threads(root):
     path = f"{root}/results.json"
     subprocess.run(command(root, "--targets=voldfs,voldfs-tcp", "--threads=4", "--sections=names,data", f"--json={path}"), check=True)
     results = Results.read(path)
-    wanted = [("voldfs", "ls -l of 10,000, first time"), ("voldfs", "rmdir"), *(("voldfs-tcp", row) for row in TCP_GOALS if "in flight" not in row)]
+    wanted = [("voldfs", "ls -l of 10,000, first time"), ("voldfs", "rmdir"), *(("voldfs-tcp", row) for row in TCP_ROWS if "in flight" not in row)]
     if missing := [(target, row) for target, row in wanted if not results.median(4, row, target)]:
         sys.exit(f"no rate with threads of {missing}")
     os.unlink(path)
     os.unlink(f"{root}/results.svg")
 
 
-def check_verdicts(root):
-    def results_of(rates):
-        """Of chmod: {(threads, target): rate}. One thread keeps one of two CPUs busy."""
-        results = Results()
-        results.machine = {"cpus": 2, "fuse_over_io_uring": True}
-        for (threads, target), rate in rates.items():
-            results.add(threads, target, {"row": "chmod", "unit": "ops/s", "rate": rate, "busy_cpus": 1})
-        return results
-
-    def alone(floor, moosefs):
-        return verdict(results_of({(1, "voldfs"): 100, (1, "glusterfs"): 50, (1, "floor-uring"): floor, (1, "moosefs"): moosefs}), "chmod")
-
-    def with_threads(own, peer):
-        return threads_verdict(results_of({(1, "voldfs"): 100, (1, "glusterfs"): 10, (4, "voldfs"): own, (4, "glusterfs"): peer}), "chmod", "voldfs", [4])
-
-    have = [alone(250, 50), alone(251, 50), alone(120, 90), with_threads(150, 15), with_threads(140, 15), with_threads(190, 30), with_threads(170, 30)]
-    want = ["met", "not met: floor-uring", "not met: moosefs (nor by floor-uring)", "met", "within a tenth", "at the CPUs' limit", "not met"]
-    if have != want:
-        sys.exit(f"{have}, and not {want}")
+def check_ratios(root):
+    results = Results()
+    results.machine = {"cpus": 2, "fuse_over_io_uring": True}
+    rates = {(1, "voldfs"): 100, (1, "glusterfs"): 10, (1, "floor-uring"): 250, (1, "floor"): 200, (1, "moosefs"): 50,
+             (4, "voldfs"): 150, (4, "glusterfs"): 30}
+    for (threads, target), rate in rates.items():
+        results.add(threads, target, {"row": "chmod", "unit": "ops/s", "rate": rate, "busy_cpus": 1})
+    tables = [re.sub(r" +", " ", part) for part in text(results).split("\n\n") if part.startswith("voldfs, times")]
+    expect("tables", tables, [
+        "voldfs, times glusterfs floor-uring moosefs\nchmod 10.00 0.40 2.00",
+        "voldfs, times glusterfs 1 thread 4 threads voldfs gains could gain glusterfs gains\nchmod 10.00 5.00 1.50 2.00 3.00"])
     check_comparison()
     check_refusals(root)
 
@@ -218,7 +210,7 @@ def check_killed(root):
 
 def main():
     with tempfile.TemporaryDirectory(prefix="check-bench-", dir="/var/tmp") as root:
-        checks = {"rows": check_rows, "threads": check_threads, "verdicts": check_verdicts, "given": check_given, "profile": check_profile, "killed": check_killed}
+        checks = {"rows": check_rows, "threads": check_threads, "ratios": check_ratios, "given": check_given, "profile": check_profile, "killed": check_killed}
         checks[sys.argv[3]](root)
         expect_gone("loop devices", lambda: loop_devices(root))
         if os.listdir(root):

@@ -8,8 +8,8 @@ import sys
 import time
 
 from benchmark.comparison import BESIDE
-from benchmark.goals import floor_of_transport
 from benchmark.machine import Failed, await_quiet, drop_caches, settle, sync
+from benchmark.ratios import floor_of_transport
 
 
 ORDER = ("local", "voldfs", "against", "glusterfs", "glusterfs-cache", "moosefs", "voldfs-tcp", "against-tcp", "floor", "floor-passthrough", "floor-uring")

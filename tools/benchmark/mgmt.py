@@ -17,8 +17,6 @@ from . import machine, targets
 NODES = ("127.0.0.2", "127.0.0.3", "127.0.0.4")
 VOLUMES, BRICKS, REPEATS = 1000, 10, 20
 GLUSTER_VOLUMES = 20  # its commands get slower with each
-GLUSTER_RATIO = 5  # as many times faster, at least
-READ_MS = 1000  # a read, whatever the cluster's state
 READS = (
     ("volume", "info"), ("volume", "status"), ("volume", "status", "wide"), ("volume", "list"), ("peer", "status"), ("get-state",),
     ("volume", "map", "few0"))
@@ -112,20 +110,17 @@ class Rows:
     def __init__(self):
         self.rows = []
 
-    def add(self, what, value, unit, goal=None, peer=None):
-        self.rows.append({"what": what, "value": round(value, 1), "unit": unit, "goal": goal, "glusterd": None if peer is None else round(peer, 1)})
+    def add(self, what, value, unit, peer=None):
+        # The key "goal" is always null. It stays for programs that read the JSON.
+        self.rows.append({"what": what, "value": round(value, 1), "unit": unit, "goal": None, "glusterd": None if peer is None else round(peer, 1)})
 
     def text(self):
-        lines = [f"{'':44} {'voldfs':>10} {'goal':>10} {'':6} {'glusterd':>10} {'ratio':>6}"]
+        lines = [f"{'':44} {'voldfs':>7} {'':3} {'glusterd':>10} {'ratio':>6}"]
         for row in self.rows:
-            met = "" if row["goal"] is None else ("met" if row["value"] < row["goal"] else "MISSED")
-            goal = "" if row["goal"] is None else f"< {row['goal']}"
             peer = "" if row["glusterd"] is None else f"{row['glusterd']:.1f}"
             times = None if row["glusterd"] is None else row["glusterd"] / max(row["value"], 0.1)
             ratio = "" if times is None else f"{times:.1f}x"
-            if times is not None and times < GLUSTER_RATIO:
-                ratio += f" MISSED {GLUSTER_RATIO}x"
-            lines.append(f"{row['what']:44} {row['value']:>7} {row['unit']:3}{goal:>9} {met:6} {peer:>10} {ratio:>6}".rstrip())
+            lines.append(f"{row['what']:44} {row['value']:>7} {row['unit']:3} {peer:>10} {ratio:>6}".rstrip())
         return "\n".join(lines)
 
 
@@ -173,39 +168,39 @@ def measure(options, work, root_fd):
     peer = gluster_side(work) if targets.have_gluster() else {}
 
     few = median(lambda n: daemons[0].ctl("volume", "create", f"few{n}", f"{NODES[0]}:{daemons[0].directory}/bricks/few{n}", "force"))
-    rows.add("voldctl volume create, 3 nodes", few, "ms", 100, peer.get("create"))
+    rows.add("voldctl volume create, 3 nodes", few, "ms", peer.get("create"))
     daemons[0].ctl("volume", "start", "few0")
-    rows.add("voldctl volume set", median(lambda n: daemons[0].ctl("volume", "set", "few0", "user.n", str(n))), "ms", 100, peer.get("set"))
-    rows.add("voldctl volume info NAME", median(lambda n: daemons[0].ctl("volume", "info", "few0")), "ms", None, peer.get("info"))
-    rows.add("voldctl volume status NAME", median(lambda n: daemons[0].ctl("volume", "status", "few0")), "ms", None, peer.get("status"))
+    rows.add("voldctl volume set", median(lambda n: daemons[0].ctl("volume", "set", "few0", "user.n", str(n))), "ms", peer.get("set"))
+    rows.add("voldctl volume info NAME", median(lambda n: daemons[0].ctl("volume", "info", "few0")), "ms", peer.get("info"))
+    rows.add("voldctl volume status NAME", median(lambda n: daemons[0].ctl("volume", "status", "few0")), "ms", peer.get("status"))
 
     heeding = Heeding(daemons, disk)
-    rows.add("voldctl volume status, bricks on 3 nodes", median(lambda n: daemons[0].ctl("volume", "status", "wide")), "ms", 100)
-    rows.add("voldctl volume set, until all heed it", heeding.slowest_ms(), "ms", 1000)
+    rows.add("voldctl volume status, bricks on 3 nodes", median(lambda n: daemons[0].ctl("volume", "status", "wide")), "ms")
+    rows.add("voldctl volume set, until all heed it", heeding.slowest_ms(), "ms")
 
     took = make_volumes(daemons, work)
     many = f"{VOLUMES} volumes of {BRICKS} bricks: "
-    rows.add(many + "create, the last 100", statistics.median(took[-100:]), "ms", 100)
+    rows.add(many + "create, the last 100", statistics.median(took[-100:]), "ms")
     settle(daemons)
-    rows.add(many + "list", median(lambda n: daemons[0].ctl("volume", "list")), "ms", 100)
-    rows.add(many + "a removed map is back", median(lambda n: lose_map(daemons[0], f"v{n}"), 5), "ms", 2000)
-    rows.add(many + "set", median(lambda n: daemons[0].ctl("volume", "set", "v1", "user.n", str(n))), "ms", 100)
-    rows.add(many + "set, all heed it", heeding.slowest_ms(), "ms", 1000)
-    rows.add(many + "beside a hung brick", heeding.slowest_beside_hung_ms(daemons[0]), "ms", 1000)
+    rows.add(many + "list", median(lambda n: daemons[0].ctl("volume", "list")), "ms")
+    rows.add(many + "a removed map is back", median(lambda n: lose_map(daemons[0], f"v{n}"), 5), "ms")
+    rows.add(many + "set", median(lambda n: daemons[0].ctl("volume", "set", "v1", "user.n", str(n))), "ms")
+    rows.add(many + "set, all heed it", heeding.slowest_ms(), "ms")
+    rows.add(many + "beside a hung brick", heeding.slowest_beside_hung_ms(daemons[0]), "ms")
     heeding.end()
     settle(daemons)
-    rows.add(many + "snapshot", max(snapshot_ms(daemons)), "ms", 2000)
+    rows.add(many + "snapshot", max(snapshot_ms(daemons)), "ms")
     settle(daemons)
     daemons[2].kill()
-    rows.add(many + "restart", daemons[2].start() * 1000, "ms", 2000)
+    rows.add(many + "restart", daemons[2].start() * 1000, "ms")
     settle(daemons)
     time.sleep(2)  # what the last change took is given back in the first second without one
-    rows.add(many + "memory of a daemon", max(daemon.memory_mib() for daemon in daemons), "MiB", 50)
+    rows.add(many + "memory of a daemon", max(daemon.memory_mib() for daemon in daemons), "MiB")
     for daemon in daemons:
         daemon.forget_most()
     daemons[0].ctl("volume", "set", "v1", "user.n", "last")
     time.sleep(3)  # its files are written behind it
-    rows.add(many + "memory behind a change", max(daemon.memory_mib("VmHWM") for daemon in daemons), "MiB", 50)
+    rows.add(many + "memory behind a change", max(daemon.memory_mib("VmHWM") for daemon in daemons), "MiB")
     unhealthy(daemons, rows)
     return rows
 
@@ -267,7 +262,7 @@ def lose_map(daemon, volume):
 def add_reads(daemon, rows, where):
     for verb in READS:
         took = median(lambda n, verb=verb: daemon.ctl_ends((0, 3), *verb), READ_REPEATS)
-        rows.add(f"{' '.join(verb)}, {where}", took, "ms", READ_MS)
+        rows.add(f"{' '.join(verb)}, {where}", took, "ms")
 
 
 def add_beside_readers(daemon, rows):
@@ -281,12 +276,12 @@ def add_beside_readers(daemon, rows):
         while not over.is_set():
             daemon.request("GET", "/v1/status?volume=wide")
 
-    rows.add("volume set, a peer frozen", median(change), "ms", 100)
+    rows.add("volume set, a peer frozen", median(change), "ms")
     readers = [threading.Thread(target=read) for _ in range(READERS)]
     for reader in readers:
         reader.start()
     time.sleep(1)
-    rows.add(f"volume set beside {READERS} volume status", median(change), "ms", 100)
+    rows.add(f"volume set beside {READERS} volume status", median(change), "ms")
     over.set()
     for reader in readers:
         reader.join()
@@ -304,7 +299,7 @@ def unhealthy(daemons, rows):
     for daemon in others:
         daemon.kill()
     add_reads(first, rows, "no majority")
-    rows.add("volume set refused, no majority", median(lambda n: first.ctl_ends((1,), "volume", "set", "few0", "user.n", "1")), "ms", READ_MS)
+    rows.add("volume set refused, no majority", median(lambda n: first.ctl_ends((1,), "volume", "set", "few0", "user.n", "1")), "ms")
     first.kill()
     add_reads(first, rows, "all daemons dead")
 

@@ -1,9 +1,9 @@
-"""The results as a picture (SVG): ratios to the other targets with their goals, and percentiles of latency."""
+"""The results as a picture (SVG): ratios to the other targets, and percentiles of latency."""
 
 import math
 from xml.sax.saxutils import escape
 
-from benchmark.goals import GOALS, TCP_GOALS, ratios
+from benchmark.ratios import ROWS, TCP_ROWS, ratios
 
 COLOURS = {"local": "#7f7f7f", "voldfs": "#d62728", "voldfs-tcp": "#ff9896", "glusterfs": "#1f77b4", "glusterfs-cache": "#aec7e8", "moosefs": "#9467bd",
            "floor": "#2ca02c", "floor-passthrough": "#98df8a", "floor-uring": "#bcbd22", "against": "#ff7f0e", "against-tcp": "#ffbb78"}
@@ -52,30 +52,27 @@ def legend(names, left):
 
 
 def ratio_panel(results):
-    rows = [(row, found) for row in GOALS if (found := ratios(results, row))]
-    rows += [(f"TCP: {row}", found) for row in TCP_GOALS if (found := ratios(results, row, "voldfs-tcp"))]
+    rows = [(row, found) for row in ROWS if (found := ratios(results, row))]
+    rows += [(f"TCP: {row}", found) for row in TCP_ROWS if (found := ratios(results, row, "voldfs-tcp"))]
     if not rows:
         return [], 0
-    values = [value for _, found in rows for ratio in found for value in (ratio.have, ratio.wanted) if value]
+    values = [ratio.have for _, found in rows for ratio in found]
     axis = Axis([*values, 1], LABELS)
     one = axis.x(1)
 
     def draw(ratio, y):
         x = axis.x(ratio.have)
         yield f'<rect x="{min(x, one):.1f}" y="{y + 1}" width="{abs(x - one):.1f}" height="{LINE - 2}" fill="{colour(ratio.other)}"/>'
-        if ratio.wanted:
-            goal = axis.x(ratio.wanted)
-            yield f'<line x1="{goal:.1f}" y1="{y}" x2="{goal:.1f}" y2="{y + LINE}" stroke="black" stroke-width="3"/>'
 
     elements, bottom = group(rows, draw)
     names = list(dict.fromkeys(ratio.other for _, found in rows for ratio in found))
-    title = f'<text x="{LABELS}" y="14" font-weight="bold">voldfs, times the rate of ...; black: the goal</text>'
+    title = f'<text x="{LABELS}" y="14" font-weight="bold">voldfs, times the rate of ...</text>'
     return [title, *legend(names, LABELS), *axis.grid(bottom), *elements], bottom
 
 
 def latency_panel(results, left):
     rows = []
-    for row in GOALS:
+    for row in ROWS:
         found = [(name, percentiles) for name in results.targets() if (percentiles := results.percentiles(row, name))]
         if found and not row.startswith("ls"):
             rows.append((row, found))

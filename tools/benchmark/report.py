@@ -5,7 +5,7 @@ import os
 import subprocess
 
 from benchmark import comparison
-from benchmark.goals import GOALS, TCP_GOALS, ratios, threads_limit, threads_verdict, verdict
+from benchmark.ratios import ROWS, TCP_ROWS, ratios, threads_limit
 
 
 def first_line(path, prefix=""):
@@ -33,8 +33,8 @@ def shown(rate):
 
 
 def rows_of(results, threads):
-    known = [row for row in GOALS if (threads, row) in results.rows]
-    return known + [row for (t, row) in results.rows if t == threads and row not in GOALS]
+    known = [row for row in ROWS if (threads, row) in results.rows]
+    return known + [row for (t, row) in results.rows if t == threads and row not in ROWS]
 
 
 def lines(table):
@@ -51,31 +51,30 @@ def rates(results, threads):
     return lines(table)
 
 
-def goal_table(results, subject, goals):
-    """What is had, and what is wanted of it in brackets."""
-    found = {row: ratios(results, row, subject) for row in goals}
+def ratio_table(results, subject, rows):
+    found = {row: ratios(results, row, subject) for row in rows}
     others = list(dict.fromkeys(ratio.other for ratio in sum(found.values(), [])))
     if not others:
         return []
-    table = [[f"{subject}, times: have (want)", *others, "goal"]]
+    table = [[f"{subject}, times", *others]]
     for row, row_ratios in found.items():
-        cells = {r.other: f"{r.have:.2f}" + (f" ({r.wanted:g})" if r.wanted else "") for r in row_ratios}
+        cells = {r.other: f"{r.have:.2f}" for r in row_ratios}
         if cells:
-            table.append([row, *(cells.get(other, "") for other in others), verdict(results, row, subject)])
+            table.append([row, *(cells.get(other, "") for other in others)])
     return lines(table)
 
 
 def threads_table(results, subject):
-    """No row is to fall below its one-thread ratio to GlusterFS. Gains are by the most threads."""
+    """The ratio to GlusterFS by number of threads. Gains are by the most threads."""
     counts = sorted({threads for threads, _ in results.rows if threads > 1})
-    table = [[f"{subject}, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "voldfs gains", "could gain", "glusterfs gains", "goal"]]
+    table = [[f"{subject}, times glusterfs", "1 thread", *(f"{n} threads" for n in counts), "voldfs gains", "could gain", "glusterfs gains"]]
     for row in rows_of(results, 1):
         have = [results.ratio(n, row, subject, "glusterfs") for n in (1, *counts)]
         if not counts or not all(have):
             continue
         own, peer = (results.median(counts[-1], row, name) / results.median(1, row, name) for name in (subject, "glusterfs"))
         gains = (own, threads_limit(results, row, subject), peer)
-        table.append([row, *(f"{ratio:.2f}" for ratio in have), *map(shown, gains), threads_verdict(results, row, subject, counts)])
+        table.append([row, *(f"{ratio:.2f}" for ratio in have), *map(shown, gains)])
     return lines(table) if len(table) > 1 else []
 
 
@@ -99,11 +98,10 @@ def text(results):
     parts = [[f"{key}: {value}" for key, value in results.machine.items() if key != "versions"] +
              [f"{key}: {value}" for key, value in results.machine.get("versions", {}).items()]]
     parts += [rates(results, threads) for threads in sorted({threads for threads, _ in results.rows})]
-    parts += [goal_table(results, "voldfs", GOALS), goal_table(results, "voldfs-tcp", TCP_GOALS)]
+    parts += [ratio_table(results, "voldfs", ROWS), ratio_table(results, "voldfs-tcp", TCP_ROWS)]
     parts += [threads_table(results, "voldfs"), threads_table(results, "voldfs-tcp"), latencies(results)]
     parts.append(["Medians of the rounds. \"First time\": the client was mounted anew, the bricks' caches are warm (local: the machine's caches were",
-                  "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Medians of ratios;",
-                  "in brackets the goal: where columns disagree, the floor's counts."])
+                  "dropped). \"Again\": 1.2 s later, when what FUSE keeps by default has gone. \"Cold\": all caches were dropped. Medians of ratios."])
     if builds := compared(results):
         parts += [*map(lines, comparison.tables(builds)), comparison.summary(builds)]
     return "\n\n".join("\n".join(part) for part in parts if part)
