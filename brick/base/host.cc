@@ -1,5 +1,6 @@
 #include "brick/base/host.h"
 
+#include <arpa/inet.h>
 #include <netdb.h>
 #include <sys/socket.h>
 
@@ -19,6 +20,32 @@ std::optional<HostPort> parse_endpoint(std::string_view text) {
   const auto parsed = std::from_chars(text.data() + colon + 1, end, found.port);
   if (host.empty() || parsed.ec != std::errc() || parsed.ptr != end) return std::nullopt;
   return found;
+}
+
+std::string endpoint_text(const std::string& host, uint16_t port) {
+  return (host.find(':') == std::string::npos ? host : "[" + host + "]") + ":" + std::to_string(port);
+}
+
+bool is_ipv6_address(std::string_view text) {
+  const size_t percent = text.find('%');
+  if (percent != std::string_view::npos && text.find(':', percent) != std::string_view::npos) return false;
+  in6_addr address{};
+  return ::inet_pton(AF_INET6, std::string(text.substr(0, percent)).c_str(), &address) == 1;
+}
+
+std::string canonical_host(std::string_view host) {
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  const std::string literal(host.substr(0, host.find('%')));
+  in6_addr address{};
+  std::array<char, INET6_ADDRSTRLEN> text{};
+  if (::inet_pton(AF_INET6, literal.c_str(), &address) != 1 ||
+      !::inet_ntop(AF_INET6, &address, text.data(), text.size()))
+    return std::string(host);
+  return text.data() + std::string(host.substr(literal.size()));
+}
+
+bool is_localhost_address(std::string_view address) {
+  return address == "127.0.0.1" || address == "::1" || address == "127.0.1.1";
 }
 
 Explained<std::vector<std::string>> resolve_all(const std::string& host) {

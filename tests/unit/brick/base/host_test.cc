@@ -26,5 +26,24 @@ TEST(Host_ParseEndpoint, Malformed_Refused) {
     EXPECT_FALSE(parse_endpoint(text)) << text;
 }
 
+TEST(Host_EndpointText, Ipv6_IsInBrackets) {
+  EXPECT_EQ(endpoint_text("2001:db8::1", 24200), "[2001:db8::1]:24200");
+  EXPECT_EQ(endpoint_text("192.0.2.1", 1), "192.0.2.1:1");
+}
+
+TEST(Host_CanonicalHost, SpellingsOfOneAddress_AreEqual) {
+  for (const char* text : {"2001:db8::a", "[2001:db8::a]", "2001:DB8::A", "[2001:0db8:0:0:0:0:0:000a]"})
+    EXPECT_EQ(canonical_host(text), "2001:db8::a") << text;
+  EXPECT_EQ(canonical_host("[FE80:0::1%eth0]"), "fe80::1%eth0");
+  for (const char* text : {"Server1", "192.0.2.1", "", "[", "a:b"}) EXPECT_EQ(canonical_host(text), text);
+}
+
+TEST(Host_IsIpv6Address, OneWholeAddress_Counts) {
+  for (const char* text : {"::1", "2001:db8::", "1:2:3:4:5:6:7:8", "fe80::1%eth0"})
+    EXPECT_TRUE(is_ipv6_address(text)) << text;
+  for (const char* text : {"", "a:b", "[::1]", "192.0.2.1", "::1:::2", "fe80::1%eth0:server2"})
+    EXPECT_FALSE(is_ipv6_address(text)) << text;
+}
+
 }  // namespace
 }  // namespace voldfs
