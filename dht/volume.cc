@@ -9,6 +9,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
 #include "brick/client/connection.h"
 #include "dht/backup_copies.h"
 #include "dht/by_id.h"
@@ -144,7 +145,7 @@ Explained<void> Volume::Impl::reach_root(uint32_t wait_ms) {
         why = fmt::format("brick {} does not have the root directory", ordinal);
         continue;
       }
-      why = fmt::format("brick {} at {}:{}: {}", ordinal, brick->address().host, brick->address().port,
+      why = fmt::format("brick {} at {}: {}", ordinal, endpoint_text(brick->address().host, brick->address().port),
                         up.error().is_errno() ? strerror(up.error().code) : "refused");
       const bool on_its_way = up.error().code == ETIMEDOUT && boottime_ms() < begin + kRootHomeMs;
       if (ordinal == map->root_home && on_its_way) break;

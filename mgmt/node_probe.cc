@@ -3,6 +3,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/node.h"
 #include "mgmt/refusals.h"
@@ -38,10 +39,10 @@ Explained<Json> ask_probed(const Node::Probe& probe, const std::shared_ptr<const
                                kProbeTimeoutMs);
   if (foreign) *foreign = verdict == Tls::Other::Verdict::kForeign;
   if (verdict == Tls::Other::Verdict::kForeign && !probe.token.empty())
-    return explain("This is not the token of the node at " + probe.address + ":" + std::to_string(probe.port) +
+    return explain("This is not the token of the node at " + endpoint_text(probe.address, probe.port) +
                    ": `voldctl peer token` prints it there. (Or somebody else answers in its place.)");
   if (verdict == Tls::Other::Verdict::kForeign)
-    return explain("The node at " + probe.address + ":" + std::to_string(probe.port) +
+    return explain("The node at " + endpoint_text(probe.address, probe.port) +
                    " does not know this cluster's secret: run `voldctl peer token` there, and " +
                    "`voldctl peer probe " + probe.address + " --token=TOKEN` here, or copy /etc/voldfs/secret to it.");
   if (!reply) return explain(reply.error());

@@ -9,6 +9,7 @@
 #include <set>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
 #include "mgmt/tls_stream.h"
 
 namespace voldfs::mgmt {
@@ -435,7 +436,7 @@ Explained<void> RaftTransport::bind() {
   // libuv tells of a used address in uv_listen() alone; this is the same call, and libraft's own follows.
   if (!failed) failed = uv_listen(reinterpret_cast<uv_stream_t*>(listener), kBacklog, Impl::on_connection);
   if (failed)
-    return explain("Could not listen on " + listen.address + ":" + std::to_string(listen.port) + ": " +
+    return explain("Could not listen on " + endpoint_text(listen.address, listen.port) + ": " +
                    uv_strerror(failed) + ". Is another voldmgmt running, or another program on this port?");
   return {};
 }

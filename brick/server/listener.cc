@@ -15,6 +15,7 @@
 #include <memory>
 #include <system_error>
 
+#include "brick/base/host.h"
 #include "brick/server/limits.h"
 
 namespace voldfs::server {
@@ -91,7 +92,7 @@ Listener::Listener() : wake_(::eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
 }
 
 Explained<void> Listener::listen_tcp(const std::string& address, uint16_t port, bool map_port) {
-  const std::string where = address + ":" + std::to_string(port);
+  const std::string where = endpoint_text(address, port);
   const AddressPtr resolved = resolve(address, port);
   if (!resolved) return explain(where + " is no address: give an IPv4 or IPv6 literal and a port, as 192.0.2.1:24200.");
   unique_fd fd(::socket(resolved->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));

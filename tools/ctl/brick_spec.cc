@@ -23,6 +23,9 @@ std::string take_host(std::string_view& text) {
   size_t begin = 0, end, next;
   if (text.substr(0, 1) == "[") {
     begin = 1, end = text.find(']'), next = end == std::string_view::npos ? end : end + 1;
+  } else if (const size_t colon = text.find(":/");
+             colon != std::string_view::npos && is_ipv6_address(text.substr(0, colon))) {
+    end = next = colon;
   } else {
     end = next = text.find(':');
   }
@@ -61,13 +64,12 @@ Explained<HostPort> parse_host_port(std::string_view text) {
   // Without brackets, what looks like a port may be the end of an IPv6 address.
   const bool is_address = !text.starts_with('[') && text.find(':') != text.rfind(':');
   if (!found || found->port == 0 || is_address) return explain("\"" + std::string(text) + "\" is not HOST:PORT.");
-  return *found;
+  return HostPort{canonical_host(found->host), found->port};
 }
 
 HostPort parse_host(const std::string& text, uint16_t port) {
   if (auto with_port = parse_host_port(text)) return *with_port;
-  const bool in_brackets = text.starts_with('[') && text.ends_with(']');
-  return {in_brackets ? text.substr(1, text.size() - 2) : text, port};
+  return {canonical_host(text), port};
 }
 
 Explained<std::string> resolve(const std::string& host) {

@@ -9,7 +9,7 @@
 
 namespace voldfs::ctl {
 
-// A brick as it stands on a command line: HOST:/PATH or HOST:/PATH:PORT; an IPv6 address in brackets.
+// A brick as it stands on a command line: HOST:/PATH or HOST:/PATH:PORT; an IPv6 address with or without brackets.
 struct BrickSpec {
   std::string host;   // name or address literal, without brackets
   std::string path;   // absolute, no "//", no slash at the end

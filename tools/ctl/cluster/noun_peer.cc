@@ -42,6 +42,15 @@ std::string state_coloured(const Reading& reading, const Json& peer) {
   return coloured(text, text == "Connected" ? Colour::kGood : text == "Unknown" ? Colour::kWarning : Colour::kBad);
 }
 
+// The daemon compares addresses as text. Returns the spelling that the cluster has for an IPv6 address of a peer, and
+// any other host as it is.
+std::string as_stored(const Place& place, const std::string& host) {
+  if (!is_ipv6_address(canonical_host(host))) return host;
+  const auto reading = read_peers(place, false);
+  const Json* const peer = reading ? peer_of(place, *reading, host) : nullptr;
+  return peer ? peer->at("address").get<std::string>() : host;
+}
+
 // Whether the peer that is to be replaced is back itself: given up, it takes its own place again, and nobody loses
 // anything.
 bool comes_back(const Place& place, const std::string& name, const std::string& address, uint16_t port) {
@@ -71,9 +80,11 @@ Explained<std::string> resolve_listening(const Place& place, const HostPort& the
 Explained<Report> probe(const Place& place, const ProbeWords& words) {
   const std::string& host = words.host;
   const HostPort there = parse_host(host, kApiPort);
-  const auto address = resolve_listening(place, there);
+  auto address = resolve_listening(place, there);
   if (!address) return explain("peer probe: failed: " + address.error());
-  if (!words.replace.empty() && !comes_back(place, words.replace, *address, there.port) &&
+  if (const std::string stored = as_stored(place, *address); canonical_host(stored) == *address) address = stored;
+  const std::string replace = as_stored(place, words.replace);
+  if (!replace.empty() && !comes_back(place, replace, *address, there.port) &&
       !confirm(place, "Peer " + words.replace + " loses its place, its bricks and its vote to " + host +
                           " for good. Is it lost, and not just down?"))
     return declined("peer probe");
@@ -91,7 +102,7 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
                                 {{"address", *address},
                                  {"port", there.port},
                                  {"token", words.token},
-                                 {"replace", words.replace},
+                                 {"replace", replace},
                                  {"witness", words.witness}},
                                 kProbeTimeoutMs);
   if (!result) return explain("peer probe: failed: " + result.error());
@@ -134,7 +145,7 @@ Explained<Report> change_peer(const Place& place, const std::string& verb, const
 // ADDRESS or ADDRESS:PORT; the log's port goes with the other, as that of the daemon does.
 Explained<Report> set_address(const Place& place, const std::string& host, const std::string& where,
                               uint16_t raft_port) {
-  Json fields = {{"address", where}};
+  Json fields = {{"address", canonical_host(where)}};
   if (const auto with_port = parse_host_port(where))
     fields = {{"address", with_port->host}, {"api_port", with_port->port}, {"raft_port", with_port->port - 1}};
   if (raft_port != 0) fields["raft_port"] = raft_port;
@@ -204,7 +215,9 @@ Explained<Report> recover(const Place& place, const std::vector<std::string>& lo
               "Are they gone for good, and do you want to continue?"))
     return declined("peer recover");
   const Progress progress(place.quiet(), [&] { return "peer recover: " + what_holds_up(place); });
-  const auto result = change_by(place, "/v1/peers/recover", {{"lost", lost}}, kProbeTimeoutMs);
+  std::vector<std::string> stored;
+  for (const std::string& host : lost) stored.push_back(as_stored(place, host));
+  const auto result = change_by(place, "/v1/peers/recover", {{"lost", stored}}, kProbeTimeoutMs);
   if (!result) return explain("peer recover: failed: " + result.error());
   return Report{"peer recover: success\n", *result};
 }

@@ -16,6 +16,7 @@ TEST(BrickSpec_Parse, WellFormed_Taken) {
        {Case{"a:/b", "a", "/b", 0}, Case{"127.0.0.2:/srv/brick:24500", "127.0.0.2", "/srv/brick", 24500},
         Case{"[::1]:/b", "::1", "/b", 0}, Case{"[fe80::1%eth0]:/b:1", "fe80::1%eth0", "/b", 1},
         Case{"a:/b/", "a", "/b", 0}, Case{"a:///b", "a", "/b", 0}, Case{"a:/x//y/../b", "a", "/x/b", 0},
+        Case{"2001:db8::1:/b:7", "2001:db8::1", "/b", 7}, Case{"2001:db8:::/b", "2001:db8::", "/b", 0},
         Case{"a:/b:c", "a", "/b:c", 0}, Case{"a:/b:c:65535", "a", "/b:c", 65535}}) {
     const auto spec = parse_brick_spec(c.text);
     ASSERT_TRUE(spec) << spec.error();
@@ -46,7 +47,7 @@ TEST(BrickSpec_Host, PortMayBeMissing) {
     uint16_t port;
   };
   for (const Case& c : {Case{"a", "a", 7}, Case{"a:1", "a", 1}, Case{"::1", "::1", 7}, Case{"[::1]", "::1", 7},
-                        Case{"[::1]:1", "::1", 1}}) {
+                        Case{"[::1]:1", "::1", 1}, Case{"[0::0:1]:1", "::1", 1}, Case{"FD00:0::A", "fd00::a", 7}}) {
     EXPECT_EQ(parse_host(c.text, 7).host, c.host) << c.text;
     EXPECT_EQ(parse_host(c.text, 7).port, c.port) << c.text;
   }
