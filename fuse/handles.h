@@ -4,6 +4,7 @@
 
 #include "dht/volume.h"
 #include "fuse/backing_files.h"
+#include "fuse/short_offsets.h"
 
 namespace voldfs::fuse {
 
@@ -18,6 +19,7 @@ struct FileHandle {
 struct DirectoryHandle {
   dht::NodePtr node;
   std::shared_ptr<dht::DirStream> stream;
+  std::unique_ptr<ShortOffsets> short_offsets;  // null without enable-ino32
 };
 
 }  // namespace voldfs::fuse

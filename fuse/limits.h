@@ -49,6 +49,13 @@ inline constexpr int64_t kForgetPauseUs = 2'000;
 inline constexpr int kReplacedMax = 100;
 inline constexpr int kGroupsMax = 65'536;  // of a process: the kernel's NGROUPS_MAX
 
+// With enable-ino32: files whose numbers are kept apart (ino32.h), in 32 MiB.
+inline constexpr size_t kIno32FilesMax = 3'000'000;
+// With enable-ino32: offsets of an open directory that outlast a rewind (short_offsets.h).
+inline constexpr size_t kShortOffsetsKept = 65'536;
+
+inline constexpr size_t kWholeFileMax = 128u << 20;  // of a map, a node's state or the mount table
+
 inline constexpr uint32_t kUnmountWaitMs = 10'000;   // for requests in flight, after SIGTERM
 inline constexpr int kSyncWaitMs = 30'000;           // for pages of mappings to be written, before that
 inline constexpr uint32_t kMountWaitMs = 30'000;     // for the bricks, when mounting

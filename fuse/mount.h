@@ -9,6 +9,7 @@
 #include "dht/volume.h"
 #include "fuse/backing_files.h"
 #include "fuse/forgotten_nodes.h"
+#include "fuse/ino32.h"
 #include "fuse/interrupts.h"
 #include "fuse/kept_opens.h"
 #include "fuse/kernel_caches.h"
@@ -70,7 +71,11 @@ struct Mount {
   Interrupts interrupts;
   std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
   RequestCounts requests;
-  MountMetrics metrics;  // changes all the time
+  MountMetrics metrics;               // changes all the time
+  std::unique_ptr<Ino32Table> ino32;  // null without enable-ino32
+
+  // The inode number that programs see for a number of the volume.
+  uint64_t shown_inode(uint64_t inode) const { return ino32 ? ino32->number_of(inode) : inode; }
 };
 
 }  // namespace voldfs::fuse

@@ -77,7 +77,8 @@ Result<void> Request::reply_negative(const NameRef& name, const dht::Grant& miss
 }
 
 Result<void> Request::reply_attr(const dht::Entry& entry) {
-  const struct stat attributes = to_stat(entry.node->id(), entry.attr);
+  struct stat attributes = to_stat(entry.node->id(), entry.attr);
+  attributes.st_ino = mount_.shown_inode(attributes.st_ino);
   const dht::Grants::Delivery delivery(volume().grants());
   const Validity valid = validity(mount_, entry, caller().pid, delivery);
   return sent(fuse_reply_attr(finish(), &attributes, valid.attr_s));

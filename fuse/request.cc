@@ -125,6 +125,7 @@ fuse_entry_param Request::entry_param(const dht::Entry& entry) const {
   param.ino = node_number(mount_, *entry.node);
   if (param.ino != FUSE_ROOT_ID) param.generation = generation(entry.node->id());
   param.attr = to_stat(entry.node->id(), entry.attr);
+  param.attr.st_ino = mount_.shown_inode(param.attr.st_ino);
   return param;
 }
 

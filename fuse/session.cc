@@ -1,6 +1,7 @@
 #include "fuse/session.h"
 
 #include <fcntl.h>
+#include <poll.h>
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
@@ -192,6 +193,11 @@ bool Session::wait(uint32_t timeout_ms) {
   return Workers::wait(all, timeout_ms);
 }
 
+bool Session::is_connected() const {
+  pollfd device{transport_.device(), 0, 0};
+  return ::poll(&device, 1, 0) != 1 || !(device.revents & POLLERR);
+}
+
 void Session::process(std::span<std::byte> request) {
   const auto& header = *reinterpret_cast<const protocol::InHeader*>(request.data());
   Request::raw = &header;
@@ -233,6 +239,7 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
   protocol::StatxOut attributes;
   if (found) {
     attributes = to_statx(*found, validity(mount_, *found, header.pid, delivery).attr_s);
+    attributes.stat.ino = mount_.shown_inode(attributes.stat.ino);
     parts[1] = {&attributes, sizeof attributes};
     out.len += sizeof attributes;
   } else {

@@ -31,6 +31,8 @@ class Session {
   bool wait(uint32_t timeout_ms);
   // Waits until the mount has ended; requests may still be at work.
   void wait_over() { workers_.wait_over(); }
+  // False once the kernel has ended the connection, by the last unmount or by an abort.
+  bool is_connected() const;
   bool over_io_uring() const { return !queues_.empty(); }
 
  private:
