@@ -10,6 +10,9 @@
 #include <optional>
 
 #include "brick/base/edit_distance.h"
+#include "fuse/glusterfs_options.h"
+#include "fuse/option_list.h"
+#include "fuse/server_list.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -57,9 +60,10 @@ std::string level(const std::string& value, std::optional<std::string>& out) {
 }
 
 std::string on_off(const std::string& value, bool& out) {
-  if (value == "on" || value == "enable" || value == "yes") return out = true, std::string();
-  if (value == "off" || value == "disable" || value == "no") return out = false, std::string();
-  return "wants on or off";
+  const auto on = parse_boolean(value);
+  if (!on) return "wants on or off";
+  out = *on;
+  return {};
 }
 
 std::string transport(const std::string& value, bool& unix_sockets) {
@@ -70,20 +74,29 @@ std::string transport(const std::string& value, bool& unix_sockets) {
 
 std::string direct_io(const std::string& value, DirectIo& out) {
   if (value == "auto") return out = DirectIo::kAuto, std::string();
-  if (value == "on" || value == "enable" || value == "yes") return out = DirectIo::kOn, std::string();
-  if (value == "off" || value == "disable" || value == "no") return out = DirectIo::kOff, std::string();
-  return "wants auto, on or off";
+  const auto on = parse_boolean(value);
+  if (!on) return "wants auto, on or off";
+  out = *on ? DirectIo::kOn : DirectIo::kOff;
+  return {};
 }
 
 std::string servers(const std::string& value, std::vector<std::string>& out) {
-  size_t start = 0;
-  while (start <= value.size()) {
-    const size_t end = std::min(value.find(':', start), value.size());
-    if (end == start) return "wants SERVER:SERVER:...";
-    out.push_back(value.substr(start, end - start));
-    start = end + 1;
-  }
+  const auto named = parse_backup_servers(value);
+  if (!named) return named.error();
+  out.insert(out.end(), named->begin(), named->end());
   return {};
+}
+
+std::string volume_name(MountOptions& options, const std::string& value) {
+  options.volume_names.push_back(value.starts_with('/') ? value.substr(1) : value);
+  return {};
+}
+
+// mount.glusterfs hands this list to the kernel.
+std::string nested_options(MountOptions& options, const std::string& value) {
+  if (value.find("fuse-mountopts") != std::string::npos) return "cannot hold itself";
+  const auto parsed = parse_mount_options(value, false, options);
+  return parsed ? "" : "holds a wrong option: " + parsed.error();
 }
 
 template <unsigned long set>
@@ -97,8 +110,9 @@ std::string clear_flag(MountOptions& options, const std::string&) {
 std::string ignore(MountOptions&, const std::string&) { return {}; }
 
 std::string context(MountOptions& options, const char* name, const std::string& value) {
+  if (value.find('"') != std::string::npos) return "wants a security context, in double quotes if it has a comma";
   if (!options.contexts.empty()) options.contexts += ',';
-  options.contexts += std::string(name) + "=" + value;
+  options.contexts += std::string(name) + "=\"" + value + '"';
   return {};
 }
 
@@ -147,18 +161,15 @@ const Option kOptions[] = {
     {"allow_other", false, [](MountOptions& o, const std::string&) { return o.allow_other = true, std::string(); }},
     {"noallow_other", false, [](MountOptions& o, const std::string&) { return o.allow_other = false, std::string(); }},
     {"auto_unmount", false, [](MountOptions& o, const std::string&) { return o.auto_unmount = true, std::string(); }},
+    {"enable-ino32", false, [](MountOptions& o, const std::string&) { return o.ino32 = true, std::string(); }},
+    {"enable-ino32", true, [](MountOptions& o, const std::string& v) { return on_off(v, o.ino32); }},
+    {"oom-score-adj", true,
+     [](MountOptions& o, const std::string& v) { return number<int>(v, -1000, 1000, o.oom_score_adj.emplace()); }},
+    {"volume-name", true, volume_name},
+    {"volume-id", true, volume_name},
+    {"fuse-mountopts", true, nested_options},
     // Always so
-    {"acl", false, ignore},
-    {"selinux", false, ignore},
     {"default_permissions", false, ignore},
-    // How GlusterFS does what is done otherwise here
-    {"background-qlen", true, ignore},
-    {"congestion-threshold", true, ignore},
-    {"fetch-attempts", true, ignore},
-    {"gid-timeout", true, ignore},
-    {"invalidate-limit", true, ignore},
-    {"reader-thread-count", true, ignore},
-    {"use-readdirp", true, ignore},
     // The kernel's
     {"ro", false, set_flag<MS_RDONLY>},
     {"rw", false, clear_flag<MS_RDONLY>},
@@ -193,6 +204,7 @@ const Option kOptions[] = {
     // The kernel has them for no FUSE file system
     {"iversion", false, ignore},
     {"noiversion", false, ignore},
+    {"mand", false, ignore},
     {"nomand", false, ignore},
     // mount(8)'s own, which it may pass on
     {"defaults", false, ignore},
@@ -206,17 +218,26 @@ const Option kOptions[] = {
     {"owner", false, ignore},
     {"group", false, ignore},
     {"user", true, ignore},
+    {"nousers", false, ignore},
+    {"noowner", false, ignore},
+    {"nogroup", false, ignore},
+    {"comment", false, ignore},
     {"comment", true, ignore},
+    {"helper", true, ignore},
+    {"uhelper", true, ignore},
     // As the kernel shows them for every FUSE mount, and mount(8) hands them back to remount it
     {"user_id", true, ignore},
     {"group_id", true, ignore},
     {"max_read", true, ignore},
+    {"seclabel", false, ignore},
 };
 
 std::string unknown(const std::string& name) {
-  const auto nearest = std::min_element(
-      std::begin(kOptions), std::end(kOptions),
-      [&](const Option& a, const Option& b) { return edit_distance(name, a.name) < edit_distance(name, b.name); });
+  std::vector<Option> all(std::begin(kOptions), std::end(kOptions));
+  for (const std::string_view each : glusterfs_option_names()) all.push_back({each, false, ignore});
+  const auto nearest = std::min_element(all.begin(), all.end(), [&](const Option& a, const Option& b) {
+    return edit_distance(name, a.name) < edit_distance(name, b.name);
+  });
   std::string sentence = "unknown mount option \"" + name + "\"";
   if (edit_distance(name, nearest->name) <= std::max<size_t>(2, name.size() / 3))
     return sentence + "; did you mean \"" + std::string(nearest->name) + (nearest->has_value ? "=\"?" : "\"?");
@@ -226,29 +247,44 @@ std::string unknown(const std::string& name) {
 // mount(8) keeps to itself what begins with x-; X- is for its helpers.
 bool is_comment(std::string_view name) { return name.starts_with("x-") || name.starts_with("X-"); }
 
+const Option* find_option(std::string_view name, bool has_value) {
+  const auto found = std::ranges::find_if(
+      kOptions, [&](const Option& each) { return each.name == name && each.has_value == has_value; });
+  return found == std::end(kOptions) ? nullptr : &*found;
+}
+
+// Checks an item that kOptions does not have.
+Explained<void> check_other(const OptionItem& item) {
+  if (is_comment(item.name)) return {};
+  if (const auto objection = glusterfs_objection(item)) {
+    if (objection->empty()) return {};
+    return explain("mount option \"" + item.text + "\" of GlusterFS is not supported: " + std::string(*objection));
+  }
+  if (find_option(item.name, !item.value))
+    return explain("mount option \"" + item.name + (item.value ? "\" takes no value" : "\" wants a value"));
+  return explain(unknown(item.name));
+}
+
+// Whether voldfs heeds the option, and not the kernel.
+bool is_heeded_by_daemon(const OptionItem& item) {
+  const Option* const option = find_option(item.name, item.value.has_value());
+  if (!option || option->apply == ignore) return false;
+  if (!item.value) return item.name == "enable-ino32" || item.name == "auto_unmount";
+  return !item.name.ends_with("context") && option->apply != nested_options;
+}
+
 }  // namespace
 
 Explained<void> parse_mount_options(std::string_view text, bool sloppy, MountOptions& options) {
-  while (!text.empty()) {
-    const std::string item(text.substr(0, text.find(',')));
-    text.remove_prefix(std::min(text.size(), item.size() + 1));
-    if (item.empty()) continue;
-    const size_t equals = item.find('=');
-    const bool has_value = equals != std::string::npos;
-    const std::string name = item.substr(0, equals), value = has_value ? item.substr(equals + 1) : "";
-    if (is_comment(name)) continue;
-    const auto option = std::find_if(std::begin(kOptions), std::end(kOptions), [&](const Option& each) {
-      return each.name == name && each.has_value == has_value;
-    });
-    if (option == std::end(kOptions)) {
-      if (sloppy) continue;
-      const bool known =
-          std::any_of(std::begin(kOptions), std::end(kOptions), [&](const Option& each) { return each.name == name; });
-      if (known) return explain("mount option \"" + name + (has_value ? "\" takes no value" : "\" wants a value"));
-      return explain(unknown(name));
+  const auto items = split_options(text);
+  if (!items) return explain(items.error());
+  for (const OptionItem& item : *items) {
+    const Option* const option = find_option(item.name, item.value.has_value());
+    if (!option) {
+      if (auto taken = check_other(item); !taken && !sloppy) return taken;
+    } else if (const std::string wrong = option->apply(options, item.value.value_or("")); !wrong.empty()) {
+      return explain("mount option \"" + item.text + "\": " + item.name + " " + wrong);
     }
-    if (const std::string wrong = option->apply(options, value); !wrong.empty())
-      return explain("mount option \"" + item + "\": " + name + " " + wrong);
   }
   options.behaviour.sync_data = options.mount_flags & MS_SYNCHRONOUS;
   options.behaviour.sync_names = options.mount_flags & (MS_SYNCHRONOUS | MS_DIRSYNC);
@@ -256,17 +292,13 @@ Explained<void> parse_mount_options(std::string_view text, bool sloppy, MountOpt
 }
 
 std::string without_effect(std::string_view text, std::string_view has) {
-  const std::string known = "," + std::string(has) + ",";
+  const auto given = split_options(text).value_or(std::vector<OptionItem>());
+  const auto known = split_options(has).value_or(std::vector<OptionItem>());
   std::string found;
-  while (!text.empty()) {
-    const std::string item(text.substr(0, text.find(',')));
-    text.remove_prefix(std::min(text.size(), item.size() + 1));
-    // Those of voldfs alone take a value and heed it, but for the kernel's security contexts.
-    const std::string name = item.substr(0, item.find('='));
-    const bool is_ours = std::any_of(std::begin(kOptions), std::end(kOptions), [&](const Option& each) {
-      return each.name == name && each.has_value && each.apply != ignore && !name.ends_with("context");
-    });
-    if (is_ours && known.find("," + item + ",") == std::string::npos) found += (found.empty() ? "" : ",") + item;
+  for (const OptionItem& item : given) {
+    const auto is_same = [&item](const OptionItem& each) { return each.name == item.name && each.value == item.value; };
+    if (is_heeded_by_daemon(item) && std::ranges::none_of(known, is_same))
+      found += (found.empty() ? "" : ",") + item.text;
   }
   return found;
 }

@@ -20,6 +20,9 @@ struct MountOptions {
   bool allow_other = true;
   bool auto_unmount = false;  // also when this process is killed
   bool remount = false;
+  bool ino32 = false;                     // inode numbers and directory offsets fit 32-bit programs
+  std::optional<int> oom_score_adj;       // of the daemon
+  std::vector<std::string> volume_names;  // each must be the name or the id of the volume
   std::string log_file;  // empty: /var/log/voldfs/ and the mount point's name
   // When the user has fixed them; otherwise what the volume's options say (client.*).
   std::optional<std::string> log_level;  // of spdlog
@@ -36,7 +39,8 @@ struct MountOptions {
 };
 
 // Parses "ro,log-level=debug,..." into `options`. Fails with a sentence if an option is unknown, which names the
-// nearest one, or if its value is wrong. `sloppy`: unknown options are passed over (mount -s).
+// nearest one, if it is not supported, or if its value is wrong. `sloppy`: unknown and unsupported options are passed
+// over (mount -s).
 Explained<void> parse_mount_options(std::string_view text, bool sloppy, MountOptions& options);
 
 // A remount is between mount(8) and the kernel, and does not reach voldfs. Returns the options for voldfs in `text`
