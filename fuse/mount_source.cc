@@ -9,53 +9,31 @@
 #include <climits>
 #include <cstdlib>
 #include <cstring>
-#include <fstream>
+#include <filesystem>
 #include <optional>
-#include <sstream>
 
 #include "brick/base/host.h"
 #include "brick/base/unique_fd.h"
 #include "brick/client/connection.h"
 #include "fuse/limits.h"
+#include "fuse/map_copies.h"
+#include "fuse/mount_paths.h"
+#include "fuse/server_list.h"
 
 namespace voldfs::fuse {
 namespace {
 
 constexpr char kCacheDirectory[] = "/var/lib/voldfs/mounts";
-constexpr char kNodeDirectory[] = "/var/lib/voldfs/maps";  // voldmgmt's, on the nodes of the cluster
+constexpr char kNodeStateDirectory[] = "/var/lib/voldfs";  // voldmgmt's, on the nodes of the cluster
 constexpr char kSecretDirectory[] = "/etc/voldfs/secrets";
 
-std::string trim_slashes(std::string path) {
-  path.erase(0, std::min(path.find_first_not_of('/'), path.size()));
-  while (!path.empty() && path.back() == '/') path.pop_back();
-  return path;
-}
-
-Explained<std::string> read_file(const std::string& path) {
-  std::ifstream in(path, std::ios::binary);
-  std::ostringstream text;
-  if (!in || !(text << in.rdbuf())) return explain("cannot read " + path + ": " + std::strerror(errno));
-  return text.str();
-}
-
-std::vector<std::string> split(const std::string& text, char separator) {
-  std::vector<std::string> out;
-  std::istringstream in(text);
-  for (std::string item; std::getline(in, item, separator);)
-    if (!item.empty()) out.push_back(item);
-  return out;
-}
-
-// The address literals that a host's name stands for.
-std::vector<std::string> resolve(std::string host) {
-  if (host.size() > 2 && host.front() == '[' && host.back() == ']') host = host.substr(1, host.size() - 2);
-  return resolve_all(host).value_or(std::vector<std::string>());
-}
+bool path_exists(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
 
 // The map of the volume from a brick at the server's map port. Bricks of all volumes of the node share that port, and
-// the kernel chooses one by the connection's ports: another attempt meets another brick.
+// the kernel chooses one by the connection's ports: another attempt meets another brick. Sets `met_others` if only
+// bricks of other volumes answer.
 Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::string& volume, uint16_t port,
-                                     const client::ClientOptions& asking) {
+                                     const client::ClientOptions& asking, bool& met_others) {
   client::BrickAddress address;
   address.host = literal;
   address.port = port;
@@ -64,7 +42,7 @@ Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::stri
     const auto answer = client::ask(address, asking, wire::Op::kMapGet);
     if (!answer) {
       why = answer.error().is_errno() ? std::strerror(answer.error().code) : "refused";
-      if (answer.error().code != EACCES) break;
+      if (answer.error().code != EACCES) return explain(why);
       why = "its bricks are of other volumes, or have another secret";
       continue;
     }
@@ -72,13 +50,12 @@ Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::stri
     if (!map || map->name == volume) return map;
     why = "serves volume " + map->name + " there";
   }
+  met_others = true;
   return explain(why);
 }
 
-Explained<dht::VolumeMap> ask_servers(const MountSource& source, const MountOptions& options,
-                                      const std::vector<uint8_t>& secret) {
-  std::vector<std::string> servers = source.servers;
-  servers.insert(servers.end(), options.servers.begin(), options.servers.end());
+Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,
+                                      const std::vector<uint8_t>& secret, bool& met_others) {
   client::ClientOptions asking;
   asking.client = Id::random();
   asking.secret = secret;
@@ -86,121 +63,129 @@ Explained<dht::VolumeMap> ask_servers(const MountSource& source, const MountOpti
   asking.use_unix_sockets = false;
   std::string tried;
   for (const std::string& server : servers) {
-    const auto literals = resolve(server);
+    const auto literals = resolve_all(server).value_or(std::vector<std::string>());
     if (literals.empty()) tried += " " + server + ": unknown host;";
     for (const std::string& literal : literals) {
-      auto map = ask_server(literal, source.volume, options.map_port, asking);
+      auto map = ask_server(literal, volume, port, asking, met_others);
       if (map) return map;
       tried += " " + server + ": " + map.error() + ";";
     }
   }
-  return explain("no server told where volume " + source.volume + " is (port " + std::to_string(options.map_port) +
-                 "):" + tried);
+  return explain("no server told where volume " + volume + " is (port " + std::to_string(port) + "):" + tried);
 }
 
-// Whether the map is of the volume that one of these servers serves, and not of one that has its name elsewhere.
-bool names_server(const dht::VolumeMap& map, const MountSource& source) {
-  for (const std::string& server : source.servers) {
-    const auto literals = resolve(server);
-    for (const dht::BrickEntry& brick : map.bricks) {
-      if (brick.node == server || std::find(literals.begin(), literals.end(), brick.host) != literals.end())
-        return true;
-    }
-  }
-  return false;
-}
-
-struct Copy {
-  std::optional<dht::VolumeMap> map;
-  bool fits = false;  // it names one of the servers
-};
-
-Copy find_copy(const MountSource& source, const std::vector<std::string>& directories) {
-  Copy best;
-  for (const std::string& directory : directories) {
-    const auto text = read_file(directory + "/" + source.volume + ".json");
-    auto map = text ? dht::VolumeMap::parse(*text) : explain(text.error());
-    // Its volume was renamed, and another may have the name.
-    if (!map || map->name != source.volume) continue;
-    const bool fits = names_server(*map, source);
-    // The later directory is voldmgmt's, which knows when a volume was made anew under its name.
-    const bool better = !best.map || (fits && !best.fits) ||
-                        (fits == best.fits && dht::compare_maps(*map, *best.map) != MapOrder::kNewer);
-    if (better) best = {std::move(*map), fits};
-  }
-  return best;
-}
-
-std::string secret_of(const MountSource& source, const MountOptions& options) {
+// `is_of_node`: the volume is known to be one of this node's cluster.
+std::string secret_of(const MountSource& source, const MountOptions& options, bool is_of_node) {
   if (!options.secret.empty()) return options.secret;
-  if (!source.map_file.empty()) return source.map_file + ".secret";
+  if (!source.map_file.empty()) {
+    const std::string beside_file = source.map_file + ".secret", beside_link = source.map_link + ".secret";
+    return !path_exists(beside_file) && path_exists(beside_link) ? beside_link : beside_file;
+  }
   const std::string given = std::string(kSecretDirectory) + "/" + source.volume;
-  const std::string of_node = std::string(kNodeDirectory) + "/" + source.volume + ".json.secret";
-  return ::access(given.c_str(), F_OK) != 0 && ::access(of_node.c_str(), F_OK) == 0 ? of_node : given;
+  const std::string of_node = std::string(kNodeStateDirectory) + "/maps/" + source.volume + ".json.secret";
+  return (is_of_node || !path_exists(given)) && path_exists(of_node) ? of_node : given;
 }
 
-Explained<FoundVolume> read_map_file(const std::string& path, FoundVolume found) {
-  const auto text = read_file(path);
-  if (!text) return explain(path + ": " + text.error());
-  auto map = dht::VolumeMap::parse(*text);
-  if (!map) return explain(path + ": " + map.error());
-  found.map = std::move(*map);
-  return found;
+Explained<FoundVolume> find_named_volume(const MountSource& source, const MountOptions& options, Copies copies) {
+  std::vector<std::string> servers = source.servers;
+  servers.insert(servers.end(), options.servers.begin(), options.servers.end());
+  const std::string cache = options.map_cache.empty() ? kCacheDirectory : options.map_cache;
+  auto copy = find_map_copy(source.volume, servers, {cache, kNodeStateDirectory});
+  const bool is_certain = copy && copy->is_certain;
+  auto secret = dht::read_secret(secret_of(source, options, is_certain && copy->is_of_node));
+  if (!secret) return explain(std::move(secret.error()));
+  if (copies == Copies::kNot) copy.reset();
+
+  FoundVolume out;
+  out.cached_map = cache + "/" + source.volume + ".json";
+  // Of a volume that was stopped when the copy was made, somebody may know more.
+  if (!copy || !is_certain || !copy->map.started) {
+    bool met_others = false;
+    auto map = ask_servers(servers, source.volume, options.map_port, *secret, met_others);
+    if (map) {
+      out.map = std::move(*map);
+      out.secret = std::move(*secret);
+      save_map(out.cached_map, out.map.to_json());
+      return out;
+    }
+    // The bricks of the copy's cluster do not listen at such an address, so those that have answered are another's.
+    if (!copy || (!is_certain && met_others)) return explain(std::move(map.error()));
+    if (!copy->map.started)
+      return explain("volume " + source.volume + " is stopped; on one of its nodes: voldctl volume start " +
+                     source.volume);
+    if (copy->is_of_node) secret = dht::read_secret(secret_of(source, options, true));
+    if (!secret) return explain(std::move(secret.error()));
+  }
+  out.map = std::move(copy->map);
+  out.secret = std::move(*secret);
+  out.from_copy = true;
+  return out;
+}
+
+Explained<FoundVolume> find_mapped_volume(const MountSource& source, const MountOptions& options) {
+  FoundVolume out;
+  auto map = read_map_file(source.map_file);
+  if (!map) return explain(std::move(map.error()));
+  auto secret = dht::read_secret(secret_of(source, options, false));
+  if (!secret) return explain(std::move(secret.error()));
+  out.map = std::move(*map);
+  out.secret = std::move(*secret);
+  return out;
+}
+
+Explained<MountSource> map_file_source(const std::string& text) {
+  MountSource source;
+  char path[PATH_MAX];
+  if (!::realpath(text.c_str(), path)) {
+    const int error = errno;
+    return explain("volume map " + text + ": " + std::strerror(error) +
+                   (text.starts_with('/') ? "" : "; a volume is named as SERVER:/VOLUME"));
+  }
+  source.map_file = path;
+  source.map_link = absolute_path(text).value_or(source.map_file);
+  return source;
 }
 
 }  // namespace
 
 Explained<MountSource> MountSource::parse(const std::string& text) {
-  MountSource source;
+  // A server has no slash in it, and a volume's name has no colon. A subdirectory may have both.
+  const size_t colon = text.substr(0, text.find('/')).rfind(':');
   struct stat found {};
-  const size_t colon = text.rfind(":/");
-  if (colon == std::string::npos || (::stat(text.c_str(), &found) == 0 && S_ISREG(found.st_mode))) {
-    char path[PATH_MAX];
-    if (text.find('/') == std::string::npos && ::access(text.c_str(), F_OK) != 0 && text.find(':') != std::string::npos)
-      return explain("\"" + text + "\" is no volume: write SERVER:/VOLUME");
-    if (!::realpath(text.c_str(), path)) return explain("volume map " + text + ": " + std::strerror(errno));
-    source.map_file = path;
-    return source;
-  }
-  source.servers = split(text.substr(0, colon), ',');
-  const std::string path = trim_slashes(text.substr(colon + 2));
-  const size_t slash = path.find('/');
-  source.volume = path.substr(0, slash);
-  if (slash != std::string::npos) source.subdirectory = trim_slashes(path.substr(slash));
-  if (source.servers.empty() || source.volume.empty())
-    return explain("\"" + text + "\" is no volume: write SERVER:/VOLUME");
+  if (colon == std::string::npos || (::stat(text.c_str(), &found) == 0 && S_ISREG(found.st_mode)))
+    return map_file_source(text);
+  const auto refuse = [&text](const std::string& why) {
+    return explain("\"" + text + "\" is no volume: " + why + "; write SERVER:/VOLUME");
+  };
+  MountSource source;
+  auto servers = parse_servers(std::string_view(text).substr(0, colon));
+  if (!servers) return refuse(servers.error());
+  source.servers = std::move(*servers);
+  const std::string path = text.substr(std::min(text.find_first_not_of('/', colon + 1), text.size()));
+  source.volume = path.substr(0, path.find('/'));
+  if (source.volume.empty() || source.volume.starts_with('.')) return refuse("the volume's name is missing");
+  auto subdirectory = normal_subdirectory(path.substr(source.volume.size()));
+  if (!subdirectory) return explain(std::move(subdirectory.error()));
+  source.subdirectory = std::move(*subdirectory);
   return source;
 }
 
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options, Copies copies) {
-  FoundVolume out;
-  auto secret = dht::read_secret(secret_of(source, options));
-  if (!secret) return explain(std::move(secret.error()));
-  out.secret = std::move(*secret);
-  if (!source.map_file.empty()) return read_map_file(source.map_file, std::move(out));
-
-  const std::string cache = options.map_cache.empty() ? kCacheDirectory : options.map_cache;
-  out.cached_map = cache + "/" + source.volume + ".json";
-  Copy copy;
-  if (copies == Copies::kWelcome) copy = find_copy(source, {cache, kNodeDirectory});
-  // Of a volume that was stopped when the copy was made, somebody may know more.
-  Explained<dht::VolumeMap> map = explain("");
-  if (!copy.fits || !copy.map->started) map = ask_servers(source, options, out.secret);
-  if (!map && copy.map && !copy.map->started)
-    return explain("volume " + source.volume + " is stopped; on one of its nodes: voldctl volume start " +
-                   source.volume);
-  out.from_copy = !map && copy.map;
-  if (out.from_copy) map = std::move(*copy.map);
-  if (!map) return explain(map.error());
-  out.map = std::move(*map);
-  if (!out.from_copy) save_map(out.cached_map, out.map.to_json());
-  return out;
+  auto found =
+      source.map_file.empty() ? find_named_volume(source, options, copies) : find_mapped_volume(source, options);
+  if (!found) return found;
+  for (const std::string& name : options.volume_names) {
+    if (name != found->map.name && Id::parse(name) != found->map.volume)
+      return explain("volume-name or volume-id says \"" + name + "\", but the source is volume " + found->map.name);
+  }
+  return found;
 }
 
 void save_map(const std::string& path, std::string_view json) {
   const size_t slash = path.rfind('/');
   ::mkdir("/var/lib/voldfs", 0700);  // voldmgmt's, where there is one, with secrets in it
-  ::mkdir(path.substr(0, slash).c_str(), 0755);
+  std::error_code ignored;  // the open below tells
+  std::filesystem::create_directories(path.substr(0, slash), ignored);
   const std::string fresh = path + ".new." + std::to_string(::getpid());
   {
     unique_fd file(::open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));

@@ -9,9 +9,10 @@
 
 namespace voldfs::fuse {
 
-// What is to be mounted: MAPFILE, or SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY].
+// What is to be mounted: MAPFILE, or SERVER[,SERVER..]:[/]VOLUME[/SUBDIRECTORY].
 struct MountSource {
   std::string map_file;  // absolute; empty: the volume is named
+  std::string map_link;  // the same as it was given, which may be a symbolic link
   std::vector<std::string> servers;
   std::string volume;
   std::string subdirectory;  // without slashes at its ends
@@ -28,11 +29,11 @@ struct FoundVolume {
 
 enum class Copies { kWelcome, kNot };
 
-// Reads the map and the secret. Of a map file: the secret is in the file beside it. Of a named volume: the map from a
-// copy that names one of the servers (the mounts' in options.map_cache, or voldmgmt's of this node in
-// /var/lib/voldfs/maps), else from the first server on whose map port a brick of the volume answers, else from any
-// copy; the secret from /etc/voldfs/secrets/VOLUME, else from voldmgmt's. Copies::kNot: no copy will do, because one
-// has turned out to be of no use.
+// Reads the map and the secret. The secret of a map file is in the file beside it.
+//
+// The map of a named volume comes from a copy that belongs to one of the servers (map_copies.h), or from the first
+// server on whose map port a brick of the volume answers. The secret is voldmgmt's for a volume of this node's cluster,
+// and otherwise /etc/voldfs/secrets/VOLUME. Copies::kNot: no copy will do, because one has turned out to be of no use.
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options,
                                    Copies copies = Copies::kWelcome);
 
