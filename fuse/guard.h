@@ -2,7 +2,7 @@
 
 #include <sys/types.h>
 
-#include <string>
+#include "fuse/mount_point.h"
 
 namespace voldfs::fuse {
 
@@ -12,9 +12,9 @@ namespace voldfs::fuse {
 // connection helps then: neither another kill does, nor umount(8), which waits for the mount, too.
 class Guard {
  public:
-  // `directory`: where the file system is mounted. `unmounts`: takes that mount away, too. REQUIRES: the calling thread
-  // is the process's first one, so that no other outlives the process's work.
-  Guard(const std::string& directory, bool unmounts);
+  // `unmounts`: takes the mount away, too, if it is still on its directory. REQUIRES: the calling thread is the
+  // process's first one, so that no other outlives the process's work.
+  Guard(const MountPoint& point, bool unmounts);
   ~Guard();  // dismisses it
   Guard(const Guard&) = delete;
   Guard& operator=(const Guard&) = delete;

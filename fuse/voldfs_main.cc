@@ -29,23 +29,30 @@
 #include "fuse/kernel_version.h"
 #include "fuse/limits.h"
 #include "fuse/mount_options.h"
+#include "fuse/mount_paths.h"
 #include "fuse/mount_point.h"
 #include "fuse/mount_source.h"
+#include "fuse/option_list.h"
 #include "fuse/session.h"
+#include "fuse/shutdown.h"
 #include "fuse/under_systemd.h"
 
 DEFINE_string(o, "", "Mount options, separated by commas: ro, log-level=debug, ...; see mount.voldfs(8)");
 DEFINE_bool(foreground, false, "Stay in the foreground, log to stderr unless log-file= says otherwise");
-DEFINE_bool(sloppy, false, "Pass over mount options that are not known");
+DEFINE_bool(sloppy, false, "Pass over mount options that are not known or not supported");
+DEFINE_bool(fake, false, "Check the source and the options, and mount nothing");
+DEFINE_string(namespace, "", "Mount in the mount namespace of this process id or namespace file");
 
 namespace voldfs::fuse {
 namespace {
 
 constexpr char kLogLevel[] = "info";
 constexpr int kFailed = 1, kAlreadyMounted = 32;  // of mount(8)
+constexpr int kWrongCommandLine = 2;
 
 struct Job {
   std::string source_text, directory;
+  MountNamespace space;  // of the directory
   MountSource source;
   MountOptions options;
 };
@@ -61,10 +68,15 @@ Explained<void> start_log(const Job& job) {
       std::replace(name.begin(), name.end(), '/', '-');
       path = "/var/log/voldfs/" + name + ".log";
     }
+    const auto refuse = [&path](int error) {
+      return explain("cannot write the log " + path + " (log-file=FILE names another): " + std::strerror(error));
+    };
+    if (path.ends_with('/')) return refuse(EISDIR);  // spdlog would make that directory
     try {
       logger = spdlog::basic_logger_mt("voldfs", path);
-    } catch (const spdlog::spdlog_ex& error) {
-      return explain("cannot write the log " + path + " (log-file=FILE names another): " + error.what());
+    } catch (const spdlog::spdlog_ex&) {
+      const unique_fd again(::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0644));
+      return refuse(again ? EIO : errno);
     }
     logger->flush_on(spdlog::level::info);
   }
@@ -122,6 +134,9 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume 
 Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job) {
   auto found = find_volume(job.source, job.options);
   if (!found) return explain(std::move(found.error()));
+  // The bricks of this machine do not see a mount in another namespace.
+  if (job.space.is_own())
+    if (auto apart = check_hides_nothing(job.directory, found->map); !apart) return explain(std::move(apart.error()));
   const bool from_copy = found->from_copy;
   auto volume = open_volume(job, std::move(*found), from_copy ? kMountWaitCopyMs : kMountWaitMs);
   if (volume || !from_copy) return volume;
@@ -139,6 +154,15 @@ void give_up_rights() {
   sets[0].effective &= ~(1u << CAP_SYS_RESOURCE | 1u << CAP_FSETID);
   if (!known || ::syscall(SYS_capset, &header, sets) < 0)
     spdlog::warn("rights_not_given_up error=\"{}\"", std::strerror(errno));
+}
+
+Explained<void> adjust_oom_score(int score) {
+  const unique_fd file(::open("/proc/self/oom_score_adj", O_WRONLY | O_CLOEXEC));
+  const std::string text = std::to_string(score);
+  if (file && ::write(file.get(), text.data(), text.size()) >= 0) return {};
+  const int error = errno;
+  return explain("cannot set oom-score-adj=" + text + ": " + std::strerror(error) +
+                 (error == EACCES ? "; to lower it needs CAP_SYS_RESOURCE" : ""));
 }
 
 // Ends the mount at SIGTERM or SIGINT.
@@ -161,14 +185,14 @@ class Terminator {
       if (::sigismember(&pending, signal) == 1) return true;
     return false;
   }
-  void watch(const MountPoint& point) {
-    thread_ = std::thread([this, &point] {
+  void watch(std::function<void()> end_mount) {
+    thread_ = std::thread([this, end_mount = std::move(end_mount)] {
       int signal = 0;
       ::sigwait(&signals_, &signal);
       if (over_) return;
       signalled_ = true;
       spdlog::info("mount_ending signal={}", signal);
-      point.unmount();
+      end_mount();
     });
   }
   bool signalled() const { return signalled_; }
@@ -199,15 +223,17 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
   if (const auto room = make_room_for_descriptors(); !room)
     spdlog::warn("descriptor_limit_low error=\"{}\"", std::strerror(room.error().code));
   Terminator terminator;
+  if (job.options.oom_score_adj)
+    if (auto adjusted = adjust_oom_score(*job.options.oom_score_adj); !adjusted) return adjusted;
   give_up_rights();
   Mount mount;
   mount.behaviour = job.options.behaviour;
   mount.options = FLAGS_o;
+  if (job.options.ino32) mount.ino32 = std::make_unique<Ino32Table>();
   auto volume = open_volume(job);
   if (!volume) return explain(std::move(volume.error()));
   mount.volume = std::move(*volume);
-  const std::string& path = job.options.subdirectory.empty() ? job.source.subdirectory : job.options.subdirectory;
-  auto root = find_root(*mount.volume, path);
+  auto root = find_root(*mount.volume, job.source.subdirectory);
   if (!root) return explain(std::move(root.error()));
   mount.root = *root;
   if (terminator.signalled_early()) return {};
@@ -217,19 +243,20 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
   how.flags = job.options.mount_flags;
   how.allow_other = job.options.allow_other;
   how.contexts = job.options.contexts;
-  auto point = MountPoint::mount(job.directory, how);
+  auto point = MountPoint::mount(job.space, job.directory, how);
   if (!point) return explain(std::move(point.error()));
   auto session = Session::start(mount, point->take_device());
   if (!session) {
-    point->unmount();
+    point->disconnect();
     return explain(std::move(session.error()));
   }
-  const Guard guard(point->directory(), job.options.auto_unmount);
-  terminator.watch(*point);
+  const Guard guard(*point, job.options.auto_unmount);
+  terminator.watch([&] { shut_down(*point, mount, **session); });
   point->set_readahead(kReadaheadKib);
   if (auto works = point->check(); !works) {
     const bool ended = terminator.signalled();  // told to end by a signal, before it was ready
-    if (!ended) point->unmount();
+    if (!ended) point->disconnect();
+    terminator.stop();
     (*session)->wait(kUnmountWaitMs);
     if (!ended) return works;
     return {};
@@ -313,14 +340,17 @@ int serve_in_foreground(const Job& job) {
   return kFailed;
 }
 
+int refuse(const std::string& why) {
+  std::cerr << "voldfs: " << why << "\n";
+  return kFailed;
+}
+
 int remount(const Job& job) {
-  if (::mount(job.source_text.c_str(), job.directory.c_str(), nullptr, job.options.mount_flags | MS_REMOUNT, nullptr) <
-      0) {
-    std::cerr << "voldfs: cannot remount " << job.directory << ": " << std::strerror(errno) << "\n";
-    return kFailed;
-  }
+  if (auto changed = change_flags(job.space, job.directory, job.options.mount_flags); !changed)
+    return refuse(changed.error());
   // mount(8) hands on those of fstab too, which the mount has.
-  const auto has = options_of(job.directory);
+  std::optional<std::string> has;
+  static_cast<void>(job.space.run([&] { has = options_of(job.directory); }));
   if (const std::string options = has ? without_effect(FLAGS_o, *has) : ""; !options.empty())
     std::cerr << "voldfs: no effect on a mount that is there: " << options
               << ". Unmount it and mount it again, or set the volume's option, which has one at once, as in "
@@ -328,32 +358,41 @@ int remount(const Job& job) {
   return 0;
 }
 
+// Reads what is to be mounted, and makes the paths of the options absolute.
+Explained<void> read_source(const std::string& text, Job& job) {
+  auto source = MountSource::parse(text);
+  if (!source) return explain(std::move(source.error()));
+  job.source = std::move(*source);
+  job.source_text = job.source.map_file.empty() ? text : job.source.map_file;
+  if (!job.options.subdirectory.empty()) {
+    auto subdirectory = normal_subdirectory(job.options.subdirectory);
+    if (!subdirectory) return explain(std::move(subdirectory.error()));
+    job.source.subdirectory = std::move(*subdirectory);
+  }
+  for (std::string* file : {&job.options.secret, &job.options.map_cache, &job.options.log_file}) {
+    auto path = absolute_path(*file);
+    if (!path) return explain(std::move(path.error()));
+    *file = std::move(*path);
+  }
+  return {};
+}
+
 int run(const std::string& source, const std::string& directory) {
   Job job;
-  job.source_text = source;
-  job.directory = directory;
-  if (auto parsed = parse_mount_options(FLAGS_o, FLAGS_sloppy, job.options); !parsed)
-    return std::cerr << "voldfs: " << parsed.error() << "\n", kFailed;
+  if (auto parsed = parse_mount_options(FLAGS_o, FLAGS_sloppy, job.options); !parsed) return refuse(parsed.error());
+  const auto read = job.options.remount ? Explained<void>() : read_source(source, job);
+  if (FLAGS_fake) return read ? 0 : refuse(read.error());
+  auto space = MountNamespace::find(FLAGS_namespace);
+  if (!space) return refuse(space.error());
+  job.space = std::move(*space);
+  auto where = find_directory(job.space, directory);
+  if (!where) return refuse(where.error());
+  job.directory = std::move(*where);
   if (job.options.remount) return remount(job);
-  if (is_mounted(directory)) return std::cerr << "voldfs: " << directory << " is mounted already\n", kAlreadyMounted;
-  if (auto kernel = check_running_kernel(); !kernel) return std::cerr << "voldfs: " << kernel.error() << "\n", kFailed;
-  auto what = MountSource::parse(source);
-  if (!what) return std::cerr << "voldfs: " << what.error() << "\n", kFailed;
-  job.source = std::move(*what);
-  if (!job.source.map_file.empty()) job.source_text = job.source.map_file;
-  // The daemon leaves its directory.
-  if (char* path = ::realpath(directory.c_str(), nullptr)) {
-    job.directory = path;
-    std::free(path);
-  }
-  for (std::string* file : {&job.options.secret, &job.options.map_cache}) {
-    if (file->empty()) continue;
-    if (char* path = ::realpath(file->c_str(), nullptr)) *file = path, std::free(path);
-  }
-  if (!job.options.log_file.empty() && job.options.log_file[0] != '/') {
-    char here[4096];
-    if (::getcwd(here, sizeof here)) job.options.log_file = std::string(here) + "/" + job.options.log_file;
-  }
+  if (is_mounted(job.space, job.directory))
+    return std::cerr << "voldfs: " << directory << " is mounted already\n", kAlreadyMounted;
+  if (auto kernel = check_running_kernel(); !kernel) return refuse(kernel.error());
+  if (!read) return refuse(read.error());
   ::mkdir("/var/log/voldfs", 0755);
   return FLAGS_foreground ? serve_in_foreground(job) : serve_in_background(job);
 }
@@ -365,13 +404,19 @@ int main(int argc, char** argv) {
   // Any worker makes nodes, and they live long. With an arena for each, what one has been given back would be of no use
   // to the next. What a request needs for itself comes from the thread's own cache, without a lock.
   ::mallopt(M_ARENA_MAX, 1);
+  std::vector<std::string> words = voldfs::fuse::join_option_flags({argv, argv + argc});
+  std::vector<char*> pointers;
+  for (std::string& word : words) pointers.push_back(word.data());
+  pointers.push_back(nullptr);
+  argc = static_cast<int>(words.size());
+  argv = pointers.data();
   voldfs::parse_command_line(
       "mounts a volume.\n\n  voldfs [--foreground] MAPFILE DIRECTORY [-o OPTIONS]\n"
       "  voldfs [--foreground] SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-o OPTIONS]",
       &argc, &argv);
   if (argc != 3) {
     std::cerr << "voldfs: wants what to mount and where: voldfs MAPFILE|SERVER:/VOLUME DIRECTORY [-o OPTIONS]\n";
-    return 1;
+    return voldfs::fuse::kWrongCommandLine;
   }
   return voldfs::fuse::run(argv[1], argv[2]);
 }

@@ -1,3 +1,4 @@
+#include <getopt.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -7,11 +8,14 @@
 #include <string>
 #include <vector>
 
-// mount.voldfs SOURCE DIRECTORY [-sfnv] [-o OPTIONS]: what mount(8) calls for `mount -t voldfs` and for fstab. It
-// becomes voldfs, which checks the options and returns when the mount works.
+// mount.voldfs SOURCE DIRECTORY [-sfnv] [-N NAMESPACE] [-o OPTIONS]: what mount(8) calls for `mount -t voldfs` and for
+// fstab. It becomes voldfs, which checks the options and returns when the mount works.
 namespace {
 
 constexpr int kUsage = 1;
+constexpr char kUsageText[] =
+    "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnv] [-N NAMESPACE] "
+    "[-o OPTIONS]\n";
 
 // voldfs from beside this program, as in a build directory, else from where it is installed.
 void become_voldfs(std::vector<char*>& arguments) {
@@ -30,47 +34,43 @@ void become_voldfs(std::vector<char*>& arguments) {
 
 int main(int argc, char** argv) {
   std::vector<std::string> places;
+  std::vector<std::string> flags;  // of voldfs
   std::string options;
-  bool sloppy = false, fake = false, verbose = false;
-  // By hand: mount(8) puts the options behind the places.
-  for (int i = 1; i < argc; i++) {
-    const std::string argument = argv[i];
-    if (argument == "-o" || argument == "-t" || argument == "-N") {
-      if (++i == argc) return std::cerr << "mount.voldfs: " << argument << " wants a value\n", kUsage;
-      if (argument == "-o") options += (options.empty() ? "" : ",") + std::string(argv[i]);
-      continue;
-    }
-    if (argument.size() < 2 || argument[0] != '-') {
-      places.push_back(argument);
-      continue;
-    }
-    for (const char letter : argument.substr(1)) {
-      switch (letter) {
-        case 's': sloppy = true; break;
-        case 'f': fake = true; break;
-        case 'v': verbose = true; break;
-        case 'n': break;  // no /etc/mtab: there is none
-        default:
-          std::cerr << "mount.voldfs: unknown option -" << letter
-                    << "; usage: mount.voldfs SOURCE DIRECTORY [-sfnv] [-o OPTIONS]\n";
-          return kUsage;
-      }
+  bool fake = false, verbose = false;
+  const auto add = [&options](const char* more) { options += (options.empty() ? "" : ",") + std::string(more); };
+  const option long_flags[] = {{"help", no_argument, nullptr, 'h'}, {"version", no_argument, nullptr, 'V'}, {}};
+  // mount(8) puts the flags behind the places. The leading dash has them read so under POSIXLY_CORRECT too.
+  for (int letter; (letter = ::getopt_long(argc, argv, "-sfnvrwN:o:t:hV", long_flags, nullptr)) != -1;) {
+    switch (letter) {
+      case 1: places.push_back(optarg); break;
+      case 's': flags.push_back("--sloppy"); break;
+      case 'f': fake = true; break;
+      case 'v': verbose = true; break;
+      case 'r': add("ro"); break;
+      case 'w': add("rw"); break;
+      case 'o': add(optarg); break;
+      case 'N':
+        if (*optarg == 0) return std::cerr << "mount.voldfs: -N wants a process id or a namespace file\n", kUsage;
+        flags.push_back("--namespace=" + std::string(optarg));
+        break;
+      case 'n':         // no /etc/mtab: there is none
+      case 't': break;  // there is one type
+      case 'h': return std::cout << kUsageText, 0;
+      case 'V': return std::cout << "mount.voldfs version " VOLDFS_VERSION "\n", 0;
+      default: return std::cerr << kUsageText, kUsage;
     }
   }
-  if (places.size() != 2) {
-    std::cerr
-        << "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnv] [-o OPTIONS]\n";
-    return kUsage;
-  }
+  places.insert(places.end(), argv + optind, argv + argc);
+  if (places.size() != 2) return std::cerr << kUsageText, kUsage;
   std::vector<std::string> words = {"voldfs", "-o", options.empty() ? "rw" : options};
-  if (sloppy) words.push_back("--sloppy");
+  words.insert(words.end(), flags.begin(), flags.end());
   words.push_back("--");
   words.insert(words.end(), places.begin(), places.end());
   if (verbose || fake) {
     for (const std::string& word : words) std::cout << word << " ";
-    std::cout << "\n";
+    std::cout << std::endl;
   }
-  if (fake) return 0;
+  if (fake) words.insert(words.begin() + 1, "--fake");
   std::vector<char*> arguments;
   for (std::string& word : words) arguments.push_back(word.data());
   arguments.push_back(nullptr);
