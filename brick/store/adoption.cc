@@ -62,6 +62,8 @@ Result<wire::DirRecord> join(Directory& dir, const wire::DirRecord& wanted) {
 
 Result<DirectoryPtr> build(Store& store, const Directory& parent, const std::string& name,
                            const wire::MaterializeBody& body, std::span<const std::byte> xattrs) {
+  const RootScope scope;
+  const KeepTimes times(parent.fd());
   wire::EntryBody met{};
   auto free = vacate(store, parent, name, met);
   if (!free && free.error().code != EEXIST && free.error().code != wire::kLeaving) return fail(free.error());
@@ -130,6 +132,8 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
   EntriesGuard entries{{dir, true}};
   auto lock = store.name_locks().name(dir->id(), name);
   if (auto takes = check_takes_names(*dir); !takes) return fail(takes.error());
+  RootScope scope;
+  KeepTimes times(dir->fd());
   if (auto free = vacate(store, *dir, name, met); !free) {
     const bool same = met.kind == wire::EntryKind::kStub && met.object.id == link.object;
     return same ? Result<wire::EntryBody>(met) : fail(free.error());
@@ -137,14 +141,12 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
   const auto was = [&](Stub event) { return store.settled_txns().contains(id_of(event, *dir, name), link.object); };
   if (was(Stub::kRemoved) && !store.unclean()) return fail(ENOENT);
   if (was(Stub::kMade) && link.state == wire::LinkState::kPending) return fail(EAGAIN);
-  RootScope scope;
   const std::string built = Id::random().hex();
   unique_fd fd(openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
   if (!fd) return fail_errno();
   wire::Link stored = link;
   stored.state = wire::LinkState::kCommitted;
   Result<void> put;
-  KeepTimes times(dir->fd());
   note.begin({.object = link.object, .counts = link.type == wire::ObjectType::kDirectory});
   if (fchmod(fd.get(), kStubMode) != 0) put = fail_errno();
   if (put) put = set_xattr(fd.get(), kXattrLink, encode_link(stored));

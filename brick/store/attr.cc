@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "brick/store/keep_times.h"
+#include "brick/store/kept_ctime.h"
 #include "brick/wire/statx.h"
 
 namespace voldfs::store {
@@ -18,7 +19,9 @@ Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
     const uint64_t ended = KeepTimes::ended();
     if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
       return fail_errno();
-    if (KeepTimes::correct(s, ended)) return wire::to_attr(s);
+    if (!KeepTimes::correct(s, ended)) continue;
+    apply_kept_ctime(fd, name, s);
+    return wire::to_attr(s);
   }
 }
 

@@ -14,6 +14,7 @@
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/handle.h"
+#include "brick/store/kept_ctime.h"
 #include "brick/store/record.h"
 #include "brick/store/subdirectories.h"
 #include "brick/store/xattr.h"
@@ -73,10 +74,14 @@ Result<wire::DirRecord> Directory::update(const std::function<Result<void>(wire:
   wire::DirRecord changed = record_;
   if (auto edited = edit(changed); !edited) return fail(edited.error());
   const bool counts = changed.change != record_.change;
+  // The counter also moves when the set grows and when the layout changes, which users are not to see.
+  const bool is_users = counts && changed.grown == record_.grown && changed.epoch == record_.epoch;
   if (counts && changed.grown == record_.grown) changed.grown = 0;  // not by the set alone
   const Bytes value = encode_directory(changed);
   if (value == encode_directory(record_)) return record_;
   RootScope scope;
+  if (is_users) release_ctime(fd_.get());
+  else if (changed.role & wire::kRoleHome) keep_ctime(fd_.get());
   if (auto set = set_xattr(fd_.get(), kXattrDir, value); !set) return fail(set.error());
   record_ = changed;
   return record_;

@@ -164,7 +164,6 @@ Result<DirectoryPtr> build_copy(Store& store, const wire::MaterializeBody& body,
 // From .voldfs/tmp to its place, or to .voldfs/parked.
 Result<void> place_copy(Store& store, const Directory& parent, const std::string& name, const wire::DirRecord& record,
                         const wire::EntryBody& met) {
-  const KeepTimes times(parent.fd());
   const std::string built = record.id.hex();
   const int done = renameat2(store.tmp(), built.c_str(), parent.fd(), name.c_str(), RENAME_NOREPLACE);
   if (done == 0) return {};
@@ -293,6 +292,8 @@ Result<wire::EntryBody> make_in_tree(Store& store, const DirectoryPtr& parent, c
   auto here = store.directories().find_at(body.record.id, *parent, name);
   if (here) return fail(EEXIST);
   if (here.error().code != wire::kDirAbsent) return fail(here.error());
+  const RootScope scope;
+  const KeepTimes times(parent->fd());
   wire::EntryBody met{};
   auto free = vacate(store, *parent, name, met);
   if (!free && free.error().code != EEXIST && free.error().code != wire::kLeaving) return fail(free.error());

@@ -8,6 +8,8 @@
 #include <mutex>
 #include <vector>
 
+#include "brick/store/kept_ctime.h"
+
 namespace voldfs::store {
 namespace {
 
@@ -20,6 +22,7 @@ std::atomic<uint64_t> ended_count = 0;    // changed under mutex
 KeepTimes::KeepTimes(int dir) : dir_(dir) {
   known_ = dir >= 0 && fstat(dir, &before_) == 0;
   if (!known_) return;
+  keep_ctime(dir);
   std::lock_guard lock(mutex);
   under_way.push_back(this);
 }

@@ -6,9 +6,10 @@
 
 namespace voldfs::store {
 
-// Restores a directory's time of modification after an operation of voldfs itself. The directory's entries() is held
-// exclusively, so that no user's change is undone. Readers do not wait for that, and get_attr() shows them the kept
-// time meanwhile: the other one would stay in their caches, for nothing is recalled. -1: does nothing.
+// Hides an operation of voldfs itself from a directory's times: restores its mtime afterwards, and keeps its ctime
+// (kept_ctime.h). The directory's entries() is held exclusively, so that no user's change is undone. Readers do not
+// wait for that, and get_attr() shows them the kept time meanwhile: the other one would stay in their caches, for
+// nothing is recalled. -1: does nothing.
 class KeepTimes {
  public:
   explicit KeepTimes(int dir);
