@@ -10,7 +10,10 @@ void LockWaits::drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, 
   const wire::LockBody lock = body(file, {kind, wire::LockType::kUnlock, owner, 0, INT64_MAX, caller.pid});
   {
     std::lock_guard guard(mutex_);
-    if (!held_.drop(lock)) return;  // the usual close: nothing was locked, nobody is asked
+    const bool had_locks = held_.drop(lock);
+    // These go when the kernel releases the open, if this was its last descriptor.
+    if (!held_.taken_via(file.node()->id(), &file).empty()) file.node()->note_close();
+    if (!had_locks) return;  // the usual close: nothing was locked, nobody is asked
   }
   const auto told = volume_.call(file.brick(), wire::Request(wire::Op::kLockDrop, lock), caller);
   if (!told) tell_later(file.brick(), wire::Op::kLockDrop, lock);

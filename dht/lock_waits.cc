@@ -5,21 +5,18 @@
 #include <algorithm>
 #include <chrono>
 #include <optional>
-#include <set>
 #include <tuple>
 #include <utility>
 
 #include "dht/file_call.h"
+#include "dht/wait_cycle.h"
 
 // Locks. A brick keeps those of its files; a wait is queued there and its end told by a notification. What goes over
 // bricks is done here: the search for cycles of waits, and taking locks again after a restart.
 namespace voldfs::dht {
 namespace {
 
-constexpr size_t kChaseMax = 256;                             // owners that a search for a cycle visits
 constexpr auto kAgainDelay = std::chrono::milliseconds(100);  // a brick that is down or in its grace period
-constexpr auto kCloseDelay = std::chrono::milliseconds(1);    // a close(2) that the kernel has still to tell of
-constexpr int kRefusalsMax = 20;                              // after so many there is none
 
 // For requests that are given up when the brick is down.
 const std::atomic<bool> kInterrupted = true;
@@ -95,11 +92,10 @@ bool LockWaits::is_overtaken(const Wait& wait) const {
   return now != reclaims_.end() && now->second != wait.reclaims && wait.lock.type != wire::LockType::kUnlock;
 }
 
-// A refusal of flock(2) that does not wait. The kernel tells of a close after close(2) has returned, so the lock may be
-// there whose holder is gone: shortly after a close(2) of the file it is asked for again.
+// A refusal of a request that does not wait. The kernel tells of the last close after close(2) has returned, so the lock
+// of an open that has ended may be in the way: shortly after a close(2) that left locks it is asked for again.
 bool LockWaits::is_left_over(Wait& wait) {
-  return !wait.wait && wait.lock.kind == wire::LockKind::kFlock && !*wait.cancelled && ++wait.refusals < kRefusalsMax &&
-         wait.file->node()->was_closed_lately();
+  return !wait.wait && !*wait.cancelled && ++wait.refusals < kRefusalsMax && wait.file->node()->was_closed_lately();
 }
 
 // Ends the wait unless somebody else has.
@@ -397,23 +393,11 @@ bool LockWaits::is_in_cycle(uint64_t ticket) {
     self = found->second.lock.owner;
   }
   if (volume_.all_ordinals().size() < 2) return false;
-  const auto key = [](const wire::LockOwner& owner) { return std::pair(owner.client, owner.owner); };
-  std::set<std::pair<Id, uint64_t>> seen;
-  std::vector<wire::LockOwner> ahead = waits_of(self);
-  while (!ahead.empty() && seen.size() < kChaseMax) {
-    const wire::LockOwner owner = ahead.back();
-    ahead.pop_back();
-    if (key(owner) == key(self)) return true;
-    if (!seen.insert(key(owner)).second) continue;
-    const auto more = waits_of(owner);
-    ahead.insert(ahead.end(), more.begin(), more.end());
-  }
-  return false;
+  return is_in_wait_cycle(self, [this](const wire::LockOwner& owner) { return waits_of(owner); });
 }
 
-// The bricks were asked one after the other, and what they said need not be true any more. A cycle of waits does not
-// end by itself: if this one has not ended, the brick takes it back. Where that is not known it goes on, and is looked
-// at again.
+// The cycle holds only if this wait has lasted through the search, which the brick confirms by taking it back. Where
+// that is not known it goes on, and is looked at again.
 void LockWaits::end_cycle(uint64_t ticket) {
   wire::LockBody lock;
   uint16_t brick = 0;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <chrono>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -22,6 +23,10 @@ namespace voldfs::dht {
 class LockWaits {
  public:
   using Granted = std::function<void(int error)>;
+
+  // After a close(2) whose open may have ended, a conflict is checked so many times, with this delay between.
+  static constexpr int kRefusalsMax = 20;
+  static constexpr std::chrono::milliseconds kCloseDelay{1};
 
   explicit LockWaits(Volume::Impl& volume);
   ~LockWaits();

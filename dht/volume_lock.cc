@@ -1,3 +1,4 @@
+#include <thread>
 #include <utility>
 
 #include "dht/file_call.h"
@@ -19,17 +20,22 @@ Result<Volume::LockRequest> Volume::test_lock(const OpenFilePtr& file, const Loc
                                               const Caller& caller) {
   wire::LockBody body = lock_waits(*impl_).body(*file, request);
   body.flags = wire::kLockTest;
-  const auto reply = call_file(
-      *impl_, file, false,
-      [&body](const wire::ObjectRef& object, uint32_t open) {
-        body.object = object, body.open = open;
-        return wire::Request(wire::Op::kLock, body);
-      },
-      caller);
-  if (!reply) return fail(reply.error());
-  const auto found = reply->body<wire::LockBody>();
-  if (!found) return fail(found.error());
-  return LockRequest{found->kind, found->type, found->owner.owner, found->start, found->end, found->pid};
+  const auto make = [&body](const wire::ObjectRef& object, uint32_t open) {
+    body.object = object, body.open = open;
+    return wire::Request(wire::Op::kLock, body);
+  };
+  for (int conflicts = 1;; ++conflicts) {
+    const auto reply = call_file(*impl_, file, false, make, caller);
+    if (!reply) return fail(reply.error());
+    const auto found = reply->body<wire::LockBody>();
+    if (!found) return fail(found.error());
+    // As in LockWaits::is_left_over().
+    const bool may_be_left_over = found->type != wire::LockType::kUnlock && found->owner.client == body.owner.client &&
+                                  file->node()->was_closed_lately();
+    if (!may_be_left_over || conflicts == LockWaits::kRefusalsMax)
+      return LockRequest{found->kind, found->type, found->owner.owner, found->start, found->end, found->pid};
+    std::this_thread::sleep_for(LockWaits::kCloseDelay);
+  }
 }
 
 void Volume::drop_locks(const OpenFilePtr& file, wire::LockKind kind, uint64_t owner, const Caller& caller) {

@@ -1,6 +1,7 @@
 #include "brick/server/file_locks.h"
 
 #include <algorithm>
+#include <optional>
 
 namespace voldfs::server {
 
@@ -45,9 +46,11 @@ std::vector<wire::LockOwner> FileLocks::blockers(const LockBody& request) const 
 Result<int> FileLocks::apply(uint64_t session, const LockBody& request, int room) {
   LockBody grown = request;  // with the neighbours of its own type
   std::vector<HeldLock> next;
+  std::optional<size_t> first_own;  // where the owner's locks begin in `next`
   next.reserve(held_.size() + 2);
   for (const HeldLock& held : held_) {
     const bool own = same_owner(held.lock, request);
+    if (own && !first_own) first_own = next.size();
     if (own && held.lock.type == request.type && (overlap(held.lock, request) || adjacent(held.lock, request))) {
       grown.start = std::min(grown.start, held.lock.start);
       grown.end = std::max(grown.end, held.lock.end);
@@ -66,7 +69,11 @@ Result<int> FileLocks::apply(uint64_t session, const LockBody& request, int room
       next.back().lock.start = request.end + 1;
     }
   }
-  if (request.type != LockType::kUnlock) next.push_back({session, grown});
+  if (request.type != LockType::kUnlock) {
+    auto at = next.begin() + static_cast<ptrdiff_t>(first_own.value_or(next.size()));
+    while (at != next.end() && same_owner(at->lock, request) && at->lock.start < grown.start) ++at;
+    next.insert(at, {session, grown});
+  }
   const int growth = static_cast<int>(next.size()) - static_cast<int>(held_.size());
   if (growth > 0 && growth > room) return fail(ENOLCK);
   held_ = std::move(next);

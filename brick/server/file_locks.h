@@ -48,7 +48,7 @@ class FileLocks {
   bool empty() const { return held_.empty() && waiting_.empty(); }
 
  private:
-  std::vector<HeldLock> held_;
+  std::vector<HeldLock> held_;  // as in the kernel: by owner, the oldest first, and each owner's by offset
   std::list<HeldLock> waiting_;
 };
 
