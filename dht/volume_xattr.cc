@@ -1,3 +1,5 @@
+#include <sys/xattr.h>
+
 #include "dht/file_call.h"
 
 // Extended attributes, ACLs among them. Of a directory they are home's, and copied to the bricks that hold it: a
@@ -21,10 +23,12 @@ bool has_none(const Volume::Impl& volume, const NodePtr& node, std::string_view 
   return holds(volume, *node, node->no_xattrs());
 }
 
+bool is_bricks_own(std::string_view name) { return name.starts_with("trusted.voldfs."); }
+
 // Of which ENODATA is what an absent one is; the brick knows what else there is.
 bool is_usual(std::string_view name) {
   if (name == kAccessAcl) return true;
-  if (name.starts_with("trusted.voldfs.")) return false;
+  if (is_bricks_own(name)) return false;
   const auto is_in = [name](std::string_view space) { return name.starts_with(space) && name.size() > space.size(); };
   return is_in("user.") || is_in("security.") || is_in("trusted.");
 }
@@ -85,6 +89,8 @@ Result<std::vector<std::byte>> Volume::listxattr(const NodePtr& node, const Call
 
 Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::span<const std::byte> value,
                               uint32_t flags, const Caller& caller) {
+  // A backup of a brick has these, and restoring it into a mount tries to set them. They say nothing of the new object.
+  if (is_bricks_own(name)) return flags & XATTR_REPLACE ? fail(ENODATA) : Result<void>();
   wire::XattrBody body{};
   body.flags = flags;
   constexpr uint32_t kCreateOrReplace = 3;
@@ -105,6 +111,7 @@ Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::s
 }
 
 Result<void> Volume::removexattr(const NodePtr& node, std::string_view name, const Caller& caller) {
+  if (is_bricks_own(name)) return fail(ENODATA);
   wire::XattrBody body{};
   uint16_t brick = 0;
   const auto reply = change_object(
