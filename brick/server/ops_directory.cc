@@ -21,6 +21,12 @@ Result<void> answer(Call& call, const Result<wire::EntryBody>& entry) {
   return {};
 }
 
+// A directory that has just been removed, or that others keep moving, counts as outside of the tree.
+Result<bool> lies_in_tree(const Result<store::PhysicalPlace>& place) {
+  if (place) return store::is_in_tree(*place);
+  return place.error().code == ENOENT || place.error().code == EBUSY ? Result<bool>(false) : fail(place.error());
+}
+
 // With all that another brick needs to hold the directory.
 Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBody>& entry) {
   if (!entry) return fail(entry.error());
@@ -30,7 +36,7 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
   if (!xattrs) return fail(xattrs.error());
   // The name that it has here; a directory outside of the tree has none.
   const auto place = store::find_place(**dir);
-  const auto in_tree = place ? store::is_in_tree(*place) : false;
+  const auto in_tree = lies_in_tree(place);
   if (!in_tree) return fail(in_tree.error());
   if (*in_tree) call.reply.name = place->name;
   call.reply.data = std::move(*xattrs);
@@ -45,7 +51,7 @@ Result<std::vector<std::byte>> request_copy(const store::Directory& dir, uint16_
   const auto entry = store::describe_directory(dir);
   if (!entry) return fail(entry.error());
   const auto place = store::find_place(dir);
-  const auto in_tree = place ? store::is_in_tree(*place) : false;
+  const auto in_tree = lies_in_tree(place);
   if (!in_tree) return fail(in_tree.error());
   if (!*in_tree) return request;
   const auto xattrs = store::export_xattrs(dir.fd());

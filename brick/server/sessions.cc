@@ -44,9 +44,11 @@ void keep_unheard(store::Store& store, const SlotFile& file) {
     const wire::EntryBody entry = opened_by(reply);
     if (entry.open == 0 || reply.header.op != static_cast<uint16_t>(wire::Op::kTmpfile)) continue;
     auto fd = store.open_files().open_nameless(entry.object.id, O_RDWR);
-    if (!fd) continue;
-    static_cast<void>(store.open_files().insert(file.header().session, entry.object.id, std::move(*fd),
-                                                static_cast<int>(file.intent(slot).flags), entry.open));
+    if (!fd && fd.error().code == wire::kStaleHandle) continue;
+    const auto kept = fd ? store.open_files().insert(file.header().session, entry.object.id, std::move(*fd),
+                                                     static_cast<int>(file.intent(slot).flags), entry.open)
+                         : fail(fd.error());
+    if (!kept) spdlog::warn("tmpfile_not_kept file={} error={}", entry.object.id.hex(), kept.error().code);
   }
 }
 
