@@ -203,6 +203,7 @@ int Child::wait(int deadline_ms) {
 
 MountedVolume::MountedVolume(const Options& options) : options_(options) {
   enter_private_namespace();
+  spawner_.emplace();
   std::filesystem::permissions(directory_, std::filesystem::perms(0755));
   std::filesystem::create_directory(native());
   if (options.disks_in_memory) {
@@ -270,8 +271,10 @@ void MountedVolume::start_brick(size_t index) {
                                  "--listen=127.0.0.1:" + std::to_string(brick.reserved.port),
                                  "--unix=" + brick.unix_socket};
   flags.insert(flags.end(), options_.brick_flags.begin(), options_.brick_flags.end());
-  brick.process = std::make_unique<Process>(
-      "voldbrick", flags, directory_ / ("brick" + std::to_string(index + 1) + ".log"), options_.brick_descriptors);
+  spawner_->run([&] {
+    brick.process = std::make_unique<Process>(
+        "voldbrick", flags, directory_ / ("brick" + std::to_string(index + 1) + ".log"), options_.brick_descriptors);
+  });
   const auto is_decided = [&] { return accepts(brick.reserved.port) || !brick.process->is_running(); };
   if (!wait_until(kStartMs, is_decided) || !brick.process->is_running()) give_up_on(*brick.process, "a brick", logs());
 }

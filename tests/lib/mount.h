@@ -13,6 +13,7 @@
 #include "brick/base/id.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/private_directory.h"
+#include "tests/lib/spawner.h"
 
 namespace voldfs::test {
 
@@ -128,6 +129,7 @@ class MountedVolume {
   const PrivateDirectory private_;
   const std::filesystem::path directory_ = private_.path();
   std::vector<std::filesystem::path> disks_;  // mount points
+  std::optional<Spawner> spawner_;            // in the test's mount namespace; the bricks die with it
   std::vector<Brick> bricks_;
   std::vector<Mount> mounts_;
   Id volume_;

@@ -136,7 +136,8 @@ TEST_P(KeptOpens, RenamedAndRemoved_BrickKeepsNothing) {
   }));
   ASSERT_EQ(::rename((a_ + "/f").c_str(), (a_ + "/old").c_str()), 0);
   ASSERT_EQ(::unlink((a_ + "/old").c_str()), 0);
-  EXPECT_TRUE(nothing_is_kept_without_a_name());
+  // The unlink may overtake a release that is on its way. An open that stays kept lasts longer than this.
+  EXPECT_TRUE(wait_until(1'000, [&] { return nothing_is_kept_without_a_name(); }));
 }
 
 TEST_P(KeptOpens, AnotherUser_OpensByHisOwnRights) {
