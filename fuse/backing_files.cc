@@ -15,6 +15,10 @@
 namespace voldfs::fuse {
 namespace {
 
+// Further opens of one file keep no descriptor, or they could take all that the process may have. The kernel reads and
+// writes for them as for the others; their fsync and lseek go to the brick.
+constexpr uint32_t kOpensWithDescriptorMax = 64;
+
 // What the calling thread is to the file system meanwhile. User 0 gets ext4's reserved blocks also without
 // CAP_SYS_RESOURCE (fs/ext4/balloc.c, ext4_has_free_clusters).
 class AsNobody {
@@ -83,10 +87,11 @@ BackingFiles::Use BackingFiles::open(const dht::NodePtr& node, unique_fd descrip
   // Not handed out again: its writes may have to take suid away by now, which is for the brick.
   use.mode_ = descriptor && !writes_directly(flags) ? Mode::kPassthrough : Mode::kBesideIt;
   if (!descriptor) return use;
+  opens_.fetch_add(1, std::memory_order_relaxed);
+  if (file.opens > kOpensWithDescriptorMax) return use;
   use.descriptor_ = std::move(descriptor);
   use.is_direct_ = writes_directly(flags) && (::fcntl(use.descriptor(), F_GETFL) & O_DIRECT);
   if (file.writer < 0 && file.borrowers == 0 && (flags & O_ACCMODE) != O_RDONLY) file.writer = use.descriptor();
-  opens_.fetch_add(1, std::memory_order_relaxed);
   return use;
 }
 

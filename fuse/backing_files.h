@@ -55,6 +55,7 @@ class BackingFiles {
     // For operations that the kernel does not pass through. This open's alone, because the kernel reports lost data
     // once for each descriptor (errseq_t). -1: none.
     int descriptor() const { return descriptor_.get(); }
+    int passthrough_descriptor() const { return mode_ == Mode::kPassthrough ? descriptor() : -1; }
     // With O_DIRECT by that descriptor, for the user `uid`. Nothing, false: it cannot be done so, for whatever reason;
     // then it is for the brick, which tells the error if there is one.
     std::optional<size_t> read_direct(std::span<std::byte> into, off_t offset) const;

@@ -167,8 +167,7 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
 Result<void> fsync(Request& request, fuse_ino_t, int data_only, fuse_file_info* info) {
   FileHandle& handle = *file_handle(info);
   const bool name_is_durable = handle.file->node()->is_name_durable(0);  // files have no counter of changes
-  if (handle.backing.mode() == BackingFiles::Mode::kPassthrough && name_is_durable && !is_refused(*handle.file)) {
-    const int fd = handle.backing.descriptor();
+  if (const int fd = handle.backing.passthrough_descriptor(); fd >= 0 && name_is_durable && !is_refused(*handle.file)) {
     if ((data_only ? ::fdatasync(fd) : ::fsync(fd)) != 0) {
       const Error error = Error::from_errno();
       handle.file->set_sync_failed();
@@ -192,8 +191,8 @@ Result<void> fallocate(Request& request, fuse_ino_t ino, int mode, off_t offset,
 }
 
 Result<void> lseek(Request& request, fuse_ino_t, off_t offset, int whence, fuse_file_info* info) {
-  if (const FileHandle& handle = *file_handle(info); handle.backing.mode() == BackingFiles::Mode::kPassthrough) {
-    const off_t found = ::lseek(handle.backing.descriptor(), offset, whence);  // moves a position that nobody uses
+  if (const int fd = file_handle(info)->backing.passthrough_descriptor(); fd >= 0) {
+    const off_t found = ::lseek(fd, offset, whence);  // moves a position that nobody uses
     if (found < 0) return fail_errno();
     return request.reply_offset(static_cast<uint64_t>(found));
   }

@@ -50,8 +50,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
 
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
-  const unique_fd& handed = file->direct ? file->direct : file->fd;
-  unique_fd copy(reclaimed ? -1 : ::fcntl(handed.get(), F_DUPFD_CLOEXEC, 0));
+  unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);
   if (!reclaimed && !copy) return false;
 
   const bool writable = is_writable(file->flags);

@@ -62,13 +62,24 @@ std::optional<Result<size_t>> directly(const Object& file, const Transfer& trans
   return size;
 }
 
+// The kernel tells of lost data once for each descriptor. One that several opens may share is therefore flushed by
+// sync_object(), which tells all of them.
+Result<size_t> write_by(int fd, const Object& file, std::span<const std::byte> data, uint64_t offset, int rwf) {
+  constexpr int kSyncs = RWF_SYNC | RWF_DSYNC;
+  if (!(rwf & kSyncs) || !file.open() || !file.open()->descriptor->may_be_shared())
+    return write_all(fd, data, offset, rwf);
+  const auto size = write_all(fd, data, offset, rwf & ~kSyncs);
+  if (!size) return size;
+  return sync_object(file, !(rwf & RWF_SYNC)).map([&] { return *size; });
+}
+
 Result<size_t> write_as(const Credentials& caller, const Object& file, std::span<const std::byte> data, uint64_t offset,
                         const WriteHow& how) {
   CallerScope scope(caller);
   const int rwf = rwf_flags(how);
-  if (!how.direct) return write_all(file.fd(), data, offset, rwf);
-  if (const auto size = directly(file, [&](int fd) { return write_all(fd, data, offset, rwf); })) return *size;
-  const auto size = write_all(file.fd(), data, offset, rwf | RWF_DSYNC);
+  if (!how.direct) return write_by(file.fd(), file, data, offset, rwf);
+  if (const auto size = directly(file, [&](int fd) { return write_by(fd, file, data, offset, rwf); })) return *size;
+  const auto size = write_by(file.fd(), file, data, offset, rwf | RWF_DSYNC);
   // It may be an earlier write that the disk has lost, and the kernel tells of that once: fsync would not hear of it.
   if (!size && size.error().code == EIO && file.open()) file.open()->failed = true;
   return size;
@@ -112,14 +123,16 @@ Result<Written> write_file(Store& store, const Object& file, std::span<const std
 }
 
 Result<void> sync_object(const Object& object, bool data_only) {
-  if (object.open() && object.open()->failed) return fail(EIO);
+  if (const auto& open = object.open()) {
+    if (open->failed) return fail(EIO);
+    const auto synced = open->descriptor->sync(data_only, open->failures_seen);
+    if (!synced) open->failed = true;
+    return synced;
+  }
   if (!object.is_file() && !object.directory())
     return {};  // nothing but the inode, which its directory's fsync carries
   const int done = data_only ? ::fdatasync(object.fd()) : ::fsync(object.fd());
-  if (done == 0) return {};
-  const Error error = Error::from_errno();
-  if (object.open()) object.open()->failed = true;
-  return fail(error);
+  return done == 0 ? Result<void>() : fail_errno();
 }
 
 Result<void> allocate(const Object& file, uint32_t mode, uint64_t offset, uint64_t length, const Credentials& caller) {

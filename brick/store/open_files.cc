@@ -5,9 +5,11 @@
 #include <sys/random.h>
 #include <sys/stat.h>
 
+#include <algorithm>
 #include <cstring>
 
 #include "brick/base/listing.h"
+#include "brick/store/attr.h"
 #include "brick/store/credentials.h"
 #include "brick/store/magic_link.h"
 #include "brick/wire/status.h"
@@ -34,11 +36,36 @@ Result<std::vector<Id>> ids_in(int dir) {
 
 int descriptors_of(const OpenFile& file) { return file.direct ? 2 : 1; }
 
+// The flags of a descriptor that decide what can be done with it.
+int access_flags(int fd) { return ::fcntl(fd, F_GETFL) & (O_ACCMODE | O_APPEND | O_NOATIME); }
+
+// Two files have one id if somebody has copied one on the brick with its attributes.
+bool is_same_inode(int one, int other) {
+  struct stat first, second;
+  return ::fstat(one, &first) == 0 && ::fstat(other, &second) == 0 && first.st_ino == second.st_ino &&
+         first.st_dev == second.st_dev;
+}
+
+// Removes open/ID. The file may have been made immutable or append-only since it lost its name (chattr(1)). These
+// flags guard users' names, and this entry is none.
+Result<void> unlink_kept(int open_dir, const Id& id) {
+  const std::string name = id.hex();
+  if (::unlinkat(open_dir, name.c_str(), 0) == 0 || errno == ENOENT) return {};
+  if (errno != EPERM) return fail_errno();
+  const unique_fd file(::openat(open_dir, name.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
+  if (!file) return fail_errno();
+  RootScope scope;
+  const auto flags = unprotect(file.get());
+  if (!flags) return fail(flags.error());
+  const Result<void> removed = ::unlinkat(open_dir, name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
+  const Result<void> restored = protect(file.get(), *flags);  // it may have another name
+  return removed ? restored : removed;
+}
+
 }  // namespace
 
 unique_fd reopen_direct(int fd) {
-  const int flags = ::fcntl(fd, F_GETFL) & (O_ACCMODE | O_APPEND | O_NOATIME);
-  return unique_fd(::open(MagicLink(fd).c_str(), flags | O_DIRECT | O_CLOEXEC));
+  return unique_fd(::open(MagicLink(fd).c_str(), access_flags(fd) | O_DIRECT | O_CLOEXEC));
 }
 
 OpenFiles::OpenFiles(int open_dir, bool grace, uint64_t opens_max)
@@ -51,7 +78,7 @@ Result<void> OpenFiles::load() {
     struct stat attr;
     if (::fstatat(open_dir_, id.hex().c_str(), &attr, AT_SYMLINK_NOFOLLOW) < 0) return fail_errno();
     if (attr.st_nlink > 1) {  // it has got a name, and the brick was killed before it could say so here
-      if (::unlinkat(open_dir_, id.hex().c_str(), 0) < 0) return fail_errno();
+      if (auto removed = unlink_kept(open_dir_, id); !removed) return removed;
       continue;
     }
     set_nameless(id, true);
@@ -65,24 +92,80 @@ OpenFiles::ObjectShard& OpenFiles::shard(const Id& id) const { return objects_[I
 
 Result<void> OpenFiles::check_room(uint64_t session) const {
   std::lock_guard lock(counts_mutex_);
-  const auto own = counts_.find(session);
-  if (count_ + (own == counts_.end() ? 0 : own->second) >= opens_max_) return fail(ENFILE);
+  const auto found = counts_.find(session);
+  const Counts own = found == counts_.end() ? Counts{} : found->second;
+  if (total_.descriptors + own.descriptors >= opens_max_ || own.opens >= kSessionOpensMax) return fail(ENFILE);
   return {};
 }
 
-void OpenFiles::count(uint64_t session, int by) {
+void OpenFiles::count(uint64_t session, int opens, int descriptors) {
   std::lock_guard lock(counts_mutex_);
   const auto own = counts_.try_emplace(session).first;
-  own->second += static_cast<uint64_t>(by), count_ += static_cast<uint64_t>(by);
-  if (own->second == 0) counts_.erase(own);
+  for (Counts* counts : {&own->second, &total_})
+    counts->opens += static_cast<uint64_t>(opens), counts->descriptors += static_cast<uint64_t>(descriptors);
+  if (own->second.opens == 0) counts_.erase(own);
+}
+
+std::shared_ptr<OpenFile> OpenFiles::begin_use(uint64_t session, const Id& id, unique_fd fd, int flags) {
+  const bool may_share = (flags & O_ACCMODE) == O_RDONLY || !(flags & O_DSYNC);  // O_SYNC has that bit too
+  unique_fd direct = flags & O_DIRECT ? reopen_direct(fd.get()) : unique_fd();
+  const int access = access_flags(fd.get()) | (direct ? O_DIRECT : 0);
+  // If it is not needed, it is closed after the lock has been released.
+  const auto own = std::make_shared<SharedDescriptor>(std::move(fd), std::move(direct), may_share);
+  ObjectShard& objects = shard(id);
+  std::lock_guard lock(objects.mutex);
+  std::vector<DescriptorUse>& uses = objects.objects.at(id).descriptors;
+  const auto fits = [&](const DescriptorUse& use) {
+    return use.takes_more && use.session == session && use.flags == access &&
+           is_same_inode(use.descriptor->fd().get(), own->fd().get());
+  };
+  const auto shared = may_share ? std::ranges::find_if(uses, fits) : uses.end();
+  const bool joins = shared != uses.end();
+  auto file = joins ? std::make_shared<OpenFile>(shared->descriptor, shared->descriptor->join())
+                    : std::make_shared<OpenFile>(own, 0);
+  file->session = session, file->flags = flags, file->id = id;
+  if (joins) ++shared->opens;
+  else uses.push_back({own, session, access, 1, may_share});
+  count(session, descriptors_of(*file), joins ? 0 : descriptors_of(*file));
+  return file;
+}
+
+void OpenFiles::end_use(const OpenFile& file) {
+  {
+    ObjectShard& objects = shard(file.id);
+    std::lock_guard lock(objects.mutex);
+    std::vector<DescriptorUse>& uses = objects.objects.at(file.id).descriptors;
+    const auto use = std::ranges::find(uses, file.descriptor, &DescriptorUse::descriptor);
+    const bool was_last = --use->opens == 0;
+    if (was_last) uses.erase(use);
+    count(file.session, -descriptors_of(file), was_last ? -descriptors_of(file) : 0);
+  }
+  release(file.id);
+}
+
+// The only open of a file lends its own open file description, which is cheaper than a new one, and shares it with
+// nobody from then on.
+unique_fd OpenFiles::copy_for_client(const OpenFile& file) {
+  bool is_only_open = false;
+  {
+    ObjectShard& objects = shard(file.id);
+    std::lock_guard lock(objects.mutex);
+    const auto at = objects.objects.find(file.id);
+    if (at != objects.objects.end() && at->second.descriptors.size() == 1) {
+      DescriptorUse& use = at->second.descriptors.front();
+      is_only_open = use.descriptor == file.descriptor && use.opens == 1;
+      if (is_only_open) use.takes_more = false;
+    }
+  }
+  if (is_only_open) return unique_fd(::fcntl((file.direct ? file.direct : file.fd).get(), F_DUPFD_CLOEXEC, 0));
+  if (file.direct) return reopen_direct(file.fd.get());
+  return unique_fd(::open(MagicLink(file.fd.get()).c_str(), access_flags(file.fd.get()) | O_CLOEXEC));
 }
 
 Result<std::shared_ptr<OpenFile>> OpenFiles::insert(uint64_t session, const Id& id, unique_fd fd, int flags,
                                                     uint32_t wanted) {
-  auto file = std::make_shared<OpenFile>();
-  file->session = session, file->flags = flags, file->id = id, file->fd = std::move(fd);
-  if (flags & O_DIRECT) file->direct = reopen_direct(file->fd.get());
   if (auto held = hold(id); !held) return fail(held.error());
+  const auto file = begin_use(session, id, std::move(fd), flags);
   for (;;) {
     const uint32_t number = wanted ? wanted : next_number_.fetch_add(1, std::memory_order_relaxed);
     if (number == 0) continue;
@@ -90,14 +173,11 @@ Result<std::shared_ptr<OpenFile>> OpenFiles::insert(uint64_t session, const Id& 
     NumberShard& numbers = shard(Key{session, number});
     std::unique_lock lock(numbers.mutex);
     auto [at, fresh] = numbers.files.try_emplace(Key{session, number}, file);
-    if (fresh) {
-      count(session, descriptors_of(*file));
-      return file;
-    }
+    if (fresh) return file;
     if (!wanted) continue;
     auto known = at->second;
     lock.unlock();
-    release(id);
+    end_use(*file);
     if (known->id != id) return fail(wire::kOpenUnknown);
     return known;
   }
@@ -119,9 +199,8 @@ Result<std::shared_ptr<OpenFile>> OpenFiles::close(uint64_t session, uint32_t nu
     if (at == numbers.files.end()) return fail(wire::kOpenUnknown);
     file = std::move(at->second);
     numbers.files.erase(at);
-    count(session, -descriptors_of(*file));
   }
-  release(file->id);
+  end_use(*file);
   return file;
 }
 
@@ -138,11 +217,10 @@ std::vector<std::shared_ptr<OpenFile>> OpenFiles::close_session(uint64_t session
         }
         closed.push_back(std::move(at->second));
         at = numbers.files.erase(at);
-        count(session, -descriptors_of(*closed.back()));
       }
     }
     for (auto& file : closed) {
-      release(file->id);
+      end_use(*file);
       all.push_back(std::move(file));
     }
   }
@@ -183,9 +261,9 @@ void OpenFiles::remove_if_unused(const Id& id) {
     object.removing = true;
   }
   // Frees the file's blocks, which takes long for a large one: outside the lock.
-  if (::unlinkat(open_dir_, id.hex().c_str(), 0) < 0 && errno != ENOENT) {
+  if (const auto removed = unlink_kept(open_dir_, id); !removed) {
     spdlog::warn("open_unlinked_not_removed id={} error=\"{}\": it goes at the next start", id.hex(),
-                 std::strerror(errno));
+                 std::strerror(removed.error().code));
   }
   std::lock_guard lock(objects.mutex);
   const auto at = objects.objects.find(id);
@@ -249,7 +327,7 @@ Result<void> OpenFiles::keep_new(int fd, const Id& id) {
 }
 
 Result<void> OpenFiles::named(const Id& id) {
-  if (::unlinkat(open_dir_, id.hex().c_str(), 0) < 0 && errno != ENOENT) return fail_errno();
+  if (auto removed = unlink_kept(open_dir_, id); !removed) return removed;
   set_nameless(id, false);
   return {};
 }
@@ -275,7 +353,12 @@ void OpenFiles::spare(std::vector<Id> files) {
 
 uint64_t OpenFiles::count() const {
   std::lock_guard lock(counts_mutex_);
-  return count_;
+  return total_.opens;
+}
+
+uint64_t OpenFiles::descriptors() const {
+  std::lock_guard lock(counts_mutex_);
+  return total_.descriptors;
 }
 
 uint64_t OpenFiles::nameless_count() const { return nameless_; }

@@ -1,9 +1,11 @@
 #include "brick/store/open_files.h"
 
+#include <linux/fs.h>
 #include <sys/stat.h>
 
 #include <thread>
 
+#include "brick/store/attr.h"
 #include "brick/wire/status.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
@@ -51,7 +53,7 @@ TEST_F(OpenFilesTest, Find_ByTheSessionThatOpened_AndNoOther) {
 TEST_F(OpenFilesTest, CheckRoom_ASessionMayHaveAsManyAsAreLeftForOthers) {
   const auto opens_until_refused = [&](uint64_t session) {
     uint64_t count = 0;
-    for (; files_->check_room(session); ++count) open(session, "file", id_);
+    for (; files_->check_room(session); ++count) open(session, "file", Id::random());
     EXPECT_EQ(ENFILE, files_->check_room(session).error().code);
     return count;
   };
@@ -63,6 +65,59 @@ TEST_F(OpenFilesTest, CheckRoom_ASessionMayHaveAsManyAsAreLeftForOthers) {
   files_->close_session(1);
   EXPECT_TRUE(files_->check_room(2));
   EXPECT_EQ(kOpensMax / 4, files_->count());
+}
+
+TEST_F(OpenFilesTest, ManyOpensOfOneFile_ShareADescriptor) {
+  std::vector<uint32_t> numbers;
+  for (uint64_t i = 0; i < 10 * kOpensMax; ++i) {
+    ASSERT_TRUE(files_->check_room(1));
+    numbers.push_back(open(1, "file", id_)->number);
+  }
+  EXPECT_EQ(1u, files_->descriptors());
+  const uint32_t last = numbers.back();
+  numbers.pop_back();
+  for (const uint32_t number : numbers) ASSERT_TRUE(files_->close(1, number));
+  EXPECT_EQ(1, ::write(files_->find(1, last)->fd.get(), "x", 1));
+  ASSERT_TRUE(files_->close(1, last));
+  EXPECT_EQ(0u, files_->descriptors());
+}
+
+TEST_F(OpenFilesTest, OpensThatDiffer_ShareNoDescriptor) {
+  open(1, "file", id_);
+  open(2, "file", id_);
+  open(1, "copy with the same id", id_);
+  EXPECT_TRUE(files_->insert(1, id_, unique_fd(::openat(dir_.fd(), "file", O_RDONLY)), O_RDONLY));
+  EXPECT_TRUE(files_->insert(1, id_, dir_.make_file("file"), O_RDWR | O_SYNC));
+  EXPECT_EQ(5u, files_->descriptors());
+}
+
+// A position belongs to the open file description, as does the report of lost data.
+TEST_F(OpenFilesTest, CopyForClient_SharesItsDescriptionWithNoOtherOpen) {
+  std::vector<std::shared_ptr<OpenFile>> opens;
+  std::vector<unique_fd> copies;
+  for (int i = 0; i < 5; ++i) {
+    opens.push_back(open(1, "file", id_));
+    copies.push_back(files_->copy_for_client(*opens.back()));
+    EXPECT_EQ(0, ::lseek(copies.back().get(), 0, SEEK_CUR));
+    EXPECT_EQ(7, ::lseek(copies.back().get(), 7, SEEK_SET));
+  }
+  for (size_t i = 1; i < opens.size(); ++i) EXPECT_EQ(0, ::lseek(opens[i]->fd.get(), 0, SEEK_CUR));
+  EXPECT_EQ(2u, files_->descriptors());
+}
+
+TEST_F(OpenFilesTest, NamelessAndProtected_IsRemovedAtItsLastCloseOrAtAStart) {
+  for (const int flag : {FS_IMMUTABLE_FL, FS_APPEND_FL}) {
+    for (const bool restarts : {false, true}) {
+      const auto file = open(1, "file", id_);
+      ASSERT_TRUE(files_->keep(dir_.fd(), "file", id_));
+      const auto flags = unprotect(file->fd.get());
+      ASSERT_TRUE(flags && protect(file->fd.get(), *flags | flag));
+      if (restarts) start(false);
+      else EXPECT_TRUE(files_->close(1, file->number));
+      EXPECT_FALSE(is_kept(id_)) << flag << " " << restarts;
+      EXPECT_EQ(*flags | flag, unprotect(file->fd.get()).value_or(0));
+    }
+  }
 }
 
 TEST_F(OpenFilesTest, LastClose_OfANamelessFile_RemovesIt) {
