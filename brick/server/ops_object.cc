@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <cstring>
@@ -33,13 +32,6 @@ wire::EntryBody entry_or_absent(Call& call, const wire::ObjectRef& ref) {
   wire::EntryBody absent{};
   absent.object = ref;
   return absent;
-}
-
-// The same for all bricks on one file system: its UUID, or what stands for it.
-Id file_system_id(const std::string& file_system) {
-  if (auto uuid = Id::parse(file_system)) return *uuid;
-  const XXH128_hash_t hash = XXH3_128bits(file_system.data(), file_system.size());
-  return Id::from_bytes(&hash);
 }
 
 }  // namespace
@@ -198,7 +190,7 @@ Result<void> op_statfs(Call& call) {
   struct statvfs found;
   if (::fstatvfs(call.store.root(), &found) < 0) return fail_errno();
   wire::StatfsReply reply{};
-  reply.file_system = file_system_id(call.store.identity().file_system);
+  reply.file_system = call.store.file_system_id();
   reply.blocks = found.f_blocks, reply.blocks_free = found.f_bfree, reply.blocks_available = found.f_bavail;
   reply.files = found.f_files, reply.files_free = found.f_ffree;
   reply.block_size = static_cast<uint32_t>(found.f_frsize);

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <linux/btrfs.h>
 #include <linux/magic.h>
+#include <spdlog/spdlog.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
@@ -13,6 +14,7 @@
 #include <filesystem>
 #include <string>
 
+#include "brick/store/identity.h"
 #include "brick/store/small_file.h"
 
 namespace voldfs::store {
@@ -23,7 +25,11 @@ constexpr unsigned kStatxMountIdUnique = 0x4000;
 
 Id boot_of_host() {
   const auto text = read_small_file(AT_FDCWD, "/proc/sys/kernel/random/boot_id");
-  return text ? Id::parse(text->substr(0, text->find('\n'))).value_or(Id{}) : Id{};
+  const Id boot = text ? Id::parse(text->substr(0, text->find('\n'))).value_or(Id{}) : Id{};
+  if (boot.is_none())
+    spdlog::error("boot_id_unreadable error={}: a power failure may go unnoticed; let the brick read /proc/sys",
+                  text ? EINVAL : text.error().code);
+  return boot;
 }
 
 // The directory of a mounted file system in sysfs; empty: none is known.
@@ -56,6 +62,17 @@ std::string mount_text(int fd) {
 Id boot_of(int fd, Id host) {
   if (host.is_none()) host = boot_of_host();
   const std::string text = host.hex() + '/' + mount_text(fd);
+  const XXH128_hash_t hash = XXH3_128bits(text.data(), text.size());
+  return Id::from_bytes(&hash);
+}
+
+Id mounted_file_system_id(int fd) {
+  std::string text = boot_of_host().hex() + '/' + file_system_of(fd);
+  // Each subvolume of btrfs has a device number of its own. One kernel mounts no two btrfs under one UUID.
+  struct statfs disk {};
+  struct stat file {};
+  if (fstatfs(fd, &disk) == 0 && disk.f_type != BTRFS_SUPER_MAGIC && fstat(fd, &file) == 0)
+    text += '/' + std::to_string(file.st_dev);
   const XXH128_hash_t hash = XXH3_128bits(text.data(), text.size());
   return Id::from_bytes(&hash);
 }

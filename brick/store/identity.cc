@@ -5,7 +5,6 @@
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 #include <sys/statfs.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <cstddef>
@@ -13,10 +12,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/unique_fd.h"
-#include "brick/store/handle.h"
 #include "brick/store/small_file.h"
-#include "brick/store/xattr.h"
 
 namespace voldfs::store {
 namespace {
@@ -77,22 +73,13 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   return identity;
 }
 
-std::string failed(const std::string& path, const char* what, int error) {
-  if (error == EROFS) {
-    return "The brick " + path + " is on a read-only file system: mount it writable (mount -o remount,rw).";
-  }
-  if (is_full(Error(error))) {
-    return "The file system of the brick " + path + " is full: free some space, or put the brick elsewhere.";
-  }
-  return "The brick " + path + ": " + what + ": " + std::strerror(error) + ".";
-}
-
 }  // namespace
 
 Explained<std::optional<Identity>> read_identity(int dot, const std::string& path) {
   auto text = read_small_file(dot, kFileName);
   if (!text && text.error().code == ENOENT) return std::optional<Identity>();
-  if (!text) return explain(failed(path, "brick.json cannot be read", text.error().code));
+  if (!text)
+    return explain("The brick " + path + ": brick.json cannot be read: " + std::strerror(text.error().code) + ".");
   try {
     auto identity = identity_of(json::parse(*text), path);
     if (!identity) return explain(identity.error());
@@ -130,40 +117,6 @@ std::string file_system_of(int fd) {
 
 bool is_on(int fd, const std::string& file_system) {
   return file_system == file_system_of(fd) || file_system == fsid_text(fd);
-}
-
-Explained<void> check_abilities(int dot, const std::string& path, std::optional<uint32_t> min_free_percent) {
-  struct statvfs stat;
-  if (fstatvfs(dot, &stat) != 0) return explain(failed(path, "statvfs", errno));
-  if (stat.f_flag & ST_RDONLY) return explain(failed(path, "", EROFS));
-  const bool blocks_full = stat.f_bavail <= stat.f_blocks / 100 * min_free_percent.value_or(0);
-  const bool inodes_full = stat.f_files > 0 && stat.f_favail <= stat.f_files / 100 * min_free_percent.value_or(0);
-  if (stat.f_blocks > 0 && (blocks_full || inodes_full))
-    return min_free_percent ? explain(failed(path, "", ENOSPC)) : Explained<void>();
-
-  constexpr char kProbe[] = "probe";
-  unique_fd probe(openat(dot, kProbe, O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
-  const auto may_be_full = [&](Error error) { return !min_free_percent && is_full(error); };
-  if (!probe && may_be_full(Error::from_errno())) return {};
-  if (!probe) return explain(failed(path, "a file cannot be made in .voldfs", errno));
-  Explained<void> result;
-  const Id value = Id::random();
-  if (auto set = set_id(probe.get(), value); !set && !may_be_full(set.error())) {
-    result = explain("The file system of the brick " + path + " keeps no extended attributes trusted.* (" +
-                     std::strerror(set.error().code) + "): use ext4, xfs or btrfs, and run as root.");
-  } else {
-    const std::array<uint8_t, 16> no_key{};
-    const Handles handles(dot, no_key);
-    auto text = handles.index_text(probe.get());
-    auto again = text ? handles.open_index_text(*text, O_RDONLY) : Result<unique_fd>(fail(text.error()));
-    if (!again) {
-      result = explain("The file system of the brick " + path + " has no file handles (" +
-                       std::strerror(again.error().code) +
-                       "): use ext4, xfs or btrfs, and run as root with CAP_DAC_READ_SEARCH.");
-    }
-  }
-  unlinkat(dot, kProbe, 0);
-  return result;
 }
 
 }  // namespace voldfs::store

@@ -26,9 +26,4 @@ std::string file_system_of(int fd);
 // then.
 bool is_on(int fd, const std::string& file_system);
 
-// Tries in the directory `dot` what a brick needs: writing, `trusted.*` attributes, file handles, space.
-// `min_free_percent`: none for an existing brick, which serves on a full disk too; what cannot be tried there was tried
-// when it was made.
-Explained<void> check_abilities(int dot, const std::string& path, std::optional<uint32_t> min_free_percent);
-
 }  // namespace voldfs::store

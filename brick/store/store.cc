@@ -23,6 +23,7 @@
 #include "brick/store/boot.h"
 #include "brick/store/credentials.h"
 #include "brick/store/directories.h"
+#include "brick/store/file_system_probe.h"
 #include "brick/store/handle.h"
 #include "brick/store/map_document.h"
 #include "brick/store/name_lock.h"
@@ -39,8 +40,6 @@
 namespace voldfs::store {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-constexpr std::chrono::milliseconds kRoomCheck{500};
 constexpr size_t kKeyMin = 16;
 constexpr Id kAllSynced{};  // in `state`, instead of the boot since when data may not be on the disk
 constexpr uint32_t kMinFreePercentMax = 50;
@@ -74,7 +73,7 @@ struct Store::Impl {
   std::mutex outside;
   std::vector<uint8_t> secret;
   unsigned position_shift = 0;
-  Id boot;
+  Id boot, file_system_id;
   uint64_t verifier = 0;
   std::atomic<bool> unclean = false;
   std::atomic<bool> owes_scrub = false;  // though it is not unclean; `state` has it still
@@ -84,8 +83,6 @@ struct Store::Impl {
 
   std::atomic<bool> in_grace = false;
 
-  std::atomic<int64_t> room_checked{0};  // Clock's count; check_room
-  std::atomic<bool> has_room{true};
   std::atomic<uint32_t> min_free_percent{1};
 
   // A new map is on the disk before anybody hears of it, which may take seconds: put_map() alone waits for that.
@@ -133,11 +130,12 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
   std::vector<uint8_t> key;
   if (auto done = impl->take_lock(); !done) return explain(done.error());
   if (auto done = impl->check_identity(); !done) return explain(done.error());
-  if (auto done = check_abilities(impl->dot.get(), options.path, std::nullopt); !done) return explain(done.error());
+  if (auto done = probe_for_existing_brick(impl->dot.get(), options.path); !done) return explain(done.error());
   if (auto done = impl->load_secrets(key); !done) return explain(done.error());
   if (auto done = impl->load_map(); !done) return explain(done.error());
   impl->heed_options();
   impl->handles = std::make_unique<Handles>(impl->root.get(), key);
+  impl->file_system_id = mounted_file_system_id(impl->root.get());
   impl->read_state();
   if (auto done = impl->open_folders(); !done) return explain(done.error());
   if (auto done = impl->start_serving(); !done) return explain(done.error());
@@ -146,7 +144,8 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
 
 Explained<void> Store::Impl::take_lock() {
   lock.reset(openat(dot.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
-  if (!lock && errno == EROFS) return check_abilities(dot.get(), options.path, std::nullopt);
+  if (!lock && errno == EROFS)
+    return explain(complaint("is on a read-only file system: mount it writable (mount -o remount,rw)."));
   if (!lock) return explain(complaint(std::string("cannot be locked: ") + std::strerror(errno) + "."));
   const int64_t until = boottime_ms() + kLockWaitMs;
   while (flock(lock.get(), LOCK_EX | LOCK_NB) != 0) {
@@ -380,6 +379,7 @@ int Store::backups() const { return impl_->backups.get(); }
 int Store::txn() const { return impl_->txn.get(); }
 unsigned Store::position_shift() const { return impl_->position_shift; }
 uint32_t Store::min_free_percent() const { return impl_->min_free_percent; }
+const Id& Store::file_system_id() const { return impl_->file_system_id; }
 bool Store::unclean() const { return impl_->unclean; }
 const Id& Store::boot() const { return impl_->boot; }
 uint64_t Store::verifier() const { return impl_->verifier; }
@@ -436,19 +436,9 @@ void Store::remove_unclaimed() {
 }
 
 Result<void> Store::check_room() {
-  const int64_t now = Clock::now().time_since_epoch().count();
-  const int64_t interval = std::chrono::duration_cast<Clock::duration>(kRoomCheck).count();
-  int64_t last = impl_->room_checked.load(std::memory_order_relaxed);
-  if (now - last >= interval && impl_->room_checked.compare_exchange_strong(last, now)) {
-    struct statvfs stat;
-    if (fstatvfs(impl_->root.get(), &stat) != 0) return fail_errno();
-    const uint64_t percent = impl_->min_free_percent;
-    const bool blocks = stat.f_blocks == 0 || stat.f_bavail > stat.f_blocks / 100 * percent;
-    const bool inodes = stat.f_files == 0 || stat.f_favail > stat.f_files / 100 * percent;
-    impl_->has_room = blocks && inodes;
-  }
-  if (!impl_->has_room) return fail(ENOSPC);
-  return {};
+  struct statvfs disk;
+  if (fstatvfs(impl_->root.get(), &disk) != 0) return fail_errno();
+  return is_above_min_free(disk, impl_->min_free_percent) ? Result<void>() : fail(ENOSPC);
 }
 
 std::string Store::map() const {
@@ -475,7 +465,6 @@ void Store::Impl::heed_options() {
     if (error == std::errc() && end == text.data() + text.size() && wanted <= kMinFreePercentMax) percent = wanted;
   }
   min_free_percent = percent;
-  room_checked = 0;  // the next one who asks looks anew
 }
 
 Result<void> Store::put_map(std::string_view document) {

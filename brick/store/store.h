@@ -63,10 +63,10 @@ class Store {
   int txn() const;       // of .voldfs/txn
   // By how much this file system's directory positions are shifted to fit into 53 bits (readdir.h).
   unsigned position_shift() const;
-  // ENOSPC when the file system has less than min_free_percent left: no new files then. What is free is asked at most
-  // twice a second.
+  // ENOSPC when the file system has less than min_free_percent left: no new files then.
   Result<void> check_room();
   uint32_t min_free_percent() const;
+  const Id& file_system_id() const;  // the same for all bricks that share a file system (boot.h)
   bool unclean() const;  // its host or disk went down while it served, and no scrub has been completed since
   // A scrub begins; has ended. Not `is_whole`: a brick was away, and the scrub has to be repeated.
   void set_unclean();

@@ -18,10 +18,12 @@
 
 #include "brick/base/former_use.h"
 #include "brick/base/listing.h"
+#include "brick/base/mtime_guard.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/boot.h"
 #include "brick/store/credentials.h"
 #include "brick/store/directories.h"
+#include "brick/store/file_system_probe.h"
 #include "brick/store/handle.h"
 #include "brick/store/identity.h"
 #include "brick/store/map_document.h"
@@ -101,7 +103,10 @@ Result<void> write_lost_state(int dot) {
 
 Explained<void> write_all(int root, int dot, const StoreOptions& options, const MapDocument& map,
                           const Identity& identity) {
-  if (auto able = check_abilities(dot, options.path, options.min_free_percent); !able) return able;
+  if (auto fit = probe_for_new_brick(dot, options.path, options.min_free_percent); !fit) {
+    unlinkat(root, ".voldfs", AT_REMOVEDIR);  // if it is empty, for it would pass for a former brick's
+    return fit;
+  }
   std::string key(kKeySize, '\0');
   if (getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size())) {
     return explain("The kernel's random source does not answer.");
@@ -135,6 +140,7 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
 
 // A brick that was copied to another file system is to be served there. Its index leads to inodes of the former one.
 Explained<void> move_here(int root, int dot, const StoreOptions& options, Identity identity) {
+  if (auto fit = probe_for_existing_brick(dot, options.path); !fit) return fit;
   const std::array<uint8_t, 16> no_key{};
   const Handles handles(root, no_key);
   Directories directories(root, dot, handles, {identity.volume, identity.ordinal, 16});
@@ -152,6 +158,22 @@ const MapDocument::Brick* own_brick(const MapDocument& map, const StoreOptions& 
   std::error_code error;
   const auto real = std::filesystem::canonical(options.path, error);
   return error ? nullptr : map.brick_at(real.string());
+}
+
+// Several servers may have a brick at one path. Only a directory that is one of them already tells which it is.
+Explained<const MapDocument::Brick*> choose_among_namesakes(int root, const MapDocument& map,
+                                                            const MapDocument::Brick& first,
+                                                            const StoreOptions& options) {
+  const auto has_path = [&](const MapDocument::Brick& brick) { return brick.path == first.path; };
+  if (!options.brick.is_none() || std::ranges::count_if(map.bricks, has_path) == 1) return &first;
+  if (const unique_fd dot(openat(root, ".voldfs", kOpenDirectory)); dot) {
+    const auto have = read_identity(dot.get(), options.path);
+    if (!have) return explain(have.error());
+    const auto* known = *have ? map.brick((*have)->brick) : nullptr;
+    if (known != nullptr && has_path(*known)) return known;
+  }
+  return explain("The volume map " + options.map_file + " has several bricks at " + first.path +
+                 ": say with --brick=ID which one this is. `voldctl map show` lists their ids and hosts.");
 }
 
 }  // namespace
@@ -194,12 +216,17 @@ Explained<void> Store::init(const StoreOptions& options) {
     return explain("The volume map " + options.map_file + " has no brick at " + options.path +
                    ": correct --path or --map, or say which one it is.");
   }
+  const auto chosen = choose_among_namesakes(root.get(), *map, *brick, options);
+  if (!chosen) return explain(chosen.error());
+  brick = *chosen;
   // Of a directory that is a brick already read_identity() tells more.
   const std::string mark = brick_mark(map->volume, brick->id);
   if (faccessat(root.get(), ".voldfs/brick.json", F_OK, 0) != 0) {
     if (const std::string use = former_use(options.path, mark); !use.empty())
       return explain("The directory " + options.path + " cannot become a brick: " + use);
   }
+  std::optional<MtimeGuard> times;  // of a root that is adopted; one that is a brick already may be in use
+  if (faccessat(root.get(), ".voldfs/brick.json", F_OK, 0) != 0) times.emplace(root.get());
   if (mkdirat(root.get(), ".voldfs", 0700) != 0 && errno != EEXIST) {
     if (is_full(Error::from_errno()))
       return explain("The file system of the brick " + options.path + " is full: free some space.");

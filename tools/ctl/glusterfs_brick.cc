@@ -1,5 +1,6 @@
 #include "tools/ctl/glusterfs_brick.h"
 
+#include <fcntl.h>
 #include <linux/limits.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -13,6 +14,12 @@
 #include <fstream>
 #include <span>
 #include <string_view>
+
+#include "brick/base/listing.h"
+#include "brick/base/mtime_guard.h"
+#include "brick/base/unique_fd.h"
+#include "brick/store/file_system_probe.h"
+#include "brick/store/store.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -126,20 +133,50 @@ void count(std::atomic<uint64_t>* seen) {
   if (seen) seen->fetch_add(1, std::memory_order_relaxed);
 }
 
-// Everything but `.glusterfs`.
+// Everything but `.glusterfs`. Leaves the directories' access times alone.
 template <class Each>
 Explained<void> for_each_name(const std::string& brick, std::atomic<uint64_t>* seen, Each each) {
-  std::error_code error;
-  fs::recursive_directory_iterator entry(brick, error);
-  for (const fs::recursive_directory_iterator end; !error && entry != end; entry.increment(error)) {
-    if (entry.depth() == 0 && entry->path().filename() == ".glusterfs") {
-      entry.disable_recursion_pending();
-      continue;
-    }
-    if (auto done = each(entry->path()); !done) return done;
-    count(seen);
+  const fs::path top = fs::path(brick) / ".";  // the brick's own path may be a symbolic link
+  for (std::vector<fs::path> left{top}; !left.empty();) {
+    const fs::path directory = std::move(left.back());
+    left.pop_back();
+    Explained<void> done;
+    const auto read = each_entry(AT_FDCWD, directory.c_str(), [&](const dirent& entry) {
+      if (directory == top && std::string_view(entry.d_name) == ".glusterfs") return true;
+      const fs::path path = (directory == top ? fs::path(brick) : directory) / entry.d_name;
+      done = each(path);
+      std::error_code error;  // `each` has reported it
+      if (entry.d_type == DT_DIR || (entry.d_type == DT_UNKNOWN && fs::is_directory(fs::symlink_status(path, error))))
+        left.push_back(path);
+      count(seen);
+      return done.has_value();
+    });
+    if (!done) return done;
+    if (!read) return explain("it cannot be read: " + failed(directory, read.error().code).value());
   }
-  return error ? explain("it cannot be read: " + error.message() + ".") : Explained<void>();
+  return {};
+}
+
+unique_fd open_folder(const fs::path& path) {
+  return unique_fd(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+}
+
+// GlusterFS cannot take the brick back once it is cleaned, so what `brick init` would refuse is refused now. The probe
+// works in `.glusterfs` if that is there, and so changes no directory of the users.
+Explained<void> check_fit_for_brick(const std::string& brick) {
+  const fs::path own = fs::path(brick) / ".glusterfs";
+  std::error_code error;
+  const unique_fd directory = open_folder(fs::is_directory(fs::symlink_status(own, error)) ? own : fs::path(brick));
+  if (!directory) return failed(brick, errno);
+  return store::probe_for_new_brick(directory.get(), brick, store::StoreOptions().min_free_percent);
+}
+
+// No user has changed the directory.
+Explained<void> remove_link_file(const fs::path& link) {
+  const unique_fd directory = open_folder(link.parent_path());
+  if (!directory) return failed(link.parent_path(), errno);
+  const MtimeGuard times(directory.get());
+  return ::unlink(link.c_str()) == 0 ? Explained<void>() : failed(link, errno);
 }
 
 bool is_hex_folder(const fs::path& path) {
@@ -168,6 +205,9 @@ Explained<void> remove_store(const std::string& brick, GlusterfsRemains& remains
   const fs::path store = fs::path(brick) / ".glusterfs";
   std::error_code error;
   if (fs::symlink_status(store, error).type() == fs::file_type::not_found) return {};
+  const unique_fd root = open_folder(brick);
+  if (!root) return failed(brick, errno);
+  const MtimeGuard times(root.get());
   std::vector<fs::path> handles;
   for (fs::directory_iterator first(store, error), end; !error && first != end; first.increment(error)) {
     if (!is_hex_folder(first->path())) continue;
@@ -193,6 +233,7 @@ Explained<GlusterfsRemains> find_glusterfs(const std::string& brick, std::atomic
   remains.has_store = fs::exists(fs::symlink_status(fs::path(brick) / ".glusterfs"));
   if (auto looked = look_at(brick, remains); !looked) return explain(looked.error());
   auto looked = for_each_name(brick, seen, [&](const fs::path& path) { return look_at(path, remains); });
+  if (looked && (remains.has_store || remains.links + remains.attributed > 0)) looked = check_fit_for_brick(brick);
   return looked ? Explained<GlusterfsRemains>(remains) : explain(looked.error());
 }
 
@@ -209,7 +250,7 @@ Explained<GlusterfsRemains> remove_glusterfs(const std::string& brick, std::atom
   });
   if (!done) return explain(done.error());
   for (const fs::path& link : links)
-    if (::unlink(link.c_str()) != 0) return failed(link, errno);
+    if (auto removed = remove_link_file(link); !removed) return explain(removed.error());
   if (auto removed = remove_store(brick, *remains, seen); !removed) return explain(removed.error());
   if (auto removed = remove_attributes(brick); !removed) return explain(removed.error());
   if (::lremovexattr(brick.c_str(), kVolumeId) != 0 && errno != ENODATA) return failed(brick, errno);

@@ -24,8 +24,8 @@ struct GlusterfsRemains {
   std::vector<std::string> nameless;  // files whose only name was in `.glusterfs`; they are in kNameless now
 };
 
-// Looks at everything and changes nothing. A sentence: why the brick must stay as it is. `seen` counts the names that
-// it has come by, for who shows that meanwhile.
+// Looks at everything and changes nothing. A sentence: why the brick must stay as it is, which includes a file system
+// that cannot hold a brick of voldfs. `seen` counts the names that it has come by, for who shows that meanwhile.
 Explained<GlusterfsRemains> find_glusterfs(const std::string& brick, std::atomic<uint64_t>* seen = nullptr);
 // Removes what find_glusterfs() has found. If it is cut off, the next call does the rest: until the end the directory
 // can be told to be a brick of GlusterFS. `seen` comes to about kTimesSeen times

@@ -21,6 +21,7 @@
 #include "brick/store/credentials.h"
 #include "brick/store/directories.h"
 #include "brick/store/store.h"
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/store/loop_disk.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
@@ -68,6 +69,51 @@ TEST_F(StoreOpen, NoSuchDirectory_SaysSo) {
   options_.path = scratch_ / "none";
   options_.init = true;
   EXPECT_THAT(refusal(options_), HasSubstr("No such file or directory"));
+}
+
+TEST_F(StoreOpen, FileSystemLacksACall_NoBrickIsMade_AnExistingOneStarts) {
+  const std::pair<test::FailingCall, const char*> lacks[] = {{{SYS_renameat2, EINVAL}, "RENAME_NOREPLACE"},
+                                                             {{SYS_linkat, EPERM}, "has no hard links"},
+                                                             {{SYS_symlinkat, EPERM}, "has no symbolic links"},
+                                                             {{SYS_mknodat, EEXIST}, "upper case from lower case"}};
+  options_.init = true;
+  for (const auto& lack : lacks) {
+    test::with_failing_call(lack.first, [&] { EXPECT_THAT(refusal(options_), HasSubstr(lack.second)); });
+    EXPECT_TRUE(std::filesystem::is_empty(options_.path)) << lack.second;
+  }
+  ASSERT_EQ("opened", refusal(options_));
+  for (const auto& lack : lacks) test::with_failing_call(lack.first, [&] { EXPECT_EQ("opened", refusal(options_)); });
+}
+
+TEST_F(StoreOpen, TwoServersHaveThePath_BrickMustBeNamedOnce) {
+  auto map = nlohmann::json::parse(map_text(volume_, brick_, 1));
+  const Id second = Id::random();
+  map["bricks"][1] = {{"id", second.uuid()}, {"ordinal", 2}, {"path", options_.path}};
+  std::ofstream(options_.map_file) << map.dump();
+  options_.init = true;
+  EXPECT_THAT(refusal(options_), HasSubstr("--brick=ID"));
+  options_.brick = second;
+  ASSERT_TRUE(Store::init(options_).has_value());
+  options_.brick = {};
+  ASSERT_TRUE(Store::init(options_).has_value());
+  EXPECT_EQ(second, Store::open(options_).value()->identity().brick);
+}
+
+TEST_F(StoreOpen, ProbeWasCutOff_BrickStarts) {
+  ASSERT_TRUE(Store::init(options_).has_value());
+  std::filesystem::create_directories(options_.path + "/.voldfs/.voldfs-probe/directory");
+  std::ofstream(options_.path + "/.voldfs/.voldfs-probe/file") << "";
+  EXPECT_EQ("opened", refusal(options_));
+  EXPECT_FALSE(std::filesystem::exists(options_.path + "/.voldfs/.voldfs-probe"));
+}
+
+TEST_F(StoreOpen, AdoptedDirectory_KeepsItsTime) {
+  std::ofstream(options_.path + "/file") << "text";
+  const auto old = std::filesystem::last_write_time(options_.path) - std::chrono::hours(1000);
+  std::filesystem::last_write_time(options_.path, old);
+  options_.init = true;
+  ASSERT_EQ("opened", refusal(options_));
+  EXPECT_TRUE(old == std::filesystem::last_write_time(options_.path));
 }
 
 TEST_F(StoreOpen, EmptyDirectory_BecomesABrickOfTheFirstEpoch) {

@@ -12,6 +12,7 @@
 #include <fstream>
 
 #include "brick/base/former_use.h"
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 
 namespace voldfs::ctl {
@@ -139,6 +140,27 @@ TEST_F(GlusterfsBrick, NotOneWholeCopyOfEachFile_IsRefusedAndStaysAsItIs) {
   const auto inside = remove_glusterfs(brick_ + "/dir");
   EXPECT_THAT(inside ? "cleaned" : inside.error(), HasSubstr("it lies in the GlusterFS brick " + brick_));
   EXPECT_TRUE(fs::exists(brick_ + "/dir/elsewhere") && fs::exists(handle("0000-elsewhere")));
+}
+
+TEST_F(GlusterfsBrick, Removed_DirectoriesKeepTheirTimes) {
+  const timespec old[2] = {{1'000'000'000, 1}, {1'000'000'001, 2}};
+  const std::string directories[] = {brick_, brick_ + "/dir"};
+  for (const std::string& path : directories) ASSERT_EQ(0, ::utimensat(AT_FDCWD, path.c_str(), old, 0));
+  ASSERT_EQ("cleaned", refusal());
+  for (const std::string& path : directories) {
+    struct stat st {};
+    ASSERT_EQ(0, ::stat(path.c_str(), &st));
+    EXPECT_EQ(old[0].tv_sec, st.st_atim.tv_sec) << path;
+    EXPECT_EQ(old[1].tv_sec, st.st_mtim.tv_sec) << path;
+    EXPECT_EQ(old[1].tv_nsec, st.st_mtim.tv_nsec) << path;
+  }
+}
+
+TEST_F(GlusterfsBrick, OnAFileSystemThatHoldsNoBrick_IsRefusedAndStaysAsItIs) {
+  test::with_failing_call({SYS_renameat2, EINVAL}, [&] { EXPECT_THAT(refusal(), HasSubstr("RENAME_NOREPLACE")); });
+  EXPECT_TRUE(fs::exists(brick_ + "/dir/elsewhere") && fs::exists(handle("0000-elsewhere")));
+  EXPECT_THAT(attributes(brick_ + "/dir/file"), HasSubstr("trusted.gfid"));
+  EXPECT_FALSE(fs::exists(brick_ + "/.glusterfs/.voldfs-probe"));
 }
 
 TEST_F(GlusterfsBrick, Served_IsRefused) {
