@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "brick/base/metrics_server.h"
+#include "brick/server/disk_monitor.h"
 #include "brick/server/hand_out.h"
 #include "brick/server/lane.h"
 #include "brick/server/listener.h"
@@ -42,9 +43,10 @@ struct BrickServer::Impl : LeaseTeller {
         sessions(store->dot(), store->boot(), options.lease_ms, [this](uint64_t session) { clean_up(session); }),
         leases(options.lease_ms, *this, &pins),
         pins(store->handles(), [this](const Id& id) { leases.unpinned(id); }),
+        reserve(store->dot()),
         payloads(kPayloadBuffers, kPayloadBuffersMax),
-        state{*store,   locks,  sessions,        leases,        pins,           metrics,
-              payloads, faults, random_number(), boottime_ms(), ::time(nullptr)} {}
+        state{*store,  locks,    sessions, leases,          pins,          reserve,
+              metrics, payloads, faults,   random_number(), boottime_ms(), ::time(nullptr)} {}
 
   uint64_t tell(uint64_t session, const LeaseItem& item, uint64_t sequence) override {
     const auto found = sessions.find(session);
@@ -101,6 +103,7 @@ struct BrickServer::Impl : LeaseTeller {
   Sessions sessions;
   LeaseTable leases;
   store::Pins pins;
+  store::Reserve reserve;
   Metrics metrics;
   PayloadPool payloads;
   Faults faults;
@@ -122,6 +125,7 @@ struct BrickServer::Impl : LeaseTeller {
   int64_t next_tombstone_sweep_ms = 0;  // housekeeping's
   std::thread accept_thread, housekeeping_thread;
   std::unique_ptr<MetricsServer> metrics_server;
+  std::unique_ptr<DiskMonitor> disk_monitor;
 };
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
@@ -134,6 +138,7 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
     return explain("The sessions of " + own.store.path + " cannot be read (error " +
                    std::to_string(loaded.error().code) + "): see .voldfs/sessions there.");
   }
+  impl->disk_monitor = std::make_unique<DiskMonitor>(own.store.path, impl->store->dot(), impl->reserve);
   impl->grace_end_ms = boottime_ms() + own.store.grace_ms;
   impl->grace_lasts = impl->store->in_grace() && !impl->sessions.all_reclaimed();
   if (!impl->grace_lasts) impl->state.end_grace();
@@ -232,6 +237,7 @@ void BrickServer::Impl::close_lanes(const std::function<void(Lane&)>& how) {
   }
   tick.notify_all();
   housekeeping_thread.join();
+  disk_monitor.reset();
   std::lock_guard lock(lanes_mutex);
   for (const auto& lane : lanes) how(*lane);
   for (const auto& session : sessions.all()) session->notifications().give_up();

@@ -9,6 +9,7 @@
 #include "brick/server/hand_out.h"
 #include "brick/server/lease_effects.h"
 #include "brick/server/limits.h"
+#include "brick/server/reserve_policy.h"
 #include "brick/store/directories.h"
 #include "brick/store/object_open.h"
 #include "brick/store/open_files.h"
@@ -61,7 +62,7 @@ int handle(ServerState& server, const std::shared_ptr<Session>& session, const O
     hold(server, dial.hold_before);
     if (const int error = dial.error.load(); error != 0) return error;
   }
-  const Result<void> result = operation.handler(call);
+  const Result<void> result = run_with_reserve(server.reserve, operation, call);
   return result ? 0 : result.error().code;
 }
 

@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "brick/base/disk_health.h"
 #include "brick/server/server_state.h"
 #include "brick/store/open_files.h"
 
@@ -48,6 +49,12 @@ json leases_of(const LeaseTable& leases) {
           {"expiries", counters.expiries}};
 }
 
+json reserve_of(const store::Reserve& reserve) {
+  const store::Reserve::Amount held = reserve.held(), target = reserve.target();
+  return {
+      {"bytes", held.bytes}, {"target_bytes", target.bytes}, {"inodes", held.inodes}, {"target_inodes", target.inodes}};
+}
+
 json clients_of(const Sessions& sessions) {
   json out = json::array();
   const int64_t now = boottime_ms();
@@ -81,12 +88,15 @@ std::string status_document(ServerState& server) {
               {"map_version", server.store.map_version()},
               {"grace", server.store.in_grace()},
               {"unclean", server.store.unclean()},
+              {"disk", to_string(disk_health(server.store.dot()))},
+              {"reserve", reserve_of(server.reserve)},
               {"connections", metrics.connections.load()},
               {"connections_refused", metrics.connections_refused.load()},
               {"protocol_errors", metrics.protocol_errors.load()},
               {"sessions_expired", metrics.sessions_expired.load()},
               {"locks", server.locks.count()},
               {"open_files", server.store.open_files().count()},
+              {"open_descriptors", server.store.open_files().descriptors()},
               {"leases", leases_of(server.leases)},
               {"descriptors",
                {{"handed_out", metrics.descriptors.load()},
@@ -142,6 +152,15 @@ std::string prometheus_document(ServerState& server) {
   gauge("uptime_seconds", "Since the brick's process started.",
         static_cast<uint64_t>((boottime_ms() - server.started_ms) / 1000));
   gauge("map_version", "Version of the volume's map that it has.", server.store.map_version());
+  const DiskHealth health = disk_health(server.store.dot());
+  gauge("disk_read_only", "Whether its file system is read-only.", health == DiskHealth::kReadOnly);
+  gauge("disk_failed", "Whether its file system is shut down or answers with I/O errors.",
+        health == DiskHealth::kFailed);
+  const store::Reserve::Amount held = server.reserve.held(), target = server.reserve.target();
+  gauge("reserve_bytes", "Space that it keeps for names and directories.", held.bytes);
+  gauge("reserve_target_bytes", "Space that it keeps while its disk has room.", target.bytes);
+  gauge("reserve_inodes", "Inodes that it keeps for names and directories.", held.inodes);
+  gauge("reserve_target_inodes", "Inodes that it keeps while its disk has room.", target.inodes);
   struct statvfs space;
   if (::fstatvfs(server.store.root(), &space) == 0) {
     gauge("bytes", "Size of its file system.", uint64_t{space.f_blocks} * space.f_frsize);

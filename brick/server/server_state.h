@@ -13,6 +13,7 @@
 #include "brick/server/payload_pool.h"
 #include "brick/server/sessions.h"
 #include "brick/store/pins.h"
+#include "brick/store/reserve.h"
 #include "brick/store/store.h"
 
 namespace voldfs::server {
@@ -24,6 +25,7 @@ struct ServerState {
   Sessions& sessions;
   LeaseTable& leases;
   store::Pins& pins;
+  store::Reserve& reserve;
   Metrics& metrics;
   PayloadPool& payloads;
   Faults& faults;

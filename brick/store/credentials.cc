@@ -43,12 +43,12 @@ class ThreadCredentials {
     if (::syscall(SYS_capget, &header, capabilities_) < 0) give_up("capget");
     // A thread starts with what its maker had, which may have been a caller's.
     all_ = capabilities_[0].permitted;
-    set_capabilities(true), set_fsuid(0), set_fsgid(0), set_umask(0);
+    set_capabilities(0), set_fsuid(0), set_fsgid(0), set_umask(0);
   }
 
   void become(const Credentials& wanted) {
     if (wanted == now_) return;
-    if (is_root(wanted) != is_root(now_)) set_capabilities(is_root(wanted));
+    if (dropped(wanted) != dropped(now_)) set_capabilities(dropped(wanted));
     if (wanted.gid != now_.gid) set_fsgid(wanted.gid);
     if (wanted.uid != now_.uid) set_fsuid(wanted.uid);
     if (wanted.umask != now_.umask) set_umask(wanted.umask);
@@ -56,10 +56,14 @@ class ThreadCredentials {
   }
 
  private:
-  static bool is_root(const Credentials& credentials) { return credentials.uid == 0 && !credentials.plain; }
+  // The capabilities that a thread with these credentials does without.
+  static uint32_t dropped(const Credentials& credentials) {
+    if (credentials.uid == 0 && !credentials.plain) return 0;
+    return credentials.uses_reserve ? kRootOnly & ~(1u << CAP_SYS_RESOURCE) : kRootOnly;
+  }
 
-  void set_capabilities(bool root) {
-    capabilities_[0].effective = root ? all_ : all_ & ~kRootOnly;
+  void set_capabilities(uint32_t without) {
+    capabilities_[0].effective = all_ & ~without;
     __user_cap_header_struct header{_LINUX_CAPABILITY_VERSION_3, 0};
     if (::syscall(SYS_capset, &header, capabilities_) < 0) give_up("capset");
   }
@@ -100,6 +104,7 @@ Credentials Credentials::of(const wire::RequestHeader& request) {
 }
 
 CallerScope::CallerScope(const Credentials& credentials) : outer_(innermost), own_(credentials) {
+  own_.uses_reserve |= outer_ != nullptr && outer_->uses_reserve;
   innermost = &own_;
   become(own_);
 }

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+// Tells whether the file system of a brick still takes writes. Any thread.
+namespace voldfs {
+
+enum class DiskHealth : std::uint8_t {
+  kOk,
+  kReadOnly,  // mounted read-only, or made read-only by the kernel after an error
+  kFailed,    // shut down, or it answers with I/O errors
+};
+
+// Writes nothing. Blocks if the disk hangs. A missing brick is no fault of its disk: the result is kOk.
+DiskHealth disk_health(const std::string& brick_path);
+// The same for an open `.voldfs` directory.
+DiskHealth disk_health(int dot);
+
+// The value in JSON documents and logs: "ok", "read-only" or "failed".
+std::string_view to_string(DiskHealth health);
+// Unknown text counts as kFailed.
+DiskHealth parse_disk_health(std::string_view text);
+
+// What is wrong, as a clause that begins with "its file system". Empty for kOk.
+std::string disk_fault(DiskHealth health);
+// What the administrator should do about a fault.
+inline constexpr const char* kDiskFaultRemedy =
+    "Look at the kernel's log (dmesg). Stop the brick, unmount its disk, repair it (fsck, xfs_repair), and mount it "
+    "writable.";
+
+}  // namespace voldfs
