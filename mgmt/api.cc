@@ -273,6 +273,11 @@ Json Api::local_bricks(const Only& only) const {
   std::vector<std::string> paths;
   for (const BrickContact& each : silent) paths.push_back(each.brick.path);
   const BrickPids pids = find_brick_pids(std::move(paths), std::max(until - boottime_ms(), kFindPidsMinMs));
+  // A brick may be down because of its disk. That disk does not hang, for it has just answered.
+  for (const BrickContact& each : silent) {
+    const DiskHealth health = pids.contains(each.brick.path) ? disk_health(each.brick.path) : DiskHealth::kOk;
+    if (health != DiskHealth::kOk) bricks[each.brick.id.uuid()].update(disk_status(each.brick.path, health));
+  }
   std::erase_if(silent,
                 [&](const BrickContact& each) { return pids.contains(each.brick.path) && !pids.at(each.brick.path); });
   add_answers(silent, until, bricks);  // those of stopped volumes have not been asked yet
@@ -339,6 +344,8 @@ std::string Api::metrics() const {
   const Json bricks = local_bricks(std::nullopt);
   size_t online = 0;
   for (const auto& [id, brick] : bricks.items()) online += brick.value("online", false);
+  size_t faulty = 0;
+  for (const auto& [id, brick] : bricks.items()) faulty += brick.value("disk", "ok") != "ok";
   std::string text;
   const auto gauge = [&](const char* name, const char* help, auto value) {
     text += std::string("# HELP ") + name + " " + help + "\n# TYPE " + name + " gauge\n" + name + " " +
@@ -356,6 +363,7 @@ std::string Api::metrics() const {
   gauge("voldfs_mgmt_volumes", "Volumes in the cluster.", state->volumes.size());
   gauge("voldfs_mgmt_bricks", "Bricks of this node.", bricks.size());
   gauge("voldfs_mgmt_bricks_online", "Bricks of this node that are being served.", online);
+  gauge("voldfs_mgmt_bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
   std::vector<std::string> texts = local_metrics(kMetricsTimeoutMs);
   texts.insert(texts.begin(), text);
   return merge_expositions(texts);

@@ -62,10 +62,19 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms) {
   for (const auto& [theirs, ours] : fields) {
     if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
   }
+  if (const auto disk = status.find("disk"); disk != status.end() && disk->is_string())  // an older brick has none
+    out.update(disk_status(contact.brick.path, parse_disk_health(disk->get<std::string>())));
   return out;
 }
 
 }  // namespace
+
+json disk_status(const std::string& brick_path, DiskHealth health) {
+  json fields = {{"disk", to_string(health)}};
+  if (health != DiskHealth::kOk)
+    fields["trouble"] = "The brick " + brick_path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
+  return fields;
+}
 
 std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms) {
   std::vector<json> answers(bricks.size());

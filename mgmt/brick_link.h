@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "dht/volume_map.h"
@@ -22,10 +23,13 @@ struct BrickContact {
 // Where a brick is to listen, HOST:PORT.
 std::string endpoint_of(const dht::BrickEntry& brick);
 
-// {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]},
-// or {online: false} of a brick that is down, or {online: false, unsure: true} where nobody can say: its host does not
-// answer, or the brick has not in time, which is for all of them together. kAskedAtOnce are asked at once; in the order
-// of `bricks`.
+// The fields of a brick's status that describe its disk: {disk}, and {trouble} if the disk has a fault.
+nlohmann::json disk_status(const std::string& brick_path, DiskHealth health);
+
+// {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]}
+// with the fields of disk_status(), or {online: false} of a brick that is down, or {online: false, unsure: true} where
+// nobody can say: its host does not answer, or the brick has not in time, which is for all of them together.
+// kAskedAtOnce are asked at once; in the order of `bricks`.
 std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms);
 
 // Hands the brick a map, which it keeps if it is newer than its own, and tells its clients of.

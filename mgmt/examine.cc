@@ -10,6 +10,7 @@
 #include <fstream>
 #include <sstream>
 
+#include "brick/base/disk_health.h"
 #include "brick/base/former_use.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
@@ -133,6 +134,9 @@ void Examination::examine_brick(const VolumePtr& volume, const dht::BrickEntry& 
   if (!find_hung({brick.path}).empty())
     return say("error", "bricks", name + ": its disk does not answer.",
                "Look at the kernel's log (dmesg). The brick is neither started nor stopped until it does.");
+  const DiskHealth health = disk_health(brick.path);
+  if (health != DiskHealth::kOk) say("error", "bricks", name + ": " + disk_fault(health) + ".", kDiskFaultRemedy);
+  if (health == DiskHealth::kFailed) return;  // nothing on it can be read
   if (!examine_directory(*volume, brick, name)) return;
   examine_process(*volume, brick, name);
   examine_map(volume, brick, name);
@@ -165,9 +169,6 @@ bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry&
         "Mount the disk that belongs there.");
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {
-    if (space.f_flag & ST_RDONLY)
-      say("error", "bricks", name + ": its file system is read-only.",
-          "Look at the kernel's log (dmesg): after an error the kernel does that. Repair it, and mount it writable.");
     const auto percent =
         space.f_blocks ? 100.0 * static_cast<double>(space.f_bavail) / static_cast<double>(space.f_blocks) : 100.0;
     if (percent < 5)

@@ -66,6 +66,14 @@ void Watch::look_at_bricks(const ClusterState& state) {
       const bool was = std::exchange(seen.served, locks.process_of_brick(brick.path).has_value());
       const bool never_came = !seen.served && volume->map.started && boottime_ms() - seen.first_look_ms > kPatienceMs;
       Json data = {{"brick", brick.id.uuid()}, {"volume", name}, {"path", brick.path}};
+      // A disk that has been unmounted has no fault, and is not back before the brick serves from it.
+      const DiskHealth disk = disk_health(brick.path);
+      if (disk != seen.disk && (disk != DiskHealth::kOk || seen.served)) {
+        seen.disk = disk;
+        Json change = data;
+        change["disk"] = to_string(disk);
+        events_.seen(disk == DiskHealth::kOk ? "brick.disk-ok" : "brick.disk-failed", std::move(change));
+      }
       if (seen.served && std::exchange(seen.told, false)) {
         events_.seen("brick.up", data);
       } else if (!seen.told && ((was && !seen.served) || never_came)) {

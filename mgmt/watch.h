@@ -5,14 +5,15 @@
 #include <mutex>
 #include <thread>
 
+#include "brick/base/disk_health.h"
 #include "mgmt/events.h"
 #include "mgmt/reconciler.h"
 
 namespace voldfs::mgmt {
 
-// Looks once a second at what no command tells of, and makes events of it: bricks of this node that came or went, the
-// majority lost or back, peers that fell silent (the leader's word). The leader gives the place of a voter that stays
-// silent to a stand-by.
+// Looks once a second at what no command tells of, and makes events of it: bricks of this node that came or went,
+// their disks' health, the majority lost or back, peers that fell silent (the leader's word). The leader gives the place
+// of a voter that stays silent to a stand-by.
 class Watch {
  public:
   Watch(Node& node, Reconciler& reconciler, Events& events);
@@ -37,6 +38,7 @@ class Watch {
   struct Brick {
     int64_t first_look_ms = 0;
     bool served = false, told = false;  // told: that it is down
+    DiskHealth disk = DiskHealth::kOk;
   };
   std::map<Id, Brick> bricks_;
   int majority_ = -1;             // -1: not looked yet
