@@ -19,6 +19,7 @@
 #include "brick/base/descriptors.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
+#include "brick/base/user_text.h"
 #include "brick/server/brick_server.h"
 #include "dht/maintenance.h"
 
@@ -41,7 +42,7 @@ DEFINE_uint32(map_port, 0,
 
 namespace {
 
-constexpr int kExitRefused = 1, kExitUsage = 2;
+constexpr int kExitRefused = 1;
 
 bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
   if (value >= least && value <= most) return true;
@@ -66,7 +67,7 @@ DEFINE_validator(log_level, check_log_level);
 
 int usage(const char* sentence) {
   std::fprintf(stderr, "voldbrick: %s `voldbrick --help` tells the flags.\n", sentence);
-  return kExitUsage;
+  return voldfs::kExitWrongFlags;
 }
 
 int refuse(const std::string& sentence) {
@@ -158,6 +159,7 @@ int main(int argc, char** argv) {
       "serves one brick of a voldfs volume.\n  voldbrick --path=DIR --map=FILE --listen=ADDRESS:PORT", &argc, &argv);
   if (argc > 1) return usage("Everything is given by flags.");
   if (FLAGS_path.empty()) return usage("--path is needed: the brick's directory.");
+  FLAGS_path = voldfs::absolute_path(FLAGS_path);
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);
   if (!listen) return usage("--listen=ADDRESS:PORT is needed.");
   const auto brick = voldfs::Id::parse(FLAGS_brick);

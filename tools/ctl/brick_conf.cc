@@ -1,20 +1,19 @@
 #include "tools/ctl/brick_conf.h"
 
 #include <filesystem>
-#include <fstream>
+
+#include "brick/base/flag_file.h"
 
 namespace voldfs::ctl {
 
 namespace fs = std::filesystem;
 
 static BrickConf read_conf(const fs::path& file) {
-  BrickConf conf{file, file.stem(), {}};
-  std::ifstream in(file);
-  for (std::string line; std::getline(in, line);) {
-    if (!line.starts_with("--")) continue;
-    const size_t equals = line.find('=');
-    conf.flags[line.substr(2, equals - 2)] = equals == std::string::npos ? "" : line.substr(equals + 1);
-  }
+  BrickConf conf{file, file.stem(), {}, ""};
+  const auto flags = read_flag_file(file);
+  if (!flags) conf.trouble = flags.error();
+  else
+    for (const FlagSetting& flag : *flags) conf.flags[flag.name] = flag.value.value_or("");
   return conf;
 }
 

@@ -10,6 +10,7 @@ namespace voldfs::ctl {
 struct BrickConf {
   std::string file, id;
   std::map<std::string, std::string> flags;
+  std::string trouble;  // why the file could not be read; empty: it was
   std::string flag(const std::string& name) const { return flags.contains(name) ? flags.at(name) : ""; }
   std::string path() const { return flag("path"); }
 };

@@ -14,6 +14,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/brick_processes.h"
 #include "brick/base/host.h"
+#include "brick/base/user_text.h"
 #include "brick/client/connection.h"
 #include "dht/volume_map.h"
 #include "tools/ctl/brick_conf.h"
@@ -28,11 +29,17 @@ constexpr uint32_t kAnswerMs = 1'000;  // of a brick that serves
 constexpr std::chrono::milliseconds kLookDelay{20};
 
 Explained<BrickConf> find_conf(const std::string& conf_dir, const std::string& which) {
+  std::string troubles;
   for (const BrickConf& conf : brick_confs(conf_dir)) {
-    if (conf.id == which || conf.path() == which || conf.path() == fs::absolute(which).lexically_normal()) return conf;
+    const bool has_id = conf.id == which || (Id::parse(which) && Id::parse(which) == Id::parse(conf.id));
+    if (has_id && !conf.trouble.empty()) return explain(conf.trouble);
+    if (!conf.trouble.empty()) troubles += " " + conf.trouble;
+    std::error_code missing;
+    const bool has_path = absolute_path(conf.path()) == absolute_path(which) || fs::equivalent(conf.path(), which, missing);
+    if (has_id || (has_path && !which.empty())) return conf;
   }
   return explain("No brick " + which + " is known on this machine: the files in " + conf_dir +
-                 "/bricks tell which are.");
+                 "/bricks tell which are." + troubles);
 }
 
 // Whether the brick answers. Its directory's lock tells less: who holds it may be a brick that is still starting, and
