@@ -9,47 +9,15 @@
 #include <cstring>
 
 #include "brick/base/id.h"
+#include "brick/base/secret_text.h"
 #include "brick/base/unique_fd.h"
 #include "dht/volume_map.h"
 
 namespace voldfs::dht {
 namespace {
 
-constexpr size_t kDigits = 2 * kSecretSize;
-
 std::string what_happened(const std::string& doing, const std::string& path) {
   return "Cannot " + doing + ' ' + path + ": " + std::strerror(errno) + '.';
-}
-
-// Up to `size_max` bytes of a small file.
-Explained<std::string> read_start(int fd, const std::string& path, size_t size_max) {
-  std::string text(size_max, '\0');
-  size_t size = 0;
-  while (size < size_max) {
-    const ssize_t n = ::read(fd, text.data() + size, size_max - size);
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return explain(what_happened("read the secret", path));
-    if (n == 0) break;
-    size += static_cast<size_t>(n);
-  }
-  text.resize(size);
-  return text;
-}
-
-Explained<std::vector<uint8_t>> decode(std::string text, const std::string& path) {
-  if (!text.empty() && text.back() == '\n') text.pop_back();
-  std::vector<uint8_t> secret;
-  if (text.size() == kDigits && text.find('-') == std::string::npos) {
-    for (size_t half = 0; half < 2; ++half) {
-      const auto sixteen = Id::parse(text.substr(half * kDigits / 2, kDigits / 2));
-      if (sixteen) secret.insert(secret.end(), sixteen->bytes.begin(), sixteen->bytes.end());
-    }
-  }
-  if (secret.size() != kSecretSize) {
-    return explain("The secret " + path +
-                   " is not 64 hexadecimal digits. Copy it again from where the volume was made.");
-  }
-  return secret;
 }
 
 }  // namespace
@@ -71,9 +39,9 @@ Explained<std::vector<uint8_t>> read_secret(const std::string& path) {
                    " can be used by others than its owner. If that was so for long, replace it; then "
                    "chmod 600 it.");
   }
-  auto text = read_start(fd.get(), path, kDigits + 2);
-  if (!text) return explain(text.error());
-  return decode(std::move(*text), path);
+  auto secret = read_secret_text(path);
+  if (!secret) return explain(secret.error() + " Copy it again from where the volume was made.");
+  return secret;
 }
 
 Explained<void> make_secret(const std::string& path) {

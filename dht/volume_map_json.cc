@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 #include <set>
 
+#include "brick/base/json_input.h"
 #include "brick/wire/types.h"
 #include "dht/volume_map.h"
 
@@ -17,8 +18,7 @@ namespace {
 using nlohmann::json;
 
 constexpr uint64_t kFormat = 1;
-constexpr size_t kDocumentMax = wire::kDataMax;  // it travels in one payload
-constexpr int kDepthMax = 16;                    // of what is nested in it, with room for what newer ones may have
+static_assert(kSmallJson.size_max == wire::kDataMax, "a map travels in one payload");
 constexpr size_t kVolumeNameMax = 64;
 constexpr size_t kLayoutsMax = 4096;
 constexpr size_t kUnixSocketMax = sizeof(sockaddr_un::sun_path) - 1;
@@ -267,17 +267,10 @@ json layout_to_json(const Layout& layout) {
 }  // namespace
 
 Explained<VolumeMap> VolumeMap::parse(std::string_view text) {
-  if (text.size() > kDocumentMax) {
-    return explain("The map is larger than " + std::to_string(kDocumentMax) + " bytes.");
-  }
-  // What is nested without end would be copied and written by recursion without end.
-  bool too_deep = false;
-  const auto is_shallow = [&](int depth, json::parse_event_t, const json&) { return !(too_deep |= depth > kDepthMax); };
-  const json document = json::parse(text, is_shallow, /*allow_exceptions=*/false);
-  if (too_deep || document.is_discarded())
-    return explain("The map is not JSON: it is cut off, damaged, or something else.");
+  const auto document = parse_json(text, kSmallJson, "The map");
+  if (!document) return explain(document.error());
   try {
-    return parse_document(document);
+    return parse_document(*document);
   } catch (const Flaw& flaw) {
     return explain(flaw.sentence);
   }

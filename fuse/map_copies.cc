@@ -1,6 +1,5 @@
 #include "fuse/map_copies.h"
 
-#include <fcntl.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -10,10 +9,11 @@
 #include <array>
 #include <memory>
 #include <nlohmann/json.hpp>
-#include <system_error>
 
 #include "brick/base/host.h"
-#include "fuse/whole_file.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_input.h"
+#include "dht/map_file.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -42,8 +42,8 @@ ServerMatch match_bricks(const std::vector<NamedHost>& servers, const dht::Volum
 
 // A peer need not hold a brick of the volume.
 ServerMatch match_peers(const std::vector<NamedHost>& servers, const std::string& node_state) {
-  const auto text = read_whole_file(AT_FDCWD, node_state + "/state.json");
-  const auto document = nlohmann::json::parse(text.value_or(""), nullptr, false);
+  const auto text = read_at_most(node_state + "/state.json", kStateJson.size_max);
+  const auto document = text ? parse_json_or_null(*text, kStateJson) : nlohmann::json();
   const nlohmann::json::json_pointer peers("/state/peers");
   ServerMatch best = ServerMatch::kNone;
   if (!document.is_object() || !document.contains(peers)) return best;
@@ -79,21 +79,13 @@ bool names_this_machine(const std::vector<NamedHost>& servers) {
 }
 
 std::optional<dht::VolumeMap> read_copy(const std::string& directory, const std::string& volume) {
-  auto map = read_map_file(directory + "/" + volume + ".json");
+  auto map = dht::read_map_file(directory + "/" + volume + ".json");
   // If the volume was renamed, another one may have the name now.
   if (!map || map->name != volume) return std::nullopt;
   return std::move(*map);
 }
 
 }  // namespace
-
-Explained<dht::VolumeMap> read_map_file(const std::string& path) {
-  const auto text = read_whole_file(AT_FDCWD, path);
-  if (!text) return explain("volume map " + path + ": " + std::generic_category().message(text.error().code));
-  auto map = dht::VolumeMap::parse(*text);
-  if (!map) return explain(path + ": " + map.error());
-  return map;
-}
 
 std::optional<MapCopy> find_map_copy(const std::string& volume, const std::vector<std::string>& servers,
                                      const CopyPlaces& places) {

@@ -27,7 +27,4 @@ struct CopyPlaces {
 std::optional<MapCopy> find_map_copy(const std::string& volume, const std::vector<std::string>& servers,
                                      const CopyPlaces& places);
 
-// Reads a map. The error names the file.
-Explained<dht::VolumeMap> read_map_file(const std::string& path);
-
 }  // namespace voldfs::fuse

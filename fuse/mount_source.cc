@@ -15,6 +15,7 @@
 #include "brick/base/host.h"
 #include "brick/base/unique_fd.h"
 #include "brick/client/connection.h"
+#include "dht/map_file.h"
 #include "fuse/limits.h"
 #include "fuse/map_copies.h"
 #include "fuse/mount_paths.h"
@@ -124,7 +125,7 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
 
 Explained<FoundVolume> find_mapped_volume(const MountSource& source, const MountOptions& options) {
   FoundVolume out;
-  auto map = read_map_file(source.map_file);
+  auto map = dht::read_map_file(source.map_file);
   if (!map) return explain(std::move(map.error()));
   auto secret = dht::read_secret(secret_of(source, options, false));
   if (!secret) return explain(std::move(secret.error()));

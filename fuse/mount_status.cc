@@ -5,6 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "brick/base/json_input.h"
 #include "dht/volume.h"
 #include "fuse/mount.h"
 
@@ -51,8 +52,8 @@ std::optional<std::string> options_of(const std::string& directory) {
   std::string text(XATTR_SIZE_MAX, 0);
   const ssize_t size = ::getxattr(directory.c_str(), kStatusXattr, text.data(), text.size());
   if (size < 0) return std::nullopt;
-  const auto status = nlohmann::json::parse(text.begin(), text.begin() + size, nullptr, false);
-  if (!status.is_object() || !status.contains("options")) return std::nullopt;
+  const auto status = parse_json_or_null({text.data(), static_cast<size_t>(size)}, kSmallJson);
+  if (!status.is_object() || !status.contains("options") || !status["options"].is_string()) return std::nullopt;
   return status["options"].get<std::string>();
 }
 

@@ -1,12 +1,11 @@
 #include <gflags/gflags.h>
 
 #include <cstdio>
-#include <fstream>
 #include <iostream>
-#include <sstream>
 
 #include "brick/base/command_line.h"
 #include "brick/base/descriptors.h"
+#include "dht/map_file.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/export.h"
@@ -34,12 +33,7 @@ int complain(const std::string& sentence) {
 using Scans = std::vector<std::unique_ptr<BrickScan>>;
 
 Explained<dht::VolumeMap> find_map(const Scans& scans) {
-  if (!FLAGS_map.empty()) {
-    std::ostringstream text;
-    std::ifstream file(FLAGS_map);
-    if (!file || !(text << file.rdbuf())) return explain("the map " + FLAGS_map + " cannot be read.");
-    return dht::VolumeMap::parse(text.str());
-  }
+  if (!FLAGS_map.empty()) return dht::read_map_file(FLAGS_map);
   const dht::VolumeMap* newest = nullptr;
   for (const auto& scan : scans) {
     if (scan->map && (!newest || scan->map->version > newest->version)) newest = &*scan->map;

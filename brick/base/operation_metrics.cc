@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <bit>
 
+#include "brick/base/user_text.h"
+
 namespace voldfs {
 
 void OperationMetrics::add(int status, int64_t duration_us, uint64_t in, uint64_t out) {
@@ -58,7 +60,7 @@ void Exposition::histogram(std::string_view name, std::string_view labels, const
 std::string label(std::string_view key, std::string_view value) {
   std::string text(key);
   text += "=\"";
-  for (const char c : value) {
+  for (const char c : escape_invalid_utf8(value)) {
     if (c == '\\' || c == '"') text += '\\';
     if (c == '\n') text += "\\n";
     else text += c;

@@ -12,6 +12,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
+#include "brick/base/json_input.h"
 #include "brick/store/small_file.h"
 
 namespace voldfs::store {
@@ -66,7 +67,7 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   Identity identity;
   auto volume = Id::parse(file.at("volume").get<std::string>());
   auto brick = Id::parse(file.at("brick").get<std::string>());
-  if (!volume || !brick) throw std::invalid_argument("an id is damaged");
+  if (!volume || !brick) throw BadField("an id is damaged");
   identity.volume = *volume, identity.brick = *brick;
   identity.ordinal = file.at("ordinal").get<uint16_t>();
   identity.file_system = file.value("file_system", "");
@@ -80,12 +81,14 @@ Explained<std::optional<Identity>> read_identity(int dot, const std::string& pat
   if (!text && text.error().code == ENOENT) return std::optional<Identity>();
   if (!text)
     return explain("The brick " + path + ": brick.json cannot be read: " + std::strerror(text.error().code) + ".");
+  const auto file = parse_json(*text, kSmallJson, "The file " + path + "/.voldfs/brick.json");
+  if (!file) return explain(file.error() + " It is damaged: restore it, or start once with --init after removing it.");
   try {
-    auto identity = identity_of(json::parse(*text), path);
+    auto identity = identity_of(*file, path);
     if (!identity) return explain(identity.error());
     return *identity;
   } catch (const std::exception& error) {
-    return explain("The file " + path + "/.voldfs/brick.json is damaged (" + error.what() +
+    return explain("The file " + path + "/.voldfs/brick.json is damaged (" + cause_of(error) +
                    "): restore it, or start once with --init after removing it.");
   }
 }

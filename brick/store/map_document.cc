@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "brick/base/json_input.h"
+#include "brick/base/user_text.h"
 #include "brick/wire/types.h"
 
 namespace voldfs::store {
@@ -12,7 +14,7 @@ using nlohmann::json;
 
 Id id_of(const json& value) {
   auto id = Id::parse(value.get<std::string>());
-  if (!id) throw std::invalid_argument(value.dump() + " is not an id");
+  if (!id) throw BadField(quote_for_message(value.get<std::string>()) + " is not an id");
   return *id;
 }
 
@@ -25,7 +27,7 @@ MapDocument::Brick brick_of(const json& entry) {
   MapDocument::Brick brick;
   brick.id = id_at(entry, "id");
   const auto ordinal = entry.at("ordinal").get<uint32_t>();
-  if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw std::invalid_argument("an ordinal is not within 1 to 1023");
+  if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw BadField("an ordinal is not within 1 to 1023");
   brick.ordinal = static_cast<uint16_t>(ordinal);
   brick.path = entry.value("path", "");
   return brick;
@@ -48,19 +50,21 @@ MapDocument document_of(const json& root) {
   if (auto options = root.find("options"); options != root.end()) {
     for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
   }
-  if (map.volume.is_none()) throw std::invalid_argument("there is no volume id");
+  if (map.volume.is_none()) throw BadField("there is no volume id");
   return map;
 }
 
 }  // namespace
 
 Explained<MapDocument> MapDocument::parse(std::string_view text) {
+  const auto root = parse_json(text, kSmallJson, "The volume map");
+  if (!root) return explain(root.error());
   try {
-    MapDocument map = document_of(json::parse(text));
+    MapDocument map = document_of(*root);
     map.text = text;
     return map;
   } catch (const std::exception& error) {
-    return explain(std::string("The volume map cannot be understood: ") + error.what());
+    return explain("The volume map cannot be understood: " + cause_of(error) + ".");
   }
 }
 

@@ -20,6 +20,9 @@
 #include "brick/base/clock.h"
 #include "brick/base/former_use.h"
 #include "brick/base/brick_processes.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_limits.h"
+#include "brick/base/secret_text.h"
 #include "brick/store/boot.h"
 #include "brick/store/credentials.h"
 #include "brick/store/directories.h"
@@ -52,16 +55,6 @@ uint64_t descriptors_max() {
   rlimit limit{};
   ::getrlimit(RLIMIT_NOFILE, &limit);  // cannot fail
   return limit.rlim_cur;
-}
-
-Explained<std::vector<uint8_t>> parse_secret(std::string_view text, const std::string& path) {
-  while (!text.empty() && text.back() == '\n') text.remove_suffix(1);
-  const auto half1 = Id::parse(text.substr(0, 32));
-  const auto half2 = text.size() == 64 ? Id::parse(text.substr(32)) : std::nullopt;
-  if (!half1 || !half2) return explain("The brick " + path + ": .voldfs/secret is not 64 hexadecimal digits.");
-  std::vector<uint8_t> secret(half1->bytes.begin(), half1->bytes.end());
-  secret.insert(secret.end(), half2->bytes.begin(), half2->bytes.end());
-  return secret;
 }
 
 }  // namespace
@@ -188,7 +181,7 @@ Explained<void> Store::Impl::load_secrets(std::vector<uint8_t>& key) {
   key.assign(key_text->begin(), key_text->end());
   auto text = read_small_file(dot.get(), "secret");
   if (!text) return explain(complaint("has no .voldfs/secret: copy it from another brick of the volume."));
-  auto parsed = parse_secret(*text, options.path);
+  auto parsed = parse_secret_text(*text, "The secret " + options.path + "/.voldfs/secret");
   if (!parsed) return explain(parsed.error());
   secret = std::move(*parsed);
   return {};
@@ -201,13 +194,13 @@ Explained<void> Store::Impl::load_map() {
   if (options.map_file.empty()) {
     return own ? Explained<void>() : explain(complaint("has no usable .voldfs/map.json: start it with --map=FILE."));
   }
-  auto text = read_small_file(AT_FDCWD, options.map_file.c_str());
+  auto text = read_text_file(options.map_file, kSmallJson.size_max);
   if (!text) {
     if (own) return {};  // the brick's own copy serves
-    return explain("The volume map " + options.map_file + " cannot be read: " + std::strerror(text.error().code) + ".");
+    return explain("The volume map " + text.error());
   }
   auto given = MapDocument::parse(*text);
-  if (!given) return explain(given.error());
+  if (!given) return explain(options.map_file + ": " + given.error());
   if (given->volume != identity.volume) {
     return explain(complaint("belongs to the volume " + identity.volume.uuid() + ", not to " + given->name + " (" +
                              given->volume.uuid() + "): give the right --path or --map."));

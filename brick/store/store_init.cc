@@ -17,8 +17,11 @@
 #include <vector>
 
 #include "brick/base/former_use.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_limits.h"
 #include "brick/base/listing.h"
 #include "brick/base/mtime_guard.h"
+#include "brick/base/secret_text.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/boot.h"
 #include "brick/store/credentials.h"
@@ -111,16 +114,14 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
   if (getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size())) {
     return explain("The kernel's random source does not answer.");
   }
-  auto secret = read_small_file(AT_FDCWD, (options.map_file + ".secret").c_str());
-  if (!secret) {
-    return explain("The volume's secret " + options.map_file +
-                   ".secret cannot be read: " + std::strerror(secret.error().code) + ".");
-  }
+  const auto secret = read_secret_text(options.map_file + ".secret");
+  if (!secret) return explain(secret.error());
+  const std::string secret_line = secret_digits(*secret) + "\n";
   struct File {
     const char* name;
     std::string_view content;
   };
-  const File files[] = {{"key", key}, {"secret", *secret}, {"map.json", map.text}};
+  const File files[] = {{"key", key}, {"secret", secret_line}, {"map.json", map.text}};
   for (const File& file : files) {
     auto written = write_small_file(dot, file.name, file.content, 0600);
     if (!written) return explain(sentence(options.path, file.name, written.error().code));
@@ -205,12 +206,10 @@ Explained<void> Store::init(const StoreOptions& options) {
   }
   if (!root) return explain(sentence(options.path, "open", errno));
   if (options.map_file.empty()) return explain("A brick is made from a volume map: give --map=FILE.");
-  auto text = read_small_file(AT_FDCWD, options.map_file.c_str());
-  if (!text) {
-    return explain("The volume map " + options.map_file + " cannot be read: " + std::strerror(text.error().code) + ".");
-  }
+  const auto text = read_text_file(options.map_file, kSmallJson.size_max);
+  if (!text) return explain("The volume map " + text.error());
   auto map = MapDocument::parse(*text);
-  if (!map) return explain(map.error());
+  if (!map) return explain(options.map_file + ": " + map.error());
   const auto* brick = own_brick(*map, options);
   if (!brick) {
     return explain("The volume map " + options.map_file + " has no brick at " + options.path +

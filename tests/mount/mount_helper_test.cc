@@ -134,7 +134,7 @@ TEST_F(MountHelper, WrongPaths_AreNamedWithTheCause) {
   std::filesystem::create_directory(volume_.mount() / "d");
   const std::pair<std::string, std::string> cases[] = {{"vol.json missing", "mount point missing: No such file"},
                                                        {"vol.json vol.json", "is not a directory"},
-                                                       {"here here", "here: Is a directory"},
+                                                       {"here here", "here cannot be read: Is a directory"},
                                                        {"vol.json here -o log-file=logs/", "Is a directory"},
                                                        {"vol.json here -o log-file=vol.json/x", "Not a directory"},
                                                        {"vol.json here -o subdir-mount=../x", "not in the volume"},

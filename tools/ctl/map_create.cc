@@ -5,11 +5,11 @@
 
 #include <cstring>
 #include <filesystem>
-#include <fstream>
 #include <set>
-#include <sstream>
 
 #include "brick/base/unique_fd.h"
+#include "brick/base/user_text.h"
+#include "dht/map_file.h"
 #include "dht/secret.h"
 
 namespace voldfs::ctl {
@@ -62,8 +62,13 @@ Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
   map.incarnation = Id::random();
   map.name = volume.name;
   map.root_home = 1;
+  const auto not_utf8 = [](const std::string& path) {
+    return explain("The path " + quote_for_message(path) + " is not UTF-8, so a map cannot hold it.");
+  };
+  if (!is_utf8(volume.unix_dir)) return not_utf8(volume.unix_dir);
   std::vector<std::string> hosts;
   for (const BrickSpec& spec : volume.bricks) {
+    if (!is_utf8(spec.path)) return not_utf8(spec.path);
     auto host = resolve(spec.host);
     if (!host) return explain(host.error());
     hosts.push_back(std::move(*host));
@@ -93,6 +98,7 @@ Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
 }
 
 Explained<void> write_map_and_secret(const dht::VolumeMap& map, const std::string& path) {
+  if (!std::filesystem::path(path).has_filename()) return explain(quote_for_message(path) + " does not name a file.");
   std::error_code ignored;
   if (std::filesystem::exists(path, ignored)) {
     return explain(path +
@@ -105,13 +111,6 @@ Explained<void> write_map_and_secret(const dht::VolumeMap& map, const std::strin
   return written;
 }
 
-Explained<dht::VolumeMap> read_map(const std::string& path) {
-  std::ifstream file(path, std::ios::binary);
-  std::ostringstream text;
-  if (!file || !(text << file.rdbuf())) return explain("Cannot read the map " + path + ": " + error_text() + '.');
-  auto map = dht::VolumeMap::parse(text.str());
-  if (!map) return explain(path + ": " + map.error());
-  return map;
-}
+Explained<dht::VolumeMap> read_map(const std::string& path) { return dht::read_map_file(path); }
 
 }  // namespace voldfs::ctl

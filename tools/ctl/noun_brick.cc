@@ -5,6 +5,7 @@
 #include <memory>
 
 #include "brick/base/former_use.h"
+#include "brick/base/user_text.h"
 #include "brick/store/store.h"
 #include "tools/ctl/brick_start.h"
 #include "tools/ctl/command.h"
@@ -22,7 +23,8 @@ struct InitArguments {
 
 Explained<Report> init(const InitArguments& arguments) {
   store::StoreOptions options;
-  options.path = std::filesystem::absolute(arguments.path);
+  options.path = absolute_path(arguments.path);
+  if (options.path.empty()) return wrong_line("brick init: --path is empty.");
   options.map_file = arguments.map;
   if (!arguments.brick.empty()) {
     const auto id = Id::parse(arguments.brick);

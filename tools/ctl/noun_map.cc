@@ -1,7 +1,7 @@
-#include <filesystem>
 #include <memory>
 #include <sstream>
 
+#include "brick/base/user_text.h"
 #include "tools/ctl/command.h"
 #include "tools/ctl/map_create.h"
 
@@ -59,7 +59,7 @@ Explained<Report> create(const CreateArguments& arguments) {
   NewVolume volume;
   volume.name = arguments.name;
   volume.port_base = arguments.port_base;
-  if (!arguments.unix_dir.empty()) volume.unix_dir = std::filesystem::absolute(arguments.unix_dir);
+  volume.unix_dir = absolute_path(arguments.unix_dir);
   for (const std::string& text : arguments.bricks) {
     auto spec = parse_brick_spec(text);
     if (!spec) return explain(spec.error());

@@ -7,13 +7,12 @@
 #include <algorithm>
 #include <cerrno>
 #include <cstring>
-#include <fstream>
-#include <sstream>
 
 #include <spdlog/spdlog.h>
 
 #include "brick/client/connection.h"
 #include "dht/by_id.h"
+#include "dht/map_file.h"
 #include "dht/volume.h"
 #include "dht/volume_impl.h"
 
@@ -61,9 +60,7 @@ bool has_names(dht::Volume& volume) {
 }  // namespace
 
 Explained<FoundRoot> find_volume_root(const std::string& map_file) {
-  std::ostringstream text;
-  text << std::ifstream(map_file).rdbuf();
-  const auto map = dht::VolumeMap::parse(text.str());
+  const auto map = dht::read_map_file(map_file);
   const auto secret = dht::read_secret(map_file + ".secret");
   if (!map || !secret) return FoundRoot{};  // who makes the brick says what is wrong with them
   const auto serves = [&](const dht::BrickEntry& brick) { return answers(brick, map->volume, *secret); };

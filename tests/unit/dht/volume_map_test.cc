@@ -265,7 +265,7 @@ TEST_F(VolumeMap_Secret, NotASecret_Refused) {
   const std::string good(64, 'a');
   write(good);
   EXPECT_TRUE(read_secret(path_));
-  for (const std::string& bad : {std::string(), good.substr(1), good + "a", good + "\n\n", std::string(64, 'g'),
+  for (const std::string& bad : {std::string(), good.substr(1), good + "a", good + "\n\na", std::string(64, 'g'),
                                  std::string(63, 'a') + "-", good.substr(1) + "\n"}) {
     write(bad);
     EXPECT_FALSE(read_secret(path_)) << bad;

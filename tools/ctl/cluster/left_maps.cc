@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "brick/base/clock.h"
+#include "brick/base/secret_text.h"
 #include "brick/client/connection.h"
 #include "mgmt/files.h"
 #include "tools/ctl/brick_conf.h"
@@ -14,7 +15,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr size_t kSecretDigits = 64;
 constexpr int64_t kAskMapsMs = 100;  // all bricks together: over unix sockets, where an answer takes no time
 
 struct Gathering {
@@ -22,7 +22,7 @@ struct Gathering {
   void take(const std::string& map_text, const std::string& secret_file) {
     auto map = dht::VolumeMap::parse(map_text);
     if (!map) return;
-    std::string secret = mgmt::read_file(secret_file).value_or("").substr(0, kSecretDigits);
+    std::string secret = secret_digits(read_secret_text(secret_file).value_or(std::vector<uint8_t>()));
     const auto [at, is_new] = volumes.try_emplace(map->name, LeftVolume{*map, secret});
     LeftVolume& known = at->second;
     if (is_new || known.map.volume != map->volume) return;
