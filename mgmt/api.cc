@@ -6,16 +6,19 @@
 #include <future>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
 #include "mgmt/backup.h"
 #include "mgmt/brick_link.h"
 #include "mgmt/brick_path.h"
 #include "mgmt/brick_pids.h"
 #include "mgmt/brick_questions.h"
+#include "mgmt/distinct_series.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/listened_ports.h"
 #include "mgmt/metrics.h"
 #include "mgmt/options.h"
 #include "mgmt/secret.h"
+#include "mgmt/webhook_url.h"
 
 namespace voldfs::mgmt {
 
@@ -95,7 +98,7 @@ Json Api::change_once(const Json& command) {
   const std::string op = command.at("op");
   if (!kUserCommands.contains(op)) return refusal("There is no command \"" + op + "\".");
   if (op == "webhook-add") {
-    if (auto known = check_url(command.value("url", "")); !known) return refusal(known.error());
+    if (auto known = parse_webhook_url(command.value("url", "")); !known) return refusal(known.error());
   }
   if (!changes_.try_acquire_for(kChangeWait))
     return refusal("Too many changes at once on this node. Nothing was changed; try again in a moment.");
@@ -228,7 +231,9 @@ Explained<Json> Api::plan_create(const Json& command) const {
   for (const Json& text : command.at("bricks")) {
     const auto spec = parse_brick(text.get<std::string>());
     if (!spec) return explain(spec.error());
+    if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
     const Peer* peer = state->peer_named(spec->host);
+    if (!peer) peer = state->peer_named(canonical_host(spec->host));
     if (!peer) {
       std::string names;
       for (const auto& [id, each] : state->peers) names += (names.empty() ? "" : ", ") + each.name;
@@ -366,7 +371,7 @@ std::string Api::metrics() const {
   gauge("voldfs_mgmt_bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
   std::vector<std::string> texts = local_metrics(kMetricsTimeoutMs);
   texts.insert(texts.begin(), text);
-  return merge_expositions(texts);
+  return merge_expositions(with_distinct_series(std::move(texts)));
 }
 
 }  // namespace voldfs::mgmt

@@ -2,13 +2,17 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include <charconv>
 #include <chrono>
 #include <cstring>
 #include <future>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
+#include "brick/base/json_input.h"
 #include "mgmt/address.h"
 #include "mgmt/api.h"
+#include "mgmt/brick_path.h"
 #include "mgmt/brick_questions.h"
 #include "mgmt/examine.h"
 #include "mgmt/refusals.h"
@@ -32,6 +36,17 @@ int64_t wall_clock_ms() {
 std::string query_of(const HttpRequest& request, const char* key) {
   const auto found = request.query.find(key);
   return found == request.query.end() ? "" : found->second;
+}
+
+// 0 if it is not given.
+template <class Number>
+Number number_in_query(const HttpRequest& request, const char* key) {
+  const std::string text = query_of(request, key);
+  Number number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (!text.empty() && (error != std::errc() || end != text.data() + text.size()))
+    throw BadField(std::string("the parameter \"") + key + "\" is not a whole number, or is too large");
+  return number;
 }
 
 // Asks every other peer at once. {name: answer}; null: it does not answer.
@@ -103,9 +118,8 @@ Json closed_bricks(const ClusterState& state, const Node& node) {
 }  // namespace
 
 Json Api::events(const HttpRequest& request) const {
-  const std::string after = query_of(request, "after"), wait = query_of(request, "wait_ms");
-  return events_.after(query_of(request, "stream"), after.empty() ? 0 : std::stoull(after),
-                       wait.empty() ? 0 : std::stoi(wait));
+  return events_.after(query_of(request, "stream"), number_in_query<uint64_t>(request, "after"),
+                       number_in_query<int>(request, "wait_ms"));
 }
 
 Json Api::clients(const std::string& volume) const {
@@ -157,7 +171,7 @@ Json Api::doctor() const {
       const bool lost = state->retired.contains(peer.voter);
       findings.push_back(finding(
           "error", "peers",
-          "Peer " + peer.name + " (" + peer.address + ":" + std::to_string(peer.api_port) + ") does not answer" +
+          "Peer " + peer.name + " (" + endpoint_text(peer.address, peer.api_port) + ") does not answer" +
               (lost ? "; it was given up as lost." : "."),
           lost ? "To put another machine in its place: voldctl peer probe ADDRESS --replace=" + peer.name
                : "Start voldmgmt there (systemctl start voldmgmt), and look whether its ports " +
@@ -208,7 +222,7 @@ Json Api::rotate_logs(const Json& request) const {
   Json bricks = Json::array();
   for (const dht::BrickEntry& brick : volume->map.bricks) {
     const std::string wanted = request.value("brick", "");
-    if (wanted.empty() || wanted == brick.node + ":" + brick.path || wanted == brick.host + ":" + brick.path)
+    if (wanted.empty() || names_brick(wanted, brick.node, brick.host, brick.path))
       bricks.push_back(brick.id.uuid());
   }
   if (bricks.empty())

@@ -1,10 +1,14 @@
 #include <voldfs_openapi.h>  // made of openapi.json
 
+#include "brick/base/json_input.h"
+#include "brick/base/user_text.h"
 #include "mgmt/api.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/options.h"
 #include "mgmt/refusals.h"
+#include "mgmt/request_fields.h"
 #include "mgmt/secret.h"
+#include "mgmt/webhook_url.h"
 
 // Which request goes where, and who may make it; the answers that need nothing but the state.
 
@@ -12,7 +16,7 @@ namespace voldfs::mgmt {
 
 namespace {
 
-HttpReply reply(const Json& json, int status = 200) { return {status, json.dump() + "\n", "application/json"}; }
+HttpReply reply(const Json& json, int status = 200) { return {status, dump_json(json) + "\n", "application/json"}; }
 HttpReply error_reply(int status, std::string sentence) { return reply({{"error", std::move(sentence)}}, status); }
 HttpReply outcome(const Explained<Json>& result) { return result ? reply(*result) : error_reply(409, result.error()); }
 
@@ -21,15 +25,18 @@ std::optional<std::string> only_of(const HttpRequest& request) {
   return found == request.query.end() ? std::nullopt : std::optional(found->second);
 }
 
-// A request's body; what is nested without end would be copied and written by recursion without end.
-constexpr int kBodyDepthMax = 100;
-Json body_of(const std::string& text) {
-  bool too_deep = false;
-  const auto is_shallow = [&](int depth, Json::parse_event_t, const Json&) {
-    return !(too_deep |= depth > kBodyDepthMax);
-  };
-  Json body = Json::parse(text, is_shallow, /*allow_exceptions=*/false);
-  return too_deep ? Json(Json::value_t::discarded) : body;
+// A restore carries a whole state, and so may the command that a node forwards to the leader.
+const JsonLimits& body_limits(std::string_view path) {
+  return path == "/v1/restore" || path.starts_with("/v1/local/") ? kStateRequestJson : kRequestJson;
+}
+
+// Readers who have only the API token do not get the passwords of webhooks.
+std::string state_text_for(const HttpRequest& request, const ClusterState& state) {
+  if (request.local || request.node || state.webhooks.empty()) return state.public_text(only_of(request));
+  ClusterState shown = state;
+  shown.webhooks.clear();
+  for (const std::string& url : state.webhooks) shown.webhooks.insert(without_password(url));
+  return shown.public_text(only_of(request));
 }
 
 // Whether the path is of the pattern, in which {name} stands for one part.
@@ -97,9 +104,14 @@ HttpReply Api::handle(const HttpRequest& request) try {
     if (route.access == Access::kNodes && !request.node)
       return error_reply(403, "This is for nodes of the cluster among themselves.");
     if (request.method == "POST") {
-      arguments.body = body_of(request.body);
-      if (!arguments.body.is_object())
-        return error_reply(400, "The request's body is no JSON object, or one that is nested too deep.");
+      const JsonLimits& limits = body_limits(route.path);
+      auto body = parse_json(request.body, limits, "The request's body");
+      if (!body) return error_reply(request.body.size() > limits.size_max ? 413 : 400, body.error());
+      if (!body->is_object()) return error_reply(400, "The request's body is not a JSON object.");
+      if (route.access == Access::kAdmin) {
+        if (const auto typed = check_request_fields(*body); !typed) return error_reply(400, typed.error());
+      }
+      arguments.body = std::move(*body);
     }
     if (route.access != Access::kNodes) node_.await_applied();
     return (this->*route.answer)(request, arguments);
@@ -107,7 +119,7 @@ HttpReply Api::handle(const HttpRequest& request) try {
   return known_path ? error_reply(405, "There is no " + request.method + " of " + request.path + ".")
                     : error_reply(404, "There is nothing at " + request.path + ".");
 } catch (const std::exception& error) {
-  return error_reply(400, std::string("The request is malformed: ") + error.what());
+  return error_reply(400, "The request is malformed: " + cause_of(error) + ".");
 }
 
 Json Api::known() const {
@@ -124,13 +136,13 @@ HttpReply Api::get_openapi(const HttpRequest&, const Arguments&) { return {200, 
 // The state is put together from texts that its volumes keep: a document of them all would be made and taken apart for
 // nothing.
 HttpReply Api::get_state(const HttpRequest& request, const Arguments&) {
-  return {200, "{\"known\":" + known().dump() + ",\"state\":" + node_.state()->public_text(only_of(request)) + "}\n"};
+  return {200, "{\"known\":" + known().dump() + ",\"state\":" + state_text_for(request, *node_.state()) + "}\n"};
 }
 HttpReply Api::get_status(const HttpRequest& request, const Arguments&) {
   const auto only = only_of(request);
   fault_point("status.begin");
-  const std::string live = statuses_.run({node_.state(), only}, [&] { return status(only).dump(); }).get();
-  return {200, "{\"known\":" + known().dump() + ",\"state\":" + node_.state()->public_text(only) +
+  const std::string live = statuses_.run({node_.state(), only}, [&] { return dump_json(status(only)); }).get();
+  return {200, "{\"known\":" + known().dump() + ",\"state\":" + state_text_for(request, *node_.state()) +
                    ",\"status\":" + live + "}\n"};
 }
 HttpReply Api::get_peers(const HttpRequest&, const Arguments&) {
@@ -191,7 +203,8 @@ HttpReply Api::outcome_of(const Json& request, const Explained<Json>& result) co
 }
 HttpReply Api::post_probe(const HttpRequest&, const Arguments& arguments) {
   const Json& body = arguments.body;
-  return outcome_of(body, node_.probe({body.at("address"), body.at("port").get<uint16_t>(), body.value("token", ""),
+  const std::string token(trim_blanks(body.value("token", "")));
+  return outcome_of(body, node_.probe({body.at("address"), body.at("port").get<uint16_t>(), token,
                                        body.value("replace", ""), body.value("witness", false)}));
 }
 HttpReply Api::post_recover(const HttpRequest&, const Arguments& arguments) {

@@ -1,10 +1,14 @@
 #include "mgmt/backup.h"
 
 #include <algorithm>
-#include <cstring>
 #include <ctime>
 
+#include "brick/base/input_file.h"
+#include "brick/base/json_input.h"
 #include "brick/base/ports.h"
+#include "brick/base/secret_text.h"
+#include "brick/base/user_text.h"
+#include "dht/map_file.h"
 #include "mgmt/files.h"
 #include "mgmt/identity.h"
 
@@ -15,16 +19,14 @@ namespace {
 constexpr char kKind[] = "voldfs cluster backup";
 
 Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& directory) {
-  const std::string own = directory + "/.voldfs/";
-  const auto text = read_file(own + "map.json"), secret = read_file(own + "secret");
-  if (!text || !secret)
-    return explain(directory + " is no brick of voldfs that could be read: " + own + (text ? "secret" : "map.json") +
-                   ": " + std::strerror((text ? secret : text).error().code) + ".");
-  auto map = dht::VolumeMap::parse(*text);
-  if (!map) return explain(own + "map.json: " + map.error());
+  const std::string own = absolute_path(directory) + "/.voldfs/";
+  auto map = dht::read_map_file(own + "map.json");
+  const auto secret = read_secret_text(own + "secret");
+  if (!map || !secret)
+    return explain(directory + " is no brick of voldfs that could be read. " + (map ? secret.error() : map.error()));
   auto volume = std::make_shared<Volume>();
   volume->map = std::move(*map);
-  volume->secret = secret->substr(0, secret->find('\n'));
+  volume->secret = secret_digits(*secret);
   volume->created = ::time(nullptr);
   return volume;
 }
@@ -54,7 +56,17 @@ Json backup_document(const std::string& node, Json state) {
 
 bool is_from_bricks(const Json& document) { return document.value("from_bricks", false); }
 
-bool is_backup(const Json& document) { return document.is_object() && document.value("kind", "") == kKind; }
+bool is_backup(const Json& document) { return document.contains("kind") && document.at("kind") == kKind; }
+
+Explained<Json> read_backup(const std::string& path) {
+  const auto text = read_text_file(path, kStateJson.size_max);
+  if (!text) return explain(text.error());
+  auto document = parse_document(*text, path);
+  if (!document) return document;
+  if (!is_backup(*document) || !document->contains("state") || !document->at("state").contains("volumes"))
+    return explain(path + " is no backup made by `voldctl backup`.");
+  return document;
+}
 
 Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks) {
   ClusterState state;
@@ -92,7 +104,7 @@ Json look_for_bricks(const Json& bricks) {
   for (const Json& brick : bricks) {
     const std::string path = brick.at("path");
     const auto text = read_file(path + "/.voldfs/brick.json");
-    const Json identity = text ? Json::parse(*text, nullptr, false) : Json();
+    const Json identity = text ? parse_json_or_null(*text, kSmallJson) : Json();
     if (!text && brick.at("made").get<bool>()) found["missing"].push_back(path);
     if (identity.is_object() && identity.value("brick", Json()) != brick.at("brick")) found["taken"].push_back(path);
   }

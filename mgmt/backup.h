@@ -11,6 +11,8 @@ namespace voldfs::mgmt {
 // the state was read; empty: not from a daemon.
 Json backup_document(const std::string& node, Json state);
 bool is_backup(const Json& document);
+// Reads a file that `voldctl backup` wrote. The error names the file, the cause, and the line where there is one.
+Explained<Json> read_backup(const std::string& path);
 bool is_from_bricks(const Json& document);  // state_from_bricks(), to which "from_bricks" was added
 
 // The state of a cluster that nobody remembers, from what bricks keep of their volumes: its volumes, and the peers that

@@ -6,6 +6,7 @@
 #include <future>
 
 #include "brick/base/clock.h"
+#include "brick/base/json_input.h"
 #include "brick/client/connection.h"
 #include "mgmt/secret.h"
 
@@ -47,7 +48,7 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms) {
       client::ask(address_of(contact), options_of(contact, static_cast<uint32_t>(timeout_ms)), wire::Op::kStatus);
   if (!answer) return says_down(answer.error().code) ? json{{"online", false}} : unsure;
   const auto* text = reinterpret_cast<const char*>(answer->data());
-  const json status = json::parse(text, text + answer->size(), nullptr, false);
+  const json status = parse_json_or_null({text, answer->size()}, kSmallJson);
   if (!status.is_object()) return unsure;
   json out = {{"online", true}};
   const std::pair<const char*, const char*> fields[] = {{"pid", "pid"},

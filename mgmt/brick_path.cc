@@ -10,6 +10,8 @@
 #include <map>
 
 #include "brick/base/former_use.h"
+#include "brick/base/host.h"
+#include "brick/base/user_text.h"
 
 namespace voldfs::mgmt {
 
@@ -24,6 +26,19 @@ Explained<BrickSpec> parse_brick(std::string_view text) {
   if (spec.path.starts_with("//")) spec.path.erase(0, 1);
   if (spec.path == "/") return explain("The root directory cannot be a brick.");
   return spec;
+}
+
+bool names_brick(std::string_view text, const std::string& node, const std::string& address, const std::string& path) {
+  const auto spec = parse_brick(text);
+  if (!spec || spec->path != path) return false;
+  const std::string host = canonical_host(spec->host);
+  return ascii_lower(host) == ascii_lower(node) || host == canonical_host(address);
+}
+
+Explained<void> check_new_brick_path(const std::string& path) {
+  if (std::ranges::none_of(path, [](unsigned char c) { return c < ' ' || c == 0x7f; })) return {};
+  return explain("The brick path " + quote_for_message(path) +
+                 " has a line break or another control character. Choose another directory.");
 }
 
 static Explained<void> check_brick_path(const std::string& path, bool force) {

@@ -16,6 +16,12 @@ struct BrickSpec {
 };
 Explained<BrickSpec> parse_brick(std::string_view text);
 
+// Whether `text` is HOST:/PATH of the brick. HOST is the name of its node in any letter case, or its address.
+bool names_brick(std::string_view text, const std::string& node, const std::string& address, const std::string& path);
+
+// Refuses control characters: the path becomes a line of the brick's flag file. Stored paths are not checked.
+Explained<void> check_new_brick_path(const std::string& path);
+
 // Why these directories of this node may not become the bricks of a new volume, a sentence for each that may not.
 // Changes nothing. `force` allows the root file system, a mount point itself, and several on one file system.
 std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force);

@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "brick/base/json_input.h"
 #include "mgmt/refusals.h"
+#include "mgmt/webhook_url.h"
 
 namespace voldfs::mgmt {
 
@@ -143,7 +145,7 @@ Explained<Json> Commands::run(ClusterState& state, const Json& command) try {
   state = std::move(changed);
   return result;
 } catch (const std::exception& error) {
-  return explain(std::string("The command is malformed: ") + error.what());
+  return explain("The command is malformed: " + cause_of(error) + ".");
 }
 
 Explained<void> check_limits(const ClusterState& after, const Json& command) {
@@ -408,7 +410,7 @@ Explained<Json> Commands::webhook_add(ClusterState& state, const Json& command) 
 Explained<Json> Commands::webhook_remove(ClusterState& state, const Json& command) {
   const std::string url = text(command, "url");
   if (state.webhooks.erase(url) == 0)
-    return explain("There is no webhook " + url + ". Those that there are: voldctl webhook list.");
+    return explain("There is no webhook " + without_password(url) + ". Those that there are: voldctl webhook list.");
   return Json::object();
 }
 

@@ -6,6 +6,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "brick/base/json_input.h"
+#include "brick/base/user_text.h"
 #include "mgmt/cluster_commands.h"
 
 namespace voldfs::mgmt {
@@ -20,7 +22,10 @@ bool valid_name(std::string_view name) {
 }
 
 Json ClusterState::apply(const Json& command) {
-  const auto refused = [](std::string sentence) { return Json{{"ok", false}, {"error", std::move(sentence)}}; };
+  // A refusal may cut a user's text inside a character. Results are part of the state, which must be written as JSON.
+  const auto refused = [](std::string_view sentence) {
+    return Json{{"ok", false}, {"error", escape_invalid_utf8(sentence)}};
+  };
   if (!command.is_object()) return refused("A command is a JSON object.");
   const auto id_text = command.find("id");
   const auto id = id_text != command.end() && id_text->is_string() ? Id::parse(id_text->get_ref<const std::string&>())
@@ -29,7 +34,7 @@ Json ClusterState::apply(const Json& command) {
   if (const Json* before = result_of(*id)) return *before;
 
   Explained<Json> outcome = Commands::run(*this, command);
-  Json result = outcome ? std::move(*outcome) : refused(std::move(outcome.error()));
+  Json result = outcome ? std::move(*outcome) : refused(outcome.error());
   if (outcome) {
     result["ok"] = true;
     result["version"] = ++version;
@@ -97,13 +102,13 @@ Explained<void> check_address(const std::string& address) {
 
 static Id id_of(const Json& json, const char* key) {
   const auto id = Id::parse(json.at(key).get_ref<const std::string&>());
-  if (!id) throw std::invalid_argument(std::string(key) + " is no UUID");
+  if (!id) throw BadField(std::string(key) + " is no UUID");
   return *id;
 }
 
 static uint16_t port_of(const Json& json, const char* key) {
   const auto port = json.at(key).get<int64_t>();
-  if (port < 1 || port > 65535) throw std::invalid_argument(std::string(key) + " is no port");
+  if (port < 1 || port > 65535) throw BadField(std::string(key) + " is no port");
   return static_cast<uint16_t>(port);
 }
 
@@ -124,7 +129,7 @@ Explained<Peer> peer_from_json(const Json& json) try {
   if (peer.voter == 0) return explain("A peer has a voter number.");
   return peer;
 } catch (const std::exception& error) {
-  return explain(std::string("This describes no peer: ") + error.what());
+  return explain("This describes no peer: " + cause_of(error) + ".");
 }
 
 static Json volume_to_json(const Volume& volume) {
@@ -260,7 +265,7 @@ Explained<ClusterState> ClusterState::from_json(const Json& json) try {
   }
   return state;
 } catch (const std::exception& error) {
-  return explain(std::string("This is no cluster state: ") + error.what());
+  return explain("This is no cluster state: " + cause_of(error) + ".");
 }
 
 Explained<ClusterState> ClusterState::restore(std::string_view snapshot) {

@@ -5,6 +5,9 @@
 #include <chrono>
 #include <future>
 
+#include "brick/base/json_input.h"
+#include "mgmt/webhook_url.h"
+
 namespace voldfs::mgmt {
 
 namespace {
@@ -174,13 +177,13 @@ void Events::send(const Unsent& unsent) {
   for (const std::string& url : state->webhooks) {
     Explained<void> posted = explain("");
     for (int i = 0; i < kWebhookTries && !posted; ++i) {
-      posted = http_post_url(url, unsent.event.dump(), kWebhookTimeoutMs);
+      posted = http_post_url(url, dump_json(unsent.event), kWebhookTimeoutMs);
       const std::lock_guard lock(mutex_);
       if (stopping_) return;
     }
     if (!posted)
-      spdlog::warn("webhook_not_posted url={} event={} reason=\"{}\"", url, unsent.event.value("type", ""),
-                   posted.error());
+      spdlog::warn("webhook_not_posted url={} event={} reason=\"{}\"", without_password(url),
+                   unsent.event.value("type", ""), posted.error());
   }
 }
 

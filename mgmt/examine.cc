@@ -12,6 +12,7 @@
 
 #include "brick/base/disk_health.h"
 #include "brick/base/former_use.h"
+#include "brick/base/json_input.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
 #include "mgmt/address.h"
@@ -161,11 +162,12 @@ bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry&
           "If that is lost: voldbrick(8), A LOST DISK.");
     return false;
   }
-  const Json json = Json::parse(*identity, nullptr, false);
-  if (!json.is_object() || json.value("brick", "") != brick.id.uuid())
+  const Json json = parse_json_or_null(*identity, kSmallJson);
+  const bool has_id = json.contains("brick") && json.at("brick").is_string();
+  if (!has_id || json.value("brick", "") != brick.id.uuid())
     say("error", "bricks",
         name + ": the directory holds another brick (" +
-            (json.is_object() ? json.value("brick", "?") : "damaged brick.json") + ", not " + brick.id.uuid() + ").",
+            (has_id ? json.value("brick", "?") : "damaged brick.json") + ", not " + brick.id.uuid() + ").",
         "Mount the disk that belongs there.");
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {

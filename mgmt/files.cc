@@ -13,6 +13,8 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/id.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_input.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/fault_point.h"
 
@@ -120,7 +122,8 @@ Explained<void> FileBatch::put_in_place() {
     const Pending& file = pending_.back();
     if (::rename(file.temporary.c_str(), file.path.c_str()) != 0) return failed("put in place", file.temporary);
     fault_point_of_file(file.path, "renamed");
-    parents.insert(std::filesystem::path(file.path).parent_path());
+    const std::string parent = std::filesystem::path(file.path).parent_path();
+    parents.insert(parent.empty() ? "." : parent);
     pending_.pop_back();
   }
   for (const std::string& parent : parents) {
@@ -136,24 +139,7 @@ Explained<void> write_file(const std::string& path, std::string_view content, mo
   return batch.commit();
 }
 
-Result<std::string> read_file(const std::string& path) {
-  const unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
-  if (!fd) return fail_errno();
-  std::string content;
-  struct stat st {};
-  // Once, and not twice as much in the end: it may have megabytes.
-  if (::fstat(fd.get(), &st) == 0 && st.st_size > 0)
-    content.reserve(std::min(static_cast<size_t>(st.st_size), kFileSizeMax));
-  char buffer[65536];
-  for (;;) {
-    const ssize_t n = ::read(fd.get(), buffer, sizeof buffer);
-    if (n < 0 && errno == EINTR) continue;
-    if (n < 0) return fail_errno();
-    if (n == 0) return content;
-    content.append(buffer, static_cast<size_t>(n));
-    if (content.size() > kFileSizeMax) return fail(EFBIG);
-  }
-}
+Result<std::string> read_file(const std::string& path) { return read_at_most(path, kStateJson.size_max); }
 
 Explained<bool> ensure_file(FileBatch& batch, const std::string& path, std::string_view content, mode_t mode) {
   struct stat st {};
@@ -206,11 +192,20 @@ Result<nlohmann::json> read_document(const std::string& path) {
 }
 
 Result<nlohmann::json> parse_document(std::string_view text) {
-  nlohmann::json document = nlohmann::json::parse(text, nullptr, false);
-  if (!document.is_object() || !document.contains("checksum")) return fail(EBADMSG);
-  const nlohmann::json said = document["checksum"];
-  document.erase("checksum");
-  if (!is_whole_compact(text) && said != checksum(document)) return fail(EBADMSG);
+  auto document = parse_document(text, "");
+  if (!document) return fail(EBADMSG);
+  return std::move(*document);
+}
+
+Explained<nlohmann::json> parse_document(std::string_view text, const std::string& subject) {
+  auto document = parse_json(text, kStateJson, subject);
+  if (!document) return document;
+  if (!document->is_object() || !document->contains("checksum"))
+    return explain(subject + " has no checksum: voldfs did not write it.");
+  const nlohmann::json said = std::move(document->at("checksum"));
+  document->erase("checksum");
+  if (!is_whole_compact(text) && said != checksum(*document))
+    return explain(subject + " is damaged or was edited: its checksum does not match.");
   return document;
 }
 

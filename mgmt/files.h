@@ -13,8 +13,6 @@
 // Small files that must be whole: read and replaced at once.
 namespace voldfs::mgmt {
 
-inline constexpr size_t kFileSizeMax = 256u << 20;  // of a state with all its bounds reached
-
 // Replaces the file: after a crash there is the old one or the new one. On the disk when it returns.
 Explained<void> write_file(const std::string& path, std::string_view content, mode_t mode);
 
@@ -43,7 +41,7 @@ class FileBatch {
   };
   std::vector<Pending> pending_;
 };
-// ENOENT: there is none. EFBIG: above kFileSizeMax.
+// ENOENT: there is none. EFBIG: it is larger than a state may be (kStateJson).
 Result<std::string> read_file(const std::string& path);
 // Writes only if the file's content or mode differs, making its directory. Returns whether it did (whether it is in the
 // batch).
@@ -57,6 +55,8 @@ Explained<void> write_document(const std::string& path, nlohmann::json document,
 // ENOENT: there is none. EBADMSG: damaged or edited.
 Result<nlohmann::json> read_document(const std::string& path);
 Result<nlohmann::json> parse_document(std::string_view text);
+// The same with an error for people, which begins with `subject`.
+Explained<nlohmann::json> parse_document(std::string_view text, const std::string& subject);
 std::string document_text(nlohmann::json document);
 // The same of one that is large and at hand as a text, with its keys sorted and no spaces, as dump() makes it. In
 // place, where the text has room for some 40 bytes more.

@@ -13,10 +13,14 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "brick/base/host.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_limits.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/secret.h"
 #include "mgmt/strangers.h"
+#include "mgmt/webhook_url.h"
 
 namespace voldfs::mgmt {
 
@@ -28,6 +32,7 @@ constexpr size_t kThreads = 128;
 // not be taken for some.
 constexpr size_t kHttpStrangersMax = 112;
 constexpr time_t kIoTimeoutS = 5;
+constexpr size_t kRequestSizeMax = kStateRequestJson.size_max;
 
 constexpr int64_t kPlainWarningMs = 10'000;  // between two warnings of those who speak no TLS
 
@@ -161,8 +166,20 @@ std::string no_answer(const HttpTarget& target, const Tls::Other& other, httplib
   if (error == httplib::Error::Connection)
     return "Nobody listens at " + where +
            ", or cannot be reached: does voldmgmt run there, and is its port let through?";
+  if (error == httplib::Error::Canceled)
+    return "The answer of voldmgmt at " + where + " is larger than " + size_limit_text(kStateJson.size_max) + ".";
   if (error == httplib::Error::Read) return "voldmgmt at " + where + " has not answered, or not in time.";
   return "No answer from voldmgmt at " + where + " (" + httplib::to_string(error) + ").";
+}
+
+httplib::Request json_request(const std::string& method, const std::string& path, const std::string& body) {
+  httplib::Request request;
+  request.method = method;
+  request.path = path;
+  if (method == "GET") return request;
+  request.body = body;
+  request.set_header("Content-Type", "application/json");
+  return request;
 }
 
 // Of a request that there is no reply to: unless no connection was made, it may have done what it was to do.
@@ -209,8 +226,24 @@ struct HttpServer::Impl {
     return httplib::Server::HandlerResponse::Handled;
   }
 
-  void answer(const httplib::Request& in, httplib::Response& out) {
-    HttpRequest request{in.method, in.path, in.body, {}, !credentials, is_node(in)};
+  // cpp-httplib limits a body only by its Content-Length. A chunked or a compressed one is limited here.
+  void read_and_answer(const httplib::Request& in, httplib::Response& out, const httplib::ContentReader& read) {
+    std::string body;
+    bool too_large = false;
+    const auto take = [&](const char* data, size_t size) {
+      too_large = size > kRequestSizeMax - body.size();
+      if (!too_large) body.append(data, size);
+      return !too_large;
+    };
+    const auto skip_part = [](const httplib::MultipartFormData&) { return false; };
+    if (in.is_multipart_form_data() ? read(skip_part, take) : read(take)) return answer(in, std::move(body), out);
+    out.status = too_large || out.status == 413 ? 413 : 400;
+    const std::string cause = out.status == 413 ? "is larger than " + size_limit_text(kRequestSizeMax) : "is not JSON";
+    out.set_content("{\"error\":\"The request's body " + cause + ".\"}\n", "application/json");
+  }
+
+  void answer(const httplib::Request& in, std::string body, httplib::Response& out) {
+    HttpRequest request{in.method, in.path, std::move(body), {}, !credentials, is_node(in)};
     for (const auto& [key, value] : in.params) request.query[key] = value;
     const HttpReply reply = handler(request);
     out.status = reply.status;
@@ -224,10 +257,18 @@ struct HttpServer::Impl {
     server->set_write_timeout(kIoTimeoutS);
     server->set_tcp_nodelay(true);
     server->set_keep_alive_max_count(1);  // a connection that waits would hold a thread
-    server->set_pre_routing_handler(
-        [this](const httplib::Request& in, httplib::Response& out) { return refuse_stranger(in, out); });
-    const auto route = [this](const httplib::Request& in, httplib::Response& out) { answer(in, out); };
-    server->Get(".*", route).Post(".*", route).Put(".*", route).Delete(".*", route);
+    server->set_pre_routing_handler([this](const httplib::Request& in, httplib::Response& out) {
+      const auto refused = refuse_stranger(in, out);
+      if (refused == httplib::Server::HandlerResponse::Handled || in.method != "PRI") return refused;
+      out.status = 400;  // the preface of HTTP/2, whose body cpp-httplib would read without a limit
+      return httplib::Server::HandlerResponse::Handled;
+    });
+    server->Get(".*", [this](const httplib::Request& in, httplib::Response& out) { answer(in, "", out); });
+    const httplib::Server::HandlerWithContentReader route =
+        [this](const httplib::Request& in, httplib::Response& out, const httplib::ContentReader& read) {
+          read_and_answer(in, out, read);
+        };
+    server->Post(".*", route).Put(".*", route).Patch(".*", route).Delete(".*", route);
   }
 
   void run() {
@@ -273,7 +314,7 @@ Explained<std::unique_ptr<HttpServer>> HttpServer::on_tcp(const std::string& add
   impl->set_up();
   server.set_socket_options(set_options);
   if (!server.bind_tcp(address, port))
-    return explain("Could not listen on " + address + ":" + std::to_string(port) +
+    return explain("Could not listen on " + endpoint_text(address, port) +
                    ": the address is not of this machine, or another program has the port.");
   impl->run();
   return std::unique_ptr<HttpServer>(new HttpServer(std::move(impl)));
@@ -299,51 +340,44 @@ Explained<HttpReply> http_call(const HttpTarget& target, const std::string& meth
   client->set_write_timeout(seconds, rest_us);
   client->set_socket_options(set_options);
   client->set_tcp_nodelay(true);
-  const auto result =
-      method == "GET" ? client->Get(path.c_str()) : client->Post(path.c_str(), body, "application/json");
+  httplib::Request request = json_request(method, path, body);
+  std::string answer;
+  request.content_receiver = [&](const char* data, size_t size, uint64_t, uint64_t) {
+    if (size > kStateJson.size_max - answer.size()) return false;
+    answer.append(data, size);
+    return true;
+  };
+  const auto result = client->send(request);
   if (target.verdict) *target.verdict = other.verdict;
   if (target.sent) *target.sent = may_have_arrived(result.error());
   if (!result || (target.tls && other.verdict != Tls::Other::Verdict::kTrusted))
     return explain(no_answer(target, other, result.error()));
-  return HttpReply{result->status, result->body, result->get_header_value("Content-Type")};
-}
-
-namespace {
-
-// Where the path of a URL begins; npos: it has none.
-size_t path_of(const std::string& url) {
-  const size_t host = url.find("://");
-  return host == std::string::npos ? host : url.find('/', host + 3);
-}
-
-Explained<std::unique_ptr<httplib::Client>> client_of(const std::string& url) {
-  try {
-    auto client = std::make_unique<httplib::Client>(url.substr(0, path_of(url)));
-    if (client->is_valid()) return client;
-  } catch (const std::exception&) {  // std::stoi's, of its port
-  }
-  return explain("\"" + url + "\" is no URL that can be asked.");
-}
-
-}  // namespace
-
-Explained<void> check_url(const std::string& url) {
-  const auto client = client_of(url);
-  return client ? Explained<void>() : explain(client.error());
+  return HttpReply{result->status, std::move(answer), result->get_header_value("Content-Type")};
 }
 
 Explained<void> http_post_url(const std::string& url, const std::string& body, int timeout_ms) {
-  const auto made = client_of(url);
-  if (!made) return explain(made.error());
-  httplib::Client& client = **made;
-  client.set_connection_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
-  client.set_read_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
-  client.set_write_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
-  client.set_socket_options(set_options);
-  const size_t path = path_of(url);
-  const auto result = client.Post(path == std::string::npos ? "/" : url.substr(path), body, "application/json");
-  if (!result) return explain(httplib::to_string(result.error()));
-  if (result->status / 100 != 2) return explain("answered " + std::to_string(result->status));
+  const auto parsed = parse_webhook_url(url);
+  if (!parsed) return explain(parsed.error());
+  std::unique_ptr<httplib::ClientImpl> client;
+  if (parsed->is_https) client = std::make_unique<httplib::SSLClient>(parsed->host, parsed->port);
+  else client = std::make_unique<httplib::ClientImpl>(parsed->host, parsed->port);
+  client->set_connection_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
+  client->set_read_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
+  client->set_write_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
+  client->set_socket_options(set_options);
+  client->set_url_encode(false);  // it is encoded already
+  httplib::Request request = json_request("POST", parsed->target, body);
+  request.set_header("Host", parsed->authority);
+  if (parsed->user) request.headers.insert(httplib::make_basic_authentication_header(*parsed->user, parsed->password));
+  int status = 0;
+  request.response_handler = [&](const httplib::Response& response) {
+    status = response.status;
+    return false;  // the body is of no use, and may have no end
+  };
+  const auto result = client->send(request);
+  if (result) status = result->status;
+  if (status == 0) return explain(httplib::to_string(result.error()));
+  if (status / 100 != 2) return explain("answered " + std::to_string(status));
   return {};
 }
 

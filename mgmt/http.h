@@ -11,8 +11,6 @@
 // HTTP/1.1 over TLS on TCP (tls.h), and over unix sockets; the only file that knows cpp-httplib.
 namespace voldfs::mgmt {
 
-inline constexpr size_t kRequestSizeMax = 64u << 20;
-
 struct HttpRequest {
   std::string method, path, body;
   std::map<std::string, std::string> query;
@@ -63,9 +61,7 @@ struct HttpTarget {
 Explained<HttpReply> http_call(const HttpTarget& target, const std::string& method, const std::string& path,
                                const std::string& body, int timeout_ms);
 
-// Whether http_post_url() could ask it.
-Explained<void> check_url(const std::string& url);
-// Posts JSON to a URL, http or https; an answer other than 2xx is an error.
+// Posts JSON to a URL (webhook_url.h); an answer other than 2xx is an error. The error does not show the password.
 Explained<void> http_post_url(const std::string& url, const std::string& body, int timeout_ms);
 
 }  // namespace voldfs::mgmt

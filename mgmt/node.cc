@@ -11,6 +11,7 @@
 #include <future>
 
 #include "brick/base/clock.h"
+#include "brick/base/json_input.h"
 #include "mgmt/events.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/files.h"
@@ -468,11 +469,9 @@ Peer Node::self(const Identity& identity) const {
 Explained<Json> Node::call_peer(const Peer& peer, const std::string& method, const std::string& path, const Json& body,
                                 int timeout_ms, bool* sent) const {
   const HttpTarget target{"", peer.address, peer.api_port, credentials().tls, nullptr, sent};
-  const auto reply = http_call(target, method, path, body.is_null() ? "" : body.dump(), timeout_ms);
+  const auto reply = http_call(target, method, path, body.is_null() ? "" : dump_json(body), timeout_ms);
   if (!reply) return explain(reply.error());
-  Json json = Json::parse(reply->body, nullptr, false);
-  if (json.is_discarded()) return explain("Peer " + peer.name + " did not answer in JSON.");
-  return json;
+  return parse_json(reply->body, kStateJson, "The answer of peer " + peer.name);
 }
 
 Explained<Json> Node::ping(const Peer& peer, int timeout_ms) const {

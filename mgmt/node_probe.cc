@@ -4,6 +4,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/host.h"
+#include "brick/base/json_input.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/node.h"
 #include "mgmt/refusals.h"
@@ -46,7 +47,7 @@ Explained<Json> ask_probed(const Node::Probe& probe, const std::shared_ptr<const
                    " does not know this cluster's secret: run `voldctl peer token` there, and " +
                    "`voldctl peer probe " + probe.address + " --token=TOKEN` here, or copy /etc/voldfs/secret to it.");
   if (!reply) return explain(reply.error());
-  const Json json = Json::parse(reply->body, nullptr, false);
+  const Json json = parse_json_or_null(reply->body, kStateJson);
   if (!json.is_object()) return explain("The node at " + probe.address + " did not answer as a voldmgmt does.");
   if (json.contains("error")) return explain(json.value("error", ""));
   return json;

@@ -2,6 +2,7 @@
 
 #include <future>
 
+#include "brick/base/host.h"
 #include "mgmt/backup.h"
 #include "mgmt/files.h"
 #include "mgmt/node.h"
@@ -177,6 +178,7 @@ Explained<Json> Node::return_volumes(const ClusterState& backup, const std::stri
 Explained<Json> Node::restore_anew(const ClusterState& backup, const std::string& as, const std::string& command) {
   const Identity me = identity();
   const Peer* self_then = as.empty() ? backup.peer(me.node) : backup.peer_named(as);
+  if (!self_then && !as.empty()) self_then = backup.peer_named(canonical_host(as));
   if (!self_then && as.empty()) self_then = backup.peer_named(me.name);
   if (!self_then) {
     std::string names;

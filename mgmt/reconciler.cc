@@ -13,7 +13,9 @@
 #include <filesystem>
 
 #include "brick/base/clock.h"
+#include "brick/base/flag_file.h"
 #include "brick/base/unique_fd.h"
+#include "brick/base/user_text.h"
 #include "mgmt/brick_path.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/files.h"
@@ -277,6 +279,7 @@ std::string Reconciler::conf_path(const Id& brick) const {
 void Reconciler::write_confs(const OwnBricks& bricks) {
   for (const auto& [volume, brick] : bricks) {
     if (!volume.map.started && volume.ready.empty()) continue;
+    if (!fits_flag_file(brick.path)) continue;  // bring_up() reports it
     const std::string conf = conf_text(volume, brick);
     write_derived(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
   }
@@ -336,6 +339,10 @@ void Reconciler::note_trouble(const dht::BrickEntry& brick, const std::string& t
 
 // A sentence: why it is down.
 std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& brick) {
+  // An earlier release has accepted such paths.
+  if (!fits_flag_file(brick.path))
+    return "The brick path " + quote_for_message(brick.path) +
+           " has a line break, so the brick cannot be started. Make the volume again with another path.";
   const bool ready = volume.ready.contains(brick.id);
   if (!ready) {
     if (std::string trouble = prepare(brick); !trouble.empty()) return trouble;

@@ -9,6 +9,7 @@
 
 #include <cstdlib>
 
+#include "brick/base/secret_text.h"
 #include "mgmt/files.h"
 
 namespace voldfs::mgmt {
@@ -86,17 +87,14 @@ Explained<std::string> load_or_make_secret(const std::string& path) {
 }
 
 Explained<std::string> load_secret(const std::string& path) {
-  auto text = read_file(path);
-  if (!text) return explain("Could not read " + path + ": " + std::strerror(text.error().code) + ".");
+  if (::access(path.c_str(), R_OK) != 0) return explain("Could not read " + path + ": " + std::strerror(errno) + ".");
   struct stat st {};
   if (::stat(path.c_str(), &st) != 0 || (st.st_mode & 077) != 0)
     return explain(path + " can be read by others than root: chmod 600 " + path +
                    ", and use a new secret if others have.");
-  while (!text->empty() && (text->back() == '\n' || text->back() == ' ')) text->pop_back();
-  auto secret = from_hex(*text);
-  if (!secret || secret->size() != kClusterSecretSize)
-    return explain(path + " does not hold 64 hexadecimal digits. Copy it from another node of the cluster.");
-  return secret;
+  const auto secret = read_secret_text(path);
+  if (!secret) return explain(secret.error() + " Copy it from another node of the cluster.");
+  return std::string(secret->begin(), secret->end());
 }
 
 std::string api_token(std::string_view secret) { return to_hex(mac(secret, {"voldfs api token"})); }

@@ -13,10 +13,12 @@
 #include <thread>
 
 #include "brick/base/command_line.h"
+#include "brick/base/flag_file.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
 #include "brick/base/ports.h"
 #include "brick/base/unique_fd.h"
+#include "brick/base/user_text.h"
 #include "mgmt/address.h"
 #include "mgmt/api.h"
 #include "mgmt/events.h"
@@ -77,6 +79,13 @@ mgmt::KnownPlace own_place() {
   return place;
 }
 
+// The directories go into the flag files of bricks, which start in another working directory.
+void normalize_directory(const char* flag, std::string& directory) {
+  directory = absolute_path(directory);
+  if (directory.empty() || !fits_flag_file(directory))
+    exit_for_wrong_flags(std::string("--") + flag + " must name a directory, without a line break in its path.");
+}
+
 Explained<mgmt::NodeOptions> node_options() {
   mgmt::NodeOptions options;
   options.state_dir = FLAGS_state_dir;
@@ -92,10 +101,13 @@ Explained<mgmt::NodeOptions> node_options() {
   }
   const auto listen = parse_endpoint(FLAGS_listen);
   if (!listen || listen->port < 2)
-    return explain("--listen=" + FLAGS_listen +
-                   " is not ADDRESS:PORT, as in 192.0.2.1:24107, with a port from 2 to 65535.");
-  options.address = listen->host;
-  if (const auto known = mgmt::check_address(options.address); !known) return explain("--listen: " + known.error());
+    exit_for_wrong_flags("--listen=" + FLAGS_listen +
+                         " is not ADDRESS:PORT, as in 192.0.2.1:24107, with a port from 2 to 65535.");
+  // Addresses are compared as text, so the spelling that the cluster has for this node stays.
+  const std::string stored = mgmt::known_place(FLAGS_conf_dir + "/node.json", FLAGS_state_dir + "/node.json").address;
+  options.address = canonical_host(stored) == canonical_host(listen->host) ? stored : canonical_host(listen->host);
+  if (const auto known = mgmt::check_address(options.address); !known)
+    exit_for_wrong_flags("--listen: " + known.error());
   options.api_port = listen->port;
   options.raft_port = static_cast<uint16_t>(FLAGS_raft_port ? FLAGS_raft_port : listen->port - 1);
   options.brick_port_first = static_cast<uint16_t>(FLAGS_brick_port_first);
@@ -105,6 +117,8 @@ Explained<mgmt::NodeOptions> node_options() {
   char host[HOST_NAME_MAX + 1] = {};
   ::gethostname(host, sizeof host - 1);
   options.name = !FLAGS_name.empty() ? FLAGS_name : options.address.starts_with("127.") ? options.address : host;
+  if (!FLAGS_name.empty() && !mgmt::valid_name(FLAGS_name))
+    exit_for_wrong_flags("--name: " + quote_for_message(FLAGS_name) + " is no name for a node.");
   if (!mgmt::valid_name(options.name))
     return explain("\"" + options.name + "\" is no name for a node: say --name=NAME.");
   return options;
@@ -180,8 +194,12 @@ int main(int argc, char** argv) {
   parse_command_line("the management daemon of a node.\n  voldmgmt [--listen=ADDRESS:PORT]", &argc, &argv);
   if (argc > 1) {
     std::fprintf(stderr, "voldmgmt: \"%s\" was not understood; see voldmgmt --help.\n", argv[1]);
-    return 2;
+    return kExitWrongFlags;
   }
+  normalize_directory("state_dir", FLAGS_state_dir);
+  normalize_directory("conf_dir", FLAGS_conf_dir);
+  normalize_directory("run_dir", FLAGS_run_dir);
+  normalize_directory("log_dir", FLAGS_log_dir);
   // With priorities, where the journal takes it.
   const bool journal = is_read_by_journal();
   if (journal) spdlog::set_default_logger(spdlog::systemd_logger_mt("voldmgmt", "voldmgmt"));

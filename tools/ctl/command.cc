@@ -1,6 +1,10 @@
 #include "tools/ctl/command.h"
 
 #include <iostream>
+
+#include "brick/base/json_input.h"
+#include "brick/base/user_text.h"
+#include "tools/ctl/literal_arguments.h"
 #ifdef VOLDFS_HAVE_MGMT
 #include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/cluster/state_source.h"
@@ -59,7 +63,7 @@ std::string sentence_of(const CLI::ParseError& error, const Understood& line, co
            ". voldctl --help tells more.";
   const std::string help = line.at->help(line.path.substr(0, line.path.rfind(' ')));
   const size_t usage = help.find("Usage: ");
-  return std::string(error.what()) + "\n" + help.substr(usage, help.find('\n', usage) - usage);
+  return without_markers(error.what()) + "\n" + help.substr(usage, help.find('\n', usage) - usage);
 }
 
 int answer(const CLI::ParseError& error, const CLI::App& app, int argc, const char* const* argv) {
@@ -103,7 +107,8 @@ bool ask(const std::string& question) {
   std::cerr << question << " (y/n) " << std::flush;
   std::string answer;
   if (!std::getline(std::cin, answer)) std::cerr << '\n';  // nobody has ended the line
-  return answer == "y" || answer == "yes" || answer == "Y";
+  answer = ascii_lower(trim_blanks(answer));
+  return answer == "y" || answer == "yes";
 }
 
 int run(int argc, const char* const* argv) {
@@ -145,11 +150,12 @@ int run(int argc, const char* const* argv) {
   add_cluster_commands(app, chosen, place);
 #endif
   try {
-    app.parse(argc, argv);
+    parse_literally(app, argc, argv);
   } catch (const CLI::ParseError& error) {
     return answer(error, app, argc, argv);
   }
   if (mode == "script") *script = true;
+  *conf_dir = absolute_path(*conf_dir);
   *quiet = *script || as_json;
 #ifdef VOLDFS_HAVE_MGMT
   place->script = *script;
@@ -166,7 +172,7 @@ int run(int argc, const char* const* argv) {
   try {
     return print(chosen.action(), as_json);
   } catch (const std::exception& error) {  // what another program answered or wrote is not as it should be
-    return print(explain(std::string("The answer was not understood: ") + error.what()), as_json);
+    return print(explain("An answer or a file could not be used: " + cause_of(error) + "."), as_json);
   }
 }
 

@@ -8,6 +8,7 @@
 #include <thread>
 
 #include "brick/base/id.h"
+#include "brick/base/json_input.h"
 #include "mgmt/fault_point.h"
 #include "mgmt/http.h"
 #include "tools/ctl/progress.h"
@@ -59,10 +60,12 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
   if (!command.contains("id")) command["id"] = Id::random().uuid();
   const Interrupted interrupted(which);
   for (int i = 0;; ++i) {
+    const auto text = request_text(command);
+    if (!text) return explain(text.error());
     mgmt::fault_point("ctl.begin");
-    const auto reply = call(place, "POST", path, command.dump(), timeout_ms);
+    const auto reply = call(place, "POST", path, *text, timeout_ms);
     mgmt::fault_point("ctl.answered");
-    const Json json = reply ? Json::parse(reply->body, nullptr, false) : Json();
+    const Json json = reply ? parse_json_or_null(reply->body, kStateJson) : Json();
     if (json.is_object() && !json.value("in_doubt", false)) {
       if (json.value("ok", false)) return json;
       return explain(json.value("error", "voldmgmt refused it without a reason."));

@@ -10,6 +10,7 @@
 #include "mgmt/backup.h"
 #include "mgmt/examine.h"
 #include "mgmt/files.h"
+#include "tools/ctl/cluster/backup_output.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/progress.h"
@@ -43,9 +44,8 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
     source = known.error == 0 ? "its state directory" : known.path;
     document = mgmt::backup_document("", known.document.at("state"));
   }
-  // It holds the secrets of all volumes.
-  if (auto written = mgmt::write_document(file, *document, 0600); !written)
-    return explain("backup: failed: " + written.error());
+  const auto output = write_backup(file, mgmt::document_text(*document));
+  if (!output) return explain("backup: failed: " + output.error());
   const Json& state = document->at("state");
   const auto counted = [&](const char* what) {
     return std::to_string(state.at(what).size()) + " " +
@@ -58,6 +58,7 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
                  {"version", state.at("version")},
                  {"volumes", state.at("volumes").size()},
                  {"peers", state.at("peers").size()}}};
+  report.printed = *output == BackupOutput::kStandardOutput;  // which holds the backup and nothing else
   if (!source.empty()) {
     report.note = daemon_trouble(place) + ": this is from " + source + ".";
     report.exit_code = kExitPartial;
@@ -71,14 +72,10 @@ Explained<Report> backup(const Place& place, const std::string& file, const std:
 // `again`: the id of an earlier one, of which it is not known whether it has happened.
 Explained<Report> restore(const Place& place, const std::string& file, const std::string& as,
                           const std::string& again) {
-  const auto document = mgmt::read_document(file);
-  if (!document)
-    return explain("restore: failed: " + file +
-                   (document.error().code == EBADMSG ? " is damaged, or no backup."
-                                                     : std::string(": ") + std::strerror(document.error().code) + "."));
-  const Json state = document->value("state", Json::object());
+  auto document = mgmt::read_backup(file);
+  if (!document) return explain("restore: failed: " + document.error());
   std::string names;
-  const Json volumes = state.value("volumes", Json::object());
+  const Json& volumes = document->at("state").at("volumes");
   for (const auto& [name, volume] : volumes.items()) names += (names.empty() ? "" : ", ") + name;
   const std::string question =
       mgmt::is_from_bricks(*document)
@@ -93,7 +90,8 @@ Explained<Report> restore(const Place& place, const std::string& file, const std
   const std::string which = "Given again with --again=" + id +
                             ", the command says which, and it happens once. Without that it goes back to the backup "
                             "once more, and undoes what was changed since.";
-  Json command = {{"backup", *document}, {"as", as}, {"id", id}};
+  Json command = {{"as", as}, {"id", id}};
+  command["backup"] = std::move(*document);
   uint64_t known = 0;
   if (!again.empty()) {
     command["again"] = true;

@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/base/user_text.h"
 #include "dht/volume_map.h"
+#include "mgmt/brick_path.h"
 #include "mgmt/options.h"
 #include "mgmt/refusals.h"
 #include "tools/ctl/brick_spec.h"
@@ -192,6 +194,13 @@ Explained<Json> take_volumes(Reading& reading, const std::string& name) {
   return Json{{name, std::move(volumes.at(name))}};
 }
 
+// The same for a verb that takes exactly one volume.
+Explained<Json> take_one_volume(Reading& reading, const std::string& name) {
+  if (name.empty() || name == "all")
+    return explain("Name one volume, not " + quote_for_message(name) + ". `voldctl volume list` lists them.");
+  return take_volumes(reading, name);
+}
+
 // Of a volume's name on the command line: all volumes, or this one.
 std::optional<std::string> only(const std::string& name) {
   return name.empty() || name == "all" ? std::nullopt : std::optional(name);
@@ -228,9 +237,7 @@ bool is_kind_of_status(const std::string& word) { return word == "detail" || wor
 Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick) {
   Json kept = Json::array();
   for (const Json& each : volumes.at(name).at("map").at("bricks")) {
-    const std::string path = ":" + each.at("path").get<std::string>();
-    if (each.at("node").get<std::string>() + path == brick || each.at("host").get<std::string>() + path == brick)
-      kept.push_back(each);
+    if (mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path"))) kept.push_back(each);
   }
   if (kept.empty())
     return explain("Volume " + name + " has no brick " + brick + ". Those that it has: voldctl volume info " + name +
@@ -344,7 +351,7 @@ constexpr Elsewhere kElsewhere[] = {
 Explained<Report> get(const Place& place, const std::string& name, const std::string& key) {
   auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
-  const auto volumes = take_volumes(*reading, name);
+  const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain("volume get: " + volumes.error());
   const Json set = volumes->at(name).at("map").value("options", Json::object());
   Json options = Json::object();
@@ -368,7 +375,7 @@ Explained<Report> get(const Place& place, const std::string& name, const std::st
 Explained<Report> map(const Place& place, const std::string& name) {
   auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
-  const auto volumes = take_volumes(*reading, name);
+  const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain(volumes.error());
   const auto parsed = dht::VolumeMap::parse(volumes->at(name).at("map").dump());
   if (!parsed) return explain(parsed.error());
@@ -381,7 +388,7 @@ Explained<Report> map(const Place& place, const std::string& name) {
 Explained<Report> secret(const Place& place, const std::string& name) {
   auto reading = read_secrets(place);
   if (!reading) return explain("volume secret: " + reading.error());
-  const auto volumes = take_volumes(*reading, name);
+  const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain(volumes.error());
   const std::string text = volumes->value(name, Json::object()).value("secret", "");
   if (text.empty()) return explain("volume secret: this node does not have the one of " + name + ": ask another node.");

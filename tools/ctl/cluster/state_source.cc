@@ -14,13 +14,16 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/host.h"
+#include "brick/base/json_input.h"
 #include "brick/base/ports.h"
 #include "brick/base/unique_fd.h"
+#include "brick/base/user_text.h"
 #include "mgmt/brick_questions.h"
 #include "mgmt/files.h"
 #include "mgmt/http.h"
 #include "mgmt/node.h"
 #include "mgmt/secret.h"
+#include "mgmt/webhook_url.h"
 #include "tools/ctl/brick_spec.h"
 #include "tools/ctl/cluster/left_maps.h"
 
@@ -304,7 +307,7 @@ static Reading reading_of(const Json& json) {
 // What the daemon answers; null: there is none, or it does not answer in time.
 static Json ask_daemon(const Place& place, const std::string& path, int timeout_ms) {
   const auto reply = call(place, "GET", path, "", timeout_ms);
-  Json json = reply && reply->status == 200 ? Json::parse(reply->body, nullptr, false) : Json();
+  Json json = reply && reply->status == 200 ? parse_json_or_null(reply->body, kStateJson) : Json();
   return json.is_object() ? std::move(json) : Json();
 }
 
@@ -369,9 +372,10 @@ Explained<mgmt::HttpReply> call(const Place& place, const std::string& method, c
 
 static Explained<Json> parsed(const Explained<mgmt::HttpReply>& reply) {
   if (!reply) return explain(reply.error());
-  const Json json = Json::parse(reply->body, nullptr, false);
-  if (!json.is_object()) return explain("voldmgmt did not answer in JSON.");
-  if (json.contains("error")) return explain(json.value("error", ""));
+  auto json = parse_json(reply->body, kStateJson, "The answer of voldmgmt");
+  if (!json) return json;
+  if (!json->is_object()) return explain("voldmgmt did not answer in JSON.");
+  if (json->contains("error")) return explain(json->value("error", ""));
   return json;
 }
 
@@ -391,9 +395,29 @@ Explained<Json> get(const Place& place, const std::string& path, int timeout_ms)
   return parsed(call(place, "GET", path, "", timeout_ms));
 }
 
+// The first key or string that is not UTF-8; null: there is none.
+static const std::string* find_invalid_text(const Json& json) {
+  if (json.is_string()) return is_utf8(json.get_ref<const std::string&>()) ? nullptr : json.get_ptr<const std::string*>();
+  if (!json.is_structured()) return nullptr;
+  for (auto each = json.begin(); each != json.end(); ++each) {
+    if (json.is_object() && !is_utf8(each.key())) return &each.key();
+    if (const std::string* invalid = find_invalid_text(*each)) return invalid;
+  }
+  return nullptr;
+}
+
+Explained<std::string> request_text(const Json& body) {
+  const std::string* const invalid = find_invalid_text(body);
+  if (!invalid) return body.dump();
+  return explain("Nothing was changed: " + quote_for_message(mgmt::without_password(*invalid)) +
+                 " is not UTF-8. Names, paths and values of a cluster must be UTF-8.");
+}
+
 Explained<Json> post(const Place& place, const std::string& path, const Json& body, int timeout_ms) {
   if (!daemon_runs(place)) return explain("Nothing was changed: " + daemon_advice(place));
-  return parsed(call(place, "POST", path, body.dump(), timeout_ms));
+  const auto text = request_text(body);
+  if (!text) return explain(text.error());
+  return parsed(call(place, "POST", path, *text, timeout_ms));
 }
 
 Explained<Json> mgmt_token(const Place& place) { return get(place, "/v1/token", kReadTimeoutMs); }

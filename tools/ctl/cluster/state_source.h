@@ -101,6 +101,8 @@ Explained<mgmt::HttpReply> call(const Place& place, const std::string& method, c
                                 const std::string& body, int timeout_ms);
 // The same, as JSON; an answer with "error" is one.
 Explained<Json> get(const Place& place, const std::string& path, int timeout_ms);
+// The body of a request. Refuses a text that is not UTF-8, because JSON cannot carry it.
+Explained<std::string> request_text(const Json& body);
 Explained<Json> post(const Place& place, const std::string& path, const Json& body, int timeout_ms);
 
 // The secret of this node, {token, api_token}.
