@@ -43,6 +43,9 @@ struct Entry {
   // the name may be cached.
   bool pinned = false;
   Grant owner_grant;
+  // The file is gone from its brick, and `attr` is that of a placeholder (lost_object.h). Its name can be removed,
+  // renamed and replaced; all else fails with EIO.
+  bool lost = false;
 };
 
 class OpenFile;   // open_file.h: an open of a file on its brick, reopened by handle when the brick comes back

@@ -3,6 +3,7 @@
 
 #include "dht/file_call.h"
 #include "dht/known_entries.h"
+#include "dht/lost_object.h"
 
 // Attributes and inode flags of files and directories.
 namespace voldfs::dht {
@@ -56,12 +57,15 @@ Result<Entry> Volume::getattr(const NodePtr& node, const OpenFilePtr& file, cons
   if (!last)
     if (auto known = impl_->known_entries->attr(node)) return std::move(*known);
   uint16_t brick = 0;
+  wire::Reply refusal;
   const auto reply = impl_->call_object(
       node,
       [](const wire::ObjectRef& object) {
         return wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, 0, 0});
       },
-      caller, nullptr, {}, &brick);
+      caller, &refusal, {}, &brick);
+  if (!reply)
+    if (auto lost = placeholder_of(*impl_, node, reply.error(), refusal, caller)) return std::move(*lost);
   if (last && !reply && reply.error().code == ESTALE) return removed_entry(node, *last);  // nobody has it open
   auto found = entry_of_node(*impl_, node, reply, brick);
   if (found) impl_->known_entries->note_attr(*found);

@@ -360,7 +360,7 @@ Result<void> Volume::Impl::relocate(const NodePtr& node, const Caller& caller) {
   auto found = lookup(name.parent, name.name, caller);
   if (!found) return fail(found.error().code == ENOENT ? ESTALE : found.error().code);
   if (found->node != node) return fail(ESTALE);
-  return {};
+  return found->lost ? fail(EIO) : Result<void>{};
 }
 
 }  // namespace voldfs::dht

@@ -8,6 +8,7 @@
 #include "dht/known_entries.h"
 #include "dht/look_ahead.h"
 #include "dht/lost_home.h"
+#include "dht/lost_object.h"
 #include "dht/recent_names.h"
 #include "dht/settle.h"
 
@@ -291,6 +292,7 @@ void Volume::Impl::forget_name(const NodePtr& dir, std::string_view name) {
 }
 
 Result<Entry> Volume::Impl::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
+  std::pair<Id, Id> dangling;  // object and transaction of the stub that led to nothing in the last try
   for (int tries = 0; tries < kStaleStubsMax; ++tries) {
     Grant absent;
     const uint64_t changes = dir->changes.load();
@@ -306,6 +308,15 @@ Result<Entry> Volume::Impl::lookup(const NodePtr& dir, std::string_view name, co
     if (entry && found->pending.is_none()) known_entries->note(dir, name, *entry);
     else if (entry) known_entries->note_attr(*entry);
     if (entry || entry.error().code != ESTALE) return entry;
+    // Operations take the stub away, or mark it, before the object goes. Only a search may leave a stub for a moment
+    // that leads to nothing (take_back_if_gone()), so that is given all tries but two.
+    const bool is_at_rest = found->stub && !found->marked && found->pending.is_none();
+    const std::pair<Id, Id> stub = is_at_rest ? std::pair(found->object.id, found->body.link.txn) : std::pair<Id, Id>();
+    const bool may_be_searched = dir->record().epoch == 0 || is_unclean(found->authority);
+    if (std::exchange(dangling, stub) == stub && is_at_rest && (!may_be_searched || tries >= kStaleStubsMax - 2)) {
+      entry = lost_entry(*this, dir, name, *found, caller);
+      if (entry || entry.error().code != ESTALE) return entry;
+    }
     // Behind a rename that is not cleaned up, the object may still lie under its old path without a good handle.
     if (!found->pending.is_none())
       if (auto done = settle(*this, found->authority, found->pending, caller);

@@ -2,9 +2,23 @@
 
 #include "dht/file_call.h"
 #include "dht/lock_waits.h"
+#include "dht/lost_object.h"
 
 // Opening and closing files that are there.
 namespace voldfs::dht {
+namespace {
+
+// O_TRUNC gives up the content, so a lost file may go. After ESTALE the kernel looks the name up again, and creates it.
+Error remove_lost(Volume& volume, const Entry& lost, const Caller& caller) {
+  const Node::Name name = lost.node->name();
+  if (!name.parent || (caller.uid != 0 && caller.uid != lost.attr.uid)) return Error(EIO);
+  const auto removed = volume.unlink(name.parent, name.name, caller, lost.node->id());
+  volume.drop_kept(name.parent);
+  return removed || removed.error().code == ENOENT ? Error(ESTALE) : removed.error();
+}
+
+}  // namespace
+
 Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Caller& caller) {
   if (node->is_directory()) return fail(EISDIR);
   wire::OpenBody body{};
@@ -14,7 +28,11 @@ Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Call
     body.object = object;
     return wire::Request(wire::Op::kOpen, body);
   };
-  auto reply = impl_->call_object(node, make, caller, nullptr, {}, &brick);
+  wire::Reply refusal;
+  auto reply = impl_->call_object(node, make, caller, &refusal, {}, &brick);
+  if (!reply && (flags & O_TRUNC))
+    if (const auto lost = placeholder_of(*impl_, node, reply.error(), refusal, caller))
+      return fail(remove_lost(*this, *lost, caller));
   // What was opened in a session that has ended has ended with it. What was truncated is not to be truncated again.
   for (int tries = 0; tries < kRetriesMax && !reply && reply.error().code == wire::kUnsettled && !(flags & O_TRUNC);
        ++tries)

@@ -248,7 +248,7 @@ TEST_F(PowerLossFault, DiskLost_OthersFilesAreFoundAtOnce_AndLostOnesAreGoneWith
     renamed = volume_->lookup(volume_->root(), renamed_name, kRoot);
     ASSERT_EQ(code(renamed), 0);
     EXPECT_EQ(list(renamed->node), Names{inside});
-    EXPECT_EQ(code(volume_->lookup(volume_->root(), lost, kRoot)), is_scrubbed ? ENOENT : EIO);
+    EXPECT_EQ(content(lost), "error " + std::to_string(is_scrubbed ? ENOENT : EIO));
   }
   EXPECT_EQ(list(volume_->root()), (Names{outer_name, other_name, moved, renamed_name}));
   EXPECT_EQ(check(), "");

@@ -160,7 +160,8 @@ TEST_F(MaintenanceFault, Scrub_StubOfALostFile_IsParked) {
   cluster_.reboot_host(1);
   cluster_.reboot_host(2);
   auto volume = cluster_.mount();
-  EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), EIO);  // never "no such file" before somebody has looked
+  const auto found = volume->lookup(volume->root(), name, kRoot);
+  EXPECT_TRUE(found && found->lost);  // never "no such file" before somebody has looked
   ASSERT_EQ(code(housework(*volume, 2).scrub()), 0);
   EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), ENOENT);
   EXPECT_EQ(parked(2), 1u);

@@ -260,7 +260,7 @@ TEST_F(PowerLossFault, FileLost_Scrub_StubElsewhereGoes) {
   ASSERT_EQ(rename(old_name, name), 0);
   fs::remove(path(1, name));
   power_returns(1);
-  EXPECT_EQ(code(volume_->lookup(volume_->root(), name, kRoot)), EIO);
+  EXPECT_EQ(content(name), "error " + std::to_string(EIO));
   scrub(1);
   EXPECT_EQ(code(volume_->lookup(volume_->root(), name, kRoot)), ENOENT);
   EXPECT_EQ(check(), "");
