@@ -10,6 +10,7 @@
 #include "dht/known_entries.h"
 #include "dht/known_listings.h"
 #include "dht/look_ahead.h"
+#include "dht/lost_home.h"
 #include "dht/volume_lookup.h"
 
 namespace voldfs::dht {
@@ -49,8 +50,7 @@ bool is_access_due(const wire::Attr& attr) {
 }  // namespace
 
 bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir) {
-  const auto is_unclean = [&volume](uint16_t ordinal) { return volume.is_unclean(ordinal); };
-  return dir.record().epoch != 0 && std::ranges::none_of(volume.all_ordinals(), is_unclean);
+  return dir.record().epoch != 0 && !is_any_unclean(volume);
 }
 
 DirStream::~DirStream() {
@@ -65,6 +65,7 @@ Result<void> DirStream::start(const Caller& caller) {
   record_ = *record;
   const auto has_layout = [this] { return volume_.map()->layout(record_.epoch) != nullptr; };
   if (!has_layout() && (!volume_.fetch_map(record_.home) || !has_layout())) return fail(EIO);  // no name would be shown
+  if (auto restored = restore_subdirectories(volume_, dir_, caller); !restored) return restored;
   // Who stands in for home may not have heard of those that have joined the set last.
   const bool is_set_known = record_.epoch != 0 && record_.role & wire::kRoleHome;
   const auto home = volume_.known_attr(dir_, record_.home);  // before the set is read
@@ -338,6 +339,7 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
   }
   if (!may_be_known || are_names_at_authorities(volume_, *dir_)) return result;
   pages_.clear();  // one of the answers is the first to say that its brick is unclean
+  if (auto restored = restore_subdirectories(volume_, dir_, caller); !restored) return restored;
   return fetch(at, position, attr_room, caller);
 }
 

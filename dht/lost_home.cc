@@ -2,7 +2,11 @@
 
 #include <spdlog/spdlog.h>
 
+#include <algorithm>
+
 #include "dht/by_id.h"
+#include "dht/dirent_view.h"
+#include "dht/volume_lookup.h"
 
 namespace voldfs::dht {
 
@@ -127,6 +131,47 @@ Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string
   const auto made = make_home_again(volume, rank[0], *lost, caller);
   if (made || made.error().code == EEXIST || made.error().code == wire::kLeaving) return true;
   return is_gone(made.error()) ? Result<bool>(false) : fail(made.error());
+}
+
+bool is_any_unclean(const Volume::Impl& volume) {
+  return std::ranges::any_of(volume.all_ordinals(), [&volume](uint16_t ordinal) { return volume.is_unclean(ordinal); });
+}
+
+namespace {
+
+// The same for the copies of one brick.
+Result<void> look_up_copies(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  constexpr uint32_t kCopiesPageSize = 128u << 10;
+  for (uint64_t position = 0;;) {
+    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0},
+                                 position,
+                                 kCopiesPageSize,
+                                 wire::kReaddirCopies | wire::kReaddirKeepAtime};
+    const auto reply = volume.call(ordinal, wire::Request(wire::Op::kReaddir, body), unless_down(caller));
+    if (!reply) return is_gone(reply.error()) || reply.error().code == EHOSTDOWN ? Result<void>{} : fail(reply.error());
+    const auto page = reply->body<wire::ReaddirReply>();
+    const auto entries = page ? parse_dirents(reply->data, page->count) : fail(page.error());
+    if (!entries) return fail(entries.error());
+    for (const DirentView& entry : *entries) {
+      const uint16_t authority = volume.hashed(dir, entry.name);
+      const bool may_be_lost = authority != ordinal && volume.is_unclean(authority) && volume.is_up(authority);
+      if (entry.header.type != wire::ObjectType::kDirectory || !may_be_lost) continue;
+      const auto found = resolve(volume, dir, entry.name, caller);
+      if (!found && found.error().code != ENOENT && !is_unreadable(found.error())) return fail(found.error());
+    }
+    if (page->end || page->position == position) return {};
+    position = page->position;
+  }
+}
+
+}  // namespace
+
+Result<void> restore_subdirectories(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+  if (!is_any_unclean(volume)) return {};
+  for (const uint16_t ordinal : volume.all_ordinals())
+    if (volume.is_up(ordinal))
+      if (auto done = look_up_copies(volume, dir, ordinal, caller); !done) return done;
+  return {};
 }
 
 }  // namespace voldfs::dht

@@ -35,4 +35,12 @@ Result<wire::Reply> call_home(Volume::Impl& volume, uint16_t home, const Id& id,
 Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id copy,
                            const Caller& caller);
 
+// Whether a brick has said that it is unclean.
+bool is_any_unclean(const Volume::Impl& volume);
+
+// Looks up the subdirectories of which bricks have copies and whose name's authority is unclean, so that those which it
+// has lost are there again. Call it before the directory is listed or removed. Sends nothing if no brick is unclean.
+// Bricks that are down are left out.
+Result<void> restore_subdirectories(Volume::Impl& volume, const NodePtr& dir, const Caller& caller);
+
 }  // namespace voldfs::dht

@@ -81,8 +81,8 @@ Result<void> Volume::unlink(const NodePtr& dir, std::string_view name, const Cal
       case wire::kLeaving:
         if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return waited;
         continue;
-      case ENOENT:  // adopted: it may be elsewhere, and then has a stub here from the lookup on
-        if (dir->record().epoch != 0) return fail(ENOENT);
+      case ENOENT:  // adopted or lost: it may be elsewhere, and then has a stub here from the lookup on
+        if (dir->record().epoch != 0 && !impl.is_unclean(impl.hashed(dir, name))) return fail(ENOENT);
         if (auto found = impl.lookup(dir, name, caller); !found) return fail(found.error());
         continue;
       case wire::kStub: break;

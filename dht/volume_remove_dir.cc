@@ -6,6 +6,7 @@
 #include "dht/backup_copies.h"
 #include "dht/by_id.h"
 #include "dht/dirent_view.h"
+#include "dht/lost_home.h"
 #include "dht/name_wait.h"
 #include "dht/object_path.h"
 #include "dht/settle.h"
@@ -173,6 +174,8 @@ void drop_backup(Volume::Impl& volume, const wire::DirRecord& record, const Id& 
 
 Result<void> begin_removal(Volume::Impl& volume, const NodePtr& victim, const NodePtr& parent, std::string_view name,
                            const Id& txn, const Caller& caller) {
+  // Copies of a subdirectory do not hold up the removal unless its name is there.
+  if (auto restored = restore_subdirectories(volume, victim, caller); !restored) return restored;
   if (auto begun = ask_home(volume, wire::RemovePhase::kBegin, victim->record(), parent, name, txn, caller); !begun)
     return begun;
   auto record = volume.home_record(victim, caller);
@@ -236,7 +239,7 @@ Result<bool> look_unless_unknown(const Error& error) { return is_unknown(error) 
 // `expected`: none, whatever the name leads to.
 Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& expected,
                             const Caller& caller) {
-  if (dir->record().epoch == 0) return false;
+  if (dir->record().epoch == 0 || is_any_unclean(volume)) return false;
   const uint16_t ordinal = volume.hashed(dir, name);
   if (ordinal == 0) return false;
   const Id txn = Id::random();

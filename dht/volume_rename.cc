@@ -53,6 +53,11 @@ bool is_conflict(const Error& error) {
   }
 }
 
+// The old name's authority does not have it, and may have lost its stub: a lookup searches the other bricks.
+bool may_have_lost_name(const Rename& rename, const Error& error) {
+  return error.code == ENOENT && rename.volume.is_unclean(rename.volume.hashed(rename.from, rename.name));
+}
+
 // `fresh`: what was remembered has turned out to be old.
 Result<Resolved> look_at(Rename& rename, const NodePtr& dir, std::string_view name, bool fresh) {
   if (!fresh)
@@ -321,6 +326,7 @@ Result<bool> rename_at_once(Rename& rename) {
     return true;
   }
   if (is_conflict(reply.error()) || reply.error().code == ENOTEMPTY) return false;
+  if (may_have_lost_name(rename, reply.error())) return false;
   return fail(reply.error());
 }
 
@@ -343,6 +349,7 @@ Result<void> Volume::rename(const NodePtr& from, std::string_view name, const No
   Patience patience;
   for (int tries = 0; !patience.is_over(); ++tries) {
     auto done = rename_once(rename, tries == 0);
+    if (!done && tries == 0 && may_have_lost_name(rename, done.error())) continue;
     if (done || !(is_conflict(done.error()) || done.error().code == ENOTEMPTY)) return done;
     if (done.error().code == EAGAIN) continue;
     if (done.error().code == ENOTEMPTY) {
