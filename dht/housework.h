@@ -48,6 +48,9 @@ class Housework {
   // know. True: nothing is missing any more. False: bricks that are away were left out; call it once more when they are
   // back. `unnamed` is set if it fails after it has been everywhere: the files that may still lack one of their names.
   Result<bool> scrub(std::optional<std::vector<Id>>* unnamed = nullptr);
+  // Has scrub() keep the stubs of files that this brick has lost. After damage by hand they tell users of the loss, and
+  // lead to the files again when those are restored.
+  void keep_names_of_lost_files() { keeps_lost_names_ = true; }
 
   // Takes in the directories from before voldfs whose home is this brick (adoption.h). True: there are no more.
   // EHOSTDOWN: a brick went down.
@@ -85,6 +88,7 @@ class Housework {
   const uint16_t own_;
   const std::atomic<bool>& stop_;
   Caller caller_;
+  bool keeps_lost_names_ = false;
   Result<void> unfinished_;  // why scrub() could not do something; it may succeed another time
   int rests_ = 0;            // rests so many times as long as it works; 0: users wait for its end
   std::chrono::steady_clock::time_point resumed_ = std::chrono::steady_clock::now();

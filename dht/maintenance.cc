@@ -106,6 +106,7 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
   // Not begun in vain: users wait for its end.
   const bool can_scrub = chores.unclean ? attendance != Housework::Attendance::kIncomplete : owes_scrub_ && is_complete;
   if (can_scrub && Clock::now() >= scrub_at_) {
+    if (chores.damaged) housework.keep_names_of_lost_files();
     const auto scrubbed = scrub(housework);
     is_scrubbed = scrubbed.has_value();
     note(scrubbed);

@@ -26,6 +26,7 @@ class Maintenance {
   struct Chores {
     bool unclean = false, adopted = false, overdue = false;
     uint64_t clients_died = 0;
+    bool damaged = false;
   };
   struct Brick {
     uint16_t ordinal = 0;

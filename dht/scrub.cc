@@ -202,8 +202,9 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
   const int code = named ? 0 : named.error().code;
   spdlog::info("name_given_again brick={} dir={} name=\"{}\" object={} error={}", found.brick, dir->id().hex(), name,
                found.object.id.hex(), code);
-  if (!named && (is_gone(named.error()) || code == wire::kStaleHandle || code == ESTALE))
-    return park_here(found.authority, dir, name, found.object.id, "no file of that name is where it leads");
+  const bool is_lost = !named && (is_gone(named.error()) || code == wire::kStaleHandle || code == ESTALE);
+  if (is_lost && keeps_lost_names_ && found.brick == own_ && !there) return {};
+  if (is_lost) return park_here(found.authority, dir, name, found.object.id, "no file of that name is where it leads");
   if (!named || found.brick != own_) return named ? Result<void>{} : fail(named.error());
   const auto still = leads_to(volume_, dir, name, found.object.id, caller_);
   if (!still || *still) return still ? Result<void>{} : fail(still.error());

@@ -17,7 +17,9 @@
 #include "brick/server/listener.h"
 #include "brick/server/ops_session.h"
 #include "brick/server/stream_factory.h"
+#include "brick/store/damage_watch.h"
 #include "brick/store/directories.h"
+#include "brick/store/lost_folders.h"
 #include "brick/store/open_files.h"
 #include "brick/store/txn_log.h"
 
@@ -143,6 +145,15 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
   impl->grace_lasts = impl->store->in_grace() && !impl->sessions.all_reclaimed();
   if (!impl->grace_lasts) impl->state.end_grace();
 
+  if (own.watches_damage) {  // after the slots' recovery, which changes directories outside of any request
+    store::Store& watched = *impl->store;
+    auto watch = store::DamageWatch::open(watched.dot(), watched.unclean(), [&watched] { watched.set_unclean(); });
+    if (!watch)
+      return explain("The brick " + own.store.path +
+                     " cannot map .voldfs/changed: " + std::strerror(watch.error().code) + ".");
+    watched.directories().set_watch(std::move(*watch));
+  }
+
   if (auto listening = impl->listener.listen_tcp(own.listen_address, own.port, false); !listening) {
     return explain(listening.error());
   }
@@ -180,12 +191,21 @@ size_t BrickServer::sessions() const { return impl_->sessions.all().size(); }
 BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
   store::Store& store = *impl_->store;
   return {store.unclean(), store.directories().has_adopted(), store::has_older_txn(store, overdue_ms),
-          impl_->sessions.died()};
+          impl_->sessions.died(), store.directories().is_damaged()};
 }
 
 void BrickServer::adopted_done() { impl_->store->directories().forget_adopted(); }
-void BrickServer::scrub_begins() { impl_->store->set_unclean(); }
-void BrickServer::scrubbed(bool is_whole) { impl_->store->set_clean(is_whole); }
+void BrickServer::scrub_begins() {
+  impl_->store->set_unclean();
+  store::DamageWatch* const watch = impl_->store->directories().watch();
+  if (watch) watch->scrub_begins();
+  if (watch && watch->is_damaged())  // mounts may still show what is gone
+    for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
+}
+void BrickServer::scrubbed(bool is_whole) {
+  impl_->store->set_clean(is_whole);
+  if (store::DamageWatch* watch = impl_->store->directories().watch()) watch->scrubbed(is_whole);
+}
 void BrickServer::scrub_unfinished(std::vector<Id> unnamed) { impl_->store->scrub_unfinished(std::move(unnamed)); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 const std::vector<uint8_t>& BrickServer::secret() const { return impl_->store->secret(); }
@@ -325,6 +345,7 @@ void BrickServer::Impl::housekeep() {
     grace_lasts = false;
     state.end_grace();
   }
+  if (options.watches_damage) store::restore_lost_folders(*store);
   leases.sweep();
   pins.sweep();
   if (boottime_ms() >= next_tombstone_sweep_ms) {

@@ -23,6 +23,7 @@ struct BrickServerOptions {
   uint32_t lease_ms = kLeaseMsDefault;       // how long a session lives without a heartbeat
   uint32_t connections_max = kConnectionsMaxDefault;
   uint32_t silent_ms = kSilentMsDefault;  // beyond that, one that was silent for so long gives way to a new one
+  bool watches_damage = false;            // notice changes by other programs, and ask for a scrub then
   // The map's options, at the start and whenever they may have changed; may be empty. Housekeeping's thread.
   std::function<void(const std::map<std::string, std::string>&)> heed_options;
 };
@@ -61,6 +62,7 @@ class BrickServer {
     bool adopted = false;       // directories of epoch 0 were met
     bool overdue = false;       // a transaction is so old that its driver must be dead
     uint64_t clients_died = 0;  // so far
+    bool damaged = false;       // unclean because another program has changed the brick
   };
   Chores chores(uint32_t overdue_ms) const;
   void adopted_done();  // all that were met before chores() have been adopted

@@ -10,10 +10,15 @@
 #include "brick/server/control_lane.h"
 #include "brick/server/dispatch.h"
 #include "brick/server/limits.h"
+#include "brick/store/damage_watch.h"
 
 namespace voldfs::server {
 
 namespace {
+
+bool may_change(const Operation* operation) {
+  return operation != nullptr && (operation->changes || operation->once || operation->op == wire::Op::kBatch);
+}
 
 int64_t deadline_in(int64_t milliseconds) { return monotonic_us() + milliseconds * 1000; }
 
@@ -106,7 +111,10 @@ void Lane::serve_requests(Stream& stream) {
     reply.name2.clear();
     reply.data.clear();
     reply.descriptor.reset();
-    if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
+    {
+      const store::DamageWatch::Request watched(may_change(operation));
+      if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
+    }
     if (server_.killed.load(std::memory_order_relaxed)) return;
     give_back_payloads(reply);
     drop_request();

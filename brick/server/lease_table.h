@@ -101,6 +101,8 @@ class LeaseTable {
   void unpinned(const Id& file);
   // The object is deleted, and changed() has told everybody. Drops the remaining grants of it without a recall.
   void gone(const Id& object);
+  // Asks the session for all that it was granted, and does not wait. For changes that no request has made.
+  void recall_all(uint64_t session) { revoke_if_lapsed(session); }
   // The session has ended, or has dropped everything that it kept.
   void forget(uint64_t session);
   // Removes grants of sessions that have ended, a shard at each call; and makes room where most of kLeasesMax are out.

@@ -97,7 +97,8 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
     if (auto joined = join(**dir, wanted); !joined) return fail(joined.error());
   }
   // Home is made again from a copy. It cannot have lost what is older: that was removed, which the copy has missed.
-  if (!dir && wanted.epoch != 0 && !store.may_have_lost(body.attr.btime)) return fail(wire::kDirRemoved);
+  const bool may_be_lost = store.may_have_lost(body.attr.btime) || store.directories().is_damaged();
+  if (!dir && wanted.epoch != 0 && !may_be_lost) return fail(wire::kDirRemoved);
   if (!dir) dir = build(store, **parent, name, body, xattrs);
   if (!dir) return fail(dir.error());
   // A name from now on, of which this brick is the authority.

@@ -13,6 +13,7 @@
 #include "brick/base/listing.h"
 #include "brick/store/attr.h"
 #include "brick/store/credentials.h"
+#include "brick/store/damage_watch.h"
 #include "brick/store/handle.h"
 #include "brick/store/kept_ctime.h"
 #include "brick/store/record.h"
@@ -150,6 +151,24 @@ Result<DirectoryPtr> Directories::load_root() {
 }
 
 Result<DirectoryPtr> Directories::find(const Id& id) {
+  auto found = find_uninspected(id);
+  if (!found || !watch_ || watch_->inspect(**found) || id == kRootId) return found;
+  evict(*found);
+  return find_uninspected(id);  // meets its entry of the index, which leads to nothing
+}
+
+bool Directories::is_damaged() const { return watch_ && watch_->is_damaged(); }
+
+// Of one that another program has removed.
+void Directories::evict(const DirectoryPtr& directory) {
+  std::lock_guard lock(mutex_);
+  const auto found = cache_.find(directory->id());
+  if (found == cache_.end() || found->second.directory != directory) return;
+  used_.erase(found->second.used);
+  cache_.erase(found);
+}
+
+Result<DirectoryPtr> Directories::find_uninspected(const Id& id) {
   if (auto known = cached(id)) return known;
   std::lock_guard loading(loading_[IdHash{}(id) % loading_.size()]);
   if (auto known = cached(id)) return known;
@@ -215,7 +234,9 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
   if (!fd && fd.error().code != ESTALE && fd.error().code != EINVAL) return fail(fd.error());
-  if (fd) {
+  struct stat stat;  // the kernel opens a removed directory for as long as it keeps the inode
+  if (fd && fstat(fd->get(), &stat) != 0) return fail_errno();
+  if (fd && stat.st_nlink != 0) {
     auto own = get_id(fd->get());
     if (!own && own.error().code != ENODATA) return fail(own.error());
     if (own && *own == id) {
@@ -227,7 +248,9 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   // Removed while its index entry was not (a kill in between), or the number of its inode was given away. The entry
   // stays: the kernel says ESTALE of a directory that it could not read this time too.
   spdlog::warn("index_stale directory={}", id.hex());
-  return fail(tombstones_.has(id) ? wire::kDirRemoved : wire::kDirAbsent);
+  if (tombstones_.has(id)) return fail(wire::kDirRemoved);
+  if (watch_) watch_->note_stale_entry(index_.fd(), id);
+  return fail(wire::kDirAbsent);
 }
 
 Result<DirectoryPtr> Directories::load(unique_fd fd, const Id& expected) {
@@ -299,6 +322,7 @@ Result<DirectoryPtr> Directories::take(const Id& parent, int parent_fd, const st
     if (!adopted) return fail(adopted.error());
   }
   std::lock_guard loading(loading_[IdHash{}(own) % loading_.size()]);
+  if (watch_) watch_->note_change(own);
   if (auto written = write_index(own, fd.get()); !written) return fail(written.error());
   auto directory = load(std::move(fd), own);
   if (!directory) return directory;
@@ -322,6 +346,7 @@ Result<void> Directories::adopt(int fd, const Id& id, const Id& parent) {
 Result<DirectoryPtr> Directories::establish(unique_fd fd, const wire::DirRecord& record, bool is_fresh) {
   RootScope scope;
   std::lock_guard loading(loading_[IdHash{}(record.id) % loading_.size()]);
+  if (watch_) watch_->note_change(record.id);
   if (auto set = set_xattr(fd.get(), kXattrDir, encode_directory(record)); !set) return fail(set.error());
   if (auto set = set_id(fd.get(), record.id); !set) return fail(set.error());
   if (auto written = write_index(record.id, fd.get(), !is_fresh); !written) return fail(written.error());

@@ -21,6 +21,7 @@
 
 namespace voldfs::store {
 
+class DamageWatch;
 class Handles;
 
 // A directory that is on this brick: an open descriptor and its record, decoded. Found by id through
@@ -129,6 +130,12 @@ class Directories {
   Result<std::vector<Id>> list(const Id& after, size_t max) const;
 
   size_t open_count() const;
+  int index_fd() const { return index_.fd(); }
+
+  // Has every directory inspected when it is found (damage_watch.h). Call before the first request.
+  void set_watch(std::shared_ptr<DamageWatch> watch) { watch_ = std::move(watch); }
+  DamageWatch* watch() const { return watch_.get(); }  // null: none
+  bool is_damaged() const;                             // as the watch says
 
   // After the host went down while the brick served, at `served_s` or up to an hour later (seconds since 1970): a
   // directory's number of subdirectories may be wrong if it was changed then. From now on it is counted anew whenever
@@ -146,6 +153,8 @@ class Directories {
     std::list<Id>::iterator used;
   };
   DirectoryPtr insert(DirectoryPtr directory);
+  Result<DirectoryPtr> find_uninspected(const Id& id);
+  void evict(const DirectoryPtr& directory);
   Result<DirectoryPtr> open_indexed(const Id& id);
   Result<void> write_index(const Id& id, int fd, bool may_replace = true);
   Result<DirectoryPtr> load(unique_fd fd, const Id& expected);
@@ -158,6 +167,7 @@ class Directories {
   const Options options_;
   const IdFolder index_;
   Tombstones tombstones_;
+  std::shared_ptr<DamageWatch> watch_;
   DirectoryPtr root_;                   // keeps it from being evicted
   std::array<std::mutex, 64> loading_;  // by id: outside of mutex_, held while a directory is opened
   mutable std::mutex mutex_;

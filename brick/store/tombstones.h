@@ -15,6 +15,7 @@ class Tombstones {
   // `dot`: a descriptor of `.voldfs`. Converts to false if the folder cannot be opened.
   explicit Tombstones(int dot) : folder_(dot, "tombs") {}
   explicit operator bool() const { return static_cast<bool>(folder_); }
+  int fd() const { return folder_.fd(); }
 
   bool has(const Id& id) const;
   Result<void> make(const Id& id);  // no error if it is there
