@@ -15,9 +15,7 @@
 DEFINE_string(map, "", "Volume map file; default: the newest that one of the bricks has");
 DEFINE_bool(json, false, "Print findings as one JSON document");
 DEFINE_bool(strict, false, "Count what is pending (left by something that was cut off) as wrong");
-DEFINE_bool(
-    repair, false,
-    "Mend the index of directories, the counters of subdirectories, and ids that copies have taken along; nothing else");
+DEFINE_bool(repair, false, "Mend what is found, as far as the named bricks tell how; no file's data is deleted");
 DEFINE_string(export, "", "Copy the plain files of the bricks into this new directory, and check nothing");
 
 namespace voldfs::check {

@@ -25,6 +25,7 @@ class VolumeCheck {
       : map_(map), names_(scans, map) {
     for (const auto& scan : scans) by_ordinal_[scan->identity.ordinal] = scan.get();
     for (const auto& scan : scans) index_stubs(*scan);
+    for (const auto& scan : scans) in_transactions_.insert(scan->in_transactions.begin(), scan->in_transactions.end());
     const bool owes_scrub = std::ranges::any_of(scans, [](const auto& scan) { return scan->owes_scrub; });
     unless_lost_ = owes_scrub ? Severity::kPending : Severity::kError;
   }
@@ -182,7 +183,8 @@ class VolumeCheck {
     const ScannedDirectory* dir = at->directory(entry.dir->id);
     const ScannedEntry* claim = dir ? dir->entry_named(entry.name) : nullptr;
     if (claim && claim->stub && claim->stub->object == id && claim->stub->brick == scan.identity.brick) return;
-    const bool led_to = stubs_.count(id) != 0 || entry.leaving || (!entry.directory && entry.nlink > 1);
+    const bool led_to = stubs_.count(id) != 0 || entry.leaving || (!entry.directory && entry.nlink > 1) ||
+                        in_transactions_.contains(id);
     find(scan, led_to ? Severity::kPending : Severity::kError, led_to ? "unsettled" : "orphan", entry.path(),
          led_to ? "lies under a path that is not its name's (any more)"
                 : "is led to by nothing: its name's authority " + at->path + " has " +
@@ -278,6 +280,7 @@ class VolumeCheck {
   std::map<uint16_t, const BrickScan*> by_ordinal_;
   std::unordered_map<Id, std::vector<const ScannedEntry*>> stubs_;  // by the object that they lead to
   Severity unless_lost_ = Severity::kError;                         // of what a scrub may mend
+  std::unordered_set<Id> in_transactions_;
   Findings found_;
 };
 

@@ -7,13 +7,19 @@
 #include <algorithm>
 #include <climits>
 #include <cstring>
+#include <iterator>
 #include <map>
+#include <set>
 #include <span>
+#include <tuple>
 #include <utility>
 
+#include "brick/store/boot.h"
+#include "brick/store/damage_watch.h"
 #include "brick/store/xattr.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
+#include "tools/check/repair_pass.h"
 
 namespace voldfs::check {
 
@@ -41,19 +47,6 @@ Result<void> write_counter(const BrickScan& scan, const ScannedDirectory& direct
   auto fd = open_below(scan.root.get(), directory.path(), false);
   if (!fd) return fail(fd.error());
   return store::set_xattr(fd->get(), store::kXattrDir, store::encode_directory(record));
-}
-
-// `where`: of one path alone.
-void mark(Findings& findings, const BrickScan& scan, const char* kind, const std::string& where = "") {
-  for (Finding& finding : findings) {
-    const bool is_there = where.empty() || finding.path == where;
-    if (finding.brick == scan.path && finding.kind == kind && is_there) finding.repaired = true;
-  }
-}
-
-void complain(Findings& findings, const BrickScan& scan, const std::string& where, Error error) {
-  findings.push_back({Severity::kError, "repair", scan.path, where,
-                      std::string("could not be repaired: ") + std::strerror(error.code), false});
 }
 
 using Entries = std::span<const ScannedEntry* const>;
@@ -93,41 +86,128 @@ Result<void> separate(const BrickScan& scan, Entries entries) {
   return {};
 }
 
-void separate_all(const BrickScan& scan, Findings& findings) {
-  Entries rest = scan.objects;  // in the order of their ids
-  while (!rest.empty()) {
-    const auto other = [&](const ScannedEntry* entry) { return entry->id != rest.front()->id; };
-    const auto same = rest.first(static_cast<size_t>(std::find_if(rest.begin(), rest.end(), other) - rest.begin()));
-    rest = rest.subspan(same.size());
-    if (std::all_of(same.begin(), same.end(), [&](auto* entry) { return entry->inode == same[0]->inode; })) continue;
-    if (auto done = separate(scan, same); !done) {
-      complain(findings, scan, same[0]->path(), done.error());
-      continue;
+void separate_all(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    Entries rest = scan->objects;  // in the order of their ids
+    while (!rest.empty()) {
+      const auto other = [&](const ScannedEntry* entry) { return entry->id != rest.front()->id; };
+      const auto same = rest.first(static_cast<size_t>(std::find_if(rest.begin(), rest.end(), other) - rest.begin()));
+      rest = rest.subspan(same.size());
+      if (std::all_of(same.begin(), same.end(), [&](auto* entry) { return entry->inode == same[0]->inode; })) continue;
+      pass.note(*scan, same[0]->path(), separate(*scan, same));
     }
-    for (const ScannedEntry* entry : same) mark(findings, scan, "id-twice", entry->path());
   }
+}
+
+void repair_index_and_counters(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    for (const IndexEntry& entry : compare_index(*scan)) pass.note(*scan, "/.voldfs/index", write_index(*scan, entry));
+    if (!scan->whole) continue;  // a subdirectory that cannot be read counts all the same
+    for (const auto& directory : scan->directories) {
+      if (!directory->record) continue;
+      const uint32_t count = count_subdirectories(*scan, *directory, pass.map());
+      if (count != directory->record->subdirectories)
+        pass.note(*scan, directory->path(), write_counter(*scan, *directory, count));
+    }
+  }
+}
+
+using Scans = std::vector<std::unique_ptr<BrickScan>>;
+
+// Runs steps, each on a scan that is up to date.
+class Repair {
+ public:
+  Repair(const Scans& scans, const dht::VolumeMap& map) : first_(scans), map_(map) {}
+
+  // True: it has changed something.
+  bool run(void (*step)(RepairPass&)) {
+    if (is_stopped_) return false;
+    RepairPass pass(scans(), map_, failures_);
+    step(pass);
+    if (pass.has_changed()) rescan();
+    return pass.has_changed();
+  }
+  // Whether what is not in the scans is surely not on the bricks, and the map is theirs.
+  bool may_conclude() const {
+    return std::ranges::all_of(scans(), [this](const auto& scan) {
+      const dht::BrickEntry* entry = map_.brick(scan->identity.brick);
+      return scan->whole && scan->identity.volume == map_.volume && entry && entry->ordinal == scan->identity.ordinal &&
+             (!scan->map || scan->map->version <= map_.version) && scan->root_directory().id == kRootId;
+    });
+  }
+  // A repair takes away the traces by which a brick notices damage, and bricks that are not named may have a part.
+  void request_scrubs() {
+    RepairPass pass(scans(), map_, failures_);
+    if (pass.has_all_bricks()) return;
+    for (const auto& scan : scans())
+      pass.note(*scan, "/.voldfs/changed", store::DamageWatch::request_scrub(scan->dot.get()));
+  }
+  void sync() {
+    RepairPass pass(scans(), map_, failures_);
+    for (const auto& scan : scans()) pass.note(*scan, "/", store::sync_names(scan->root.get()));
+  }
+  const Scans& scans() const { return latest_.empty() ? first_ : latest_; }
+  bool has_changed() const { return !latest_.empty() || is_stopped_; }
+  const Findings& failures() const { return failures_; }
+
+ private:
+  void rescan() {
+    latest_.clear();
+    for (const auto& scan : first_) {
+      auto again = rescan_brick(*scan);
+      if (!again) {
+        failures_.push_back({Severity::kError, "repair", scan->path, "/", again.error(), false});
+        latest_.clear();
+        is_stopped_ = true;
+        return;
+      }
+      latest_.push_back(std::move(*again));
+    }
+  }
+
+  const Scans& first_;  // holds the locks
+  const dht::VolumeMap& map_;
+  Scans latest_;
+  Findings failures_;
+  bool is_stopped_ = false;
+};
+
+// Marks the findings that are gone, and adds those that are new.
+void compare_findings(const Repair& repair, const dht::VolumeMap& map, Findings& findings) {
+  Findings left = check_volume(repair.scans(), map);
+  for (const auto& scan : repair.scans()) std::ranges::move(check_brick(*scan), std::back_inserter(left));
+  left.insert(left.end(), repair.failures().begin(), repair.failures().end());
+  const auto key = [](const Finding& finding) {
+    return std::tuple(finding.severity, finding.kind, finding.brick, finding.path);
+  };
+  std::set<decltype(key(Finding{}))> before, after;
+  for (const Finding& finding : left) after.insert(key(finding));
+  for (Finding& finding : findings) {
+    before.insert(key(finding));
+    finding.repaired = !after.contains(key(finding));
+  }
+  for (Finding& finding : left)
+    if (before.insert(key(finding)).second) findings.push_back(std::move(finding));
 }
 
 }  // namespace
 
-void repair(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map, Findings& findings) {
-  for (const auto& scan : scans) {
-    mark(findings, *scan, "index");
-    for (const IndexEntry& entry : compare_index(*scan)) {
-      if (auto done = write_index(*scan, entry); !done) complain(findings, *scan, "/.voldfs/index", done.error());
-    }
-    separate_all(*scan, findings);
-    if (!scan->whole) continue;  // a subdirectory that cannot be read counts all the same
-    mark(findings, *scan, "subdirectories");
-    for (const auto& directory : scan->directories) {
-      if (!directory->record) continue;
-      const uint32_t count = count_subdirectories(*scan, *directory, map);
-      if (count == directory->record->subdirectories) continue;
-      if (auto done = write_counter(*scan, *directory, count); !done) {
-        complain(findings, *scan, directory->path(), done.error());
-      }
-    }
+void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
+  constexpr int kRoundsMax = 4;  // an orphan makes way, gets its stub, and its directory's backup hears of that
+  Repair repair(scans, map);
+  const bool may_conclude = repair.may_conclude();
+  repair.run(separate_all);
+  bool is_unfinished = may_conclude;
+  for (int round = 0; is_unfinished && round < kRoundsMax; ++round) {
+    is_unfinished = false;
+    for (const auto step : {repair_own_files, repair_homes, repair_stubs, repair_orphans, repair_copies})
+      is_unfinished |= repair.may_conclude() && repair.run(step);
   }
+  repair.run(repair_index_and_counters);
+  if (!repair.has_changed()) return;
+  repair.request_scrubs();
+  repair.sync();
+  compare_findings(repair, map, findings);
 }
 
 }  // namespace voldfs::check

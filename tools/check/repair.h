@@ -7,10 +7,9 @@
 
 namespace voldfs::check {
 
-// Repairs what can be told from the tree alone: the index of directories, the counters of subdirectories, and files
-// that share an id on a brick, of which the younger ones get ids of their own. Marks the findings that it has dealt
-// with. Nothing else is touched, and no counter of a brick that could not be read completely. Errors are added to the
-// findings.
+// Repairs what the scanned bricks tell how to (voldcheck(8)), and deletes no file's data. Objects that take part in a
+// transaction are left alone. If a brick could not be read completely, only indexes, shared ids and the counters of
+// the other bricks are repaired. Marks the findings that a new check no longer makes, and adds the new ones and errors.
 void repair(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map, Findings& findings);
 
 }  // namespace voldfs::check

@@ -65,6 +65,7 @@ class Walk {
   void parked() {
     unique_fd fd(::openat(scan_.dot.get(), "parked", kOpenDirectory));
     auto names = fd ? names_in(fd.get(), ".") : fail_errno();
+    if (!names && names.error().code == ENOENT) return;  // the brick makes it when it starts
     if (!names) return scan_.find_unreadable("/.voldfs/parked", "cannot be listed");
     scan_.parked.path_in_dot = "parked";
     for (const std::string& name : *names) {
@@ -224,6 +225,14 @@ void read_folders(BrickScan& scan) {
     const auto ids = ids_of(list_folder(scan, "tombs/" + shard));
     scan.tombs.insert(scan.tombs.end(), ids.begin(), ids.end());
   }
+  std::ranges::sort(scan.tombs);
+  for (const Id& id : scan.transactions) {
+    const auto value = store::read_xattr_at(scan.dot.get(), ("txn/" + id.hex()).c_str(), store::kXattrTxn);
+    const auto txn = value ? store::decode_txn(*value) : fail(value.error());
+    if (!txn) continue;  // which check_brick() reports
+    scan.in_transactions.push_back(txn->record.object.object);
+    if (!txn->record.replaced.object.is_none()) scan.in_transactions.push_back(txn->record.replaced.object);
+  }
 }
 
 // FORMAT.md, `state`: another boot's.
@@ -234,11 +243,7 @@ bool owes_scrub(const BrickScan& scan) {
   return state && state->starts_with(kUnclean) && state->compare(kUnclean.size(), boot.size(), boot) != 0;
 }
 
-Explained<void> read_dot(BrickScan& scan) {
-  auto identity = store::read_identity(scan.dot.get(), scan.path);
-  if (!identity) return explain(identity.error());
-  if (!*identity) return explain(scan.path + " is not a brick: it has no .voldfs/brick.json.");
-  scan.identity = **identity;
+Explained<void> take_lock(BrickScan& scan) {
   scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!scan.lock) scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
   if (!scan.lock && errno != ENOENT)
@@ -247,6 +252,16 @@ Explained<void> read_dot(BrickScan& scan) {
   if (scan.lock && ::flock(scan.lock.get(), LOCK_EX | LOCK_NB) < 0) {
     return explain(scan.path + " is being served: stop its voldbrick first, the check is an offline one.");
   }
+  return {};
+}
+
+Explained<void> read_dot(BrickScan& scan, bool is_locked) {
+  auto identity = store::read_identity(scan.dot.get(), scan.path);
+  if (!identity) return explain(identity.error());
+  if (!*identity)
+    return explain(scan.path + " is not a brick: it has no .voldfs/brick.json. If it was one: voldctl brick init.");
+  scan.identity = **identity;
+  if (auto locked = is_locked ? Explained<void>() : take_lock(scan); !locked) return locked;
   scan.owes_scrub = owes_scrub(scan);
   if (auto key = store::read_small_file(scan.dot.get(), "key")) scan.key.assign(key->begin(), key->end());
   if (auto text = store::read_small_file(scan.dot.get(), "map.json")) {
@@ -255,6 +270,8 @@ Explained<void> read_dot(BrickScan& scan) {
     if (!map) scan.find(Severity::kError, "map", "/.voldfs/map.json", map.error());
   } else if (text.error().code != ENOENT) {
     scan.find_unreadable("/.voldfs/map.json", std::string("cannot be read: ") + std::strerror(text.error().code));
+  } else {
+    scan.find(Severity::kError, "map", "/.voldfs/map.json", "is missing");
   }
   return {};
 }
@@ -310,14 +327,16 @@ Result<unique_fd> open_below(int root, std::string_view path, bool make) {
   return at;
 }
 
-Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path) {
+namespace {
+
+Explained<std::unique_ptr<BrickScan>> read_brick(const std::string& path, bool is_locked) {
   auto scan = std::make_unique<BrickScan>();
   scan->path = path;
   scan->root.reset(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!scan->root) return explain(path + " cannot be opened: " + std::strerror(errno) + ".");
   scan->dot.reset(::openat(scan->root.get(), ".voldfs", kOpenDirectory));
   if (!scan->dot) return explain(path + " is not a brick: it has no .voldfs.");
-  if (auto done = read_dot(*scan); !done) return explain(done.error());
+  if (auto done = read_dot(*scan, is_locked); !done) return explain(done.error());
   Walk walk(*scan);
   walk.tree(scan->root.get());
   walk.parked();
@@ -327,5 +346,11 @@ Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path) {
   read_folders(*scan);
   return scan;
 }
+
+}  // namespace
+
+Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path) { return read_brick(path, false); }
+
+Explained<std::unique_ptr<BrickScan>> rescan_brick(const BrickScan& scan) { return read_brick(scan.path, true); }
 
 }  // namespace voldfs::check

@@ -73,7 +73,8 @@ struct BrickScan {
   std::unordered_map<Id, std::vector<const ScannedDirectory*>> directories_by_id;
   std::vector<const ScannedEntry*> objects;  // with an id, and no directories: in the order of their ids
   ScannedDirectory parked;  // .voldfs/parked, and of what is in it the files alone; it is in none of the lists
-  std::vector<Id> tombs, open, transactions;
+  std::vector<Id> tombs, open, transactions;  // tombs: sorted
+  std::vector<Id> in_transactions;            // the objects that those move, link or replace
   Findings findings;        // of the scan itself: what could not be read
   bool whole = true;        // everything could be read: what is not here is not on the brick
   bool owes_scrub = false;  // its host went down while it served, and no scrub has mended it since
@@ -88,6 +89,9 @@ struct BrickScan {
 
 // Fails with a sentence if the directory cannot be checked: it is no brick, or it is being served.
 Explained<std::unique_ptr<BrickScan>> scan_brick(const std::string& path);
+
+// Reads the brick once more, under the lock that `scan` holds.
+Explained<std::unique_ptr<BrickScan>> rescan_brick(const BrickScan& scan);
 
 // Opens a directory by its path from `root`, one name after the other: a tree may be deeper than a path may be long.
 // `make`: what is missing.

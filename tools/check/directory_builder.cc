@@ -1,0 +1,235 @@
+#include "tools/check/directory_builder.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <cstdio>
+
+#include "brick/store/handle.h"
+#include "brick/store/id_folder.h"
+#include "brick/store/names_entry.h"
+#include "brick/store/xattr.h"
+#include "brick/wire/message.h"
+
+namespace voldfs::check {
+namespace {
+
+constexpr int kBuiltFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
+constexpr unsigned kBuiltDepthMax = 2048;  // PATH_MAX / 2: a longer chain of parents is a ring
+constexpr std::array<uint8_t, 16> kIndexKey{};
+
+std::string built_path(const Id& id) { return "tmp/" + id.hex(); }
+
+Result<void> make_folder(const BrickScan& scan, const std::string& path) {
+  return ::mkdirat(scan.dot.get(), path.c_str(), S_IRWXU) == 0 || errno == EEXIST ? Result<void>() : fail_errno();
+}
+
+Result<void> park_from(const BrickScan& scan, int dir, const std::string& name, const Id& id) {
+  const unique_fd parked(::openat(scan.dot.get(), "parked", kBuiltFlags));
+  return parked ? store::park(parked.get(), dir, name, id.hex()) : fail_errno();
+}
+
+// FORMAT.md, "Backups".
+std::string backup_key(const Id& parent, const std::string& name) {
+  const std::string text = std::string(parent.bytes.begin(), parent.bytes.end()) + name;
+  XXH128_canonical_t key;
+  XXH128_canonicalFromHash(&key, XXH3_128bits(text.data(), text.size()));
+  return store::IdFolder::path(Id::from_bytes(key.digest));
+}
+
+bool is_among_backups(const ScannedDirectory& copy) { return copy.path_in_dot.starts_with("backup/"); }
+
+// The directory at DOT/FROM takes the place of the stub that leads to it (FORMAT.md, "Named copies").
+Result<void> replace_stub(const BrickScan& scan, const std::string& from, int parent, const store::Leaving& name,
+                          bool is_home) {
+  const int dot = scan.dot.get();
+  if (!is_home)
+    if (auto set = store::set_xattr_at(dot, from.c_str(), store::kXattrName, store::encode_leaving(name)); !set)
+      return set;
+  if (::renameat2(dot, from.c_str(), parent, name.name.c_str(), RENAME_EXCHANGE) != 0) return fail_errno();
+  return system_result(::unlinkat(dot, from.c_str(), 0));
+}
+
+}  // namespace
+
+Result<wire::DirRecord> read_record(int directory, const Id& id) {
+  const auto value = store::read_xattr(directory, store::kXattrDir);
+  return value ? store::decode_directory(*value, id) : fail(value.error());
+}
+
+Result<void> write_record(int directory, const wire::DirRecord& record) {
+  return store::set_xattr(directory, store::kXattrDir, store::encode_directory(record));
+}
+
+std::optional<DirectoryBuilder::Source> DirectoryBuilder::source_of(const Id& id) const {
+  const auto rank = [](const ScannedDirectory* copy) {
+    return std::pair(copy->has_role(wire::kRoleHome) && !copy->has_role(wire::kRoleFound), copy->record->change);
+  };
+  Source source;
+  const ScannedDirectory* named = nullptr;
+  std::vector<uint16_t> members;
+  for (const auto& [ordinal, scan] : pass_.bricks()) {
+    const ScannedDirectory* copy = scan->directory(id);
+    if (copy == nullptr || !copy->record) continue;
+    if (copy->has_role(wire::kRoleMember)) members.push_back(ordinal);
+    if (copy->entry != nullptr && (named == nullptr || rank(named) < rank(copy))) named = copy;
+    if (source.copy == nullptr || rank(source.copy) < rank(copy)) source = {scan, copy, *copy->record, {}};
+  }
+  if (source.copy == nullptr) return std::nullopt;
+  source.record.set.add(source.record.home);
+  for (const uint16_t ordinal : members) source.record.set.add(ordinal);
+  const auto& stubs = pass_.stubs_of(id);
+  const ScannedEntry* name = named != nullptr ? named->entry : nullptr;
+  if (!stubs.empty()) name = stubs.front();
+  if (name != nullptr && !name->dir->id.is_none()) {
+    source.name = name->name;
+    source.record.parent = name->dir->id;
+  }
+  return source;
+}
+
+Result<void> DirectoryBuilder::refresh(int copy, const Source& source, uint8_t role) {
+  const auto from = open_scanned(*source.scan, *source.copy);
+  if (!from) return fail(from.error());
+  struct stat attr {};
+  if (::fstat(from->get(), &attr) != 0) return fail_errno();
+  if (::fchown(copy, attr.st_uid, attr.st_gid) != 0 || ::fchmod(copy, attr.st_mode & ALLPERMS) != 0)
+    return fail_errno();
+  const auto exported = store::export_xattrs(from->get());
+  const auto xattrs = exported ? wire::parse_xattrs(*exported) : fail(exported.error());
+  if (!xattrs) return fail(xattrs.error());
+  if (auto set = store::replace_xattrs(copy, *xattrs); !set) return set;
+  const auto before = read_record(copy, source.record.id);
+  // A member's times are its own, unless a user has set them since.
+  const std::array<timespec, 2> times{attr.st_atim, attr.st_mtim};
+  if ((!before || before->times_change < source.record.times_change) && ::futimens(copy, times.data()) != 0)
+    return fail_errno();
+  wire::DirRecord record = source.record;
+  record.role = role;
+  record.state = wire::DirState::kLive;
+  record.txn = {};
+  record.subdirectories = before ? before->subdirectories : 0;
+  return write_record(copy, record);
+}
+
+// ENOENT: it is not on the brick.
+Result<unique_fd> DirectoryBuilder::open_known(const BrickScan& scan, const Id& id) const {
+  if (const auto placed = placed_.find({scan.identity.ordinal, id}); placed != placed_.end())
+    return store::Handles(scan.root.get(), kIndexKey).open_index_text(placed->second, kBuiltFlags);
+  const ScannedDirectory* copy = scan.directory(id);
+  return copy != nullptr ? open_scanned(scan, *copy) : fail(ENOENT);
+}
+
+// Complete, in .voldfs/tmp.
+Result<unique_fd> DirectoryBuilder::build(const BrickScan& scan, const Source& source, uint8_t role) {
+  const std::string path = built_path(source.record.id);
+  if (auto made = make_folder(scan, path); !made) return fail(made.error());
+  unique_fd copy(::openat(scan.dot.get(), path.c_str(), kBuiltFlags));
+  if (!copy) return fail_errno();
+  if (auto done = refresh(copy.get(), source, role); !done) return fail(done.error());
+  if (auto set = store::set_id(copy.get(), source.record.id); !set) return fail(set.error());
+  return copy;
+}
+
+// From DOT/FROM to the path of its name. If that is taken, a copy is parked and a home gets a name beside it.
+Result<void> DirectoryBuilder::place(const BrickScan& scan, const Source& source, const std::string& from) {
+  const wire::DirRecord& record = source.record;
+  const bool is_home = record.home == scan.identity.ordinal;
+  const auto park = [&] { return park_from(scan, scan.dot.get(), from, record.id); };
+  if (source.name.empty() && !is_home) return park();
+  // Without any copy of its parent, a home goes to the root.
+  const auto above = source_of(source_of(record.parent) ? record.parent : kRootId);
+  if (!above) return fail(ENOENT);
+  const bool has_place = !source.name.empty() && above->record.id == record.parent;
+  for (const std::string& name : {has_place ? source.name : std::string(), lost_name(source.name, record.id)}) {
+    if (name.empty()) continue;
+    const bool is_authority = pass_.hashed(above->record, name) == scan.identity.ordinal;
+    const auto parent = open_in_tree(scan, above->record.id, is_home && is_authority);
+    if (!parent) return fail(parent.error());
+    if (is_home) {
+      const unique_fd home(::openat(scan.dot.get(), from.c_str(), kBuiltFlags));
+      auto own = home ? read_record(home.get(), record.id) : fail_errno();
+      if (!own) return fail(own.error());
+      own->parent = above->record.id;
+      own->role = wire::kRoleHome | wire::kRoleMember | (is_authority ? 0 : wire::kRoleOffHash);
+      if (auto written = write_record(home.get(), *own); !written) return written;
+    }
+    const int dir = parent->get();
+    auto moved = keeping_mtime(dir, [&]() -> Result<void> {
+      const auto stub = store::read_link_at(dir, name.c_str());
+      if (stub && *stub && (*stub)->object == record.id)
+        return replace_stub(scan, from, dir, {above->record.id, {}, (*stub)->brick, name}, is_home);
+      // An empty directory that was made by hand in its place gives way.
+      const auto there = store::get_id_at(dir, name.c_str());
+      if (!there && there.error().code == ENODATA) ::unlinkat(dir, name.c_str(), AT_REMOVEDIR);
+      return system_result(::renameat2(scan.dot.get(), from.c_str(), dir, name.c_str(), RENAME_NOREPLACE));
+    });
+    if (moved || moved.error().code != EEXIST) return moved;
+    if (!is_home) return park();
+  }
+  return fail(EEXIST);
+}
+
+// Home first, as on a brick that serves. Copies need not hear of the growth.
+Result<void> DirectoryBuilder::join_set(const BrickScan& scan, int copy, const Source& source) {
+  const uint16_t ordinal = scan.identity.ordinal;
+  const Id& id = source.record.id;
+  auto own = read_record(copy, id);
+  if (!own) return fail(own.error());
+  if ((own->role & wire::kRoleMember) != 0) return {};
+  const BrickScan* at_home = pass_.brick(source.record.home);
+  if (at_home == nullptr && !source.record.set.has(ordinal)) return fail(EREMOTE);
+  if (at_home != nullptr && at_home != &scan) {
+    const auto home = open_in_tree(*at_home, id, false);
+    auto record = home ? read_record(home->get(), id) : fail(home.error());
+    if (!record) return fail(record.error());
+    record->set.add(ordinal);
+    if (auto written = write_record(home->get(), *record); !written) return written;
+  }
+  Source joined = source;
+  joined.record.set.add(ordinal);
+  return refresh(copy, joined, wire::role_of_copy(joined.record, ordinal, true));
+}
+
+Result<unique_fd> DirectoryBuilder::open_in_tree(const BrickScan& scan, const Id& id, bool for_names) {
+  const auto source = source_of(id);
+  if (!source) return fail(ENOENT);
+  if (depth_ == kBuiltDepthMax) return fail(ELOOP);
+  const uint16_t ordinal = scan.identity.ordinal;
+  const ScannedDirectory* scanned = scan.directory(id);
+  auto copy = open_known(scan, id);
+  if (!placed_.contains({ordinal, id}) && (scanned == nullptr || is_among_backups(*scanned))) {
+    const uint8_t role = wire::role_of_copy(source->record, ordinal, true);
+    if (scanned == nullptr) copy = build(scan, *source, role);
+    if (!copy) return copy;
+    ++depth_;
+    auto placed = place(scan, *source, scanned != nullptr ? scanned->path_in_dot : built_path(id));
+    --depth_;
+    if (placed && scanned != nullptr) placed = refresh(copy->get(), *source, role);
+    const auto handle =
+        placed ? store::Handles(scan.root.get(), kIndexKey).index_text(copy->get()) : fail(placed.error());
+    if (!handle) return fail(handle.error());
+    placed_[{ordinal, id}] = *handle;
+  }
+  if (copy && for_names)
+    if (auto joined = join_set(scan, copy->get(), *source); !joined) return fail(joined.error());
+  return copy;
+}
+
+Result<void> DirectoryBuilder::make_backup(const BrickScan& scan, const Source& source) {
+  const int dot = scan.dot.get();
+  const std::string to = "backup/" + backup_key(source.record.parent, source.name);
+  const ScannedDirectory* scanned = scan.directory(source.record.id);
+  const auto copy = scanned != nullptr ? open_scanned(scan, *scanned) : build(scan, source, wire::kRoleBackup);
+  if (!copy) return fail(copy.error());
+  if (auto done = refresh(copy->get(), source, wire::kRoleBackup); !done) return done;
+  const std::string from = scanned != nullptr ? scanned->path_in_dot : built_path(source.record.id);
+  if (from == to) return {};
+  if (auto made = make_folder(scan, to.substr(0, to.rfind('/'))); !made) return made;
+  if (const auto other = store::get_id_at(dot, to.c_str()))
+    if (auto parked = park_from(scan, dot, to, *other); !parked) return parked;
+  return system_result(::renameat2(dot, from.c_str(), dot, to.c_str(), RENAME_NOREPLACE));
+}
+
+}  // namespace voldfs::check

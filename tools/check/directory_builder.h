@@ -1,0 +1,50 @@
+#pragma once
+
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "tools/check/repair_pass.h"
+
+namespace voldfs::check {
+
+// Makes directories on stopped bricks from what other bricks have of them, as brick/FORMAT.md describes them. The index
+// and the counters of subdirectories are left to the end of the repair. Lives as long as one pass. One thread.
+class DirectoryBuilder {
+ public:
+  explicit DirectoryBuilder(const RepairPass& pass) : pass_(pass) {}
+
+  // What the named bricks know of a directory.
+  struct Source {
+    const BrickScan* scan = nullptr;
+    const ScannedDirectory* copy = nullptr;  // home, or else the newest copy
+    wire::DirRecord record{};                // with all members in the set, and the parent of `name`
+    std::string name;                        // empty: no brick knows it
+  };
+  std::optional<Source> source_of(const Id& id) const;
+
+  // Opens the brick's copy of the directory; makes it first, with all above it, unless it is there. `for_names`: the
+  // brick is to be a member, and not only the way to something below. ENOENT: no brick has the directory. EREMOTE: the
+  // set would have to grow at a home that is not named.
+  Result<unique_fd> open_in_tree(const BrickScan& scan, const Id& id, bool for_names);
+  // Makes the copy of a backup that is nothing else.
+  Result<void> make_backup(const BrickScan& scan, const Source& source);
+  // Gives a copy the source's record and attributes, and this role.
+  static Result<void> refresh(int copy, const Source& source, uint8_t role);
+
+ private:
+  Result<unique_fd> open_known(const BrickScan& scan, const Id& id) const;
+  Result<unique_fd> build(const BrickScan& scan, const Source& source, uint8_t role);
+  Result<void> place(const BrickScan& scan, const Source& source, const std::string& from);
+  Result<void> join_set(const BrickScan& scan, int copy, const Source& source);
+
+  const RepairPass& pass_;
+  std::map<std::pair<uint16_t, Id>, std::string> placed_;  // by brick and id: the handle, as in the index
+  unsigned depth_ = 0;                                     // of open_in_tree()
+};
+
+Result<wire::DirRecord> read_record(int directory, const Id& id);
+Result<void> write_record(int directory, const wire::DirRecord& record);
+
+}  // namespace voldfs::check

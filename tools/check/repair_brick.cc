@@ -1,0 +1,102 @@
+#include <fcntl.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "brick/store/names_entry.h"
+#include "brick/store/small_file.h"
+#include "brick/store/store_init.h"
+#include "brick/store/xattr.h"
+#include "tools/check/repair_pass.h"
+
+// Repairs that concern one brick alone: the files of `.voldfs`, ids, and the form of stubs.
+namespace voldfs::check {
+namespace {
+
+constexpr mode_t kRootAlone = S_IRUSR | S_IWUSR;
+constexpr size_t kNewKeySize = 32;
+
+unique_fd open_folder(const BrickScan& scan, const char* name) {
+  return unique_fd(::openat(scan.dot.get(), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+}
+
+// Handles in stubs no longer fit a new key, and those files are found by their paths.
+Result<std::string> make_key() {
+  std::string key(kNewKeySize, '\0');
+  if (::getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size())) return fail(EIO);
+  return key;
+}
+
+Result<std::string> find_secret(const RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks())
+    if (auto secret = store::read_small_file(scan->dot.get(), "secret")) return secret;
+  return fail(ENOKEY);
+}
+
+void repair_secret(RepairPass& pass, const BrickScan& scan, const std::string& name) {
+  const int dot = scan.dot.get();
+  struct stat attr {};
+  if (::fstatat(dot, name.c_str(), &attr, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (errno != ENOENT) return;
+    const auto content = name == "key" ? make_key() : find_secret(pass);
+    pass.note(scan, "/.voldfs/" + name,
+              content ? store::write_small_file(dot, name.c_str(), *content, kRootAlone) : fail(content.error()));
+  } else if (S_ISREG(attr.st_mode) && ((attr.st_mode & ALLPERMS) != kRootAlone || attr.st_uid != 0)) {
+    const bool is_set =
+        ::fchownat(dot, name.c_str(), 0, 0, 0) == 0 && ::fchmodat(dot, name.c_str(), kRootAlone, 0) == 0;
+    pass.note(scan, "/.voldfs/" + name, is_set ? Result<void>() : fail_errno());
+  }
+}
+
+void repair_dot(RepairPass& pass, const BrickScan& scan) {
+  const int dot = scan.dot.get();
+  struct stat attr {};
+  if (::fstat(dot, &attr) == 0 && (attr.st_mode & (S_IRWXG | S_IRWXO)) != 0)
+    pass.note(scan, "/.voldfs", system_result(::fchmod(dot, S_IRWXU)));
+  for (const char* folder : {"tmp", "parked", "backup"})
+    if (::mkdirat(dot, folder, S_IRWXU) != 0 && errno != EEXIST) pass.note(scan, "/.voldfs", fail_errno());
+  if (const unique_fd tmp = open_folder(scan, "tmp"); store::has_files(tmp.get()))
+    pass.note(scan, "/.voldfs/tmp", store::empty_folder(tmp.get(), open_folder(scan, "parked").get()));
+  repair_secret(pass, scan, "key");
+  repair_secret(pass, scan, "secret");
+  if (!scan.map)
+    pass.note(scan, "/.voldfs/map.json", store::write_small_file(dot, "map.json", pass.map().to_json(), kRootAlone));
+}
+
+// What has the look or the attribute of a stub and is none is parked. The object then is an orphan, and gets a new one.
+Result<void> repair_entry(const BrickScan& scan, const ScannedEntry& entry, bool is_broken_stub) {
+  const auto dir = open_scanned(scan, *entry.dir);
+  if (!dir) return fail(dir.error());
+  if (!is_broken_stub) {
+    // Another link of the file may have got one.
+    const auto id = store::get_id_at(dir->get(), entry.name.c_str());
+    return id ? Result<void>() : store::set_id_at(dir->get(), entry.name.c_str(), Id::random_adopted());
+  }
+  const std::string parked = store::parked_name({}, entry.dir->id, entry.name);
+  return keeping_mtime(dir->get(),
+                       [&] { return store::park(open_folder(scan, "parked").get(), dir->get(), entry.name, parked); });
+}
+
+bool is_broken_stub(const ScannedEntry& entry) {
+  const bool has_the_look = S_ISREG(entry.mode) && (entry.mode & ALLPERMS) == store::kStubMode && entry.size == 0;
+  return entry.is_stub() ? entry.bad_stub || !has_the_look || entry.id : has_the_look && !entry.id;
+}
+
+}  // namespace
+
+void repair_own_files(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    repair_dot(pass, *scan);
+    for (const auto& directory : scan->directories) {
+      // In a directory of epoch 0 a file gets its id when it is met.
+      const bool needs_ids = directory->record && directory->record->epoch != 0;
+      for (const auto& entry : directory->entries) {
+        if (S_ISDIR(entry->mode)) continue;
+        const bool is_broken = is_broken_stub(*entry);
+        if (is_broken || entry->bad_id || (needs_ids && !entry->id && !entry->is_stub()))
+          pass.note(*scan, entry->path(), repair_entry(*scan, *entry, is_broken));
+      }
+    }
+  }
+}
+
+}  // namespace voldfs::check

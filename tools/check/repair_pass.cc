@@ -1,0 +1,74 @@
+#include "tools/check/repair_pass.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "brick/store/handle.h"
+
+namespace voldfs::check {
+
+RepairPass::RepairPass(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map,
+                       Findings& failures)
+    : map_(map), names_(scans, map), failures_(failures) {
+  for (const auto& scan : scans) {
+    bricks_[scan->identity.ordinal] = scan.get();
+    in_flight_.insert(scan->in_transactions.begin(), scan->in_transactions.end());
+    for (const auto& directory : scan->directories) {
+      if (directory->record && directory->record->state != wire::DirState::kLive) in_flight_.insert(directory->id);
+      for (const auto& entry : directory->entries) {
+        if (entry->stub) stubs_[entry->stub->object].push_back(entry.get());
+        const bool is_leaving =
+            entry->leaving && entry->leaving->parent == directory->id && entry->leaving->name == entry->name;
+        if (is_leaving) in_flight_.insert(entry->stub ? entry->stub->object : entry->id.value_or(Id{}));
+      }
+    }
+  }
+}
+
+const BrickScan* RepairPass::brick(uint16_t ordinal) const {
+  const auto found = bricks_.find(ordinal);
+  return found == bricks_.end() ? nullptr : found->second;
+}
+
+const BrickScan* RepairPass::brick(const Id& id) const {
+  const dht::BrickEntry* entry = map_.brick(id);
+  return entry == nullptr ? nullptr : brick(entry->ordinal);
+}
+
+bool RepairPass::has_all_bricks() const {
+  return std::ranges::all_of(map_.bricks, [this](const dht::BrickEntry& entry) {
+    return entry.state == dht::BrickState::kGone || bricks_.contains(entry.ordinal);
+  });
+}
+
+uint16_t RepairPass::hashed(const wire::DirRecord& dir, const std::string& name) const {
+  const dht::Layout* layout = map_.layout(dir.epoch);
+  return layout == nullptr ? uint16_t{0} : layout->place(dir.id, name);
+}
+
+const std::vector<const ScannedEntry*>& RepairPass::stubs_of(const Id& object) const {
+  static const std::vector<const ScannedEntry*> kNone;
+  const auto found = stubs_.find(object);
+  return found == stubs_.end() ? kNone : found->second;
+}
+
+void RepairPass::note(const BrickScan& scan, const std::string& path, const Result<void>& done) {
+  has_changed_ = true;  // also by half of a change
+  if (done) return;
+  failures_.push_back({Severity::kError, "repair", scan.path, path,
+                       std::string("could not be repaired: ") + std::strerror(done.error().code), false});
+}
+
+Result<unique_fd> open_scanned(const BrickScan& scan, const ScannedDirectory& directory) {
+  const std::array<uint8_t, 16> no_key{};  // the index has no MACs
+  return store::Handles(scan.root.get(), no_key).open_index_text(directory.index_text, O_RDONLY | O_DIRECTORY);
+}
+
+std::string lost_name(const std::string& name, const Id& id) {
+  const std::string lost = "lost-" + id.hex().substr(0, 8);
+  return name.empty() ? lost : name.substr(0, wire::kNameMax - lost.size() - 1) + '.' + lost;
+}
+
+}  // namespace voldfs::check

@@ -1,0 +1,77 @@
+#pragma once
+
+#include <sys/stat.h>
+
+#include <array>
+#include <map>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <unordered_set>
+#include <vector>
+
+#include "tools/check/names.h"
+#include "tools/check/scan.h"
+
+namespace voldfs::check {
+
+// What the steps of a repair share: one scan of the named bricks, indexed. It is out of date once a step has changed
+// something. Borrows what it is made of. One thread.
+class RepairPass {
+ public:
+  // Steps that fail are added to `failures`.
+  RepairPass(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map, Findings& failures);
+
+  const dht::VolumeMap& map() const { return map_; }
+  const Names& names() const { return names_; }
+  const std::map<uint16_t, const BrickScan*>& bricks() const { return bricks_; }  // by ordinal
+  const BrickScan* brick(uint16_t ordinal) const;                                 // null: it is not named
+  const BrickScan* brick(const Id& id) const;
+  bool has_all_bricks() const;
+  // The brick that a name hashes to. 0: the map does not have the layout.
+  uint16_t hashed(const wire::DirRecord& dir, const std::string& name) const;
+  const std::vector<const ScannedEntry*>& stubs_of(const Id& object) const;
+  // Whether the object takes part in an operation that was cut. The bricks finish that when they serve.
+  bool is_in_flight(const Id& object) const { return in_flight_.contains(object); }
+
+  // Notes the outcome of one change.
+  void note(const BrickScan& scan, const std::string& path, const Result<void>& done);
+  bool has_changed() const { return has_changed_; }
+
+ private:
+  const dht::VolumeMap& map_;
+  const Names names_;
+  Findings& failures_;
+  std::map<uint16_t, const BrickScan*> bricks_;
+  std::unordered_map<Id, std::vector<const ScannedEntry*>> stubs_;  // by the object that they lead to
+  std::unordered_set<Id> in_flight_;
+  bool has_changed_ = false;
+};
+
+// Opens a scanned directory by its handle, wherever it has been moved since.
+Result<unique_fd> open_scanned(const BrickScan& scan, const ScannedDirectory& directory);
+
+// The name for an object whose own name is taken or unknown: NAME.lost-ID, or lost-ID.
+std::string lost_name(const std::string& name, const Id& id);
+
+// Runs a change of the directory's names and puts its mtime back.
+template <class Change>
+Result<void> keeping_mtime(int dir, const Change& change) {
+  struct stat before {};
+  if (::fstat(dir, &before) != 0) return fail_errno();
+  if (Result<void> done = change(); !done) return done;
+  const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, before.st_mtim};
+  return ::futimens(dir, times.data()) == 0 ? Result<void>() : fail_errno();
+}
+
+// 0 or -1 of a system call, as a Result.
+inline Result<void> system_result(int returned) { return returned == 0 ? Result<void>() : fail_errno(); }
+
+// The steps, in the order in which they run. Each gets a pass of its own.
+void repair_own_files(RepairPass& pass);  // repair_brick.cc: key, secret and map; ids; damaged stubs
+void repair_homes(RepairPass& pass);      // repair_directories.cc: homes that are gone
+void repair_stubs(RepairPass& pass);      // repair_names.cc: stubs whose object is gone, or lacks the name
+void repair_orphans(RepairPass& pass);    // repair_names.cc: objects whose stub is gone
+void repair_copies(RepairPass& pass);     // repair_directories.cc: sets, backups, copies that are left over
+
+}  // namespace voldfs::check
