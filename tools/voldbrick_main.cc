@@ -141,7 +141,8 @@ voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server
   brick.ordinal = server.identity().ordinal;
   brick.chores = [&server] {
     const auto chores = server.chores(kOverdueMs);
-    return voldfs::dht::Maintenance::Chores{chores.unclean, chores.adopted, chores.overdue, chores.clients_died};
+    return voldfs::dht::Maintenance::Chores{chores.unclean, chores.adopted, chores.overdue, chores.clients_died,
+                                            chores.damaged};
   };
   brick.map = [&server] { return server.map(); };
   brick.secret = server.secret();
@@ -195,6 +196,7 @@ int main(int argc, char** argv) {
   options.unix_socket = FLAGS_unix;
   options.map_port = static_cast<uint16_t>(FLAGS_map_port);
   options.lease_ms = FLAGS_lease_ms;
+  options.watches_damage = FLAGS_maintenance;  // nobody else would scrub
   options.heed_options = heed_log_level;
   auto server = voldfs::server::BrickServer::start(std::move(options));
   if (!server) return refuse(server.error());
