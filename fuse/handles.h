@@ -4,6 +4,7 @@
 
 #include "dht/volume.h"
 #include "fuse/backing_files.h"
+#include "fuse/failed_write.h"
 #include "fuse/short_offsets.h"
 
 namespace voldfs::fuse {
@@ -13,6 +14,7 @@ struct FileHandle {
   dht::OpenFilePtr file;
   bool direct = false;        // the kernel keeps no pages of what goes through this open
   bool reads_pages = false;   // from the kernel's cache of this mount
+  FailedWrite failed_write;
   BackingFiles::Use backing;  // ends before the brick hears of the open's end
 };
 

@@ -73,6 +73,19 @@ Result<void> as_chown(Request& request, const dht::NodePtr& node, wire::Attr& at
   return {};
 }
 
+// Answers a truncation that may be the kernel's own (failed_write.h), unless it cuts nothing off. The kernel ignores
+// the error, and an application repeats its ftruncate(2) after EINTR. Returns nothing if the truncation is to be made.
+std::optional<Result<void>> spare_others_data(Request& request, const dht::NodePtr& node, FileHandle& handle,
+                                              uint64_t size) {
+  if (!handle.failed_write.may_cause(request.caller().pid, size, handle.file->attr_at_open().size)) return std::nullopt;
+  auto now = request.volume().getattr(node, handle.file, request.caller());
+  if (!now) return fail(now.error());
+  if (now->attr.size > size) return fail(EINTR);
+  if (now->attr.size < size) return std::nullopt;
+  now->attr_grants.clear();  // the kernel would keep a setattr's answer beyond a recall
+  return request.reply_attr(*now);
+}
+
 }  // namespace
 
 Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
@@ -91,6 +104,8 @@ Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
 
 Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int valid, fuse_file_info* info) {
   const dht::NodePtr node = request.node_to_change(ino);
+  if (FileHandle* handle = file_handle(info); handle && (valid & FUSE_SET_ATTR_SIZE))
+    if (auto spared = spare_others_data(request, node, *handle, static_cast<uint64_t>(attr->st_size))) return *spared;
   // The kernel cuts its own pages, so they stay what the file is; but the file's times change.
   if (valid & FUSE_SET_ATTR_SIZE) static_cast<void>(node->exchange_data_stamp({}));
   wire::Attr wanted = wire_attr(*attr);

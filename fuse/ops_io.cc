@@ -139,7 +139,7 @@ Result<void> read(Request& request, fuse_ino_t ino, size_t size, off_t offset, f
 
 Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t size, off_t offset,
                    fuse_file_info* info) {
-  const FileHandle& handle = *file_handle(info);
+  FileHandle& handle = *file_handle(info);
   const dht::NodePtr node = request.node(ino);
   // The kernel has let it be mapped, for it does not know that it is append-only. The brick would append the page.
   if (info->writepage && (handle.file->attr_at_open().flags & wire::kAttrProtected)) return fail(EPERM);
@@ -155,6 +155,11 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   will_write(*node, static_cast<uint64_t>(offset) + size);
   if (const auto pages = node->kernel_pages()) handle.direct ? pages->forget() : pages->note_writing();
   const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
+  if ((flags & wire::kIoDirect) && !may_decline) {
+    const uint64_t end = static_cast<uint64_t>(offset) + size;
+    if (written && written->size == size) handle.failed_write.note_written(end);
+    else handle.failed_write.note_failed(request.caller().pid, end);
+  }
   if (!written) return may_decline ? request.reply_written(0) : fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
   // What is written past the kernel's pages takes set-id bits away at the brick alone: the kernel keeps the mode.
