@@ -35,8 +35,8 @@ TEST_P(BrickBackup, RestoredIntoAMount_GivesNewObjectsWithTheUsersAttributes) {
   ASSERT_EQ(::setxattr((mount / "d/f").c_str(), "user.colour", "red", 3, 0), 0);
 
   const std::filesystem::path said = volume.native() / "said";
-  const std::string command = "FROM=" + brick.string() + " TO=" + (mount / "restored").string() + "; (" + GetParam() +
-                              ") 2>" + said.string();
+  const std::string command =
+      "FROM=" + brick.string() + " TO=" + (mount / "restored").string() + "; (" + GetParam() + ") 2>" + said.string();
   ASSERT_EQ(std::system(command.c_str()), 0);  // NOLINT(cert-env33-c,concurrency-mt-unsafe)
   EXPECT_EQ(std::filesystem::file_size(said), 0U);
   EXPECT_EQ(std::filesystem::file_size(mount / "restored/d/link"), 4U);
