@@ -1,4 +1,5 @@
 #include "brick/wire/statx.h"
+#include "dht/open_file.h"
 #include "fuse/operations.h"
 #include "fuse/permissions.h"
 #include "fuse/pinned_attr.h"
