@@ -113,14 +113,19 @@ Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string
                            const Caller& caller) {
   const auto map = volume.map();
   const Layout* layout = map->layout(dir->record().epoch);
-  const std::vector<uint16_t> rank = layout ? layout->rank(dir->id(), name, 2) : std::vector<uint16_t>{};
+  const std::vector<uint16_t> rank = layout ? layout->rank(dir->id(), name, 1) : std::vector<uint16_t>{};
   if (rank.empty()) return false;
-  if (copy.is_none() && rank.size() > 1 && volume.dir_copies() > 1 && !volume.is_away(rank[1])) {
+  if (copy.is_none() && volume.dir_copies() > 1) {
+    // A renamed directory keeps its backup, which need not be the next in rank of its new name.
+    std::vector<uint16_t> others = volume.present_ordinals(caller);
+    std::erase(others, rank[0]);
     const wire::NameBody body{by_id(dir->id())};
-    const auto told = volume.call(rank[1], wire::Request(wire::Op::kBackupGet, body, name), caller);
-    const auto backup = told ? told->body<wire::EntryBody>() : fail(told.error());
-    if (!backup && !is_gone(backup.error())) return fail(backup.error());
-    if (backup && backup->dir.home == rank[0] && backup->dir.parent == dir->id()) copy = backup->object.id;
+    const auto make = [&](uint16_t) { return wire::Request(wire::Op::kBackupGet, body, name); };
+    for (const Answer& answer : volume.ask(others, make, caller)) {
+      const auto backup = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
+      if (!backup && !is_gone(backup.error())) return fail(backup.error());
+      if (backup && backup->dir.home == rank[0] && backup->dir.parent == dir->id()) copy = backup->object.id;
+    }
   }
   if (copy.is_none()) return false;
   // It may have another name now, or be there again already.

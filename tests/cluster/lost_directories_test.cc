@@ -346,6 +346,21 @@ TEST_F(PowerLossOfThreeFault, RenameBetweenOthersNamesLost_Scrub_DirectoryHasThe
   EXPECT_EQ(check(), "");
 }
 
+// With twenty of them, some have another backup than their new name would give them.
+TEST_F(PowerLossOfThreeFault, RenamedHomesLost_LookupBeforeTheScrub_FindsThemByTheirBackups) {
+  std::vector<std::string> names;
+  for (int i = 0; i < 20; ++i) {
+    const std::string first = at(1, "first" + std::to_string(i) + "-");
+    names.push_back(at(1, "renamed" + std::to_string(i) + "-"));
+    ASSERT_EQ(code(volume_->mkdir(volume_->root(), first, 0755, kRoot)), 0);
+    ASSERT_EQ(rename(first, names.back()), 0);
+  }
+  volume_.reset();  // the backups have heard of all
+  cluster_.lose_disk(1);
+  volume_ = cluster_.mount();
+  for (const std::string& name : names) EXPECT_EQ(code(volume_->lookup(volume_->root(), name, kRoot)), 0) << name;
+}
+
 // What is above the file is on its brick only as the way to it.
 TEST_F(PowerLossOfThreeFault, HomesLost_LookupBeforeTheScrub_FindsTheFilesOfEachBrick) {
   const std::string name = at(1);
