@@ -42,6 +42,24 @@ Result<void> make_in_parent(Volume::Impl& volume, uint16_t home, const LostHome&
   return made ? Result<void>{} : fail(code);
 }
 
+// The id of the directory of that name and home, as a backup has it. None: no brick has one. A renamed directory keeps
+// its backup, which need not be the next in rank of its new name.
+Result<Id> find_backup(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t home,
+                       const Caller& caller) {
+  if (volume.dir_copies() < 2) return Id{};
+  std::vector<uint16_t> others = volume.present_ordinals(caller);
+  std::erase(others, home);
+  const wire::NameBody body{by_id(dir->id())};
+  const auto make = [&](uint16_t) { return wire::Request(wire::Op::kBackupGet, body, name); };
+  Id id;
+  for (const Answer& answer : volume.ask(others, make, caller)) {
+    const auto backup = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
+    if (!backup && !is_gone(backup.error())) return fail(backup.error());
+    if (backup && backup->dir.home == home && backup->dir.parent == dir->id()) id = backup->object.id;
+  }
+  return id;
+}
+
 }  // namespace
 
 Result<LostHome> find_lost_home(Volume::Impl& volume, uint16_t home, const Id& id, const Caller& caller) {
@@ -115,17 +133,10 @@ Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string
   const Layout* layout = map->layout(dir->record().epoch);
   const std::vector<uint16_t> rank = layout ? layout->rank(dir->id(), name, 1) : std::vector<uint16_t>{};
   if (rank.empty()) return false;
-  if (copy.is_none() && volume.dir_copies() > 1) {
-    // A renamed directory keeps its backup, which need not be the next in rank of its new name.
-    std::vector<uint16_t> others = volume.present_ordinals(caller);
-    std::erase(others, rank[0]);
-    const wire::NameBody body{by_id(dir->id())};
-    const auto make = [&](uint16_t) { return wire::Request(wire::Op::kBackupGet, body, name); };
-    for (const Answer& answer : volume.ask(others, make, caller)) {
-      const auto backup = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
-      if (!backup && !is_gone(backup.error())) return fail(backup.error());
-      if (backup && backup->dir.home == rank[0] && backup->dir.parent == dir->id()) copy = backup->object.id;
-    }
+  if (copy.is_none()) {
+    const auto backup = find_backup(volume, dir, name, rank[0], caller);
+    if (!backup) return fail(backup.error());
+    copy = *backup;
   }
   if (copy.is_none()) return false;
   // It may have another name now, or be there again already.
@@ -136,6 +147,22 @@ Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string
   const auto made = make_home_again(volume, rank[0], *lost, caller);
   if (made || made.error().code == EEXIST || made.error().code == wire::kLeaving) return true;
   return is_gone(made.error()) ? Result<bool>(false) : fail(made.error());
+}
+
+Result<bool> gives_way_to_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t home,
+                                    const wire::EntryBody& found, const Caller& caller) {
+  if (!volume.is_unclean(home) || dir->record().epoch == 0) return false;
+  const auto lost = find_backup(volume, dir, name, home, caller);
+  if (!lost) return fail(lost.error());
+  if (lost->is_none() || *lost == found.object.id) return false;
+  constexpr uint32_t kOneEntrySize = 4096;
+  const wire::ReaddirBody body{by_id(found.object.id), 0, kOneEntrySize, wire::kReaddirKeepAtime};
+  const auto reply = volume.call(home, wire::Request(wire::Op::kReaddir, body), caller);
+  const auto page = reply ? reply->body<wire::ReaddirReply>() : fail(reply.error());
+  if (!page) return fail(page.error());
+  if (page->count != 0) return false;
+  const auto parked = volume.park(home, dir, name, found, caller);
+  return parked || parked.error().code == wire::kOtherId ? Result<bool>(true) : fail(parked.error());
 }
 
 bool is_any_unclean(const Volume::Impl& volume) {

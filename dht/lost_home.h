@@ -35,6 +35,11 @@ Result<wire::Reply> call_home(Volume::Impl& volume, uint16_t home, const Id& id,
 Result<bool> was_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id copy,
                            const Caller& caller);
 
+// For a directory that was made by hand at a name's authority, `home`. True: it is empty and lay in the place of a lost
+// home, so it has been parked; look the name up again.
+Result<bool> gives_way_to_lost_home(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t home,
+                                    const wire::EntryBody& found, const Caller& caller);
+
 // Whether a brick has said that it is unclean.
 bool is_any_unclean(const Volume::Impl& volume);
 

@@ -182,6 +182,9 @@ Result<Resolved> resolve(Volume::Impl& volume, const NodePtr& dir, std::string_v
       continue;
     }
     if (!found->stub && found->is_directory() && (found->body.dir.role & wire::kRoleFound)) {
+      const auto has_gone = gives_way_to_lost_home(volume, dir, name, found->authority, found->body, caller);
+      if (!has_gone) return fail(has_gone.error());
+      if (*has_gone) continue;
       if (auto united = unite(volume, dir, name, found->object.id, caller); !united) return fail(united.error());
       continue;
     }

@@ -55,6 +55,7 @@ constexpr std::array kHandDamages{
     HandDamage{"Stubs", "find d -type f -perm 1000 -delete"},
     HandDamage{"EmptyDirectories", "find d -depth -type d -empty -delete"},
     HandDamage{"TreeAtHome", "rm -r d"},
+    HandDamage{"TreeAtHomeMadeAnew", "rm -r d && mkdir d"},
     HandDamage{"TreeAtBackup", "rm -r d", Victim::kBackup},
     HandDamage{"TreeAtMember", "rm -r d", Victim::kOther},
     HandDamage{"AllButDotVoldfs", "rm -r ./*"},
