@@ -116,6 +116,13 @@ Result<void> Housework::make_home_again(const NodePtr& dir, bool has_names) {
   auto lost = find_lost_home(volume_, own_, dir->id(), caller_);
   if (!lost) return fail(lost.error());
   auto made = lost->name.empty() ? fail(EEXIST) : dht::make_home_again(volume_, own_, *lost, caller_);
+  if (!made && made.error().code == EEXIST && !lost->name.empty()) {
+    // A lookup has an empty directory give way that was made there by hand.
+    const auto parent = volume_.directory(lost->body.dir.parent, caller_);
+    const auto is_back = parent ? leads_to(volume_, *parent, lost->name, dir->id(), caller_) : fail(parent.error());
+    if (!is_back) return fail(is_back.error());
+    if (*is_back) return {};
+  }
   const bool is_taken = !made && (made.error().code == EEXIST || made.error().code == wire::kLeaving);
   if (!is_taken || !has_names) return is_taken ? fail(ENOENT) : made;
   lost->name = name_beside(lost->name, dir->id());
