@@ -5,6 +5,7 @@
 
 #include "brick/base/json_input.h"
 #include "brick/base/user_text.h"
+#include "brick/store/small_file.h"
 #include "brick/wire/types.h"
 
 namespace voldfs::store {
@@ -57,7 +58,9 @@ MapDocument document_of(const json& root) {
 }  // namespace
 
 Explained<MapDocument> MapDocument::parse(std::string_view text) {
-  const auto root = parse_json(text, kSmallJson, "The volume map");
+  // A new map is limited where it is read or received. Earlier releases stored a map file of any size that fits here.
+  constexpr JsonLimits kStoredMapJson{kSmallFileMax, kSmallJson.depth_max, kSmallJson.values_max};
+  const auto root = parse_json(text, kStoredMapJson, "The volume map");
   if (!root) return explain(root.error());
   try {
     MapDocument map = document_of(*root);
