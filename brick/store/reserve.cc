@@ -3,17 +3,16 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <spdlog/spdlog.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <unistd.h>
 
 #include <algorithm>
-#include <chrono>
+#include <array>
 #include <string>
-#include <thread>
 #include <utility>
 
-#include "brick/base/clock.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/small_file.h"
 
@@ -36,7 +35,17 @@ constexpr uint64_t kUpkeepShare = 8;
 constexpr uint64_t kLoanInodes = 8;
 constexpr uint64_t kExt4HeadroomBlocks = 32, kXfsHeadroomBlocks = 128;
 constexpr uint64_t kXfsHeadroomInodes = 64 + kLoanInodes;
-constexpr int64_t kInodesFreedWaitMs = 200;
+
+// struct xfs_fs_eofblocks of xfs_fs.h, with a filter that no file passes.
+struct XfsFreeEofBlocks {
+  uint32_t version = 1;
+  uint32_t flags = 1U << 4U;  // XFS_EOF_FLAGS_MINFILESIZE
+  std::array<uint32_t, 4> unused_ids{};
+  uint64_t min_file_size = INT64_MAX;
+  std::array<uint64_t, 12> padding{};
+};
+static_assert(sizeof(XfsFreeEofBlocks) == 128);
+constexpr unsigned long kXfsFreeEofBlocks = _IOR('X', 58, XfsFreeEofBlocks);
 
 Reserve::Amount reserve_target(const struct statfs& disk) {
   const auto block_size = static_cast<uint64_t>(disk.f_bsize);
@@ -59,6 +68,15 @@ std::string placeholder(uint64_t number) { return std::string(kReserveFolder) + 
 
 unique_fd open_blocks(int dot) {
   return unique_fd(::openat(dot, kReserveBlocks, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
+}
+
+// XFS frees inodes in the background. This request waits for that work (xfs_blockgc_free_space).
+Result<void> await_freed_inodes(int fd) {
+  const auto disk = disk_space(fd);
+  if (!disk) return fail(disk.error());
+  XfsFreeEofBlocks request;
+  if (disk->f_type == XFS_SUPER_MAGIC && ::ioctl(fd, kXfsFreeEofBlocks, &request) != 0) return fail_errno();
+  return {};
 }
 
 }  // namespace
@@ -149,9 +167,15 @@ Result<void> Reserve::lend(Purpose purpose, unsigned failures) {
   return lacks_inodes ? shrink_inodes(remaining(inodes_, target_inodes_, kLoanInodes)) : Result<void>();
 }
 
+// Also takes what the operation has freed, such as the record of an aborted transaction, which an earlier loan has paid
+// for. Otherwise failing creates would hand the reserve to users bit by bit.
 Result<void> Reserve::take_back(const Amount& before) {
-  const auto inodes = grow_inodes(before.inodes);
-  if (auto blocks = grow_blocks(before.bytes); !blocks) return blocks;
+  const auto inodes =
+      grow_inodes(std::max(before.inodes, std::min(target_inodes_.load(), before.inodes + kLoanInodes)));
+  const auto disk = disk_space(dot_);
+  if (!disk) return fail(disk.error());
+  const uint64_t reachable = std::min<uint64_t>(target_bytes_, bytes_ + disk->f_bavail * block_size_);
+  if (auto blocks = grow_blocks(std::max(before.bytes, reachable)); !blocks) return blocks;
   // ext4 reuses freed blocks only after their transaction has committed. Until then it allocates from the 2 % of the
   // disk (16 MiB at most) that it keeps for itself, and rename(2) fails if those run out.
   if (unsynced_bytes_ > target_bytes_ / 8) {
@@ -199,22 +223,10 @@ Result<void> Reserve::grow_inodes(uint64_t inodes) {
 
 Result<void> Reserve::shrink_inodes(uint64_t inodes) {
   if (inodes_ <= inodes) return {};
-  auto disk = disk_space(dot_);
-  if (!disk) return fail(disk.error());
-  uint64_t expected = disk->f_ffree;
   for (; inodes_ > inodes; --inodes_) {
-    if (::unlinkat(dot_, placeholder(inodes_ - 1).c_str(), 0) == 0) ++expected;
-    else if (errno != ENOENT) return fail_errno();
+    if (::unlinkat(dot_, placeholder(inodes_ - 1).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   }
-  // XFS frees inodes in the background. statfs(2) starts that work but does not wait for it (xfs_inodegc_push). The
-  // count is never reached if another process takes the inodes first.
-  for (const int64_t until = boottime_ms() + kInodesFreedWaitMs; boottime_ms() < until;) {
-    disk = disk_space(dot_);
-    if (!disk) return fail(disk.error());
-    if (disk->f_ffree >= expected) break;
-    std::this_thread::sleep_for(std::chrono::microseconds(50));
-  }
-  return {};
+  return await_freed_inodes(dot_);
 }
 
 // A full disk is expected. Any other error is logged once, and the brick goes on without the reserve.
