@@ -210,7 +210,7 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
   spdlog::info("name_given_again brick={} dir={} name=\"{}\" object={} error={}", found.brick, dir->id().hex(), name,
                found.object.id.hex(), code);
   const bool is_lost = !named && (is_gone(named.error()) || code == wire::kStaleHandle || code == ESTALE);
-  if (is_lost && keeps_lost_names_ && found.brick == own_ && !there) return {};
+  if (is_lost && keeps_lost_names_ && found.brick == own_ && !(there && is_file(*there))) return {};
   if (is_lost) return park_here(found.authority, dir, name, found.object.id, "no file of that name is where it leads");
   if (!named || found.brick != own_) return named ? Result<void>{} : fail(named.error());
   const auto still = leads_to(volume_, dir, name, found.object.id, caller_);
@@ -219,6 +219,10 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
 }
 
 Result<void> Housework::mend_directory_stub(const NodePtr& dir, std::string_view name, const Resolved& found) {
+  if (keeps_lost_names_ && found.brick == own_) {  // a mere backup has no name, and home is made again under this one
+    const auto home = object_behind(volume_, dir, name, found, caller_);
+    if (!home && home.error().code != ESTALE) return fail(home.error());
+  }
   auto place = place_at_home(volume_, found, caller_);
   // Home may have forgotten it, or that it was renamed: then its own scrub comes here.
   const bool may_have_forgotten = found.brick != own_ && volume_.is_unclean(found.brick);
