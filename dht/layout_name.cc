@@ -7,7 +7,7 @@
 #include "brick/wire/types.h"
 #include "dht/layout.h"
 
-// What a name hashes as (dht/README.md, "Temporary names"). Frozen: a change places names elsewhere.
+// What a name hashes as (docs/design/placement.md). Frozen: a change places names elsewhere.
 namespace voldfs::dht {
 namespace {
 

@@ -15,7 +15,7 @@
 
 namespace voldfs::dht {
 
-// Looks after one brick, as a client of the volume beside it (README.md, "Maintenance"): a thread of low priority that
+// Looks after one brick, as a client of the volume beside it (docs/design/repair.md): a thread of low priority that
 // asks the brick now and then whether there is something to do. Only then does it mount the volume; with nothing to do
 // for a while it unmounts it. What needs a brick that is down is tried again later.
 //

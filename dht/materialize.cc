@@ -7,7 +7,7 @@
 #include "dht/by_id.h"
 #include "dht/lost_home.h"
 
-// Directories come to a brick when it first gets something of them. README.md, "Operations on names".
+// Directories come to a brick when it first gets something of them. docs/design/namespace.md.
 namespace voldfs::dht {
 
 namespace {

@@ -27,7 +27,7 @@ struct BrickEntry {
   BrickState state = BrickState::kActive;
 };
 
-// The volume map (README.md, "The volume map"): all that a client or a brick must know. A value; one JSON document.
+// The volume map (docs/design/placement.md): all that a client or a brick must know. A value; one JSON document.
 struct VolumeMap {
   Id volume;
   std::string name;

@@ -10,7 +10,7 @@
 #include "brick/wire/types.h"
 #include "dht/volume_map.h"
 
-// The document of a volume map (dht/README.md, "The volume map"): what is read is checked until it can be used
+// The document of a volume map (docs/design/placement.md): what is read is checked until it can be used
 // without a further check.
 namespace voldfs::dht {
 namespace {

@@ -2,7 +2,7 @@
 
 #include "dht/volume_lookup.h"
 
-// Removal of directories in phases (README.md, "Operations on names", row "rmdir"), for rmdir and for the rename that
+// Removal of directories in phases (docs/design/namespace.md, row "rmdir"), for rmdir and for the rename that
 // replaces a directory.
 namespace voldfs::dht {
 

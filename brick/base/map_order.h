@@ -5,7 +5,7 @@
 
 #include "brick/base/id.h"
 
-// Which of two maps of a volume is in force. The rule is in dht/README.md, "The volume map"; bricks and mounts follow
+// Which of two maps of a volume is in force. The rule is in docs/design/placement.md; bricks and mounts follow
 // the same one.
 namespace voldfs {
 

@@ -90,7 +90,7 @@ class Store {
   void remove_unclaimed();
   uint64_t verifier() const;  // boot() in short: differs when unsynced writes may be lost
   std::string map() const;    // the newest map document
-  // Takes a map document if it is newer and of this volume (version and incarnation rules of dht/README.md). EINVAL,
+  // Takes a map document if it is newer and of this volume (version and incarnation rules of docs/design/placement.md). EINVAL,
   // ESTALE.
   Result<void> put_map(std::string_view document);
   uint64_t map_version() const;

@@ -291,7 +291,7 @@ TEST(LayoutsOfANewerMap, BricksThatHaveAnOlderOne_GetItFromAMount) {
   }
 }
 
-// What a mover has to leave behind, so that clients which know nothing of it are right beside it: dht/README.md.
+// What a mover has to leave behind, so that clients which know nothing of it are right beside it: docs/design/placement.md.
 class MovingDirectory : public Layouts {
  protected:
   // On each brick, as a mover would.

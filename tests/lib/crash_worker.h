@@ -30,7 +30,7 @@ class CrashWorker {
   // all, over all names that it concerns.
   void settle();
   // Checks that all that should be there is, and nothing else. kAtLeast: a client was killed, so files may have links
-  // too many until it is known to be dead (dht/README.md).
+  // too many until it is known to be dead (docs/design/namespace.md).
   enum class Links { kExactly, kAtLeast };
   void check_all(Links links = Links::kExactly);
   // Whether all files' link counts are what they should be.

@@ -135,7 +135,7 @@ class MountedVolume {
   Id volume_;
   std::optional<size_t> connections_cut_;  // empty: nobody has tried
   bool is_checked_ = false;
-  bool client_was_killed_ = false;  // it may have left a file that no name leads to (dht/README.md)
+  bool client_was_killed_ = false;  // it may have left a file that no name leads to (docs/design/namespace.md)
 };
 
 // What a test mounts with: VOLDFS_TEST_MOUNT_OPTIONS, by which all are run on either transport, and its own options.

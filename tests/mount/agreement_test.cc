@@ -93,7 +93,7 @@ constexpr OpenChange kOpenChanges[] = {
     {"linkat", [](int fd, auto other, auto) { return fails(::linkat(fd, "", AT_FDCWD, other, AT_EMPTY_PATH)); }},
 };
 
-// What the others' changes may have made of the paths. ESTALE: of one twice within a call (fuse/README.md).
+// What the others' changes may have made of the paths. ESTALE: of one twice within a call (docs/limits.md).
 bool is_expected(int error) {
   return std::set{0, ENOENT, EEXIST, ENOTDIR, EISDIR, ENOTEMPTY, EINVAL, EPERM, ELOOP, ENODATA, EBUSY, ESTALE, EBADF}
       .contains(error);
@@ -115,7 +115,7 @@ std::string content_of(int fd) {
   return size < 0 ? std::strerror(errno) : testing::PrintToString(std::string(text, static_cast<size_t>(size)));
 }
 
-// Not the time of access, of which nobody is told; nor a directory's ctime (dht/README.md, "Known limits").
+// Not the time of access, of which nobody is told; nor a directory's ctime (docs/limits.md).
 std::string to_text(const struct stat& is, uint32_t xattr) {
   std::ostringstream text;
   text << "inode " << is.st_ino << " links " << is.st_nlink << " owner " << is.st_uid << ":" << is.st_gid << " xattr "

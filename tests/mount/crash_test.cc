@@ -99,7 +99,7 @@ class CrashFault : public testing::Test {
 
   std::string how_to_repeat() const { return "repeat with VOLDFS_SEED=" + std::to_string(seed_); }
 
-  // A client that was killed may leave a file that no name leads to (dht/README.md); maintenance parks it in its time.
+  // A client that was killed may leave a file that no name leads to (docs/design/namespace.md); maintenance parks it in its time.
   void check_bricks(MountedVolume& volume, bool may_have_orphans = false) {
     EXPECT_EQ(volume.check_bricks(may_have_orphans), 0) << how_to_repeat() << "\n" << volume.logs();
   }

@@ -192,7 +192,7 @@ TEST_F(FullDiskFault, OneBrickFullForUsers_UsersMakeTreesNevertheless) {
   EXPECT_EQ(volume.check_bricks(), 0) << volume.logs();
 }
 
-// Also where the kernel writes to the brick's file itself, with voldfs's rights (fuse/README.md, "Passthrough").
+// Also where the kernel writes to the brick's file itself, with voldfs's rights (docs/limits.md).
 TEST_F(FullDiskFault, UserFillsTheDisk_RootsReserveIsLeft) {
   using Way = std::pair<const char*, int>;
   for (const Way& way : {Way{"", 0}, Way{"transport=tcp", 0}, Way{"", O_DIRECT}, Way{"transport=tcp", O_DIRECT}}) {

@@ -123,7 +123,7 @@ void programs(const std::string& d, Transcript& out) {
     if (size > 0 && std::string_view(target, static_cast<size_t>(size)).ends_with("/sleep")) break;
     ::usleep(1000);
   }
-  // Not O_RDONLY | O_TRUNC, which empties the running program (fuse/README.md).
+  // Not O_RDONLY | O_TRUNC, which empties the running program (docs/limits.md).
   c.create("sleep", O_WRONLY), c.create("sleep", O_RDWR), c.create("sleep", O_WRONLY | O_TRUNC);
   c.create("sleep", O_RDONLY), c.truncate("sleep", 1), c.create("sleep", O_CREAT | O_RDWR), c.chmod("sleep", 0700),
       c.link("sleep", "l");

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Placement computed a second time, from dht/README.md and not from the C++ code: where the two agree, the
+"""Placement computed a second time, from docs/design/placement.md and not from the C++ code: where the two agree, the
 page describes what the code does. Prints the table that layout_golden.inc holds.
 
   placement_reference.py > layout_golden.inc
