@@ -22,7 +22,7 @@ uint32_t Ino32Table::number_of(uint64_t inode) {
     if (files_ >= slots_.size() / 4 * 3) grow();
     slot_of(number) = {number, owner};
     if (++files_ == files_max_)
-      spdlog::warn("ino32_table_full files={} meaning=\"further files may share an inode number\"", files_);
+      spdlog::warn("inode_table_full files={} meaning=\"further files may share an inode number\"", files_);
     return number;
   }
 }
