@@ -2,7 +2,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <ranges>
 
 #include "brick/store/id_folder.h"
 #include "tools/check/directory_builder.h"
@@ -118,7 +117,8 @@ void repair_homes(RepairPass& pass) {
 void repair_copies(RepairPass& pass) {
   DirectoryBuilder builder(pass);
   for (const auto& [ordinal, scan] : pass.bricks()) {
-    for (const auto& directory : scan->directories | std::views::reverse) {  // each before its parent
+    for (auto each = scan->directories.rbegin(); each != scan->directories.rend(); ++each) {  // before its parent
+      const auto& directory = *each;
       if (const BrickScan* home = missing_home(pass, *directory)) {
         if (is_worth_a_home(pass, *directory, *home)) continue;  // which could not be made
         const auto removed = remove_empty_copy(*scan, *directory);
