@@ -17,7 +17,6 @@
 #include "tests/lib/mount.h"
 #include "tests/lib/seed.h"
 #include "tests/mount/content_stress.h"
-#include "tests/mount/shrunk.h"
 #include "tests/mount/tree_stress.h"
 
 // Random operations, a few seconds of them. By hand for as long as one likes, and again what went wrong:
@@ -222,7 +221,7 @@ class StressFault : public Stress {
   // their leases; and so again after a while.
   Around with_frozen_mounts() {
     return [this](size_t own, const std::function<void()>& operation) {
-      if (++operations_ % static_cast<uint64_t>(shrunk(kOperationsOfAFault)) != 0) return operation();
+      if (++operations_ % kOperationsOfAFault != 0) return operation();
       const uint64_t before = count("expiries");
       signal_all_but(own, SIGSTOP);
       operation();
