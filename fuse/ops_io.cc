@@ -155,10 +155,10 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   will_write(*node, static_cast<uint64_t>(offset) + size);
   if (const auto pages = node->kernel_pages()) handle.direct ? pages->forget() : pages->note_writing();
   const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
-  if ((flags & wire::kIoDirect) && !may_decline) {
+  if (flags & wire::kIoDirect) {
     const uint64_t end = static_cast<uint64_t>(offset) + size;
     if (written && written->size == size) handle.failed_write.note_written(end);
-    else handle.failed_write.note_failed(request.caller().pid, end);
+    else if (!may_decline && !is_for_pages(*info)) handle.failed_write.note_failed(request.caller().pid, end);
   }
   if (!written) return may_decline ? request.reply_written(0) : fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
