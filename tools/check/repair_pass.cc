@@ -3,7 +3,7 @@
 #include <fcntl.h>
 
 #include <algorithm>
-#include <cstring>
+#include <system_error>
 
 #include "brick/store/handle.h"
 
@@ -58,7 +58,8 @@ void RepairPass::note(const BrickScan& scan, const std::string& path, const Resu
   has_changed_ = true;  // also by half of a change
   if (done) return;
   failures_.push_back({Severity::kError, "repair", scan.path, path,
-                       std::string("could not be repaired: ") + std::strerror(done.error().code), false});
+                       std::string("could not be repaired: ") + std::generic_category().message(done.error().code),
+                       false});
 }
 
 Result<unique_fd> open_scanned(const BrickScan& scan, const ScannedDirectory& directory) {
