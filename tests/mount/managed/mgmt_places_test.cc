@@ -33,7 +33,7 @@ class MgmtPlacesFault : public MgmtNodes {
     const std::string top = top_ + "/refused";
     const Output refused = shell("timeout 20 voldmgmt --listen=" + listen + " --state_dir=" + top +
                                  " --conf_dir=" + top + " --run_dir=" + top + " --log_dir=" + top);
-    EXPECT_EQ(refused.code, 1) << refused;
+    EXPECT_EQ(refused.code, 2) << refused;
     EXPECT_FALSE(fs::exists(top));
     return refused.err;
   }
