@@ -3,7 +3,7 @@
 #include <ctime>
 
 #include "brick/wire/types.h"
-#include "dht/grant.h"
+#include "dht/lease/grant.h"
 
 namespace voldfs::dht {
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <vector>
 
-#include "dht/grant.h"
+#include "dht/lease/grant.h"
 
 namespace voldfs::dht {
 

@@ -10,7 +10,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/id.h"
 #include "dht/data_stamp.h"
-#include "dht/grants.h"
+#include "dht/lease/grants.h"
 #include "dht/kernel_size.h"
 
 namespace voldfs::dht {

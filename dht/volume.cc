@@ -11,14 +11,14 @@
 #include "brick/base/clock.h"
 #include "brick/base/host.h"
 #include "brick/client/connection.h"
-#include "dht/backup_copies.h"
-#include "dht/by_id.h"
-#include "dht/known_entries.h"
-#include "dht/known_listings.h"
-#include "dht/lock_waits.h"
-#include "dht/look_ahead.h"
-#include "dht/recent_names.h"
-#include "dht/volume_impl.h"
+#include "dht/route/backup_copies.h"
+#include "dht/util/by_id.h"
+#include "dht/cache/known_entries.h"
+#include "dht/cache/known_listings.h"
+#include "dht/files/lock_waits.h"
+#include "dht/prefetch/look_ahead.h"
+#include "dht/cache/recent_names.h"
+#include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {
 

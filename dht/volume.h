@@ -10,10 +10,10 @@
 #include <vector>
 
 #include "brick/client/brick_client.h"
-#include "dht/grants.h"
-#include "dht/name_cache.h"
-#include "dht/node.h"
-#include "dht/volume_map.h"
+#include "dht/lease/grants.h"
+#include "dht/cache/name_cache.h"
+#include "dht/node/node.h"
+#include "dht/map/volume_map.h"
 
 // A volume as one tree: the operations of a file system over bricks. What the kernel side (fuse/) calls; blocking;
 // any thread. Implemented in dht/volume_*.cc, one file per family of operations.

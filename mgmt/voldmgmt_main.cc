@@ -19,11 +19,11 @@
 #include "brick/base/ports.h"
 #include "brick/base/unique_fd.h"
 #include "brick/base/user_text.h"
-#include "mgmt/address.h"
-#include "mgmt/api.h"
-#include "mgmt/events.h"
-#include "mgmt/files.h"
-#include "mgmt/watch.h"
+#include "mgmt/util/address.h"
+#include "mgmt/api/api.h"
+#include "mgmt/control/events.h"
+#include "mgmt/util/files.h"
+#include "mgmt/control/watch.h"
 
 // voldmgmt: the management daemon of a node. Bricks that it started outlive it, however it ends.
 

@@ -52,7 +52,7 @@ function(voldfs_tests name label timeout_s glob)
     list(FILTER sources EXCLUDE REGEX "/mount/managed/")
   endif()
   if(NOT TARGET voldfs_mgmt)  # mgmt/CMakeLists.txt has said why
-    list(FILTER sources EXCLUDE REGEX "/(mgmt/[^/]*|ctl/cluster/[^/]*|mgmt[^/]*_test\\.cc)$")
+    list(FILTER sources EXCLUDE REGEX "/(unit/mgmt/.*|ctl/cluster/[^/]*|mgmt[^/]*_test\\.cc)$")
   endif()
   add_executable(${name} ${sources} ${arg_MAIN} ${arg_UNPARSED_ARGUMENTS})
   voldfs_unity(${name})

@@ -1,8 +1,8 @@
 # The verbs of the management plane; where that is left out (mgmt/CMakeLists.txt says why), voldctl is without them.
-if(TARGET voldfs_mgmt)
-  file(GLOB ctl_cluster_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/ctl/cluster/*.cc)
+if(NOT TARGET voldfs_mgmt)
+  set(ctl_left_out cluster)
 endif()
-voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_server voldfs_dht CLI11::CLI11 PCH pch_light SOURCES ${ctl_cluster_sources})
+voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_server voldfs_dht CLI11::CLI11 PCH pch_light WITHOUT ${ctl_left_out})
 target_compile_definitions(voldfs_ctl PRIVATE VOLDFS_VERSION="${PROJECT_VERSION}")
 voldfs_compile_lightly(voldfs_ctl)
 if(TARGET voldfs_mgmt)

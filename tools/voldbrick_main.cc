@@ -21,7 +21,7 @@
 #include "brick/base/journal.h"
 #include "brick/base/user_text.h"
 #include "brick/server/brick_server.h"
-#include "dht/maintenance.h"
+#include "dht/repair/maintenance.h"
 
 DEFINE_string(path, "", "the brick's directory");
 DEFINE_string(map, "", "the volume map's file; its secret lies beside it as FILE.secret. Needed with --init");

@@ -5,7 +5,7 @@
 
 #include "brick/base/command_line.h"
 #include "brick/base/descriptors.h"
-#include "dht/map_file.h"
+#include "dht/map/map_file.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/export.h"

@@ -70,7 +70,7 @@ struct Caller {
   // programs do not expect EINTR of them. `pid` is the kernel's number of the thread that asks; 0: it never gives up.
   bool only_if_killed = false;
   bool gives_up() const;
-  // Looks at the thread itself, which takes tens of us: the kernel does not tell of every signal (fuse/interrupts.h). A
+  // Looks at the thread itself, which takes tens of us: the kernel does not tell of every signal (fuse/transport/interrupts.h). A
   // thread that ends and closes its files counts too; one that has gone does not: the kernel reads ahead in the name of
   // such.
   bool is_being_killed() const;

@@ -15,7 +15,7 @@ inline constexpr uint32_t kPollLastMs = 100;
 inline constexpr int64_t kKilledMs = 500;     // between two looks at whether the caller is being killed
 inline constexpr uint32_t kInterruptMs = 50;  // between two looks at Caller::interrupted
 // Requests that wait for bricks that are down, of all clients of the process, for each keeps a thread; beyond: EIO.
-// Fewer than a mount has workers (fuse/limits.h), so that some are left for what needs none of these bricks.
+// Fewer than a mount has workers (fuse/protocol/limits.h), so that some are left for what needs none of these bricks.
 inline constexpr unsigned kDownWaitsMax = 750;
 inline constexpr int64_t kTellFullMs = 60'000;  // between two warnings of that
 inline constexpr uint32_t kOvercommitMs = 20;   // wait for a connection, before one beyond the usual number is opened

@@ -11,17 +11,17 @@
 #include <thread>
 
 #include "brick/base/metrics_server.h"
-#include "brick/server/disk_monitor.h"
-#include "brick/server/hand_out.h"
-#include "brick/server/lane.h"
-#include "brick/server/listener.h"
-#include "brick/server/ops_session.h"
-#include "brick/server/stream_factory.h"
-#include "brick/store/damage_watch.h"
-#include "brick/store/directories.h"
-#include "brick/store/lost_folders.h"
-#include "brick/store/open_files.h"
-#include "brick/store/txn_log.h"
+#include "brick/server/state/disk_monitor.h"
+#include "brick/server/ops/hand_out.h"
+#include "brick/server/net/lane.h"
+#include "brick/server/net/listener.h"
+#include "brick/server/ops/ops_session.h"
+#include "brick/server/net/stream_factory.h"
+#include "brick/store/tables/damage_watch.h"
+#include "brick/store/tables/directories.h"
+#include "brick/store/tables/lost_folders.h"
+#include "brick/store/tables/open_files.h"
+#include "brick/store/entry/txn_log.h"
 
 namespace voldfs::server {
 

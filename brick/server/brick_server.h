@@ -8,9 +8,9 @@
 #include <vector>
 
 #include "brick/base/result.h"
-#include "brick/server/faults.h"
-#include "brick/server/limits.h"
-#include "brick/store/store.h"
+#include "brick/server/state/faults.h"
+#include "brick/server/state/limits.h"
+#include "brick/store/tables/store.h"
 
 namespace voldfs::server {
 

@@ -15,10 +15,10 @@
 #include "brick/base/listing.h"
 #include "brick/base/mtime_guard.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/handle.h"
-#include "brick/store/readdir.h"
-#include "brick/store/small_file.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/entry/readdir.h"
+#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/xattr.h"
 
 namespace voldfs::store {
 namespace {

@@ -1,4 +1,4 @@
-#include "brick/store/store.h"
+#include "brick/store/tables/store.h"
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
@@ -23,22 +23,22 @@
 #include "brick/base/input_file.h"
 #include "brick/base/json_limits.h"
 #include "brick/base/secret_text.h"
-#include "brick/store/boot.h"
-#include "brick/store/credentials.h"
-#include "brick/store/directories.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/tables/directories.h"
 #include "brick/store/file_system_probe.h"
-#include "brick/store/handle.h"
-#include "brick/store/map_document.h"
-#include "brick/store/name_lock.h"
-#include "brick/store/naming_txns.h"
-#include "brick/store/open_files.h"
-#include "brick/store/readdir.h"
-#include "brick/store/small_file.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/disk/map_document.h"
+#include "brick/store/tables/name_lock.h"
+#include "brick/store/tables/naming_txns.h"
+#include "brick/store/tables/open_files.h"
+#include "brick/store/entry/readdir.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/store_init.h"
-#include "brick/store/txn_log.h"
-#include "brick/store/settled_txns.h"
-#include "brick/store/volume_lock.h"
-#include "brick/store/xattr.h"
+#include "brick/store/entry/txn_log.h"
+#include "brick/store/tables/settled_txns.h"
+#include "brick/store/tables/volume_lock.h"
+#include "brick/store/disk/xattr.h"
 
 namespace voldfs::store {
 namespace {

@@ -71,7 +71,7 @@ class Reply {
   unique_fd descriptor;  // that came along (kReplyFlagDescriptor)
 
   // Not of the wire, and zero until the asker notes it: which brick was asked, and under which generation of grants
-  // (dht/grants.h).
+  // (dht/lease/grants.h).
   uint16_t asked_brick = 0;
   uint32_t asked_generation = 0;
 

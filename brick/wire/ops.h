@@ -6,7 +6,7 @@
 // used for anything else. "names:" tells which texts a request carries.
 //
 // A new operation: here, and in op_info.cc, WIRE.md and server/operations.cc with its ops_*.cc; server/lease_effects.cc
-// and dht/own_changes.cc, if it changes something; server/slot_recovery.cc, if it is `once`.
+// and dht/lease/own_changes.cc, if it changes something; server/slot_recovery.cc, if it is `once`.
 namespace voldfs::wire {
 
 enum class Op : uint16_t {

@@ -15,7 +15,7 @@
 #include <sstream>
 #include <thread>
 
-#include "dht/adoption.h"
+#include "dht/names/adoption.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 

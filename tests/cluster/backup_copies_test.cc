@@ -1,4 +1,4 @@
-#include "dht/backup_copies.h"
+#include "dht/route/backup_copies.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

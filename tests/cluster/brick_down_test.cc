@@ -8,9 +8,9 @@
 #include <future>
 #include <set>
 
-#include "dht/backup_copies.h"
-#include "dht/open_file.h"
-#include "dht/settle.h"
+#include "dht/route/backup_copies.h"
+#include "dht/files/open_file.h"
+#include "dht/names/settle.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/steps.h"
 

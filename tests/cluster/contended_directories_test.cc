@@ -138,7 +138,7 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameIsNotThoughtM
   make_renamed_directory();
   mount_.volume->impl().settle_after_ms = 0;
   const auto file = [&](int i) { return cluster_.name_at(3, mount_.root, "f" + std::to_string(i)); };
-  constexpr int kWalk = 8;  // files that are found before a lookup lists (dht/walks.h)
+  constexpr int kWalk = 8;  // files that are found before a lookup lists (dht/prefetch/walks.h)
   for (int i = 0; i < kWalk; ++i) mount_.file(mount_.root, file(i));
   const auto learn_names = [&] {
     for (int i = 0; i < kWalk; ++i) look(other_, file(i));

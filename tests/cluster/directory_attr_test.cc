@@ -13,8 +13,8 @@
 #include <thread>
 #include <vector>
 
-#include "dht/backup_copies.h"
-#include "dht/settle.h"
+#include "dht/route/backup_copies.h"
+#include "dht/names/settle.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/meanwhile.h"

@@ -7,7 +7,7 @@
 #include <functional>
 #include <set>
 
-#include "fuse/limits.h"
+#include "fuse/protocol/limits.h"
 #include "tests/lib/check.h"
 #include "tests/lib/steps.h"
 #include "tools/check/export.h"

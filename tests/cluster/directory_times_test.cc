@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "dht/backup_copies.h"
+#include "dht/route/backup_copies.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/steps.h"
 

@@ -5,7 +5,7 @@
 #include <set>
 #include <thread>
 
-#include "dht/open_file.h"
+#include "dht/files/open_file.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
 

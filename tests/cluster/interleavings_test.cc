@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "brick/wire/op_info.h"
-#include "dht/volume_impl.h"
+#include "dht/route/volume_impl.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/steps.h"
 

@@ -6,8 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "dht/backup_copies.h"
-#include "dht/known_entries.h"
+#include "dht/route/backup_copies.h"
+#include "dht/cache/known_entries.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/turned_clock.h"

@@ -1,4 +1,4 @@
-#include "dht/known_listings.h"
+#include "dht/cache/known_listings.h"
 
 #include <gtest/gtest.h>
 #include <sys/stat.h>
@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "dht/backup_copies.h"
-#include "dht/volume_impl.h"
+#include "dht/route/backup_copies.h"
+#include "dht/route/volume_impl.h"
 #include "tests/lib/meanwhile.h"
 #include "tests/lib/mount.h"
 

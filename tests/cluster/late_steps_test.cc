@@ -11,8 +11,8 @@
 #include <utility>
 #include <vector>
 
-#include "dht/object_path.h"
-#include "dht/settle.h"
+#include "dht/names/object_path.h"
+#include "dht/names/settle.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/check.h"
 #include "tests/lib/steps.h"

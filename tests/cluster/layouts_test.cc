@@ -8,9 +8,9 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/record.h"
-#include "brick/store/xattr.h"
-#include "dht/backup_copies.h"
+#include "brick/store/disk/record.h"
+#include "brick/store/disk/xattr.h"
+#include "dht/route/backup_copies.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/steps.h"
 

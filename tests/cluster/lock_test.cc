@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "dht/open_file.h"
+#include "dht/files/open_file.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
 

@@ -5,8 +5,8 @@
 #include <atomic>
 #include <future>
 
-#include "dht/backup_copies.h"
-#include "dht/look_ahead.h"
+#include "dht/route/backup_copies.h"
+#include "dht/prefetch/look_ahead.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
 

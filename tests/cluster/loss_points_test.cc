@@ -5,7 +5,7 @@
 #include <functional>
 #include <thread>
 
-#include "dht/settle.h"
+#include "dht/names/settle.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/step_points.h"
 

@@ -1,4 +1,4 @@
-#include "dht/backup_copies.h"
+#include "dht/route/backup_copies.h"
 #include "tests/cluster/power_loss.h"
 #include "tools/ctl/volume_root.h"
 

@@ -6,8 +6,8 @@
 
 #include <filesystem>
 
-#include "brick/store/record.h"
-#include "dht/maintenance.h"
+#include "brick/store/disk/record.h"
+#include "dht/repair/maintenance.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"

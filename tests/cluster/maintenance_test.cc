@@ -8,9 +8,9 @@
 #include <fstream>
 #include <thread>
 
-#include "brick/store/record.h"
-#include "brick/store/xattr.h"
-#include "dht/backup_copies.h"
+#include "brick/store/disk/record.h"
+#include "brick/store/disk/xattr.h"
+#include "dht/route/backup_copies.h"
 #include "tests/cluster/maintenance_fixture.h"
 
 // What is left behind by clients that die and by hosts that go down, and who puts it right.

@@ -1,4 +1,4 @@
-#include "dht/next_page.h"
+#include "dht/prefetch/next_page.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>
@@ -7,7 +7,7 @@
 #include <map>
 #include <thread>
 
-#include "dht/look_ahead.h"
+#include "dht/prefetch/look_ahead.h"
 #include "tests/lib/cluster.h"
 
 // A listing with attributes has its next page fetched ahead, and shows nothing old for that.

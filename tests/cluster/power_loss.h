@@ -16,8 +16,8 @@
 #include <utility>
 #include <vector>
 
-#include "brick/store/record.h"
-#include "dht/housework.h"
+#include "brick/store/disk/record.h"
+#include "dht/repair/housework.h"
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"

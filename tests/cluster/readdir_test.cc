@@ -8,8 +8,8 @@
 #include <set>
 #include <thread>
 
-#include "dht/backup_copies.h"
-#include "dht/dir_stream.h"
+#include "dht/route/backup_copies.h"
+#include "dht/listing/dir_stream.h"
 #include "tests/lib/cluster.h"
 
 namespace voldfs::test {

@@ -7,7 +7,7 @@
 #include <set>
 #include <thread>
 
-#include "dht/settle.h"
+#include "dht/names/settle.h"
 #include "tests/lib/cluster.h"
 
 namespace voldfs::test {

@@ -4,7 +4,7 @@
 #include <filesystem>
 #include <thread>
 
-#include "dht/backup_copies.h"
+#include "dht/route/backup_copies.h"
 #include "tests/lib/check.h"
 #include "tests/lib/meanwhile.h"
 #include "tests/lib/mount.h"

@@ -9,7 +9,7 @@
 #include <tuple>
 #include <vector>
 
-#include "dht/backup_copies.h"
+#include "dht/route/backup_copies.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/steps.h"

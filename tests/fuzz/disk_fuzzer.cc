@@ -10,8 +10,8 @@
 #include <span>
 
 #include "brick/base/unique_fd.h"
-#include "brick/server/slot_file.h"
-#include "brick/store/record.h"
+#include "brick/server/state/slot_file.h"
+#include "brick/store/disk/record.h"
 #include "brick/wire/message.h"
 #include "tests/lib/private_directory.h"
 

@@ -2,7 +2,7 @@
 
 #include <cstring>
 
-#include "brick/server/handshake.h"
+#include "brick/server/net/handshake.h"
 #include "brick/wire/frame.h"
 
 namespace {

@@ -6,8 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "brick/store/map_document.h"
-#include "dht/volume_map.h"
+#include "brick/store/disk/map_document.h"
+#include "dht/map/volume_map.h"
 
 namespace {
 

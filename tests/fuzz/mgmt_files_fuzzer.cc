@@ -10,12 +10,12 @@
 #include <string>
 #include <string_view>
 
-#include "mgmt/cluster_state.h"
-#include "mgmt/files.h"
-#include "mgmt/identity.h"
-#include "mgmt/log_format.h"
-#include "mgmt/secret.h"
-#include "mgmt/voter_memory.h"
+#include "mgmt/state/cluster_state.h"
+#include "mgmt/util/files.h"
+#include "mgmt/member/identity.h"
+#include "mgmt/raft/log_format.h"
+#include "mgmt/util/secret.h"
+#include "mgmt/raft/voter_memory.h"
 #include "tests/lib/private_directory.h"
 
 namespace {

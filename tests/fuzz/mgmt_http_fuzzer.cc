@@ -20,7 +20,7 @@
 #include <string_view>
 
 #include "brick/base/unique_fd.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/https.h"
 
 namespace {

@@ -2,8 +2,8 @@
 #include <cstdlib>
 #include <string>
 
-#include "mgmt/brick_path.h"
-#include "mgmt/cluster_state.h"
+#include "mgmt/host/brick_path.h"
+#include "mgmt/state/cluster_state.h"
 
 // What a stranger's backup, a damaged snapshot or a command of an unknown version may hold. The first byte says what
 // the rest is: a snapshot (s), a command to a new cluster (n), a command to one that has a peer and a volume (c), a

@@ -2,8 +2,8 @@
 
 #include <string>
 
-#include "fuse/mount_options.h"
-#include "fuse/mount_source.h"
+#include "fuse/options/mount_options.h"
+#include "fuse/options/mount_source.h"
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace voldfs;

@@ -7,9 +7,9 @@
 
 #include "brick/wire/frame.h"
 #include "brick/wire/message.h"
-#include "dht/dirent_view.h"
-#include "dht/settle.h"
-#include "dht/volume_map.h"
+#include "dht/util/dirent_view.h"
+#include "dht/names/settle.h"
+#include "dht/map/volume_map.h"
 
 namespace {
 

@@ -11,10 +11,10 @@
 #include <string>
 #include <vector>
 
-#include "brick/server/lock_table.h"
-#include "brick/server/operation.h"
-#include "brick/server/ops_lock.h"
-#include "brick/store/store.h"
+#include "brick/server/state/lock_table.h"
+#include "brick/server/state/operation.h"
+#include "brick/server/ops/ops_lock.h"
+#include "brick/store/tables/store.h"
 #include "brick/wire/frame.h"
 #include "tests/lib/private_directory.h"
 

@@ -51,7 +51,7 @@ class MgmtNodes : public testing::Test {
   void add_flag(const std::string& flag) { flags_.push_back(flag); }
   std::function<std::vector<std::string>(const Node&)> wrap_;
 
-  // Before add_nodes(): the daemons heed fault points (mgmt/fault_point.h).
+  // Before add_nodes(): the daemons heed fault points (mgmt/util/fault_point.h).
   void with_fault_points() { fault_points_ = true; }
   static std::string faults(const Node& node) { return node.dir + "/faults"; }
   static void arm(const Node& node, const std::string& step) { std::ofstream(faults(node) + "/kill/" + step) << ""; }

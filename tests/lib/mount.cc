@@ -29,8 +29,8 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/client/connection.h"
-#include "dht/secret.h"
-#include "dht/volume_map.h"
+#include "dht/map/secret.h"
+#include "dht/map/volume_map.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/programs.h"
 #include "tests/lib/time_scale.h"

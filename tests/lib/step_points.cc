@@ -4,8 +4,8 @@
 
 #include <atomic>
 
-#include "dht/housework.h"
-#include "dht/settle.h"
+#include "dht/repair/housework.h"
+#include "dht/names/settle.h"
 
 namespace voldfs::test {
 

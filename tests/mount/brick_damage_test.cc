@@ -15,7 +15,7 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/record.h"
+#include "brick/store/disk/record.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
 

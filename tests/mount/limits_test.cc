@@ -26,8 +26,8 @@
 #include "brick/base/unique_fd.h"
 #include "brick/client/connection.h"
 #include "brick/client/limits.h"
-#include "dht/volume_map.h"
-#include "fuse/limits.h"
+#include "dht/map/volume_map.h"
+#include "fuse/protocol/limits.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
@@ -151,7 +151,7 @@ TEST_F(LimitsFault, FrozenClient_ChangeOfAnotherWaitsForItsLeaseAndNoLonger) {
   }
 }
 
-// What the kernel reads ahead has a bound over all bricks (fuse/limits.h, kBackgroundMax).
+// What the kernel reads ahead has a bound over all bricks (fuse/protocol/limits.h, kBackgroundMax).
 TEST_F(LimitsFault, ManyPagesWaitForABrick_AnothersAreRead) {
   constexpr size_t kReaders = fuse::kBackgroundMax + 50;
   MountedVolume volume(2);

@@ -11,7 +11,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/mount/passthrough.h"
 
-// Attributes of a file that a mount passes through for writing (fuse/pinned_attr.h).
+// Attributes of a file that a mount passes through for writing (fuse/open/pinned_attr.h).
 namespace voldfs::test {
 namespace {
 

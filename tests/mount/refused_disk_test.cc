@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 

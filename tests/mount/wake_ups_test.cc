@@ -13,7 +13,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
-#include "fuse/limits.h"
+#include "fuse/protocol/limits.h"
 #include "tests/lib/cpus.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"

@@ -8,8 +8,8 @@
 #include <map>
 
 #include "brick/base/listing.h"
-#include "brick/store/handle.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/disk/xattr.h"
 
 namespace voldfs::check {
 

@@ -6,10 +6,10 @@
 
 #include <cstdio>
 
-#include "brick/store/handle.h"
-#include "brick/store/id_folder.h"
-#include "brick/store/names_entry.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/disk/id_folder.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::check {

@@ -15,8 +15,8 @@
 #include <unordered_map>
 
 #include "brick/base/listing.h"
-#include "brick/store/named_copy.h"
-#include "brick/store/xattr.h"
+#include "brick/store/entry/named_copy.h"
+#include "brick/store/disk/xattr.h"
 #include "tools/check/names.h"
 
 namespace voldfs::check {

@@ -14,9 +14,9 @@
 #include <tuple>
 #include <utility>
 
-#include "brick/store/boot.h"
-#include "brick/store/damage_watch.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/tables/damage_watch.h"
+#include "brick/store/disk/xattr.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/repair_pass.h"

@@ -2,10 +2,10 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "brick/store/names_entry.h"
-#include "brick/store/small_file.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/store_init.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/xattr.h"
 #include "tools/check/repair_pass.h"
 
 // Repairs that concern one brick alone: the files of `.voldfs`, ids, and the form of stubs.

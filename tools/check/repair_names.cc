@@ -5,11 +5,11 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "brick/store/boot.h"
-#include "brick/store/handle.h"
-#include "brick/store/names_entry.h"
-#include "brick/store/naming_txns.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/tables/naming_txns.h"
+#include "brick/store/disk/xattr.h"
 #include "tools/check/directory_builder.h"
 
 // Repairs of names: stubs and the objects that they lead to.

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <system_error>
 
-#include "brick/store/handle.h"
+#include "brick/store/disk/handle.h"
 
 namespace voldfs::check {
 

@@ -10,11 +10,11 @@
 #include <functional>
 
 #include "brick/base/listing.h"
-#include "brick/store/boot.h"
-#include "brick/store/handle.h"
-#include "brick/store/named_copy.h"
-#include "brick/store/small_file.h"
-#include "brick/store/xattr.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/entry/named_copy.h"
+#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::check {

@@ -13,10 +13,10 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/store/identity.h"
-#include "brick/store/record.h"
+#include "brick/store/disk/identity.h"
+#include "brick/store/disk/record.h"
 #include "brick/wire/types.h"
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tools/check/finding.h"
 
 namespace voldfs::check {

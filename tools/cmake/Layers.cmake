@@ -1,17 +1,21 @@
 # A library a layer and an executable a main file. A layer's sources are found by name, so that a new file needs no
 # change here.
 
-# voldfs_layer(NAME LIBRARIES...): the library NAME of the folder's .cc files, *_main.cc aside, with the layers
-# and libraries it may use.
+# voldfs_layer(NAME LIBRARIES...): the library NAME of the .cc files in the folder and its rooms, *_main.cc aside, with
+# the layers and libraries it may use.
 # DIRECTORY: the folder, if it is not the calling one.
-# Behind the libraries may stand: PCH, the precompiled header if it is not pch_common; SOURCES, further ones; ALONE, as in
-# voldfs_unity().
+# Behind the libraries may stand: PCH, the precompiled header if it is not pch_common; WITHOUT, rooms that are left out;
+# ALONE, as in voldfs_unity().
 function(voldfs_layer name)
-  cmake_parse_arguments(arg "" "DIRECTORY;PCH" "SOURCES;ALONE" ${ARGN})
-  set(directory ${CMAKE_CURRENT_SOURCE_DIR}/${arg_DIRECTORY})
-  file(GLOB sources CONFIGURE_DEPENDS ${directory}/*.cc)
+  cmake_parse_arguments(arg "" "DIRECTORY;PCH" "WITHOUT;ALONE" ${ARGN})
+  get_filename_component(directory ${CMAKE_CURRENT_SOURCE_DIR}/${arg_DIRECTORY} ABSOLUTE)
+  file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*.cc)
   list(FILTER sources EXCLUDE REGEX "_main\\.cc$")
-  add_library(${name} STATIC ${sources} ${arg_SOURCES})
+  foreach(room ${arg_WITHOUT})
+    file(GLOB left_out ${directory}/${room}/*.cc)
+    list(REMOVE_ITEM sources ${left_out})
+  endforeach()
+  add_library(${name} STATIC ${sources})
   voldfs_unity(${name} ALONE ${arg_ALONE})
   if(NOT arg_PCH)
     set(arg_PCH pch_common)

@@ -16,7 +16,7 @@
 #include "brick/base/host.h"
 #include "brick/base/user_text.h"
 #include "brick/client/connection.h"
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tools/ctl/brick_conf.h"
 
 namespace voldfs::ctl {

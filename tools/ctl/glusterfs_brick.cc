@@ -19,7 +19,7 @@
 #include "brick/base/mtime_guard.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/file_system_probe.h"
-#include "brick/store/store.h"
+#include "brick/store/tables/store.h"
 
 namespace voldfs::ctl {
 namespace {

@@ -9,8 +9,8 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/base/user_text.h"
-#include "dht/map_file.h"
-#include "dht/secret.h"
+#include "dht/map/map_file.h"
+#include "dht/map/secret.h"
 
 namespace voldfs::ctl {
 namespace {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "brick/base/ports.h"
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tools/ctl/brick_spec.h"
 
 namespace voldfs::ctl {

@@ -6,7 +6,7 @@
 
 #include "brick/base/former_use.h"
 #include "brick/base/user_text.h"
-#include "brick/store/store.h"
+#include "brick/store/tables/store.h"
 #include "tools/ctl/brick_start.h"
 #include "tools/ctl/command.h"
 #include "tools/ctl/glusterfs_brick.h"

@@ -11,10 +11,10 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/client/connection.h"
-#include "dht/by_id.h"
-#include "dht/map_file.h"
+#include "dht/util/by_id.h"
+#include "dht/map/map_file.h"
 #include "dht/volume.h"
-#include "dht/volume_impl.h"
+#include "dht/route/volume_impl.h"
 
 namespace voldfs::ctl {
 namespace {

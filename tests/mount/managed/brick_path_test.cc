@@ -1,9 +1,9 @@
-#include "mgmt/brick_path.h"
+#include "mgmt/host/brick_path.h"
 
 #include <gmock/gmock.h>
 #include <sys/mount.h>
 
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/mgmt_nodes.h"
 

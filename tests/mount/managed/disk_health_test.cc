@@ -7,7 +7,7 @@
 #include <string>
 
 #include "brick/base/unique_fd.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/mount/managed/mgmt_words.h"
 
 // A brick's disk that takes no more writes shows in status, doctor, events and metrics.

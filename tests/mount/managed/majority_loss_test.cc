@@ -3,7 +3,7 @@
 #include <future>
 #include <utility>
 
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Files of the state are lost on so many nodes at once that no majority of the logs is left. The cluster goes on by

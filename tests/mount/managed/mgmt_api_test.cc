@@ -2,9 +2,9 @@
 #include <fstream>
 
 #include "brick/base/ports.h"
-#include "mgmt/address.h"
-#include "mgmt/api.h"
-#include "mgmt/secret.h"
+#include "mgmt/util/address.h"
+#include "mgmt/api/api.h"
+#include "mgmt/util/secret.h"
 #include "tests/lib/https.h"
 #include "tests/lib/json_schema.h"
 #include "tests/lib/mgmt_nodes.h"

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 namespace voldfs::test {

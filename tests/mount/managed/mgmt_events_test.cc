@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "brick/base/unique_fd.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/loopback.h"
 #include "tests/mount/managed/mgmt_words.h"
 

@@ -6,7 +6,7 @@
 
 #include "brick/base/json_limits.h"
 #include "brick/base/unique_fd.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/loopback.h"
 #include "tests/mount/managed/mgmt_words.h"
 

@@ -3,7 +3,7 @@
 
 #include <future>
 
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Nodes that are slow, and not dead: their disks, their bricks, or all of them.

@@ -3,7 +3,7 @@
 #include <net/if.h>
 #include <poll.h>
 
-#include "mgmt/secret.h"
+#include "mgmt/util/secret.h"
 #include "tests/lib/https.h"
 #include "tests/lib/mgmt_nodes.h"
 

@@ -9,8 +9,8 @@
 #include <sstream>
 
 #include "brick/base/unique_fd.h"
-#include "dht/volume_map.h"
-#include "mgmt/http.h"
+#include "dht/map/volume_map.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Nodes whose address changes, whose clock jumps, and whose bricks systemd runs.

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "brick/base/id.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Daemons that are killed, frozen and cut off from each other, while clients change things through all of them.

@@ -6,8 +6,8 @@
 #include <memory>
 
 #include "brick/base/id.h"
-#include "dht/volume_map.h"
-#include "mgmt/http.h"
+#include "dht/map/volume_map.h"
+#include "mgmt/net/http.h"
 #include "brick/base/brick_processes.h"
 #include "tests/lib/loopback.h"
 #include "tests/mount/managed/mgmt_words.h"

@@ -8,7 +8,7 @@
 #include "tests/mount/managed/mgmt_changes.h"
 
 // kill -9 of a daemon, or of voldctl, at every step of every changing command. The steps are those that the daemons say
-// they have come by (mgmt/fault_point.h). Whatever is cut off: the command has happened on all nodes or on none, giving
+// they have come by (mgmt/util/fault_point.h). Whatever is cut off: the command has happened on all nodes or on none, giving
 // it again is safe, and all nodes come to the same. VOLDFS_STEPS=all: every step; K/N: the Kth of N parts of them, of
 // which none may be missed either; a number: as many, chosen by VOLDFS_SEED.
 

@@ -1,7 +1,7 @@
 #include <atomic>
 
 #include "brick/base/id.h"
-#include "mgmt/http.h"
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Clusters that lose files, daemons and majorities.

@@ -1,8 +1,8 @@
 #include <gtest/gtest.h>
 
-#include "mgmt/brick_path.h"
-#include "mgmt/distinct_series.h"
-#include "mgmt/webhook_url.h"
+#include "mgmt/host/brick_path.h"
+#include "mgmt/host/distinct_series.h"
+#include "mgmt/util/webhook_url.h"
 
 namespace voldfs::mgmt {
 namespace {

@@ -7,7 +7,7 @@
 #include <iostream>
 #include <system_error>
 
-#include "mgmt/files.h"
+#include "mgmt/util/files.h"
 
 namespace voldfs::ctl {
 namespace {

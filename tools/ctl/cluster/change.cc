@@ -9,8 +9,8 @@
 
 #include "brick/base/id.h"
 #include "brick/base/json_input.h"
-#include "mgmt/fault_point.h"
-#include "mgmt/http.h"
+#include "mgmt/util/fault_point.h"
+#include "mgmt/net/http.h"
 #include "tools/ctl/progress.h"
 
 namespace voldfs::ctl {

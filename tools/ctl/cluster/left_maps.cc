@@ -6,7 +6,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/secret_text.h"
 #include "brick/client/connection.h"
-#include "mgmt/files.h"
+#include "mgmt/util/files.h"
 #include "tools/ctl/brick_conf.h"
 
 namespace voldfs::ctl {

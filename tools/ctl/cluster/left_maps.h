@@ -3,7 +3,7 @@
 #include <map>
 #include <string>
 
-#include "dht/volume_map.h"
+#include "dht/map/volume_map.h"
 #include "tools/ctl/cluster/state_source.h"
 
 namespace voldfs::ctl {

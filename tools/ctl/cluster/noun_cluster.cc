@@ -7,9 +7,9 @@
 #include <thread>
 
 #include "brick/base/clock.h"
-#include "mgmt/backup.h"
-#include "mgmt/examine.h"
-#include "mgmt/files.h"
+#include "mgmt/member/backup.h"
+#include "mgmt/host/examine.h"
+#include "mgmt/util/files.h"
 #include "tools/ctl/cluster/backup_output.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/state_source.h"

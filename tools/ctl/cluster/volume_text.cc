@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
-#include "mgmt/options.h"
+#include "mgmt/state/options.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {

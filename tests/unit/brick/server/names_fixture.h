@@ -2,7 +2,7 @@
 
 #include <fcntl.h>
 
-#include "brick/store/directories.h"
+#include "brick/store/tables/directories.h"
 #include "tests/unit/brick/server/test_brick.h"
 
 namespace voldfs::server {

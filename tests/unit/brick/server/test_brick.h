@@ -9,14 +9,14 @@
 #include <string>
 #include <vector>
 
-#include "brick/server/lock_table.h"
-#include "brick/server/operation.h"
-#include "brick/store/attr.h"
-#include "brick/store/credentials.h"
-#include "brick/store/handle.h"
-#include "brick/store/open_files.h"
-#include "brick/store/store.h"
-#include "brick/store/xattr.h"
+#include "brick/server/state/lock_table.h"
+#include "brick/server/state/operation.h"
+#include "brick/store/disk/attr.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/handle.h"
+#include "brick/store/tables/open_files.h"
+#include "brick/store/tables/store.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 

@@ -18,9 +18,9 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
-#include "brick/store/credentials.h"
-#include "brick/store/directories.h"
-#include "brick/store/store.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/tables/directories.h"
+#include "brick/store/tables/store.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/store/loop_disk.h"
 #include "tests/unit/brick/store/scratch_directory.h"

@@ -1,0 +1,30 @@
+#pragma once
+
+#include "brick/server/state/operation.h"
+#include "brick/store/entry/object.h"
+#include "brick/store/ops/object_attr.h"
+
+// Operations on objects by id, handle or open number, their data and extended attributes aside.
+namespace voldfs::server {
+
+Result<void> op_getattr(Call& call);
+Result<void> op_getattr_many(Call& call);
+Result<void> op_setattr(Call& call);
+Result<void> op_readlink(Call& call);
+Result<void> op_open(Call& call);
+Result<void> op_release(Call& call);
+// Closes the session's opens of these numbers, u32 each. kOpenUnknown: of one of them, when the others have been
+// closed.
+Result<void> release_all(Call& call, std::span<const std::byte> numbers);
+Result<void> op_flags_get(Call& call);
+Result<void> op_flags_set(Call& call);
+Result<void> op_statfs(Call& call);
+
+// Call before any attribute of the object is changed; `change`: the request's. A directory's home counts a change after
+// it has made it. Killed in between, it would differ from copies that have the same count, for ever if the client has
+// died too: by this note it counts at its next start.
+void note_attribute_change(Call& call, const store::Object& object, uint64_t change);
+// Answers such a change with the object's entry, or fails as it has.
+Result<void> answer_changed(Call& call, const store::Object& object, const Result<store::Counted>& done);
+
+}  // namespace voldfs::server

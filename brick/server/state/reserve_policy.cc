@@ -1,0 +1,96 @@
+#include "brick/server/state/reserve_policy.h"
+
+#include <cstdint>
+
+namespace voldfs::server {
+namespace {
+
+using store::Reserve;
+
+constexpr unsigned kLoanRetriesMax = 2;
+
+enum class Allocates : std::uint8_t {
+  kNothing,
+  kUserData,
+  kRarely,  // only when it meets an entry that is still to be adopted
+  kNewName,
+  kUpkeep,
+};
+
+Allocates what_it_allocates(const wire::RequestView& request) {
+  using wire::Op;
+  switch (request.op()) {
+    case Op::kCreate:
+    case Op::kMknod:
+    case Op::kSymlink:
+    case Op::kTmpfile:
+    case Op::kWrite:
+    case Op::kFallocate:
+    case Op::kCopyRange:
+    case Op::kSetxattr: return Allocates::kUserData;
+    case Op::kLookup:
+    case Op::kReaddir: return Allocates::kRarely;
+    case Op::kMkdir:
+    case Op::kLink:
+    case Op::kRename:
+    case Op::kMaterialize:
+    case Op::kDirUnite:
+    case Op::kStubMake:
+    case Op::kTxnPrepare:
+    case Op::kTxnDecide: return Allocates::kNewName;
+    case Op::kMapPut:
+    case Op::kRmdir:
+    case Op::kSetGrow:
+    case Op::kDirRefresh:
+    case Op::kDirUpdate:
+    case Op::kDirEpoch:
+    case Op::kPark:
+    case Op::kSettle:
+    case Op::kTxnCommit:
+    case Op::kTxnAbort:
+    case Op::kTxnFinish:
+    case Op::kTxnMark:
+    case Op::kTxnLeave:
+    case Op::kTxnRefuse: return Allocates::kUpkeep;
+    // These two may change a directory's record, for which ext4 may need a block.
+    case Op::kUnlink: {
+      const auto body = request.as<wire::UnlinkBody>();
+      return body && (body->flags & wire::kUnlinkStub) != 0 ? Allocates::kUpkeep : Allocates::kNothing;
+    }
+    case Op::kSetattr: {
+      const auto body = request.as<wire::SetattrBody>();
+      const bool is_directory = body && body->open == 0 && body->object.handle.size == 0;
+      return is_directory && (body->valid & wire::kSetSize) == 0 ? Allocates::kUpkeep : Allocates::kNothing;
+    }
+    default: return Allocates::kNothing;
+  }
+}
+
+// Whether a second run is harmless after one that has failed half-way. These act on whatever has the name by then.
+bool may_run_again(wire::Op op) { return op != wire::Op::kRename && op != wire::Op::kUnlink && op != wire::Op::kRmdir; }
+
+}  // namespace
+
+Result<void> run_with_reserve(Reserve& reserve, const Operation& operation, Call& call) {
+  const Allocates allocates = reserve.is_supported() ? what_it_allocates(call.request) : Allocates::kNothing;
+  if (allocates == Allocates::kNothing) return operation.handler(call);
+  if (allocates == Allocates::kUserData) {
+    const auto no_loans = reserve.exclude_loans();
+    return operation.handler(call);
+  }
+  const auto run_with_loan = [&](unsigned failures) {
+    const auto purpose = allocates == Allocates::kUpkeep ? Reserve::Purpose::kUpkeep : Reserve::Purpose::kNewName;
+    const Reserve::Loan loan(reserve, purpose, failures);
+    return operation.handler(call);
+  };
+  // The loan comes first where it can, because an operation takes several steps and should not fail between two.
+  auto result = allocates != Allocates::kRarely && reserve.is_needed() ? run_with_loan(0) : operation.handler(call);
+  // The disk has filled up meanwhile, or the loan was too small.
+  for (unsigned failures = 1; failures <= kLoanRetriesMax; ++failures) {
+    if (result || result.error().code != ENOSPC || !may_run_again(operation.op)) break;
+    result = run_with_loan(failures);
+  }
+  return result;
+}
+
+}  // namespace voldfs::server

@@ -1,0 +1,13 @@
+#pragma once
+
+#include "brick/base/result.h"
+#include "brick/server/state/operation.h"
+#include "brick/store/disk/reserve.h"
+
+namespace voldfs::server {
+
+// Runs the operation's handler. On a full disk, operations on names and directories draw on the reserve. New files and
+// users' data never do: they fail with ENOSPC, and the client puts a new file on another brick.
+Result<void> run_with_reserve(store::Reserve& reserve, const Operation& operation, Call& call);
+
+}  // namespace voldfs::server

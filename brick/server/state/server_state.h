@@ -1,0 +1,59 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <string>
+
+#include "brick/server/state/faults.h"
+#include "brick/server/state/lease_table.h"
+#include "brick/server/state/lock_table.h"
+#include "brick/server/state/metrics.h"
+#include "brick/server/state/payload_pool.h"
+#include "brick/server/state/sessions.h"
+#include "brick/store/tables/pins.h"
+#include "brick/store/disk/reserve.h"
+#include "brick/store/tables/store.h"
+
+namespace voldfs::server {
+
+// What all connections of a brick share. Every member is for any thread.
+struct ServerState {
+  store::Store& store;
+  LockTable& locks;
+  Sessions& sessions;
+  LeaseTable& leases;
+  store::Pins& pins;
+  store::Reserve& reserve;
+  Metrics& metrics;
+  PayloadPool& payloads;
+  Faults& faults;
+  const uint64_t incarnation;       // random, of this life of the brick
+  const int64_t started_ms;         // boottime_ms()
+  const int64_t started_at;         // seconds since 1970
+  std::string listens_on{};         // HOST:PORT; written before the first connection
+  std::atomic<bool> killed{false};  // a test's kill -9: nothing is written or answered any more
+
+  // Tells every session that the store's map has become newer.
+  void spread_map();
+  // Queues a notification; its number. 0: the client does not listen, its session has ended.
+  uint64_t notify(const std::shared_ptr<Session>& session, wire::Op op, const void* body, size_t body_size,
+                  std::string_view name = {});
+
+  // Waits, after a start, until no client can still have cached what an earlier life of the brick has told it: nothing
+  // may change before. Returns at once ever after. False: the brick stops.
+  bool wait_out_grace();
+  void await_grace_end(int64_t within_ms);
+  void end_grace();
+  void stop();  // ends all waits for grace and for acknowledgements
+
+  std::atomic<int64_t> reclaimed_ms{0};  // boottime_ms() when a client last reclaimed something
+
+  std::atomic<bool> stopping{false};
+
+  std::mutex grace_mutex{};
+  std::condition_variable grace_ended{};
+};
+
+}  // namespace voldfs::server

@@ -1,0 +1,59 @@
+#include "brick/store/disk/attr.h"
+
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+
+#include "brick/store/disk/keep_times.h"
+#include "brick/store/disk/kept_ctime.h"
+#include "brick/wire/statx.h"
+
+namespace voldfs::store {
+
+namespace {
+
+Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
+  struct statx s;
+  for (;;) {
+    const uint64_t ended = KeepTimes::ended();
+    if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
+      return fail_errno();
+    if (!KeepTimes::correct(s, ended)) continue;
+    apply_kept_ctime(fd, name, s);
+    return wire::to_attr(s);
+  }
+}
+
+}  // namespace
+
+Result<wire::Attr> get_attr(int fd) { return statx_attr(fd, "", AT_EMPTY_PATH); }
+Result<wire::Attr> get_attr_at(int dir, const char* name) { return statx_attr(dir, name, 0); }
+
+wire::ObjectType type_of_mode(uint32_t mode) {
+  // S_IFMT's values are DT_* shifted, as IFTODT has it.
+  switch (mode & S_IFMT) {
+    case S_IFIFO: return wire::ObjectType::kFifo;
+    case S_IFCHR: return wire::ObjectType::kCharDevice;
+    case S_IFDIR: return wire::ObjectType::kDirectory;
+    case S_IFBLK: return wire::ObjectType::kBlockDevice;
+    case S_IFREG: return wire::ObjectType::kFile;
+    case S_IFLNK: return wire::ObjectType::kSymlink;
+    case S_IFSOCK: return wire::ObjectType::kSocket;
+    default: return wire::ObjectType::kNone;
+  }
+}
+
+Result<int> unprotect(int fd) {
+  int flags = 0;
+  if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) < 0) return fail_errno();
+  if (auto done = protect(fd, flags & ~(FS_APPEND_FL | FS_IMMUTABLE_FL)); !done) return fail(done.error());
+  return flags;
+}
+
+Result<void> protect(int fd, int flags) {
+  if (::ioctl(fd, FS_IOC_SETFLAGS, &flags) < 0) return fail_errno();
+  return {};
+}
+
+}  // namespace voldfs::store

@@ -1,0 +1,84 @@
+#include "brick/store/disk/map_document.h"
+
+#include <algorithm>
+#include <nlohmann/json.hpp>
+
+#include "brick/base/json_input.h"
+#include "brick/base/user_text.h"
+#include "brick/store/disk/small_file.h"
+#include "brick/wire/types.h"
+
+namespace voldfs::store {
+namespace {
+
+using nlohmann::json;
+
+Id id_of(const json& value) {
+  auto id = Id::parse(value.get<std::string>());
+  if (!id) throw BadField(quote_for_message(value.get<std::string>()) + " is not an id");
+  return *id;
+}
+
+Id id_at(const json& object, const char* key) {
+  auto found = object.find(key);
+  return found == object.end() || found->is_null() ? Id{} : id_of(*found);
+}
+
+MapDocument::Brick brick_of(const json& entry) {
+  MapDocument::Brick brick;
+  brick.id = id_at(entry, "id");
+  const auto ordinal = entry.at("ordinal").get<uint32_t>();
+  if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw BadField("an ordinal is not within 1 to 1023");
+  brick.ordinal = static_cast<uint16_t>(ordinal);
+  brick.path = entry.value("path", "");
+  return brick;
+}
+
+MapDocument document_of(const json& root) {
+  MapDocument map;
+  const json& volume = root.at("volume");
+  map.volume = id_at(volume, "id");
+  map.name = volume.value("name", "");
+  map.incarnation = id_at(root, "incarnation");
+  if (const Id parent = id_at(root, "parent_incarnation"); !parent.is_none()) map.ancestors.push_back(parent);
+  if (auto ancestors = root.find("ancestors"); ancestors != root.end()) {
+    for (const json& entry : *ancestors) map.ancestors.push_back(id_of(entry));
+  }
+  map.version = root.at("version").get<uint64_t>();
+  map.root_home = root.at("root_home").get<uint16_t>();
+  for (const json& entry : root.at("bricks")) map.bricks.push_back(brick_of(entry));
+  std::sort(map.bricks.begin(), map.bricks.end(), [](const auto& a, const auto& b) { return a.ordinal < b.ordinal; });
+  if (auto options = root.find("options"); options != root.end()) {
+    for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
+  }
+  if (map.volume.is_none()) throw BadField("there is no volume id");
+  return map;
+}
+
+}  // namespace
+
+Explained<MapDocument> MapDocument::parse(std::string_view text) {
+  // A new map is limited where it is read or received. Earlier releases stored a map file of any size that fits here.
+  constexpr JsonLimits kStoredMapJson{kSmallFileMax, kSmallJson.depth_max, kSmallJson.values_max};
+  const auto root = parse_json(text, kStoredMapJson, "The volume map");
+  if (!root) return explain(root.error());
+  try {
+    MapDocument map = document_of(*root);
+    map.text = text;
+    return map;
+  } catch (const std::exception& error) {
+    return explain("The volume map cannot be understood: " + cause_of(error) + ".");
+  }
+}
+
+const MapDocument::Brick* MapDocument::brick(const Id& id) const {
+  auto found = std::find_if(bricks.begin(), bricks.end(), [&](const Brick& brick) { return brick.id == id; });
+  return found == bricks.end() ? nullptr : &*found;
+}
+
+const MapDocument::Brick* MapDocument::brick_at(const std::string& path) const {
+  auto found = std::find_if(bricks.begin(), bricks.end(), [&](const Brick& brick) { return brick.path == path; });
+  return found == bricks.end() ? nullptr : &*found;
+}
+
+}  // namespace voldfs::store

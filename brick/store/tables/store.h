@@ -1,0 +1,117 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "brick/base/id.h"
+#include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
+#include "brick/store/disk/identity.h"
+#include "brick/wire/types.h"
+
+// One brick's directory, as brick/FORMAT.md describes it. The operations on it are in files of their own
+// (names_*.cc, directory_*.cc, object_*.cc, txn_*.cc), as free functions that take a Store.
+namespace voldfs::store {
+
+class Directories;  // directories.h: from id to open directory and record; index; cache
+class Handles;      // handle.h: file handles with their MAC; opening by handle
+class NameLocks;    // name_lock.h: striped locks of (directory, name) and of objects
+class NamingTxns;   // naming_txns.h: whose name a file has here
+class OpenFiles;    // open_files.h: opens of all sessions; who holds an id open; unlinked files
+class SettledTxns;  // settled_txns.h: repeated cleanups
+class VolumeLock;   // volume_lock.h: the lease that serializes renames of directories
+
+struct StoreOptions {
+  std::string path;      // of the brick's directory
+  bool init = false;     // make it a brick if it is none
+  std::string map_file;  // for init, and to learn of a newer map
+  Id brick;              // for init: which of the map's bricks this is; none: found by path in the map
+  bool is_lost = false;  // for init: the brick has served before, on a disk that is lost
+  // New files are refused (ENOSPC) below this much free space or inodes; the map's brick.min-free wins.
+  uint32_t min_free_percent = 1;
+  uint32_t grace_ms = 20'000;  // after a start, how long clients may reclaim
+  uint64_t opens_max = 0;      // files open at a time, of all clients; 0: what the process's limit has room for
+  Id boot;                     // of the host; none: what the kernel says. Tests reboot hosts by it
+};
+
+// Lives as long as the process serves the brick. Any thread.
+class Store {
+ public:
+  // Makes the directory a brick: `.voldfs/` and the root's attributes. Refuses, with a sentence that says what to do:
+  // not a directory, another volume's or brick's, read-only, full, no extended attributes or file handles.
+  static Explained<void> init(const StoreOptions& options);
+  // Locks and opens a brick; requests that an earlier run left undone are not looked at yet. Refuses as init does, and
+  // a brick that another process serves.
+  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options);
+  ~Store();
+  Store(const Store&) = delete;
+  Store& operator=(const Store&) = delete;
+
+  const Identity& identity() const;
+  const std::vector<uint8_t>& secret() const;
+  int root() const;      // O_RDONLY descriptor of the brick's directory
+  int dot() const;       // of .voldfs
+  int tmp() const;       // of .voldfs/tmp
+  int open_dir() const;  // of .voldfs/open
+  int parked() const;    // of .voldfs/parked
+  int backups() const;   // of .voldfs/backup
+  int txn() const;       // of .voldfs/txn
+  // By how much this file system's directory positions are shifted to fit into 53 bits (readdir.h).
+  unsigned position_shift() const;
+  // ENOSPC when the file system has less than min_free_percent left: no new files then.
+  Result<void> check_room();
+  uint32_t min_free_percent() const;
+  const Id& file_system_id() const;  // the same for all bricks that share a file system (boot.h)
+  bool unclean() const;  // its host or disk went down while it served, and no scrub has been completed since
+  // A scrub begins; has ended. Not `is_whole`: a brick was away, and the scrub has to be repeated.
+  void set_unclean();
+  void set_clean(bool is_whole);
+  // The scrub has visited everything but could not write some of it (full or read-only disk), and will be repeated.
+  // Until then removed files are deleted as usual, except `unnamed`, which may still get their names back.
+  void scrub_unfinished(std::vector<Id> unnamed);
+  // Whether this brick may have lost a directory that was made then (seconds since 1970): the brick is unclean, and its
+  // disk was lost, or the host went down before the directory was safely on it.
+  bool may_have_lost(int64_t made_s) const;
+  // Records that the brick serves, and removes old tombstones. Called 256 times an hour, by one thread. Does nothing
+  // while a scrub is owed, which relies on both.
+  void age();
+  void abandon();          // for tests: the store ends as if the process had been killed
+  const Id& boot() const;  // of the host, or the file system's mount (boot.h)
+  // Whether clients may still reclaim: unlinked files are kept, and no new locks are granted. From the start until the
+  // server calls end_grace(), when all clients have reclaimed or the grace period is over.
+  bool in_grace() const;
+  void end_grace();
+  // After that: deletes unlinked files that nobody has reclaimed. Takes long if they are large.
+  void remove_unclaimed();
+  uint64_t verifier() const;  // boot() in short: differs when unsynced writes may be lost
+  std::string map() const;    // the newest map document
+  // Takes a map document if it is newer and of this volume (version and incarnation rules of docs/design/placement.md). EINVAL,
+  // ESTALE.
+  Result<void> put_map(std::string_view document);
+  uint64_t map_version() const;
+  std::map<std::string, std::string> map_options() const;
+
+  // Protects the places of directories outside of the tree, which have no parent to lock. Hold it from looking at a
+  // place until the directory is moved or removed. A leaf, but for the directory cache's own locks.
+  std::mutex& outside();
+
+  Directories& directories();
+  Handles& handles();
+  NameLocks& name_locks();
+  OpenFiles& open_files();
+  VolumeLock& volume_lock();
+  SettledTxns& settled_txns();
+  NamingTxns& naming_txns();
+
+ private:
+  struct Impl;
+  explicit Store(std::unique_ptr<Impl> impl);
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace voldfs::store

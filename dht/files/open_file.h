@@ -1,0 +1,90 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+
+#include "brick/base/unique_fd.h"
+#include "dht/node/durability.h"
+#include "dht/node/node.h"
+#include "dht/volume.h"
+#include "dht/route/volume_impl.h"
+
+namespace voldfs::dht {
+
+// An open of a file on its brick. Survives the brick's restarts: reclaim() opens the file again by its handle, under
+// the same number, and takes again the locks that were taken through this open. Any thread.
+class OpenFile final : public Reclaimable, public std::enable_shared_from_this<OpenFile> {
+ public:
+  // For an open that the brick has just answered with `entry` (`entry.open` is its number) and, perhaps, with a
+  // `descriptor` of the file.
+  static OpenFilePtr make(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
+                          const Grant& grant, uint32_t flags, const Caller& opener, unique_fd descriptor);
+  ~OpenFile() override;
+
+  // Unique in this process, for ever.
+  uint64_t id() const { return id_; }
+  const NodePtr& node() const { return node_; }
+  uint16_t brick() const { return brick_; }
+  uint32_t number() const { return number_.load(std::memory_order_relaxed); }
+  uint32_t flags() const { return flags_; }
+  const wire::Attr& attr_at_open() const { return attr_at_open_; }
+  const Grant& grant_at_open() const { return grant_at_open_; }  // of attr_at_open()
+  // The file's own descriptor, for the first caller; none if the brick did not hand it out. The caller closes every
+  // copy of it before the release.
+  unique_fd take_descriptor() { return std::move(descriptor_); }
+  Durability& durability() { return *durability_; }
+  // EIO if writes to the file have been lost since this open, or since the last call.
+  Result<void> take_loss();
+
+  // Call when it is reused for a new open(2), which has not missed anything: forgets lost writes and locks, and the
+  // failed fsync.
+  void renew();
+
+  // An fsync has failed: what was written may be lost, and no later fsync may claim that it is safe. Each returns EIO
+  // until the file is opened again.
+  void set_sync_failed() { sync_failed_ = true; }
+  bool sync_failed() const { return sync_failed_; }
+
+  // A lock that was taken through this open has ended with its session, and another client may have had it since. As on
+  // NFS (fcntl(2), "Record locking and NFS"), the process that believes it holds the lock gets EIO until it opens the
+  // file again.
+  void set_lock_lost() { lock_lost_ = true; }
+  bool lock_lost() const { return lock_lost_; }
+  // The caller for a request that reads or writes data: while it waits for the brick the lock may be lost, and then it
+  // is not sent any more.
+  Caller while_locked(Caller caller) const {
+    caller.revoked = &lock_lost_;
+    return caller;
+  }
+
+  // Opens the file again under its number, with the opener's rights, and waits for the brick as `caller` does.
+  Result<void> reopen(const Caller& caller);
+  bool reclaim(uint16_t ordinal, bool lost) override;
+  // Ends reclaim(). Call when the brick is told that the open has ended.
+  void close();
+
+ private:
+  OpenFile(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry, const Grant& grant,
+           uint32_t flags, const Caller& opener, unique_fd descriptor);
+
+  inline static std::atomic<uint64_t> last_id_ = 0;
+  const uint64_t id_ = last_id_.fetch_add(1) + 1;
+  Volume::Impl& volume_;
+  const NodePtr node_;
+  const uint16_t brick_;
+  const uint32_t flags_;   // of open(2), without those that act only once (O_CREAT, O_EXCL, O_TRUNC)
+  const bool handed_out_;  // reopen() tells the brick that we have a descriptor
+  unique_fd descriptor_;   // until it is taken; the opener's thread
+  const Caller opener_;
+  const wire::Attr attr_at_open_;
+  const Grant grant_at_open_;
+  std::atomic<uint32_t> number_;
+  std::atomic<bool> closed_ = false;
+  std::atomic<bool> sync_failed_ = false;
+  std::atomic<bool> lock_lost_ = false;
+  std::atomic<uint32_t> losses_heard_;
+  std::shared_ptr<Durability> durability_;  // until the end
+};
+
+}  // namespace voldfs::dht

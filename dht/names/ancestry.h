@@ -1,0 +1,35 @@
+#pragma once
+
+#include "dht/names/volume_lookup.h"
+
+namespace voldfs::dht {
+
+// The volume-wide lock under which directories move from parent to parent, held at the root's home. Lost when the
+// client dies, and when it is not asked for again within the brick's lease; so hold it for as little as possible.
+class TreeLock {
+ public:
+  TreeLock(Volume::Impl& volume, const Caller& caller) : volume_(volume), caller_(caller) {}
+  ~TreeLock();
+  TreeLock(const TreeLock&) = delete;
+  TreeLock& operator=(const TreeLock&) = delete;
+
+  // Waits for it; EBUSY after kBusyMaxMs.
+  Result<void> acquire();
+  // Call right before the step that the lock protects. EBUSY: it was taken so long ago that another client may have had
+  // it since; start over.
+  Result<void> check_fresh() const;
+
+ private:
+  Volume::Impl& volume_;
+  const Caller& caller_;
+  const Id id_ = Id::random();
+  bool held_ = false;
+  int64_t asked_ms_ = 0;  // boottime_ms(): the brick's lease goes on while this host sleeps
+};
+
+// EINVAL: `dir` is `moved` itself or lies below it. Walks up through the names as their authorities have them, and on
+// the way ends the renames that other clients have left half done. REQUIRES: TreeLock. ESTALE: `dir` has moved since
+// this mount looked it up.
+Result<void> check_not_below(Volume::Impl& volume, const Id& moved, const NodePtr& dir, const Caller& caller);
+
+}  // namespace voldfs::dht

@@ -1,0 +1,89 @@
+#include "dht/names/lost_object.h"
+
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include "dht/util/by_id.h"
+#include "dht/names/object_path.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr uint32_t kPlaceholderPermissions = S_IRUSR | S_IWUSR;  // tar does not open an empty file that all may read
+constexpr uint32_t kPlaceholderBlockSize = 4096;
+constexpr int kTypeToModeShift = 12;  // DTTOIF
+
+// The file's owner is lost with it. The directory's owner takes that place, who may remove the name in any case.
+Result<Entry> make_placeholder(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& stub,
+                               const Caller& caller) {
+  const auto above = volume.stat_directory(dir, caller);
+  if (!above) return fail(above.error());
+  wire::EntryBody body{};
+  body.kind = wire::EntryKind::kObject;
+  body.type = stub.type;
+  body.object = stub.object;
+  body.attr.mode = static_cast<uint32_t>(stub.type) << kTypeToModeShift | kPlaceholderPermissions;
+  body.attr.nlink = 1;
+  body.attr.uid = above->attr.uid;
+  body.attr.gid = above->attr.gid;
+  body.attr.blksize = kPlaceholderBlockSize;
+  auto entry = volume.entry_from(body, dir, name, stub.brick);  // without a grant, so that nothing is cached
+  if (entry) entry->lost = true;
+  return entry;
+}
+
+// Whether a brick has the directory. Home is asked by path first, which puts a directory back into a damaged index.
+Result<bool> is_on_any_brick(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& stub,
+                             const Caller& caller) {
+  auto by_path = entry_at(volume, stub.brick, dir->id(), name, caller);
+  if (!by_path && by_path.error().code == wire::kDirAbsent) {
+    if (auto made = volume.make_skeleton(dir, stub.brick, caller); !made) return fail(made.error());
+    by_path = entry_at(volume, stub.brick, dir->id(), name, caller);
+  }
+  if (!by_path && !is_gone(by_path.error())) return fail(by_path.error());
+  const wire::DirBody body{by_id(stub.object.id)};
+  const auto make = [&body](uint16_t /*ordinal*/) { return wire::Request(wire::Op::kDirGet, body); };
+  bool is_there = false;
+  for (const Answer& answer : volume.ask(volume.all_ordinals(), make, caller)) {
+    if (!answer.status && !is_gone(answer.status.error())) return fail(answer.status.error());
+    is_there |= answer.status.has_value();
+  }
+  return is_there;
+}
+
+Result<Entry> remove_directory_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+                                    const Resolved& stub, const Caller& caller) {
+  const auto is_there = is_on_any_brick(volume, dir, name, stub, caller);
+  if (!is_there) return fail(is_there.error());
+  if (*is_there) return fail(ESTALE);
+  const NameChange change(volume, dir, name);
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, stub.object.id, wire::kUnlinkStub, 0, {}}, name);
+  };
+  const auto removed = volume.call_name(dir, name, IfAbsent::kNoEntry, make, caller);
+  volume.drop_kept(dir);
+  if (!removed) return fail(removed.error().is_errno() ? removed.error() : Error(ESTALE));
+  spdlog::warn("directory_lost brick={} dir={} name=\"{}\"", stub.brick, dir->id().hex(), name);
+  return fail(ENOENT);
+}
+
+}  // namespace
+
+Result<Entry> lost_entry(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& stub,
+                         const Caller& caller) {
+  return stub.is_directory() ? remove_directory_stub(volume, dir, name, stub, caller)
+                             : make_placeholder(volume, dir, name, stub, caller);
+}
+
+std::optional<Entry> placeholder_of(Volume::Impl& volume, const NodePtr& node, const Error& error,
+                                    const wire::Reply& refusal, const Caller& caller) {
+  const auto status = static_cast<int>(refusal.header.status);
+  if (error.code != EIO || (status != wire::kStaleHandle && status != wire::kDirAbsent)) return std::nullopt;
+  const Node::Name name = node->name();
+  if (!name.parent) return std::nullopt;
+  auto found = volume.lookup(name.parent, name.name, caller);
+  if (!found || !found->lost || found->node != node) return std::nullopt;
+  return std::move(*found);
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,475 @@
+#include "dht/names/settle.h"
+
+#include <chrono>
+#include <cstring>
+#include <utility>
+
+#include <spdlog/spdlog.h>
+
+#include "brick/wire/exchange.h"
+#include "brick/wire/frame.h"
+#include "dht/util/by_id.h"
+#include "dht/names/object_path.h"
+#include "dht/names/volume_lookup.h"
+#include "dht/names/volume_remove.h"
+
+namespace voldfs::dht {
+
+namespace {
+
+uint64_t now_ms() {
+  using namespace std::chrono;
+  return static_cast<uint64_t>(duration_cast<milliseconds>(system_clock::now().time_since_epoch()).count());
+}
+
+// What a step of cleanup may meet when it, or somebody else's, has been done before.
+bool is_done_already(const Error& error) {
+  switch (error.code) {
+    case ENOENT:
+    case ESTALE:
+    case wire::kOtherId:
+    case wire::kDirAbsent:
+    case wire::kDirRemoved:
+    case wire::kStaleHandle:
+    case wire::kTxnUnknown: return true;
+    default: return false;
+  }
+}
+
+bool makes_name(const Txn& txn) {
+  return txn.record.kind == wire::TxnKind::kLink || txn.record.kind == wire::TxnKind::kPlace;
+}
+
+Result<void> done_or(const Result<wire::Reply>& reply) {
+  if (reply || is_done_already(reply.error())) return {};
+  return fail(reply.error());
+}
+
+wire::Request txn_request(wire::Op op, const Id& txn, wire::TxnState state = wire::TxnState{}) {
+  wire::TxnRef ref{};
+  ref.txn = txn;
+  ref.state = state;
+  return wire::Request(op, ref);
+}
+
+Result<Txn> txn_from(uint16_t authority, wire::Reply& reply) {
+  auto record = reply.body<wire::TxnRecord>();
+  if (!record) return fail(record.error());
+  return Txn{authority, *record, reply.name, reply.name2};
+}
+
+// This mount may have changed directories and files for another one, in a call that is refused in the end or is about
+// something else: its kernel expects no change then, and no brick recalls a mount's own. Before the record goes, for
+// until then the driver repeats each step, and has that recalled.
+void drop_kept_of(Volume::Impl& volume, const wire::TxnRecord& txn) {
+  for (const Id& id : {txn.from.dir, txn.to.dir, txn.object.object, txn.replaced.object})
+    if (const NodePtr node = volume.nodes.find(id)) volume.drop_kept(node);
+}
+
+Result<void> finish(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  drop_kept_of(volume, txn.record);
+  return done_or(volume.call(txn.authority, txn_request(wire::Op::kTxnFinish, txn.record.txn), caller));
+}
+
+}  // namespace
+
+void forget_later(Volume::Impl& volume, const Txn& txn) { volume.finished_txns.add(txn.authority, txn.record.txn); }
+
+bool Volume::Impl::tell_finished(uint16_t authority, const std::vector<Id>& txns) {
+  if (!is_up(authority)) return false;
+  std::vector<std::byte> requests;
+  for (const Id& txn : txns) wire::append_request(requests, txn_request(wire::Op::kTxnFinish, txn));
+  const auto told =
+      call(authority, wire::Request(wire::Op::kBatch, std::span<const std::byte>(requests)), unless_down({}));
+  // What remains of another failure is settled with what else dead clients leave.
+  return told || (told.error().code != EHOSTDOWN && told.error().code != wire::kGrace);
+}
+
+namespace {
+
+wire::Request mark_request(wire::Op op, const wire::DirRef& dir, const Id& txn, const Id& authority, const Id& expected,
+                           std::string_view name) {
+  return wire::Request(op, wire::MarkBody{dir, txn, authority, expected}, name);
+}
+
+// Links and placements put their file at a name's path before they commit. Those that the committed transaction has
+// overtaken must be aborted before their file makes way: the name may be free again when their commit comes, and would
+// lead to a file that has no link for it.
+Result<void> abort_makers(Volume::Impl& volume, const Txn& committed, const Caller& caller) {
+  const auto others = transactions_at(volume, committed.authority, caller);
+  if (!others) return fail(others.error());
+  for (const Txn& other : *others) {
+    const bool is_of_name = other.record.to.dir == committed.record.to.dir && other.new_name == committed.new_name;
+    if (!is_of_name || !makes_name(other) || other.record.state != wire::TxnState::kPrepared) continue;
+    // The decision alone: its driver cleans up, on a brick that may be down.
+    const wire::Request abort = txn_request(wire::Op::kTxnAbort, other.record.txn, wire::TxnState::kAborted);
+    if (auto aborted = done_or(volume.call(other.authority, abort, caller)); !aborted) return aborted;
+  }
+  return {};
+}
+
+// Brings an object's file to the path of its name. On a brick that is not the name's authority no name leads to what
+// else may lie there (a file whose stub has gone, a directory under its former path): it makes way.
+Result<wire::Reply> call_settle(Volume::Impl& volume, uint16_t brick, const NodePtr& to, const wire::SettleBody& body,
+                                const Txn& txn, const Caller& caller) {
+  const auto make = [&](const wire::DirRef&) {
+    return wire::Request(wire::Op::kSettle, body, txn.old_name, txn.new_name);
+  };
+  for (int tries = 0; tries < kRetriesMax; ++tries) {
+    wire::Reply refusal;
+    auto settled = volume.call_dir(brick, to, IfAbsent::kMaterialize, make, caller, &refusal);
+    if (settled || settled.error().code != wire::kOtherId || brick == volume.hashed(to, txn.new_name)) return settled;
+    const auto met = refusal.body<wire::EntryBody>();
+    if (!met) return fail(met.error());
+    const auto free =
+        abort_makers(volume, txn, caller).and_then([&] { return volume.park(brick, to, txn.new_name, *met, caller); });
+    if (!free && free.error().code != wire::kOtherId && free.error().code != wire::kTxnDecided)
+      return fail(free.error());
+  }
+  return fail(EBUSY);
+}
+
+// The file's physical place follows its name. From then on it is found by path too. True: the old name has gone with
+// it.
+Result<bool> settle_file(Volume::Impl& volume, const Txn& txn, const NodePtr& to, const Caller& caller) {
+  const uint16_t brick = volume.ordinal_of(txn.record.object.brick);
+  wire::SettleBody body{};
+  body.object = {txn.record.object.object, txn.record.object.handle};
+  body.from_dir = txn.record.from.dir;
+  body.to_dir = to->id();
+  body.replaced = txn.record.replaced.object;  // also on another brick: the file is to be written soon then
+  body.txn = txn.record.txn;
+  const auto settled = call_settle(volume, brick, to, body, txn, caller);
+  if (auto done = done_or(settled); !done) return fail(done.error());
+  const auto entry = settled ? settled->body<wire::EntryBody>() : fail(ENOENT);
+  return entry && wire::old_name_went(*entry);
+}
+
+// The object that a name led to before goes where it is, if that is not where the commit took it away.
+Result<void> remove_replaced(Volume::Impl& volume, const Txn& txn, const NodePtr& to, const Caller& caller) {
+  const wire::Link& replaced = txn.record.replaced;
+  if (replaced.object.is_none()) return {};
+  if (replaced.type == wire::ObjectType::kDirectory) {
+    auto victim = volume.directory(replaced.object, caller);
+    if (!victim) return is_done_already(victim.error()) ? Result<void>{} : fail(victim.error());
+    auto gone = finish_removal(volume, *victim, to, txn.new_name, txn.record.txn, caller);
+    if (gone || gone.error().code != wire::kTxnDecided) return gone;
+    // Who waited for it has taken the removal back: home did not lie under its name, and so he asked another brick
+    // whether it was decided.
+    gone = begin_removal(volume, *victim, to, txn.new_name, txn.record.txn, caller);
+    if (gone) return finish_removal(volume, *victim, to, txn.new_name, txn.record.txn, caller);
+    if (gone.error().code != ENOTEMPTY) return is_done_already(gone.error()) ? Result<void>{} : gone;
+    spdlog::warn("nameless_directory dir={} reason=\"something has been made in it since it was replaced\"",
+                 replaced.object.hex());
+    return {};
+  }
+  const uint16_t brick = volume.ordinal_of(replaced.brick);
+  if (brick == txn.authority) return {};
+  auto gone = remove_object(volume, brick, to, txn.new_name, {replaced.object, replaced.handle}, replaced.txn, caller);
+  return gone || is_done_already(gone.error()) ? Result<void>{} : gone;
+}
+
+// The mark and what carries it: a stub goes; an object that was here has gone to its new place before.
+Result<void> leave(Volume::Impl& volume, const NodePtr& from, const Txn& txn, const Caller& caller) {
+  const uint16_t brick = volume.ordinal_of(txn.record.from.brick);
+  return done_or(volume.call_dir(
+      brick, from, IfAbsent::kNoEntry,
+      [&](const wire::DirRef& ref) {
+        return mark_request(wire::Op::kTxnLeave, ref, txn.record.txn, txn.record.to.brick, txn.record.object.object,
+                            txn.old_name);
+      },
+      caller));
+}
+
+Result<void> finish_rename(Volume::Impl& volume, const Txn& txn, const Caller& caller, Record record) {
+  auto from = volume.directory(txn.record.from.dir, caller);
+  auto to = volume.directory(txn.record.to.dir, caller);
+  // A parent that is gone took its names along; what is left is to forget the transaction.
+  if (!to) return to.error().code == ENOENT ? finish(volume, txn, caller) : fail(to.error());
+  if (!from && from.error().code != ENOENT) return fail(from.error());
+  // What was replaced goes first where it is in the way, as a directory is; last where another brick has it, for which
+  // the old name does not wait.
+  const wire::Link& replaced = txn.record.replaced;
+  const bool is_in_the_way = replaced.type == wire::ObjectType::kDirectory || replaced.brick == txn.record.object.brick;
+  if (is_in_the_way)
+    if (auto done = remove_replaced(volume, txn, *to, caller); !done) return done;
+  bool has_left = false;
+  if (txn.record.object.type == wire::ObjectType::kDirectory) {
+    if (auto done = volume.move_directory(txn.record.object.object, *to, txn.new_name, txn.record.txn, caller);
+        !done && !is_done_already(done.error()))
+      return done;
+  } else {
+    auto settled = settle_file(volume, txn, *to, caller);
+    if (!settled) return fail(settled.error());
+    has_left = *settled;
+  }
+  if (from && !has_left)
+    if (auto done = leave(volume, *from, txn, caller); !done) return done;
+  if (!is_in_the_way)
+    if (auto done = remove_replaced(volume, txn, *to, caller); !done) return done;
+  return record == Record::kGoes ? finish(volume, txn, caller) : Result<void>{};
+}
+
+// --- Exchange -----------------------------------------------------------------------------------------------
+
+// The record of the other name's authority, from this one's.
+Txn mirror_of(const Volume::Impl& volume, const Txn& txn) {
+  Txn other;
+  other.authority = volume.ordinal_of(txn.record.from.brick);
+  other.record = mirrored(txn.record);
+  other.old_name = txn.new_name;
+  other.new_name = txn.old_name;
+  return other;
+}
+
+// An object of an exchange to the path of its new name. `is_parked`: a file waits in .voldfs/parked, and a link of it
+// that lies under its old name is a later one.
+Result<void> settle_exchanged(Volume::Impl& volume, const Txn& txn, const NodePtr& to, bool is_parked,
+                              const Caller& caller) {
+  if (txn.record.object.type == wire::ObjectType::kDirectory) {
+    const auto moved = volume.move_directory(txn.record.object.object, to, txn.new_name, txn.record.txn, caller);
+    return moved || is_done_already(moved.error()) ? Result<void>{} : moved;
+  }
+  wire::SettleBody body{};
+  body.object = {txn.record.object.object, txn.record.object.handle};
+  if (!is_parked) body.from_dir = txn.record.from.dir;
+  body.to_dir = to->id();
+  body.txn = txn.record.txn;
+  return done_or(call_settle(volume, volume.ordinal_of(txn.record.object.brick), to, body, txn, caller));
+}
+
+// The file that has had the new name goes into .voldfs/parked, unless the commit has put it there.
+Result<void> step_aside(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  const wire::Link& second = txn.record.replaced;
+  if (second.type == wire::ObjectType::kDirectory || second.brick == txn.record.to.brick) return {};
+  const wire::UnlinkBody body{by_id(txn.record.to.dir), second.object, wire::kParkLedTo, 0, txn.record.txn};
+  return done_or(
+      volume.call(volume.ordinal_of(second.brick), wire::Request(wire::Op::kPark, body, txn.new_name), caller));
+}
+
+// Neither object comes to its name before the other has left that path, on whichever brick: at its authority it takes
+// the place of the pending stub, and from then on others may change the name, and clear its path. `from`, `to`: null if
+// that directory is gone, which has taken its own name along and not the other.
+Result<void> settle_both(Volume::Impl& volume, const Txn& txn, const Txn& other, const NodePtr& from, const NodePtr& to,
+                         const Caller& caller) {
+  if (to) {
+    if (auto free = step_aside(volume, txn, caller); !free) return free;
+    const bool was_at_authority = txn.record.object.brick == txn.record.from.brick;
+    if (auto first = settle_exchanged(volume, txn, to, was_at_authority, caller); !first) return first;
+  }
+  return from ? settle_exchanged(volume, other, from, true, caller) : Result<void>{};
+}
+
+// After the commit at the new name's authority the old name follows; until then who meets its mark is told there.
+Result<void> finish_exchange(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  const Txn other = mirror_of(volume, txn);
+  auto followed = volume.call(other.authority,
+                              txn_request(wire::Op::kTxnCommit, other.record.txn, wire::TxnState::kCommitted), caller);
+  if (!followed && !is_done_already(followed.error())) return fail(followed.error());
+  auto from = volume.directory(txn.record.from.dir, caller);
+  auto to = volume.directory(txn.record.to.dir, caller);
+  for (const auto* dir : {&from, &to})
+    if (!*dir && dir->error().code != ENOENT) return fail(dir->error());
+  if (auto settled = settle_both(volume, txn, other, from.value_or(nullptr), to.value_or(nullptr), caller); !settled)
+    return settled;
+  if (auto done = finish(volume, other, caller); !done) return done;
+  return finish(volume, txn, caller);
+}
+
+// An exchange that was met at the follower: what the leader says counts.
+Result<void> settle_follower(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  const uint16_t leader = volume.ordinal_of(txn.record.from.brick);
+  auto decided = settle(volume, leader, wire::other_half(txn.record.txn), caller);
+  if (decided || decided.error().code != wire::kTxnUnknown) return decided;
+  // The leader's record goes last: it never was committed.
+  auto aborted =
+      volume.call(txn.authority, txn_request(wire::Op::kTxnAbort, txn.record.txn, wire::TxnState::kAborted), caller);
+  if (!aborted && !is_done_already(aborted.error())) return fail(aborted.error());
+  return finish(volume, txn, caller);
+}
+
+// The mark that a transaction has left on a name of a directory, unless that has gone.
+Result<void> unmark_in(Volume::Impl& volume, const Id& dir, std::string_view name, const Txn& txn,
+                       const Caller& caller) {
+  auto found = volume.directory(dir, caller);
+  if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());
+  return unmark(volume, *found, name, txn.authority, txn.record.txn, caller);
+}
+
+// Who hears here of another's commit may still believe what the new name was before it: the brick takes that back
+// behind the commit. He would find the object under neither name. An answer's number is of before the brick looked:
+// what was read there until the commit was known is older than the next one's.
+void forget_new_name(Volume::Impl& volume, const Txn& txn, const Caller& caller) {
+  if (txn.record.client == volume.client_options->client) return;
+  const auto next = volume.call(txn.authority, txn_request(wire::Op::kTxnStatus, txn.record.txn), caller);
+  if (next) volume.grants.recalled(txn.authority, txn.record.to.dir, next->header.object_sequence + 1);
+  else volume.grants.dropped(txn.authority);
+  if (NameCache* const names = volume.name_cache.load())
+    names->await_current(txn.record.to.dir, txn.new_name, txn.record.object.object);
+}
+
+}  // namespace
+
+wire::TxnRecord mirrored(const wire::TxnRecord& record) {
+  wire::TxnRecord other = record;
+  other.txn = wire::other_half(record.txn);
+  std::swap(other.from, other.to);
+  std::swap(other.object, other.replaced);
+  for (wire::Link* link : {&other.object, &other.replaced}) {
+    link->txn = other.txn;
+    link->state = wire::LinkState::kPending;
+  }
+  other.flags ^= wire::kTxnFollower;
+  return other;
+}
+
+bool Txn::overdue(const Volume::Impl& volume) const {
+  const uint64_t now = now_ms();
+  const uint64_t age = now > record.started_ms ? now - record.started_ms : record.started_ms - now;
+  return age >= volume.settle_after_ms.load(std::memory_order_relaxed);  // also when the clocks differ by so much
+}
+
+Result<Txn> txn_status(Volume::Impl& volume, uint16_t authority, const Id& txn, const Caller& caller) {
+  auto reply = volume.call(authority, txn_request(wire::Op::kTxnStatus, txn), caller);
+  if (!reply) return fail(reply.error());
+  return txn_from(authority, *reply);
+}
+
+Result<Txn> txn_behind_mark(Volume::Impl& volume, uint16_t authority, const Id& txn, const Caller& caller) {
+  auto found = txn_status(volume, authority, txn, caller);
+  if (found && found->record.state == wire::TxnState::kCommitted) forget_new_name(volume, *found, caller);
+  return found;
+}
+
+Result<void> finish_committed(Volume::Impl& volume, const Txn& txn, const Caller& caller, Record record) {
+  switch (txn.record.kind) {
+    case wire::TxnKind::kRename: return finish_rename(volume, txn, caller, record);
+    case wire::TxnKind::kExchange: return finish_exchange(volume, txn, caller);
+    case wire::TxnKind::kLink:
+    case wire::TxnKind::kPlace: return record == Record::kGoes ? finish(volume, txn, caller) : Result<void>{};
+  }
+  return fail(EIO);
+}
+
+Result<void> abort_prepared(Volume::Impl& volume, const Txn& txn, const Caller& caller, Commit commit) {
+  auto aborted =
+      volume.call(txn.authority, txn_request(wire::Op::kTxnAbort, txn.record.txn, wire::TxnState::kAborted), caller);
+  const bool is_gone = !aborted && aborted.error().code == wire::kTxnUnknown;
+  if (is_gone && commit == Commit::kMayBe) return {};
+  if (!aborted && !is_gone) return fail(aborted.error());
+
+  if (!txn.record.from.dir.is_none())
+    if (auto done = unmark_in(volume, txn.record.from.dir, txn.old_name, txn, caller); !done) return done;
+  if (txn.record.kind == wire::TxnKind::kExchange) {
+    if (auto done = unmark_in(volume, txn.record.to.dir, txn.new_name, txn, caller); !done) return done;
+    const Txn other = mirror_of(volume, txn);
+    auto followed = volume.call(other.authority,
+                                txn_request(wire::Op::kTxnAbort, other.record.txn, wire::TxnState::kAborted), caller);
+    if (!followed && !is_done_already(followed.error())) return fail(followed.error());
+    if (auto done = finish(volume, other, caller); !done) return done;
+  } else if (txn.record.replaced.type == wire::ObjectType::kDirectory)
+    if (auto done = cancel_removal(volume, txn.record.replaced.object, txn.record.txn, caller); !done) return done;
+  if (makes_name(txn)) {
+    // The object's new name on its own brick, which no stub leads to.
+    const wire::UnlinkBody body{
+        by_id(txn.record.to.dir), txn.record.object.object, wire::kUnlinkOffHash, 0,
+        txn.record.kind == wire::TxnKind::kLink ? txn.record.txn : Id{}};  // one that was made has no name but this
+    const uint16_t brick = volume.ordinal_of(txn.record.object.brick);
+    if (auto done = done_or(volume.call(brick, wire::Request(wire::Op::kUnlink, body, txn.new_name), caller)); !done)
+      return done;
+  }
+  return finish(volume, txn, caller);
+}
+
+Result<void> settle(Volume::Impl& volume, uint16_t authority, const Id& txn_id, const Caller& caller) {
+  auto txn = txn_behind_mark(volume, authority, txn_id, caller);
+  if (!txn) return fail(txn.error());
+  if (txn->record.flags & wire::kTxnFollower) return settle_follower(volume, *txn, caller);
+  switch (txn->record.state) {
+    case wire::TxnState::kCommitted: return finish_committed(volume, *txn, caller);
+    case wire::TxnState::kAborted: return abort_prepared(volume, *txn, caller);
+    case wire::TxnState::kPrepared: break;
+  }
+  if (!txn->overdue(volume)) return fail(EBUSY);
+  auto aborted = abort_prepared(volume, *txn, caller);
+  if (!aborted && aborted.error().code == wire::kTxnDecided) return fail(EBUSY);  // committed meanwhile: ask again
+  return aborted;
+}
+
+Result<void> refuse(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
+                    const Caller& caller) {
+  const auto refused = volume.call(authority, txn_request(wire::Op::kTxnRefuse, txn), caller);
+  if (!refused) return refused.error().code == wire::kTxnDecided ? Result<void>{} : fail(refused.error());
+  return unmark(volume, dir, name, authority, txn, caller);
+}
+
+Result<void> unmark(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
+                    const Caller& caller) {
+  return done_or(volume.call_name(
+      dir, name, IfAbsent::kNoEntry,
+      [&](const wire::DirRef& ref) {
+        return mark_request(wire::Op::kTxnUnmark, ref, txn, volume.brick_id(authority), {}, name);
+      },
+      caller));
+}
+
+Result<std::vector<Txn>> parse_txn_list(uint16_t authority, std::span<const std::byte> data) {
+  std::vector<Txn> txns;
+  while (!data.empty()) {
+    Txn txn;
+    txn.authority = authority;
+    uint16_t sizes[4];
+    constexpr size_t kFixed = sizeof txn.record + sizeof sizes;
+    if (data.size() < kFixed) return fail(EPROTO);
+    std::memcpy(&txn.record, data.data(), sizeof txn.record);
+    std::memcpy(sizes, data.data() + sizeof txn.record, sizeof sizes);
+    const size_t size = (kFixed + sizes[0] + sizes[1] + 7) / 8 * 8;
+    if (sizes[0] > wire::kNameMax || sizes[1] > wire::kNameMax || size > data.size()) return fail(EPROTO);
+    const auto* names = reinterpret_cast<const char*>(data.data()) + kFixed;
+    txn.old_name.assign(names, sizes[0]);
+    txn.new_name.assign(names + sizes[0], sizes[1]);
+    txns.push_back(std::move(txn));
+    data = data.subspan(size);
+  }
+  return txns;
+}
+
+Result<std::vector<Txn>> transactions_at(Volume::Impl& volume, uint16_t authority, const Caller& caller) {
+  std::vector<Txn> txns;
+  for (;;) {
+    const Id last = txns.empty() ? Id{} : txns.back().record.txn;
+    const auto behind = std::as_bytes(std::span(&last, txns.empty() ? 0 : 1));
+    const auto reply = volume.call(authority, wire::Request(wire::Op::kTxnList, behind), caller);
+    if (!reply) return fail(reply.error());
+    auto page = parse_txn_list(authority, reply->data);
+    if (!page) return page;
+    std::ranges::move(*page, std::back_inserter(txns));
+    if (reply->data.size() < wire::kDataMax / 2) return txns;  // another one would have fitted
+    if (txns.back().record.txn <= last) return fail(EPROTO);
+  }
+}
+
+Result<size_t> settle_at(Volume::Impl& volume, uint16_t authority, const Caller& caller) {
+  auto txns = transactions_at(volume, authority, caller);
+  if (!txns) return fail(txns.error());
+  size_t ended = 0;
+  for (const Txn& txn : *txns) {
+    if (!txn.overdue(volume)) continue;                              // its driver cleans up, or is about to
+    if (settle(volume, authority, txn.record.txn, caller)) ++ended;  // otherwise a participant is down
+  }
+  return ended;
+}
+
+Result<size_t> settle_all(Volume::Impl& volume, const Caller& caller) {
+  size_t ended = 0;
+  Caller quick = caller;
+  quick.only_if_up = true;
+  for (const uint16_t ordinal : volume.all_ordinals()) {
+    auto settled = settle_at(volume, ordinal, quick);
+    if (settled) ended += *settled;
+    else if (settled.error().code != EHOSTDOWN) return settled;
+  }
+  return ended;
+}
+
+}  // namespace voldfs::dht

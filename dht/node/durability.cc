@@ -1,0 +1,42 @@
+#include "dht/node/durability.h"
+
+namespace voldfs::dht {
+
+void Durability::check(uint64_t verifier) {
+  if (!unsynced_ || verifier == 0 || verifier == verifier_) return;
+  losses_++;
+  unsynced_ = false;
+}
+
+void Durability::note(uint64_t verifier, bool wrote) {
+  std::lock_guard lock(mutex_);
+  check(verifier);
+  if (!wrote) return;
+  writes_++;
+  unsynced_ = true;
+  verifier_ = verifier;
+}
+
+uint64_t Durability::begin_sync() const {
+  std::lock_guard lock(mutex_);
+  return writes_;
+}
+
+// Writes that were answered while the fsync was on its way may not be part of it.
+void Durability::end_sync(uint64_t begun, uint64_t verifier) {
+  std::lock_guard lock(mutex_);
+  check(verifier);
+  if (writes_ == begun) unsynced_ = false;
+}
+
+uint32_t Durability::losses() const {
+  std::lock_guard lock(mutex_);
+  return losses_;
+}
+
+bool Durability::is_clean() const {
+  std::lock_guard lock(mutex_);
+  return !unsynced_ && losses_ == 0;
+}
+
+}  // namespace voldfs::dht

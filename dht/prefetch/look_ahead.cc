@@ -1,0 +1,195 @@
+#include "dht/prefetch/look_ahead.h"
+
+#include <algorithm>
+
+#include "dht/util/dirent_view.h"
+#include "dht/cache/known_entries.h"
+#include "dht/cache/known_listings.h"
+#include "dht/cache/recent_names.h"
+
+namespace voldfs::dht {
+
+bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
+  const auto part = dir->attr_of(ordinal);
+  if (!part || part->attr.size > kPartBytesMax || dir->record().epoch == 0) return false;
+  if (part->attr.size <= kSmallBytes) return walks_.claim(dir->id(), ordinal);
+  if (fetches_ == 0 || dir->fetched_ahead) return false;  // the thread does it beside the process
+  const auto expected = entries_expected(dir);
+  return expected && *expected <= kEntriesMax && walks_.claim(dir->id(), ordinal, *expected / kPartWorthIt);
+}
+
+bool LookAhead::fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller) {
+  const uint16_t ordinal = volume_.hashed(dir, name);
+  if (!is_worth_fetching(dir, ordinal)) return false;
+  uint32_t begun = 0;
+  dir->use_known_names([&](KnownNames& names) { begun = names.begin_part(); });
+  std::vector<Grant> grants;
+  if (!fetch_brick(dir, ordinal, grants, caller)) return false;
+  if (!volume_.is_unclean(ordinal) && dir->record().epoch != 0)  // or its names may be elsewhere
+    dir->use_known_names([&](KnownNames& names) { names.complete_part(begun, grants.front()); });
+  return true;
+}
+
+std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) {
+  std::optional<Told> told;
+  {
+    std::lock_guard lock(mutex_);
+    const auto table = std::find_if(tables_.begin(), tables_.end(), [&](const Table& t) { return t.dir == dir->id(); });
+    if (table == tables_.end()) return std::nullopt;
+    auto found = table->entries.extract(std::string(name));
+    if (found.empty()) return std::nullopt;
+    told = found.mapped();
+  }
+  if (volume_.nodes.find(told->object.id) || volume_.hashed(dir, name) != told->brick) return std::nullopt;
+  {
+    const Grants::Delivery delivery(volume_.grants);
+    if (delivery.seconds(dir->id(), {&told->grant, 1}) == 0 ||
+        delivery.seconds(told->object.id, {&told->grant, 1}) == 0)
+      return std::nullopt;
+  }
+  wire::EntryBody body{};
+  body.kind = wire::EntryKind::kObject;
+  body.type = told->type;
+  body.object = told->object;
+  body.attr = told->attr;
+  auto entry = volume_.entry_from(body, dir, name, told->brick, told->grant);
+  forget(dir, name);  // a page may have brought it again before it had a node
+  if (!entry) return std::nullopt;
+  volume_.known_entries->note(dir, name, *entry);
+  volume_.recent_names->note(dir, name, resolved_from(body, told->brick), told->grant);
+  walks_.note_file(dir->id());
+  dir->fetches_unused = 0;
+  return std::move(*entry);
+}
+
+void LookAhead::forget(const NodePtr& dir, std::string_view name) {
+  std::lock_guard lock(mutex_);
+  for (Table& table : tables_)
+    if (table.dir == dir->id()) table.entries.erase(std::string(name));
+}
+
+size_t LookAhead::size() {
+  std::lock_guard lock(mutex_);
+  return count_entries();
+}
+
+size_t LookAhead::count_entries() const {
+  size_t size = 0;
+  for (const Table& table : tables_) size += table.entries.size();
+  return size;
+}
+
+// By the bricks' sizes of it; empty: nobody has told them.
+std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
+  uint64_t size = 0;
+  for (const uint16_t ordinal : volume_.set_of(dir)) {
+    const auto known = dir->attr_of(ordinal);
+    if (!known) return std::nullopt;
+    size += known->attr.size;
+  }
+  return size / kEntryBytes;
+}
+
+void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
+  if (found ? found->node->is_directory() : found.error().code != ENOENT) return;
+  if (found) walks_.note_file(dir->id());
+  const uint32_t lookups = ++dir->lookups_asked >> 2 * dir->fetches_unused;
+  if (lookups < kLookupsMin || dir->record().epoch == 0 || dir->fetched_ahead) return;
+  const auto expected = entries_expected(dir);
+  if (!expected || *expected > kEntriesMax || lookups * kWorthIt < *expected) return;
+  if (dir->fetched_ahead.exchange(true)) return;
+  if (dir->fetches_unused < kBackOffsMax) ++dir->fetches_unused;
+  ++fetches_;
+  in_background([this, dir] {
+    fetch(dir);
+    --fetches_;
+    dir->lookups_asked = 0;
+    dir->fetched_ahead = false;
+  });
+}
+
+// Home first: what its first page grants, it recalls before the set grows. So the set that it tells after that is the
+// set.
+void LookAhead::fetch(const NodePtr& dir) {
+  std::vector<Grant> grants;
+  dir->use_known_names([](KnownNames& names) { names.begin(); });  // without those that were removed
+  const uint16_t home = dir->record().home;
+  Caller nobody;
+  nobody.only_if_up = true;
+  if (!fetch_brick(dir, home, grants, nobody) || !volume_.home_record(dir, nobody)) return;
+  const std::vector<uint16_t> set = volume_.set_of(dir);
+  if (set.front() != home) return;
+  for (const uint16_t ordinal : std::span(set).subspan(1))
+    if (!fetch_brick(dir, ordinal, grants, nobody)) return;
+  // One whose host went down may have forgotten names; or, at home, who has others.
+  if (std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return volume_.is_unclean(brick); })) return;
+  dir->use_known_names([&](KnownNames& names) { names.complete(std::move(grants)); });
+}
+
+bool LookAhead::fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants, const Caller& caller) {
+  Page page;
+  int pages = 0;
+  do {
+    if (++pages > kPagesMax) return false;
+    const bool first = page.position == 0;
+    if (!fetch_page(dir, ordinal, page, caller)) return false;
+    if (first) grants.push_back(page.grant);
+  } while (!page.last);
+  return true;
+}
+
+bool LookAhead::is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView& entry) const {
+  const wire::DirentHeader& header = entry.header;
+  return header.with_attr && header.kind == wire::EntryKind::kObject && header.type != wire::ObjectType::kDirectory &&
+         !header.leaving && !header.id.is_none() && entry.attr.nlink == 1 && !(entry.attr.flags & wire::kAttrPinned) &&
+         volume_.hashed(dir, entry.name) == ordinal;
+}
+
+bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller) {
+  const OwnChangeWatch own_changes(volume_.nodes, *dir);
+  const uint64_t changes = dir->changes.load();
+  caller.only_if_up = true;
+  constexpr uint32_t kFlags = wire::kReaddirAttr | wire::kReaddirKeepAtime;
+  const wire::ReaddirBody ask{{dir->id(), 0, dir->record().epoch, 0}, page.position, kPageSize, kFlags};
+  auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, ask), caller);
+  if (!reply) return false;
+  const auto told = reply->body<wire::ReaddirReply>();
+  const auto entries = told ? parse_dirents(reply->data, told->count) : fail(EPROTO);
+  page.grant = grant_of(*reply);
+  if (!entries || page.grant.sequence == 0) return false;
+  if (page.position == 0) volume_.known_listings->note(*dir, changes, *told, *entries, page.grant);
+  page.position = told->position;
+  page.last = told->end != 0 || entries->empty();
+  dir->use_known_names([&](KnownNames& names) {
+    for (const DirentView& entry : *entries) names.has(entry.name);
+  });
+  Table found{dir->id(), {}};
+  for (const DirentView& entry : *entries)
+    if (is_plain(dir, ordinal, entry))
+      found.entries.emplace(entry.name,
+                            Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, page.grant});
+  std::lock_guard lock(mutex_);
+  // Under the lock: who makes a node from now on calls forget() behind this.
+  std::erase_if(found.entries,
+                [&](const auto& named) { return volume_.nodes.find(named.second.object.id) != nullptr; });
+  if (found.entries.empty() || own_changes.has_seen_any()) return true;
+  Table& table = table_of(dir->id());
+  if (table.entries.size() + found.entries.size() > kEntriesMax) return true;
+  for (const auto& [name, newer] : found.entries) table.entries.erase(name);
+  table.entries.merge(found.entries);
+  while (count_entries() > kAllEntriesMax) tables_.pop_back();
+  return true;
+}
+
+LookAhead::Table& LookAhead::table_of(const Id& dir) {
+  const auto found = std::find_if(tables_.begin(), tables_.end(), [&](const Table& t) { return t.dir == dir; });
+  if (found != tables_.end()) {
+    tables_.splice(tables_.begin(), tables_, found);
+    return tables_.front();
+  }
+  if (tables_.size() == kTablesMax) tables_.pop_back();
+  tables_.push_front({dir, {}});
+  return tables_.front();
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,273 @@
+#include "dht/repair/housework.h"
+
+#include <algorithm>
+#include <chrono>
+#include <thread>
+
+#include <spdlog/spdlog.h>
+
+#include "dht/names/adoption.h"
+#include "dht/util/by_id.h"
+#include "dht/util/dirent_view.h"
+#include "dht/names/object_path.h"
+#include "dht/names/settle.h"
+#include "dht/names/volume_lookup.h"
+
+namespace voldfs::dht {
+
+namespace {
+
+constexpr uint32_t kListPageSize = 128u << 10;
+constexpr size_t kOrphansMax = 4096;      // found at a time; the rest another time
+constexpr int64_t kNewMax_s = 24 * 3600;  // an older directory is not what a client that has just died was making
+constexpr auto kPause = std::chrono::milliseconds(2);  // after each page, at least: others work here
+constexpr auto kStopCheck = std::chrono::milliseconds(50);
+constexpr int kRestsForOrphans = 9;  // a tenth of the disk's time, which may be hours where nothing is in memory
+
+}  // namespace
+
+Housework::Housework(Volume::Impl& volume, uint16_t own, const std::atomic<bool>& stop)
+    : volume_(volume), own_(own), stop_(stop) {
+  caller_.only_if_up = true;
+  caller_.interrupted = &stop;
+}
+
+bool Housework::is_new(const wire::EntryBody& dir) {
+  using namespace std::chrono;
+  return duration_cast<seconds>(system_clock::now().time_since_epoch()).count() - dir.attr.btime <= kNewMax_s;
+}
+
+Result<void> Housework::pause() {
+  const std::chrono::steady_clock::duration worked = std::chrono::steady_clock::now() - resumed_;
+  return rest(std::max<std::chrono::steady_clock::duration>(kPause, rests_ * worked));
+}
+
+Result<void> Housework::rest(std::chrono::steady_clock::duration duration) {
+  using Clock = std::chrono::steady_clock;
+  const Clock::time_point end = Clock::now() + duration;
+  while (!stop_ && Clock::now() < end)
+    std::this_thread::sleep_for(std::min<Clock::duration>(end - Clock::now(), kStopCheck));
+  resumed_ = Clock::now();
+  return stop_ ? fail(EINTR) : Result<void>{};
+}
+
+Housework::Attendance Housework::attendance() {
+  const std::vector<uint16_t> present = volume_.present_ordinals(caller_);
+  if (!std::all_of(present.begin(), present.end(), [this](uint16_t ordinal) { return volume_.is_up(ordinal); }))
+    return Attendance::kIncomplete;
+  return present.size() == volume_.all_ordinals().size() ? Attendance::kAll : Attendance::kAllButAway;
+}
+
+// --- Going through what a brick has -------------------------------------------------------------------------
+
+namespace {
+
+// A directory that is damaged keeps nobody from all others.
+bool passes_over(const Error& error, uint16_t ordinal, const Id& dir) {
+  if (is_unreadable(error))
+    spdlog::warn("directory_unreadable brick={} dir={} error={}", ordinal, dir.hex(), error.code);
+  return is_unreadable(error);
+}
+
+}  // namespace
+
+Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& visit) {
+  wire::DirRef after{};
+  for (;;) {
+    if (auto go = pause(); !go) return go;
+    auto page = volume_.call(ordinal, wire::Request(wire::Op::kDirList, after), caller_);
+    if (!page) return fail(page.error());
+    const auto ids = wire::parse_array<Id>(page->data);
+    if (!ids) return fail(ids.error());
+    if (ids->empty()) return {};
+    if (ids->back() <= after.id) return fail(EPROTO);
+    for (const Id& id : *ids) {
+      const wire::DirBody body{by_id(id)};
+      auto reply = volume_.call(ordinal, wire::Request(wire::Op::kDirGet, body), caller_);
+      if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, id))) continue;
+      if (!reply) return fail(reply.error());
+      auto entry = reply->body<wire::EntryBody>();
+      if (!entry) return fail(entry.error());
+      if (entry->dir.home == 0) continue;
+      NodePtr dir = volume_.nodes.get(id, wire::ObjectType::kDirectory);
+      dir->update_record(entry->dir);
+      dir->set_location({dir->record().home, {}});
+      if (auto visited = visit(dir, *entry); !visited) return visited;
+    }
+    after.id = ids->back();
+  }
+}
+
+Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const VisitEntry& visit) {
+  uint64_t position = 0;
+  for (;;) {
+    if (auto go = pause(); !go) return go;
+    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kListPageSize, 0};
+    auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
+    if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, dir->id()))) return {};
+    if (!reply) return fail(reply.error());
+    auto page = reply->body<wire::ReaddirReply>();
+    if (!page) return fail(page.error());
+    auto entries = parse_dirents(reply->data, page->count);
+    if (!entries) return fail(entries.error());
+    for (const DirentView& entry : *entries)
+      if (auto visited = visit(dir, entry.header, entry.name); !visited) return visited;
+    if (page->end) return {};
+    if (page->position == position) return fail(EPROTO);
+    position = page->position;
+  }
+}
+
+Result<void> Housework::each_name(uint16_t ordinal, const VisitEntry& visit) {
+  return each_directory(ordinal,
+                        [&](const NodePtr& dir, const wire::EntryBody&) { return each_entry(ordinal, dir, visit); });
+}
+
+// --- Transactions -------------------------------------------------------------------------------------------
+
+Result<void> Housework::settle() {
+  return settle_at(volume_, own_, caller_).map([](size_t) {});
+}
+
+// --- Orphans ------------------------------------------------------------------------------------------------
+
+Result<void> Housework::complete_backup(const NodePtr& dir, const wire::EntryBody& home) {
+  const uint16_t backup = home.dir.backup;
+  if (backup == 0 || backup == home.dir.home) return {};
+  const wire::DirBody body{by_id(dir->id())};
+  const auto answer = volume_.call(backup, wire::Request(wire::Op::kDirGet, body), caller_);
+  const auto copy = answer ? answer->body<wire::EntryBody>() : fail(answer.error());
+  const bool is_good = copy && copy->dir.change >= home.dir.change;
+  if (!copy && copy.error().code == EHOSTDOWN) return fail(copy.error());  // once more when it is there
+  if (is_good || (!copy && copy.error().code != wire::kDirAbsent)) return {};
+  const auto made = volume_.make_backup(dir, caller_);
+  spdlog::info("backup_copy_made dir={} brick={} error={}", dir->id().hex(), backup, made ? 0 : made.error().code);
+  const bool is_cut = !made && (made.error().code == EINTR || made.error().code == EHOSTDOWN);
+  return is_cut ? made : Result<void>{};
+}
+
+// An error is no answer: then it is none. Nor is the word of a brick that may have forgotten what leads to it: its
+// scrub looks at that (scrub.cc).
+Result<bool> Housework::is_orphan(const Orphan& orphan) {
+  if (orphan.name.empty()) {
+    const wire::DirBody body{by_id(orphan.dir)};
+    auto here = volume_.call(own_, wire::Request(wire::Op::kDirGet, body), caller_);
+    if (!here) return is_gone(here.error()) ? Result<bool>(false) : fail(here.error());
+    auto entry = here->body<wire::EntryBody>();
+    if (!entry) return fail(entry.error());
+    if ((entry->dir.role & wire::kRoleHome) || entry->dir.home == own_) return false;
+    // A backup alone may have missed a removal by somebody who ended before it was back; of an old one home is to
+    // remember that.
+    const bool is_old = !is_new(*entry);
+    if (is_old && entry->dir.role != wire::kRoleBackup) return false;
+    auto home = volume_.call(entry->dir.home, wire::Request(wire::Op::kDirGet, body), caller_);
+    if (home || volume_.is_unclean(entry->dir.home)) return false;
+    return is_old ? home.error().code == wire::kDirRemoved : is_gone(home.error());
+  }
+  const auto dir = volume_.directory(orphan.dir, caller_);
+  if (!dir) return dir.error().code == ENOENT ? Result<bool>(false) : fail(dir.error());
+  auto found = resolve(volume_, *dir, orphan.name, caller_);
+  if (found) return found->object.id != orphan.object && !volume_.is_unclean(found->authority);
+  return found.error().code == ENOENT ? Result<bool>(true) : fail(found.error());
+}
+
+Result<std::vector<Housework::Orphan>> Housework::find_orphans() {
+  std::vector<Orphan> orphans;
+  rests_ = kRestsForOrphans;
+  resumed_ = std::chrono::steady_clock::now();
+  auto looked = each_directory(own_, [&](const NodePtr& dir, const wire::EntryBody& here) -> Result<void> {
+    const auto suspect = [&](const Orphan& orphan) -> Result<void> {
+      auto is = is_orphan(orphan);
+      if (!is && is.error().code == EINTR) return fail(is.error());
+      if (is && *is && orphans.size() < kOrphansMax) orphans.push_back(orphan);
+      return {};
+    };
+    const bool is_home = here.dir.role & wire::kRoleHome;
+    if (dir->id() != kRootId)
+      if (auto done = is_home ? complete_backup(dir, here) : suspect({dir->id(), {}, dir->id()}); !done) return done;
+    return each_entry(
+        own_, dir, [&](const NodePtr&, const wire::DirentHeader& entry, std::string_view name) -> Result<void> {
+          if (entry.leaving && volume_.hashed(dir, name) == own_) {  // by a transaction that may be recorded nowhere
+            const auto settled = resolve(volume_, dir, name, caller_);
+            return settled || settled.error().code != EINTR ? Result<void>{} : fail(EINTR);
+          }
+          const bool may_be = dir->record().epoch != 0 && entry.kind == wire::EntryKind::kObject && !entry.leaving &&
+                              entry.type != wire::ObjectType::kDirectory && !entry.id.is_none();
+          if (!may_be || volume_.hashed(dir, name) == own_) return {};
+          return suspect({dir->id(), std::string(name), entry.id});
+        });
+  });
+  if (!looked) return fail(looked.error());
+  return orphans;
+}
+
+// A transaction that is prepared may yet lead to it. One whose driver is dead is ended here.
+Result<bool> Housework::is_spoken_for(const Orphan& orphan) {
+  const auto dir = volume_.directory(orphan.dir, caller_);
+  if (!dir) return fail(dir.error());
+  const uint16_t authority = volume_.hashed(*dir, orphan.name);
+  if (auto settled = settle_at(volume_, authority, caller_); !settled) return fail(settled.error());
+  auto alive = transactions_at(volume_, authority, caller_);
+  if (!alive) return fail(alive.error());
+  for (const Txn& txn : *alive)
+    if (txn.record.to.dir == orphan.dir && txn.new_name == orphan.name) return true;
+  return false;
+}
+
+bool Housework::remove_copy(const Orphan& orphan) {
+  auto is = is_orphan(orphan);
+  if (!is || !*is) return false;
+  const wire::RmdirBody body{{}, orphan.object, Id::random(), wire::RemovePhase::kMember, 0};
+  auto gone = volume_.call(own_, wire::Request(wire::Op::kRmdir, body), caller_);
+  spdlog::info("copy_removed dir={} error={} reason=\"its home does not have it\"", orphan.object.hex(),
+               gone ? 0 : gone.error().code);
+  return gone.has_value();
+}
+
+bool Housework::park_file(const Orphan& orphan) {
+  // Before the others are asked: what is given the name after that stays.
+  const auto met = entry_at(volume_, own_, orphan.dir, orphan.name, caller_);
+  if (!met || met->object.id != orphan.object) return false;
+  auto spoken_for = is_spoken_for(orphan);
+  if (!spoken_for || *spoken_for) return false;
+  auto is = is_orphan(orphan);
+  if (!is || !*is) return false;
+  const wire::UnlinkBody body{by_id(orphan.dir), orphan.object, 0, 0, met->link.txn};
+  auto done = volume_.call(own_, wire::Request(wire::Op::kPark, body, orphan.name), caller_);
+  spdlog::warn("parked dir={} name=\"{}\" object={} error={} reason=\"no name leads to it\"", orphan.dir.hex(),
+               orphan.name, orphan.object.hex(), done ? 0 : done.error().code);
+  return done.has_value();
+}
+
+Result<size_t> Housework::park_orphans(const std::vector<Orphan>& orphans) {
+  size_t parked = 0;
+  for (const Orphan& orphan : orphans) {
+    if (auto go = pause(); !go) return fail(go.error());
+    if (orphan.name.empty() ? remove_copy(orphan) : park_file(orphan)) ++parked;
+  }
+  return parked;
+}
+
+// --- Adoption -----------------------------------------------------------------------------------------------
+
+Result<bool> Housework::adopt() {
+  bool done = true;
+  auto looked = each_directory(own_, [&](const NodePtr& dir, const wire::EntryBody& entry) -> Result<void> {
+    const wire::DirRecord& here = entry.dir;
+    if (here.epoch != 0) return {};
+    Result<void> step;
+    if ((here.role & wire::kRoleFound) && dir->id() == kRootId) step = unite_root(volume_, own_, caller_);
+    else if (here.role & wire::kRoleFound) return {};  // whoever goes through its parent meets it
+    else if (here.role & wire::kRoleHome) step = finish_adoption(volume_, dir, caller_);
+    if (!step && (step.error().code == EINTR || step.error().code == EHOSTDOWN)) return step;
+    if (!step) {
+      spdlog::info("adoption_unfinished dir={} error={}", dir->id().hex(), step.error().code);
+      done = false;
+    }
+    return {};
+  });
+  if (!looked) return fail(looked.error());
+  return done;
+}
+
+}  // namespace voldfs::dht

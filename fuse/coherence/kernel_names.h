@@ -1,0 +1,94 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <future>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <unordered_map>
+#include <utility>
+
+#include "brick/base/result.h"
+#include "dht/util/later.h"
+#include "dht/cache/name_cache.h"
+#include "fuse/coherence/name_table.h"
+#include "fuse/coherence/notifier.h"
+
+namespace voldfs::fuse {
+
+// Takes single names back from the kernel (docs/design/name-recall.md).
+//
+// FUSE_NOTIFY_INVAL_ENTRY waits for the directory's lock. The kernel holds that lock while this mount answers a call in
+// the directory, and the answer may wait for another mount in the same position. So each directory's notifications have
+// a thread of their own, and a recall is complete when its notification has returned or when the name's validity has
+// ended, whichever is first. Any thread; the mutex comes before the table's.
+class KernelNames final : public dht::NameCache {
+ public:
+  struct Kernel {
+    // As Notifier::invalidate_entry().
+    std::function<Result<void>(const dht::Node& dir, const std::string& name, Notifier::Entry how)> invalidate;
+    // False while a call may hold a directory's lock for long. A notification that waits for the lock would block all
+    // further lookups in the directory, so the name runs out instead.
+    std::function<bool()> may_wait_for_lock;
+    bool can_expire = false;  // Notifier::Entry::kExpire
+  };
+  explicit KernelNames(Kernel kernel) : kernel_(std::move(kernel)) {}
+  ~KernelNames() override { stop(); }
+  KernelNames(const KernelNames&) = delete;
+  KernelNames& operator=(const KernelNames&) = delete;
+
+  NameTable& table() { return table_; }
+
+  void drop(const dht::NodePtr& dir, std::string_view name, Done done) override;
+  void expire_names_of(const dht::NodePtr& node, Done done) override;
+  bool has_names_in(const Id& dir) override;
+  void await_current(const Id& dir, std::string_view name, const Id& object) override;
+
+  // Sends no more notifications, and waits for those under way. Call when the kernel's connection has ended.
+  void stop();
+
+ private:
+  // Calls a recall's `done` the first time it is asked to.
+  class Completion {
+   public:
+    explicit Completion(Done done) : done_(std::move(done)) {}
+    void complete() {
+      if (!is_complete_.exchange(true)) done_();
+    }
+    bool is_complete() const { return is_complete_; }
+
+   private:
+    const Done done_;
+    std::atomic<bool> is_complete_ = false;
+  };
+  struct Invalidation {
+    dht::NodePtr dir;
+    std::string name;
+    Notifier::Entry how;
+    NameTable::Note note;
+    std::shared_ptr<Completion> completion;
+  };
+
+  std::shared_ptr<Completion> complete_at(int64_t until, Done done);
+  void enqueue(Invalidation invalidation);
+  void drain(const dht::Node* dir);
+  void send(const Invalidation& invalidation);
+
+  const Kernel kernel_;
+  NameTable table_;
+  std::mutex mutex_;
+  std::condition_variable name_ended_;
+  bool stopped_ = false;  // guarded by mutex_
+  // Guarded by mutex_. A directory is in here while a thread works for it.
+  std::unordered_map<const dht::Node*, std::deque<Invalidation>> queues_;
+  std::list<std::future<void>> threads_;  // guarded by mutex_
+  dht::Later timer_;
+};
+
+}  // namespace voldfs::fuse

@@ -1,0 +1,224 @@
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "dht/files/open_file.h"
+#include "fuse/protocol/limits.h"
+#include "fuse/ops/operations.h"
+#include "fuse/transport/workers.h"
+
+// Reading, writing, and what else is done to a file's content.
+namespace voldfs::fuse {
+namespace {
+
+// A longer copy_file_range is cut: the caller goes on behind it, and can be interrupted.
+constexpr size_t kCopyMax = 64u << 20;
+
+uint32_t io_flags(const fuse_file_info& info, const protocol::WriteIn& raw) {
+  if (info.writepage) return 0;  // a page that a mapping changed: it has its place, and fsync follows by itself
+  uint32_t flags = 0;
+  if (info.flags & O_APPEND) flags |= wire::kIoAppend;
+  if (info.flags & O_DIRECT) flags |= wire::kIoDirect;
+  if ((info.flags & O_SYNC) == O_SYNC) flags |= wire::kIoSync;
+  else if (info.flags & O_DSYNC) flags |= wire::kIoDataSync;
+  if (raw.write_flags & protocol::kWriteKillPrivileges) flags |= wire::kIoKillPrivileges;
+  return flags;
+}
+
+// Direct reads and writes come with the owner of locks (fs/fuse/file.c, fuse_send_read and fuse_send_write).
+bool is_for_pages(const fuse_file_info& info) { return info.lock_owner == 0; }
+
+// The kernel reads ahead. For direct reads somebody waits too.
+bool is_read_ahead(const Mount& mount, const fuse_file_info& info, size_t size) {
+  return mount.reads_ahead_alone && is_for_pages(info) && size > static_cast<size_t>(::getpagesize());
+}
+
+// Call before a change of the content after which the kernel takes the file to reach to `end` at least.
+void will_write(dht::Node& node, uint64_t end) {
+  static_cast<void>(node.exchange_data_stamp({}));
+  if (const auto pages = node.kernel_pages()) pages->size().note_written(end);
+}
+
+// The open answers EIO, and so its descriptor is not to be used.
+bool is_refused(const dht::OpenFile& file) { return file.sync_failed() || file.lock_lost(); }
+
+Result<size_t> read_from(Request& request, const FileHandle& handle, off_t offset, std::span<std::byte> into,
+                         uint32_t flags, const dht::Caller& caller) {
+  if (flags == wire::kIoDirect && !is_refused(*handle.file))
+    if (const auto size = handle.backing.read_direct(into, offset)) return *size;
+  return request.volume().read(handle.file, static_cast<uint64_t>(offset), into, caller, flags);
+}
+
+// A write by the descriptor takes set-id bits away in any case.
+Result<wire::WriteReply> write_to(Request& request, const FileHandle& handle, off_t offset,
+                                  std::span<const std::byte> data, uint32_t flags) {
+  const dht::Caller caller = request.caller();
+  const bool is_plain = (flags & ~wire::kIoKillPrivileges) == wire::kIoDirect;
+  if (!is_plain || is_refused(*handle.file) || !handle.backing.write_direct(data, offset, caller.uid))
+    return request.volume().write(handle.file, static_cast<uint64_t>(offset), data, flags, caller);
+  wire::WriteReply written{};
+  written.offset = static_cast<uint64_t>(offset), written.size = static_cast<uint32_t>(data.size());
+  return written;
+}
+
+// Whether the request goes past the page cache on a kernel that neither writes back nor drops the pages of its range
+// (Linux 6.1, fs/fuse/file.c, fuse_direct_io). No page is locked for such a request, so it may wait for pages.
+bool ignores_pages(const Mount& mount, const FileHandle& handle, const fuse_file_info& info) {
+  return !mount.direct_io_is_coherent && handle.direct && !is_for_pages(info);
+}
+
+// Has the kernel write back and drop its pages of a range, and waits for that. A size of 0 reaches to the file's end.
+// ENOMEM: no other worker is left for the reads and writes that the pages may be waiting for.
+Result<void> drop_pages(Request& request, fuse_ino_t ino, off_t offset, size_t size) {
+  if (WorkerBuffers::current().is_last()) return fail(ENOMEM);
+  return request.mount().notifier->invalidate_inode(ino, offset, static_cast<int64_t>(size)).map([](bool) {});
+}
+
+// Brings what mappings have stored in a range to the brick.
+Result<void> write_back_pages(Request& request, fuse_ino_t ino, off_t offset, size_t size) {
+  if (!request.mount().mappable_opens.has(*request.node(ino))) return {};
+  return drop_pages(request, ino, offset, size);
+}
+
+// Drops the pages that a write has made stale. `offset` is where the kernel believes the data to be.
+void drop_stale_pages(Request& request, fuse_ino_t ino, const fuse_file_info& info, off_t offset,
+                      const wire::WriteReply& written) {
+  const Mount& mount = request.mount();
+  const dht::NodePtr node = request.node(ino);
+  // An append went elsewhere than the kernel believes: pages that it has there are old, and when the descriptor became
+  // O_APPEND only after its open, those at its own place are wrong. They are locked until the reply.
+  const bool misplaced = (info.flags & O_APPEND) && written.offset != static_cast<uint64_t>(offset);
+  const off_t start = misplaced ? std::min(offset, static_cast<off_t>(written.offset)) : offset;
+  const size_t size = misplaced ? 0 : written.size;
+  if (!misplaced && written.size == 0) return;
+  // A mapping may have read and changed the last page during an append. That page has zeros in place of the new data,
+  // and must be written back while the kernel still has the old size.
+  const FileHandle& handle = *file_handle(&info);
+  const bool may_be_dirty =
+      handle.direct && !is_for_pages(info) && (info.flags & O_APPEND) && mount.mappable_opens.has(*node);
+  if (may_be_dirty || ignores_pages(mount, handle, info)) {
+    // The data is written, so the reply must say so even if the pages can only go after it.
+    if (drop_pages(request, ino, start, size)) return;
+  } else if (!misplaced) {
+    // The kernel drops its pages of what is written beside them before it sends the write, and not behind it
+    // (fs/fuse/file.c, fuse_direct_io): what was read meanwhile may be old, and would stay.
+    const auto pages = is_for_pages(info) ? nullptr : node->kernel_pages();
+    if (!pages || !pages->were_read_lately()) return;
+  }
+  mount.caches->drop_pages_soon(node, start, static_cast<int64_t>(size));
+}
+
+// Whether the kernel repeats this write through its page cache if the reply says that nothing was written. Its generic
+// code for O_DIRECT does so (fs/fuse/file.c, fuse_cache_write_iter), unless it has FUSE_ASYNC_DIO.
+bool is_repeated_if_declined(const Mount& mount, const FileHandle& handle, const fuse_file_info& info) {
+  return !mount.direct_io_is_coherent && !handle.direct && !is_for_pages(info);
+}
+
+}  // namespace
+
+Result<void> read(Request& request, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* info) {
+  const auto into = WorkerBuffers::current().payload().first(std::min(size, kPayloadMax));
+  if (ignores_pages(request.mount(), *file_handle(info), *info))
+    if (const auto stored = write_back_pages(request, ino, offset, size); !stored) return stored;
+  dht::Caller caller = request.caller();
+  // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
+  // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
+  caller.only_if_up = is_read_ahead(request.mount(), *info, size);
+  const auto pages = is_for_pages(*info) ? open_file(info)->node()->kernel_pages() : nullptr;
+  const uint32_t flags = (info->flags & O_DIRECT) && !is_for_pages(*info) ? wire::kIoDirect : 0;
+  const auto got = [&] {  // the file may be gone as soon as it is answered
+    const dht::KernelPages::Reading reading(pages);
+    return read_from(request, *file_handle(info), offset, into, flags, caller);
+  }();
+  if (!got) return fail(got.error());
+  if (pages && *got < into.size()) pages->size().note_read_to(static_cast<uint64_t>(offset) + *got);
+  request.mount().metrics.bytes_read.fetch_add(*got, std::memory_order_relaxed);
+  return request.reply_data(into.first(*got));
+}
+
+Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t size, off_t offset,
+                   fuse_file_info* info) {
+  FileHandle& handle = *file_handle(info);
+  const dht::NodePtr node = request.node(ino);
+  // The kernel has let it be mapped, for it does not know that it is append-only. The brick would append the page.
+  if (info->writepage && (handle.file->attr_at_open().flags & wire::kAttrProtected)) return fail(EPERM);
+  const uint32_t flags = io_flags(*info, *static_cast<const protocol::WriteIn*>(request.raw_argument()));
+  const bool appends = flags & wire::kIoAppend;
+  // If an O_DIRECT write fails, the kernel truncates the file to the size that it knows (fs/fuse/file.c,
+  // fuse_direct_IO), which cuts off what another mount has written since. The repeated write reports the error without
+  // that. An append is declined before it is tried, so that it cannot be made twice.
+  const bool may_decline = is_repeated_if_declined(request.mount(), handle, *info);
+  if (may_decline && appends) return request.reply_written(0);
+  if (ignores_pages(request.mount(), handle, *info))
+    if (const auto stored = write_back_pages(request, ino, offset, appends ? 0 : size); !stored) return stored;
+  will_write(*node, static_cast<uint64_t>(offset) + size);
+  if (const auto pages = node->kernel_pages()) handle.direct ? pages->forget() : pages->note_writing();
+  const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
+  if (flags & wire::kIoDirect) {
+    const uint64_t end = static_cast<uint64_t>(offset) + size;
+    if (written && written->size == size) handle.failed_write.note_written(end);
+    else if (!may_decline && !is_for_pages(*info)) handle.failed_write.note_failed(request.caller().pid, end);
+  }
+  if (!written) return may_decline ? request.reply_written(0) : fail(written.error());
+  request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
+  // What is written past the kernel's pages takes set-id bits away at the brick alone: the kernel keeps the mode.
+  if ((flags & wire::kIoKillPrivileges) && node->end_kept_set_id()) request.mount().caches->drop_attributes(node);
+  drop_stale_pages(request, ino, *info, offset, *written);
+  return request.reply_written(written->size);
+}
+
+// What the kernel has written itself is made durable where it was written, once its name is.
+Result<void> fsync(Request& request, fuse_ino_t, int data_only, fuse_file_info* info) {
+  FileHandle& handle = *file_handle(info);
+  const bool name_is_durable = handle.file->node()->is_name_durable(0);  // files have no counter of changes
+  if (const int fd = handle.backing.passthrough_descriptor(); fd >= 0 && name_is_durable && !is_refused(*handle.file)) {
+    if ((data_only ? ::fdatasync(fd) : ::fsync(fd)) != 0) {
+      const Error error = Error::from_errno();
+      handle.file->set_sync_failed();
+      return fail(error);
+    }
+    if (const auto done = request.volume().fsync_names(handle.file, request.caller()); !done) return done;
+    return request.reply_ok();
+  }
+  if (const auto done = request.volume().fsync(open_file(info), data_only != 0, request.caller()); !done) return done;
+  return request.reply_ok();
+}
+
+// The kernel drops its pages of a range that was punched or zeroed, after the reply and under the inode's lock.
+Result<void> fallocate(Request& request, fuse_ino_t ino, int mode, off_t offset, off_t length, fuse_file_info* info) {
+  will_write(*request.node(ino), mode & FALLOC_FL_KEEP_SIZE ? 0 : static_cast<uint64_t>(offset + length));
+  const auto done =
+      request.volume().fallocate(open_file(info), static_cast<uint32_t>(mode), static_cast<uint64_t>(offset),
+                                 static_cast<uint64_t>(length), request.caller());
+  if (!done) return fail(done.error());
+  return request.reply_ok();
+}
+
+Result<void> lseek(Request& request, fuse_ino_t, off_t offset, int whence, fuse_file_info* info) {
+  if (const int fd = file_handle(info)->backing.passthrough_descriptor(); fd >= 0) {
+    const off_t found = ::lseek(fd, offset, whence);  // moves a position that nobody uses
+    if (found < 0) return fail_errno();
+    return request.reply_offset(static_cast<uint64_t>(found));
+  }
+  const auto found = request.volume().lseek(open_file(info), static_cast<uint64_t>(offset),
+                                            static_cast<uint32_t>(whence), request.caller());
+  if (!found) return fail(found.error());
+  return request.reply_offset(*found);
+}
+
+// Files on different bricks: EXDEV, and the kernel copies through its pages. What it has of the target's range it
+// drops after the reply.
+Result<void> copy_file_range(Request& request, fuse_ino_t, off_t from_offset, fuse_file_info* from_info, fuse_ino_t to,
+                             off_t to_offset, fuse_file_info* to_info, size_t size, int flags) {
+  if (flags != 0) return fail(EINVAL);
+  size = std::min(size, kCopyMax);
+  will_write(*request.node(to), static_cast<uint64_t>(to_offset) + size);
+  const auto copied =
+      request.volume().copy_range(open_file(from_info), static_cast<uint64_t>(from_offset), open_file(to_info),
+                                  static_cast<uint64_t>(to_offset), size, request.caller());
+  if (!copied) return fail(copied.error());
+  return request.reply_written(copied->size);
+}
+
+}  // namespace voldfs::fuse

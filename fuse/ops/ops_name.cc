@@ -1,0 +1,198 @@
+#include <sys/sysmacros.h>
+
+#include <chrono>
+#include <cstdio>
+#include <optional>
+#include <string_view>
+#include <thread>
+#include <utility>
+
+#include "fuse/protocol/limits.h"
+#include "fuse/ops/operations.h"
+#include "fuse/ops/permissions.h"
+
+// Names: looking up, making, removing, renaming.
+namespace voldfs::fuse {
+namespace {
+
+// A device number as statx(2) says it: what the wire carries.
+uint64_t wire_device(dev_t device) { return uint64_t{major(device)} << 32 | minor(device); }
+
+Result<void> reply_made(Request& request, const Result<dht::Entry>& made) {
+  if (!made) return fail(made.error());
+  return request.sync_names().and_then([&] { return request.reply_entry(*made, request.made_name()); });
+}
+
+// By a file handle (open_by_handle_at(2), knfsd): "." of a number that the kernel knows no more, ".." of a directory
+// that it does.
+Result<void> lookup_by_handle(Request& request, fuse_ino_t number, bool is_above) {
+  dht::NodePtr node = is_above ? request.node(number)->name().parent
+                               : request.mount().forgotten_nodes.find(request.volume().nodes(), number);
+  if (!node) return fail(ESTALE);
+  const auto found = request.volume().getattr(node, nullptr, request.caller());
+  if (!found) return fail(found.error());
+  if (found->attr.nlink == 0) return fail(ESTALE);
+  return request.reply_entry(*found, {});
+}
+
+// `change` gets the id of what the caller may take the name from, and is repeated if the name leads elsewhere by then.
+// But for a directory that is to go, `doomed`, the kernel has to look again itself (known_directories.h): ESTALE.
+template <class Change>
+Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* name, const dht::NodePtr& doomed,
+                       const Change& change) {
+  for (int tries = 0; tries < (doomed ? 1 : kReplacedMax); ++tries) {
+    const Result<void> done = removable(request, dir, name).and_then(change);
+    if (done) return request.sync_names().and_then([&] { return request.reply_ok(); });
+    if (done.error().code != ESTALE) return done;
+  }
+  return fail(ESTALE);
+}
+
+// Of both what the caller may remove (none: anything) and what the kernel means (null: not known).
+Result<Id> meant(const Id& allowed, const dht::NodePtr& doomed) {
+  if (!doomed) return allowed;
+  return allowed.is_none() || allowed == doomed->id() ? Result<Id>(doomed->id()) : fail(ESTALE);
+}
+
+Result<void> rename_to(Request& request, const dht::NodePtr& from, const char* name, const Id& source,
+                       const dht::NodePtr& to, const char* new_name, const dht::NodePtr& doomed, unsigned flags,
+                       dht::Renamed& renamed) {
+  dht::Volume& volume = request.volume();
+  const auto target = flags & RENAME_NOREPLACE ? Id{} : removable(request, to, new_name);
+  if (target)
+    return meant(*target, doomed).and_then([&](const Id& replaced) {
+      return volume.rename(from, name, to, new_name, flags, request.caller(), source, replaced, &renamed);
+    });
+  if (target.error().code != ENOENT || (flags & RENAME_EXCHANGE)) return fail(target.error());
+  if (doomed) return fail(ESTALE);
+  const auto done =
+      volume.rename(from, name, to, new_name, flags | RENAME_NOREPLACE, request.caller(), source, {}, &renamed);
+  return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
+}
+
+// The kernel moves a dentry with the validity that it has left. The brick of the new name waits for this mount no
+// longer than its grants hold, so those have to outlast the validity, or the validity has to end first.
+void carry_validity(const Request& request, const NameRef& from, const dht::NodePtr& to, std::string_view new_name) {
+  constexpr std::chrono::milliseconds kStep{10};  // between two looks at whether a heartbeat was answered
+  NameTable& table = request.mount().names->table();
+  const int64_t until = table.carry(from, {to->id(), new_name}, dht::Node::kernel_ms());
+  if (until == 0) return;
+  while (until - dht::Node::kernel_ms() > request.volume().recall_term_ms(to, new_name))
+    std::this_thread::sleep_for(kStep);
+  if (const int64_t now = dht::Node::kernel_ms(); now >= until) table.share(from.dir, now);  // do not wait again
+}
+
+// Another mount may have replaced the old name since the kernel looked it up. The kernel would then move the dentry of
+// the replaced object, out of reach of the recall, so its validity has to end before the reply.
+void finish_rename(const Request& request, const NameRef& from, const NameRef& to, const dht::Renamed& renamed,
+                   bool exchanges) {
+  NameTable& table = request.mount().names->table();
+  const int64_t now = dht::Node::kernel_ms();
+  const int64_t wrong_until =
+      table.renamed(from, to, renamed.moved, exchanges ? std::optional(renamed.swapped) : std::nullopt, now);
+  if (wrong_until <= now) return;
+  table.share(from.dir, now);
+  table.share(to.dir, now);
+  std::this_thread::sleep_for(std::chrono::milliseconds(wrong_until - now));
+}
+
+void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
+  if (ino == FUSE_ROOT_ID) return;
+  dht::NodePtr node = request.node(ino);
+  dht::NodeTable& nodes = request.volume().nodes();
+  nodes.forget(node.get(), count);
+  request.mount().forgotten_nodes.note(nodes, std::move(node));
+}
+
+}  // namespace
+
+Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
+  const std::string_view wanted = name;
+  if (wanted == "." || wanted == "..") return lookup_by_handle(request, parent, wanted == "..");
+  const dht::NodePtr dir = request.node(parent);
+  dht::Grant missing;
+  const auto found = request.mount().second_looks.lookup(request.volume(), dir, name, request.caller(), &missing);
+  request.mount().known_directories.note(*dir, name, found ? found->node.get() : nullptr);
+  if (found) return request.reply_entry(*found, {dir->id(), wanted});
+  if (found.error().code == ENOENT) return request.reply_negative({dir->id(), wanted}, missing);
+  return fail(found.error());
+}
+
+Result<void> forget(Request& request, fuse_ino_t ino, uint64_t count) {
+  forget_node(request, ino, count);
+  return request.reply_none();
+}
+
+Result<void> forget_multi(Request& request, size_t count, fuse_forget_data* forgets) {
+  for (const fuse_forget_data& each : std::span(forgets, count)) forget_node(request, each.ino, each.nlookup);
+  return request.reply_none();
+}
+
+Result<void> mknod(Request& request, fuse_ino_t parent, const char* name, mode_t mode, dev_t device) {
+  const dht::NodePtr dir = request.node_to_change(parent, name);
+  return reply_made(request, request.volume().mknod(dir, name, mode, wire_device(device), request.maker(dir, mode)));
+}
+
+Result<void> mkdir(Request& request, fuse_ino_t parent, const char* name, mode_t mode) {
+  const dht::NodePtr dir = request.node_to_change(parent, name);
+  const auto made = request.volume().mkdir(dir, name, mode, request.caller());
+  if (made) request.mount().known_directories.note(*dir, name, made->node.get());
+  return reply_made(request, made);
+}
+
+Result<void> symlink(Request& request, const char* target, fuse_ino_t parent, const char* name) {
+  return reply_made(request,
+                    request.volume().symlink(request.node_to_change(parent, name), name, target, request.caller()));
+}
+
+Result<void> unlink(Request& request, fuse_ino_t parent, const char* name) {
+  const dht::NodePtr dir = request.node_to_change(parent, name);
+  request.mount().kept_opens->end_name(*dir, name);
+  return take_name(request, dir, name, nullptr,
+                   [&](const Id& file) { return request.volume().unlink(dir, name, request.caller(), file); });
+}
+
+Result<void> rmdir(Request& request, fuse_ino_t parent, const char* name) {
+  const dht::NodePtr dir = request.node_to_change(parent, name);
+  dht::Volume& volume = request.volume();
+  KnownDirectories& known = request.mount().known_directories;
+  const dht::NodePtr doomed = known.take(volume.nodes(), *dir, name);
+  return take_name(request, dir, name, doomed, [&](const Id& allowed) {
+    const auto done = meant(allowed, doomed).and_then([&](const Id& victim) {
+      return volume.rmdir(dir, name, request.caller(), victim);
+    });
+    if (!done && done.error().code != ESTALE) known.note(*dir, name, doomed.get());
+    return done;
+  });
+}
+
+Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
+                    unsigned flags) {
+  const dht::NodePtr from = request.node_to_change(parent, name), to = request.node_to_change(new_parent, new_name);
+  request.mount().kept_opens->end_name(*from, name);  // a later unlink would not find it
+  request.mount().kept_opens->end_name(*to, new_name);
+  KnownDirectories& known = request.mount().known_directories;
+  const dht::NodePtr moved = known.take(request.volume().nodes(), *from, name);
+  const dht::NodePtr replaced = known.take(request.volume().nodes(), *to, new_name);
+  const bool exchanges = flags & RENAME_EXCHANGE;
+  const dht::NodePtr doomed = exchanges ? nullptr : replaced;
+  const NameRef old_ref{from->id(), name}, new_ref{to->id(), new_name};
+  carry_validity(request, old_ref, to, new_name);
+  if (exchanges) carry_validity(request, new_ref, from, name);
+  return take_name(request, from, name, doomed, [&](const Id& source) {
+    dht::Renamed renamed;
+    const auto done = rename_to(request, from, name, source, to, new_name, doomed, flags, renamed);
+    if (done) finish_rename(request, old_ref, new_ref, renamed, exchanges);
+    if (!done && done.error().code == ESTALE) return done;
+    known.note(*from, name, !done ? moved.get() : exchanges ? replaced.get() : nullptr);
+    known.note(*to, new_name, done ? moved.get() : replaced.get());
+    return done;
+  });
+}
+
+Result<void> link(Request& request, fuse_ino_t ino, fuse_ino_t new_parent, const char* new_name) {
+  return reply_made(request, request.volume().link(request.node(ino), request.node_to_change(new_parent, new_name),
+                                                   new_name, request.caller()));
+}
+
+}  // namespace voldfs::fuse

@@ -1,0 +1,45 @@
+#include "fuse/options/mount_paths.h"
+
+#include <unistd.h>
+
+#include <filesystem>
+
+namespace voldfs::fuse {
+namespace {
+
+bool holds_brick(const std::string& directory) {
+  return ::access((directory + "/.voldfs/brick.json").c_str(), F_OK) == 0;
+}
+
+bool lies_in(const std::string& inner, const std::string& outer) { return inner.starts_with(outer + "/"); }
+
+}  // namespace
+
+Explained<std::string> absolute_path(const std::string& path) {
+  if (path.empty() || path.front() == '/') return path;
+  std::error_code error;
+  const auto here = std::filesystem::current_path(error);
+  if (error) return explain(path + " is relative, and the working directory is not known: " + error.message());
+  return (here / path).string();
+}
+
+Explained<std::string> normal_subdirectory(const std::string& path) {
+  std::string normal = std::filesystem::path(path).relative_path().lexically_normal();
+  if (normal.ends_with('/')) normal.pop_back();
+  if (normal == ".." || normal.starts_with("../")) return explain("directory " + path + " is not in the volume");
+  return normal == "." ? "" : normal;
+}
+
+Explained<void> check_hides_nothing(const std::string& directory, const dht::VolumeMap& map) {
+  if (directory == "/") return explain("the root directory cannot be a mount point");
+  if (holds_brick(directory)) return explain("mount point " + directory + " is a brick; choose another directory");
+  for (const dht::BrickEntry& brick : map.bricks) {
+    const bool is_above = lies_in(brick.path, directory);
+    if ((is_above || lies_in(directory, brick.path)) && holds_brick(brick.path))
+      return explain("mount point " + directory + (is_above ? " would hide" : " lies in") + " the brick " + brick.path +
+                     "; choose another directory");
+  }
+  return {};
+}
+
+}  // namespace voldfs::fuse

@@ -1,0 +1,201 @@
+#include "fuse/options/mount_source.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <climits>
+#include <cstdlib>
+#include <cstring>
+#include <filesystem>
+#include <optional>
+
+#include "brick/base/host.h"
+#include "brick/base/unique_fd.h"
+#include "brick/client/connection.h"
+#include "dht/map/map_file.h"
+#include "fuse/protocol/limits.h"
+#include "fuse/options/map_copies.h"
+#include "fuse/options/mount_paths.h"
+#include "fuse/options/server_list.h"
+
+namespace voldfs::fuse {
+namespace {
+
+constexpr char kCacheDirectory[] = "/var/lib/voldfs/mounts";
+constexpr char kNodeStateDirectory[] = "/var/lib/voldfs";  // voldmgmt's, on the nodes of the cluster
+constexpr char kSecretDirectory[] = "/etc/voldfs/secrets";
+
+bool path_exists(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
+
+// The map of the volume from a brick at the server's map port. Bricks of all volumes of the node share that port, and
+// the kernel chooses one by the connection's ports: another attempt meets another brick. Sets `met_others` if only
+// bricks of other volumes answer.
+Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::string& volume, uint16_t port,
+                                     const client::ClientOptions& asking, bool& met_others) {
+  client::BrickAddress address;
+  address.host = literal;
+  address.port = port;
+  std::string why;
+  for (int tries = 0; tries < kMapAskTries; ++tries) {
+    const auto answer = client::ask(address, asking, wire::Op::kMapGet);
+    if (!answer) {
+      why = answer.error().is_errno() ? std::strerror(answer.error().code) : "refused";
+      if (answer.error().code != EACCES) return explain(why);
+      why = "its bricks are of other volumes, or have another secret";
+      continue;
+    }
+    auto map = dht::VolumeMap::parse({reinterpret_cast<const char*>(answer->data()), answer->size()});
+    if (!map || map->name == volume) return map;
+    why = "serves volume " + map->name + " there";
+  }
+  met_others = true;
+  return explain(why);
+}
+
+Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,
+                                      const std::vector<uint8_t>& secret, bool& met_others) {
+  client::ClientOptions asking;
+  asking.client = Id::random();
+  asking.secret = secret;
+  asking.connect_timeout_ms = kMapAskMs;
+  asking.use_unix_sockets = false;
+  std::string tried;
+  for (const std::string& server : servers) {
+    const auto literals = resolve_all(server).value_or(std::vector<std::string>());
+    if (literals.empty()) tried += " " + server + ": unknown host;";
+    for (const std::string& literal : literals) {
+      auto map = ask_server(literal, volume, port, asking, met_others);
+      if (map) return map;
+      tried += " " + server + ": " + map.error() + ";";
+    }
+  }
+  return explain("no server told where volume " + volume + " is (port " + std::to_string(port) + "):" + tried);
+}
+
+// `is_of_node`: the volume is known to be one of this node's cluster.
+std::string secret_of(const MountSource& source, const MountOptions& options, bool is_of_node) {
+  if (!options.secret.empty()) return options.secret;
+  if (!source.map_file.empty()) {
+    const std::string beside_file = source.map_file + ".secret", beside_link = source.map_link + ".secret";
+    return !path_exists(beside_file) && path_exists(beside_link) ? beside_link : beside_file;
+  }
+  const std::string given = std::string(kSecretDirectory) + "/" + source.volume;
+  const std::string of_node = std::string(kNodeStateDirectory) + "/maps/" + source.volume + ".json.secret";
+  return (is_of_node || !path_exists(given)) && path_exists(of_node) ? of_node : given;
+}
+
+Explained<FoundVolume> find_named_volume(const MountSource& source, const MountOptions& options, Copies copies) {
+  std::vector<std::string> servers = source.servers;
+  servers.insert(servers.end(), options.servers.begin(), options.servers.end());
+  const std::string cache = options.map_cache.empty() ? kCacheDirectory : options.map_cache;
+  auto copy = find_map_copy(source.volume, servers, {cache, kNodeStateDirectory});
+  const bool is_certain = copy && copy->is_certain;
+  auto secret = dht::read_secret(secret_of(source, options, is_certain && copy->is_of_node));
+  if (!secret) return explain(std::move(secret.error()));
+  if (copies == Copies::kNot) copy.reset();
+
+  FoundVolume out;
+  out.cached_map = cache + "/" + source.volume + ".json";
+  // Of a volume that was stopped when the copy was made, somebody may know more.
+  if (!copy || !is_certain || !copy->map.started) {
+    bool met_others = false;
+    auto map = ask_servers(servers, source.volume, options.map_port, *secret, met_others);
+    if (map) {
+      out.map = std::move(*map);
+      out.secret = std::move(*secret);
+      save_map(out.cached_map, out.map.to_json());
+      return out;
+    }
+    // The bricks of the copy's cluster do not listen at such an address, so those that have answered are another's.
+    if (!copy || (!is_certain && met_others)) return explain(std::move(map.error()));
+    if (!copy->map.started)
+      return explain("volume " + source.volume + " is stopped; on one of its nodes: voldctl volume start " +
+                     source.volume);
+    if (copy->is_of_node) secret = dht::read_secret(secret_of(source, options, true));
+    if (!secret) return explain(std::move(secret.error()));
+  }
+  out.map = std::move(copy->map);
+  out.secret = std::move(*secret);
+  out.from_copy = true;
+  return out;
+}
+
+Explained<FoundVolume> find_mapped_volume(const MountSource& source, const MountOptions& options) {
+  FoundVolume out;
+  auto map = dht::read_map_file(source.map_file);
+  if (!map) return explain(std::move(map.error()));
+  auto secret = dht::read_secret(secret_of(source, options, false));
+  if (!secret) return explain(std::move(secret.error()));
+  out.map = std::move(*map);
+  out.secret = std::move(*secret);
+  return out;
+}
+
+Explained<MountSource> map_file_source(const std::string& text) {
+  MountSource source;
+  char path[PATH_MAX];
+  if (!::realpath(text.c_str(), path)) {
+    const int error = errno;
+    return explain("volume map " + text + ": " + std::strerror(error) +
+                   (text.starts_with('/') ? "" : "; a volume is named as SERVER:/VOLUME"));
+  }
+  source.map_file = path;
+  source.map_link = absolute_path(text).value_or(source.map_file);
+  return source;
+}
+
+}  // namespace
+
+Explained<MountSource> MountSource::parse(const std::string& text) {
+  // A server has no slash in it, and a volume's name has no colon. A subdirectory may have both.
+  const size_t colon = text.substr(0, text.find('/')).rfind(':');
+  struct stat found {};
+  if (colon == std::string::npos || (::stat(text.c_str(), &found) == 0 && S_ISREG(found.st_mode)))
+    return map_file_source(text);
+  const auto refuse = [&text](const std::string& why) {
+    return explain("\"" + text + "\" is no volume: " + why + "; write SERVER:/VOLUME");
+  };
+  MountSource source;
+  auto servers = parse_servers(std::string_view(text).substr(0, colon));
+  if (!servers) return refuse(servers.error());
+  source.servers = std::move(*servers);
+  const std::string path = text.substr(std::min(text.find_first_not_of('/', colon + 1), text.size()));
+  source.volume = path.substr(0, path.find('/'));
+  if (source.volume.empty() || source.volume.starts_with('.')) return refuse("the volume's name is missing");
+  auto subdirectory = normal_subdirectory(path.substr(source.volume.size()));
+  if (!subdirectory) return explain(std::move(subdirectory.error()));
+  source.subdirectory = std::move(*subdirectory);
+  return source;
+}
+
+Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options, Copies copies) {
+  auto found =
+      source.map_file.empty() ? find_named_volume(source, options, copies) : find_mapped_volume(source, options);
+  if (!found) return found;
+  for (const std::string& name : options.volume_names) {
+    if (name != found->map.name && Id::parse(name) != found->map.volume)
+      return explain("volume-name or volume-id says \"" + name + "\", but the source is volume " + found->map.name);
+  }
+  return found;
+}
+
+void save_map(const std::string& path, std::string_view json) {
+  const size_t slash = path.rfind('/');
+  ::mkdir("/var/lib/voldfs", 0700);  // voldmgmt's, where there is one, with secrets in it
+  std::error_code ignored;  // the open below tells
+  std::filesystem::create_directories(path.substr(0, slash), ignored);
+  const std::string fresh = path + ".new." + std::to_string(::getpid());
+  {
+    unique_fd file(::open(fresh.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
+    if (file && ::write(file.get(), json.data(), json.size()) == static_cast<ssize_t>(json.size()) &&
+        ::fsync(file.get()) == 0 && ::rename(fresh.c_str(), path.c_str()) == 0)
+      return;
+  }
+  spdlog::warn("map_not_saved path={} error=\"{}\"", path, std::strerror(errno));
+  ::unlink(fresh.c_str());
+}
+
+}  // namespace voldfs::fuse

@@ -1,0 +1,54 @@
+#include "fuse/options/server_list.h"
+
+#include "brick/base/host.h"
+
+namespace voldfs::fuse {
+namespace {
+
+// Splits at each separator outside of brackets. Keeps empty parts.
+std::vector<std::string_view> split_hosts(std::string_view text, char separator) {
+  std::vector<std::string_view> parts;
+  bool in_brackets = false;
+  size_t start = 0;
+  for (size_t at = 0; at < text.size(); ++at) {
+    if (text[at] == '[' || text[at] == ']') in_brackets = text[at] == '[';
+    if (in_brackets || text[at] != separator) continue;
+    parts.push_back(text.substr(start, at - start));
+    start = at + 1;
+  }
+  parts.push_back(text.substr(start));
+  return parts;
+}
+
+bool is_server(const std::string& host) {
+  return is_ipv6_address(host) || (!host.empty() && host.find_first_of(":[]") == std::string::npos);
+}
+
+}  // namespace
+
+Explained<std::vector<std::string>> parse_servers(std::string_view text) {
+  std::vector<std::string> servers;
+  for (const std::string_view part : split_hosts(text, ',')) {
+    if (part.empty()) continue;
+    servers.push_back(canonical_host(part));
+    if (!is_server(servers.back()))
+      return explain("\"" + std::string(part) + "\" is no host name or address (a port is given by server-port=)");
+  }
+  if (servers.empty()) return explain("no server is named");
+  return servers;
+}
+
+Explained<std::vector<std::string>> parse_backup_servers(std::string_view text) {
+  std::vector<std::string> servers;
+  for (const std::string_view group : split_hosts(text, ',')) {
+    const auto parts = is_ipv6_address(group) ? std::vector{group} : split_hosts(group, ':');
+    for (const std::string_view part : parts) {
+      servers.push_back(canonical_host(part));
+      if (!is_server(servers.back()))
+        return explain("wants SERVER:SERVER:..., with IPv6 addresses in brackets, as in [2001:db8::1]:[2001:db8::2]");
+    }
+  }
+  return servers;
+}
+
+}  // namespace voldfs::fuse

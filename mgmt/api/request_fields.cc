@@ -1,0 +1,37 @@
+#include "mgmt/api/request_fields.h"
+
+#include <algorithm>
+#include <cstdint>
+#include <initializer_list>
+#include <string>
+
+namespace voldfs::mgmt {
+
+Explained<void> check_request_fields(const nlohmann::json& body) {
+  using Value = nlohmann::json;
+  Explained<void> result;
+  const auto check = [&](std::initializer_list<const char*> names, const char* type, bool (*fits)(const Value&)) {
+    for (const char* name : names) {
+      const auto found = body.find(name);
+      if (result && found != body.end() && !fits(*found))
+        result = explain(std::string("The request is malformed: the field \"") + name + "\" must be " + type + ".");
+    }
+  };
+  static constexpr auto kHoldsStrings = [](const Value& value) {
+    return std::all_of(value.begin(), value.end(), [](const Value& each) { return each.is_string(); });
+  };
+  check({"address", "as", "brick", "id", "name", "op", "peer", "replace", "role", "to", "token", "url", "volume",
+         "volume_id"},
+        "a string", [](const Value& value) { return value.is_string(); });
+  check({"again", "force", "witness"}, "true or false", [](const Value& value) { return value.is_boolean(); });
+  check({"api_port", "brick_port_first", "port", "raft_port"}, "a number from 1 to 65535",
+        [](const Value& value) { return value.is_number() && value >= 1 && value <= UINT16_MAX; });
+  check({"bricks", "keys", "lost"}, "an array of strings",
+        [](const Value& value) { return value.is_array() && kHoldsStrings(value); });
+  check({"options"}, "an object of strings",
+        [](const Value& value) { return value.is_object() && kHoldsStrings(value); });
+  check({"backup"}, "an object", [](const Value& value) { return value.is_object(); });
+  return result;
+}
+
+}  // namespace voldfs::mgmt

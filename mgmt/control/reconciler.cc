@@ -1,0 +1,512 @@
+#include "mgmt/control/reconciler.h"
+
+#include <spdlog/spdlog.h>
+#include <fcntl.h>
+#include <malloc.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstring>
+#include <filesystem>
+
+#include "brick/base/clock.h"
+#include "brick/base/flag_file.h"
+#include "brick/base/unique_fd.h"
+#include "brick/base/user_text.h"
+#include "mgmt/host/brick_path.h"
+#include "mgmt/util/fault_point.h"
+#include "mgmt/util/files.h"
+#include "mgmt/host/hung_disks.h"
+
+namespace voldfs::mgmt {
+
+namespace fs = std::filesystem;
+
+namespace {
+
+constexpr std::chrono::milliseconds kPassPeriod{1'000}, kSoonPeriod{100};
+constexpr int64_t kAllMinMs = 900, kAllMaxMs = 5'000;  // between two passes of everything
+constexpr int64_t kAllFactor = 15;                     // times what the last one took, within those bounds
+constexpr size_t kLargeState = 1 << 20;
+constexpr int64_t kStateGapFactor = 10,
+                  kStateGapMaxMs = 1'000;  // between writes of a large state.json, by what the last one took
+constexpr uint32_t kTellTimeoutMs = 1'000;
+constexpr int64_t kTellAgainMs = 3'000;                  // to a brick that did not take it
+constexpr std::chrono::milliseconds kTellPatience{100};  // that a pass has with those that it tells
+// A brick of a volume that is stopped goes once it has been able to tell its clients so, or they would wait for it.
+constexpr int64_t kFarewellMs = 300, kFarewellMaxMs = 3'000;
+
+// The version alone does not tell a volume from one that was made anew under its name.
+uint64_t source_of(const dht::VolumeMap& map) {
+  return XXH3_64bits_withSeed(map.volume.bytes.data(), 16, map.version) ^ XXH3_64bits(map.incarnation.bytes.data(), 16);
+}
+
+bool is_brick(const std::string& path) { return ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0; }
+
+// Tells a directory from what is seen in its place with another file system mounted, also after a reboot. Empty: there
+// is none.
+std::string directory_identity(const std::string& path) {
+  struct stat st {};
+  struct statfs fs {};
+  if (::stat(path.c_str(), &st) != 0 || !S_ISDIR(st.st_mode) || ::statfs(path.c_str(), &fs) != 0) return "";
+  return std::to_string(st.st_ino) + " " + std::to_string(fs.f_fsid.__val[0]) + ":" +
+         std::to_string(fs.f_fsid.__val[1]) + "\n";
+}
+
+// On the disk when it returns. Its mode is that of the volume's root: whoever uses the volume goes through it.
+Result<void> make_brick_directory(const std::string& path) {
+  const bool is_new = ::mkdir(path.c_str(), 0755) == 0;
+  if (!is_new && errno != EEXIST) return fail_errno();
+  if (is_new && ::chmod(path.c_str(), 0755) != 0) return fail_errno();  // whatever the daemon's umask is
+  const unique_fd above(::open(fs::path(path).parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!above || ::fsync(above.get()) != 0) return fail_errno();
+  return {};
+}
+
+}  // namespace
+
+Reconciler::Reconciler(Node& node, Supervisor::Options supervisor) : node_(node), supervisor_(std::move(supervisor)) {
+  thread_ = std::thread([this] { run(); });
+}
+
+Reconciler::~Reconciler() {
+  {
+    const std::lock_guard lock(mutex_);
+    stopping_ = true;
+  }
+  wake_.notify_all();
+  thread_.join();
+}
+
+void Reconciler::wake() {
+  {
+    const std::lock_guard lock(mutex_);
+    changed_ = true;
+  }
+  wake_.notify_all();
+}
+
+std::map<Id, std::string> Reconciler::troubles() const {
+  const std::lock_guard lock(mutex_);
+  return troubles_;
+}
+
+void Reconciler::run() {
+  for (;;) {
+    {
+      std::unique_lock lock(mutex_);
+      const bool soon = !stopping_since_ms_.empty() || !tellings_.empty() || boottime_ms() < state_next_ms_;
+      const std::chrono::milliseconds to_all(all_next_ms_ + 1 - boottime_ms());
+      const auto period = to_all.count() > 0 ? std::min(to_all, kPassPeriod) : kPassPeriod;
+      const bool woken = wake_.wait_for(lock, soon ? kSoonPeriod : period, [&] { return changed_ || stopping_; });
+      if (stopping_) return;
+      changed_ = false;
+      // The documents that files are made of leave holes all over the heap.
+      if (!woken && !soon && std::exchange(untidy_, false)) ::malloc_trim(0);
+    }
+    pass();
+  }
+}
+
+// Everything is looked at once a second. In between, woken by a change, it is what has changed, and what is not there
+// yet: thousands of volumes that are as they should be cost a change nothing.
+//
+// Until the log has been read, what is known may be older than what runs: nothing is ended for it, and what knows
+// better is left alone.
+void Reconciler::pass() {
+  is_current_ = node_.state_is_current();  // before the state is taken
+  const auto state = node_.state();
+  if (state->cluster.is_none()) return;  // knows nothing yet: nothing is wrong, nothing is stray
+  const int64_t begun = boottime_ms();
+  const bool all = begun >= all_next_ms_;
+  Volumes volumes = all ? state->volumes : changed_volumes(*state);
+  if (!is_current_) std::erase_if(volumes, [&](const auto& entry) { return is_outdated(entry.second->map); });
+  const bool gone =
+      std::any_of(seen_.begin(), seen_.end(), [&](const auto& entry) { return !state->volumes.contains(entry.first); });
+  unsettled_.clear();
+  write_state(*state);
+  if (all) write_state_copy(*state);
+  write_authority();
+  tell_first_port(*state);
+  fault_point("pass.state");
+  write_maps(volumes);
+  const OwnBricks bricks = reachable_bricks(volumes);
+  locks_ = BrickProcesses::look();
+  write_confs(bricks);
+  note_disks(bricks);
+  flush_derived();
+  fault_point("pass.files");
+  for (const auto& [volume, brick] : bricks) run_brick(volume, brick);
+  if (is_current_ && (all || gone)) remove_strays(*state);
+  fault_point("pass.bricks");
+  tell_bricks(bricks);
+  fault_point("pass.told");
+  seen_ = state->volumes;
+  if (all) all_next_ms_ = boottime_ms() + std::clamp((boottime_ms() - begun) * kAllFactor, kAllMinMs, kAllMaxMs);
+}
+
+Reconciler::Volumes Reconciler::changed_volumes(const ClusterState& state) const {
+  Volumes changed;
+  for (const auto& [name, volume] : state.volumes) {
+    const auto seen = seen_.find(name);
+    if (seen == seen_.end() || seen->second != volume || unsettled_.contains(name)) changed.emplace(name, volume);
+  }
+  return changed;
+}
+
+// Those of this node, but for any whose disk hangs: a look at its directory would hold up all others.
+Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
+  const Id me = node_.identity().node;
+  OwnBricks own, reachable;
+  std::vector<std::string> paths;
+  for (const auto& [name, volume] : volumes) {
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (volume->owners.at(brick.id) != me) continue;
+      own.push_back({*volume, brick});
+      paths.push_back(brick.path);
+    }
+  }
+  const std::set<std::string> hung = find_hung(paths);
+  for (const auto& [volume, brick] : own) {
+    if (hung.contains(brick.path))
+      note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
+    else reachable.push_back({volume, brick});
+  }
+  return reachable;
+}
+
+// Whether this node had a later one, which it wrote for mounts and bricks.
+bool Reconciler::is_outdated(const dht::VolumeMap& map) const {
+  const std::string file = node_.options().state_dir + "/maps/" + map.name + ".json";
+  const auto there = dht::VolumeMap::parse(read_file(file).value_or(""));
+  return there && there->volume == map.volume && there->version > map.version;
+}
+
+std::optional<Reconciler::Signature> Reconciler::signature_of(const std::string& path) {
+  struct stat st {};
+  if (::lstat(path.c_str(), &st) != 0) return std::nullopt;
+  return Signature{st.st_ino, st.st_size, int64_t{st.st_ctim.tv_sec} * 1'000'000'000 + st.st_ctim.tv_nsec};
+}
+
+// Gathers what is to be written; flush_derived() writes it.
+void Reconciler::write_derived(const std::string& path, uint64_t source, mode_t mode,
+                               const std::function<std::string()>& content) {
+  const Derived& derived = derived_[path];
+  const auto before = signature_of(path);
+  if (before && derived.source == source && *before == derived.signature) return;
+  const bool lost = derived.source == source && derived.signature.inode != 0;
+  untidy_ = true;
+  const auto written = ensure_file(batch_, path, content(), mode);
+  if (!written) {
+    spdlog::error("derived_file_not_written path={} reason=\"{}\"", path, written.error());
+    in_batch_.clear();  // the batch may have dropped them; the next pass looks at what is there
+    return;
+  }
+  if (lost && *written) spdlog::warn("derived_file_mended path={}", path);
+  in_batch_.emplace_back(path, source);
+}
+
+void Reconciler::flush_derived() {
+  if (const auto done = batch_.commit(); !done) spdlog::error("derived_files_not_written reason=\"{}\"", done.error());
+  else
+    for (const auto& [path, source] : in_batch_) derived_[path] = {signature_of(path).value_or(Signature{}), source};
+  in_batch_.clear();
+}
+
+std::string Reconciler::state_text(const ClusterState& state) const {
+  return document_text_of("{\"node\":\"" + node_.identity().node.uuid() + "\",\"state\":" + state.snapshot() + "}");
+}
+
+// For when all nodes have lost their state directories. Nobody waits for it, so that it costs a change nothing.
+void Reconciler::write_state_copy(const ClusterState& state) {
+  write_derived(node_.options().conf_dir + "/state.json", state.version, 0600, [&] { return state_text(state); });
+}
+
+// A large one is not written for each of many changes: the pass after the last of them writes it.
+void Reconciler::write_state(const ClusterState& state) {
+  const int64_t now = boottime_ms();
+  if (now < state_next_ms_) return;
+  size_t size = 0;
+  write_derived(node_.options().state_dir + "/state.json", state.version, 0600, [&] {
+    std::string text = state_text(state);
+    size = text.size();
+    return text;
+  });
+  if (size < kLargeState) return;  // its flush is shared with that of the other files
+  flush_derived();
+  state_next_ms_ = boottime_ms() + std::min(kStateGapMaxMs, (boottime_ms() - now) * kStateGapFactor);
+}
+
+void Reconciler::write_authority() {
+  const std::string pem = node_.credentials().tls->authority_pem();
+  write_derived(node_.options().conf_dir + "/authority.pem", XXH3_64bits(pem.data(), pem.size()), 0644,
+                [&] { return pem; });
+}
+
+// The cluster chooses the ports of new bricks, and this node's flag says from where on: an edited one is told. Without
+// a majority: said again in the next pass.
+void Reconciler::tell_first_port(const ClusterState& state) {
+  const Peer* me = state.peer(node_.identity().node);
+  const uint16_t first = node_.options().brick_port_first;
+  if (!me || me->brick_port_first == first || !node_.knowledge().led) return;
+  const Json told =
+      node_.commit(new_command("peer-set-address", {{"peer", me->id.uuid()}, {"brick_port_first", first}}));
+  if (told.value("ok", false)) spdlog::info("ports_of_new_bricks first={} before={}", first, me->brick_port_first);
+}
+
+void Reconciler::write_maps(const Volumes& volumes) {
+  const std::string directory = node_.options().state_dir + "/maps/";
+  for (const auto& [name, volume] : volumes) {
+    const uint64_t source = source_of(volume->map);
+    write_derived(directory + name + ".json.secret", source, 0600,
+                  [&volume = volume] { return volume->secret + "\n"; });
+    write_derived(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
+  }
+}
+
+std::string Reconciler::prepared_path(const Id& brick) const {
+  return node_.options().conf_dir + "/bricks/" + brick.uuid() + ".prepared";
+}
+
+std::string Reconciler::conf_path(const Id& brick) const {
+  return node_.options().conf_dir + "/bricks/" + brick.uuid() + ".conf";
+}
+
+// Before any brick is started that reads them. A volume that was never started has no bricks yet.
+void Reconciler::write_confs(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    if (!volume.map.started && volume.ready.empty()) continue;
+    if (!fits_flag_file(brick.path)) continue;  // bring_up() reports it
+    const std::string conf = conf_text(volume, brick);
+    write_derived(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
+  }
+}
+
+// Where a brick is to be made is noted as soon as its volume is there: when that is started, perhaps after a reboot,
+// the disk may be missing. It may be so already, if the daemon was killed before this: then the log tells.
+void Reconciler::note_disks(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    if (volume.ready.contains(brick.id)) continue;
+    if (!is_current_ && !is_brick(brick.path)) continue;
+    std::string disk = node_.take_disk(brick.id);
+    const std::string note = prepared_path(brick.id);
+    if (::access(note.c_str(), F_OK) == 0) continue;
+    if (disk.empty()) disk = mount_point_of(brick.path);
+    if (const auto noted = ensure_file(batch_, note, disk + "\n", 0644); !noted)
+      spdlog::error("disk_of_new_brick_not_noted path={} reason=\"{}\"", brick.path, noted.error());
+  }
+}
+
+std::string Reconciler::conf_text(const Volume& volume, const dht::BrickEntry& brick) const {
+  std::string conf =
+      "--path=" + brick.path + "\n--map=" + node_.options().state_dir + "/maps/" + volume.map.name + ".json\n";
+  conf += "--listen=" + endpoint_of(brick) + "\n--brick=" + brick.id.uuid() + "\n";
+  if (!brick.unix_socket.empty()) conf += "--unix=" + brick.unix_socket + "\n";
+  if (node_.options().map_port) conf += "--map_port=" + std::to_string(node_.options().map_port) + "\n";
+  if (const std::string log = supervisor_.log_of(brick.id); !log.empty()) conf += "--log_file=" + log + "\n";
+  // Not a moment longer than needed: whoever starts the brick next may find another disk there.
+  if (!volume.ready.contains(brick.id) && !is_brick(brick.path)) conf += "--init\n";
+  return conf;
+}
+
+void Reconciler::run_brick(const Volume& volume, const dht::BrickEntry& brick) {
+  std::string trouble;
+  if (volume.map.started) {
+    stopping_since_ms_.erase(brick.id);
+    trouble = bring_up(volume, brick);
+  } else if (is_current_) {
+    bring_down(volume, brick);
+  }
+  // The brick has been made, whether it runs or not. Without a majority: said again in the next pass.
+  if (volume.ready.contains(brick.id)) ::unlink(prepared_path(brick.id).c_str());
+  else if (is_brick(brick.path) && node_.knowledge().led)
+    node_.commit(new_command("brick-ready", {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}}));
+  if (!trouble.empty() || stopping_since_ms_.contains(brick.id)) unsettled_.insert(volume.map.name);
+  note_trouble(brick, trouble);
+}
+
+// Empty: there is none.
+void Reconciler::note_trouble(const dht::BrickEntry& brick, const std::string& trouble) {
+  const std::lock_guard lock(mutex_);
+  if (!trouble.empty() && troubles_[brick.id] != trouble)
+    spdlog::error("brick_not_served id={} reason=\"{}\"", brick.id.uuid(), trouble);
+  if (!trouble.empty()) troubles_[brick.id] = trouble;
+  else if (troubles_.erase(brick.id)) spdlog::info("brick_trouble_over id={} path={}", brick.id.uuid(), brick.path);
+}
+
+// A sentence: why it is down.
+std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& brick) {
+  // An earlier release has accepted such paths.
+  if (!fits_flag_file(brick.path))
+    return "The brick path " + quote_for_message(brick.path) +
+           " has a line break, so the brick cannot be started. Make the volume again with another path.";
+  const bool ready = volume.ready.contains(brick.id);
+  if (!ready) {
+    if (std::string trouble = prepare(brick); !trouble.empty()) return trouble;
+  }
+  struct stat st {};
+  if (::stat(brick.path.c_str(), &st) != 0)
+    return "The brick directory " + brick.path + " is missing. Is its disk mounted?";
+  if (ready && ::stat((brick.path + "/.voldfs").c_str(), &st) != 0)
+    return "The directory " + brick.path + " is not the brick: it has no .voldfs. Is its disk mounted?";
+  const auto server = locks_.process_of_brick(brick.path);
+  // It is ended, and started again where the map has it. Its clients know where that is, and wait for it meanwhile.
+  if (const auto told = told_.find(brick.id);
+      server && told != told_.end() && told->second.pid == *server && told->second.elsewhere) {
+    supervisor_.bring_down(brick.id, server, brick.path);
+    return "The brick " + brick.path + " is moving to its new address, " + endpoint_of(brick) + ".";
+  }
+  if (const auto up = supervisor_.keep_up(brick.id, server, brick.path, conf_path(brick.id)); !up) return up.error();
+  return "";
+}
+
+// The directory of a brick that is not known to have been made yet. It is made at most once, on the disk that was there
+// when the volume was made, and noted before anything is put into it: later a missing one is an unmounted disk, which
+// is said and not papered over; nor is what lies under the mount point then taken for it.
+std::string Reconciler::prepare(const dht::BrickEntry& brick) {
+  const std::string note = prepared_path(brick.id);
+  const auto noted = read_file(note);
+  if (!noted) return "Could not read " + note + ": " + std::strerror(noted.error().code) + ".";
+  const bool is_made = !noted->starts_with('/');  // else it is the mount point that is noted
+  if (!is_made) {
+    const std::string disk = noted->substr(0, noted->find('\n'));
+    if (mount_point_of(brick.path).size() < disk.size())
+      return "The brick directory " + brick.path + " is to be made on the file system at " + disk +
+             ", which is missing. Is its disk mounted? If it is to be made nevertheless: rm " + note;
+    if (const auto made = make_brick_directory(brick.path); !made)
+      return "Could not make " + brick.path + ": " + std::strerror(made.error().code) + ".";
+  }
+  const std::string now = directory_identity(brick.path);
+  if (now.empty()) return "The brick directory " + brick.path + " is missing. Is its disk mounted?";
+  if (!is_made) {
+    fault_point("brick.directory");
+    const auto written = ensure_file(note, now, 0644);
+    return written ? "" : written.error();
+  }
+  if (now == *noted || is_brick(brick.path)) return "";
+  return "The directory " + brick.path +
+         " is not the one that was there when the volume was started first. Is its disk mounted? If it is to become the brick nevertheless: rm " +
+         note;
+}
+
+void Reconciler::bring_down(const Volume& volume, const dht::BrickEntry& brick) {
+  const auto server = locks_.process_of_brick(brick.path);
+  if (server) {
+    const int64_t now = boottime_ms();
+    const int64_t since = stopping_since_ms_.try_emplace(brick.id, now).first->second;
+    const Told& told = told_[brick.id];
+    const bool farewell = told.done && told.source == source_of(volume.map) && now >= told.at_ms + kFarewellMs;
+    if (!farewell && now < since + kFarewellMaxMs) return;
+  }
+  if (supervisor_.bring_down(brick.id, server, brick.path)) stopping_since_ms_.erase(brick.id);
+}
+
+// Whether it was started before its node had the address that it has now.
+bool Reconciler::listens_elsewhere(const BrickContact& contact) {
+  const Json status = ask_bricks({contact}, kTellTimeoutMs).front();
+  return status.contains("listen") && status.at("listen") != endpoint_of(contact.brick);
+}
+
+// Running bricks of this node get the newest map, and tell their clients. One that does not take it is asked again
+// later; one that hangs is left to itself meanwhile, for other changes do not wait for it.
+void Reconciler::tell_bricks(const OwnBricks& bricks) {
+  for (const auto& [volume, brick] : bricks) {
+    const auto pid = locks_.process_of_brick(brick.path);
+    if (!pid) continue;
+    Told& told = told_[brick.id];
+    const uint64_t source = source_of(volume.map);
+    const bool again = told.pid == *pid && told.source == source;
+    if (!again || !told.done) unsettled_.insert(volume.map.name);
+    if (tellings_.contains(brick.id)) continue;  // perhaps an older one: this one is next
+    if (again && (told.done || boottime_ms() < told.at_ms + kTellAgainMs)) continue;
+    told = {*pid, source, false, 0, false};
+    begin_telling(volume, brick, again);
+  }
+  heed_told();
+}
+
+void Reconciler::begin_telling(const Volume& volume, const dht::BrickEntry& brick, bool again) {
+  Telling& telling = tellings_[brick.id];
+  telling.contact = {volume.map.volume, volume.secret, brick};
+  telling.map = volume.map.to_json();
+  telling.again = again;
+  telling.result = std::async(std::launch::async, [&telling, here = node_.options().address] {
+    const auto put = push_map(telling.contact, telling.map, kTellTimeoutMs);
+    // Not before this node has moved there itself: until then the old address is the one that can be listened on.
+    if (put && telling.contact.brick.host == here) telling.elsewhere = listens_elsewhere(telling.contact);
+    return put;
+  });
+}
+
+// What has come of it; most bricks answer at once.
+void Reconciler::heed_told() {
+  const auto until = std::chrono::steady_clock::now() + kTellPatience;
+  const size_t before = tellings_.size();
+  for (auto at = tellings_.begin(); at != tellings_.end();) {
+    auto& [brick, telling] = *at;
+    if (telling.result.wait_until(until) != std::future_status::ready) {
+      ++at;
+      continue;
+    }
+    const auto result = telling.result.get();
+    Told& told = told_[brick];
+    told.at_ms = boottime_ms();
+    told.done = result.has_value();
+    told.elsewhere = telling.elsewhere;
+    if (!result && !telling.again && result.error().code == ESTALE)
+      spdlog::error(
+          "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
+          brick.uuid());
+    else if (!result && !telling.again)
+      spdlog::info("map_not_taken brick={} error={}", brick.uuid(), result.error().code);  // it is starting, or hangs
+    at = tellings_.erase(at);
+  }
+  if (tellings_.size() < before) wake();
+}
+
+// Files of volumes and bricks that are no more. A brick that runs without being in the state is stopped first: only its
+// own conf file tells where it is.
+void Reconciler::remove_strays(const ClusterState& state) {
+  const Id me = node_.identity().node;
+  std::set<Id> bricks;
+  std::set<std::string> served;  // by one of these, even where a stray was before
+  for (const auto& [name, volume] : state.volumes) {
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (volume->owners.at(brick.id) != me) continue;
+      bricks.insert(brick.id);
+      served.insert(brick.path);
+    }
+  }
+  std::error_code ignored;
+  for (const auto& file : fs::directory_iterator(node_.options().state_dir + "/maps", ignored)) {
+    std::string name = file.path().filename();
+    for (const char* suffix : {".secret", ".json"}) {
+      if (name.ends_with(suffix)) name.erase(name.size() - std::strlen(suffix));
+    }
+    if (state.volumes.contains(name)) continue;
+    derived_.erase(file.path());
+    ::unlink(file.path().c_str());
+  }
+  for (const auto& file : fs::directory_iterator(node_.options().conf_dir + "/bricks", ignored)) {
+    const auto id = Id::parse(file.path().stem().string());
+    if (!id || bricks.contains(*id)) continue;
+    const auto text = read_file(file.path());
+    if (!text && text.error().code != ENOENT) {  // it alone tells which process to end
+      spdlog::warn("stray_brick_not_read path={} error={}", file.path().string(), text.error().code);
+      continue;
+    }
+    const std::string conf = text.value_or("");
+    const size_t at = conf.find("--path=");
+    const std::string path = at == std::string::npos ? "" : conf.substr(at + 7, conf.find('\n', at) - at - 7);
+    if (!find_hung({path}).empty()) continue;
+    const auto server = served.contains(path) ? std::nullopt : locks_.process_of_brick(path);
+    if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;
+    derived_.erase(file.path());
+    ::unlink(file.path().c_str());
+  }
+}
+
+}  // namespace voldfs::mgmt

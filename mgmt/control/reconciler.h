@@ -1,0 +1,126 @@
+#pragma once
+
+#include <condition_variable>
+#include <future>
+#include <map>
+#include <mutex>
+#include <set>
+#include <string>
+#include <thread>
+
+#include "mgmt/host/brick_link.h"
+#include "mgmt/util/files.h"
+#include "mgmt/member/node.h"
+#include "mgmt/host/supervisor.h"
+
+namespace voldfs::mgmt {
+
+// Brings this node to the state of the cluster: derived files and bricks' processes. Idempotent; runs after every
+// change and once a second, so that a file that was removed or edited is back by itself. What does not work is tried
+// again.
+//
+//   STATE/state.json                 the state, for readers when no daemon runs
+//   STATE/maps/VOLUME.json[.secret]  for mounts and bricks of this node
+//   CONF/state.json                  a copy of STATE/state.json, for when all nodes have lost theirs
+//   CONF/authority.pem               what programs trust the cluster's nodes by (tls.h)
+//   CONF/bricks/ID.conf              flags of voldbrick
+//   CONF/bricks/ID.prepared          where a new brick is to be: the mount point, then the directory made there
+class Reconciler {
+ public:
+  Reconciler(Node& node, Supervisor::Options supervisor);
+  ~Reconciler();
+  void wake();
+  // Of this node's bricks: what is in the way of one. Any thread.
+  std::map<Id, std::string> troubles() const;
+  Explained<std::string> rotate_log(const Id& brick, const std::string& path) const {
+    return supervisor_.rotate_log(brick, path);
+  }
+
+ private:
+  struct Signature {
+    ino_t inode = 0;
+    int64_t size = 0, changed_ns = 0;
+    bool operator==(const Signature&) const = default;
+  };
+  // Which map a running brick was handed last, and how that went.
+  struct Told {
+    pid_t pid = 0;
+    uint64_t source = 0;  // of the map, as source_of() has it
+    bool done = false;
+    int64_t at_ms = 0;
+    bool elsewhere = false;  // it listens where its node was before
+  };
+  // A map on its way to a running brick.
+  struct Telling {
+    BrickContact contact;
+    std::string map;
+    bool again = false;  // the brick has not taken this one before
+    bool elsewhere = false;
+    std::future<Result<void>> result;  // last, for the rest is in use until it is there
+  };
+  struct Derived {
+    Signature signature;
+    uint64_t source = 0;  // version that it was made from
+  };
+
+  using Volumes = std::map<std::string, VolumePtr, std::less<>>;
+  struct OwnBrick {
+    const Volume& volume;
+    const dht::BrickEntry& brick;
+  };
+  using OwnBricks = std::vector<OwnBrick>;
+
+  void run();
+  void pass();
+  Volumes changed_volumes(const ClusterState& state) const;
+  OwnBricks reachable_bricks(const Volumes& volumes);
+  bool is_outdated(const dht::VolumeMap& map) const;
+  void write_derived(const std::string& path, uint64_t source, mode_t mode,
+                     const std::function<std::string()>& content);
+  void flush_derived();
+  void write_maps(const Volumes& volumes);
+  void write_confs(const OwnBricks& bricks);
+  std::string state_text(const ClusterState& state) const;
+  void write_state(const ClusterState& state);
+  void write_state_copy(const ClusterState& state);
+  void write_authority();
+  void tell_first_port(const ClusterState& state);
+  void note_disks(const OwnBricks& bricks);
+  void run_brick(const Volume& volume, const dht::BrickEntry& brick);
+  void note_trouble(const dht::BrickEntry& brick, const std::string& trouble);
+  std::string bring_up(const Volume& volume, const dht::BrickEntry& brick);
+  std::string prepare(const dht::BrickEntry& brick);
+  void bring_down(const Volume& volume, const dht::BrickEntry& brick);
+  std::string conf_text(const Volume& volume, const dht::BrickEntry& brick) const;
+  void tell_bricks(const OwnBricks& bricks);
+  void begin_telling(const Volume& volume, const dht::BrickEntry& brick, bool again);
+  void heed_told();
+  static bool listens_elsewhere(const BrickContact& contact);
+  void remove_strays(const ClusterState& state);
+  std::string conf_path(const Id& brick) const;
+  std::string prepared_path(const Id& brick) const;
+  static std::optional<Signature> signature_of(const std::string& path);
+
+  Node& node_;
+  Supervisor supervisor_;                                   // the thread's
+  BrickProcesses locks_;                                    // the thread's, of this pass
+  bool is_current_ = false;                                 // the thread's, of this pass: the log has been read
+  std::map<std::string, Derived> derived_;                  // the thread's
+  FileBatch batch_;                                         // the thread's
+  std::vector<std::pair<std::string, uint64_t>> in_batch_;  // the thread's: path and source of what is being written
+  std::map<Id, Told> told_;                                 // the thread's
+  std::map<Id, Telling> tellings_;                          // the thread's, but for what is being told
+  std::map<Id, int64_t> stopping_since_ms_;                 // the thread's
+  Volumes seen_;                                            // the thread's, of the last pass
+  std::set<std::string, std::less<>> unsettled_;  // the thread's: volumes that the last pass has not brought to an end
+  int64_t all_next_ms_ = 0,
+          state_next_ms_ = 0;  // the thread's: when everything is looked at; when state.json may be written
+  mutable std::mutex mutex_;
+  std::condition_variable wake_;            // with mutex_
+  bool changed_ = true, stopping_ = false;  // guarded by mutex_
+  bool untidy_ = false;                     // documents were made since memory was last given back
+  std::map<Id, std::string> troubles_;      // guarded by mutex_
+  std::thread thread_;
+};
+
+}  // namespace voldfs::mgmt

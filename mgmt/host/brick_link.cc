@@ -1,0 +1,106 @@
+#include "mgmt/host/brick_link.h"
+
+#include <algorithm>
+#include <atomic>
+#include <cerrno>
+#include <future>
+
+#include "brick/base/clock.h"
+#include "brick/base/json_input.h"
+#include "brick/client/connection.h"
+#include "mgmt/util/secret.h"
+
+namespace voldfs::mgmt {
+
+using nlohmann::json;
+
+namespace {
+
+constexpr size_t kAskedAtOnce = 32;
+
+client::BrickAddress address_of(const BrickContact& contact) {
+  client::BrickAddress address;
+  address.brick = contact.brick.id;
+  address.ordinal = contact.brick.ordinal;
+  address.host = contact.brick.host;
+  address.port = contact.brick.port;
+  address.unix_socket = contact.brick.unix_socket;
+  return address;
+}
+
+client::ClientOptions options_of(const BrickContact& contact, uint32_t timeout_ms) {
+  client::ClientOptions options;
+  options.volume = contact.volume;
+  options.client = Id::random();
+  const std::string secret = from_hex(contact.secret).value_or("");
+  options.secret.assign(secret.begin(), secret.end());
+  options.connect_timeout_ms = timeout_ms;
+  return options;
+}
+
+// Whether the error tells that the brick is down: its host has answered, and nobody listens there, or another brick.
+bool says_down(int error) { return error == ECONNREFUSED || error == EXDEV || error == ENODEV; }
+
+json ask_one(const BrickContact& contact, int64_t timeout_ms) {
+  const json unsure = {{"online", false}, {"unsure", true}};
+  if (timeout_ms <= 0) return unsure;
+  const auto answer =
+      client::ask(address_of(contact), options_of(contact, static_cast<uint32_t>(timeout_ms)), wire::Op::kStatus);
+  if (!answer) return says_down(answer.error().code) ? json{{"online", false}} : unsure;
+  const auto* text = reinterpret_cast<const char*>(answer->data());
+  const json status = parse_json_or_null({text, answer->size()}, kSmallJson);
+  if (!status.is_object()) return unsure;
+  json out = {{"online", true}};
+  const std::pair<const char*, const char*> fields[] = {{"pid", "pid"},
+                                                        {"listen", "listen"},
+                                                        {"started", "since"},
+                                                        {"map_version", "map_version"},
+                                                        {"bytes_total", "total_bytes"},
+                                                        {"bytes_available", "free_bytes"},
+                                                        {"inodes_total", "total_inodes"},
+                                                        {"inodes_free", "free_inodes"},
+                                                        {"clients", "clients"}};
+  for (const auto& [theirs, ours] : fields) {
+    if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
+  }
+  if (const auto disk = status.find("disk"); disk != status.end() && disk->is_string())  // an older brick has none
+    out.update(disk_status(contact.brick.path, parse_disk_health(disk->get<std::string>())));
+  return out;
+}
+
+}  // namespace
+
+json disk_status(const std::string& brick_path, DiskHealth health) {
+  json fields = {{"disk", to_string(health)}};
+  if (health != DiskHealth::kOk)
+    fields["trouble"] = "The brick " + brick_path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
+  return fields;
+}
+
+std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms) {
+  std::vector<json> answers(bricks.size());
+  std::atomic<size_t> next{0};
+  const int64_t until = boottime_ms() + timeout_ms;
+  const auto work = [&] {
+    for (size_t i; (i = next.fetch_add(1)) < bricks.size();) answers[i] = ask_one(bricks[i], until - boottime_ms());
+  };
+  std::vector<std::future<void>> workers;
+  for (size_t i = 1; i < std::min(bricks.size(), kAskedAtOnce); ++i)
+    workers.push_back(std::async(std::launch::async, work));
+  work();
+  workers.clear();  // waits for them
+  return answers;
+}
+
+std::string endpoint_of(const dht::BrickEntry& brick) {
+  return (brick.host.find(':') == std::string::npos ? brick.host : "[" + brick.host + "]") + ":" +
+         std::to_string(brick.port);
+}
+
+Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_t timeout_ms) {
+  const auto bytes = std::as_bytes(std::span(map));
+  const auto put = client::ask(address_of(brick), options_of(brick, timeout_ms), wire::Op::kMapPut, bytes);
+  return put ? Result<void>{} : fail(put.error());
+}
+
+}  // namespace voldfs::mgmt

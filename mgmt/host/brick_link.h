@@ -1,0 +1,39 @@
+#pragma once
+
+#include <cstdint>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <vector>
+
+#include "brick/base/disk_health.h"
+#include "brick/base/id.h"
+#include "brick/base/result.h"
+#include "dht/map/volume_map.h"
+
+// What management says to bricks themselves, over their unix socket or TCP, with the volume's secret: so it works in
+// either direction with every voldmgmt dead. Any thread.
+namespace voldfs::mgmt {
+
+struct BrickContact {
+  Id volume;
+  std::string secret;  // 64 hexadecimal digits
+  dht::BrickEntry brick;
+};
+
+// Where a brick is to listen, HOST:PORT.
+std::string endpoint_of(const dht::BrickEntry& brick);
+
+// The fields of a brick's status that describe its disk: {disk}, and {trouble} if the disk has a fault.
+nlohmann::json disk_status(const std::string& brick_path, DiskHealth health);
+
+// {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]}
+// with the fields of disk_status(), or {online: false} of a brick that is down, or {online: false, unsure: true} where
+// nobody can say: its host does not answer, or the brick has not in time, which is for all of them together.
+// kAskedAtOnce are asked at once; in the order of `bricks`.
+std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms);
+
+// Hands the brick a map, which it keeps if it is newer than its own, and tells its clients of.
+// ESTALE: its own is newer, or neither descends from the other.
+Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_t timeout_ms);
+
+}  // namespace voldfs::mgmt

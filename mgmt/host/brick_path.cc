@@ -1,0 +1,131 @@
+#include "mgmt/host/brick_path.h"
+
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <filesystem>
+#include <map>
+
+#include "brick/base/former_use.h"
+#include "brick/base/host.h"
+#include "brick/base/user_text.h"
+
+namespace voldfs::mgmt {
+
+namespace fs = std::filesystem;
+
+Explained<BrickSpec> parse_brick(std::string_view text) {
+  const size_t colon = text.find(":/");
+  if (colon == std::string_view::npos || colon == 0)
+    return explain("\"" + std::string(text) + "\" is no brick: a brick is HOST:/PATH, as in server1:/data/brick1.");
+  BrickSpec spec{std::string(text.substr(0, colon)), fs::path(text.substr(colon + 1)).lexically_normal().string()};
+  while (spec.path.size() > 1 && spec.path.ends_with('/')) spec.path.pop_back();
+  if (spec.path.starts_with("//")) spec.path.erase(0, 1);
+  if (spec.path == "/") return explain("The root directory cannot be a brick.");
+  return spec;
+}
+
+bool names_brick(std::string_view text, const std::string& node, const std::string& address, const std::string& path) {
+  const auto spec = parse_brick(text);
+  if (!spec || spec->path != path) return false;
+  const std::string host = canonical_host(spec->host);
+  return ascii_lower(host) == ascii_lower(node) || host == canonical_host(address);
+}
+
+Explained<void> check_new_brick_path(const std::string& path) {
+  if (std::ranges::none_of(path, [](unsigned char c) { return c < ' ' || c == 0x7f; })) return {};
+  return explain("The brick path " + quote_for_message(path) +
+                 " has a line break or another control character. Choose another directory.");
+}
+
+static Explained<void> check_brick_path(const std::string& path, bool force) {
+  const auto refuse = [&](const std::string& why) { return explain("Brick " + path + ": " + why); };
+  struct stat brick {};
+  struct stat parent {};
+  struct stat root {};
+  const fs::path above = fs::path(path).parent_path();
+  if (::stat(above.c_str(), &parent) != 0)
+    return refuse("the directory above it, " + above.string() +
+                  ", does not exist. Make it, or mount the disk that should be there.");
+  if (!S_ISDIR(parent.st_mode)) return refuse(above.string() + " is no directory.");
+  const bool there = ::stat(path.c_str(), &brick) == 0;
+  if (there && !S_ISDIR(brick.st_mode)) return refuse("it is no directory.");
+  // A brick that is being served, or was: its files belong to a volume.
+  for (fs::path at = path;; at = at.parent_path()) {
+    struct stat dot {};
+    if (::lstat((at / ".voldfs").c_str(), &dot) == 0) {
+      return at == fs::path(path)
+                 ? refuse(
+                       "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its files: voldctl backup FILE --from-bricks " +
+                       path +
+                       ", then voldctl restore FILE. If nobody wants them, empty the directory, .voldfs included.")
+                 : refuse("it lies in the brick " + at.string() + ".");
+    }
+    if (!at.has_relative_path()) break;
+  }
+  if (const std::string use = there ? former_use(path) : ""; !use.empty()) return refuse(use);
+  if (::stat("/", &root) == 0 && (there ? brick : parent).st_dev == root.st_dev && !force)
+    return refuse("it is on the root file system, which a full brick would fill. Use another disk, or say `force`.");
+  if (there && brick.st_dev != parent.st_dev && !force)
+    return refuse(
+        "it is a mount point itself; an unmounted disk would look like an empty brick. Use a directory in it, or say `force`.");
+  struct statvfs space {};
+  if (::statvfs(there ? path.c_str() : above.c_str(), &space) != 0)
+    return refuse(std::string("its file system cannot be asked: ") + std::strerror(errno) + ".");
+  if (space.f_flag & ST_RDONLY) return refuse("its file system is read-only.");
+  if (space.f_blocks == 0) return refuse("its file system holds no files of users.");
+  if (space.f_bavail == 0) return refuse("its file system is full.");
+  return {};
+}
+
+std::string mount_point_of(const std::string& brick) {
+  fs::path path = brick;
+  struct stat st {};
+  struct stat above {};
+  while (::stat(path.c_str(), &st) != 0 && path.has_relative_path()) path = path.parent_path();
+  while (path.has_relative_path() && ::stat(path.parent_path().c_str(), &above) == 0 && above.st_dev == st.st_dev)
+    path = path.parent_path();
+  return path;
+}
+
+// Of a directory that is still to be made: of the one above it.
+static dev_t device_of(const std::string& path) {
+  struct stat st {};
+  if (::stat(path.c_str(), &st) != 0) ::stat(fs::path(path).parent_path().c_str(), &st);
+  return st.st_dev;
+}
+
+std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force) {
+  std::vector<std::string> refusals;
+  std::map<dev_t, std::string> first;  // on each file system
+  for (const std::string& path : paths) {
+    if (const auto checked = check_brick_path(path, force); !checked) {
+      refusals.push_back(checked.error());
+      continue;
+    }
+    const auto [at, is_first] = first.try_emplace(device_of(path), path);
+    if (!is_first && !force)
+      refusals.push_back(
+          "Brick " + path + ": it is on the same file system as " + at->second +
+          ": the two would share one disk's room, and be lost together. Use another disk, or say `force`.");
+  }
+  return refusals;
+}
+
+std::map<std::string, uint32_t> brick_weights(const std::vector<std::string>& paths) {
+  std::map<dev_t, uint64_t> sharing;
+  for (const std::string& path : paths) ++sharing[device_of(path)];
+  std::map<std::string, uint32_t> weights;
+  for (const std::string& path : paths) {
+    struct statvfs space {};
+    ::statvfs(mount_point_of(path).c_str(), &space);
+    const uint64_t gib = uint64_t{space.f_blocks} * space.f_frsize >> 30;
+    weights[path] = static_cast<uint32_t>(std::clamp<uint64_t>(gib / sharing[device_of(path)], 1, UINT32_MAX));
+  }
+  return weights;
+}
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,114 @@
+#include "mgmt/member/backup.h"
+
+#include <algorithm>
+#include <ctime>
+
+#include "brick/base/input_file.h"
+#include "brick/base/json_input.h"
+#include "brick/base/ports.h"
+#include "brick/base/secret_text.h"
+#include "brick/base/user_text.h"
+#include "dht/map/map_file.h"
+#include "mgmt/util/files.h"
+#include "mgmt/member/identity.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr char kKind[] = "voldfs cluster backup";
+
+Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& directory) {
+  const std::string own = absolute_path(directory) + "/.voldfs/";
+  auto map = dht::read_map_file(own + "map.json");
+  const auto secret = read_secret_text(own + "secret");
+  if (!map || !secret)
+    return explain(directory + " is no brick of voldfs that could be read. " + (map ? secret.error() : map.error()));
+  auto volume = std::make_shared<Volume>();
+  volume->map = std::move(*map);
+  volume->secret = secret_digits(*secret);
+  volume->created = ::time(nullptr);
+  return volume;
+}
+
+// The peer of that name, which is added if there is none yet.
+Explained<Id> peer_of(ClusterState& state, const dht::BrickEntry& brick) {
+  if (const Peer* there = state.peer_named(brick.node)) return there->id;
+  Peer peer;
+  peer.id = Id::random();
+  peer.name = brick.node;
+  peer.address = brick.host;
+  peer.api_port = kApiPort;  // until the node itself says others
+  peer.raft_port = kRaftPort;
+  peer.voter = random_voter();
+  peer.role = PeerRole::kStandby;
+  if (const auto valid = peer_from_json(peer_to_json(peer)); !valid) return explain(valid.error());
+  state.peers[peer.id] = peer;
+  return peer.id;
+}
+
+}  // namespace
+
+Json backup_document(const std::string& node, Json state) {
+  return {
+      {"kind", kKind}, {"made", static_cast<int64_t>(::time(nullptr))}, {"node", node}, {"state", std::move(state)}};
+}
+
+bool is_from_bricks(const Json& document) { return document.value("from_bricks", false); }
+
+bool is_backup(const Json& document) { return document.contains("kind") && document.at("kind") == kKind; }
+
+Explained<Json> read_backup(const std::string& path) {
+  const auto text = read_text_file(path, kStateJson.size_max);
+  if (!text) return explain(text.error());
+  auto document = parse_document(*text, path);
+  if (!document) return document;
+  if (!is_backup(*document) || !document->contains("state") || !document->at("state").contains("volumes"))
+    return explain(path + " is no backup made by `voldctl backup`.");
+  return document;
+}
+
+Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks) {
+  ClusterState state;
+  state.cluster = Id::random();
+  state.incarnation = Id::random();
+  state.version = 1;
+  for (const std::string& directory : bricks) {
+    const auto found = volume_from_brick(directory);
+    if (!found) return explain(found.error());
+    const dht::VolumeMap& map = (*found)->map;
+    if (const VolumePtr other = state.volume(map.name)) {
+      const MapOrder order = dht::compare_maps(other->map, map);
+      if (order == MapOrder::kOtherVolume || order == MapOrder::kSibling)
+        return explain("The brick " + directory + " is of another volume " + map.name +
+                       " than a brick before it. Name only the one that is to come back.");
+      if (order != MapOrder::kNewer) continue;
+    }
+    state.volumes[map.name] = *found;
+  }
+  for (auto& [name, volume] : state.volumes) {
+    auto whole = std::make_shared<Volume>(*volume);
+    for (const dht::BrickEntry& brick : whole->map.bricks) {
+      const auto owner = peer_of(state, brick);
+      if (!owner) return explain("Volume " + name + ": " + owner.error());
+      whole->owners[brick.id] = *owner;
+      whole->ready.insert(brick.id);  // a directory that is missing is an unmounted disk
+    }
+    volume = std::move(whole);
+  }
+  return state;
+}
+
+Json look_for_bricks(const Json& bricks) {
+  Json found = {{"taken", Json::array()}, {"missing", Json::array()}};
+  for (const Json& brick : bricks) {
+    const std::string path = brick.at("path");
+    const auto text = read_file(path + "/.voldfs/brick.json");
+    const Json identity = text ? parse_json_or_null(*text, kSmallJson) : Json();
+    if (!text && brick.at("made").get<bool>()) found["missing"].push_back(path);
+    if (identity.is_object() && identity.value("brick", Json()) != brick.at("brick")) found["taken"].push_back(path);
+  }
+  return found;
+}
+
+}  // namespace voldfs::mgmt

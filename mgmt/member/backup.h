@@ -1,0 +1,26 @@
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "mgmt/state/cluster_state.h"
+
+namespace voldfs::mgmt {
+
+// The document that `voldctl backup` writes and `voldctl restore` takes; with the secrets of all volumes. `node`: where
+// the state was read; empty: not from a daemon.
+Json backup_document(const std::string& node, Json state);
+bool is_backup(const Json& document);
+// Reads a file that `voldctl backup` wrote. The error names the file, the cause, and the line where there is one.
+Explained<Json> read_backup(const std::string& path);
+bool is_from_bricks(const Json& document);  // state_from_bricks(), to which "from_bricks" was added
+
+// The state of a cluster that nobody remembers, from what bricks keep of their volumes: its volumes, and the peers that
+// hold bricks, under new ids and without a vote. `bricks`: directories, one of each volume at least.
+Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks);
+
+// What has become of bricks of this machine that a backup knows, [{path, brick, made}]: {taken: [PATH], missing:
+// [PATH]}, the directories that are another brick's by now, and those that are not there though they were made.
+Json look_for_bricks(const Json& bricks);
+
+}  // namespace voldfs::mgmt
