@@ -3,7 +3,7 @@
 # (The tests mount file systems, some of them on loop devices, which are made when needed.)
 ARG DEBIAN=12
 FROM debian:${DEBIAN}
-COPY tools/install-deps tools/debian-source /src/tools/
+COPY tools/install-deps tools/dev/debian-source /src/tools/
 RUN /src/tools/install-deps
 COPY . /src
 WORKDIR /src

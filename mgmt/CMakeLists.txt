@@ -21,5 +21,5 @@ configure_file(openapi.h.in ${CMAKE_BINARY_DIR}/generated/voldfs_openapi.h @ONLY
 target_include_directories(voldfs_mgmt PRIVATE ${CMAKE_BINARY_DIR}/generated)
 
 voldfs_executable(voldmgmt voldmgmt_main.cc DESTINATION sbin voldfs_mgmt gflags PkgConfig::SYSTEMD)
-configure_file(${CMAKE_SOURCE_DIR}/tools/systemd/voldmgmt.service.in ${CMAKE_BINARY_DIR}/voldmgmt.service @ONLY)
+configure_file(${CMAKE_SOURCE_DIR}/tools/packaging/systemd/voldmgmt.service.in ${CMAKE_BINARY_DIR}/voldmgmt.service @ONLY)
 install(FILES ${CMAKE_BINARY_DIR}/voldmgmt.service DESTINATION lib/systemd/system)

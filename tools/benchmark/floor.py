@@ -23,7 +23,7 @@ def build(suite, directory, source):
     """From the source package of a suite of Debian, once."""
     if not os.path.exists(program(suite, directory)):
         os.makedirs(directory, exist_ok=True)
-        run(f"{source}/tools/build-passthrough-hp", suite, f"{directory}/{suite}")
+        run(f"{source}/tools/benchmark/build-passthrough-hp", suite, f"{directory}/{suite}")
 
 
 class Floor(Target):

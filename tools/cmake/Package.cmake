@@ -1,12 +1,12 @@
 # What `cmake --install` puts beside the programs, and the Debian package:
 #   cmake --preset package && cmake --build --preset package
-configure_file(tools/systemd/voldbrick@.service.in ${CMAKE_BINARY_DIR}/voldbrick@.service @ONLY)
+configure_file(tools/packaging/systemd/voldbrick@.service.in ${CMAKE_BINARY_DIR}/voldbrick@.service @ONLY)
 install(FILES ${CMAKE_BINARY_DIR}/voldbrick@.service DESTINATION lib/systemd/system)
-install(FILES tools/systemd/voldfs.preset DESTINATION lib/systemd/system-preset RENAME 90-voldfs.preset)
-install(FILES tools/systemd/voldfs.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME voldfs.conf)
-install(FILES tools/systemd/voldfs.sysusers.conf DESTINATION lib/sysusers.d RENAME voldfs.conf)
+install(FILES tools/packaging/systemd/voldfs.preset DESTINATION lib/systemd/system-preset RENAME 90-voldfs.preset)
+install(FILES tools/packaging/systemd/voldfs.tmpfiles.conf DESTINATION lib/tmpfiles.d RENAME voldfs.conf)
+install(FILES tools/packaging/systemd/voldfs.sysusers.conf DESTINATION lib/sysusers.d RENAME voldfs.conf)
 if(TARGET voldmgmt)
-  install(FILES tools/systemd/voldmgmt.conf DESTINATION /etc/voldfs)
+  install(FILES tools/packaging/systemd/voldmgmt.conf DESTINATION /etc/voldfs)
 endif()
 install(FILES tools/packaging/logrotate DESTINATION /etc/logrotate.d RENAME voldfs)
 install(FILES README.md tools/packaging/copyright tools/packaging/changelog DESTINATION ${CMAKE_INSTALL_DOCDIR})

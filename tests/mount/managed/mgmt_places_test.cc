@@ -276,7 +276,7 @@ TEST_F(MgmtPlacesFault, ClockJumps_NobodyLosesTheLeadAndDoctorSaysSo) {
 class MgmtCapabilitiesFault : public MgmtPlacesFault {
  protected:
   MgmtCapabilitiesFault() {
-    std::istringstream unit(read_text(std::string(VOLDFS_SOURCE_DIR) + "/tools/systemd/voldmgmt.service.in"));
+    std::istringstream unit(read_text(std::string(VOLDFS_SOURCE_DIR) + "/tools/packaging/systemd/voldmgmt.service.in"));
     for (std::string line; std::getline(unit, line);) {
       if (!line.starts_with("CapabilityBoundingSet=")) continue;
       std::istringstream names(line.substr(line.find('=') + 1));
@@ -383,7 +383,7 @@ TEST_F(MgmtSystemdFault, UnitIsEnabledAndDisabled) {
   // It logs to the journal, and its unit reads the flags from where they are.
   const std::string conf = read_text(nodes_[0].dir + "/etc/bricks/" + map->bricks[0].id.uuid() + ".conf");
   EXPECT_EQ(conf.find("--log_file"), std::string::npos) << conf;
-  EXPECT_NE(read_text(std::string(VOLDFS_SOURCE_DIR) + "/tools/systemd/voldbrick@.service.in")
+  EXPECT_NE(read_text(std::string(VOLDFS_SOURCE_DIR) + "/tools/packaging/systemd/voldbrick@.service.in")
                 .find("--flagfile=/etc/voldfs/bricks/%i.conf"),
             std::string::npos);
   // A daemon that comes back starts nothing.

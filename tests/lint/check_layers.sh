@@ -22,7 +22,7 @@ complain() {
 	failed=1
 }
 
-# Sets layer: brick/base/id.h -> brick/base; tools/voldbrick_main.cc -> tools; fuse/a/b.h -> fuse
+# Sets layer: brick/base/id.h -> brick/base; tools/programs/voldbrick_main.cc -> tools; fuse/a/b.h -> fuse
 layer_of() {
 	layer=${1%%/*}
 	[[ $1 != brick/*/* ]] || { layer=${1#brick/} && layer=brick/${layer%%/*}; }

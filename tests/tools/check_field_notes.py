@@ -22,14 +22,14 @@ def shown_in(page):
 
 def main():
     source, build = sys.argv[1:]
-    run = subprocess.run([f"{source}/tools/field-notes", f"--build={build}"], check=True, stdout=subprocess.PIPE, text=True)
+    run = subprocess.run([f"{source}/tools/benchmark/field-notes", f"--build={build}"], check=True, stdout=subprocess.PIPE, text=True)
     said = lines_of(run.stdout.split("\n\n", 1)[1])  # behind the making of the cluster
     with open(f"{source}/docs/glusterfs.md", encoding="utf-8") as file:
         shown = lines_of(shown_in(file.read()))
     # Three dots stand for lines that are left out.
     pattern = "\n".join(".*" if line == "..." else re.escape(line) for line in shown)
     if not re.fullmatch(pattern, "\n".join(said), re.DOTALL):
-        sys.exit("\n".join(difflib.unified_diff(shown, said, "docs/glusterfs.md", "tools/field-notes", lineterm="")))
+        sys.exit("\n".join(difflib.unified_diff(shown, said, "docs/glusterfs.md", "tools/benchmark/field-notes", lineterm="")))
 
 
 main()

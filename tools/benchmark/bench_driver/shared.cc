@@ -5,7 +5,7 @@
 #include <charconv>
 #include <filesystem>
 
-#include "tools/bench_driver/workload.h"
+#include "tools/benchmark/bench_driver/workload.h"
 
 // What is done through one mount while another works on the same names, files and locks.
 namespace voldfs::bench {

@@ -1,4 +1,4 @@
-#include "tools/bench_driver/measure.h"
+#include "tools/benchmark/bench_driver/measure.h"
 
 #include <sched.h>
 

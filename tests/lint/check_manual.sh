@@ -23,7 +23,7 @@ complete() { :; }
 # shellcheck source=/dev/null
 source <(sed 's/local cur prev words cword/local prev/' "$source/tools/completion/voldctl")
 
-manual=$(sed 's/\\-/-/g' "$source/tools/man/voldctl.8" | sed 's/^\.[A-Z]* //')
+manual=$(sed 's/\\-/-/g' "$source/tools/packaging/man/voldctl.8" | sed 's/^\.[A-Z]* //')
 nouns=$(subcommands)
 [[ -n $nouns ]] || fail "voldctl --help names no noun"
 for noun in $nouns; do

@@ -1,4 +1,4 @@
-#include "tools/bench_driver/worker.h"
+#include "tools/benchmark/bench_driver/worker.h"
 
 #include <cerrno>
 #include <cstdio>

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "tools/bench_driver/workload.h"
+#include "tools/benchmark/bench_driver/workload.h"
 
 namespace voldfs::bench {
 namespace {

@@ -11,7 +11,7 @@
 #include <sstream>
 #include <thread>
 
-#include "tools/bench_driver/measure.h"
+#include "tools/benchmark/bench_driver/measure.h"
 
 // The rows of tools/bench that are system calls on one directory: each a line of JSON. A line {"ask":
 // "remount"} or {"ask": "cold"} asks for the client to be mounted anew, or that and the machine's caches to

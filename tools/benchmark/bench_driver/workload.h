@@ -3,7 +3,7 @@
 #include <functional>
 #include <vector>
 
-#include "tools/bench_driver/worker.h"
+#include "tools/benchmark/bench_driver/worker.h"
 
 namespace voldfs::bench {
 

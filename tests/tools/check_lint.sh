@@ -6,9 +6,9 @@ cd "$work"
 git init -q tree
 cd tree
 mkdir -p tools dht/cache fuse build
-cp "$source/tools/lint" "$source/tools/debian-source" tools
+cp "$source/tools/lint" "$source/tools/dev/debian-source" tools
 echo /build/ >.gitignore
-printf '%s\n' '# A comment.' tools/lint tools/debian-source dht/old.cc dht/limits.h dht/deleted.cc >tools/lint-exempt.txt
+printf '%s\n' '# A comment.' tools/lint tools/dev/debian-source dht/old.cc dht/limits.h dht/deleted.cc >tools/lint-exempt.txt
 touch dht/old.cc dht/limits.h build/generated.cc README.md
 git add .
 

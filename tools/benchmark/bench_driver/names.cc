@@ -9,7 +9,7 @@
 #include <string_view>
 #include <thread>
 
-#include "tools/bench_driver/workload.h"
+#include "tools/benchmark/bench_driver/workload.h"
 
 namespace voldfs::bench {
 namespace {

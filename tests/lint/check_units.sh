@@ -33,14 +33,14 @@ done
 mkdir -p "$work/root/etc"
 printf 'root:x:0:0::/root:/bin/sh\n' >"$work/root/etc/passwd"
 printf 'root:x:0:\n' >"$work/root/etc/group"
-systemd-sysusers --root="$work/root" "$source/tools/systemd/voldfs.sysusers.conf" || fail "sysusers"
+systemd-sysusers --root="$work/root" "$source/tools/packaging/systemd/voldfs.sysusers.conf" || fail "sysusers"
 grep -q '^voldfs-metrics:' "$work/root/etc/group" || fail "sysusers made no group"
-systemd-tmpfiles --root="$work/root" --create "$source/tools/systemd/voldfs.tmpfiles.conf" || fail "tmpfiles"
+systemd-tmpfiles --root="$work/root" --create "$source/tools/packaging/systemd/voldfs.tmpfiles.conf" || fail "tmpfiles"
 [[ $(stat -c %a "$work/root/var/lib/voldfs") == 700 ]] || fail "tmpfiles made no state directory"
 
 if [[ -x $build/bin/voldmgmt ]]; then
 	# Every flag of the installed file is one of the daemon's.
-	sed -n 's/^#\?\(--[a-z_]*=.*\)/\1/p' "$source/tools/systemd/voldmgmt.conf" >"$work/flags"
+	sed -n 's/^#\?\(--[a-z_]*=.*\)/\1/p' "$source/tools/packaging/systemd/voldmgmt.conf" >"$work/flags"
 	[[ -s $work/flags ]] || fail "voldmgmt.conf shows no flag"
 	"$build/bin/voldmgmt" --flagfile="$work/flags" --version >"$work/said" 2>&1 || fail "voldmgmt.conf: $(cat "$work/said")"
 fi
