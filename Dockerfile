@@ -3,7 +3,8 @@
 # (The tests mount file systems, some of them on loop devices, which are made when needed.)
 ARG DEBIAN=12
 FROM debian:${DEBIAN}
-COPY tools/install-deps tools/dev/debian-source /src/tools/
+COPY tools/install-deps /src/tools/
+COPY tools/dev/debian-source /src/tools/dev/
 RUN /src/tools/install-deps
 COPY . /src
 WORKDIR /src

@@ -11,17 +11,17 @@ if(TARGET voldfs_mgmt)
 endif()
 voldfs_layer(voldfs_check DIRECTORY check voldfs_server voldfs_dht)
 
-voldfs_executable(voldbrick voldbrick_main.cc voldfs_server voldfs_dht gflags PkgConfig::SYSTEMD)
-voldfs_executable(mount.voldfs mount_voldfs_main.cc DESTINATION ${VOLDFS_MOUNT_HELPER_DIR} voldfs_dht)
+voldfs_executable(voldbrick programs/voldbrick_main.cc voldfs_server voldfs_dht gflags PkgConfig::SYSTEMD)
+voldfs_executable(mount.voldfs programs/mount_voldfs_main.cc DESTINATION ${VOLDFS_MOUNT_HELPER_DIR} voldfs_dht)
 # By this name mount(8) calls it to remount, for the kernel shows the type as fuse.voldfs.
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 file(CREATE_LINK mount.voldfs ${CMAKE_BINARY_DIR}/bin/mount.fuse.voldfs SYMBOLIC)
 install(FILES ${CMAKE_BINARY_DIR}/bin/mount.fuse.voldfs DESTINATION ${VOLDFS_MOUNT_HELPER_DIR})
-voldfs_executable(voldctl voldctl_main.cc voldfs_ctl)
-voldfs_executable(voldcheck voldcheck_main.cc voldfs_check gflags)
+voldfs_executable(voldctl programs/voldctl_main.cc voldfs_ctl)
+voldfs_executable(voldcheck programs/voldcheck_main.cc voldfs_check gflags)
 
 # Not installed: tools/bench calls it in the build directory.
-file(GLOB bench_driver_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/bench_driver/*.cc)
+file(GLOB bench_driver_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/benchmark/bench_driver/*.cc)
 add_executable(bench_driver ${bench_driver_sources})
 voldfs_unity(bench_driver)
 voldfs_use_pch(bench_driver pch_common)

@@ -1,4 +1,4 @@
-# For the checks in tests/check_*.sh, which source it: check.sh SOURCE BUILD. A check ends with `exit $failed`.
+# For the checks in tests/lint and tests/tools, which source it: check.sh SOURCE BUILD. A check ends with `exit $failed`.
 # shellcheck shell=bash disable=SC2034
 set -euo pipefail
 source=$1 build=$2

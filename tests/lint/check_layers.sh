@@ -2,7 +2,7 @@
 # No folder includes one above it, libraries take no flags, every header guards itself, and a log line begins with an event.
 #   check_layers.sh [SOURCE_DIRECTORY]
 set -euo pipefail
-cd "${1:-$(dirname "$0")/..}"
+cd "${1:-$(dirname "$0")/../..}"
 
 # Folder: what it may include beside itself. A folder that is not listed may include everything.
 declare -A may_include=(

@@ -2,7 +2,7 @@
 # check_manual.sh SOURCE BUILD: every noun and verb of voldctl, and every flag of the daemons, is in the manual; every
 # noun and verb is completed by bash; the manual pages have no errors.
 # shellcheck source=tests/lib/check.sh
-. "$(dirname "$0")/lib/check.sh"
+. "$(dirname "$0")/../lib/check.sh"
 
 # The names below "Subcommands:" of a help text.
 subcommands() { "$build/bin/voldctl" "$@" --help | sed -n '/^Subcommands:/,$s/^  \([a-z][a-z-]*\) .*/\1/p;/^Subcommands:/,$s/^  \([a-z][a-z-]*\)$/\1/p'; }
@@ -45,7 +45,7 @@ _voldctl
 
 for daemon in voldmgmt voldbrick; do
 	[[ -x $build/bin/$daemon ]] || continue
-	page=$(sed 's/\\-/-/g' "$source/tools/man/$daemon.8")
+	page=$(sed 's/\\-/-/g' "$source/tools/packaging/man/$daemon.8")
 	# Its own flags, and not those of libraries.
 	"$build/bin/$daemon" --help | sed -n 's/^    -\([a-z_]*\) (.*/\1/p' >"$work/flags" || true
 	[[ -s $work/flags ]] || fail "$daemon --help names no flag"
@@ -54,7 +54,7 @@ for daemon in voldmgmt voldbrick; do
 	done <"$work/flags"
 done
 
-for page in "$source"/tools/man/*.8; do
+for page in "$source"/tools/packaging/man/*.8; do
 	if command -v mandoc >/dev/null; then
 		mandoc -T lint -W error "$page" || fail "$page has errors"
 	elif command -v groff >/dev/null; then

@@ -2,7 +2,7 @@
 # check_units.sh SOURCE BUILD: systemd itself reads the units, and understands every line of them; the tmpfiles and sysusers
 # lines are done in a root of their own; what units and dpkg are told of is installed; and the daemon takes its flags file.
 # shellcheck source=tests/lib/check.sh
-. "$(dirname "$0")/lib/check.sh"
+. "$(dirname "$0")/../lib/check.sh"
 
 for unit in voldbrick@.service voldmgmt.service; do
 	[[ -e $build/$unit ]] || continue

@@ -2,7 +2,7 @@
 # check_wire.sh SOURCE BUILD: the structures and numbers that brick/WIRE.md lists are those that the compiler sees. What is in a release
 # stays as it is: who changes one has to change the page.
 # shellcheck source=tests/lib/check.sh
-. "$(dirname "$0")/lib/check.sh"
+. "$(dirname "$0")/../lib/check.sh"
 
 # Every row of the page as one assertion.
 awk -F ' *[|] *' '

@@ -1,7 +1,7 @@
 #!/bin/bash
 # check_gate.sh SOURCE BUILD: .ci/gate.sh judges a toy ctest project as CONTRIBUTING.md says.
 # shellcheck source=tests/lib/check.sh
-. "$(dirname "$0")/lib/check.sh"
+. "$(dirname "$0")/../lib/check.sh"
 cd "$work"
 
 # toy NAME CONDITION: counts its runs and fails when CONDITION holds for the number n of the run.

@@ -1,12 +1,13 @@
 #!/bin/bash
 # check_lint.sh SOURCE BUILD: tools/lint tells new files from released ones, in a repository without history.
 # shellcheck source=tests/lib/check.sh
-. "$(dirname "$0")/lib/check.sh"
+. "$(dirname "$0")/../lib/check.sh"
 cd "$work"
 git init -q tree
 cd tree
-mkdir -p tools dht/cache fuse build
-cp "$source/tools/lint" "$source/tools/dev/debian-source" tools
+mkdir -p tools/dev dht/cache fuse build
+cp "$source/tools/lint" tools
+cp "$source/tools/dev/debian-source" tools/dev
 echo /build/ >.gitignore
 printf '%s\n' '# A comment.' tools/lint tools/dev/debian-source dht/old.cc dht/limits.h dht/deleted.cc >tools/lint-exempt.txt
 touch dht/old.cc dht/limits.h build/generated.cc README.md

@@ -13,7 +13,7 @@ install(FILES README.md tools/packaging/copyright tools/packaging/changelog DEST
 # The manual, and the references that it links to, in the same places relative to README.md as in the source.
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(FILES brick/FORMAT.md brick/WIRE.md DESTINATION ${CMAKE_INSTALL_DOCDIR}/brick)
-file(GLOB manuals_8 CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tools/man/*.8)
+file(GLOB manuals_8 CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tools/packaging/man/*.8)
 install(FILES ${manuals_8} DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES tools/completion/voldctl DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 
