@@ -1,12 +1,12 @@
 #!/bin/bash
-# check_wire.sh SOURCE BUILD: the structures and numbers that brick/WIRE.md lists are those that the compiler sees. What is in a release
+# check_wire.sh SOURCE BUILD: the structures and numbers that docs/reference/wire-protocol.md lists are those that the compiler sees. What is in a release
 # stays as it is: who changes one has to change the page.
 # shellcheck source=tests/lib/check.sh
 . "$(dirname "$0")/../lib/check.sh"
 
 # Every row of the page as one assertion.
 awk -F ' *[|] *' '
-	function check(condition) { printf "static_assert(%s, \"brick/WIRE.md:%d\");\n", condition, NR; rows++ }
+	function check(condition) { printf "static_assert(%s, \"docs/reference/wire-protocol.md:%d\");\n", condition, NR; rows++ }
 	BEGIN {
 		print "#include <cstddef>\n#include \"brick/wire/ops.h\"\n#include \"brick/wire/status.h\"\nusing namespace voldfs;\nusing namespace voldfs::wire;"
 		split("u8 u16 u32 u64 i32 i64", integers, " ")
@@ -30,8 +30,8 @@ awk -F ' *[|] *' '
 		name = element in type ? type[element] : element
 		check("std::is_same_v<decltype(" field "), " name (count == "" ? "" : "[" count "]") ">")
 	}
-	END { if (rows < 800) print "#error brick/WIRE.md: too few rows were understood" }
-' "$source/brick/WIRE.md" >"$work/page.cc"
+	END { if (rows < 800) print "#error docs/reference/wire-protocol.md: too few rows were understood" }
+' "$source/docs/reference/wire-protocol.md" >"$work/page.cc"
 
 compile() {
 	"${CXX:-c++}" -std=c++20 -fsyntax-only -Wno-invalid-offsetof -I"$source" "$1" 2>"$work/said"

@@ -79,7 +79,7 @@ int run(const std::vector<std::string>& paths) {
 
 int main(int argc, char** argv) {
   voldfs::parse_command_line(
-      "checks bricks that nobody serves against brick/FORMAT.md\n"
+      "checks bricks that nobody serves against docs/reference/disk-format.md\n"
       "  voldcheck [--map=FILE] [--strict] [--json] [--repair] BRICKDIR...\n"
       "  voldcheck --export=DIR BRICKDIR...\n"
       "Exit status: 0 clean, 1 findings, 2 usage.",

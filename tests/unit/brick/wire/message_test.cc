@@ -208,7 +208,7 @@ TEST(Batch, Requests_ComeOutAsTheyWentIn) {
 }
 
 TEST(OpInfo, Once_IsAsThePageSays) {
-  std::ifstream page(VOLDFS_SOURCE_DIR "/brick/WIRE.md");
+  std::ifstream page(VOLDFS_SOURCE_DIR "/docs/reference/wire-protocol.md");
   size_t found = 0;
   bool is_here = false;
   for (std::string line; std::getline(page, line);) {
