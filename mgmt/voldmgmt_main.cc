@@ -27,24 +27,26 @@
 
 // voldmgmt: the management daemon of a node. Bricks that it started outlive it, however it ends.
 
-DEFINE_string(
-    listen, "",
-    "ADDRESS:PORT of the HTTP API; the address, a literal, is where peers and clients reach this node (default: the address at which they know it; of a new node, the one that the default route goes out from; port 24107)");
-DEFINE_int32(raft_port, 0, "port of the replicated log, on the same address (0: one below the API's)");
-DEFINE_int32(brick_port_first, voldfs::kBrickPortFirst, "first port given to new bricks of this node");
-DEFINE_int32(map_port, voldfs::kMapPort,
-             "port of this node on which its bricks answer with their volume's map; 0: none");
+DEFINE_string(listen, "",
+              "IP address and port of the HTTP API, as ADDRESS:PORT. Peers and clients reach this node at that "
+              "address. Empty: the address and port that the cluster has for this node. A new node uses the source "
+              "address of the default route, and port 24107");
+DEFINE_int32(raft_port, 0, "Port of the replicated log, on the same address. 0: one below the API's port");
+DEFINE_int32(brick_port_first, voldfs::kBrickPortFirst, "Lowest port for new bricks of this node");
+DEFINE_int32(map_port, voldfs::kMapPort, "Port on which the bricks of this node serve their volumes' maps. 0: none");
 DEFINE_string(name, "",
-              "name of this node, the HOST of HOST:/PATH (default: the host name; with --listen=127.x, the address)");
-DEFINE_string(state_dir, "/var/lib/voldfs", "directory of the log and of what is derived from it");
-DEFINE_string(conf_dir, "/etc/voldfs", "directory of this node's identity and secret, and of the bricks' flags");
-DEFINE_string(run_dir, "/run/voldfs", "directory of the control socket, voldmgmt.socket");
-DEFINE_string(log_dir, "/var/log/voldfs", "directory of the logs of bricks that this daemon starts");
-DEFINE_string(voldbrick, "", "program that serves a brick (default: beside this program)");
+              "Name of this node, the HOST in HOST:/PATH. Empty: the host name, or the address if that is in "
+              "127.0.0.0/8");
+DEFINE_string(state_dir, "/var/lib/voldfs", "Directory for the replicated log and the files derived from it");
+DEFINE_string(conf_dir, "/etc/voldfs", "Directory for the node's identity, the cluster's secret and bricks' flags");
+DEFINE_string(run_dir, "/run/voldfs", "Directory for the control socket, voldmgmt.socket");
+DEFINE_string(log_dir, "/var/log/voldfs", "Directory for the logs of bricks that run without systemd");
+DEFINE_string(voldbrick, "", "Program that serves a brick. Empty: voldbrick in the directory of this program");
 DEFINE_string(brick_manager, "auto",
-              "who runs bricks: systemd (voldbrick@ID.service), fork (sessions of their own), auto");
-DEFINE_int32(voter_lost_s, 600, "after how long a silent voter's place goes to a stand-by, in seconds; 1 to 604800");
-DEFINE_int32(election_ms, 1000, "after how long without a leader, in milliseconds, another is chosen");
+              "How bricks are started: systemd (as voldbrick@ID.service), fork (each in its own session), or auto "
+              "(systemd if it runs this daemon)");
+DEFINE_int32(voter_lost_s, 600, "Seconds after which a standby replaces a silent voter, 1 to 604800");
+DEFINE_int32(election_ms, 1000, "Milliseconds without a leader before an election starts, 100 to 60000");
 
 static bool valid_port(const char*, int32_t value) { return value >= 0 && value <= 65535; }
 DEFINE_validator(raft_port, &valid_port);

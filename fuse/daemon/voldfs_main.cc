@@ -37,9 +37,9 @@
 #include "fuse/daemon/shutdown.h"
 #include "fuse/daemon/under_systemd.h"
 
-DEFINE_string(o, "", "Mount options, separated by commas: ro, log-level=debug, ...; see mount.voldfs(8)");
-DEFINE_bool(foreground, false, "Stay in the foreground, log to stderr unless log-file= says otherwise");
-DEFINE_bool(sloppy, false, "Pass over mount options that are not known or not supported");
+DEFINE_string(o, "", "Mount options, separated by commas, such as ro,log-level=debug. See mount.voldfs(8)");
+DEFINE_bool(foreground, false, "Stay in the foreground. Log to standard error unless log-file= is given");
+DEFINE_bool(sloppy, false, "Ignore mount options that are unknown or unsupported");
 DEFINE_bool(fake, false, "Check the source and the options, and mount nothing");
 DEFINE_string(namespace, "", "Mount in the mount namespace of this process id or namespace file");
 
