@@ -15,9 +15,9 @@ constexpr int kSearchesMax = 256;  // as many as the API has threads
 std::atomic<int> searches = 0;
 
 // Shared by the caller and the thread, either of which may end first.
-struct Search {
-  Search() { ++searches; }
-  ~Search() { --searches; }
+struct PidSearch {
+  PidSearch() { ++searches; }
+  ~PidSearch() { --searches; }
 
   void run(const std::vector<std::string>& paths) {
     const BrickProcesses processes = BrickProcesses::look();
@@ -41,8 +41,8 @@ struct Search {
 
 BrickPids find_brick_pids(std::vector<std::string> paths, int64_t timeout_ms) {
   if (paths.empty() || searches >= kSearchesMax) return {};
-  const auto search = std::make_shared<Search>();
-  std::thread(&Search::run, search, std::move(paths)).detach();
+  const auto search = std::make_shared<PidSearch>();
+  std::thread(&PidSearch::run, search, std::move(paths)).detach();
   std::unique_lock lock(search->mutex);
   search->done.wait_for(lock, std::chrono::milliseconds(timeout_ms), [&] { return search->is_done; });
   return search->found;

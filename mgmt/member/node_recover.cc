@@ -30,7 +30,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr int64_t kShownFirstMs = 12'000;  // above what a log that is read again may lag, Node::caught_up()
-constexpr int kAskTimeoutMs = 700;
+constexpr int kPingTimeoutMs = 700;
 constexpr int kStateTimeoutMs = 5'000;
 constexpr auto kFinishTimeout = std::chrono::seconds(25);  // to read the log to its end, and to commit
 
@@ -72,7 +72,7 @@ Node::Remains Node::look_for_remains() const {
     std::map<Id, std::future<Explained<Json>>> asked;
     for (const auto& [id, peer] : left.newest->peers) {
       if (id != me && !left.answers.contains(id))
-        asked[id] = std::async(std::launch::async, [this, peer = peer] { return ping(peer, kAskTimeoutMs); });
+        asked[id] = std::async(std::launch::async, [this, peer = peer] { return ping(peer, kPingTimeoutMs); });
     }
     for (auto& [id, answer] : asked) left.answers[id] = answer.get();
     const Peer* ahead = nullptr;
@@ -312,7 +312,7 @@ std::string Node::why_nobody_leads(const std::vector<std::string>& missing) cons
   std::vector<std::string> blank_ones;
   for (const auto& [id, peer] : known->peers) {
     if (std::find(missing.begin(), missing.end(), peer.name) != missing.end()) continue;
-    const auto answer = id == me.node ? Explained<Json>(Json{{"blank", log_is_empty()}}) : ping(peer, kAskTimeoutMs);
+    const auto answer = id == me.node ? Explained<Json>(Json{{"blank", log_is_empty()}}) : ping(peer, kPingTimeoutMs);
     if (answer && says_blank(*answer)) blank_ones.push_back(peer.name);
     const std::string trouble = answer ? answer->value("log", Json::object()).value("trouble", "") : "";
     if (!trouble.empty())

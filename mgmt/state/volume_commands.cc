@@ -10,12 +10,12 @@ namespace voldfs::mgmt {
 
 namespace {
 
-std::string text(const Json& command, const char* key) { return command.at(key).get<std::string>(); }
+std::string text_field(const Json& command, const char* key) { return command.at(key).get<std::string>(); }
 
 bool flag(const Json& command, const char* key) { return command.value(key, false); }
 
 Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command) {
-  const std::string name = text(command, "volume");
+  const std::string name = text_field(command, "volume");
   VolumePtr volume = state.volume(name);
   if (!volume) return explain(no_volume(name));
   return volume;
@@ -101,8 +101,8 @@ class Taken {
 };
 
 Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const Json& json) {
-  const auto id = Id::parse(text(json, "id"));
-  const auto owner = Id::parse(text(json, "peer"));
+  const auto id = Id::parse(text_field(json, "id"));
+  const auto owner = Id::parse(text_field(json, "peer"));
   if (!id || id->is_none() || !owner) return explain("A brick has an id and a peer.");
   if (volume.map.brick(*id)) return explain("A brick id was given twice.");
   const Peer* peer = state.peer(*owner);
@@ -114,7 +114,7 @@ Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volum
   brick.ordinal = static_cast<uint16_t>(volume.map.bricks.size() + 1);
   brick.node = peer->name;
   brick.host = peer->address;
-  brick.path = text(json, "path");
+  brick.path = text_field(json, "path");
   brick.unix_socket = json.value("unix_socket", "");
   brick.weight = json.value("weight", 100u);
   if (brick.path.size() < 2 || brick.path[0] != '/' || brick.path.size() > 1024)
@@ -160,12 +160,12 @@ Explained<void> check_free(const ClusterState& state, const std::string& name) {
 // {volume, volume_id, incarnation, secret, created, bricks: [{id, peer, path, unix_socket?, weight?, disk?}], busy?}
 // `disk`, the mount point below which the directory is to be made, is for the brick's node alone (Node::note_disks()).
 Explained<Json> Commands::volume_create(ClusterState& state, const Json& command) {
-  const std::string name = text(command, "volume");
+  const std::string name = text_field(command, "volume");
   if (auto valid = check_name(name); !valid) return explain(valid.error());
   if (auto free = check_free(state, name); !free) return explain(free.error());
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
-  const auto id = Id::parse(text(command, "volume_id"));
+  const auto id = Id::parse(text_field(command, "volume_id"));
   if (!id || id->is_none()) return explain("A volume has an id.");
   for (const auto& [other_name, other] : state.volumes) {
     if (other->map.volume == *id) return explain("Volume " + other_name + " has this id already.");
@@ -176,7 +176,7 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
   volume.map.parent_incarnation = state.parent_incarnation;
   volume.map.version = 1;
   volume.map.started = false;
-  volume.secret = text(command, "secret");
+  volume.secret = text_field(command, "secret");
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
   volume.created = command.at("created").get<int64_t>();
   const Json& bricks = command.at("bricks");
@@ -200,9 +200,9 @@ namespace {
 // One that was deleted comes back, stopped, as its bricks know it. Mounts and bricks that know a later map take the new
 // incarnation for its successor all the same.
 Explained<Json> return_volume(ClusterState& state, const Json& command) {
-  const std::string name = text(command, "volume");
-  auto map = dht::VolumeMap::parse(text(command, "map"));
-  const auto incarnation = Id::parse(text(command, "incarnation"));
+  const std::string name = text_field(command, "volume");
+  auto map = dht::VolumeMap::parse(text_field(command, "map"));
+  const auto incarnation = Id::parse(text_field(command, "incarnation"));
   if (!map) return explain(map.error());
   if (map->name != name || !incarnation || incarnation->is_none())
     return explain("A volume that comes back has its name and a new incarnation.");
@@ -216,7 +216,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
   volume.map = std::move(*map);
-  volume.secret = text(command, "secret");
+  volume.secret = text_field(command, "secret");
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
   volume.created = command.at("created").get<int64_t>();
   Taken taken(state, Json::object());
@@ -291,7 +291,7 @@ Explained<Json> Commands::volume_delete(ClusterState& state, const Json& command
   const auto volume = volume_at(state, command);
   if (!volume) return explain(volume.error());
   const std::string& name = (*volume)->map.name;
-  if (command.contains("volume_id") && text(command, "volume_id") != (*volume)->map.volume.uuid())
+  if (command.contains("volume_id") && text_field(command, "volume_id") != (*volume)->map.volume.uuid())
     return explain("Volume " + name + " is another one now than the one that was to be deleted.");
   if ((*volume)->map.started)
     return explain("Volume " + name + " is started: stop it before deleting it (voldctl volume stop " + name + ").");
@@ -337,7 +337,7 @@ Explained<Json> Commands::volume_reset(ClusterState& state, const Json& command)
 Explained<Json> Commands::volume_rename(ClusterState& state, const Json& command) {
   const auto volume = volume_at(state, command);
   if (!volume) return explain(volume.error());
-  const std::string to = text(command, "to");
+  const std::string to = text_field(command, "to");
   const std::string from = (*volume)->map.name;
   if (auto valid = check_name(to); !valid) return explain(valid.error());
   if (auto free = check_free(state, to); !free) return explain(free.error());
@@ -351,8 +351,8 @@ Explained<Json> Commands::volume_rename(ClusterState& state, const Json& command
 // {volume_id, brick}: its node has made the brick's directory; from now on a directory that is missing is an
 // unmounted disk, and is never made again.
 Explained<Json> Commands::brick_ready(ClusterState& state, const Json& command) {
-  const auto id = Id::parse(text(command, "volume_id"));
-  const auto brick = Id::parse(text(command, "brick"));
+  const auto id = Id::parse(text_field(command, "volume_id"));
+  const auto brick = Id::parse(text_field(command, "brick"));
   for (auto& [name, volume] : state.volumes) {
     if (!id || volume->map.volume != *id) continue;
     if (!brick || !volume->map.brick(*brick)) return explain("Volume " + name + " has no such brick.");
