@@ -38,7 +38,9 @@ std::string backup_key(const Id& parent, const std::string& name) {
   return store::IdFolder::path(Id::from_bytes(key.digest));
 }
 
-bool is_among_backups(const ScannedDirectory& copy) { return copy.path_in_dot.starts_with("backup/"); }
+Result<unique_fd> open_by_handle(const BrickScan& scan, const std::string& handle) {
+  return store::Handles(scan.root.get(), kIndexKey).open_index_text(handle, kBuiltFlags);
+}
 
 // The directory at DOT/FROM takes the place of the stub that leads to it (FORMAT.md, "Named copies").
 Result<void> replace_stub(const BrickScan& scan, const std::string& from, int parent, const store::Leaving& name,
@@ -113,12 +115,18 @@ Result<void> DirectoryBuilder::refresh(int copy, const Source& source, uint8_t r
   return write_record(copy, record);
 }
 
-// ENOENT: it is not on the brick.
-Result<unique_fd> DirectoryBuilder::open_known(const BrickScan& scan, const Id& id) const {
-  if (const auto placed = placed_.find({scan.identity.ordinal, id}); placed != placed_.end())
-    return store::Handles(scan.root.get(), kIndexKey).open_index_text(placed->second, kBuiltFlags);
+std::optional<DirectoryBuilder::Location> DirectoryBuilder::locate(const BrickScan& scan, const Id& id) const {
+  if (const auto placed = placed_.find({scan.identity.ordinal, id}); placed != placed_.end()) return placed->second;
   const ScannedDirectory* copy = scan.directory(id);
-  return copy != nullptr ? open_scanned(scan, *copy) : fail(ENOENT);
+  if (copy == nullptr) return std::nullopt;
+  return Location{copy->index_text, copy->path_in_dot.starts_with("backup/") ? copy->path_in_dot : std::string()};
+}
+
+Result<void> DirectoryBuilder::note_location(const BrickScan& scan, const Id& id, int copy, std::string backup_path) {
+  auto handle = store::Handles(scan.root.get(), kIndexKey).index_text(copy);
+  if (!handle) return fail(handle.error());
+  placed_[{scan.identity.ordinal, id}] = {std::move(*handle), std::move(backup_path)};
+  return {};
 }
 
 // Complete, in .voldfs/tmp.
@@ -197,39 +205,51 @@ Result<unique_fd> DirectoryBuilder::open_in_tree(const BrickScan& scan, const Id
   if (!source) return fail(ENOENT);
   if (depth_ == kBuiltDepthMax) return fail(ELOOP);
   const uint16_t ordinal = scan.identity.ordinal;
-  const ScannedDirectory* scanned = scan.directory(id);
-  auto copy = open_known(scan, id);
-  if (!placed_.contains({ordinal, id}) && (scanned == nullptr || is_among_backups(*scanned))) {
-    const uint8_t role = wire::role_of_copy(source->record, ordinal, true);
-    if (scanned == nullptr) copy = build(scan, *source, role);
-    if (!copy) return copy;
+  const uint8_t role = wire::role_of_copy(source->record, ordinal, true);
+  const auto known = locate(scan, id);
+  auto copy = known ? open_by_handle(scan, known->handle) : build(scan, *source, role);
+  if (!copy) return copy;
+  if (!known || !known->backup_path.empty()) {
     ++depth_;
-    auto placed = place(scan, *source, scanned != nullptr ? scanned->path_in_dot : built_path(id));
+    auto placed = place(scan, *source, known ? known->backup_path : built_path(id));
     --depth_;
-    if (placed && scanned != nullptr) placed = refresh(copy->get(), *source, role);
-    const auto handle =
-        placed ? store::Handles(scan.root.get(), kIndexKey).index_text(copy->get()) : fail(placed.error());
-    if (!handle) return fail(handle.error());
-    placed_[{ordinal, id}] = *handle;
+    if (placed) placed = note_location(scan, id, copy->get(), {});
+    if (placed && known) placed = refresh(copy->get(), *source, role);
+    if (!placed) return fail(placed.error());
   }
-  if (copy && for_names)
+  if (for_names)
     if (auto joined = join_set(scan, copy->get(), *source); !joined) return fail(joined.error());
   return copy;
 }
 
+// REQUIRES: the brick has no copy, or one in .voldfs/backup.
 Result<void> DirectoryBuilder::make_backup(const BrickScan& scan, const Source& source) {
   const int dot = scan.dot.get();
+  const Id& id = source.record.id;
   const std::string to = "backup/" + backup_key(source.record.parent, source.name);
-  const ScannedDirectory* scanned = scan.directory(source.record.id);
-  const auto copy = scanned != nullptr ? open_scanned(scan, *scanned) : build(scan, source, wire::kRoleBackup);
+  const auto known = locate(scan, id);
+  const auto copy = known ? open_by_handle(scan, known->handle) : build(scan, source, wire::kRoleBackup);
   if (!copy) return fail(copy.error());
   if (auto done = refresh(copy->get(), source, wire::kRoleBackup); !done) return done;
-  const std::string from = scanned != nullptr ? scanned->path_in_dot : built_path(source.record.id);
+  const std::string from = known ? known->backup_path : built_path(id);
   if (from == to) return {};
   if (auto made = make_folder(scan, to.substr(0, to.rfind('/'))); !made) return made;
-  if (const auto other = store::get_id_at(dot, to.c_str()))
-    if (auto parked = park_from(scan, dot, to, *other); !parked) return parked;
-  return system_result(::renameat2(dot, from.c_str(), dot, to.c_str(), RENAME_NOREPLACE));
+  if (const auto other = store::get_id_at(dot, to.c_str())) {
+    const unique_fd in_the_way(::openat(dot, to.c_str(), kBuiltFlags));
+    if (auto parked = in_the_way ? park_from(scan, dot, to, *other) : fail_errno(); !parked) return parked;
+    if (auto noted = note_location(scan, *other, in_the_way.get(), {}); !noted) return noted;
+  }
+  if (::renameat2(dot, from.c_str(), dot, to.c_str(), RENAME_NOREPLACE) != 0) return fail_errno();
+  return note_location(scan, id, copy->get(), to);
+}
+
+Result<void> DirectoryBuilder::update_copy(const BrickScan& scan, const Source& source) {
+  const uint16_t ordinal = scan.identity.ordinal;
+  const auto known = locate(scan, source.record.id);
+  const bool is_outside = !known || !known->backup_path.empty();
+  if (is_outside && !source.record.set.has(ordinal)) return make_backup(scan, source);
+  const auto copy = open_in_tree(scan, source.record.id, false);
+  return copy ? refresh(copy->get(), source, wire::role_of_copy(source.record, ordinal, true)) : fail(copy.error());
 }
 
 }  // namespace voldfs::check

@@ -28,20 +28,28 @@ class DirectoryBuilder {
   // brick is to be a member, and not only the way to something below. ENOENT: no brick has the directory. EREMOTE: the
   // set would have to grow at a home that is not named.
   Result<unique_fd> open_in_tree(const BrickScan& scan, const Id& id, bool for_names);
-  // Makes the copy of a backup that is nothing else.
-  Result<void> make_backup(const BrickScan& scan, const Source& source);
-  // Gives a copy the source's record and attributes, and this role.
-  static Result<void> refresh(int copy, const Source& source, uint8_t role);
+  // Brings the brick's copy up to date; makes it first unless it is there. A backup that is nothing else lies in
+  // .voldfs/backup.
+  Result<void> update_copy(const BrickScan& scan, const Source& source);
 
  private:
-  Result<unique_fd> open_known(const BrickScan& scan, const Id& id) const;
+  struct Location {
+    std::string handle;       // as in the index
+    std::string backup_path;  // from .voldfs. Empty: it is in the tree, or parked
+  };
+  // Where the brick's copy is now. The scan does not know what this pass has made or moved.
+  std::optional<Location> locate(const BrickScan& scan, const Id& id) const;
+  Result<void> note_location(const BrickScan& scan, const Id& id, int copy, std::string backup_path);
+  // Gives a copy the source's record and attributes, and this role.
+  static Result<void> refresh(int copy, const Source& source, uint8_t role);
+  Result<void> make_backup(const BrickScan& scan, const Source& source);
   Result<unique_fd> build(const BrickScan& scan, const Source& source, uint8_t role);
   Result<void> place(const BrickScan& scan, const Source& source, const std::string& from);
   Result<void> join_set(const BrickScan& scan, int copy, const Source& source);
 
   const RepairPass& pass_;
-  std::map<std::pair<uint16_t, Id>, std::string> placed_;  // by brick and id: the handle, as in the index
-  unsigned depth_ = 0;                                     // of open_in_tree()
+  std::map<std::pair<uint16_t, Id>, Location> placed_;  // by brick and id
+  unsigned depth_ = 0;                                  // of open_in_tree()
 };
 
 Result<wire::DirRecord> read_record(int directory, const Id& id);

@@ -78,16 +78,8 @@ void repair_copy(RepairPass& pass, DirectoryBuilder& builder, const BrickScan& s
   }
   const auto source = builder.source_of(home.id);
   if (!source || (copy != nullptr && is_misplaced(*copy, *source))) return;
-  const bool is_outside = copy == nullptr || copy->path_in_dot.starts_with("backup/");
-  Result<void> done = remove_tombstone(scan, home.id);
-  if (done && is_outside && !source->record.set.has(ordinal)) {
-    done = builder.make_backup(scan, *source);
-  } else if (done) {
-    const auto fd = builder.open_in_tree(scan, home.id, false);
-    done = fd ? DirectoryBuilder::refresh(fd->get(), *source, wire::role_of_copy(source->record, ordinal, true))
-              : fail(fd.error());
-  }
-  pass.note(scan, home.path(), done);
+  const Result<void> unburied = remove_tombstone(scan, home.id);
+  pass.note(scan, home.path(), unburied ? builder.update_copy(scan, *source) : unburied);
 }
 
 bool lacks_membership(const ScannedDirectory& copy) {
