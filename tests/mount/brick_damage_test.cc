@@ -39,31 +39,33 @@ bool is_link_stub(const fs::path& path) { return ::lgetxattr(path.c_str(), store
 
 enum class Victim : uint8_t { kHome, kBackup, kOther };  // what the brick is for the directory "d"
 
+enum class When : uint8_t { kServing, kStopped, kStoppedThenRepaired };
+
 // A row of the table: a shell command that runs in the brick's directory.
 struct HandDamage {
   const char* name;
   const char* command;
+  When quick;  // the time at which the quick suite tries it
   Victim victim = Victim::kHome;
   bool needs_repair = false;  // the brick does not start without what it removes
 };
 
 constexpr std::array kHandDamages{
-    HandDamage{"PlainFiles", "find d -type f -name 'plain*' -delete"},
-    HandDamage{"DataOfRenamedFiles", "find d -type f -name 'moved*' -size +0 -delete"},
-    HandDamage{"DataOfLinkedFiles", "find d -type f -name 'link*' -size +0 -delete"},
-    HandDamage{"OneOfTwoLinks", "find d -type f -name 'link*b' -size +0 -delete"},
-    HandDamage{"Stubs", "find d -type f -perm 1000 -delete"},
-    HandDamage{"EmptyDirectories", "find d -depth -type d -empty -delete"},
-    HandDamage{"TreeAtHome", "rm -r d"},
-    HandDamage{"TreeAtHomeMadeAnew", "rm -r d && mkdir d"},
-    HandDamage{"TreeAtBackup", "rm -r d", Victim::kBackup},
-    HandDamage{"TreeAtMember", "rm -r d", Victim::kOther},
-    HandDamage{"AllButDotVoldfs", "rm -r ./*"},
-    HandDamage{"FoldersOfDotVoldfs", "cd .voldfs && rm -r index tombs backup parked tmp open txn"},
-    HandDamage{"FilesOfDotVoldfs", "cd .voldfs && rm key secret map.json named settled changed", Victim::kHome, true},
+    HandDamage{"PlainFiles", "find d -type f -name 'plain*' -delete", When::kStopped},
+    HandDamage{"DataOfRenamedFiles", "find d -type f -name 'moved*' -size +0 -delete", When::kServing},
+    HandDamage{"DataOfLinkedFiles", "find d -type f -name 'link*' -size +0 -delete", When::kStoppedThenRepaired},
+    HandDamage{"OneOfTwoLinks", "find d -type f -name 'link*b' -size +0 -delete", When::kStoppedThenRepaired},
+    HandDamage{"Stubs", "find d -type f -perm 1000 -delete", When::kStoppedThenRepaired},
+    HandDamage{"EmptyDirectories", "find d -depth -type d -empty -delete", When::kStopped},
+    HandDamage{"TreeAtHome", "rm -r d", When::kStoppedThenRepaired},
+    HandDamage{"TreeAtHomeMadeAnew", "rm -r d && mkdir d", When::kServing},
+    HandDamage{"TreeAtBackup", "rm -r d", When::kStoppedThenRepaired, Victim::kBackup},
+    HandDamage{"TreeAtMember", "rm -r d", When::kStopped, Victim::kOther},
+    HandDamage{"AllButDotVoldfs", "rm -r ./*", When::kStoppedThenRepaired},
+    HandDamage{"FoldersOfDotVoldfs", "cd .voldfs && rm -r index tombs backup parked tmp open txn", When::kServing},
+    HandDamage{"FilesOfDotVoldfs", "cd .voldfs && rm key secret map.json named settled changed",
+               When::kStoppedThenRepaired, Victim::kHome, true},
 };
-
-enum class When : uint8_t { kServing, kStopped, kStoppedThenRepaired };
 
 class DamagedVolume : public testing::Test {
  protected:
@@ -184,9 +186,15 @@ class DamagedVolume : public testing::Test {
   std::map<std::string, std::string> contents_;  // by path
 };
 
-class BrickDamageFault : public DamagedVolume, public testing::WithParamInterface<std::tuple<HandDamage, When>> {};
+using DamageRow = std::tuple<HandDamage, When>;
 
-TEST_P(BrickDamageFault, RestIsShown_NamesCanBeChanged_RepairLeavesNothing) {
+class BrickDamageFault : public DamagedVolume, public testing::WithParamInterface<DamageRow> {
+ protected:
+  void run_row();
+};
+class BrickDamageFaultSlow : public BrickDamageFault {};
+
+void BrickDamageFault::run_row() {
   const auto [row, when] = GetParam();
   const size_t brick = index_of(row.victim);
   unmount();
@@ -213,15 +221,26 @@ TEST_P(BrickDamageFault, RestIsShown_NamesCanBeChanged_RepairLeavesNothing) {
   EXPECT_EQ(volume_.check_bricks(), 0);
 }
 
-std::string name_of_row(const testing::TestParamInfo<BrickDamageFault::ParamType>& row) {
+TEST_P(BrickDamageFault, RestIsShown_NamesCanBeChanged_RepairLeavesNothing) { run_row(); }
+TEST_P(BrickDamageFaultSlow, RestIsShown_NamesCanBeChanged_RepairLeavesNothing) { run_row(); }
+
+std::string name_of_row(const testing::TestParamInfo<DamageRow>& row) {
   constexpr std::array kWhen{"_Serving", "_Stopped", "_Repaired"};
   return std::string(std::get<0>(row.param).name) + kWhen.at(static_cast<size_t>(std::get<1>(row.param)));
 }
 
-INSTANTIATE_TEST_SUITE_P(Table, BrickDamageFault,
-                         testing::Combine(testing::ValuesIn(kHandDamages),
-                                          testing::Values(When::kServing, When::kStopped, When::kStoppedThenRepaired)),
-                         name_of_row);
+// A row that needs a scrub waits some seconds for it, because a brick looks for such work every two seconds. The quick
+// suite therefore has each damage once, and the slow suite has the other two thirds.
+std::vector<DamageRow> damage_rows(bool is_quick) {
+  std::vector<DamageRow> rows;
+  for (const HandDamage& damage : kHandDamages)
+    for (const When when : {When::kServing, When::kStopped, When::kStoppedThenRepaired})
+      if ((when == damage.quick) == is_quick) rows.emplace_back(damage, when);
+  return rows;
+}
+
+INSTANTIATE_TEST_SUITE_P(Table, BrickDamageFault, testing::ValuesIn(damage_rows(true)), name_of_row);
+INSTANTIATE_TEST_SUITE_P(Table, BrickDamageFaultSlow, testing::ValuesIn(damage_rows(false)), name_of_row);
 
 class DamageNoticeFault : public DamagedVolume {};
 
