@@ -12,11 +12,11 @@
 #include "tools/check/repair.h"
 #include "tools/check/report.h"
 
-DEFINE_string(map, "", "Volume map file; default: the newest that one of the bricks has");
-DEFINE_bool(json, false, "Print findings as one JSON document");
-DEFINE_bool(strict, false, "Count what is pending (left by something that was cut off) as wrong");
-DEFINE_bool(repair, false, "Mend what is found, as far as the named bricks tell how; no file's data is deleted");
-DEFINE_string(export, "", "Copy the plain files of the bricks into this new directory, and check nothing");
+DEFINE_string(map, "", "Volume map file. Empty: the newest map on the named bricks");
+DEFINE_bool(json, false, "Print the findings as one JSON document");
+DEFINE_bool(strict, false, "Count pending findings, which interrupted operations leave, as errors");
+DEFINE_bool(repair, false, "Repair the findings, and check again. No file's data is deleted");
+DEFINE_string(export, "", "Copy the files of the bricks into this new directory, and check nothing");
 
 namespace voldfs::check {
 namespace {
@@ -79,10 +79,10 @@ int run(const std::vector<std::string>& paths) {
 
 int main(int argc, char** argv) {
   voldfs::parse_command_line(
-      "checks bricks that nobody serves against docs/reference/disk-format.md\n"
+      "checks the bricks of a stopped volume against the disk format.\n"
       "  voldcheck [--map=FILE] [--strict] [--json] [--repair] BRICKDIR...\n"
       "  voldcheck --export=DIR BRICKDIR...\n"
-      "Exit status: 0 clean, 1 findings, 2 usage.",
+      "Exit status: 0 no errors, 1 errors remain, 2 the check could not run.",
       &argc, &argv);
   (void)voldfs::make_room_for_descriptors();  // one for each directory on the way down; what is too deep is a finding
   return voldfs::check::run({argv + 1, argv + argc});

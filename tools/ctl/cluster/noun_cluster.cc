@@ -263,35 +263,33 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
         [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
   };
   CLI::App* verb =
-      app.add_subcommand("backup", "FILE: write the state of the cluster, volumes' secrets included, to a file");
+      app.add_subcommand("backup", "FILE: save the cluster's state, including the volumes' secrets");
   verb->add_option("FILE", words->file, "The file")->required()->type_name("");
-  verb->add_option(
-          "--from-bricks", words->bricks,
-          "From bricks of this machine, one of each volume: where it was deleted, or nobody knows the state any more")
+  verb->add_option("--from-bricks", words->bricks, "Build the backup from local bricks, one of each volume")
       ->type_name("DIR...");
   act(verb, [](const Place& p, const Words& w) { return backup(p, w.file, w.bricks); });
-  verb = app.add_subcommand("restore", "FILE: go back to a backup");
+  verb = app.add_subcommand("restore", "FILE: return the cluster to the state in a backup");
   verb->add_option("FILE", words->file, "The file")->required()->type_name("");
-  verb->add_option("--as", words->as, "Which peer of the backup this node is, where all nodes were lost")
+  verb->add_option("--as", words->as, "This node's name in the backup, after all nodes have lost their state")
       ->type_name("NAME");
-  verb->add_option("--again", words->again, "What one that was interrupted has printed: it does not happen twice")
+  verb->add_option("--again", words->again, "Repeat the interrupted restore that printed this id")
       ->type_name("ID")
       ->check([](const std::string& id) { return Id::parse(id) ? "" : "an interrupted restore has printed its ID"; });
   act(verb, [](const Place& p, const Words& w) { return restore(p, w.file, w.as, w.again); });
-  verb = app.add_subcommand("events", "What happened in the cluster lately; with --json, JSON lines");
-  verb->add_flag("-f,--follow", words->follow, "Go on, until Ctrl-C");
+  verb = app.add_subcommand("events", "Print recent events; with --json, one JSON object a line");
+  verb->add_flag("-f,--follow", words->follow, "Keep printing new events until interrupted");
   act(verb, [](const Place& p, const Words& w) { return events(p, w.follow); });
-  act(app.add_subcommand("doctor", "Examine the cluster: what is wrong, and what would mend it"),
+  act(app.add_subcommand("doctor", "Examine the cluster, and report faults with their remedies"),
       [](const Place& p, const Words&) { return doctor(p); });
 
-  CLI::App* hook = app.add_subcommand("webhook", "URLs that events are posted to");
+  CLI::App* hook = app.add_subcommand("webhook", "Manage the URLs that events are posted to");
   hook->require_subcommand(1);
   for (const char* op : {"add", "remove"}) {
-    verb = hook->add_subcommand(op, "URL");
-    verb->add_option("URL", words->url, "The address, http:// or https://")->required()->type_name("");
+    verb = hook->add_subcommand(op, std::string("URL: ") + op + " a webhook");
+    verb->add_option("URL", words->url, "An http:// or https:// URL")->required()->type_name("");
     act(verb, [op = std::string(op)](const Place& p, const Words& w) { return webhooks(p, op, w.url); });
   }
-  act(hook->add_subcommand("list", "All of them"),
+  act(hook->add_subcommand("list", "List all webhooks"),
       [](const Place& p, const Words&) { return webhooks(p, "list", ""); });
 }
 

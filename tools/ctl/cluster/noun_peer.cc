@@ -237,7 +237,7 @@ Explained<Report> get_state(const Place& place) {
 }  // namespace
 
 void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
-  CLI::App* peer = app.add_subcommand("peer", "Nodes of the cluster");
+  CLI::App* peer = app.add_subcommand("peer", "Manage the nodes of the cluster");
   peer->require_subcommand(1);
   struct Words {
     std::string host, address, name, role, force;
@@ -250,37 +250,37 @@ void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Plac
     verb->callback(
         [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
   };
-  CLI::App* verb = peer->add_subcommand("probe", "HOST[:PORT]: take a node into the cluster");
+  CLI::App* verb = peer->add_subcommand("probe", "HOST[:PORT]: add a node to the cluster");
   verb->add_option("HOST", words->probe.host, "The node")->required()->type_name("");
   verb->add_option("--token", words->probe.token,
-                   "What `voldctl peer token` prints there; not needed if both have the same secret")
+                   "Output of `voldctl peer token` on that node; not needed if both have the same secret")
       ->type_name("TOKEN");
-  verb->add_flag("--witness", words->probe.witness, "It votes, and holds no bricks");
-  verb->add_option("--replace", words->probe.replace, "It takes the place and the bricks of this peer, which is lost")
+  verb->add_flag("--witness", words->probe.witness, "Add a node that votes and holds no bricks");
+  verb->add_option("--replace", words->probe.replace, "Take over the name and the bricks of this lost peer")
       ->type_name("NAME");
   act(verb, [](const Place& p, const Words& w) { return probe(p, w.probe); });
-  verb = peer->add_subcommand("detach", "HOST: remove a node without bricks");
+  verb = peer->add_subcommand("detach", "HOST: remove a node that has no bricks");
   verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("force", words->force, "As gluster has it; nothing is forced")
+  verb->add_option("force", words->force, "Accepted as in gluster, without effect")
       ->type_name("")
       ->check(CLI::IsMember({"force"}));
   act(verb, [](const Place& p, const Words& w) { return detach(p, w.host); });
-  verb = peer->add_subcommand("set-address", "HOST ADDRESS[:PORT]: a node has a new address, or other ports");
+  verb = peer->add_subcommand("set-address", "HOST ADDRESS[:PORT]: record a node's new address or ports");
   verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("ADDRESS", words->address, "Its address, a literal, and the port of its --listen if that changes")
+  verb->add_option("ADDRESS", words->address, "The new IP address, and the port of --listen if that changes")
       ->required()
       ->type_name("");
-  verb->add_option("--raft-port", words->raft_port, "Its --raft_port, if that is not one below PORT")
+  verb->add_option("--raft-port", words->raft_port, "The node's --raft_port (default: one below PORT)")
       ->type_name("PORT")
       ->check(CLI::Range(1, 65535));
   act(verb, [](const Place& p, const Words& w) { return set_address(p, w.host, w.address, w.raft_port); });
-  verb = peer->add_subcommand("rename", "HOST NAME: a node has a new name, the HOST of HOST:/PATH");
+  verb = peer->add_subcommand("rename", "HOST NAME: rename a node");
   verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("NAME", words->name, "Its name")->required()->type_name("");
+  verb->add_option("NAME", words->name, "The new name")->required()->type_name("");
   act(verb, [](const Place& p, const Words& w) {
     return change_peer(p, "rename", w.host, "peer-set-address", {{"name", w.name}});
   });
-  verb = peer->add_subcommand("set-role", "HOST voter|standby: whether a node has a vote");
+  verb = peer->add_subcommand("set-role", "HOST voter|standby: give a node a vote, or take it away");
   verb->add_option("HOST", words->host, "The node")->required()->type_name("");
   verb->add_option("ROLE", words->role, "voter or standby")
       ->required()
@@ -289,19 +289,19 @@ void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Plac
   act(verb, [](const Place& p, const Words& w) {
     return change_peer(p, "set-role", w.host, "peer-set-role", {{"role", w.role}});
   });
-  verb = peer->add_subcommand("recover", "HOST...: go on without a majority; those named are lost for good");
+  verb = peer->add_subcommand("recover", "HOST...: give up lost voters, and regain a majority");
   verb->add_option("HOST", words->lost, "The nodes that are lost")->required()->type_name("");
   act(verb, [](const Place& p, const Words& w) { return recover(p, w.lost); });
-  act(peer->add_subcommand("status", "The other nodes and whether they answer"),
+  act(peer->add_subcommand("status", "List the other nodes, and show whether they answer"),
       [](const Place& p, const Words&) { return status(p); });
   act(peer->add_subcommand("token", "Print the secret that lets this node join a cluster"),
       [](const Place& p, const Words&) { return token(p); });
 
-  CLI::App* pool = app.add_subcommand("pool", "All nodes of the cluster");
+  CLI::App* pool = app.add_subcommand("pool", "Show the nodes of the cluster");
   pool->require_subcommand(1);
-  act(pool->add_subcommand("list", "All nodes, this one included"),
+  act(pool->add_subcommand("list", "List all nodes, including this one"),
       [](const Place& p, const Words&) { return pool_list(p); });
-  act(app.add_subcommand("get-state", "Everything that is known, as JSON"),
+  act(app.add_subcommand("get-state", "Print the cluster's state and status as JSON"),
       [](const Place& p, const Words&) { return get_state(p); });
 }
 

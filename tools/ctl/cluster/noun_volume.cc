@@ -403,7 +403,7 @@ struct Words {
 }  // namespace
 
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
-  CLI::App* volume = app.add_subcommand("volume", "Volumes of the cluster");
+  CLI::App* volume = app.add_subcommand("volume", "Manage the volumes of the cluster");
   volume->require_subcommand(1);
   // A verb with NAME (required or not), one more word, and what follows.
   const auto verb = [&](const char* name, const char* help, const char* volume_name, const char* word, const char* rest,
@@ -419,31 +419,31 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
     command->callback(
         [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
   };
-  verb("create", "NAME HOST:/PATH... [force]: make a volume", "!", "", "BRICK",
+  verb("create", "NAME HOST:/PATH... [force]: create a volume", "!", "", "BRICK",
        [](const Place& p, const Words& w) { return create(p, w.name, w.rest); });
-  verb("start", "NAME [force]: serve its bricks", "!", "", "force",
+  verb("start", "NAME [force]: start a volume's bricks", "!", "", "force",
        [](const Place& p, const Words& w) { return serve(p, w.name, w.rest, true); });
-  verb("stop", "NAME [force]: stop its bricks", "!", "", "force",
+  verb("stop", "NAME [force]: stop a volume's bricks", "!", "", "force",
        [](const Place& p, const Words& w) { return serve(p, w.name, w.rest, false); });
-  verb("delete", "NAME: forget it; the files stay on the bricks", "!", "", "",
+  verb("delete", "NAME: delete a volume; its files stay on the bricks", "!", "", "",
        [](const Place& p, const Words& w) { return remove(p, w.name); });
-  verb("rename", "NAME NEWNAME: mounts go on, for they know a volume by its id", "!", "NEWNAME", "",
+  verb("rename", "NAME NEWNAME: rename a volume; its mounts keep working", "!", "NEWNAME", "",
        [](const Place& p, const Words& w) { return rename(p, w.name, w.word); });
-  verb("set", "NAME KEY VALUE...: options; `set help` lists them", "", "", "ARGUMENTS",
+  verb("set", "NAME KEY VALUE...: set options; `set help` lists them", "", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return set(p, w.rest); });
-  verb("get", "NAME KEY|all: options as they are in effect", "!", "KEY", "",
+  verb("get", "NAME KEY|all: print the options in effect", "!", "KEY", "",
        [](const Place& p, const Words& w) { return get(p, w.name, w.word); });
-  verb("reset", "NAME [KEY...]: options back to their defaults", "!", "", "KEY",
+  verb("reset", "NAME [KEY...]: reset options to their defaults", "!", "", "KEY",
        [](const Place& p, const Words& w) { return reset(p, w.name, w.rest); });
-  verb("info", "[NAME|all]: what volumes are made of", "?", "", "",
+  verb("info", "[NAME|all]: show the bricks and options of volumes", "?", "", "",
        [](const Place& p, const Words& w) { return info(p, w.name); });
-  verb("list", "The names of all volumes", "", "", "", [](const Place& p, const Words&) { return list(p); });
-  verb("status", "[NAME|all] [HOST:/PATH] [detail|clients|tasks]: bricks and their processes", "", "", "ARGUMENTS",
+  verb("list", "List all volumes", "", "", "", [](const Place& p, const Words&) { return list(p); });
+  verb("status", "[NAME|all] [HOST:/PATH] [detail|clients|tasks]: show the state of bricks", "", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return status(p, w.rest); });
-  verb("log", "rotate NAME [BRICK]: begin new logs of its bricks", "", "", "ARGUMENTS",
+  verb("log", "rotate NAME [BRICK]: make the bricks start new log files", "", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return log_rotate(p, w.rest); });
   for (const char* later : {"add-brick", "remove-brick", "replace-brick", "rebalance"}) {
-    verb(later, "Not in this version", "", "", "ARGUMENTS",
+    verb(later, "Not implemented", "", "", "ARGUMENTS",
          [name = std::string(later)](const Place&, const Words&) { return not_yet(name); });
   }
   for (const Elsewhere& elsewhere : kElsewhere) {
@@ -454,7 +454,7 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   }
   verb("secret", "NAME: print the secret that a client keeps in /etc/voldfs/secrets/NAME", "!", "", "",
        [](const Place& p, const Words& w) { return secret(p, w.name); });
-  verb("map", "NAME: print its map", "!", "", "", [](const Place& p, const Words& w) { return map(p, w.name); });
+  verb("map", "NAME: print the map", "!", "", "", [](const Place& p, const Words& w) { return map(p, w.name); });
 }
 
 }  // namespace voldfs::ctl
