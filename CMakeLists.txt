@@ -10,7 +10,7 @@ include(Layers)        # voldfs_layer(), voldfs_executable()
 
 enable_testing()
 
-# From the bottom up: a folder never names one above it (tests/lint/check_layers.sh).
+# From the bottom up: a folder never names one above it (tests/lint/layers.txt).
 add_subdirectory(brick)
 add_subdirectory(dht)
 add_subdirectory(fuse)

@@ -120,7 +120,8 @@ foreach(layer brick/base brick/wire brick/client brick/store brick/server dht fu
 endforeach()
 
 add_test(NAME layers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_layers.sh ${CMAKE_SOURCE_DIR})
-set_tests_properties(layers PROPERTIES LABELS unit TIMEOUT 60)
+add_test(NAME layers.self_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_rooms_test.py)
+set_tests_properties(layers layers.self_test PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME units COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_units.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
