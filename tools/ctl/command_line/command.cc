@@ -4,7 +4,7 @@
 
 #include "brick/base/json_input.h"
 #include "brick/base/user_text.h"
-#include "tools/ctl/literal_arguments.h"
+#include "tools/ctl/command_line/literal_arguments.h"
 #ifdef VOLDFS_HAVE_MGMT
 #include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/cluster/state_source.h"

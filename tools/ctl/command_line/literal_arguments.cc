@@ -1,4 +1,4 @@
-#include "tools/ctl/literal_arguments.h"
+#include "tools/ctl/command_line/literal_arguments.h"
 
 #include <algorithm>
 #include <string_view>
