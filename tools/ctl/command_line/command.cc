@@ -103,14 +103,6 @@ Explained<Report> said_by(const std::string& host, Explained<Report> report) {
 
 }  // namespace
 
-bool ask(const std::string& question) {
-  std::cerr << question << " (y/n) " << std::flush;
-  std::string answer;
-  if (!std::getline(std::cin, answer)) std::cerr << '\n';  // nobody has ended the line
-  answer = ascii_lower(trim_blanks(answer));
-  return answer == "y" || answer == "yes";
-}
-
 int run(int argc, const char* const* argv) {
   CLI::App app("Administers voldfs volumes.", "voldctl");
   app.fallthrough();  // --json may stand behind the verb
