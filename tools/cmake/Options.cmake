@@ -40,8 +40,16 @@ if(VOLDFS_WERROR)
   add_compile_options(-Werror)
 endif()
 
+# With this option the address sanitizer makes the same checks by calls instead of inline code. Such code takes 40% less time
+# to compile, and 40% more to run.
+set(VOLDFS_OUTLINE_CHECKS)
+if(VOLDFS_SANITIZE MATCHES address AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
+  set(VOLDFS_OUTLINE_CHECKS --param=asan-instrumentation-with-call-threshold=0)
+endif()
+
 # For what is not on the data path: less time to compile (nlohmann/json, CLI11).
 function(voldfs_compile_lightly target)
+  target_compile_options(${target} PRIVATE ${VOLDFS_OUTLINE_CHECKS})
   if(NOT VOLDFS_SANITIZE AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
     target_compile_options(${target} PRIVATE -O1)
   endif()
