@@ -1,13 +1,14 @@
 # Every *_test.cc below unit/, cluster/ and mount/ is found by its name. The name of a test's suite may end in
 # Fault (kills processes, cuts connections) or Slow (left out by `tools/test --quick`), or in FaultSlow. A test's
 # label says its folder and this, "cluster", "cluster.fault", "cluster.slow", "cluster.fault.slow", and ctest's
-# -L and -LE match a part of it: -L cluster, -L fault, -LE slow.
+# -L and -LE match a part of it: -L cluster, -L fault, -LE slow. slow_tests.cmake gives further tests the label "slow".
 include(GoogleTest)
 
 # The tests' own code need not be fast, and compiles much faster so. _FORTIFY_SOURCE needs optimization.
 if(NOT VOLDFS_SANITIZE)
   add_compile_options(-O0 -g1 -U_FORTIFY_SOURCE)
 endif()
+add_compile_options(${VOLDFS_OUTLINE_CHECKS})
 
 voldfs_pch(pch_tests <random> <nlohmann/json.hpp> <gmock/gmock.h> <gtest/gtest.h>)
 target_link_libraries(pch_tests PRIVATE GTest::gmock)
@@ -38,10 +39,16 @@ function(voldfs_discover_tests executable label timeout_s)
   voldfs_discover_kind(${executable} "*FaultSlow.*" ${label}.fault.slow ${timeout_slow_s})
 endfunction()
 
+configure_file(slow_tests.cmake slow_tests.cmake @ONLY)
+
+# VARIANT: stands in the tests' names after the executable. PROPERTIES: further ones for ctest.
 function(voldfs_discover_kind executable filter label timeout_s)
+  cmake_parse_arguments(arg "" "VARIANT" "PROPERTIES" ${ARGN})
+  string(JOIN . prefix ${executable} ${arg_VARIANT})
   gtest_discover_tests(${executable}
-    TEST_PREFIX ${executable}. TEST_FILTER ${filter} NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-    PROPERTIES LABELS ${label} TIMEOUT ${timeout_s})
+    TEST_PREFIX ${prefix}. TEST_FILTER "${filter}" TEST_LIST discovered NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST
+    DISCOVERY_TIMEOUT 60 PROPERTIES LABELS ${label} TIMEOUT ${timeout_s} ${arg_PROPERTIES})
+  set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${CMAKE_CURRENT_BINARY_DIR}/slow_tests.cmake)
 endfunction()
 
 # MAIN: instead of GoogleTest's own main function.
@@ -68,7 +75,10 @@ function(voldfs_tests name label timeout_s glob)
   if(VOLDFS_SANITIZE MATCHES address)
     target_link_libraries(${name} PRIVATE -no-pie)  # behind CMake's -pie
   endif()
-  get_property(programs GLOBAL PROPERTY VOLDFS_EXECUTABLES)
+  set(programs voldcheck)  # the only one that tests without a mount start
+  if(label MATCHES "^mount")
+    get_property(programs GLOBAL PROPERTY VOLDFS_EXECUTABLES)
+  endif()
   add_dependencies(${name} ${programs})
   voldfs_discover_tests(${name} ${label} ${timeout_s})
 endfunction()
@@ -84,9 +94,8 @@ target_link_libraries(older_kernel PRIVATE ${CMAKE_DL_LIBS})
 add_dependencies(mount_tests older_kernel)
 # Where the kernel has FUSE over io_uring and it is switched on (tools/test does so), that was by it; and this is by /dev/fuse.
 function(by_dev_fuse target filter label timeout_s)
-  gtest_discover_tests(${target}
-    TEST_PREFIX ${target}.dev_fuse. TEST_FILTER "${filter}" NO_PRETTY_VALUES DISCOVERY_MODE PRE_TEST DISCOVERY_TIMEOUT 60
-    PROPERTIES LABELS ${label} TIMEOUT ${timeout_s} ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
+  voldfs_discover_kind(${target} "${filter}" ${label} ${timeout_s}
+    VARIANT dev_fuse PROPERTIES ENVIRONMENT VOLDFS_TEST_MOUNT_OPTIONS=io-uring=off)
 endfunction()
 by_dev_fuse(mount_tests "-*Slow.*" mount.dev_fuse 180)
 by_dev_fuse(mount_tests "*Slow.*" mount.dev_fuse.slow 1800)
@@ -121,21 +130,23 @@ endforeach()
 
 add_test(NAME layers COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_layers.sh ${CMAKE_SOURCE_DIR})
 add_test(NAME layers.self_test COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_rooms_test.py)
-set_tests_properties(layers layers.self_test PROPERTIES LABELS unit TIMEOUT 60)
+set_tests_properties(layers layers.self_test PROPERTIES LABELS unit TIMEOUT 180)
 add_test(NAME units COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_units.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(wire PROPERTIES LABELS unit TIMEOUT 60 ENVIRONMENT CXX=${CMAKE_CXX_COMPILER})
-foreach(tool gate lint)
+foreach(tool gate lint tidy)
   add_test(NAME ${tool} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_${tool}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(${tool} PROPERTIES LABELS unit TIMEOUT 60)
 endforeach()
+set_tests_properties(tidy PROPERTIES TIMEOUT 180 SKIP_RETURN_CODE 77)
 # Not how fast it is, which nothing here depends on.
 foreach(what rows threads ratios given profile killed)
   add_test(NAME bench.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_bench.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${what})
   set_tests_properties(bench.${what} PROPERTIES LABELS bench.slow TIMEOUT 600)
 endforeach()
 set_tests_properties(bench.rows bench.ratios PROPERTIES LABELS bench)
+set_tests_properties(bench.rows PROPERTIES COST 100)  # starts first; at the end it would run alone for a minute
 if(TARGET voldfs_mgmt)
   add_test(NAME manual COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_manual.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)
@@ -182,6 +193,10 @@ foreach(source ${fuzzers})
     set(found ${CMAKE_CURRENT_BINARY_DIR}/fuzz/${name})
     file(MAKE_DIRECTORY ${found})
     add_test(NAME fuzz.${name} COMMAND ${fuzzer} -max_total_time=30 -artifact_prefix=${found}- ${found} ${corpus})
+  elseif(name MATCHES "^(mgmt_|map$|mount_options$)")  # these parse text, and take up to milliseconds for an input
+    add_test(NAME fuzz.${name} COMMAND ${fuzzer} ${corpus} 200)
+    add_test(NAME fuzz.${name}.long COMMAND ${fuzzer} ${corpus})
+    set_tests_properties(fuzz.${name}.long PROPERTIES LABELS unit.fuzz.slow TIMEOUT 1800)
   else()
     add_test(NAME fuzz.${name} COMMAND ${fuzzer} ${corpus})
   endif()

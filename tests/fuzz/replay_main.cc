@@ -16,7 +16,7 @@ extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size);
 namespace {
 
 constexpr uint32_t kSeed = 1;
-constexpr int kMutationsPerFile = 2000;
+constexpr int kMutationsPerFileDefault = 2000;
 constexpr int kEditsMax = 4;
 constexpr size_t kPrefixesMax = 4096;
 
@@ -41,11 +41,11 @@ void edit(Bytes& bytes, std::mt19937& random) {
   }
 }
 
-void replay(const Bytes& input, std::mt19937& random) {
+void replay(const Bytes& input, int mutations, std::mt19937& random) {
   run(input.data(), input.size());
   for (size_t size = 0; size < input.size() && size < kPrefixesMax; ++size) run(input.data(), size);
   if (input.empty()) return;
-  for (int i = 0; i < kMutationsPerFile; ++i) {
+  for (int i = 0; i < mutations; ++i) {
     Bytes mutated = input;
     for (int edits = 1 + static_cast<int>(random() % kEditsMax); edits > 0; --edits) edit(mutated, random);
     run(mutated.data(), mutated.size());
@@ -55,8 +55,9 @@ void replay(const Bytes& input, std::mt19937& random) {
 }  // namespace
 
 int main(int argc, char** argv) {
-  if (argc != 2 || !std::filesystem::is_directory(argv[1])) {
-    std::fprintf(stderr, "usage: %s CORPUS_DIRECTORY (tests/fuzz/corpus/NAME)\n", argv[0]);
+  const int mutations = argc == 3 ? std::atoi(argv[2]) : kMutationsPerFileDefault;
+  if (argc < 2 || argc > 3 || mutations <= 0 || !std::filesystem::is_directory(argv[1])) {
+    std::fprintf(stderr, "usage: %s CORPUS_DIRECTORY (tests/fuzz/corpus/NAME) [MUTATIONS_PER_FILE]\n", argv[0]);
     return EXIT_FAILURE;
   }
   std::mt19937 random(kSeed);
@@ -67,7 +68,7 @@ int main(int argc, char** argv) {
     Bytes input{std::istreambuf_iterator<char>(file), {}};
     std::printf("%s: %zu bytes\n", entry.path().c_str(), input.size());
     std::fflush(stdout);
-    replay(input, random);
+    replay(input, mutations, random);
     ++files;
   }
   if (files == 0) {

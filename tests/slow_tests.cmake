@@ -1,0 +1,52 @@
+# Gives the label "slow" to tests whose suite does not end in Slow. `tools/test --quick` leaves them out, and `tools/test` runs
+# them. ctest reads this file each time that it has listed tests into `discovered`. The patterns are regular expressions.
+
+# Further seeds and variants of long tests. At least one of each test stays quick.
+set(slow
+  "ClusterStateRandomTest\\..*/[2-7]$"
+  "/Agreement(Fault)?\\..*/(Local|Tcp)$"  # EachKind has both kinds of mount
+  "/Stress\\..*/(LocalAndTcp|Ten)$"
+  "/StressFault\\..*/(TwoWithLocal|Ten)$")
+
+# Tests that take much longer under a sanitizer. They are quick without one.
+if(NOT "@VOLDFS_SANITIZE@" STREQUAL "")
+  list(APPEND slow
+    "ClusterStateRandomTest\\..*/1$"
+    "ClusterStateTest\\.FullMap_"
+    "ClientThatTakesNoNotifications_.*/Sockets$"
+    "DirectoryPaths\\.Rename_IntoAVeryDeepTree"
+    "LossPointsFault\\..*/(ExchangeOfDirectories|RenameDirectory).*_(OthersSettle|SessionEnds)After$")
+endif()
+
+# The second run of the mount tests, over /dev/fuse, is slow except where the transport can make a difference.
+set(transport_matters
+  # Each operation, and requests and replies of each size.
+  "\\.(All|Content)/Parity\\..*Tcp$" "\\.Sizes\\." "/DirectIo(End)?\\..*/Tcp$" "\\.CopyRange\\."
+  # Interrupts, replies that come late, and workers that run out.
+  "SignalFault\\." "\\.WaitingCallFault\\." "\\.Limits(Fault)?\\." "\\.LockAnswers\\." "/TwoMountsLocks\\..*/LocalAndTcp$"
+  # The order of notifications and replies.
+  "\\.NameRecall(Fault)?\\." "/TwoMounts\\..*/LocalAndTcp$" "/NeverOlder\\..*Tcp$" "/PageCoherence\\..*/Tcp$"
+  "/Stress\\..*/DaemonLocalAndTcp$"
+  # The start and the end of a mount.
+  "\\.(Mount(Command|Options)(Fault)?|MountEnding|(Stuck|Killed)ClientFault|StoppedMountFault|OldKernel|Passthrough)\\.")
+
+foreach(test ${discovered})
+  set(is_slow FALSE)
+  if(test MATCHES "^mount_tests\\.dev_fuse\\.")
+    set(is_slow TRUE)
+    foreach(pattern ${transport_matters})
+      if(test MATCHES "${pattern}")
+        set(is_slow FALSE)
+      endif()
+    endforeach()
+  endif()
+  foreach(pattern ${slow})
+    if(test MATCHES "${pattern}")
+      set(is_slow TRUE)
+    endif()
+  endforeach()
+  if(is_slow)
+    set_tests_properties("${test}" PROPERTIES LABELS slow)  # ctest adds it to the others
+  endif()
+endforeach()
+unset(discovered)
