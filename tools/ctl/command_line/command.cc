@@ -104,38 +104,36 @@ Explained<Report> said_by(const std::string& host, Explained<Report> report) {
 }  // namespace
 
 int run(int argc, const char* const* argv) {
-  CLI::App app("Administers voldfs volumes.", "voldctl");
+  CLI::App app("Administers voldfs volumes. See voldctl(8).", "voldctl");
   app.fallthrough();  // --json may stand behind the verb
   app.require_subcommand(1);
   bool as_json = false;
   app.set_version_flag("--version", "voldctl " VOLDFS_VERSION);
-  app.add_flag("--json", as_json, "Print JSON, for programs");
+  app.add_flag("--json", as_json, "Print JSON");
   Chosen chosen;
   add_map_commands(app, chosen);
   const auto conf_dir = std::make_shared<std::string>("/etc/voldfs");
-  app.add_option("--conf-dir", *conf_dir,
-                 "voldmgmt's configuration, for `brick start`, --remote-host, and `doctor` when it does not run")
+  app.add_option("--conf-dir", *conf_dir, "Configuration directory of voldmgmt (default: /etc/voldfs)")
       ->type_name("DIR")
       ->envname("VOLDFS_CONF_DIR");
   std::string mode = "interactive";
   const auto script = std::make_shared<bool>(false);
-  app.add_option("--mode", mode, "script: no questions are asked")
+  app.add_option("--mode", mode, "With script, answer every question with yes")
       ->type_name("MODE")
       ->check(CLI::IsMember({"script", "interactive"}));
-  app.add_flag("-y,--yes", *script, "The answer to every question");
+  app.add_flag("-y,--yes", *script, "The same as --mode=script");
   const auto quiet = std::make_shared<bool>(false);
   add_brick_commands(app, chosen, conf_dir, script, quiet);
 #ifdef VOLDFS_HAVE_MGMT
   const auto place = std::make_shared<Place>();
-  app.add_option("--run-dir", place->run_dir, "Where voldmgmt's socket is")
+  app.add_option("--run-dir", place->run_dir, "Directory of voldmgmt's socket (default: /run/voldfs)")
       ->type_name("DIR")
       ->envname("VOLDFS_RUN_DIR");
-  app.add_option("--state-dir", place->state_dir, "voldmgmt's state, for when it does not run")
+  app.add_option("--state-dir", place->state_dir, "State directory of voldmgmt (default: /var/lib/voldfs)")
       ->type_name("DIR")
       ->envname("VOLDFS_STATE_DIR");
   std::string remote_host;
-  app.add_option("--remote-host", remote_host,
-                 "Whose voldmgmt is asked (this node's); takes root on a node, or the cluster's secret")
+  app.add_option("--remote-host", remote_host, "Send the command to another node; needs the cluster's secret")
       ->type_name("HOST[:PORT]");
   add_volume_commands(app, chosen, place);
   add_peer_commands(app, chosen, place);

@@ -116,28 +116,28 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
 
 void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<const std::string>& conf_dir,
                         const std::shared_ptr<const bool>& script, const std::shared_ptr<const bool>& quiet) {
-  CLI::App* brick = app.add_subcommand("brick", "Brick directories of this machine");
+  CLI::App* brick = app.add_subcommand("brick", "Manage the bricks of this machine");
   brick->require_subcommand(1);
 
   const auto arguments = std::make_shared<InitArguments>();
-  CLI::App* verb = brick->add_subcommand("init", "Make a directory a brick; files in it are adopted");
+  CLI::App* verb = brick->add_subcommand("init", "Make a directory a brick, and adopt the files in it");
   verb->add_option("--path", arguments->path, "The directory")->required()->type_name("DIR");
   verb->add_option("--map", arguments->map, "The volume's map; its secret is FILE.secret")
       ->required()
       ->type_name("FILE");
-  verb->add_option("--brick", arguments->brick, "Which of the map's bricks it is (the one with this path)")
+  verb->add_option("--brick", arguments->brick, "Id of the brick in the map (default: the one with this path)")
       ->type_name("ID");
   verb->callback([&chosen, arguments] { chosen.action = [=] { return init(*arguments); }; });
 
   const auto which = std::make_shared<std::string>();
-  verb = brick->add_subcommand("start", "Start a brick of this machine, also where voldmgmt does not run");
-  verb->add_option("BRICK", *which, "Its directory or its id")->required()->type_name("");
+  verb = brick->add_subcommand("start", "Start a brick of this machine without voldmgmt");
+  verb->add_option("BRICK", *which, "The brick's directory or id")->required()->type_name("");
   verb->callback(
       [&chosen, conf_dir, which, quiet] { chosen.action = [=] { return start(*conf_dir, *which, *quiet); }; });
 
   const auto directory = std::make_shared<std::string>();
-  verb = brick->add_subcommand("clean-glusterfs", "Make a brick that GlusterFS served a directory of plain files");
-  verb->add_option("DIR", *directory, "The brick; its volume is stopped")->required()->type_name("");
+  verb = brick->add_subcommand("clean-glusterfs", "Turn a GlusterFS brick into a directory of plain files");
+  verb->add_option("DIR", *directory, "The brick; its volume must be stopped")->required()->type_name("");
   verb->callback([&chosen, directory, script, quiet] {
     chosen.action = [=] { return clean_glusterfs(*directory, *script, *quiet); };
   });

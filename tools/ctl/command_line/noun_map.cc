@@ -104,19 +104,19 @@ Explained<Report> place(const PlaceArguments& arguments) {
 }  // namespace
 
 void add_map_commands(CLI::App& app, Chosen& chosen) {
-  CLI::App* map = app.add_subcommand("map", "Volume map files");
+  CLI::App* map = app.add_subcommand("map", "Create and read volume map files");
   map->require_subcommand(1);
 
   const auto create_arguments = std::make_shared<CreateArguments>();
-  CLI::App* verb = map->add_subcommand("create", "Make the map of a new volume, and its secret");
+  CLI::App* verb = map->add_subcommand("create", "Create the map and the secret of a new volume");
   verb->add_option("--out", create_arguments->out, "File to write; the secret goes to FILE.secret")
       ->required()
       ->type_name("FILE");
-  verb->add_option("--port-base", create_arguments->port_base, "First port of bricks that name none (24200)")
+  verb->add_option("--port-base", create_arguments->port_base, "Lowest port to assign to a brick (default: 24200)")
       ->check(CLI::Range(1, 65535))
       ->type_name("PORT");
   verb->add_option("--unix-dir", create_arguments->unix_dir,
-                   "Directory of the bricks' unix sockets; empty: no sockets (/run/voldfs)")
+                   "Directory for the bricks' unix sockets; empty for none (default: /run/voldfs)")
       ->type_name("DIR");
   verb->add_option("NAME", create_arguments->name, "Name of the volume")->required()->type_name("");
   verb->add_option("BRICK", create_arguments->bricks, "HOST:/PATH or HOST:/PATH:PORT")->required()->type_name("");
@@ -128,8 +128,8 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
   verb->callback([&chosen, shown] { chosen.action = [=] { return show(*shown); }; });
 
   const auto place_arguments = std::make_shared<PlaceArguments>();
-  verb = map->add_subcommand("place", "Tell on which brick new names belong");
-  verb->add_option("--dir", place_arguments->dir, "Id of the directory (the root)")->type_name("ID");
+  verb = map->add_subcommand("place", "Print the brick that each name hashes to");
+  verb->add_option("--dir", place_arguments->dir, "Id of the directory (default: the root)")->type_name("ID");
   verb->add_option("FILE", place_arguments->map, "The map")->required()->type_name("");
   verb->add_option("NAME", place_arguments->names, "Names in the directory")->required()->type_name("");
   verb->callback([&chosen, place_arguments] { chosen.action = [=] { return place(*place_arguments); }; });
