@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "dht/util/dirent_view.h"
-#include "dht/prefetch/next_page.h"
+#include "dht/listing/next_page.h"
 #include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {

@@ -15,12 +15,12 @@
 #include "fuse/coherence/kernel_caches.h"
 #include "fuse/coherence/kernel_names.h"
 #include "fuse/coherence/known_directories.h"
-#include "fuse/open/mappable_opens.h"
+#include "fuse/coherence/mappable_opens.h"
 #include "fuse/ops/mount_metrics.h"
 #include "fuse/ops/mount_status.h"
 #include "fuse/coherence/node_limit.h"
 #include "fuse/coherence/notifier.h"
-#include "fuse/coherence/second_looks.h"
+#include "fuse/open/second_looks.h"
 
 namespace voldfs::fuse {
 

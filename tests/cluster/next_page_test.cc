@@ -1,4 +1,4 @@
-#include "dht/prefetch/next_page.h"
+#include "dht/listing/next_page.h"
 
 #include <fcntl.h>
 #include <gtest/gtest.h>

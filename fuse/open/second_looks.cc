@@ -1,4 +1,4 @@
-#include "fuse/coherence/second_looks.h"
+#include "fuse/open/second_looks.h"
 
 #include <fcntl.h>
 
