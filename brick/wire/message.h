@@ -85,6 +85,7 @@ class Reply {
     return out;
   }
   std::byte* body_buffer() { return body_.data(); }
+  std::span<const std::byte> body_bytes() const { return {body_.data(), std::min<size_t>(header.body_size, kBodyMax)}; }
 
  private:
   std::array<std::byte, kBodyMax> body_{};

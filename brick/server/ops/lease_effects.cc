@@ -1,17 +1,15 @@
 #include "brick/server/ops/lease_effects.h"
 
-#include <fcntl.h>
-
 #include <cstddef>
 #include <cstring>
+
+#include "brick/wire/effects.h"
 
 namespace voldfs::server {
 
 namespace {
 
 using wire::Op;
-
-constexpr std::string_view kCapability = "security.capability";
 
 // The kernel keeps both kinds, and permissions follow one.
 bool is_acl(std::string_view name) { return name == "system.posix_acl_access" || name == "system.posix_acl_default"; }
@@ -37,7 +35,6 @@ class Items {
     if (!object.is_none()) items_.push_back({object, what});
   }
   void attr(const Id& object) { add(object, kLeaseAttr); }
-  void all(const Id& object) { add(object, kLeaseAttr | kLeaseEntries); }
   std::vector<LeaseItem> take() { return std::move(items_); }
 
  private:
@@ -115,22 +112,6 @@ void tell_many(wire::ReplyBuilder& reply, const Telling& telling) {
     tell_object(bodies + at, sizeof(wire::EntryBody), telling);
 }
 
-// An id of -1 leaves the owner or the group as it is, as in chown(2).
-bool sets_owner(const wire::SetattrBody& body) {
-  return ((body.valid & wire::kSetUid) && body.attr.uid != UINT32_MAX) ||
-         ((body.valid & wire::kSetGid) && body.attr.gid != UINT32_MAX);
-}
-
-// The other phases of a removal leave the name as it is, or clean up after it has gone.
-bool rmdir_takes_name(const wire::RequestView& request, const wire::ReplyBuilder& reply) {
-  const auto body = body_of<wire::RmdirBody>(request);
-  if (body.phase == wire::RemovePhase::kCommit) return body.flags & wire::kNameIsHere;
-  return body.phase == wire::RemovePhase::kWhole &&
-         body_of<wire::EntryBody>(reply).dir.state != wire::DirState::kRemoving;
-}
-
-LeaseItem name_in(const Id& directory, std::string_view name) { return {directory, kLeaseAttr | kLeaseEntries, name}; }
-
 }  // namespace
 
 std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuilder& reply, int status,
@@ -185,128 +166,27 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
 }
 
 std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply) {
+  using enum wire::Effect::Kind;
+  static_assert(kLeaseOwner == kLeaseNoCapability);
   Items items;
-  switch (request.op()) {
-    case Op::kCreate: {
-      const auto entry = body_of<wire::EntryBody>(reply);
-      if (!entry.existed) {
-        items.all(directory_of(request));
-      } else if (body_of<wire::CreateBody>(request).flags & O_TRUNC) {
-        items.attr(entry.object.id);
-      }
-      break;
+  for (const wire::Effect& effect : wire::effects_of(wire::Exchange::of(request, reply, 0))) {
+    switch (effect.kind) {
+      case kEntries: items.add(effect.object, kLeaseAttr | kLeaseEntries); break;
+      case kAttributes:
+      case kPending: items.attr(effect.object); break;
+      case kRights: items.add(effect.object, kLeaseAttr | kLeaseOwner); break;
+      case kOwner: items.add(effect.object, kLeaseAttr | kLeaseOwner | kLeaseOwnerOfNames); break;
+      case kAccessTime: break;
     }
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kMkdir:
-    case Op::kStubMake:
-    case Op::kTxnMark:
-    case Op::kTxnLeave: items.all(directory_of(request)); break;
-    case Op::kTxnUnmark:
-      items.all(directory_of(request));
-      items.attr(body_of<wire::EntryBody>(reply).object.id);
-      break;
-    case Op::kUnlink: {  // who comes second in a cleanup finds nothing, and has to wait for the first one's recalls
-      const Id gone = body_of<wire::EntryBody>(reply).object.id;
-      items.all(directory_of(request));
-      items.attr(gone.is_none() ? body_of<wire::UnlinkBody>(request).expected : gone);
-      break;
-    }
-    case Op::kPark:  // a link that was one too many may have gone
-      items.all(directory_of(request));
-      items.attr(body_of<wire::UnlinkBody>(request).expected);
-      break;
-    case Op::kRmdir: {
-      const auto body = body_of<wire::RmdirBody>(request);
-      items.all(body.dir.id);
-      items.all(body.id.is_none() ? body_of<wire::EntryBody>(reply).object.id : body.id);
-      break;
-    }
-    case Op::kRename: {
-      const auto body = body_of<wire::RenameBody>(request);
-      const auto done = body_of<wire::RenameReply>(reply);
-      items.all(body.to.id);  // who misses the old name must not believe the new one's past
-      if (body.to.id != body.from.id) items.all(body.from.id);
-      items.attr(done.moved.object.id);
-      items.attr(done.replaced.object.id);
-      break;
-    }
-    case Op::kLink:
-      items.all(directory_of(request));
-      items.attr(body_of<wire::LinkBody>(request).object.id);
-      break;
-    case Op::kDirUnite:  // it may count among the parent's links from now on
-      items.all(object_of(request));
-      if (object_of(request) != kRootId) items.all(body_of<wire::MaterializeBody>(request).record.parent);
-      break;
-    case Op::kSetGrow:
-    case Op::kMaterialize:
-    case Op::kDirRefresh:
-    case Op::kDirUpdate:
-    case Op::kDirEpoch: items.all(object_of(request)); break;  // the id comes first in the body of each
-    case Op::kOpen:
-      if (body_of<wire::OpenBody>(request).flags & O_TRUNC) items.attr(object_of(request));
-      break;
-    case Op::kSetattr: {
-      constexpr uint32_t kOwners = wire::kSetUid | wire::kSetGid | wire::kSetMode;
-      const auto body = body_of<wire::SetattrBody>(request);
-      const uint8_t what = body.valid & kOwners ? kLeaseAttr | kLeaseOwner : kLeaseAttr;
-      items.add(object_of(request), sets_owner(body) ? what | kLeaseOwnerOfNames : what);
-      break;
-    }
-    case Op::kFlagsSet:
-    case Op::kWrite:
-    case Op::kFallocate: items.attr(object_of(request)); break;
-    case Op::kRemovexattr:
-    case Op::kSetxattr: {
-      static_assert(kLeaseOwner == kLeaseNoCapability);
-      const bool of_owner = is_acl(request.name) || request.name == kCapability;
-      items.add(object_of(request), of_owner ? kLeaseAttr | kLeaseOwner : kLeaseAttr);
-      break;
-    }
-    case Op::kSettle:
-      items.attr(object_of(request));
-      if (wire::old_name_went(body_of<wire::EntryBody>(reply))) items.all(body_of<wire::SettleBody>(request).from_dir);
-      break;
-    case Op::kCopyRange: items.attr(body_of<wire::CopyRangeBody>(request).to.id); break;
-    case Op::kTxnDecide:
-    case Op::kTxnCommit: {  // the reply has the record: whose name, and what it replaced
-      const auto record = body_of<wire::TxnRecord>(reply);
-      items.all(record.to.dir);
-      items.attr(record.object.object);
-      items.attr(record.replaced.object);
-      break;
-    }
-    default: break;
   }
   return items.take();
 }
 
 std::vector<LeaseItem> names_changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply, int status) {
-  if (status != 0 && status != EIO && status != wire::kUnsettled) return {};  // those two may have done the work
-  bool changes_own_name = false;
-  switch (request.op()) {
-    case Op::kCreate: changes_own_name = !body_of<wire::EntryBody>(reply).existed; break;
-    case Op::kUnlink: changes_own_name = !(body_of<wire::UnlinkBody>(request).flags & wire::kUnlinkOffHash); break;
-    case Op::kRmdir: changes_own_name = rmdir_takes_name(request, reply); break;
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kMkdir:
-    case Op::kLink:
-    case Op::kStubMake:
-    case Op::kTxnMark: changes_own_name = true; break;  // a marked name is not granted until its fate is known
-    case Op::kRename: {
-      const auto body = body_of<wire::RenameBody>(request);
-      return {name_in(body.to.id, request.name2), name_in(body.from.id, request.name)};
-    }
-    case Op::kTxnDecide:
-    case Op::kTxnCommit:
-      if (reply.name2.empty()) return {};
-      return {name_in(body_of<wire::TxnRecord>(reply).to.dir, reply.name2)};
-    default: break;
-  }
-  if (!changes_own_name) return {};
-  return {name_in(directory_of(request), request.name)};
+  std::vector<LeaseItem> items;
+  for (const wire::NameEffect& effect : wire::name_effects_of(wire::Exchange::of(request, reply, status)))
+    items.push_back({effect.directory, kLeaseAttr | kLeaseEntries, effect.name});
+  return items;
 }
 
 std::vector<Id> rename_targets(const wire::RequestView& request) {

@@ -7,8 +7,8 @@
 #include "brick/server/state/lease_table.h"
 #include "brick/wire/message.h"
 
-// Which objects an operation tells of, and which it changes: one switch each, read off request and reply. Apart from
-// the handlers, so that no operation can forget it.
+// Which objects an operation tells of, and which it changes (brick/wire/effects.h), read off request and reply. Apart
+// from the handlers, so that no operation can forget it.
 namespace voldfs::server {
 
 // What the reply would let the client cache. Empty: nothing. `status` is the reply's. Files for which `is_pinned` holds
