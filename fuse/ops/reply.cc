@@ -41,7 +41,8 @@ Result<void> Request::reply_ok() { return sent(fuse_reply_err(finish(), 0)); }
 
 Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
-  if (code == EIO || code == ENOTCONN || code == EHOSTDOWN) await_changed_names();  // the outcome is unknown
+  const bool is_outcome_unknown = code == EIO || code == EINTR || code == ENOTCONN || code == EHOSTDOWN;
+  if (is_outcome_unknown) await_changed_names();
   if (code == ESTALE) mount_.second_looks.note(mount_, caller().pid);
   return sent(fuse_reply_err(finish(), code));
 }

@@ -13,6 +13,7 @@
 #include <array>
 #include <atomic>
 #include <cstring>
+#include <filesystem>
 #include <fstream>
 #include <functional>
 #include <memory>
@@ -346,6 +347,24 @@ TEST_F(SignalFault, Deadly_WithAChangeUnderWayWhenTheBrickGoes_TheProcessGoesAnd
     return volume_.brick_status(0)["open_files"] == 0 && volume_.brick_status(1)["open_files"] == 0;
   }));
   EXPECT_EQ(volume_.check_bricks(true), 0);
+}
+
+// The brick makes the name and waits with its answer for a second mount, which is frozen. The caller's kernel has
+// cached that the name is missing.
+TEST_F(SignalFault, Deadly_AfterTheBrickHasMadeTheName_TheNameIsNotMissing) {
+  const std::string made = mount_ + "/made";
+  ASSERT_FALSE(std::filesystem::exists(volume_.mount() / "made"));
+  ASSERT_EQ(::kill(volume_.client(1).pid(), SIGSTOP), 0);
+  Child child([&] { return ::access(made.c_str(), F_OK) != 0 && ::symlink("a", made.c_str()) == 0 ? 0 : 1; });
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+    return is_symlink(volume_.brick_path(0) / "made") || is_symlink(volume_.brick_path(1) / "made");
+  }));
+  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  ASSERT_EQ(::kill(volume_.client(1).pid(), SIGCONT), 0);
+  child.signal(SIGKILL);
+  EXPECT_NE(child.wait(kDeadlineMs), -1);
+  for (size_t brick = 0; brick < 2; brick++) volume_.start_brick(brick);
+  EXPECT_EQ(::unlink(made.c_str()) == 0 ? 0 : errno, 0);
 }
 
 }  // namespace
