@@ -4,20 +4,20 @@
 
 #include <utility>
 
-#include "dht/cache/recent_names.h"
+#include "dht/cache/merged_attr.h"
 
 namespace voldfs::dht {
 namespace {
 
 // A rename comes right after the kernel's lookup of its names, and need not ask for them again. Not noted for stubs:
 // replacing one takes its transaction, which is not known here.
-void note_recent(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Entry& entry) {
-  const Node::Location location = entry.node->location();
+void note_recent(RecentNames& recent_names, const NodePtr& dir, std::string_view name, const Entry& entry) {
+  const Location location = entry.node->location();
   if (entry.name_grant.brick != location.brick) return;
   Resolved found;
   found.authority = found.brick = location.brick;
   found.type = entry.node->type(), found.object = {entry.node->id(), location.handle};
-  volume.recent_names->note(dir, name, found, entry.name_grant);
+  recent_names.note(dir, name, found, entry.name_grant);
 }
 
 }  // namespace
@@ -30,7 +30,7 @@ KnownEntries::Place::Place(const NodePtr& dir, std::string_view name) {
 
 void KnownEntries::note_attr(const Entry& entry) {
   if (!entry.node->is_directory() && entry.attr_grants.size() == 1 && entry.attr_grants.front().may_be_kept)
-    entry.node->note_file_attr({entry.attr, entry.attr_grants.front()});
+    entry.node->state().note_attr({entry.attr, entry.attr_grants.front()});
 }
 
 void KnownEntries::note(const NodePtr& dir, std::string_view name, const Entry& entry) {
@@ -40,7 +40,8 @@ void KnownEntries::note(const NodePtr& dir, std::string_view name, const Entry& 
 
 void KnownEntries::note_made(const NodePtr& dir, std::string_view name, const Entry& entry, uint64_t changes) {
   note_name(dir, name, entry);
-  if (dir->changes != changes + 1) forget(dir, name);  // another change may have taken it away again
+  if (dir->directory().changes.count() != changes + 1)
+    forget(dir, name);  // another change may have taken it away again
 }
 
 void KnownEntries::note_name(const NodePtr& dir, std::string_view name, const Entry& entry) {
@@ -70,13 +71,13 @@ NodePtr KnownEntries::node_at(const NodePtr& dir, std::string_view name, Grant& 
   grant = {};
   for (size_t slot = place.first; slot < place.first + kWays; ++slot) {
     const uint64_t held = slots_[slot].load();
-    NodePtr named = place.is_of_name(held) ? volume_.nodes.find(NodeTable::ByHash{held & kNodeMask}) : nullptr;
+    NodePtr named = place.is_of_name(held) ? nodes_.find(NodeTable::ByHash{held & kNodeMask}) : nullptr;
     const Grant told = named ? named->name_grant(*dir, name) : Grant{};
     // It may have led elsewhere before, of which the recall is still on its way.
     if (!told.may_be_kept || age(told) < age(grant)) continue;
     node = std::move(named), grant = told;
   }
-  return node && Grants::Delivery(volume_.grants).seconds(dir->id(), {&grant, 1}) > 0 ? node : nullptr;
+  return node && Grants::Delivery(grants_).seconds(dir->id(), {&grant, 1}) > 0 ? node : nullptr;
 }
 
 std::optional<Entry> KnownEntries::find(const NodePtr& dir, std::string_view name) const {
@@ -86,14 +87,14 @@ std::optional<Entry> KnownEntries::find(const NodePtr& dir, std::string_view nam
   auto entry = attr(node);
   if (!entry) return std::nullopt;
   entry->directory = dir->id(), entry->name_grant = grant;
-  note_recent(volume_, dir, name, *entry);
+  note_recent(recent_names_, dir, name, *entry);
   return entry;
 }
 
 std::optional<Entry> KnownEntries::attr(const NodePtr& node) const {
-  if (node->is_directory()) return volume_.known_directory(node);
-  const auto known = node->file_attr();
-  if (!known || Grants::Delivery(volume_.grants).seconds(node->id(), {&known->grant, 1}) == 0) return std::nullopt;
+  if (node->is_directory()) return known_directory(grants_, node);
+  const auto known = node->state().attr();
+  if (!known || Grants::Delivery(grants_).seconds(node->id(), {&known->grant, 1}) == 0) return std::nullopt;
   Entry entry;
   entry.node = node;
   entry.attr = known->attr;

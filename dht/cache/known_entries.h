@@ -6,19 +6,20 @@
 #include <string_view>
 #include <vector>
 
-#include "dht/route/volume_impl.h"
+#include "dht/cache/recent_names.h"
 
 namespace voldfs::dht {
 
 // What lookups have found: which node a name leads to, and its attributes. The kernel may keep an answer no longer than
 // the rest of the lease, and then asks again; while the bricks' grants hold, it is answered from here.
 //
-// The nodes have it all (Node::name_grant, Node::file_attr, the directories' attributes); here is the way from a name
+// The nodes have it all (Node::name_grant, ObjectState::attr, the directories' attributes); here is the way from a name
 // to its node. A name that has found no room here costs a request, and so does a file under another name than its last
 // one. Any thread.
 class KnownEntries {
  public:
-  explicit KnownEntries(Volume::Impl& volume) : volume_(volume) {}
+  KnownEntries(NodeTable& nodes, const Grants& grants, RecentNames& recent_names)
+      : nodes_(nodes), grants_(grants), recent_names_(recent_names) {}
 
   // Notes the answer to a lookup of the name, never to a change: that may be older than an answer that was noted
   // before. A name that is in a transaction is not noted.
@@ -26,7 +27,7 @@ class KnownEntries {
   void note_attr(const Entry& entry);
   // Notes the name alone, of what this mount has just made. `changes`: of the directory, before the request.
   void note_made(const NodePtr& dir, std::string_view name, const Entry& entry, uint64_t changes);
-  // Call when the name is missing, or when this mount changes what it leads to (Impl::forget_name()).
+  // Call when the name is missing, or when this mount changes what it leads to.
   void forget(const NodePtr& dir, std::string_view name);
 
   // Empty: a brick has to be asked.
@@ -48,7 +49,9 @@ class KnownEntries {
   };
   void note_name(const NodePtr& dir, std::string_view name, const Entry& entry);
 
-  Volume::Impl& volume_;
+  NodeTable& nodes_;
+  const Grants& grants_;
+  RecentNames& recent_names_;
   std::vector<std::atomic<uint64_t>> slots_ = std::vector<std::atomic<uint64_t>>(kSlots);
 };
 

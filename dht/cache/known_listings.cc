@@ -46,10 +46,10 @@ void KnownListings::note(const Node& dir, uint64_t changes, const wire::ReaddirR
 }
 
 std::optional<KnownListings::Part> KnownListings::find(const Node& dir, uint16_t ordinal) const {
-  if (dir.changing.load() != 0) return std::nullopt;
+  if (dir.directory().changes.is_in_flight()) return std::nullopt;
   std::unique_lock lock(mutex_);
   const auto found = by_key_.find({dir.id(), ordinal});
-  if (found == by_key_.end() || found->second->changes != dir.changes.load()) return std::nullopt;
+  if (found == by_key_.end() || found->second->changes != dir.directory().changes.count()) return std::nullopt;
   Part part = found->second->part;
   lock.unlock();
   if (Grants::Delivery(grants_).seconds(dir.id(), {&part.grant, 1}) == 0) return std::nullopt;

@@ -40,7 +40,7 @@ std::optional<std::optional<Resolved>> RecentNames::find(const Grants& grants, c
     if (there.dir != dir->id() || there.name != name) return std::nullopt;
     entry = there;
   }
-  if (entry.missing && entry.changes != dir->changes.load()) return std::nullopt;
+  if (entry.missing && entry.changes != dir->directory().changes.count()) return std::nullopt;
   if (Grants::Delivery(grants).seconds(dir->id(), {&entry.grant, 1}) == 0) return std::nullopt;
   if (entry.missing) return std::optional<Resolved>();
   Resolved found;

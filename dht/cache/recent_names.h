@@ -6,7 +6,8 @@
 #include <string_view>
 #include <vector>
 
-#include "dht/names/volume_lookup.h"
+#include "dht/lease/grants.h"
+#include "dht/node/entry.h"
 
 namespace voldfs::dht {
 
@@ -17,8 +18,8 @@ class RecentNames {
   // Notes what resolve() has found, or would find. Not noted: directories, names in a transaction and what comes
   // without a grant.
   void note(const NodePtr& dir, std::string_view name, const Resolved& found, const Grant& grant);
-  // Notes that the name is missing, until this mount's next change of the directory. `changes`: Node::changes before
-  // the brick was asked.
+  // Notes that the name is missing, until this mount's next change of the directory. `changes`: OwnChanges::count()
+  // before the brick was asked.
   void note_missing(const NodePtr& dir, std::string_view name, const Grant& grant, uint64_t changes);
   // The name has been changed by this mount.
   void forget(const NodePtr& dir, std::string_view name);

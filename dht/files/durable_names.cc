@@ -46,32 +46,32 @@ bool is_done(const Result<void>& status) {
 }
 
 // Home's word of a directory while home is down is its backup's.
-Result<void> sync_instead(Volume::Impl& volume, uint16_t ordinal, const Id& dir, const Caller& caller) {
-  const NodePtr node = volume.nodes.find(dir);
+Result<void> sync_instead(const Namespace& ns, uint16_t ordinal, const Id& dir, const Caller& caller) {
+  const NodePtr node = ns.nodes.find(dir);
   const uint16_t backup = node && node->is_directory() ? node->record().backup : uint16_t{0};
-  auto reply = backup != 0 && backup != ordinal ? volume.call(backup, sync_request(dir), caller)
-                                                : volume.call(ordinal, sync_request(dir), caller);
+  auto reply = backup != 0 && backup != ordinal ? ns.rpc.call(backup, sync_request(dir), caller)
+                                                : ns.rpc.call(ordinal, sync_request(dir), caller);
   const Result<void> status = reply ? Result<void>{} : fail(reply.error());
   return is_done(status) ? Result<void>{} : status;
 }
 
-Result<void> sync_each(Volume::Impl& volume, const std::map<uint16_t, Id>& dirs, const Caller& caller) {
+Result<void> sync_each(const Namespace& ns, const std::map<uint16_t, Id>& dirs, const Caller& caller) {
   Caller quick = caller;
   quick.only_if_up = true;
   std::vector<uint16_t> ordinals;
   for (const auto& [ordinal, dir] : dirs) ordinals.push_back(ordinal);
-  for (const Answer& answer : volume.ask(
+  for (const Answer& answer : ns.rpc.ask(
            ordinals, [&](uint16_t ordinal) { return sync_request(dirs.at(ordinal)); }, quick)) {
     if (is_done(answer.status)) continue;
     if (answer.status.error().code != EHOSTDOWN) return answer.status;
-    if (auto done = sync_instead(volume, answer.ordinal, dirs.at(answer.ordinal), caller); !done) return done;
+    if (auto done = sync_instead(ns, answer.ordinal, dirs.at(answer.ordinal), caller); !done) return done;
   }
   return {};
 }
 
 }  // namespace
 
-Result<void> make_name_durable(Volume::Impl& volume, const NodePtr& node, uint16_t synced, const Caller& caller) {
+Result<void> make_name_durable(const Namespace& ns, const NodePtr& node, uint16_t synced, const Caller& caller) {
   Places places;
   std::vector<Pending> pending;
   NodePtr at = node;
@@ -88,14 +88,15 @@ Result<void> make_name_durable(Volume::Impl& volume, const NodePtr& node, uint16
       };
       if (at->is_directory()) add(at->record().home, at->id());
       const bool has_only_grown = at->is_name_durable(0);
-      const uint16_t authority = name.parent && !has_only_grown ? volume.hashed(name.parent, name.name) : uint16_t{0};
+      const uint16_t authority =
+          name.parent && !has_only_grown ? ns.topology.hashed(name.parent, name.name) : uint16_t{0};
       if (authority != 0) add(authority, name.parent->id());
     }
-    if (at == volume.root || !name.parent) break;
+    if (at == ns.root || !name.parent) break;
     at = name.parent;
   }
   for (auto dirs = places.take(); !dirs.empty(); dirs = places.take())
-    if (auto done = sync_each(volume, dirs, caller); !done) return done;
+    if (auto done = sync_each(ns, dirs, caller); !done) return done;
   for (const Pending& each : pending) each.node->set_name_durable(each.change);
   return {};
 }

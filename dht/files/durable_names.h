@@ -1,6 +1,6 @@
 #pragma once
 
-#include "dht/route/volume_impl.h"
+#include "dht/names/namespace.h"
 
 namespace voldfs::dht {
 
@@ -9,6 +9,6 @@ namespace voldfs::dht {
 // and names of the directories above it at their homes. What was done with the object itself on its own brick comes
 // with the object's fsync. A brick is asked once for each name and for each change of a directory's record: usually
 // none is. `synced`: the brick of that fsync; 0: it was down.
-Result<void> make_name_durable(Volume::Impl& volume, const NodePtr& node, uint16_t synced, const Caller& caller);
+Result<void> make_name_durable(const Namespace& ns, const NodePtr& node, uint16_t synced, const Caller& caller);
 
 }  // namespace voldfs::dht

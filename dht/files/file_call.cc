@@ -3,7 +3,7 @@
 #include <chrono>
 #include <thread>
 
-#include "dht/route/backup_copies.h"
+#include "dht/names/object_call.h"
 
 namespace voldfs::dht {
 namespace {
@@ -21,12 +21,12 @@ Result<void> wait_grace(int& tries, const Caller& caller) {
 
 }  // namespace
 
-Result<wire::Reply> call_file(Volume::Impl& volume, const OpenFilePtr& file, bool wrote, const MakeFileRequest& make,
+Result<wire::Reply> call_file(Rpc& rpc, const OpenFilePtr& file, bool wrote, const MakeFileRequest& make,
                               const Caller& caller, std::span<std::byte> data_into, wire::Reply* refusal) {
   bool reopened = false;
   for (int grace = 0;;) {
-    auto reply =
-        volume.call(file->brick(), make(volume.object_ref(file->node()), file->number()), caller, refusal, data_into);
+    const OpenFile::Address at = file->address();
+    auto reply = rpc.call(at.brick, make(at.object, at.open), caller, refusal, data_into);
     if (reply) {
       file->durability().note(reply->header.verifier, wrote);
       return reply;
@@ -45,12 +45,12 @@ Result<wire::Reply> call_file(Volume::Impl& volume, const OpenFilePtr& file, boo
   }
 }
 
-Result<Entry> entry_of_node(Volume::Impl& volume, const NodePtr& node, const Result<wire::Reply>& reply,
+Result<Entry> entry_of_node(const Namespace& ns, const NodePtr& node, const Result<wire::Reply>& reply,
                             uint16_t brick) {
   if (!reply) return fail(reply.error());
   const auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
-  auto entry = volume.entry_from(*body, nullptr, {}, brick, grant_of(*reply));
+  auto entry = ns.cache.entry_from(*body, nullptr, {}, brick, grant_of(*reply));
   if (entry && entry->node != node) return fail(ESTALE);
   if (entry && node->is_directory()) entry->attr_grants.clear();  // home's alone, not merged over the set
   return entry;
@@ -59,10 +59,10 @@ Result<Entry> entry_of_node(Volume::Impl& volume, const NodePtr& node, const Res
 namespace {
 
 // `make` gets 0 for home, home's counter for the others.
-Result<wire::Reply> change_directory(Volume::Impl& volume, const NodePtr& dir,
+Result<wire::Reply> change_directory(const Namespace& ns, const NodePtr& dir,
                                      const std::function<wire::Request(uint64_t change)>& make, const Caller& caller) {
-  auto reply = volume.call_object(
-      dir, [&](const wire::ObjectRef&) { return make(0); }, caller);
+  auto reply = call_object(
+      ns, dir, [&](const wire::ObjectRef&) { return make(0); }, caller);
   if (!reply) return reply;
   const auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
@@ -70,43 +70,43 @@ Result<wire::Reply> change_directory(Volume::Impl& volume, const NodePtr& dir,
 
   const wire::DirRecord record = dir->record();
   const Caller quick = unless_down(caller);
-  std::vector<uint16_t> others = volume.holders_of(record, quick);
+  std::vector<uint16_t> others = ns.directories.holders_of(record, quick);
   const bool xattrs = static_cast<wire::Op>(make(0).header().op) != wire::Op::kSetattr;
   const bool is_to_be_made =
-      volume.backup_copies->update(*body, xattrs ? BackupCopies::Xattrs::kMayDiffer : BackupCopies::Xattrs::kAsBefore);
+      ns.backups.update(*body, xattrs ? BackupCopies::Xattrs::kMayDiffer : BackupCopies::Xattrs::kAsBefore);
   if (record.backup != 0 && !is_to_be_made) others.push_back(record.backup);
   std::erase(others, record.home);
   if (others.empty()) return reply;
   std::vector<uint16_t> behind;
   bool has_backup_heard = true;
-  for (const Answer& answer : volume.ask(
+  for (const Answer& answer : ns.rpc.ask(
            others, [&](uint16_t) { return make(body->dir.change); }, quick)) {
     const int code = answer.status ? 0 : answer.status.error().code;
     const bool is_backup = answer.ordinal == record.backup;
     if (code == wire::kDirBehind || (code == wire::kDirAbsent && is_backup)) behind.push_back(answer.ordinal);
     else if (code != 0 && is_backup) has_backup_heard = false;
   }
-  if (!behind.empty() && !volume.refresh(dir, behind, quick)) has_backup_heard = false;
+  if (!behind.empty() && !ns.directories.refresh(dir, behind, quick)) has_backup_heard = false;
   // A member that cannot be had now is brought up to date when it is asked for a name next. The backup may not be asked
   // for one before it stands in for home.
-  if (!has_backup_heard) volume.backup_copies->renew_later(*body);
+  if (!has_backup_heard) ns.backups.renew_later(*body);
   return reply;
 }
 
 }  // namespace
 
 Result<wire::Reply> change_object(
-    Volume::Impl& volume, const NodePtr& node,
+    const Namespace& ns, const NodePtr& node,
     const std::function<wire::Request(const wire::ObjectRef& object, uint64_t change)>& make, const Caller& caller,
     uint16_t* asked) {
   if (!node->is_directory())
-    return volume.call_object(
-        node, [&](const wire::ObjectRef& object) { return make(object, 0); }, caller, nullptr, {}, asked);
+    return call_object(
+        ns, node, [&](const wire::ObjectRef& object) { return make(object, 0); }, caller, nullptr, {}, asked);
   wire::ObjectRef ref{};
   ref.id = node->id();
   *asked = node->record().home;
   return change_directory(
-      volume, node, [&](uint64_t change) { return make(ref, change); }, caller);
+      ns, node, [&](uint64_t change) { return make(ref, change); }, caller);
 }
 
 }  // namespace voldfs::dht

@@ -12,10 +12,10 @@ void LockWaits::drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, 
     std::lock_guard guard(mutex_);
     const bool had_locks = held_.drop(lock);
     // These go when the kernel releases the open, if this was its last descriptor.
-    if (!held_.taken_via(file.node()->id(), &file).empty()) file.node()->note_close();
+    if (!held_.taken_via(file.node()->id(), &file).empty()) file.node()->state().note_close();
     if (!had_locks) return;  // the usual close: nothing was locked, nobody is asked
   }
-  const auto told = volume_.call(file.brick(), wire::Request(wire::Op::kLockDrop, lock), caller);
+  const auto told = rpc_.call(file.brick(), wire::Request(wire::Op::kLockDrop, lock), caller);
   if (!told) tell_later(file.brick(), wire::Op::kLockDrop, lock);
 }
 
@@ -51,13 +51,13 @@ void LockWaits::drop_open(const OpenFile& file, const Caller& caller) {
   }
   for (wire::LockBody& lock : left) {
     lock.flags = wire::kLockHeldToo;
-    const auto told = volume_.call(file.brick(), wire::Request(wire::Op::kLockCancel, lock), caller);
+    const auto told = rpc_.call(file.brick(), wire::Request(wire::Op::kLockCancel, lock), caller);
     lock.flags = 0;
     if (told) continue;
     // ENOENT: the brick has made it one with a lock of the next open, which overlaps it or borders on it.
     const bool is_away = told.error().code != ENOENT;
     for (const wire::LockBody& rest : not_taken_over(lock))
-      if (is_away || !volume_.call(file.brick(), wire::Request(wire::Op::kLock, rest), caller))
+      if (is_away || !rpc_.call(file.brick(), wire::Request(wire::Op::kLock, rest), caller))
         tell_later(file.brick(), wire::Op::kLock, rest);
   }
 }

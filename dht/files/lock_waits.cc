@@ -39,35 +39,25 @@ Caller without_patience() {
 
 }  // namespace
 
-LockWaits& lock_waits(Volume::Impl& volume) {
-  std::call_once(volume.lock_waits_made, [&] { volume.lock_waits = std::make_shared<LockWaits>(volume); });
-  return *volume.lock_waits;
-}
-
-LockWaits::LockWaits(Volume::Impl& volume) : volume_(volume) {
-  volume_.set_lock_granted([this](uint16_t brick, const wire::LockBody& lock) { notified(brick, lock); });
-}
-
-LockWaits::~LockWaits() { volume_.set_lock_granted({}); }
-
 uint64_t LockWaits::reserve() {
   std::lock_guard guard(mutex_);
   waits_.try_emplace(next_ticket_);
   return next_ticket_++;
 }
 
-wire::LockBody LockWaits::body(const OpenFile& file, const Volume::LockRequest& request) const {
+wire::LockBody LockWaits::body(const OpenFile& file, const LockRequest& request) const {
+  const OpenFile::Address at = file.address();
   wire::LockBody body{};
-  body.object = volume_.object_ref(file.node());
-  body.owner = {volume_.client_options->client, request.owner};
+  body.object = at.object;
+  body.owner = {topology_.client_options().client, request.owner};
   body.start = request.start, body.end = request.end;
   body.kind = request.kind, body.type = request.type;
   body.pid = request.pid;
-  body.open = file.number();
+  body.open = at.open;
   return body;
 }
 
-void LockWaits::lock(const OpenFilePtr& file, const Volume::LockRequest& request, bool wait, const Caller& caller,
+void LockWaits::lock(const OpenFilePtr& file, const LockRequest& request, bool wait, const Caller& caller,
                      uint64_t ticket, Granted granted) {
   {
     std::lock_guard guard(mutex_);
@@ -95,7 +85,8 @@ bool LockWaits::is_overtaken(const Wait& wait) const {
 // A refusal of a request that does not wait. The kernel tells of the last close after close(2) has returned, so the lock
 // of an open that has ended may be in the way: shortly after a close(2) that left locks it is asked for again.
 bool LockWaits::is_left_over(Wait& wait) {
-  return !wait.wait && !*wait.cancelled && ++wait.refusals < kRefusalsMax && wait.file->node()->was_closed_lately();
+  return !wait.wait && !*wait.cancelled && ++wait.refusals < kRefusalsMax &&
+         wait.file->node()->state().was_closed_lately();
 }
 
 // Ends the wait unless somebody else has.
@@ -161,9 +152,10 @@ void LockWaits::send(uint64_t ticket) {
   if (const auto told = tell_first(file->brick(), caller); !told) return answered(ticket, fail(told.error()));
   // What is sent again does not keep the one thread of later_ while the brick is in its grace period; what is asked
   // first and does not wait, may keep its worker.
+  const OpenFile::Address at = file->address();
   const auto reply = (lock.flags & wire::kLockWait) || caller.only_if_up
-                         ? volume_.call(file->brick(), make(volume_.object_ref(file->node()), file->number()), caller)
-                         : call_file(volume_, file, false, make, caller);
+                         ? rpc_.call(at.brick, make(at.object, at.open), caller)
+                         : call_file(rpc_, file, false, make, caller);
   {
     std::unique_lock guard(mutex_);
     const auto found = waits_.find(ticket);
@@ -259,7 +251,7 @@ void LockWaits::give_up(uint64_t ticket, int error) {
     queued = found->second.state == State::kQueued;
   }
   if (queued) {
-    const auto gone = volume_.call(file->brick(), wire::Request(wire::Op::kLockCancel, lock), without_waiting());
+    const auto gone = rpc_.call(file->brick(), wire::Request(wire::Op::kLockCancel, lock), without_waiting());
     // The wait has ended by itself: the notification of how is on its way.
     if (!gone && gone.error().code == ENOENT) return;
     std::lock_guard guard(mutex_);
@@ -342,7 +334,7 @@ Result<void> LockWaits::tell(uint16_t brick) {
       next = found->second.front();
       if (is_over(next)) next.lock.type = wire::LockType::kUnlock;
     }
-    const auto told = volume_.call(brick, wire::Request(next.op, next.lock), without_patience());
+    const auto told = rpc_.call(brick, wire::Request(next.op, next.lock), without_patience());
     if (!told && is_brick_away(told.error())) return fail(EHOSTDOWN);
     // In the grace period nothing is known of it yet; a session that is gone has no locks.
     if (!told && told.error().code == wire::kGrace) return fail(wire::kGrace);
@@ -364,7 +356,7 @@ Result<void> LockWaits::tell_first(uint16_t brick, const Caller& caller) {
     }
     const auto told = tell(brick);
     if (told || told.error().code != EHOSTDOWN) return told;
-    if (const auto there = volume_.call(brick, wire::Request(wire::Op::kStatus), caller); !there)
+    if (const auto there = rpc_.call(brick, wire::Request(wire::Op::kStatus), caller); !there)
       return fail(there.error());
   }
 }
@@ -374,7 +366,7 @@ Result<void> LockWaits::tell_first(uint16_t brick, const Caller& caller) {
 std::vector<wire::LockOwner> LockWaits::waits_of(const wire::LockOwner& owner) {
   std::vector<wire::LockOwner> owners;
   const auto make = [&owner](uint16_t) { return wire::Request(wire::Op::kLockWaits, owner); };
-  for (const Answer& answer : volume_.ask(volume_.all_ordinals(), make, without_patience())) {
+  for (const Answer& answer : rpc_.ask(topology_.all_ordinals(), make, without_patience())) {
     if (!answer.status) continue;
     if (const auto more = wire::parse_array<wire::LockOwner>(answer.reply.data))
       owners.insert(owners.end(), more->begin(), more->end());
@@ -392,7 +384,7 @@ bool LockWaits::is_in_cycle(uint64_t ticket) {
     if (found == waits_.end() || found->second.lock.kind != wire::LockKind::kPosix) return false;
     self = found->second.lock.owner;
   }
-  if (volume_.all_ordinals().size() < 2) return false;
+  if (topology_.all_ordinals().size() < 2) return false;
   return is_in_wait_cycle(self, [this](const wire::LockOwner& owner) { return waits_of(owner); });
 }
 
@@ -407,7 +399,7 @@ void LockWaits::end_cycle(uint64_t ticket) {
     if (found == waits_.end()) return;
     lock = found->second.lock, brick = found->second.file->brick();
   }
-  const auto gone = volume_.call(brick, wire::Request(wire::Op::kLockCancel, lock), without_waiting());
+  const auto gone = rpc_.call(brick, wire::Request(wire::Op::kLockCancel, lock), without_waiting());
   if (gone) return end(ticket, EDEADLK);
   if (gone.error().code != ENOENT) send_again(ticket);  // ENOENT: the notification of its end is on its way
 }
@@ -425,12 +417,13 @@ bool LockWaits::reclaim(OpenFile& file, bool lost) {
       if (wait.file.get() == &file && wait.state == State::kQueued) waiting.push_back(ticket);
   }
   for (wire::LockBody& lock : taken) {
-    lock.object = volume_.object_ref(file.node());
-    lock.open = file.number();
+    const OpenFile::Address at = file.address();
+    lock.object = at.object;
+    lock.open = at.open;
     lock.flags = 0;
     wire::Request request(wire::Op::kLock, lock);
     request.header().flags |= wire::kRequestFlagReclaim;
-    if (const auto again = volume_.call(file.brick(), std::move(request), Caller{}); !again) {
+    if (const auto again = rpc_.call(at.brick, std::move(request), Caller{}); !again) {
       if (again.error().code == EHOSTDOWN) return false;  // the waits too come when it is back
       spdlog::error("lock_not_reclaimed file={} start={} end={} status={} session_lost={}", file.node()->id().hex(),
                     lock.start, lock.end, again.error().code, lost);

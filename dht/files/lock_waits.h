@@ -11,9 +11,9 @@
 #include <unordered_map>
 
 #include "dht/files/held_locks.h"
+#include "dht/names/namespace.h"
 #include "dht/util/later.h"
 #include "dht/files/open_file.h"
-#include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {
 
@@ -28,15 +28,14 @@ class LockWaits {
   static constexpr int kRefusalsMax = 20;
   static constexpr std::chrono::milliseconds kCloseDelay{1};
 
-  explicit LockWaits(Volume::Impl& volume);
-  ~LockWaits();
+  LockWaits(const Topology& topology, Rpc& rpc) : topology_(topology), rpc_(rpc) {}
   // Ends the requests that are sent in the background.
   void stop() { later_.stop(); }
 
   // Returns a ticket for exactly one lock(). cancel() works from now on.
   uint64_t reserve();
-  void lock(const OpenFilePtr& file, const Volume::LockRequest& request, bool wait, const Caller& caller,
-            uint64_t ticket, Granted granted);
+  void lock(const OpenFilePtr& file, const LockRequest& request, bool wait, const Caller& caller, uint64_t ticket,
+            Granted granted);
   void cancel(uint64_t ticket);
   // Releases all locks of an owner on a file.
   void drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller);
@@ -46,7 +45,10 @@ class LockWaits {
   // down again before it had answered.
   bool reclaim(OpenFile& file, bool lost);
 
-  wire::LockBody body(const OpenFile& file, const Volume::LockRequest& request) const;
+  // A brick has granted a lock that was waited for.
+  void notified(uint16_t brick, const wire::LockBody& lock);
+
+  wire::LockBody body(const OpenFile& file, const LockRequest& request) const;
 
  private:
   enum class State : uint8_t { kReserved, kSent, kQueued, kAgain };
@@ -72,7 +74,6 @@ class LockWaits {
   std::vector<wire::LockBody> not_taken_over(wire::LockBody lock);
   void send_again(uint64_t ticket);
   void answered(uint64_t ticket, const Result<wire::Reply>& reply);
-  void notified(uint16_t brick, const wire::LockBody& lock);
   void give_up(uint64_t ticket, int error);
   void end(uint64_t ticket, int error);
   bool is_in_cycle(uint64_t ticket);
@@ -91,7 +92,8 @@ class LockWaits {
   };
   bool is_over(const Untold& untold) const;  // REQUIRES: mutex_
 
-  Volume::Impl& volume_;
+  const Topology& topology_;
+  Rpc& rpc_;
   std::mutex telling_;  // before mutex_
   std::mutex mutex_;
   std::unordered_map<uint64_t, Wait> waits_;         // guarded by mutex_
@@ -101,8 +103,5 @@ class LockWaits {
   uint64_t next_ticket_ = 1;                         // guarded by mutex_
   Later later_;                                      // last: its thread uses all of the above
 };
-
-// The volume's; made on first use.
-LockWaits& lock_waits(Volume::Impl& volume);
 
 }  // namespace voldfs::dht

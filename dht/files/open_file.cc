@@ -4,7 +4,8 @@
 
 #include <utility>
 
-#include "dht/files/lock_waits.h"
+#include "dht/files/open_file_table.h"
+#include "dht/node/refs.h"
 
 namespace voldfs::dht {
 namespace {
@@ -13,11 +14,12 @@ constexpr int kOnce = O_CREAT | O_EXCL | O_TRUNC;  // flags that act when a file
 
 }  // namespace
 
-OpenFile::OpenFile(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
+OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
                    const Grant& grant, uint32_t flags, const Caller& opener, unique_fd descriptor)
-    : volume_(volume),
+    : table_(table),
+      rpc_(rpc),
       node_(node),
-      brick_(brick),
+      location_({brick, entry.open}),
       flags_(flags & ~static_cast<uint32_t>(kOnce)),
       handed_out_(descriptor.valid()),
       descriptor_(std::move(descriptor)),
@@ -29,24 +31,21 @@ OpenFile::OpenFile(Volume::Impl& volume, const NodePtr& node, uint16_t brick, co
       }()),
       attr_at_open_(entry.attr),
       grant_at_open_(grant),
-      number_(entry.open),
-      losses_heard_(node->durability()->losses()),
-      durability_(node->durability()) {}
-
-OpenFilePtr OpenFile::make(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
-                           const Grant& grant, uint32_t flags, const Caller& opener, unique_fd descriptor) {
-  OpenFilePtr file(new OpenFile(volume, node, brick, entry, grant, flags, opener, std::move(descriptor)));
-  volume.hold(file);
-  return file;
-}
+      losses_heard_(node->state().durability()->losses()),
+      durability_(node->state().durability()) {}
 
 OpenFile::~OpenFile() {
   close();
   node_->end_open(std::move(durability_));
 }
 
+OpenFile::Address OpenFile::address() const {
+  const OpenLocation::Place place = location_.get();
+  return {place.brick, object_ref(node_), place.open};
+}
+
 void OpenFile::close() {
-  if (!closed_.exchange(true)) volume_.drop(this);
+  if (!closed_.exchange(true)) table_.remove(*this);
 }
 
 Result<void> OpenFile::take_loss() {
@@ -66,27 +65,20 @@ Result<void> OpenFile::reopen(const Caller& caller) {
   who.pid = caller.pid;
   who.interrupted = caller.interrupted, who.only_if_killed = caller.only_if_killed;
   who.only_if_up = caller.only_if_up, who.patience_ms = caller.patience_ms;
+  const Address at = address();
   wire::OpenBody body{};
-  body.object = volume_.object_ref(node_);
+  body.object = at.object;
   body.flags = flags_;
-  body.open = number();
+  body.open = at.open;
   wire::Request request(wire::Op::kOpen, body);
   request.header().flags |= wire::kRequestFlagReclaim;
-  const auto reply = volume_.call(brick_, std::move(request), who);
+  const auto reply = rpc_.call(at.brick, std::move(request), who);
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   durability_->note(reply->header.verifier, false);
-  number_.store(entry->open, std::memory_order_relaxed);
+  location_.set({at.brick, entry->open});
   return {};
-}
-
-// A file that does not come back (removed behind our back, or its handle changed with a copied brick) is opened
-// again when it is used, and that error is the user's.
-bool OpenFile::reclaim(uint16_t ordinal, bool lost) {
-  if (ordinal != brick_ || closed_) return true;
-  if (const auto open = reopen(opener_); !open && open.error().code == EHOSTDOWN) return false;
-  return lock_waits(volume_).reclaim(*this, lost);
 }
 
 }  // namespace voldfs::dht

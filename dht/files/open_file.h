@@ -5,28 +5,37 @@
 #include <memory>
 
 #include "brick/base/unique_fd.h"
+#include "dht/files/file_types.h"
 #include "dht/node/durability.h"
 #include "dht/node/node.h"
-#include "dht/volume.h"
-#include "dht/route/volume_impl.h"
+#include "dht/route/rpc.h"
 
 namespace voldfs::dht {
 
-// An open of a file on its brick. Survives the brick's restarts: reclaim() opens the file again by its handle, under
-// the same number, and takes again the locks that were taken through this open. Any thread.
-class OpenFile final : public Reclaimable, public std::enable_shared_from_this<OpenFile> {
+class OpenFileTable;
+
+// An open of a file on its brick. Survives the brick's restarts: OpenFileTable opens the file again by its handle,
+// under the same number, and takes again the locks that were taken through this open. Any thread.
+class OpenFile {
  public:
   // For an open that the brick has just answered with `entry` (`entry.open` is its number) and, perhaps, with a
-  // `descriptor` of the file.
-  static OpenFilePtr make(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
-                          const Grant& grant, uint32_t flags, const Caller& opener, unique_fd descriptor);
-  ~OpenFile() override;
+  // `descriptor` of the file. Made by OpenFileTable::add().
+  OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry,
+           const Grant& grant, uint32_t flags, const Caller& opener, unique_fd descriptor);
+  ~OpenFile();
 
   // Unique in this process, for ever.
   uint64_t id() const { return id_; }
   const NodePtr& node() const { return node_; }
-  uint16_t brick() const { return brick_; }
-  uint32_t number() const { return number_.load(std::memory_order_relaxed); }
+  // Where requests through this open go, and how they name it.
+  struct Address {
+    SubvolumeId brick;
+    wire::ObjectRef object;
+    uint32_t open;
+  };
+  Address address() const;
+  SubvolumeId brick() const { return location_.get().brick; }
+  const Caller& opener() const { return opener_; }
   uint32_t flags() const { return flags_; }
   const wire::Attr& attr_at_open() const { return attr_at_open_; }
   const Grant& grant_at_open() const { return grant_at_open_; }  // of attr_at_open()
@@ -60,26 +69,23 @@ class OpenFile final : public Reclaimable, public std::enable_shared_from_this<O
 
   // Opens the file again under its number, with the opener's rights, and waits for the brick as `caller` does.
   Result<void> reopen(const Caller& caller);
-  bool reclaim(uint16_t ordinal, bool lost) override;
-  // Ends reclaim(). Call when the brick is told that the open has ended.
+  // It is reclaimed no more. Call when the brick is told that the open has ended.
   void close();
+  bool is_closed() const { return closed_; }
 
  private:
-  OpenFile(Volume::Impl& volume, const NodePtr& node, uint16_t brick, const wire::EntryBody& entry, const Grant& grant,
-           uint32_t flags, const Caller& opener, unique_fd descriptor);
-
   inline static std::atomic<uint64_t> last_id_ = 0;
   const uint64_t id_ = last_id_.fetch_add(1) + 1;
-  Volume::Impl& volume_;
+  OpenFileTable& table_;
+  Rpc& rpc_;
   const NodePtr node_;
-  const uint16_t brick_;
+  OpenLocation location_;
   const uint32_t flags_;   // of open(2), without those that act only once (O_CREAT, O_EXCL, O_TRUNC)
   const bool handed_out_;  // reopen() tells the brick that we have a descriptor
   unique_fd descriptor_;   // until it is taken; the opener's thread
   const Caller opener_;
   const wire::Attr attr_at_open_;
   const Grant grant_at_open_;
-  std::atomic<uint32_t> number_;
   std::atomic<bool> closed_ = false;
   std::atomic<bool> sync_failed_ = false;
   std::atomic<bool> lock_lost_ = false;

@@ -2,8 +2,10 @@
 #include <ctime>
 
 #include "dht/files/file_call.h"
-#include "dht/cache/known_entries.h"
+#include "dht/files/file_ops.h"
+#include "dht/names/directory_attr.h"
 #include "dht/names/lost_object.h"
+#include "dht/names/object_call.h"
 
 // Attributes and inode flags of files and directories.
 namespace voldfs::dht {
@@ -42,46 +44,40 @@ Result<Entry> note_removed(const NodePtr& node, Result<Entry> entry) {
 
 }  // namespace
 
-Result<Entry> Volume::getattr(const NodePtr& node, const OpenFilePtr& file, const Caller& caller) {
+Result<Entry> get_attr(const Namespace& ns, const NodePtr& node, const OpenFilePtr& file, const Caller& caller) {
   const auto last = node->removed();
-  if (node->is_directory()) return last ? removed_entry(node, *last) : impl_->stat_directory(node, caller);
+  if (node->is_directory()) return last ? removed_entry(node, *last) : stat_directory(ns, node, caller);
   if (file) {
     const auto reply = call_file(
-        *impl_, file, false,
+        ns.rpc, file, false,
         [](const wire::ObjectRef& object, uint32_t open) {
           return wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, open, 0});
         },
         caller);
-    return note_removed(node, entry_of_node(*impl_, node, reply, file->brick()));
+    return note_removed(node, entry_of_node(ns, node, reply, file->brick()));
   }
   if (!last)
-    if (auto known = impl_->known_entries->attr(node)) return std::move(*known);
+    if (auto known = ns.cache.entries.attr(node)) return std::move(*known);
   uint16_t brick = 0;
   wire::Reply refusal;
-  const auto reply = impl_->call_object(
-      node,
+  const auto reply = call_object(
+      ns, node,
       [](const wire::ObjectRef& object) {
         return wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, 0, 0});
       },
       caller, &refusal, {}, &brick);
   if (!reply)
-    if (auto lost = placeholder_of(*impl_, node, reply.error(), refusal, caller)) return std::move(*lost);
+    if (auto lost = placeholder_of(ns, node, reply.error(), refusal, caller)) return std::move(*lost);
   if (last && !reply && reply.error().code == ESTALE) return removed_entry(node, *last);  // nobody has it open
-  auto found = entry_of_node(*impl_, node, reply, brick);
-  if (found) impl_->known_entries->note_attr(*found);
+  auto found = entry_of_node(ns, node, reply, brick);
+  if (found) ns.cache.entries.note_attr(*found);
   return note_removed(node, std::move(found));
-}
-
-bool Volume::has_name(const NodePtr& node) const {
-  const Node::Name last = node->name();
-  Grant grant;
-  return last.parent && impl_->known_entries->node_at(last.parent, last.name, grant) == node;
 }
 
 namespace {
 
-// The kernel takes the attributes of an answer to SETATTR and LINK without asking whether it was told meanwhile to drop
-// them (fs/fuse/dir.c: no attr_version there): they are not to be kept.
+// A cache may take the result of a change for the newest, whatever has been recalled meanwhile (as fs/fuse/dir.c does
+// for SETATTR and LINK). So it comes without a grant.
 Result<Entry> not_to_be_kept(Result<Entry> entry) {
   if (entry) entry->attr_grants.clear();
   return entry;
@@ -89,17 +85,18 @@ Result<Entry> not_to_be_kept(Result<Entry> entry) {
 
 // A member that is behind when times are set catches up with both of home's. If the time of access alone is set, its
 // time of modification is still to count: so it catches up before.
-void prepare_for_times(Volume::Impl& volume, const NodePtr& dir, uint32_t valid, const Caller& caller) {
+void prepare_for_times(const Namespace& ns, const NodePtr& dir, uint32_t valid, const Caller& caller) {
   if (!(valid & (wire::kSetAtime | wire::kSetAtimeNow)) || (valid & (wire::kSetMtime | wire::kSetMtimeNow))) return;
-  std::vector<uint16_t> members = volume.set_of(dir);
+  std::vector<uint16_t> members = set_of(dir);
   std::erase(members, dir->record().home);
-  if (!members.empty()) static_cast<void>(volume.refresh(dir, members, unless_down(caller)));  // or when it is back
+  if (!members.empty())
+    static_cast<void>(ns.directories.refresh(dir, members, unless_down(caller)));  // or when it is back
 }
 
 }  // namespace
 
-Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr, uint32_t valid,
-                              const Caller& caller) {
+Result<Entry> set_attr(const Namespace& ns, const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr,
+                       uint32_t valid, const Caller& caller) {
   const auto last = node->removed();
   if (last && node->is_directory()) return change_removed(node, *last, attr, valid);
   wire::SetattrBody body{};
@@ -108,33 +105,33 @@ Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, cons
   if (file) {
     const bool truncates = (valid & wire::kSetSize) != 0;
     const auto reply = call_file(
-        *impl_, file, truncates,
+        ns.rpc, file, truncates,
         [&body](const wire::ObjectRef& object, uint32_t open) {
           body.object = object, body.open = open;
           return wire::Request(wire::Op::kSetattr, body);
         },
         truncates ? file->while_locked(caller) : caller);
-    return note_removed(node, not_to_be_kept(entry_of_node(*impl_, node, reply, file->brick())));
+    return note_removed(node, not_to_be_kept(entry_of_node(ns, node, reply, file->brick())));
   }
-  if (node->is_directory()) prepare_for_times(*impl_, node, valid, caller);
+  if (node->is_directory()) prepare_for_times(ns, node, valid, caller);
   uint16_t brick = 0;
   const wire::DirRecord before = node->is_directory() ? node->record() : wire::DirRecord{};
   const auto reply = change_object(
-      *impl_, node,
+      ns, node,
       [&body, &before](const wire::ObjectRef& object, uint64_t change) {
         body.object = object, body.change = change;
         body.grown = change == before.change + 1 ? before.grown : 0;
         return wire::Request(wire::Op::kSetattr, body);
       },
       caller, &brick);
-  if (reply && node->is_directory()) return not_to_be_kept(impl_->stat_directory(node, caller));
+  if (reply && node->is_directory()) return not_to_be_kept(stat_directory(ns, node, caller));
   if (last && !reply && reply.error().code == ESTALE) return change_removed(node, *last, attr, valid);
-  return note_removed(node, not_to_be_kept(entry_of_node(*impl_, node, reply, brick)));
+  return note_removed(node, not_to_be_kept(entry_of_node(ns, node, reply, brick)));
 }
 
-Result<std::string> Volume::readlink(const NodePtr& node, const Caller& caller) {
-  const auto reply = impl_->call_object(
-      node,
+Result<std::string> read_link(const Namespace& ns, const NodePtr& node, const Caller& caller) {
+  const auto reply = call_object(
+      ns, node,
       [](const wire::ObjectRef& object) {
         return wire::Request(wire::Op::kReadlink, wire::ObjectBody{object, 0, 0});
       },
@@ -143,9 +140,9 @@ Result<std::string> Volume::readlink(const NodePtr& node, const Caller& caller) 
   return std::string(reinterpret_cast<const char*>(reply->data.data()), reply->data.size());
 }
 
-Result<uint32_t> Volume::get_flags(const NodePtr& node, const Caller& caller) {
-  const auto reply = impl_->call_object(
-      node,
+Result<uint32_t> get_inode_flags(const Namespace& ns, const NodePtr& node, const Caller& caller) {
+  const auto reply = call_object(
+      ns, node,
       [](const wire::ObjectRef& object) {
         return wire::Request(wire::Op::kFlagsGet, wire::ObjectBody{object, 0, 0});
       },
@@ -156,12 +153,12 @@ Result<uint32_t> Volume::get_flags(const NodePtr& node, const Caller& caller) {
   return static_cast<uint32_t>(flags->offset);
 }
 
-Result<void> Volume::set_flags(const NodePtr& node, uint32_t flags, const Caller& caller) {
+Result<void> set_inode_flags(const Namespace& ns, const NodePtr& node, uint32_t flags, const Caller& caller) {
   wire::SetattrBody body{};
   body.attr_flags = flags;
   uint16_t brick = 0;
   const auto reply = change_object(
-      *impl_, node,
+      ns, node,
       [&body](const wire::ObjectRef& object, uint64_t change) {
         body.object = object, body.change = change;
         return wire::Request(wire::Op::kFlagsSet, body);
@@ -206,14 +203,14 @@ class Sum {
 }  // namespace
 
 // A brick that is down is left out rather than waited for: df(1) is asked when something is wrong.
-Result<wire::StatfsReply> Volume::statfs(const Caller& caller) {
-  impl_->releases.tell_all();  // files that were open when they were removed keep their blocks until then
+Result<wire::StatfsReply> stat_volume(const Namespace& ns, const Caller& caller) {
+  ns.releases.tell_all();  // files that were open when they were removed keep their blocks until then
   Caller quick = caller;
   quick.only_if_up = true;
   Sum sum;
   Error why{EIO};
-  for (const Answer& answer : impl_->ask(
-           impl_->all_ordinals(), [](uint16_t) { return wire::Request(wire::Op::kStatfs); }, quick)) {
+  for (const Answer& answer : ns.rpc.ask(
+           ns.topology.all_ordinals(), [](uint16_t) { return wire::Request(wire::Op::kStatfs); }, quick)) {
     const auto body = answer.status ? answer.reply.body<wire::StatfsReply>() : fail(answer.status.error());
     if (body) sum.add(*body);
     else why = body.error();

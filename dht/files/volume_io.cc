@@ -3,17 +3,18 @@
 
 #include "dht/files/durable_names.h"
 #include "dht/files/file_call.h"
+#include "dht/files/file_ops.h"
 
 // The content of open files. Requests of up to wire::kDataMax bytes each, one after the other.
 namespace voldfs::dht {
 
-Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into, const Caller& caller,
-                            uint32_t io_flags) {
+Result<size_t> read_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into,
+                         const Caller& caller, uint32_t io_flags) {
   size_t done = 0;
   while (done < into.size()) {
     const auto piece = into.subspan(done, std::min<size_t>(into.size() - done, wire::kDataMax));
     const auto reply = call_file(
-        *impl_, file, false,
+        rpc, file, false,
         [&](const wire::ObjectRef& object, uint32_t open) {
           return wire::Request(wire::Op::kRead, wire::IoBody{object, open, io_flags, offset + done,
                                                              static_cast<uint32_t>(piece.size()), 0});
@@ -31,15 +32,15 @@ Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<
 
 // A piece that fails after others were written is told by the number of those, as write(2) does; the caller
 // meets the error when it goes on.
-Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
-                                       uint32_t io_flags, const Caller& caller) {
+Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
+                                    uint32_t io_flags, const Caller& caller) {
   if (file->sync_failed()) return fail(EIO);
   wire::WriteReply all{};
   all.offset = offset;
   do {
     const auto piece = data.subspan(all.size, std::min<size_t>(data.size() - all.size, wire::kDataMax));
     const auto reply = call_file(
-        *impl_, file, true,
+        rpc, file, true,
         [&](const wire::ObjectRef& object, uint32_t open) {
           return wire::Request(
               wire::Op::kWrite,
@@ -58,12 +59,12 @@ Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset,
   return all;
 }
 
-Result<void> Volume::fsync(const OpenFilePtr& file, bool data_only, const Caller& caller) {
+Result<void> sync_file(const Namespace& ns, const OpenFilePtr& file, bool data_only, const Caller& caller) {
   if (file->sync_failed()) return fail(EIO);
   const uint64_t begun = file->durability().begin_sync();
   wire::Reply refusal;
   const auto reply = call_file(
-      *impl_, file, false,
+      ns.rpc, file, false,
       [&](const wire::ObjectRef& object, uint32_t open) {
         return wire::Request(wire::Op::kFsync,
                              wire::IoBody{object, open, data_only ? wire::kFsyncDataOnly : 0, 0, 0, 0});
@@ -77,52 +78,48 @@ Result<void> Volume::fsync(const OpenFilePtr& file, bool data_only, const Caller
     if (said.code != 0 && said.is_errno()) file->set_sync_failed();
     return fail(reply.error());
   }
-  return safe ? fsync_names(file, caller) : safe;
-}
-
-Result<void> Volume::fsync_names(const OpenFilePtr& file, const Caller& caller) {
-  return make_name_durable(*impl_, file->node(), file->brick(), caller);
+  return safe ? make_name_durable(ns, file->node(), file->brick(), caller) : safe;
 }
 
 // Names are durable where they are: on every brick of the set. One that is down is waited for if this mount has changed
 // any there since the last fsync, for it must tell if that is lost. What others have changed there is on its way to the
 // disk without us, or lost already.
-Result<void> Volume::fsync_directory(const NodePtr& dir, const Caller& caller) {
+Result<void> sync_directory(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   if (dir->removed()) return {};
   wire::IoBody body{};
   body.object.id = dir->id();
   const auto sync = [&](uint16_t) { return wire::Request(wire::Op::kFsync, body); };
-  const uint64_t changes = dir->changes.load();
+  const uint64_t changes = dir->directory().changes.count();
   const uint16_t home = dir->record().home;
   uint16_t own = 0;
-  for (const Answer& answer : impl_->ask(impl_->set_of(dir), sync, unless_down(caller))) {
+  for (const Answer& answer : ns.rpc.ask(set_of(dir), sync, unless_down(caller))) {
     const uint16_t brick = answer.ordinal;
     Result<void> done = answer.status;
     const bool is_down = !done && done.error().code == EHOSTDOWN;
-    if (is_down && !dir->has_unsynced(brick)) continue;
-    if (is_down) done = impl_->call(brick, sync(brick), caller).map([](const wire::Reply&) {});
+    if (is_down && !dir->directory().changes.has_unsynced(brick)) continue;
+    if (is_down) done = ns.rpc.call(brick, sync(brick), caller).map([](const wire::Reply&) {});
     // In the set, but not made there yet: nothing to make durable.
     if (!done && done.error().code != wire::kDirAbsent) return done;
-    dir->note_synced(brick, changes);
+    dir->directory().changes.note_synced(brick, changes);
     if (brick == home) own = home;
   }
-  return make_name_durable(*impl_, dir, own, caller);
+  return make_name_durable(ns, dir, own, caller);
 }
 
-Result<Entry> Volume::fallocate(const OpenFilePtr& file, uint32_t mode, uint64_t offset, uint64_t length,
-                                const Caller& caller) {
+Result<Entry> allocate_file(const Namespace& ns, const OpenFilePtr& file, uint32_t mode, uint64_t offset,
+                            uint64_t length, const Caller& caller) {
   const auto reply = call_file(
-      *impl_, file, true,
+      ns.rpc, file, true,
       [&](const wire::ObjectRef& object, uint32_t open) {
         return wire::Request(wire::Op::kFallocate, wire::FallocateBody{object, open, mode, offset, length});
       },
       file->while_locked(caller));
-  return entry_of_node(*impl_, file->node(), reply, file->brick());
+  return entry_of_node(ns, file->node(), reply, file->brick());
 }
 
-Result<uint64_t> Volume::lseek(const OpenFilePtr& file, uint64_t offset, uint32_t whence, const Caller& caller) {
+Result<uint64_t> seek_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, uint32_t whence, const Caller& caller) {
   const auto reply = call_file(
-      *impl_, file, false,
+      rpc, file, false,
       [&](const wire::ObjectRef& object, uint32_t open) {
         return wire::Request(wire::Op::kLseek, wire::LseekBody{object, open, whence, offset});
       },
@@ -134,18 +131,19 @@ Result<uint64_t> Volume::lseek(const OpenFilePtr& file, uint64_t offset, uint32_
 }
 
 // EXDEV: the files are on different bricks; the kernel then copies by reading and writing.
-Result<wire::WriteReply> Volume::copy_range(const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
-                                            uint64_t offset_to, uint64_t size, const Caller& caller) {
+Result<wire::WriteReply> copy_between(Rpc& rpc, const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
+                                      uint64_t offset_to, uint64_t size, const Caller& caller) {
   if (from->brick() != to->brick()) return fail(EXDEV);
   if (from->lock_lost()) return fail(EIO);
   const auto copy = [&](const wire::ObjectRef& object, uint32_t open) {
     wire::CopyRangeBody body{};
-    body.from = impl_->object_ref(from->node()), body.open_from = from->number(), body.offset_from = offset_from;
+    const OpenFile::Address source = from->address();
+    body.from = source.object, body.open_from = source.open, body.offset_from = offset_from;
     body.to = object, body.open_to = open, body.offset_to = offset_to;
     body.size = size;
     return wire::Request(wire::Op::kCopyRange, body);
   };
-  const auto reply = call_file(*impl_, to, true, copy, to->while_locked(caller));
+  const auto reply = call_file(rpc, to, true, copy, to->while_locked(caller));
   if (!reply) return fail(reply.error());
   return reply->body<wire::WriteReply>();
 }

@@ -1,82 +1,89 @@
 #include <fcntl.h>
 
 #include "dht/files/file_call.h"
+#include "dht/files/file_ops.h"
 #include "dht/files/lock_waits.h"
 #include "dht/names/lost_object.h"
+#include "dht/names/name_ops.h"
+#include "dht/names/object_call.h"
+#include "dht/names/volume_create.h"
 
-// Opening and closing files that are there.
+// Creating and opening files.
 namespace voldfs::dht {
 namespace {
 
 // O_TRUNC gives up the content, so a lost file may go. After ESTALE the kernel looks the name up again, and creates it.
-Error remove_lost(Volume& volume, const Entry& lost, const Caller& caller) {
+Error remove_lost(const Namespace& ns, const Entry& lost, const Caller& caller) {
   const Node::Name name = lost.node->name();
   if (!name.parent || (caller.uid != 0 && caller.uid != lost.attr.uid)) return Error(EIO);
-  const auto removed = volume.unlink(name.parent, name.name, caller, lost.node->id());
-  volume.drop_kept(name.parent);
+  const auto removed = remove_file(ns, name.parent, name.name, caller, lost.node->id());
+  ns.coherence.side_effect(name.parent);
   return removed || removed.error().code == ENOENT ? Error(ESTALE) : removed.error();
 }
 
 }  // namespace
 
-Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Caller& caller) {
+Result<Created> create_file(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, std::string_view name,
+                            uint32_t mode, uint32_t flags, const Caller& caller) {
+  Id id = Id::random();
+  flags |= O_EXCL;
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags}, name);
+  };
+  const uint64_t changes = dir->directory().changes.count();
+  auto made = make_object(ns, dir, name, id, wire::ObjectType::kFile, make, caller);
+  if (!made) return fail(made.error());
+  auto& [reply, body, brick, entry] = *made;
+  if (brick == ns.topology.hashed(dir, name))  // otherwise the name is a stub
+    ns.cache.recent_names.note(dir, name, resolved_from(body, brick), grant_of(reply));
+  if (reply.descriptor) ns.cache.entries.note_made(dir, name, entry, changes);  // for has_name()
+  if (reply.descriptor && body.existed) ns.coherence.handed_out(reply, entry.node->id(), flags);
+  OpenFilePtr file = opens.add(entry.node, reply, body, flags, caller);
+  if (!body.existed) entry.node->state().note_no_capability(grant_of(reply));
+  return Created{std::move(entry), std::move(file)};
+}
+
+Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, uint32_t mode,
+                               uint32_t flags, const Caller& caller) {
+  const Id id = Id::random();
+  uint16_t asked = 0;
+  const auto make = [&](const wire::DirRef& ref) {
+    return wire::Request(wire::Op::kTmpfile, wire::CreateBody{ref, id, mode, flags});
+  };
+  auto reply = make_anywhere(ns, dir, id, make, caller, asked);
+  if (!reply) return fail(reply.error());
+  auto body = reply->body<wire::EntryBody>();
+  if (!body) return fail(body.error());
+  auto entry = ns.cache.entry_from(*body, nullptr, {}, asked);
+  if (!entry) return fail(entry.error());
+  return Created{*entry, opens.add(entry->node, *reply, *body, flags, caller)};
+}
+
+Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, const NodePtr& node, uint32_t flags,
+                              const Caller& caller) {
   if (node->is_directory()) return fail(EISDIR);
   wire::OpenBody body{};
   body.flags = caller.needs_name ? flags | wire::kOpenIfNamed : flags;
-  uint16_t brick = 0;
   const auto make = [&body](const wire::ObjectRef& object) {
     body.object = object;
     return wire::Request(wire::Op::kOpen, body);
   };
   wire::Reply refusal;
-  auto reply = impl_->call_object(node, make, caller, &refusal, {}, &brick);
+  auto reply = call_object(ns, node, make, caller, &refusal);
   if (!reply && (flags & O_TRUNC))
-    if (const auto lost = placeholder_of(*impl_, node, reply.error(), refusal, caller))
-      return fail(remove_lost(*this, *lost, caller));
+    if (const auto lost = placeholder_of(ns, node, reply.error(), refusal, caller))
+      return fail(remove_lost(ns, *lost, caller));
   // What was opened in a session that has ended has ended with it. What was truncated is not to be truncated again.
   for (int tries = 0; tries < kRetriesMax && !reply && reply.error().code == wire::kUnsettled && !(flags & O_TRUNC);
        ++tries)
-    reply = impl_->call_object(node, make, caller, nullptr, {}, &brick);
+    reply = call_object(ns, node, make, caller);
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
-  if (reply->descriptor) impl_->opened_for_mapping(brick, *reply, node->id(), flags);
-  const Grant grant = attr_grant_of(*reply, entry->attr);
-  auto file = OpenFile::make(*impl_, node, brick, *entry, grant, flags, caller, std::move(reply->descriptor));
+  if (reply->descriptor) ns.coherence.handed_out(*reply, node->id(), flags);
+  auto file = opens.add(node, *reply, *entry, flags, caller);
   file->durability().note(reply->header.verifier, false);
   return file;
 }
-
-// Of a file that can be mapped for writing the kernel may keep no attributes, for nobody tells it of a store. The brick
-// grants none from here on; what it granted before is given up as if it asked for it.
-void Volume::Impl::opened_for_mapping(uint16_t ordinal, const wire::Reply& reply, const Id& file, uint32_t flags) {
-  if ((flags & O_ACCMODE) == O_RDWR)
-    static_cast<void>(take_back(ordinal, {file, reply.header.object_sequence, wire::kRecallAttr, 0}));
-}
-
-// Locks that are left are of the open itself (F_OFD_SETLK): the kernel does not tell when they end.
-void Volume::drop_locks_of_open(const OpenFilePtr& file, const Caller& caller) {
-  lock_waits(*impl_).drop_open(*file, caller);
-}
-
-void Volume::release(const OpenFilePtr& file, const Caller& caller) {
-  drop_locks_of_open(file, caller);
-  file->close();
-  impl_->releases.add(file->brick(), file->number());
-}
-
-void Volume::tell_releases() { impl_->releases.tell_all(); }
-
-bool Volume::Impl::tell_released(uint16_t ordinal, const std::vector<uint32_t>& opens) {
-  Caller nobody;
-  nobody.only_if_up = true;
-  const wire::Request request(wire::Op::kRelease, wire::OpenRef{opens.front(), 0, 0}, {}, {},
-                              std::as_bytes(std::span(opens).subspan(1)));
-  // What the brick does not know has ended with an earlier session.
-  const auto told = call(ordinal, request, nobody);
-  return told || told.error().code != EHOSTDOWN;
-}
-
-Result<void> Volume::flush(const OpenFilePtr& file) { return file->take_loss(); }
 
 }  // namespace voldfs::dht

@@ -1,6 +1,8 @@
 #include <sys/xattr.h>
 
 #include "dht/files/file_call.h"
+#include "dht/files/file_ops.h"
+#include "dht/names/object_call.h"
 
 // Extended attributes, ACLs among them. Of a directory they are home's, and copied to the bricks that hold it: a
 // default ACL works on each brick as on a local file system.
@@ -13,14 +15,14 @@ constexpr std::string_view kCapability = "security.capability";
 // The kernel asks for a directory's whenever somebody else than its owner changes names in it.
 constexpr std::string_view kAccessAcl = "system.posix_acl_access";
 
-bool holds(const Volume::Impl& volume, const Node& node, const Grant& grant) {
-  return Grants::Delivery(volume.grants).seconds(node.id(), {&grant, 1}) > 0;
+bool holds(const Namespace& ns, const Node& node, const Grant& grant) {
+  return Grants::Delivery(ns.coherence.grants()).seconds(node.id(), {&grant, 1}) > 0;
 }
 
 // `name`: that is asked for; empty: all.
-bool has_none(const Volume::Impl& volume, const NodePtr& node, std::string_view name = {}) {
+bool has_none(const Namespace& ns, const NodePtr& node, std::string_view name = {}) {
   if (node->is_directory() && name != kAccessAcl) return false;
-  return holds(volume, *node, node->no_xattrs());
+  return holds(ns, *node, node->state().no_xattrs());
 }
 
 bool is_bricks_own(std::string_view name) { return name.starts_with("trusted.voldfs."); }
@@ -34,7 +36,7 @@ bool is_usual(std::string_view name) {
 }
 
 // `grant`, if not null, gets the answer's, also with an error.
-Result<std::vector<std::byte>> ask_value(Volume::Impl& volume, wire::Op op, const NodePtr& node, std::string_view name,
+Result<std::vector<std::byte>> ask_value(const Namespace& ns, wire::Op op, const NodePtr& node, std::string_view name,
                                          const Caller& caller, Grant* grant = nullptr) {
   wire::XattrBody body{};
   body.size_max = kValueMax;
@@ -46,11 +48,11 @@ Result<std::vector<std::byte>> ask_value(Volume::Impl& volume, wire::Op op, cons
   const uint16_t backup = node->is_directory() ? node->record().backup : uint16_t{0};
   const Caller quick = backup != 0 ? unless_down(caller) : caller;
   wire::Reply refusal;
-  auto reply = volume.call_object(node, make, quick, &refusal);
+  auto reply = call_object(ns, node, make, quick, &refusal);
   if (grant) *grant = grant_of(reply ? *reply : refusal);
   if (!reply && reply.error().code == EHOSTDOWN && backup != 0) {
-    reply = volume.call(backup, make(volume.object_ref(node)), quick);
-    if (!reply && reply.error().code == EHOSTDOWN) reply = volume.call_object(node, make, caller);
+    reply = ns.rpc.call(backup, make(object_ref(node)), quick);
+    if (!reply && reply.error().code == EHOSTDOWN) reply = call_object(ns, node, make, caller);
   }
   if (!reply) return fail(reply.error());
   return std::vector<std::byte>(reply->data.begin(), reply->data.end());
@@ -63,32 +65,31 @@ bool is_of_removed(const Node& node, const Result<std::vector<std::byte>>& value
 
 }  // namespace
 
-Result<std::vector<std::byte>> Volume::getxattr(const NodePtr& node, std::string_view name, const Caller& caller) {
-  const bool is_acl = name.starts_with("system.posix_acl_"), is_directory = node->is_directory();
-  // Before the brick is asked: the kernel does not keep an ACL whose request an invalidation has overtaken.
-  if (is_acl) node->note_acl_kept();
-  if (is_usual(name) && has_none(*impl_, node, name)) return fail(ENODATA);
-  if (name == kCapability && !is_directory && holds(*impl_, *node, node->no_capability())) return fail(ENODATA);
+Result<std::vector<std::byte>> get_xattr(const Namespace& ns, const NodePtr& node, std::string_view name,
+                                         const Caller& caller, bool* is_granted) {
+  const bool is_directory = node->is_directory();
+  if (is_granted) *is_granted = true;
+  if (is_usual(name) && has_none(ns, node, name)) return fail(ENODATA);
+  if (name == kCapability && !is_directory && holds(ns, *node, node->state().no_capability())) return fail(ENODATA);
   Grant grant;
-  auto value = ask_value(*impl_, wire::Op::kGetxattr, node, name, caller, &grant);
+  auto value = ask_value(ns, wire::Op::kGetxattr, node, name, caller, &grant);
   if (!value && value.error().code == ENODATA) {
-    if (name == kCapability && !is_directory) node->note_no_capability(grant);
-    if (name == kAccessAcl && is_directory) node->note_no_xattrs(grant);
+    if (name == kCapability && !is_directory) node->state().note_no_capability(grant);
+    if (name == kAccessAcl && is_directory) node->state().note_no_xattrs(grant);
   }
-  // Otherwise it does, and cannot be told not to; but without a grant no change would recall it.
-  if (is_acl && !holds(*impl_, *node, grant)) impl_->drop_kept(node, true);
+  if (is_granted) *is_granted = holds(ns, *node, grant);
   // The kernel asks for the ACL of a removed directory before it says that nothing is in it.
   return is_of_removed(*node, value) ? fail(ENODATA) : value;
 }
 
-Result<std::vector<std::byte>> Volume::listxattr(const NodePtr& node, const Caller& caller) {
-  if (has_none(*impl_, node)) return std::vector<std::byte>();
-  auto names = ask_value(*impl_, wire::Op::kListxattr, node, {}, caller);
+Result<std::vector<std::byte>> list_xattrs(const Namespace& ns, const NodePtr& node, const Caller& caller) {
+  if (has_none(ns, node)) return std::vector<std::byte>();
+  auto names = ask_value(ns, wire::Op::kListxattr, node, {}, caller);
   return is_of_removed(*node, names) ? std::vector<std::byte>() : names;
 }
 
-Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::span<const std::byte> value,
-                              uint32_t flags, const Caller& caller) {
+Result<void> set_xattr(const Namespace& ns, const NodePtr& node, std::string_view name,
+                       std::span<const std::byte> value, uint32_t flags, const Caller& caller) {
   // A backup of a brick has these, and restoring it into a mount tries to set them. They say nothing of the new object.
   if (is_bricks_own(name)) return flags & XATTR_REPLACE ? fail(ENODATA) : Result<void>();
   wire::XattrBody body{};
@@ -96,26 +97,24 @@ Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::s
   constexpr uint32_t kCreateOrReplace = 3;
   uint16_t brick = 0;
   const auto reply = change_object(
-      *impl_, node,
+      ns, node,
       [&](const wire::ObjectRef& object, uint64_t change) {
         body.object = object, body.change = change;
         if (change != 0) body.flags &= ~kCreateOrReplace;  // home has decided whether there is one
         return wire::Request(wire::Op::kSetxattr, body, name, {}, value);
       },
       caller, &brick);
-  if (reply) node->note_xattrs_changed(impl_->age_of_change(*reply), name == kCapability);
-  else if (is_unknown(reply.error()))
-    node->note_xattrs_changed({UINT64_MAX, UINT32_MAX, 0, false}, name == kCapability);
+  if (reply || is_unknown(reply.error())) ns.coherence.xattr_changed(node, name, reply ? &*reply : nullptr);
   if (!reply) return fail(reply.error());
   return {};
 }
 
-Result<void> Volume::removexattr(const NodePtr& node, std::string_view name, const Caller& caller) {
+Result<void> remove_xattr(const Namespace& ns, const NodePtr& node, std::string_view name, const Caller& caller) {
   if (is_bricks_own(name)) return fail(ENODATA);
   wire::XattrBody body{};
   uint16_t brick = 0;
   const auto reply = change_object(
-      *impl_, node,
+      ns, node,
       [&](const wire::ObjectRef& object, uint64_t change) {
         body.object = object, body.change = change;
         return wire::Request(wire::Op::kRemovexattr, body, name);

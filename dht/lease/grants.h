@@ -14,8 +14,8 @@
 #include "brick/wire/message.h"
 #include "dht/lease/grant.h"
 
-// The client's half of the leases (brick/WIRE.md, "What a client may keep"): what the kernel may be told to keep, and
-// for how long.
+// The client's half of the leases (wire-protocol.md, "What a client may keep"): what the kernel may be told to keep,
+// and for how long.
 namespace voldfs::dht {
 
 // The reply's place among the brick's answers, and whether it may be cached.

@@ -7,9 +7,8 @@
 #include <set>
 #include <tuple>
 
-#include "dht/cache/known_entries.h"
-#include "dht/cache/known_listings.h"
-#include "dht/prefetch/look_ahead.h"
+#include "dht/cache/merged_attr.h"
+#include "dht/names/lost_subdirectories.h"
 #include "dht/route/lost_home.h"
 #include "dht/names/volume_lookup.h"
 
@@ -49,51 +48,45 @@ bool is_access_due(const wire::Attr& attr) {
 
 }  // namespace
 
-bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir) {
-  return dir.record().epoch != 0 && !is_any_unclean(volume);
-}
-
-DirStream::~DirStream() {
-  *all_kept_bytes_ -= kept_bytes_;
-  if (adds_to_listing_) dir_->use_kernel_listing([](KernelListing& listing) { listing.end_reading(); });
+bool are_names_at_authorities(const Namespace& ns, const Node& dir) {
+  return dir.record().epoch != 0 && !ns.topology.is_any_unclean();
 }
 
 // The record is current while home's attributes are: another client that lets the set grow has them recalled.
 Result<void> DirStream::start(const Caller& caller) {
-  auto record = volume_.known_attr(dir_, dir_->record().home) ? dir_->record() : volume_.fetch_record(dir_, caller);
+  auto record = known_attr(ns_.coherence.grants(), dir_, dir_->record().home)
+                    ? dir_->record()
+                    : ns_.directories.fetch_record(dir_, caller);
   if (!record) return fail(record.error());
   record_ = *record;
-  const auto has_layout = [this] { return volume_.map()->layout(record_.epoch) != nullptr; };
-  if (!has_layout() && (!volume_.fetch_map(record_.home) || !has_layout())) return fail(EIO);  // no name would be shown
-  if (auto restored = restore_subdirectories(volume_, dir_, caller); !restored) return restored;
+  const auto has_layout = [this] { return ns_.topology.map()->layout(record_.epoch) != nullptr; };
+  if (!has_layout() && (!ns_.topology.fetch_map(record_.home) || !has_layout()))
+    return fail(EIO);  // no name would be shown
+  if (auto restored = restore_subdirectories(ns_, dir_, caller); !restored) return restored;
   // Who stands in for home may not have heard of those that have joined the set last.
   const bool is_set_known = record_.epoch != 0 && record_.role & wire::kRoleHome;
-  const auto home = volume_.known_attr(dir_, record_.home);  // before the set is read
-  order_ = is_set_known ? volume_.holders_of(dir_->record(), caller) : volume_.all_ordinals();
+  const auto home = known_attr(ns_.coherence.grants(), dir_, record_.home);  // before the set is read
+  order_ = is_set_known ? ns_.directories.holders_of(dir_->record(), caller) : ns_.topology.all_ordinals();
   std::sort(order_.begin(), order_.end());
-  for (const uint16_t ordinal : dir_->postponed_bricks()) move_to_end(ordinal);
+  for (const uint16_t ordinal : dir_->directory().postponed.all()) move_to_end(ordinal);
   pages_.clear();
   next_.reset();
   ends_.clear();
   names_.clear();
   copies_.reset();
-  changes_ = dir_->changes.load();
-  if (listing_use_ == ListingUse::kUnused) return {};
+  changes_ = dir_->directory().changes.count();
   noted_ = {};
-  dir_->use_kernel_listing([&](KernelListing& listing) {
-    if (!std::exchange(adds_to_listing_, true)) listing.begin_reading(changes_);
-    // Home's from when the set was known: it may grow before home's page is asked for. Into an adopted directory names
-    // may be put by hand.
-    listing.note(home && record_.epoch != 0 ? home->grant : Grant{});
-  });
+  // Home's from when the set was known: it may grow before home's page is asked for. Into an adopted directory names
+  // may be put by hand.
+  if (observer_) observer_->started(changes_, home && record_.epoch != 0 ? home->grant : Grant{});
   return {};
 }
 
 // The first page of each brick makes a listing whose end can be told: by any change of a name on any of them.
 void DirStream::note_page(uint16_t ordinal, const Page& page) {
-  if (!adds_to_listing_ || noted_.has(ordinal)) return;
+  if (!observer_ || noted_.has(ordinal)) return;
   noted_.add(ordinal);
-  dir_->use_kernel_listing([&page](KernelListing& listing) { listing.note(page.grant); });
+  observer_->read(page.grant);
 }
 
 Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take) {
@@ -156,7 +149,7 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
       continue;
     }
     const bool has_begun = behind >> kPositionBits == order_[at];
-    if (!step && step.error().code == EIO && !has_begun && !volume_.is_up(order_[at])) {
+    if (!step && step.error().code == EIO && !has_begun && !ns_.topology.is_up(order_[at])) {
       copies_ = Copies{order_[at], find_copies(caller)};
       return list_copies(0, caller, take);
     }
@@ -171,19 +164,19 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
 // Directories whose names bricks that are down would tell, by what the others have in or below them.
 std::vector<std::string> DirStream::find_copies(const Caller& caller) const {
   std::set<std::string> names;
-  for (const uint16_t ordinal : volume_.all_ordinals()) {
+  for (const uint16_t ordinal : ns_.topology.all_ordinals()) {
     uint64_t position = 0;
-    for (bool is_last = !volume_.is_up(ordinal); !is_last;) {
+    for (bool is_last = !ns_.topology.is_up(ordinal); !is_last;) {
       const wire::ReaddirBody body{
           {record_.id, 0, record_.epoch, 0}, position, kPageSize, wire::kReaddirCopies | wire::kReaddirKeepAtime};
-      const auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, body), unless_down(caller));
+      const auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), unless_down(caller));
       const auto page = reply ? reply->body<wire::ReaddirReply>() : fail(reply.error());
       const auto entries = page ? parse_dirents(reply->data, page->count) : fail(page.error());
       if (!entries) break;  // it has nothing of the directory, or does not tell
       for (const DirentView& entry : *entries) {
         std::string name(entry.name);
         const bool is_missing = entry.header.type == wire::ObjectType::kDirectory && !names_.contains(name) &&
-                                !volume_.is_up(volume_.hashed(record_, name));
+                                !ns_.topology.is_up(ns_.topology.hashed(record_, name));
         if (is_missing) names.insert(std::move(name));
       }
       is_last = page->end != 0 || page->position == position;
@@ -199,7 +192,7 @@ std::vector<std::string> DirStream::find_copies(const Caller& caller) const {
 Result<void> DirStream::list_copies(uint64_t position, const Caller& caller, const Take& take) const {
   for (; position < copies_->names.size(); ++position) {
     const std::string& name = copies_->names[position];
-    const auto found = resolve(volume_, dir_, name, unless_down(caller), StandIn::kWillDo);
+    const auto found = resolve(ns_, dir_, name, unless_down(caller), StandIn::kWillDo);
     if (!found || !found->is_directory()) continue;
     ListedEntry listed;
     listed.name = name;
@@ -214,7 +207,7 @@ Result<void> DirStream::list_copies(uint64_t position, const Caller& caller, con
 // Also by the streams of others, who may go on from a position of this one.
 void DirStream::postpone(size_t at) {
   const uint16_t ordinal = order_[at];
-  dir_->note_postponed(ordinal);
+  dir_->directory().postponed.add(ordinal);
   move_to_end(ordinal);
 }
 
@@ -277,7 +270,7 @@ Result<DirStream::Step> DirStream::read_brick(size_t at, uint64_t position, uint
 
 bool DirStream::may_change_atime(uint16_t ordinal) const {
   if (!leaves_trace(ordinal)) return false;
-  const auto known = volume_.known_attr(dir_, ordinal);
+  const auto known = known_attr(ns_.coherence.grants(), dir_, ordinal);
   return !known || is_access_due(known->attr);
 }
 
@@ -295,7 +288,7 @@ wire::ReaddirBody DirStream::page_request(uint16_t ordinal, uint64_t position, u
 // Room for all that the brick has, as a rule, by the directory's size there: in a page an entry takes up to four times
 // as much.
 uint32_t DirStream::first_page_size(uint16_t ordinal) const {
-  const auto known = dir_->attr_of(ordinal);
+  const auto known = dir_->directory().attrs.of(ordinal);
   if (!known || known->attr.mode == 0) return kPageSize;
   return static_cast<uint32_t>(std::clamp<uint64_t>(4 * known->attr.size, kFirstPageMin, kPageSize));
 }
@@ -322,7 +315,7 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
   if (auto answer = take_next(wanted, position)) return accept(*answer, position);
   const bool ahead = caller.only_if_up && (attr_room == 0 || (at == 0 && position == 0));
   std::vector<uint16_t> ordinals = ahead ? ahead_of(at) : std::vector<uint16_t>();
-  const bool may_be_known = are_names_at_authorities(volume_, *dir_);
+  const bool may_be_known = are_names_at_authorities(ns_, *dir_);
   const auto is_known = [&](uint16_t ordinal) { return may_be_known && take_known(ordinal, attr_room, caller); };
   std::erase_if(ordinals, is_known);
   if (position != 0 || !is_known(wanted)) ordinals.push_back(wanted);
@@ -333,19 +326,19 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
                                                  : page_request(ordinal, 0, first_page_size(ordinal), attr_room));
   };
   Result<void> result;
-  for (Answer& answer : volume_.ask(ordinals, make, caller)) {
+  for (Answer& answer : ns_.rpc.ask(ordinals, make, caller)) {
     auto accepted = accept(answer, answer.ordinal == wanted ? position : 0);
     if (!accepted && answer.ordinal == wanted) result = accepted;  // the others are asked again in their turn
   }
-  if (!may_be_known || are_names_at_authorities(volume_, *dir_)) return result;
+  if (!may_be_known || are_names_at_authorities(ns_, *dir_)) return result;
   pages_.clear();  // one of the answers is the first to say that its brick is unclean
-  if (auto restored = restore_subdirectories(volume_, dir_, caller); !restored) return restored;
+  if (auto restored = restore_subdirectories(ns_, dir_, caller); !restored) return restored;
   return fetch(at, position, attr_room, caller);
 }
 
 // Makes the brick's page of what it has listed before. False: it has to be asked.
 bool DirStream::take_known(uint16_t ordinal, uint32_t attr_room, const Caller& caller) {
-  auto part = volume_.known_listings->find(*dir_, ordinal);
+  auto part = ns_.cache.listings.find(*dir_, ordinal);
   if (!part) return false;
   Page page{.end = part->told.position, .last = true, .grant = part->grant, .reply = {}, .entries = {}};
   page.reply.data = page.reply.owned_data = std::move(part->page);
@@ -354,7 +347,7 @@ bool DirStream::take_known(uint16_t ordinal, uint32_t attr_room, const Caller& c
   page.entries = std::move(*entries);
   if (may_change_atime(ordinal)) {  // by a read behind the last name, which costs the brick next to nothing
     const wire::Request request(wire::Op::kReaddir, page_request(ordinal, page.end, kFirstPageMin, 0));
-    const auto reply = volume_.call(ordinal, request, caller);
+    const auto reply = ns_.rpc.call(ordinal, request, caller);
     const auto body = reply ? page_body(*reply) : fail(reply.error());
     if (!body) return false;
     note_access(*reply, body->after);
@@ -369,27 +362,27 @@ bool DirStream::are_known(uint16_t ordinal, std::span<const DirentView> entries)
   return std::ranges::all_of(entries, [&](const DirentView& entry) {
     const bool is_file =
         entry.header.kind == wire::EntryKind::kObject && entry.header.type != wire::ObjectType::kDirectory;
-    return !is_file || volume_.known_entries->find(dir_, entry.name) || volume_.hashed(record_, entry.name) != ordinal;
+    return !is_file || ns_.cache.entries.find(dir_, entry.name) || ns_.topology.hashed(record_, entry.name) != ordinal;
   });
 }
 
 // The kernel asks for the directory's attributes after each listing.
 void DirStream::note_access(const wire::Reply& reply, const wire::DirAfter& after) {
-  if (after.id == dir_->id()) volume_.note_after(dir_, after, age_of(reply));
-  else if (may_change_atime(reply.asked_brick)) dir_->forget_attr(age_of(reply));
+  if (after.id == dir_->id()) note_after(ns_.coherence.grants(), dir_, after, age_of(reply));
+  else if (may_change_atime(reply.asked_brick)) dir_->directory().attrs.forget(age_of(reply));
 }
 
 // Behind the page that has just come, if that one would have been of use had it been fetched ahead.
 void DirStream::fetch_next(uint16_t ordinal, uint32_t attr_room) {
   const Page& page = pages_.at(ordinal);
-  if (page.last || credit_ == 0 || record_.epoch == 0 || !NextPage::are_untouched(volume_, page.entries, page.grant))
+  if (page.last || credit_ == 0 || record_.epoch == 0 || !NextPage::are_untouched(ns_, page.entries, page.grant))
     return;
   // The reader goes on behind the last entry that it is shown.
   const auto last = std::find_if(page.entries.rbegin(), page.entries.rend(), [&](const DirentView& entry) {
-    return volume_.hashed(record_, entry.name) == ordinal;
+    return ns_.topology.hashed(record_, entry.name) == ordinal;
   });
   if (last == page.entries.rend()) return;
-  next_.emplace(volume_, dir_, ordinal, page_request(ordinal, last->header.position, kPageSize, attr_room));
+  next_.emplace(ns_, dir_, ordinal, page_request(ordinal, last->header.position, kPageSize, attr_room));
 }
 
 std::optional<Answer> DirStream::take_next(uint16_t ordinal, uint64_t position) {
@@ -423,7 +416,7 @@ Result<void> DirStream::accept(Answer& answer, uint64_t position) {
   auto entries = parse_dirents(page.reply.data, body->page.count);
   if (!entries) return fail(entries.error());
   if (entries->empty() && !page.last) return fail(EPROTO);
-  if (position == 0) volume_.known_listings->note(*dir_, changes_, body->page, *entries, page.grant);
+  if (position == 0) ns_.cache.listings.note(*dir_, changes_, body->page, *entries, page.grant);
   page.entries = std::move(*entries);
   pages_[answer.ordinal] = std::move(page);
   return {};
@@ -433,9 +426,9 @@ Result<void> DirStream::accept(Answer& answer, uint64_t position) {
 // may when its authority's host has gone down, and a stub with it: the authority has to be asked about what is
 // elsewhere.
 Result<bool> DirStream::is_name(uint16_t ordinal, const DirentView& entry, const Caller& caller, ListedEntry& out) {
-  const uint16_t authority = volume_.hashed(record_, entry.name);
+  const uint16_t authority = ns_.topology.hashed(record_, entry.name);
   const bool at_authority = authority == ordinal;
-  const bool may_be_anybodys = record_.epoch == 0 || volume_.is_unclean(authority);
+  const bool may_be_anybodys = record_.epoch == 0 || ns_.topology.is_unclean(authority);
   if (!names_.empty()) {  // a reader may go back, and then finds again what this brick has had
     const auto listed = names_.find(std::string(entry.name));
     if (listed != names_.end() && listed->second != ordinal) return false;
@@ -453,7 +446,7 @@ Result<bool> DirStream::is_name(uint16_t ordinal, const DirentView& entry, const
     return shown();
   }
   // It is in a transaction, or being made, or was put there by hand.
-  auto found = resolve(volume_, dir_, entry.name, caller, StandIn::kWillDo);
+  auto found = resolve(ns_, dir_, entry.name, caller, StandIn::kWillDo);
   if (!found && at_authority && entry.header.id.is_none() && is_unreadable(found.error())) {
     out.inode = inode_of_name(record_.id, entry.name);  // it is there, and says nothing else of itself
     return shown();
@@ -477,10 +470,10 @@ Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentVie
   body.type = out.type;
   body.object = {entry.header.id, entry.handle};
   body.attr = entry.attr;
-  auto found = volume_.entry_from(body, dir_, entry.name, ordinal, page.grant);
-  volume_.look_ahead->forget(dir_, entry.name);  // it has a node from now on
+  auto found = ns_.cache.entry_from(body, dir_, entry.name, ordinal, page.grant);
+  ns_.look_ahead.forget(dir_, entry.name);  // it has a node from now on
   if (!found) return fail(found.error());
-  volume_.known_entries->note(dir_, entry.name, *found);
+  ns_.cache.entries.note(dir_, entry.name, *found);
   out.entry = std::move(*found);
   return true;
 }

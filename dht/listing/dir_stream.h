@@ -7,14 +7,15 @@
 #include <unordered_map>
 #include <vector>
 
+#include "dht/listing/listing.h"
+#include "dht/names/namespace.h"
 #include "dht/util/dirent_view.h"
 #include "dht/listing/next_page.h"
-#include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {
 
 // Otherwise a name may be on any brick, and have come there without a recall.
-bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir);
+bool are_names_at_authorities(const Namespace& ns, const Node& dir);
 
 // A directory being read, brick after brick of its set; from each brick only the names that it is the authority of.
 // Positions are stateless ({ordinal 10 bits, the brick's position 53 bits}); what is kept here saves requests: the
@@ -25,9 +26,11 @@ bool are_names_at_authorities(const Volume::Impl& volume, const Node& dir);
 // Threads that read one stream wait for each other, as the kernel has readers of one open directory wait.
 class DirStream {
  public:
-  DirStream(Volume::Impl& volume, const NodePtr& dir, ListingUse use) : volume_(volume), dir_(dir), listing_use_(use) {}
-  ~DirStream();
-  ListingUse listing_use() const { return listing_use_; }
+  // `all_kept_bytes`: shared by the streams of a mount. `observer` may be null.
+  DirStream(const Namespace& ns, const NodePtr& dir, std::shared_ptr<std::atomic<size_t>> all_kept_bytes,
+            std::unique_ptr<ListingObserver> observer)
+      : ns_(ns), dir_(dir), observer_(std::move(observer)), all_kept_bytes_(std::move(all_kept_bytes)) {}
+  ~DirStream() { *all_kept_bytes_ -= kept_bytes_; }
 
   // Of the pages that all streams of a mount keep between two reads. Beyond it a read asks for its page again.
   static constexpr size_t kKeptBytesMax = 16u << 20;
@@ -78,10 +81,10 @@ class DirStream {
   void move_to_end(uint16_t ordinal);
   void note_page(uint16_t ordinal, const Page& page);
 
-  Volume::Impl& volume_;
+  const Namespace& ns_;
   const NodePtr dir_;
-  const ListingUse listing_use_;
-  const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_ = volume_.kept_page_bytes;
+  const std::unique_ptr<ListingObserver> observer_;
+  const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_;
   std::mutex mutex_;
   wire::DirRecord record_{};        // guarded by mutex_, as all that follows
   std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started
@@ -91,8 +94,7 @@ class DirStream {
   size_t kept_bytes_ = 0;    // its part of all_kept_bytes_
   std::map<uint16_t, uint64_t> ends_;                // of bricks that were read to the end: the position there
   uint64_t changes_ = 0;                             // the directory's, at the start
-  bool adds_to_listing_ = false;                     // of the kernel: it has begun to
-  wire::BrickSet noted_{};                           // whose grants that has, since the start
+  wire::BrickSet noted_{};                           // whose grants the observer has, since the start
   bool has_shown_ = false;                           // this read has brought an entry
   std::unordered_map<std::string, uint16_t> names_;  // that others may have too: what was listed, and of which brick
   // Listed in the place of a brick that is down and is not waited for, see list_copies(). Its position is the index.

@@ -6,9 +6,8 @@
 #include <optional>
 #include <span>
 
+#include "dht/names/namespace.h"
 #include "dht/util/dirent_view.h"
-#include "dht/prefetch/look_ahead.h"
-#include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {
 
@@ -19,14 +18,14 @@ namespace voldfs::dht {
 // brick would say the same now, by the rules of look_ahead.h. One thread at a time; may outlive the volume.
 class NextPage {
  public:
-  NextPage(Volume::Impl& volume, NodePtr dir, uint16_t ordinal, const wire::ReaddirBody& ask);
+  NextPage(const Namespace& ns, NodePtr dir, uint16_t ordinal, const wire::ReaddirBody& ask);
 
   // Once. Empty: another page is wanted, or this one is late, or may be out of date; the brick has to be asked.
   std::optional<wire::Reply> take(uint16_t ordinal, uint64_t position);
   uint32_t size_max() const { return ask_.size_max; }  // bytes
 
   // Whether nothing can have changed the files of a page unnoticed: its grant holds, and this mount knows none of them.
-  static bool are_untouched(Volume::Impl& volume, std::span<const DirentView> entries, const Grant& grant);
+  static bool are_untouched(const Namespace& ns, std::span<const DirentView> entries, const Grant& grant);
 
  private:
   // Shared with the thread that fetches.
@@ -39,11 +38,11 @@ class NextPage {
 
   bool is_current(const wire::Reply& reply) const;
 
-  Volume::Impl& volume_;
+  const Namespace& ns_;
   const NodePtr dir_;
   const uint16_t ordinal_;
   const wire::ReaddirBody ask_;
-  const OwnChangeWatch own_changes_{volume_.nodes, *dir_};
+  const OwnChangeWatch own_changes_{ns_.nodes, *dir_};
   const std::shared_ptr<Fetch> fetch_ = std::make_shared<Fetch>();
   std::future<Result<wire::Reply>> reply_ = fetch_->reply.get_future();
 };

@@ -22,11 +22,11 @@ struct Part {
 };
 
 // What all of the bricks have under the name, in the order of their ordinals.
-Result<std::vector<Part>> ask_all(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+Result<std::vector<Part>> ask_all(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                   std::vector<uint16_t> ordinals, const Caller& caller) {
   const wire::NameBody body{by_id(dir->id())};
   std::vector<Part> parts;
-  for (const Answer& answer : volume.ask(
+  for (const Answer& answer : ns.rpc.ask(
            std::move(ordinals), [&](uint16_t) { return wire::Request(wire::Op::kLookup, body, name); }, caller)) {
     if (!answer.status && is_gone(answer.status.error())) continue;
     if (!answer.status) return fail(answer.status.error().is_errno() ? answer.status.error() : Error(EIO));
@@ -60,13 +60,13 @@ bool is_copy_of_name(const Part& part, const NodePtr& dir, uint16_t authority) {
 
 }  // namespace
 
-Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
+Result<void> take_back_if_gone(const Namespace& ns, const NodePtr& dir, std::string_view name, uint16_t brick,
                                const wire::ObjectRef& object, const Caller& caller) {
-  auto there = volume.call(brick, wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, 0, 0}), caller);
+  auto there = ns.rpc.call(brick, wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, 0, 0}), caller);
   const auto entry = there ? there->body<wire::EntryBody>() : fail(there.error());
   if (entry && entry->attr.nlink > 0) return {};
   if (!entry && entry.error().code != wire::kStaleHandle) return fail(entry.error());
-  auto gone = volume.call_name(
+  auto gone = ns.router.call_name(
       dir, name, IfAbsent::kNoEntry,
       [&](const wire::DirRef& ref) {
         return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkStub, 0, {}}, name);
@@ -77,10 +77,10 @@ Result<void> take_back_if_gone(Volume::Impl& volume, const NodePtr& dir, std::st
   return done ? Result<void>{} : fail(gone.error());
 }
 
-Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t brick,
+Result<void> leave_stub(const Namespace& ns, const NodePtr& dir, std::string_view name, uint16_t brick,
                         const wire::EntryBody& object, const Caller& caller) {
   wire::Link link{};
-  link.brick = volume.brick_id(brick);
+  link.brick = ns.topology.brick_id(brick);
   link.object = object.object.id;
   link.state = wire::LinkState::kPending;
   link.type = object.type;
@@ -90,18 +90,18 @@ Result<void> leave_stub(Volume::Impl& volume, const NodePtr& dir, std::string_vi
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kStubMake, wire::StubBody{ref, link}, name);
   };
-  auto made = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
+  auto made = ns.router.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
   if (!made && made.error().code == EAGAIN) {  // renamed since it was found, unless a power failure has undone that
-    const auto there = entry_at(volume, brick, dir->id(), name, caller);
+    const auto there = entry_at(ns, brick, dir->id(), name, caller);
     if (!there && !is_gone(there.error())) return fail(there.error());
     if (!there || there->object.id != link.object) return fail(ENOENT);
     link.state = wire::LinkState::kCommitted;
-    made = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
+    made = ns.router.call_name(dir, name, IfAbsent::kMaterialize, make, caller);
   }
   if (!made && (made.error().code == EEXIST || made.error().code == wire::kLeaving))
     return {};  // another was faster: ask again
   if (!made) return fail(made.error());
-  return is_directory ? Result<void>{} : take_back_if_gone(volume, dir, name, brick, object.object, caller);
+  return is_directory ? Result<void>{} : take_back_if_gone(ns, dir, name, brick, object.object, caller);
 }
 
 // --- A directory's parts ------------------------------------------------------------------------------------
@@ -131,12 +131,12 @@ uint8_t role_of(const Whole& whole, uint16_t ordinal) {
 }
 
 // The authority's part tells the attributes, or the first one where it has none.
-Result<Whole> plan(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const std::vector<Part>& parts,
+Result<Whole> plan(const Namespace& ns, const NodePtr& dir, std::string_view name, const std::vector<Part>& parts,
                    uint16_t home, const Caller& caller) {
-  const auto map = volume.map();
+  const auto map = ns.topology.map();
   const Layout* layout = map->layout(dir->record().epoch);
   if (!layout) return fail(EIO);
-  const std::vector<uint16_t> rank = layout->rank(dir->id(), name, volume.dir_copies());
+  const std::vector<uint16_t> rank = layout->rank(dir->id(), name, ns.topology.dir_copies());
   auto first = std::find_if(parts.begin(), parts.end(), [home](const Part& part) { return part.ordinal == home; });
   if (first == parts.end()) first = parts.begin();
   Whole whole;
@@ -151,45 +151,46 @@ Result<Whole> plan(Volume::Impl& volume, const NodePtr& dir, std::string_view na
   for (const Part& part : parts)
     if (part.body.dir.role & (wire::kRoleMember | wire::kRoleFound)) whole.record.set.add(part.ordinal);
   const wire::DirRef ref = by_id(whole.record.id);
-  auto exported = volume.call(first->ordinal, wire::Request(wire::Op::kDirExport, ref), caller);
+  auto exported = ns.rpc.call(first->ordinal, wire::Request(wire::Op::kDirExport, ref), caller);
   if (!exported) return fail(exported.error());
   whole.xattrs.assign(exported->data.begin(), exported->data.end());
   return whole;
 }
 
-Result<void> send_part(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Whole& whole,
+Result<void> send_part(const Namespace& ns, const NodePtr& dir, std::string_view name, const Whole& whole,
                        uint16_t ordinal, uint8_t role, const Caller& caller) {
   const wire::Request request = unite_request(whole, role, name);
   const bool member = role & (wire::kRoleMember | wire::kRoleHome);
   if (member && !dir->record().set.has(ordinal))  // as in call_dir()
-    if (auto made = volume.materialize(dir, ordinal, caller); !made) return made;
-  auto done = volume.call(ordinal, request, caller);
+    if (auto made = ns.directories.materialize(dir, ordinal, caller); !made) return made;
+  auto done = ns.rpc.call(ordinal, request, caller);
   if (!done && done.error().code == wire::kDirAbsent) {
-    if (auto made = member ? volume.materialize(dir, ordinal, caller) : volume.make_skeleton(dir, ordinal, caller);
+    if (auto made = member ? ns.directories.materialize(dir, ordinal, caller)
+                           : ns.directories.make_skeleton(dir, ordinal, caller);
         !made)
       return made;
-    done = volume.call(ordinal, request, caller);
+    done = ns.rpc.call(ordinal, request, caller);
   }
   return done ? Result<void>{} : fail(done.error());
 }
 
 // A part that a brick found after the others had been brought together.
-Result<void> join_whole(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Part& home,
+Result<void> join_whole(const Namespace& ns, const NodePtr& dir, std::string_view name, const Part& home,
                         const std::vector<Part>& parts, const Caller& caller) {
-  NodePtr node = volume.nodes.get(home.body.object.id, wire::ObjectType::kDirectory);
+  NodePtr node = ns.nodes.get(home.body.object.id, wire::ObjectType::kDirectory);
   node->update_record(home.body.dir);
   for (const Part& part : parts) {
     if (!is_found(part)) continue;
     wire::SetGrowBody grow{};
     grow.id = node->id();
     grow.ordinal = part.ordinal;
-    auto grown = volume.call(home.ordinal, wire::Request(wire::Op::kSetGrow, grow), caller);
+    auto grown = ns.rpc.call(home.ordinal, wire::Request(wire::Op::kSetGrow, grow), caller);
     if (!grown) return fail(grown.error());
     auto body = grown->body<wire::EntryBody>();
     if (!body) return fail(body.error());
     node->update_record(body->dir);
     Whole whole{body->dir, body->attr, {grown->data.begin(), grown->data.end()}, body->dir.backup};
-    if (auto sent = send_part(volume, dir, name, whole, part.ordinal, role_of(whole, part.ordinal), caller); !sent)
+    if (auto sent = send_part(ns, dir, name, whole, part.ordinal, role_of(whole, part.ordinal), caller); !sent)
       return sent;
   }
   return {};
@@ -197,21 +198,22 @@ Result<void> join_whole(Volume::Impl& volume, const NodePtr& dir, std::string_vi
 
 }  // namespace
 
-Result<Searched> search(Volume::Impl& volume, const NodePtr& dir, std::string_view name, SearchFor what,
+Result<Searched> search(const Namespace& ns, const NodePtr& dir, std::string_view name, SearchFor what,
                         const Caller& caller) {
   // What was there before voldfs may be anywhere, and for as long as it takes.
   const bool may_be_anywhere = what == SearchFor::kAdopted || dir->record().epoch == 0;
-  std::vector<uint16_t> others = may_be_anywhere ? volume.all_ordinals() : volume.present_ordinals(caller);
-  const uint16_t authority = volume.hashed(dir, name);
+  std::vector<uint16_t> others = may_be_anywhere ? ns.topology.all_ordinals() : ns.rpc.present_ordinals(caller);
+  const uint16_t authority = ns.topology.hashed(dir, name);
   std::erase(others, authority);
-  auto parts = ask_all(volume, dir, name, others, caller);
+  auto parts = ask_all(ns, dir, name, others, caller);
   if (!parts) return fail(parts.error());
   const auto first =
       std::find_if(parts->begin(), parts->end(), [&](const Part& part) { return may_be_name(part, what, dir); });
   if (first == parts->end() && what == SearchFor::kLost) {
     const auto copy = std::find_if(parts->begin(), parts->end(),
                                    [&](const Part& part) { return is_copy_of_name(part, dir, authority); });
-    const auto was = was_lost_home(volume, dir, name, copy != parts->end() ? copy->body.object.id : Id{}, caller);
+    const auto was =
+        was_lost_home(ns.directories, dir, name, copy != parts->end() ? copy->body.object.id : Id{}, caller);
     if (!was) return fail(was.error());
     if (*was) return Searched::kAskOnceMore;
   }
@@ -220,58 +222,57 @@ Result<Searched> search(Volume::Impl& volume, const NodePtr& dir, std::string_vi
     return std::any_of(parts->begin(), parts->end(), is_directory) ? Searched::kAskOnceMore : Searched::kNothing;
   if (what == SearchFor::kLost)
     spdlog::info("name_found brick={} dir={} name=\"{}\"", first->ordinal, dir->id().hex(), name);
-  const Result<void> led = is_found(*first) ? unite(volume, dir, name, first->body.object.id, caller)
-                                            : leave_stub(volume, dir, name, first->ordinal, first->body, caller);
+  const Result<void> led = is_found(*first) ? unite(ns, dir, name, first->body.object.id, caller)
+                                            : leave_stub(ns, dir, name, first->ordinal, first->body, caller);
   if (!led && led.error().code == ENOENT) return Searched::kNothing;
   return led ? Result<Searched>(Searched::kLedTo) : fail(led.error());
 }
 
 // Home first, and marked as found, so that who comes next goes on with it; then the others; then the mark goes. A part
 // that has lost its mark always has a home.
-Result<void> unite(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& id,
-                   const Caller& caller) {
-  const uint16_t home = volume.hashed(dir, name);
+Result<void> unite(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& id, const Caller& caller) {
+  const uint16_t home = ns.topology.hashed(dir, name);
   if (home == 0) return fail(EIO);
-  auto parts = ask_all(volume, dir, name, volume.all_ordinals(), caller);
+  auto parts = ask_all(ns, dir, name, ns.topology.all_ordinals(), caller);
   if (!parts) return fail(parts.error());
   std::erase_if(*parts, [&](const Part& part) { return !is_directory(part) || part.body.object.id != id; });
   for (const Part& part : *parts)
     if ((part.body.dir.role & wire::kRoleHome) && !is_found(part))
-      return join_whole(volume, dir, name, part, *parts, caller);
+      return join_whole(ns, dir, name, part, *parts, caller);
   if (parts->empty()) return {};  // it went meanwhile
-  auto whole = plan(volume, dir, name, *parts, home, caller);
+  auto whole = plan(ns, dir, name, *parts, home, caller);
   if (!whole) return fail(whole.error());
 
   const auto at_home = static_cast<uint8_t>(role_of(*whole, home) | wire::kRoleFound);
-  if (auto sent = send_part(volume, dir, name, *whole, home, at_home, caller); !sent) return sent;
-  for (const uint16_t ordinal : volume.all_ordinals()) {
+  if (auto sent = send_part(ns, dir, name, *whole, home, at_home, caller); !sent) return sent;
+  for (const uint16_t ordinal : ns.topology.all_ordinals()) {
     const uint8_t role = role_of(*whole, ordinal);
     if (ordinal == home || role == 0) continue;
-    if (auto sent = send_part(volume, dir, name, *whole, ordinal, role, caller); !sent) return sent;
+    if (auto sent = send_part(ns, dir, name, *whole, ordinal, role, caller); !sent) return sent;
   }
-  const auto ended = send_part(volume, dir, name, *whole, home, role_of(*whole, home), caller);
-  volume.drop_kept(dir);  // it counts among the parent's links now
+  const auto ended = send_part(ns, dir, name, *whole, home, role_of(*whole, home), caller);
+  ns.coherence.side_effect(dir);  // it counts among the parent's links now
   return ended;
 }
 
-Result<void> unite_root(Volume::Impl& volume, uint16_t ordinal, const Caller& caller) {
+Result<void> unite_root(const Namespace& ns, uint16_t ordinal, const Caller& caller) {
   const wire::DirRef root = by_id(kRootId);
-  const uint16_t home = volume.root->record().home;
-  auto told = volume.call(home, wire::Request(wire::Op::kDirExport, root), caller);
+  const uint16_t home = ns.root->record().home;
+  auto told = ns.rpc.call(home, wire::Request(wire::Op::kDirExport, root), caller);
   for (int tries = 0; told && tries < kRetriesMax; ++tries) {
     auto body = told->body<wire::EntryBody>();
     if (!body) return fail(body.error());
     if (body->dir.epoch == 0) {
       Whole whole{body->dir, body->attr, {told->data.begin(), told->data.end()}, body->dir.backup};
-      volume.root->update_record(body->dir);
+      ns.root->update_record(body->dir);
       const wire::Request request = unite_request(whole, role_of(whole, ordinal), {});
-      auto done = volume.call(ordinal, request, caller);
+      auto done = ns.rpc.call(ordinal, request, caller);
       return done ? Result<void>{} : fail(done.error());
     }
     const wire::DirBody epoch{{kRootId, body->dir.change, 0, 0}};
-    auto opened = volume.call(home, wire::Request(wire::Op::kDirEpoch, epoch), caller);
+    auto opened = ns.rpc.call(home, wire::Request(wire::Op::kDirEpoch, epoch), caller);
     if (!opened && opened.error().code != wire::kDirBehind) return fail(opened.error());
-    told = volume.call(home, wire::Request(wire::Op::kDirExport, root), caller);
+    told = ns.rpc.call(home, wire::Request(wire::Op::kDirExport, root), caller);
   }
   return told ? fail(EBUSY) : fail(told.error());
 }
@@ -287,11 +288,11 @@ bool is_hidden(const wire::DirentHeader& entry, uint16_t ordinal, const Resolved
 }
 
 // One brick's names: each is asked for at its authority, which leads to it from then on.
-Result<void> meet_names(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+Result<void> meet_names(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
   uint64_t position = 0;
   for (;;) {
     const wire::ReaddirBody body{by_id(dir->id()), position, kPageSize, 0};
-    auto reply = volume.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
+    auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
     if (!reply && is_gone(reply.error())) return {};
     if (!reply) return fail(reply.error());
     auto page = reply->body<wire::ReaddirReply>();
@@ -299,10 +300,10 @@ Result<void> meet_names(Volume::Impl& volume, const NodePtr& dir, uint16_t ordin
     auto entries = parse_dirents(reply->data, page->count);
     if (!entries) return fail(entries.error());
     for (const DirentView& entry : *entries) {
-      const bool at_authority = volume.hashed(dir, entry.name) == ordinal;
+      const bool at_authority = ns.topology.hashed(dir, entry.name) == ordinal;
       const bool settled = !entry.header.id.is_none() && entry.header.type != wire::ObjectType::kDirectory;
       if (at_authority && settled) continue;
-      auto found = resolve(volume, dir, entry.name, caller);
+      auto found = resolve(ns, dir, entry.name, caller);
       if (!found && found.error().code != ENOENT) return fail(found.error());
       if (found && is_hidden(entry.header, ordinal, *found))
         spdlog::warn("name_twice dir={} name=\"{}\" brick={}: another brick has the name too, and what it has is shown",
@@ -315,21 +316,21 @@ Result<void> meet_names(Volume::Impl& volume, const NodePtr& dir, uint16_t ordin
 
 }  // namespace
 
-Result<void> finish_adoption(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+Result<void> finish_adoption(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   for (int scans = 0; scans < kScansMax; ++scans) {
-    auto record = volume.fetch_record(dir, caller);
+    auto record = ns.directories.fetch_record(dir, caller);
     if (!record) return fail(record.error());
     if (record->epoch != 0) return {};
-    for (const uint16_t ordinal : volume.all_ordinals())
-      if (auto met = meet_names(volume, dir, ordinal, caller); !met) return met;
+    for (const uint16_t ordinal : ns.topology.all_ordinals())
+      if (auto met = meet_names(ns, dir, ordinal, caller); !met) return met;
     // The set has grown by what was met, or another brick has told of files: once more.
     const wire::DirBody done{{dir->id(), record->change, 1, 0}};
-    auto told = volume.call(record->home, wire::Request(wire::Op::kDirEpoch, done), caller);
+    auto told = ns.rpc.call(record->home, wire::Request(wire::Op::kDirEpoch, done), caller);
     if (told) {
       auto body = told->body<wire::EntryBody>();
       if (!body) return fail(body.error());
       dir->update_record(body->dir);
-      if (const uint16_t backup = body->dir.backup; backup != 0) return volume.refresh(dir, {backup}, caller);
+      if (const uint16_t backup = body->dir.backup; backup != 0) return ns.directories.refresh(dir, {backup}, caller);
       return {};
     }
     if (told.error().code != wire::kDirBehind) return fail(told.error());

@@ -21,65 +21,64 @@ wire::Request lock_request(bool acquire, const Id& txn) {
 
 // The name's authority leads to the directory, and no other rename of it is under way: who held the lock before us has
 // lost it, so what he has not committed he never will. ESTALE: it leads elsewhere, and home has heard so.
-Result<void> check_name_of(Volume::Impl& volume, const NodePtr& dir, const Node::Name& name, const Caller& caller) {
+Result<void> check_name_of(const Namespace& ns, const NodePtr& dir, const Node::Name& name, const Caller& caller) {
   for (int tries = 0; tries < kRetriesMax; ++tries) {
-    auto found = resolve(volume, name.parent, name.name, caller);
+    auto found = resolve(ns, name.parent, name.name, caller);
     if (!found && found.error().code != ENOENT) return fail(found.error());
     if (!found || found->object.id != dir->id()) {
-      const auto settled = settle_name(volume, name.parent, name.name, caller);
+      const auto settled = settle_name(ns, name.parent, name.name, caller);
       if (settled && *settled) continue;
       if (settled || settled.error().code == ENOENT || settled.error().code == EBUSY) return fail(ESTALE);
       return fail(settled.error());
     }
     if (!found->marked) return {};
-    auto txn = txn_behind_mark(volume, volume.ordinal_of(found->body.link.brick), found->body.link.txn, caller);
+    auto txn = txn_behind_mark(ns, ns.topology.ordinal_of(found->body.link.brick), found->body.link.txn, caller);
     if (!txn && txn.error().code != wire::kTxnUnknown) return fail(txn.error());
     if (!txn) continue;
-    auto ended = txn->record.state == wire::TxnState::kPrepared
-                     ? abort_prepared(volume, *txn, caller)
-                     : settle(volume, txn->authority, txn->record.txn, caller);
+    auto ended = txn->record.state == wire::TxnState::kPrepared ? abort_prepared(ns, *txn, caller)
+                                                                : settle(ns, txn->authority, txn->record.txn, caller);
     if (!ended && ended.error().code != wire::kTxnDecided && ended.error().code != wire::kTxnUnknown) return ended;
   }
   return fail(EBUSY);
 }
 
 // Where home lies. Without a name: outside of the tree.
-Result<Node::Name> place_of_home(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
-  const auto told = volume.call(dir->record().home, wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
+Result<Node::Name> place_of_home(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
+  const auto told = ns.rpc.call(dir->record().home, wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
   if (!told) return fail(is_gone(told.error()) ? ESTALE : told.error().code);
   const auto home = told->body<wire::EntryBody>();
   if (!home) return fail(home.error());
   dir->update_record(home->dir);
-  auto parent = volume.directory(home->dir.parent, caller);
+  auto parent = ns.directories.find(home->dir.parent, caller);
   if (!parent) return fail(parent.error().code == ENOENT ? ESTALE : parent.error().code);
   return Node::Name{std::move(*parent), told->name};
 }
 
 // The commit of an exchange takes a directory out of the tree, until it is brought to its new name. False: of none.
-Result<bool> settle_exchange_of(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+Result<bool> settle_exchange_of(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   const uint16_t home = dir->record().home;  // which was the name's authority, and has the record
-  const auto txns = transactions_at(volume, home, caller);
+  const auto txns = transactions_at(ns, home, caller);
   if (!txns) return fail(txns.error());
   for (const Txn& txn : *txns) {
     if (txn.record.replaced.object != dir->id() || txn.record.state != wire::TxnState::kCommitted) continue;
-    const auto settled = settle(volume, home, txn.record.txn, caller);
+    const auto settled = settle(ns, home, txn.record.txn, caller);
     return settled || settled.error().code == wire::kTxnUnknown ? Result<bool>(true) : fail(settled.error());
   }
   return false;
 }
 
 // The parent as the volume's names have it, when no rename of the directory is under way.
-Result<NodePtr> parent_of(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+Result<NodePtr> parent_of(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   Node::Name name = dir->name();
   for (int tries = 0; tries < kRetriesMax; ++tries) {
-    const Result<void> leads = name.parent ? check_name_of(volume, dir, name, caller) : fail(ESTALE);
+    const Result<void> leads = name.parent ? check_name_of(ns, dir, name, caller) : fail(ESTALE);
     if (leads) return name.parent;
     if (leads.error().code != ESTALE) return fail(leads.error());
     // Another client has renamed it since we saw its name: home knows the new one.
-    auto place = place_of_home(volume, dir, caller);
+    auto place = place_of_home(ns, dir, caller);
     if (!place) return fail(place.error());
     if (place->name.empty()) {
-      const auto settled = settle_exchange_of(volume, dir, caller);
+      const auto settled = settle_exchange_of(ns, dir, caller);
       if (!settled) return fail(settled.error());
       if (*settled) continue;
     }
@@ -95,14 +94,14 @@ Result<NodePtr> parent_of(Volume::Impl& volume, const NodePtr& dir, const Caller
 
 TreeLock::~TreeLock() {
   // A lock that cannot be given back ends with its lease.
-  if (held_) (void)volume_.call(volume_.map()->root_home, lock_request(false, id_), caller_);
+  if (held_) (void)ns_.rpc.call(ns_.topology.map()->root_home, lock_request(false, id_), caller_);
 }
 
 Result<void> TreeLock::acquire() {
   Patience patience;
   for (;;) {
     asked_ms_ = boottime_ms();
-    auto reply = volume_.call(volume_.map()->root_home, lock_request(true, id_), caller_);
+    auto reply = ns_.rpc.call(ns_.topology.map()->root_home, lock_request(true, id_), caller_);
     if (reply) {
       held_ = true;
       return {};
@@ -123,12 +122,12 @@ Result<void> TreeLock::check_fresh() const {
   return boottime_ms() - asked_ms_ < kUseMs ? Result<void>{} : fail(EBUSY);
 }
 
-Result<void> check_not_below(Volume::Impl& volume, const Id& moved, const NodePtr& dir, const Caller& caller) {
+Result<void> check_not_below(const Namespace& ns, const Id& moved, const NodePtr& dir, const Caller& caller) {
   NodePtr at = dir;
   for (size_t depth = 0; depth < kAncestorsMax; ++depth) {
     if (at->id() == moved) return fail(EINVAL);
-    if (at == volume.root) return {};
-    auto parent = parent_of(volume, at, caller);
+    if (at == ns.root) return {};
+    auto parent = parent_of(ns, at, caller);
     if (!parent) return fail(parent.error());
     at = *parent;
   }

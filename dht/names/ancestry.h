@@ -8,7 +8,7 @@ namespace voldfs::dht {
 // client dies, and when it is not asked for again within the brick's lease; so hold it for as little as possible.
 class TreeLock {
  public:
-  TreeLock(Volume::Impl& volume, const Caller& caller) : volume_(volume), caller_(caller) {}
+  TreeLock(const Namespace& ns, const Caller& caller) : ns_(ns), caller_(caller) {}
   ~TreeLock();
   TreeLock(const TreeLock&) = delete;
   TreeLock& operator=(const TreeLock&) = delete;
@@ -20,7 +20,7 @@ class TreeLock {
   Result<void> check_fresh() const;
 
  private:
-  Volume::Impl& volume_;
+  const Namespace& ns_;
   const Caller& caller_;
   const Id id_ = Id::random();
   bool held_ = false;
@@ -30,6 +30,6 @@ class TreeLock {
 // EINVAL: `dir` is `moved` itself or lies below it. Walks up through the names as their authorities have them, and on
 // the way ends the renames that other clients have left half done. REQUIRES: TreeLock. ESTALE: `dir` has moved since
 // this mount looked it up.
-Result<void> check_not_below(Volume::Impl& volume, const Id& moved, const NodePtr& dir, const Caller& caller);
+Result<void> check_not_below(const Namespace& ns, const Id& moved, const NodePtr& dir, const Caller& caller);
 
 }  // namespace voldfs::dht

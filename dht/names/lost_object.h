@@ -14,12 +14,12 @@ namespace voldfs::dht {
 // can look up. The stub stays, so the file is back when it is restored on its brick.
 //
 // A lost directory of which no brick has a copy loses its name: ENOENT. ESTALE: look the name up again.
-Result<Entry> lost_entry(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& stub,
+Result<Entry> lost_entry(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved& stub,
                          const Caller& caller);
 
-// The node's placeholder, if Impl::call_object() has failed with `error` because the file is lost. `refusal`: of that
+// The node's placeholder, if call_object() has failed with `error` because the file is lost. `refusal`: of that
 // call.
-std::optional<Entry> placeholder_of(Volume::Impl& volume, const NodePtr& node, const Error& error,
+std::optional<Entry> placeholder_of(const Namespace& ns, const NodePtr& node, const Error& error,
                                     const wire::Reply& refusal, const Caller& caller);
 
 }  // namespace voldfs::dht

@@ -8,29 +8,22 @@
 
 namespace voldfs::dht {
 
-Result<void> wait_busy(Patience& patience, const Caller& caller) {
-  if (patience.is_over()) return fail(EBUSY);
-  if (caller.gives_up()) return fail(EINTR);
-  std::this_thread::sleep_for(std::chrono::milliseconds(patience.next_delay_ms()));
-  return {};
-}
-
-Result<bool> settle_name(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller) {
+Result<bool> settle_name(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller) {
   uint16_t asked = 0;
-  auto reply = volume.call_name(
+  auto reply = ns.router.call_name(
       dir, name, IfAbsent::kNoEntry, [&](const wire::DirRef& ref) { return ask_name(ref, name); }, caller, &asked);
   if (!reply) return fail(reply.error());
   auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
   Result<void> settled;
   if (body->leaving) {
-    const uint16_t decides = volume.ordinal_of(body->link.brick);
-    settled = decides == 0 ? volume.fetch_map(asked) : settle(volume, decides, body->link.txn, caller);
+    const uint16_t decides = ns.topology.ordinal_of(body->link.brick);
+    settled = decides == 0 ? ns.topology.fetch_map(asked) : settle(ns, decides, body->link.txn, caller);
     if (!settled && settled.error().code == wire::kTxnUnknown)  // or it has just ended: that shows here
-      settled = resolve(volume, dir, name, caller).map([](const Resolved&) {});
+      settled = resolve(ns, dir, name, caller).map([](const Resolved&) {});
     if (!settled && settled.error().code == ENOENT) settled = {};
   } else if (body->kind == wire::EntryKind::kStub && body->link.state == wire::LinkState::kPending) {
-    settled = settle(volume, asked, body->link.txn, caller);
+    settled = settle(ns, asked, body->link.txn, caller);
     if (!settled && settled.error().code == wire::kTxnUnknown) settled = {};  // finished meanwhile
   } else {
     return false;
@@ -38,9 +31,9 @@ Result<bool> settle_name(Volume::Impl& volume, const NodePtr& dir, std::string_v
   return settled ? Result<bool>(true) : fail(settled.error());
 }
 
-Result<void> wait_for_name(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Patience& patience,
+Result<void> wait_for_name(const Namespace& ns, const NodePtr& dir, std::string_view name, Patience& patience,
                            const Caller& caller) {
-  const auto settled = settle_name(volume, dir, name, caller);
+  const auto settled = settle_name(ns, dir, name, caller);
   if (!settled && settled.error().code == ENOENT) return patience.is_over() ? fail(EBUSY) : Result<void>{};
   if (!settled && settled.error().code != EBUSY) return fail(settled.error());
   return wait_busy(patience, caller);

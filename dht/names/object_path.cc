@@ -6,10 +6,10 @@
 
 namespace voldfs::dht {
 
-void note_unlinked(Volume::Impl& volume, const wire::EntryBody& gone) {
+void note_unlinked(const Namespace& ns, const wire::EntryBody& gone) {
   const bool is_file = gone.kind == wire::EntryKind::kObject && gone.type != wire::ObjectType::kDirectory;
   if (!is_file || gone.attr.mode == 0 || gone.attr.nlink != 0) return;
-  if (const NodePtr node = volume.nodes.find(gone.object.id)) node->set_removed(gone.attr);
+  if (const NodePtr node = ns.nodes.find(gone.object.id)) node->set_removed(gone.attr);
 }
 
 namespace {
@@ -20,9 +20,9 @@ bool is_elsewhere(const Error& error) {
 
 }  // namespace
 
-Result<void> remove_object(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> remove_object(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                            const wire::ObjectRef& object, const Id& txn, const Caller& caller) {
-  const auto reply = volume.call_dir(
+  const auto reply = ns.router.call_dir(
       brick, dir, IfAbsent::kNoEntry,
       [&](const wire::DirRef& ref) {
         return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkOffHash, 0, txn}, name);
@@ -31,18 +31,18 @@ Result<void> remove_object(Volume::Impl& volume, uint16_t brick, const NodePtr& 
   // Elsewhere: it has made way. A link of the file that waits in .voldfs/parked is another name's.
   if (!reply && (reply.error().code == wire::kTxnUnknown || is_elsewhere(reply.error()))) return {};
   if (!reply) return fail(reply.error());
-  return reply->body<wire::EntryBody>().map([&](const wire::EntryBody& gone) { note_unlinked(volume, gone); });
+  return reply->body<wire::EntryBody>().map([&](const wire::EntryBody& gone) { note_unlinked(ns, gone); });
 }
 
 namespace {
 
 // Waits for, or ends, whoever is about to lead the name to the object. False: nobody is.
-Result<bool> ended_maker(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& object,
+Result<bool> ended_maker(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& object,
                          const Id& own, const Caller& caller) {
-  const uint16_t authority = volume.hashed(dir, name);
+  const uint16_t authority = ns.topology.hashed(dir, name);
   Patience patience;
   for (bool has_waited = false;; has_waited = true) {
-    auto alive = transactions_at(volume, authority, caller);
+    auto alive = transactions_at(ns, authority, caller);
     if (!alive) return fail(alive.error());
     const Txn* maker = nullptr;
     for (const Txn& txn : *alive) {
@@ -51,7 +51,7 @@ Result<bool> ended_maker(Volume::Impl& volume, const NodePtr& dir, std::string_v
       if (is_maker && txn.record.txn != own) maker = &txn;
     }
     if (!maker) return has_waited;
-    auto ended = settle(volume, authority, maker->record.txn, caller);
+    auto ended = settle(ns, authority, maker->record.txn, caller);
     if (ended || ended.error().code == wire::kTxnUnknown) return true;
     if (ended.error().code != EBUSY) return fail(ended.error());
     if (auto waited = wait_busy(patience, caller); !waited) return fail(waited.error());
@@ -60,42 +60,42 @@ Result<bool> ended_maker(Volume::Impl& volume, const NodePtr& dir, std::string_v
 
 // The name leads to nothing, for the object is renamed away from it; but until that is cleaned up it lies here under
 // the old name. True: it is, or was about to be.
-Result<bool> ended_leaver(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller) {
-  const auto left = entry_at(volume, volume.hashed(dir, name), dir->id(), name, caller);
+Result<bool> ended_leaver(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller) {
+  const auto left = entry_at(ns, ns.topology.hashed(dir, name), dir->id(), name, caller);
   if (!left) return is_elsewhere(left.error()) ? Result<bool>(false) : fail(left.error());
   if (!left->leaving) return false;
   Patience patience;
-  return wait_for_name(volume, dir, name, patience, caller).map([] { return true; });
+  return wait_for_name(ns, dir, name, patience, caller).map([] { return true; });
 }
 
 }  // namespace
 
-Result<void> make_way(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> make_way(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                       const wire::EntryBody& met, const Id& txn, const Caller& caller) {
-  auto ended = ended_maker(volume, dir, name, met.object.id, txn, caller);
+  auto ended = ended_maker(ns, dir, name, met.object.id, txn, caller);
   if (!ended) return fail(ended.error());
   if (*ended) return {};
-  auto taken = resolve(volume, dir, name, caller);
+  auto taken = resolve(ns, dir, name, caller);
   if (taken) return fail(EEXIST);
   if (taken.error().code != ENOENT) return fail(taken.error());
-  auto left = ended_leaver(volume, dir, name, caller);
+  auto left = ended_leaver(ns, dir, name, caller);
   if (!left) return fail(left.error());
   if (*left) return {};
-  auto parked = volume.park(brick, dir, name, met, caller);
+  auto parked = ns.directories.park(brick, dir, name, met, caller);
   return parked || parked.error().code == wire::kOtherId ? Result<void>{}
                                                          : parked;  // kOtherId: something else lies there by now
 }
 
-Result<void> make_way(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> make_way(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                       const wire::Reply& refusal, const Id& txn, const Caller& caller) {
   auto met = refusal.body<wire::EntryBody>();
-  return met ? make_way(volume, brick, dir, name, *met, txn, caller) : fail(met.error());
+  return met ? make_way(ns, brick, dir, name, *met, txn, caller) : fail(met.error());
 }
 
-Result<wire::EntryBody> entry_at(Volume::Impl& volume, uint16_t brick, const Id& dir, std::string_view name,
+Result<wire::EntryBody> entry_at(const Namespace& ns, uint16_t brick, const Id& dir, std::string_view name,
                                  const Caller& caller) {
   const wire::NameBody body{by_id(dir)};
-  auto reply = volume.call(brick, wire::Request(wire::Op::kLookup, body, name), caller);
+  auto reply = ns.rpc.call(brick, wire::Request(wire::Op::kLookup, body, name), caller);
   return reply ? reply->body<wire::EntryBody>() : fail(reply.error());
 }
 

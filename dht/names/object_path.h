@@ -10,24 +10,24 @@ namespace voldfs::dht {
 
 // Call with the answer to an unlink or to what replaces a name. If that was the file's last name, notes it in the
 // file's node, for processes that still have it open.
-void note_unlinked(Volume::Impl& volume, const wire::EntryBody& gone);
+void note_unlinked(const Namespace& ns, const wire::EntryBody& gone);
 
 // Removes the object that a stub has led to, after the stub. `txn`: the stub's. Success also if the object is gone
 // already, or if the file has been given the name once more.
-Result<void> remove_object(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> remove_object(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                            const wire::ObjectRef& object, const Id& txn, const Caller& caller);
 
 // Clears the path, at which the brick has met something (`met`). Waits for a client that is giving it the name at the
 // moment; parks it if no name leads to it. Success: it has gone, or may have, repeat the request. EEXIST: the name
 // exists. `txn`: the caller's own.
-Result<void> make_way(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> make_way(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                       const wire::EntryBody& met, const Id& txn, const Caller& caller);
 // The same after the brick has refused to put a file there (`refusal`, EEXIST).
-Result<void> make_way(Volume::Impl& volume, uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<void> make_way(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
                       const wire::Reply& refusal, const Id& txn, const Caller& caller);
 
 // What a brick has at the path, for park(). ENOENT.
-Result<wire::EntryBody> entry_at(Volume::Impl& volume, uint16_t brick, const Id& dir, std::string_view name,
+Result<wire::EntryBody> entry_at(const Namespace& ns, uint16_t brick, const Id& dir, std::string_view name,
                                  const Caller& caller);
 
 }  // namespace voldfs::dht

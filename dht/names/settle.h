@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "dht/route/volume_impl.h"
+#include "dht/names/namespace.h"
 
 // Transactions from the side of clients that did not start them: finding out what became of one, and bringing it to its
 // end when its driver is dead. Every step may be done twice, and by several clients at once: the decision is written at
@@ -19,14 +19,14 @@ struct Txn {
   wire::TxnRecord record{};
   std::string old_name, new_name;
 
-  bool overdue(const Volume::Impl& volume) const;  // so old that its driver counts as dead
+  bool overdue(const Namespace& ns) const;  // so old that its driver counts as dead
 };
 
 // kTxnUnknown: never prepared, or finished.
-Result<Txn> txn_status(Volume::Impl& volume, uint16_t authority, const Id& txn, const Caller& caller);
+Result<Txn> txn_status(const Namespace& ns, uint16_t authority, const Id& txn, const Caller& caller);
 // The same for a client that has found the transaction's mark on the old name: if it is committed, this mount forgets
 // what it knows of the new name.
-Result<Txn> txn_behind_mark(Volume::Impl& volume, uint16_t authority, const Id& txn, const Caller& caller);
+Result<Txn> txn_behind_mark(const Namespace& ns, uint16_t authority, const Id& txn, const Caller& caller);
 
 // An exchange's record as the other name's authority has it (kTxnFollower).
 wire::TxnRecord mirrored(const wire::TxnRecord& record);
@@ -35,38 +35,37 @@ wire::TxnRecord mirrored(const wire::TxnRecord& record);
 // EIO, EHOSTDOWN: a participant does not answer; the next client that meets the transaction goes on.
 // `record`: whether the record of a rename, a link or a placement is removed too. It is only a note by then.
 enum class Record { kGoes, kStays };
-Result<void> finish_committed(Volume::Impl& volume, const Txn& txn, const Caller& caller,
-                              Record record = Record::kGoes);
+Result<void> finish_committed(const Namespace& ns, const Txn& txn, const Caller& caller, Record record = Record::kGoes);
 // Has the record removed later, together with others. A client that meets it before finds nothing else to do.
-void forget_later(Volume::Impl& volume, const Txn& txn);
+void forget_later(const Namespace& ns, const Txn& txn);
 
 // Records the abort, then undoes what was done. kTxnDecided: it is committed. If the record is gone, somebody has
 // cleaned up after an abort or a commit, and nothing is touched; unless the driver says that it never asked for a
 // commit: then its marks are removed too.
 enum class Commit : uint8_t { kMayBe, kNeverAsked };
-Result<void> abort_prepared(Volume::Impl& volume, const Txn& txn, const Caller& caller, Commit commit = Commit::kMayBe);
+Result<void> abort_prepared(const Namespace& ns, const Txn& txn, const Caller& caller, Commit commit = Commit::kMayBe);
 
 // Brings a transaction to its end that a request has met. One that is only prepared is aborted when it is overdue, and
 // EBUSY until then. Success: it has ended, repeat the request.
-Result<void> settle(Volume::Impl& volume, uint16_t authority, const Id& txn, const Caller& caller);
+Result<void> settle(const Namespace& ns, uint16_t authority, const Id& txn, const Caller& caller);
 
 // For a name with the mark of a transaction that its deciding brick does not know. Its driver may still be about to ask
 // for it there (Transaction::decide), so the brick is told to refuse it before the mark is removed. Success: repeat the
 // request.
-Result<void> refuse(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
+Result<void> refuse(const Namespace& ns, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
                     const Caller& caller);
 // Removes the mark that this transaction has left on a name, if it is still there.
-Result<void> unmark(Volume::Impl& volume, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
+Result<void> unmark(const Namespace& ns, const NodePtr& dir, std::string_view name, uint16_t authority, const Id& txn,
                     const Caller& caller);
 
 // The answer to kTxnList: TxnRecord, u16 old name size, u16 new name size, u32 0, both names, zeros to 8; repeated.
 // EPROTO.
 Result<std::vector<Txn>> parse_txn_list(uint16_t authority, std::span<const std::byte> data);
 // The transactions that a brick decides.
-Result<std::vector<Txn>> transactions_at(Volume::Impl& volume, uint16_t authority, const Caller& caller);
+Result<std::vector<Txn>> transactions_at(const Namespace& ns, uint16_t authority, const Caller& caller);
 
 // Ends the transactions that dead clients have left: at one brick, or at all that answer. Returns how many.
-Result<size_t> settle_at(Volume::Impl& volume, uint16_t authority, const Caller& caller);
-Result<size_t> settle_all(Volume::Impl& volume, const Caller& caller);
+Result<size_t> settle_at(const Namespace& ns, uint16_t authority, const Caller& caller);
+Result<size_t> settle_all(const Namespace& ns, const Caller& caller);
 
 }  // namespace voldfs::dht

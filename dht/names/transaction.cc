@@ -8,9 +8,9 @@
 
 namespace voldfs::dht {
 
-wire::Link link_to(const Volume::Impl& volume, const Resolved& found) {
+wire::Link link_to(const Namespace& ns, const Resolved& found) {
   wire::Link link{};
-  link.brick = volume.brick_id(found.brick);
+  link.brick = ns.topology.brick_id(found.brick);
   link.object = found.object.id;
   link.state = wire::LinkState::kPending;
   link.type = found.type;
@@ -19,12 +19,12 @@ wire::Link link_to(const Volume::Impl& volume, const Resolved& found) {
   return link;
 }
 
-Transaction::Transaction(Volume::Impl& volume, wire::TxnKind kind, const NodePtr& to, std::string_view name,
+Transaction::Transaction(const Namespace& ns, wire::TxnKind kind, const NodePtr& to, std::string_view name,
                          const wire::Link& object, const Caller& caller)
-    : volume_(volume), caller_(caller), to_(to) {
+    : ns_(ns), caller_(caller), to_(to) {
   using namespace std::chrono;
   txn_.record.txn = Id::random();
-  txn_.record.client = volume.client_options->client;
+  txn_.record.client = ns.topology.client_options().client;
   txn_.record.kind = kind;
   txn_.record.state = wire::TxnState::kPrepared;
   txn_.record.started_ms =
@@ -51,14 +51,14 @@ void Transaction::set_from(const NodePtr& from, std::string_view name) {
 void Transaction::set_replaced(const wire::Link& replaced) { txn_.record.replaced = replaced; }
 
 void Transaction::place() {
-  txn_.authority = volume_.hashed(to_, txn_.new_name);
-  txn_.record.to = {to_->id(), volume_.brick_id(txn_.authority)};
-  if (from_) txn_.record.from = {from_->id(), volume_.brick_id(volume_.hashed(from_, txn_.old_name))};
+  txn_.authority = ns_.topology.hashed(to_, txn_.new_name);
+  txn_.record.to = {to_->id(), ns_.topology.brick_id(txn_.authority)};
+  if (from_) txn_.record.from = {from_->id(), ns_.topology.brick_id(ns_.topology.hashed(from_, txn_.old_name))};
 }
 
 Result<void> Transaction::prepare() {
   place();
-  auto prepared = volume_.call_dir(
+  auto prepared = ns_.router.call_dir(
       txn_.authority, to_, IfAbsent::kMaterialize,
       [&](const wire::DirRef&) {
         return wire::Request(wire::Op::kTxnPrepare, txn_.record, txn_.old_name, txn_.new_name);
@@ -71,8 +71,8 @@ Result<void> Transaction::prepare() {
 
 Result<void> Transaction::prepare_follower() {
   const wire::TxnRecord other = mirrored(txn_.record);
-  auto prepared = volume_.call_dir(
-      volume_.ordinal_of(other.to.brick), from_, IfAbsent::kMaterialize,
+  auto prepared = ns_.router.call_dir(
+      ns_.topology.ordinal_of(other.to.brick), from_, IfAbsent::kMaterialize,
       [&](const wire::DirRef&) { return wire::Request(wire::Op::kTxnPrepare, other, txn_.new_name, txn_.old_name); },
       caller_);
   return prepared ? Result<void>{} : fail(prepared.error());
@@ -83,15 +83,15 @@ Result<void> Transaction::prepare_follower() {
 Result<void> Transaction::wait_for_other_mark(const wire::Reply& refusal) {
   const auto mark = refusal.body<wire::MarkBody>();
   if (!mark) return {};  // something else is busy
-  auto dir = volume_.directory(mark->dir.id, caller_);
+  auto dir = ns_.directories.find(mark->dir.id, caller_);
   if (!dir) return dir.error().code == ENOENT ? Result<void>{} : fail(dir.error());
   Patience patience;
-  return wait_for_name(volume_, *dir, refusal.name, patience, caller_);
+  return wait_for_name(ns_, *dir, refusal.name, patience, caller_);
 }
 
 Result<wire::Reply> Transaction::mark_name(uint16_t brick, const NodePtr& dir, std::string_view name,
                                            const Id& expected, wire::Reply* refusal) {
-  return volume_.call_dir(
+  return ns_.router.call_dir(
       brick, dir, IfAbsent::kNoEntry,
       [&](const wire::DirRef& ref) {
         return wire::Request(wire::Op::kTxnMark, wire::MarkBody{ref, txn_.record.txn, txn_.record.to.brick, expected},
@@ -102,7 +102,7 @@ Result<wire::Reply> Transaction::mark_name(uint16_t brick, const NodePtr& dir, s
 
 Result<void> Transaction::mark() {
   if (txn_.authority == 0) place();
-  const uint16_t brick = volume_.ordinal_of(txn_.record.from.brick);
+  const uint16_t brick = ns_.topology.ordinal_of(txn_.record.from.brick);
   wire::Reply refusal;
   auto marked = mark_name(brick, from_, txn_.old_name, object(), &refusal);
   if (!marked && marked.error().code == EBUSY)
@@ -112,7 +112,7 @@ Result<void> Transaction::mark() {
   if (!object().is_none()) return {};
   const auto entry = marked->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
-  set_object(link_to(volume_, resolved_from(*entry, brick)));
+  set_object(link_to(ns_, resolved_from(*entry, brick)));
   return {};
 }
 
@@ -123,7 +123,7 @@ Result<void> Transaction::mark_new_name() {
 
 Result<void> Transaction::decide() {
   stage_ = Stage::kAsked;
-  const auto decided = volume_.call_dir(
+  const auto decided = ns_.router.call_dir(
       txn_.authority, to_, IfAbsent::kMaterialize,
       [&](const wire::DirRef&) {
         return wire::Request(wire::Op::kTxnDecide, txn_.record, txn_.old_name, txn_.new_name);
@@ -150,7 +150,7 @@ Result<void> Transaction::commit() {
   bool is_lost = was_asked;
   for (int tries = 0; tries < kRetriesMax && !committed && committed.error().code == wire::kUnsettled; ++tries) {
     is_lost |= tries > 0;
-    committed = volume_.call(txn_.authority, wire::Request(wire::Op::kTxnCommit, ref), caller_);
+    committed = ns_.rpc.call(txn_.authority, wire::Request(wire::Op::kTxnCommit, ref), caller_);
   }
   if (committed) {
     stage_ = Stage::kCommitted;
@@ -171,8 +171,7 @@ Result<void> Transaction::commit() {
 
 void Transaction::finish() {
   stage_ = Stage::kEnded;
-  if (auto done = finish_committed(volume_, txn_, unless_down(caller_), Record::kStays); done)
-    forget_later(volume_, txn_);
+  if (auto done = finish_committed(ns_, txn_, unless_down(caller_), Record::kStays); done) forget_later(ns_, txn_);
   else
     spdlog::info("cleanup_left txn={} name=\"{}\" error={}", txn_.record.txn.hex(), txn_.new_name, done.error().code);
 }
@@ -180,7 +179,7 @@ void Transaction::finish() {
 void Transaction::abort() {
   const Commit commit = stage_ == Stage::kPrepared ? Commit::kNeverAsked : Commit::kMayBe;
   stage_ = Stage::kEnded;
-  if (auto done = abort_prepared(volume_, txn_, unless_down(caller_), commit); !done)
+  if (auto done = abort_prepared(ns_, txn_, unless_down(caller_), commit); !done)
     spdlog::info("abort_left txn={} name=\"{}\" error={}", txn_.record.txn.hex(), txn_.new_name, done.error().code);
 }
 

@@ -7,13 +7,13 @@
 
 namespace voldfs::dht {
 
-// A transaction from its driver's side: prepare, mark, commit, finish; or mark, decide, finish. FORMAT.md says what is
-// on the disks after each step. The destructor aborts one that is not committed. One thread.
+// A transaction from its driver's side: prepare, mark, commit, finish; or mark, decide, finish. disk-format.md says
+// what is on the disks after each step. The destructor aborts one that is not committed. One thread.
 class Transaction {
  public:
   // The new name is `name` in `to`, and will lead to `object`. Without an object: to the file that mark() finds under
   // the old name.
-  Transaction(Volume::Impl& volume, wire::TxnKind kind, const NodePtr& to, std::string_view name,
+  Transaction(const Namespace& ns, wire::TxnKind kind, const NodePtr& to, std::string_view name,
               const wire::Link& object, const Caller& caller);
   ~Transaction();
   Transaction(const Transaction&) = delete;
@@ -55,7 +55,7 @@ class Transaction {
   // kPrepared: something was prepared or marked; kAsked: the commit was sent, and its outcome is unknown.
   enum class Stage { kNew, kPrepared, kAsked, kCommitted, kEnded };
 
-  Volume::Impl& volume_;
+  const Namespace& ns_;
   const Caller& caller_;
   NodePtr from_, to_;
   Txn txn_;
@@ -63,6 +63,6 @@ class Transaction {
 };
 
 // The object that a resolved name leads to, in the form of a transaction's record.
-wire::Link link_to(const Volume::Impl& volume, const Resolved& found);
+wire::Link link_to(const Namespace& ns, const Resolved& found);
 
 }  // namespace voldfs::dht

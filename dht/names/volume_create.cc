@@ -3,11 +3,9 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
-#include "dht/cache/known_entries.h"
+#include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
-#include "dht/files/open_file.h"
-#include "dht/cache/recent_names.h"
 #include "dht/names/transaction.h"
 
 namespace voldfs::dht {
@@ -26,70 +24,26 @@ wire::ObjectType type_of(uint32_t mode) {
   return type == wire::ObjectType::kNone ? wire::ObjectType::kFile : type;
 }
 
-struct Made {
-  wire::Reply reply;
-  wire::EntryBody body;
-  uint16_t brick;  // ordinal of the one that has answered
-  Entry entry;
-};
-
-// Makes a new object that is no directory, at the name's authority or, if that is full, at another brick. `id`: the one
-// that `make` sends; changed after a try that has failed. EEXIST: the name is taken.
-Result<Made> make_object(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id& id, wire::ObjectType type,
-                         const MakeDirRequest& make, const Caller& caller) {
-  if (auto good = wire::check_name(name); !good) return fail(good.error());
-  volume.will_make(dir, name);
-  Patience patience;
-  for (;;) {
-    if (dir->record().epoch == 0) {
-      auto there = resolve(volume, dir, name, caller, StandIn::kWillDo);
-      if (there) return fail(EEXIST);
-      if (there.error().code != ENOENT) return fail(there.error());
-    }
-    uint16_t asked = 0;
-    auto reply = volume.call_name(dir, name, IfAbsent::kMaterialize, make, caller, &asked);
-    if (!reply && reply.error().code == ENOSPC)
-      reply = place_elsewhere(volume, dir, name, id, type, make, caller, asked);
-    if (reply) {
-      auto body = reply->body<wire::EntryBody>();
-      if (!body) return fail(body.error());
-      auto entry = volume.entry_from(*body, dir, name, asked, grant_of(*reply));
-      if (!entry) return fail(entry.error());
-      return Made{std::move(*reply), *body, asked, std::move(*entry)};
-    }
-    switch (reply.error().code) {
-      case EBUSY:
-      case wire::kLeaving:
-      case wire::kTxnDecided:
-        if (auto waited = wait_for_name(volume, dir, name, patience, caller); !waited) return fail(waited.error());
-        break;
-      case wire::kStub:
-      case wire::kOtherId: return fail(EEXIST);  // the latter: somebody has made it while it was placed elsewhere
-      default: return fail(reply.error());
-    }
-  }
-}
-
 Entry take_entry(Made made) { return std::move(made.entry); }
 
 // Whether the brick answers: asked before anything is prepared that would have to be taken back from it.
-bool is_there(Volume::Impl& volume, uint16_t ordinal, const Caller& quick) {
-  return volume.is_up(ordinal) || volume.call(ordinal, wire::Request(wire::Op::kStatus), quick);
+bool is_there(const Namespace& ns, uint16_t ordinal, const Caller& quick) {
+  return ns.topology.is_up(ordinal) || ns.rpc.call(ordinal, wire::Request(wire::Op::kStatus), quick);
 }
 
 // At one of the others. ENOSPC, EHOSTDOWN: the next one may do.
-Result<wire::Reply> place_at(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const wire::Link& object,
+Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::string_view name, const wire::Link& object,
                              const MakeDirRequest& make, const Caller& caller) {
-  const uint16_t ordinal = volume.ordinal_of(object.brick);
+  const uint16_t ordinal = ns.topology.ordinal_of(object.brick);
   Caller quick = caller;
   quick.only_if_up = true;  // what was made and not heard of goes with the transaction
-  Transaction txn(volume, wire::TxnKind::kPlace, dir, name, object, caller);
+  Transaction txn(ns, wire::TxnKind::kPlace, dir, name, object, caller);
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
   wire::Reply refusal;
-  auto made = volume.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
+  auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
   for (int tries = 0; !made && made.error().code == EEXIST && tries < kCreateTriesMax; ++tries) {
-    if (auto free = make_way(volume, ordinal, dir, name, refusal, txn.id(), quick); !free) return fail(free.error());
-    made = volume.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
+    if (auto free = make_way(ns, ordinal, dir, name, refusal, txn.id(), quick); !free) return fail(free.error());
+    made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
   }
   if (!made) return made;
   if (auto committed = txn.commit(); !committed) return fail(committed.error());
@@ -99,10 +53,10 @@ Result<wire::Reply> place_at(Volume::Impl& volume, const NodePtr& dir, std::stri
 
 }  // namespace
 
-Result<wire::Reply> place_elsewhere(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Id& id,
+Result<wire::Reply> place_elsewhere(const Namespace& ns, const NodePtr& dir, std::string_view name, Id& id,
                                     wire::ObjectType type, const MakeDirRequest& make, const Caller& caller,
                                     uint16_t& brick) {
-  const auto map = volume.map();
+  const auto map = ns.topology.map();
   const Layout* layout = map->layout(dir->record().epoch);
   if (!layout) return fail(EIO);
   Caller quick = caller;
@@ -110,14 +64,14 @@ Result<wire::Reply> place_elsewhere(Volume::Impl& volume, const NodePtr& dir, st
   for (int tries = 0; tries < kCreateTriesMax; ++tries) {
     uint16_t down = 0;
     for (const uint16_t ordinal : places(*layout, dir, name)) {
-      if (ordinal == volume.hashed(dir, name)) continue;
+      if (ordinal == ns.topology.hashed(dir, name)) continue;
       Result<wire::Reply> made = fail(EHOSTDOWN);
-      if (is_there(volume, ordinal, quick)) {
+      if (is_there(ns, ordinal, quick)) {
         wire::Link object{};
-        object.brick = volume.brick_id(ordinal);
+        object.brick = ns.topology.brick_id(ordinal);
         object.object = id;
         object.type = type;
-        made = place_at(volume, dir, name, object, make, caller);
+        made = place_at(ns, dir, name, object, make, caller);
         if (made) brick = ordinal;
         else id = Id::random();
       }
@@ -126,94 +80,82 @@ Result<wire::Reply> place_elsewhere(Volume::Impl& volume, const NodePtr& dir, st
     }
     if (down == 0) return fail(ENOSPC);
     // It may have room. Once it is back all are asked again.
-    if (auto back = volume.call(down, wire::Request(wire::Op::kStatus), caller); !back) return fail(back.error());
+    if (auto back = ns.rpc.call(down, wire::Request(wire::Op::kStatus), caller); !back) return fail(back.error());
   }
   return fail(EIO);
 }
 
-Result<Created> Volume::create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
-                               const Caller& caller) {
-  Impl& impl = *impl_;
-  Id id = Id::random();
-  flags |= O_EXCL;
-  const auto make = [&](const wire::DirRef& ref) {
-    return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags}, name);
-  };
-  const uint64_t changes = dir->changes;
-  auto made = make_object(impl, dir, name, id, wire::ObjectType::kFile, make, caller);
-  if (!made) return fail(made.error());
-  auto& [reply, body, brick, entry] = *made;
-  if (brick == impl.hashed(dir, name))  // otherwise the name is a stub
-    impl.recent_names->note(dir, name, resolved_from(body, brick), grant_of(reply));
-  if (reply.descriptor) impl.known_entries->note_made(dir, name, entry, changes);  // for has_name()
-  if (reply.descriptor && body.existed) impl.opened_for_mapping(brick, reply, entry.node->id(), flags);
-  const Grant grant = attr_grant_of(reply, body.attr);
-  OpenFilePtr file = OpenFile::make(impl, entry.node, brick, body, grant, flags, caller, std::move(reply.descriptor));
-  if (!body.existed) entry.node->note_no_capability(grant_of(reply));
-  return Created{std::move(entry), std::move(file)};
+Result<Made> make_object(const Namespace& ns, const NodePtr& dir, std::string_view name, Id& id, wire::ObjectType type,
+                         const MakeDirRequest& make, const Caller& caller) {
+  if (auto good = wire::check_name(name); !good) return fail(good.error());
+  ns.coherence.will_make(dir, name);
+  Patience patience;
+  for (;;) {
+    if (dir->record().epoch == 0) {
+      auto there = resolve(ns, dir, name, caller, StandIn::kWillDo);
+      if (there) return fail(EEXIST);
+      if (there.error().code != ENOENT) return fail(there.error());
+    }
+    uint16_t asked = 0;
+    auto reply = ns.router.call_name(dir, name, IfAbsent::kMaterialize, make, caller, &asked);
+    if (!reply && reply.error().code == ENOSPC) reply = place_elsewhere(ns, dir, name, id, type, make, caller, asked);
+    if (reply) {
+      auto body = reply->body<wire::EntryBody>();
+      if (!body) return fail(body.error());
+      auto entry = ns.cache.entry_from(*body, dir, name, asked, grant_of(*reply));
+      if (!entry) return fail(entry.error());
+      return Made{std::move(*reply), *body, asked, std::move(*entry)};
+    }
+    switch (reply.error().code) {
+      case EBUSY:
+      case wire::kLeaving:
+      case wire::kTxnDecided:
+        if (auto waited = wait_for_name(ns, dir, name, patience, caller); !waited) return fail(waited.error());
+        break;
+      case wire::kStub:
+      case wire::kOtherId: return fail(EEXIST);  // the latter: somebody has made it while it was placed elsewhere
+      default: return fail(reply.error());
+    }
+  }
 }
 
-namespace {
-
-// A file without a name is nobody's but its open's: any brick will do, so the id spreads them by weight, and one that
-// is full or down is passed over. `asked`: whose it is.
-Result<wire::Reply> make_anywhere(Volume::Impl& volume, const NodePtr& dir, const Id& id, const MakeDirRequest& make,
+Result<wire::Reply> make_anywhere(const Namespace& ns, const NodePtr& dir, const Id& id, const MakeDirRequest& make,
                                   const Caller& caller, uint16_t& asked) {
   Caller quick = caller;
   quick.only_if_up = true;
-  const auto map = volume.map();
+  const auto map = ns.topology.map();
   const Layout* layout = map->layout(dir->record().epoch);
   const std::vector<uint16_t> rank = layout ? places(*layout, dir, id.hex()) : std::vector<uint16_t>{};
   for (const uint16_t ordinal : rank) {
     asked = ordinal;
-    auto made = volume.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick);
+    auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick);
     if (made) return made;
     if (made.error().code == wire::kEpochOld) break;
     if (made.error().code != ENOSPC && made.error().code != EHOSTDOWN) return made;
   }
   // None will do, or the layout is another: the first choice, and waited for if that is how it is.
-  return volume.call_name(dir, id.hex(), IfAbsent::kMaterialize, make, caller, &asked);
+  return ns.router.call_name(dir, id.hex(), IfAbsent::kMaterialize, make, caller, &asked);
 }
 
-}  // namespace
-
-Result<Created> Volume::tmpfile(const NodePtr& dir, uint32_t mode, uint32_t flags, const Caller& caller) {
-  Impl& impl = *impl_;
-  const Id id = Id::random();
-  uint16_t asked = 0;
-  const auto make = [&](const wire::DirRef& ref) {
-    return wire::Request(wire::Op::kTmpfile, wire::CreateBody{ref, id, mode, flags});
-  };
-  auto reply = make_anywhere(impl, dir, id, make, caller, asked);
-  if (!reply) return fail(reply.error());
-  auto body = reply->body<wire::EntryBody>();
-  if (!body) return fail(body.error());
-  auto entry = impl.entry_from(*body, nullptr, {}, asked);
-  if (!entry) return fail(entry.error());
-  const Grant grant = attr_grant_of(*reply, body->attr);
-  return Created{*entry,
-                 OpenFile::make(impl, entry->node, asked, *body, grant, flags, caller, std::move(reply->descriptor))};
-}
-
-Result<Entry> Volume::mknod(const NodePtr& dir, std::string_view name, uint32_t mode, uint64_t rdev,
-                            const Caller& caller) {
+Result<Entry> make_node(const Namespace& ns, const NodePtr& dir, std::string_view name, uint32_t mode, uint64_t rdev,
+                        const Caller& caller) {
   if (S_ISDIR(mode)) return fail(EPERM);
   Id id = Id::random();
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kMknod, wire::MakeBody{ref, id, mode, 0, rdev}, name);
   };
-  return make_object(*impl_, dir, name, id, type_of(mode), make, caller).map(take_entry);
+  return make_object(ns, dir, name, id, type_of(mode), make, caller).map(take_entry);
 }
 
-Result<Entry> Volume::symlink(const NodePtr& dir, std::string_view name, std::string_view target,
-                              const Caller& caller) {
+Result<Entry> make_symlink(const Namespace& ns, const NodePtr& dir, std::string_view name, std::string_view target,
+                           const Caller& caller) {
   if (target.empty()) return fail(ENOENT);
   if (target.size() >= wire::kTextMax) return fail(ENAMETOOLONG);
   Id id = Id::random();
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kSymlink, wire::MakeBody{ref, id, S_IFLNK | 0777, 0, 0}, name, target);
   };
-  return make_object(*impl_, dir, name, id, wire::ObjectType::kSymlink, make, caller).map(take_entry);
+  return make_object(ns, dir, name, id, wire::ObjectType::kSymlink, make, caller).map(take_entry);
 }
 
 }  // namespace voldfs::dht

@@ -1,4 +1,6 @@
+#include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
+#include "dht/names/object_call.h"
 #include "dht/names/object_path.h"
 #include "dht/names/transaction.h"
 #include "dht/names/volume_lookup.h"
@@ -15,36 +17,35 @@ wire::Request link_request(const wire::DirRef& dir, std::string_view name, const
 }
 
 // The name's authority is the object's brick: one request.
-Result<wire::Reply> link_here(Volume::Impl& volume, const NodePtr& node, const NodePtr& dir, std::string_view name,
+Result<wire::Reply> link_here(const Namespace& ns, const NodePtr& node, const NodePtr& dir, std::string_view name,
                               const Caller& caller) {
-  return volume.call_name(
+  return ns.router.call_name(
       dir, name, IfAbsent::kMaterialize,
-      [&](const wire::DirRef& ref) { return link_request(ref, name, volume.object_ref(node), {}); }, caller);
+      [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), {}); }, caller);
 }
 
 // The name's authority is another brick: a stub there, and the name on the object's brick, which is noted first so that
 // whoever has to abort takes it away.
-Result<wire::Reply> link_across(Volume::Impl& volume, const NodePtr& node, const NodePtr& dir, std::string_view name,
+Result<wire::Reply> link_across(const Namespace& ns, const NodePtr& node, const NodePtr& dir, std::string_view name,
                                 const Caller& caller) {
-  const Node::Location place = node->location();
-  auto taken = resolve(volume, dir, name, caller);
+  const Location place = node->location();
+  auto taken = resolve(ns, dir, name, caller);
   if (taken) return fail(taken->marked ? EBUSY : EEXIST);
   if (taken.error().code != ENOENT) return fail(taken.error());
 
   wire::Link object{};
-  object.brick = volume.brick_id(place.brick);
+  object.brick = ns.topology.brick_id(place.brick);
   object.object = node->id();
   object.type = node->type();
   object.handle = place.handle;
-  Transaction txn(volume, wire::TxnKind::kLink, dir, name, object, caller);
+  Transaction txn(ns, wire::TxnKind::kLink, dir, name, object, caller);
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
-  const auto make = [&](const wire::DirRef& ref) { return link_request(ref, name, volume.object_ref(node), txn.id()); };
+  const auto make = [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), txn.id()); };
   wire::Reply refusal;
-  auto linked = volume.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
+  auto linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
   for (int tries = 0; !linked && linked.error().code == EEXIST && tries < kLinkTriesMax; ++tries) {
-    if (auto free = make_way(volume, place.brick, dir, name, refusal, txn.id(), caller); !free)
-      return fail(free.error());
-    linked = volume.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
+    if (auto free = make_way(ns, place.brick, dir, name, refusal, txn.id(), caller); !free) return fail(free.error());
+    linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
   }
   if (!linked) return linked;
   if (auto committed = txn.commit(); !committed) return fail(committed.error());
@@ -54,25 +55,25 @@ Result<wire::Reply> link_across(Volume::Impl& volume, const NodePtr& node, const
 
 }  // namespace
 
-Result<Entry> Volume::link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller) {
-  Impl& impl = *impl_;
+Result<Entry> make_link(const Namespace& ns, const NodePtr& node, const NodePtr& dir, std::string_view name,
+                        const Caller& caller) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
   if (node->is_directory()) return fail(EPERM);
-  impl.will_make(dir, name);
+  ns.coherence.will_make(dir, name);
   Patience patience;
   for (int tries = 0; tries < kLinkTriesMax;) {
     const uint16_t brick = node->location().brick;
-    const bool here = impl.hashed(dir, name) == brick;
+    const bool here = ns.topology.hashed(dir, name) == brick;
     if (here && dir->record().epoch == 0) {  // it may be anybody's
-      auto taken = resolve(impl, dir, name, caller);
+      auto taken = resolve(ns, dir, name, caller);
       if (taken) return fail(EEXIST);
       if (taken.error().code != ENOENT) return fail(taken.error());
     }
-    auto linked = here ? link_here(impl, node, dir, name, caller) : link_across(impl, node, dir, name, caller);
+    auto linked = here ? link_here(ns, node, dir, name, caller) : link_across(ns, node, dir, name, caller);
     if (linked) {
       auto body = linked->body<wire::EntryBody>();
       if (!body) return fail(body.error());
-      auto entry = impl.entry_from(*body, dir, name, brick, grant_of(*linked));
+      auto entry = ns.cache.entry_from(*body, dir, name, brick, grant_of(*linked));
       if (entry) entry->attr_grants.clear();  // as in setattr: the kernel would keep them beyond a recall
       return entry;
     }
@@ -80,12 +81,12 @@ Result<Entry> Volume::link(const NodePtr& node, const NodePtr& dir, std::string_
       case EBUSY:
       case wire::kLeaving:
       case wire::kTxnDecided:
-        if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return fail(waited.error());
+        if (auto waited = wait_for_name(ns, dir, name, patience, caller); !waited) return fail(waited.error());
         break;
       case wire::kStaleHandle:
       case wire::kMoved:
         ++tries;
-        if (auto found = impl.relocate(node, caller); !found) return fail(found.error());
+        if (auto found = relocate(ns, node, caller); !found) return fail(found.error());
         break;
       case wire::kOtherId: return fail(EEXIST);  // somebody has made it before the commit
       default: return fail(linked.error());

@@ -4,12 +4,11 @@
 #include <utility>
 
 #include "dht/names/adoption.h"
+#include "dht/names/directory_attr.h"
+#include "dht/names/name_ops.h"
 #include "dht/util/by_id.h"
-#include "dht/cache/known_entries.h"
-#include "dht/prefetch/look_ahead.h"
 #include "dht/route/lost_home.h"
 #include "dht/names/lost_object.h"
-#include "dht/cache/recent_names.h"
 #include "dht/names/settle.h"
 
 namespace voldfs::dht {
@@ -29,15 +28,15 @@ bool is_name(const wire::EntryBody& body, uint16_t asked) {
 }
 
 // A directory's name while its authority is down, from the brick that has its copy.
-Result<Resolved> ask_backup(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller) {
+Result<Resolved> ask_backup(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller) {
   const wire::DirRecord record = dir->record();
-  const auto map = volume.map();
+  const auto map = ns.topology.map();
   const Layout* layout = map->layout(record.epoch);
   if (!layout) return fail(EHOSTDOWN);
   const std::vector<uint16_t> rank = layout->rank(record.id, name, 2);
   if (rank.size() < 2) return fail(EHOSTDOWN);
   const wire::NameBody asked{{record.id, 0, record.epoch, 0}};
-  auto reply = volume.call(rank[1], wire::Request(wire::Op::kBackupGet, asked, name), caller);
+  auto reply = ns.rpc.call(rank[1], wire::Request(wire::Op::kBackupGet, asked, name), caller);
   if (!reply) return fail(EHOSTDOWN);
   auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
@@ -48,14 +47,14 @@ Result<Resolved> ask_backup(Volume::Impl& volume, const NodePtr& dir, std::strin
 }
 
 // The same of a directory that was renamed: its home is not where its name belongs, and has it under that name too.
-Result<Resolved> ask_home_elsewhere(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+Result<Resolved> ask_home_elsewhere(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                     const Caller& caller) {
   constexpr uint8_t kRenamed = wire::kRoleHome | wire::kRoleOffHash;
-  std::vector<uint16_t> others = volume.all_ordinals();
-  std::erase(others, volume.hashed(dir, name));
-  wire::DirRef ref = volume.dir_ref(dir);
+  std::vector<uint16_t> others = ns.topology.all_ordinals();
+  std::erase(others, ns.topology.hashed(dir, name));
+  wire::DirRef ref = dir_ref(dir);
   ref.change = 0;
-  for (const Answer& answer : volume.ask(
+  for (const Answer& answer : ns.rpc.ask(
            others, [&](uint16_t) { return ask_name(ref, name); }, caller)) {
     if (!answer.status) continue;
     const auto body = answer.reply.body<wire::EntryBody>();
@@ -68,19 +67,19 @@ Result<Resolved> ask_home_elsewhere(Volume::Impl& volume, const NodePtr& dir, st
 
 // What the authority answers: itself, or, where that will do, for a directory its backup or home while it is down.
 // `unclean`: it may have lost the name.
-Result<Resolved> ask_authority(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller,
+Result<Resolved> ask_authority(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
                                StandIn stand_in, Grant* missing, bool& unclean) {
-  const bool has_backup = stand_in == StandIn::kWillDo && volume.dir_copies() > 1;
+  const bool has_backup = stand_in == StandIn::kWillDo && ns.topology.dir_copies() > 1;
   const Caller quick = has_backup ? unless_down(caller) : caller;
   uint16_t asked = 0;
   wire::Reply refusal;
   const auto make = [&](const wire::DirRef& ref) { return ask_name(ref, name); };
-  auto reply = volume.call_name(dir, name, IfAbsent::kNoEntry, make, quick, &asked, &refusal);
+  auto reply = ns.router.call_name(dir, name, IfAbsent::kNoEntry, make, quick, &asked, &refusal);
   if (!reply && reply.error().code == EHOSTDOWN && has_backup) {
-    auto copy = ask_backup(volume, dir, name, quick);
-    if (!copy && copy.error().code == EHOSTDOWN) copy = ask_home_elsewhere(volume, dir, name, quick);
+    auto copy = ask_backup(ns, dir, name, quick);
+    if (!copy && copy.error().code == EHOSTDOWN) copy = ask_home_elsewhere(ns, dir, name, quick);
     if (copy || copy.error().code != EHOSTDOWN) return copy;
-    reply = volume.call_name(dir, name, IfAbsent::kNoEntry, make, caller, &asked, &refusal);
+    reply = ns.router.call_name(dir, name, IfAbsent::kNoEntry, make, caller, &asked, &refusal);
   }
   unclean = !reply && (refusal.header.flags & wire::kReplyFlagUnclean);
   if (!reply && reply.error().code == ENOENT && missing) *missing = grant_of(refusal);
@@ -94,17 +93,17 @@ Result<Resolved> ask_authority(Volume::Impl& volume, const NodePtr& dir, std::st
   found.stub = true;
   found.object = {body->link.object, body->link.handle};
   found.type = body->link.type;
-  found.brick = volume.ordinal_of(body->link.brick);
+  found.brick = ns.topology.ordinal_of(body->link.brick);
   if (body->link.state == wire::LinkState::kPending && !body->leaving) found.pending = body->link.txn;
   return found;
 }
 
 // What a transaction's record says of a name that is marked.
-void lead_to(const Volume::Impl& volume, const wire::Link& link, Resolved& found) {
+void lead_to(const Namespace& ns, const wire::Link& link, Resolved& found) {
   found.marked = true;
   found.stub = true;
   found.type = link.type;
-  found.brick = volume.ordinal_of(link.brick);
+  found.brick = ns.topology.ordinal_of(link.brick);
   found.object = {link.object, link.handle};
 }
 
@@ -122,90 +121,80 @@ MarkedName marked_name(const Txn& txn, const NodePtr& dir, std::string_view name
 
 // The name carries a leaving mark. True: `found` has been put right; false: ask again. `unknown`: the transaction that
 // has been met here and that nobody knows: it has ended, or has only begun, so that it is looked for twice.
-Result<bool> resolve_mark(Volume::Impl& volume, const NodePtr& dir, std::string_view name, Resolved& found, Id& unknown,
+Result<bool> resolve_mark(const Namespace& ns, const NodePtr& dir, std::string_view name, Resolved& found, Id& unknown,
                           const Caller& caller) {
   const Id txn_id = found.body.link.txn;
-  const uint16_t decides = volume.ordinal_of(found.body.link.brick);
-  if (decides == 0) return volume.fetch_map(found.authority).map([] { return false; });  // it has joined since
-  auto txn = txn_behind_mark(volume, decides, txn_id, caller);
+  const uint16_t decides = ns.topology.ordinal_of(found.body.link.brick);
+  if (decides == 0) return ns.topology.fetch_map(found.authority).map([] { return false; });  // it has joined since
+  auto txn = txn_behind_mark(ns, decides, txn_id, caller);
   if (!txn && txn.error().code != wire::kTxnUnknown) return fail(txn.error());
   if (!txn && std::exchange(unknown, txn_id) != txn_id) return false;
-  if (!txn) return refuse(volume, dir, name, decides, txn_id, caller).map([] { return false; });
+  if (!txn) return refuse(ns, dir, name, decides, txn_id, caller).map([] { return false; });
   switch (txn->record.state) {
     case wire::TxnState::kCommitted:
-      if (txn->overdue(volume) && finish_committed(volume, *txn, unless_down(caller))) return false;
+      if (txn->overdue(ns) && finish_committed(ns, *txn, unless_down(caller))) return false;
       // The record tells, also while a brick is down that has a part in the cleanup.
       if (txn->record.kind == wire::TxnKind::kExchange) {
-        lead_to(volume, marked_name(*txn, dir, name).after, found);
+        lead_to(ns, marked_name(*txn, dir, name).after, found);
         return true;
       }
       return fail(ENOENT);
     case wire::TxnState::kAborted:
-      if (abort_prepared(volume, *txn, unless_down(caller))) return false;
+      if (abort_prepared(ns, *txn, unless_down(caller))) return false;
       break;
     case wire::TxnState::kPrepared:
-      if (txn->overdue(volume) && settle(volume, decides, txn_id, unless_down(caller))) return false;
+      if (txn->overdue(ns) && settle(ns, decides, txn_id, unless_down(caller))) return false;
       break;
   }
   found.marked = true;
-  if (found.body.kind == wire::EntryKind::kStub) lead_to(volume, marked_name(*txn, dir, name).before, found);
+  if (found.body.kind == wire::EntryKind::kStub) lead_to(ns, marked_name(*txn, dir, name).before, found);
   return true;
 }
 
 }  // namespace
 
-Resolved resolved_from(const wire::EntryBody& body, uint16_t asked) {
-  Resolved found;
-  found.authority = asked;
-  found.body = body;
-  found.type = body.type;
-  found.object = body.object;
-  found.brick = body.type == wire::ObjectType::kDirectory && body.dir.home != 0 ? body.dir.home : asked;
-  return found;
-}
-
-Result<Resolved> resolve(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Caller& caller,
+Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
                          StandIn stand_in, Grant* missing) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
   bool asked_once_more = false;
   Id unknown;
   for (int tries = 0; tries < kRetriesMax; ++tries) {
     bool unclean = false;
-    auto found = ask_authority(volume, dir, name, caller, stand_in, missing, unclean);
+    auto found = ask_authority(ns, dir, name, caller, stand_in, missing, unclean);
     if (!found) {
       if (found.error().code != ENOENT || (dir->record().epoch != 0 && !unclean)) return found;
       if (missing) *missing = {};
-      auto elsewhere = search(volume, dir, name, unclean ? SearchFor::kLost : SearchFor::kAdopted, caller);
+      auto elsewhere = search(ns, dir, name, unclean ? SearchFor::kLost : SearchFor::kAdopted, caller);
       if (!elsewhere) return fail(elsewhere.error());
       if (*elsewhere == Searched::kNothing || (*elsewhere == Searched::kAskOnceMore && asked_once_more)) return found;
       asked_once_more |= *elsewhere == Searched::kAskOnceMore;
       continue;
     }
     if (!found->stub && found->is_directory() && (found->body.dir.role & wire::kRoleFound)) {
-      const auto has_gone = gives_way_to_lost_home(volume, dir, name, found->authority, found->body, caller);
+      const auto has_gone = gives_way_to_lost_home(ns.directories, dir, name, found->authority, found->body, caller);
       if (!has_gone) return fail(has_gone.error());
       if (*has_gone) continue;
-      if (auto united = unite(volume, dir, name, found->object.id, caller); !united) return fail(united.error());
+      if (auto united = unite(ns, dir, name, found->object.id, caller); !united) return fail(united.error());
       continue;
     }
     if (found->body.leaving) {
-      auto as_is = resolve_mark(volume, dir, name, *found, unknown, caller);
+      auto as_is = resolve_mark(ns, dir, name, *found, unknown, caller);
       if (!as_is) return fail(as_is.error());
       if (!*as_is) continue;
     }
     if (!found->pending.is_none()) {  // led to already; what is left of its cleanup is done by whoever comes late
-      auto txn = txn_status(volume, found->authority, found->pending, caller);
-      if (txn && txn->overdue(volume))
-        if (auto done = settle(volume, found->authority, found->pending, unless_down(caller)); done) continue;
+      auto txn = txn_status(ns, found->authority, found->pending, caller);
+      if (txn && txn->overdue(ns))
+        if (auto done = settle(ns, found->authority, found->pending, unless_down(caller)); done) continue;
     }
-    if (volume.brick(found->brick)) return found;
+    if (ns.topology.subvolume(found->brick)) return found;
     // One that has joined since: who leads to it knows the newer map.
-    if (auto newer = volume.fetch_map(found->authority); !newer) return fail(newer.error());
+    if (auto newer = ns.topology.fetch_map(found->authority); !newer) return fail(newer.error());
   }
   return fail(EIO);
 }
 
-Result<wire::EntryBody> object_behind(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                       const Resolved& name_is, const Caller& caller, Grant* grant) {
   const auto answered = [grant](const wire::Reply& reply) {
     if (grant) *grant = grant_of(reply);
@@ -214,17 +203,17 @@ Result<wire::EntryBody> object_behind(Volume::Impl& volume, const NodePtr& dir, 
   if (name_is.is_directory()) {
     const Id& id = name_is.object.id;
     const wire::Request request(wire::Op::kDirGet, wire::DirBody{by_id(id)});
-    auto reply = call_home(volume, name_is.brick, id, request, caller, {dir, std::string(name)});
+    auto reply = call_home(ns.directories, name_is.brick, id, request, caller, {dir, std::string(name)});
     if (reply) return answered(*reply);
     return fail(is_gone(reply.error()) ? ESTALE : reply.error().code);
   }
   if (name_is.object.handle.size != 0) {
     const wire::ObjectBody body{name_is.object, 0, 0};
-    auto reply = volume.call(name_is.brick, wire::Request(wire::Op::kGetattr, body), caller);
+    auto reply = ns.rpc.call(name_is.brick, wire::Request(wire::Op::kGetattr, body), caller);
     if (reply) return answered(*reply);
     if (reply.error().code != wire::kStaleHandle) return fail(reply.error());
   }
-  auto reply = volume.call_dir(
+  auto reply = ns.router.call_dir(
       name_is.brick, dir, IfAbsent::kNoEntry, [&](const wire::DirRef& ref) { return ask_name(ref, name); }, caller);
   if (!reply) return fail(reply.error().code == ENOENT ? ESTALE : reply.error().code);
   auto body = answered(*reply);
@@ -235,12 +224,12 @@ Result<wire::EntryBody> object_behind(Volume::Impl& volume, const NodePtr& dir, 
 namespace {
 
 // A directory whose home is down, as its backup knows it.
-Result<wire::EntryBody> backup_of(Volume::Impl& volume, const Resolved& found, const Caller& caller) {
-  std::vector<uint16_t> others = volume.all_ordinals();
+Result<wire::EntryBody> backup_of(const Namespace& ns, const Resolved& found, const Caller& caller) {
+  std::vector<uint16_t> others = ns.topology.all_ordinals();
   std::erase(others, found.brick);
   const wire::DirBody ask{by_id(found.object.id)};
   const auto make = [&ask](uint16_t) { return wire::Request(wire::Op::kDirGet, ask); };
-  for (const Answer& answer : volume.ask(others, make, caller)) {
+  for (const Answer& answer : ns.rpc.ask(others, make, caller)) {
     if (!answer.status) continue;
     const auto body = answer.reply.body<wire::EntryBody>();
     if (body && (body->dir.role & wire::kRoleBackup) && body->dir.home == found.brick) return *body;
@@ -248,81 +237,71 @@ Result<wire::EntryBody> backup_of(Volume::Impl& volume, const Resolved& found, c
   return fail(EHOSTDOWN);
 }
 
-Result<wire::EntryBody> behind_stub(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+Result<wire::EntryBody> behind_stub(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                     const Resolved& found, const Caller& caller, Grant& grant) {
-  if (found.is_directory() && volume.dir_copies() > 1) {
+  if (found.is_directory() && ns.topology.dir_copies() > 1) {
     const Caller quick = unless_down(caller);
-    auto behind = object_behind(volume, dir, name, found, quick, &grant);
+    auto behind = object_behind(ns, dir, name, found, quick, &grant);
     if (behind || behind.error().code != EHOSTDOWN) return behind;
     grant = {};
-    if (auto copy = backup_of(volume, found, quick)) return copy;
+    if (auto copy = backup_of(ns, found, quick)) return copy;
   }
-  return object_behind(volume, dir, name, found, caller, &grant);
+  return object_behind(ns, dir, name, found, caller, &grant);
 }
 
 }  // namespace
 
-Result<Entry> entry_of(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& found,
+Result<Entry> entry_of(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved& found,
                        const Caller& caller) {
   wire::EntryBody body = found.body;
   Grant grant = found.grant;
   if (found.stub) {
-    auto behind = behind_stub(volume, dir, name, found, caller, grant);
+    auto behind = behind_stub(ns, dir, name, found, caller, grant);
     if (!behind) return fail(behind.error());
     body = *behind;
   }
-  auto entry = volume.entry_from(body, dir, name, found.brick, grant);
-  volume.look_ahead->forget(dir, name);  // a page that has it may have come meanwhile
+  auto entry = ns.cache.entry_from(body, dir, name, found.brick, grant);
+  ns.look_ahead.forget(dir, name);  // a page that has it may have come meanwhile
   // Not the object's grant, also where a stub leads to its own brick: that is of attributes alone.
   if (entry && found.stub)
     entry->name_grant = !found.marked && found.grant.brick == found.authority ? found.grant : Grant{};
   if (!entry || !entry->node->is_directory()) return entry;
-  auto attr = volume.merge_directory(entry->node, body, caller, entry->attr_grants);
+  auto attr = merge_directory(ns, entry->node, body, caller, entry->attr_grants);
   if (!attr) return fail(attr.error());
   entry->attr = *attr;
   return entry;
 }
 
-void Volume::Impl::will_make(const NodePtr& dir, std::string_view name) {
-  dir->will_have(name);
-  forget_name(dir, name);
-}
-
-void Volume::Impl::forget_name(const NodePtr& dir, std::string_view name) {
-  known_entries->forget(dir, name);
-  recent_names->forget(dir, name);
-  look_ahead->forget(dir, name);
-}
-
-Result<Entry> Volume::Impl::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
+Result<Entry> lookup_at_bricks(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
+                               Grant* missing) {
   std::pair<Id, Id> dangling;  // object and transaction of the stub that led to nothing in the last try
   for (int tries = 0; tries < kStaleStubsMax; ++tries) {
     Grant absent;
-    const uint64_t changes = dir->changes.load();
-    auto found = resolve(*this, dir, name, caller, StandIn::kWillDo, &absent);
+    const uint64_t changes = dir->directory().changes.count();
+    auto found = resolve(ns, dir, name, caller, StandIn::kWillDo, &absent);
     if (!found && found.error().code == ENOENT) {
-      recent_names->note_missing(dir, name, absent, changes);
-      known_entries->forget(dir, name);  // whatever is still being recalled
+      ns.cache.recent_names.note_missing(dir, name, absent, changes);
+      ns.cache.entries.forget(dir, name);  // whatever is still being recalled
     }
     if (missing) *missing = absent;
     if (!found) return fail(found.error());
-    recent_names->note(dir, name, *found, found->grant);
-    auto entry = entry_of(*this, dir, name, *found, caller);
-    if (entry && found->pending.is_none()) known_entries->note(dir, name, *entry);
-    else if (entry) known_entries->note_attr(*entry);
+    ns.cache.recent_names.note(dir, name, *found, found->grant);
+    auto entry = entry_of(ns, dir, name, *found, caller);
+    if (entry && found->pending.is_none()) ns.cache.entries.note(dir, name, *entry);
+    else if (entry) ns.cache.entries.note_attr(*entry);
     if (entry || entry.error().code != ESTALE) return entry;
     // Operations take the stub away, or mark it, before the object goes. Only a search may leave a stub for a moment
     // that leads to nothing (take_back_if_gone()), so that is given all tries but two.
     const bool is_at_rest = found->stub && !found->marked && found->pending.is_none();
     const std::pair<Id, Id> stub = is_at_rest ? std::pair(found->object.id, found->body.link.txn) : std::pair<Id, Id>();
-    const bool may_be_searched = dir->record().epoch == 0 || is_unclean(found->authority);
+    const bool may_be_searched = dir->record().epoch == 0 || ns.topology.is_unclean(found->authority);
     if (std::exchange(dangling, stub) == stub && is_at_rest && (!may_be_searched || tries >= kStaleStubsMax - 2)) {
-      entry = lost_entry(*this, dir, name, *found, caller);
+      entry = lost_entry(ns, dir, name, *found, caller);
       if (entry || entry.error().code != ESTALE) return entry;
     }
     // Behind a rename that is not cleaned up, the object may still lie under its old path without a good handle.
     if (!found->pending.is_none())
-      if (auto done = settle(*this, found->authority, found->pending, caller);
+      if (auto done = settle(ns, found->authority, found->pending, caller);
           !done && done.error().code != wire::kTxnUnknown)
         return fail(done.error());
   }
@@ -332,46 +311,47 @@ Result<Entry> Volume::Impl::lookup(const NodePtr& dir, std::string_view name, co
 namespace {
 
 // The word of whoever would be asked for the name that it is missing, without asking.
-std::optional<Grant> known_to_be_missing(const Volume::Impl& volume, const NodePtr& dir, std::string_view name) {
-  const uint16_t authority = volume.hashed(dir, name);
-  const Grant listed = dir->grant_of_missing(name, authority);
-  if (listed.may_be_kept && Grants::Delivery(volume.grants).seconds(dir->id(), {&listed, 1}) > 0) return listed;
-  const std::vector<Grant> grants = dir->grants_of_missing(name);
+std::optional<Grant> known_to_be_missing(const Namespace& ns, const NodePtr& dir, std::string_view name) {
+  const uint16_t authority = ns.topology.hashed(dir, name);
+  const Grant listed = dir->directory().names.grant_of_missing(name, authority);
+  if (listed.may_be_kept && Grants::Delivery(ns.coherence.grants()).seconds(dir->id(), {&listed, 1}) > 0) return listed;
+  const std::vector<Grant> grants = dir->directory().names.grants_of_missing(name);
   if (grants.empty()) return std::nullopt;
-  for (const uint16_t ordinal : volume.set_of(dir))
+  for (const uint16_t ordinal : set_of(dir))
     if (std::none_of(grants.begin(), grants.end(), [&](const Grant& grant) { return grant.brick == ordinal; }))
       return std::nullopt;  // it has been made there since
-  if (Grants::Delivery(volume.grants).seconds(dir->id(), grants) == 0) return std::nullopt;
+  if (Grants::Delivery(ns.coherence.grants()).seconds(dir->id(), grants) == 0) return std::nullopt;
   const auto own =
       std::find_if(grants.begin(), grants.end(), [&](const Grant& grant) { return grant.brick == authority; });
   return own != grants.end() ? *own : grants.front();  // home's, which it takes back before the set grows
 }
 
 // The answer to a lookup, ENOENT too. Empty: a brick has to be asked.
-std::optional<Result<Entry>> from_memory(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+std::optional<Result<Entry>> from_memory(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                          Grant* missing) {
-  const uint64_t changes = dir->changes.load();
-  if (const auto known = known_to_be_missing(volume, dir, name)) {
-    volume.recent_names->note_missing(dir, name, *known, changes);
+  const uint64_t changes = dir->directory().changes.count();
+  if (const auto known = known_to_be_missing(ns, dir, name)) {
+    ns.cache.recent_names.note_missing(dir, name, *known, changes);
     if (missing) *missing = *known;
     return fail(ENOENT);
   }
-  if (auto known = volume.known_entries->find(dir, name)) return std::move(*known);
-  if (auto known = volume.look_ahead->take(dir, name)) return std::move(*known);
+  if (auto known = ns.cache.entries.find(dir, name)) return std::move(*known);
+  if (auto known = ns.look_ahead.take(dir, name)) return std::move(*known);
   return std::nullopt;
 }
 
 }  // namespace
 
-Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
+Result<Entry> lookup(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
+                     Grant* missing) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
-  auto found = from_memory(*impl_, dir, name, missing);
-  if (!found && impl_->look_ahead->fetch_part(dir, name, caller)) found = from_memory(*impl_, dir, name, missing);
+  auto found = from_memory(ns, dir, name, missing);
+  if (!found && ns.look_ahead.fetch_part(dir, name, caller)) found = from_memory(ns, dir, name, missing);
   if (!found) {
-    found = impl_->lookup(dir, name, caller, missing);
-    impl_->look_ahead->asked(dir, *found);
+    found = lookup_at_bricks(ns, dir, name, caller, missing);
+    ns.look_ahead.asked(dir, *found);
   }
-  if (!*found && missing && missing->brick != impl_->hashed(dir, name)) *missing = {};
+  if (!*found && missing && missing->brick != ns.topology.hashed(dir, name)) *missing = {};
   return std::move(*found);
 }
 

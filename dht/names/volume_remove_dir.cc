@@ -3,7 +3,8 @@
 
 #include <spdlog/spdlog.h>
 
-#include "dht/route/backup_copies.h"
+#include "dht/names/lost_subdirectories.h"
+#include "dht/names/name_ops.h"
 #include "dht/util/by_id.h"
 #include "dht/util/dirent_view.h"
 #include "dht/route/lost_home.h"
@@ -26,24 +27,24 @@ wire::Request removal_request(wire::RemovePhase phase, const wire::DirRef& paren
 }
 
 // Everybody but home who may have a copy: whoever has names in it, and the backup.
-std::vector<uint16_t> copies_of(Volume::Impl& volume, const wire::DirRecord& record, const Caller& caller) {
-  std::vector<uint16_t> ordinals = volume.holders_of(record, caller);
-  if (record.backup != 0) ordinals.push_back(record.backup);  // perhaps twice, which Impl::ask() puts right
+std::vector<uint16_t> copies_of(const Namespace& ns, const wire::DirRecord& record, const Caller& caller) {
+  std::vector<uint16_t> ordinals = ns.directories.holders_of(record, caller);
+  if (record.backup != 0) ordinals.push_back(record.backup);  // perhaps twice, which Rpc::ask() puts right
   std::erase(ordinals, record.home);
   return ordinals;
 }
 
 // To all of the set at once. ENOTEMPTY of one wins over everything else. The backup's copy, when it is not in the set,
 // holds no name and may be down. `gone`: what those of the set looked like last that had none either.
-Result<void> ask_members(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn, const Caller& caller,
+Result<void> ask_members(const Namespace& ns, const wire::DirRecord& record, const Id& txn, const Caller& caller,
                          std::vector<wire::DirAfter>& gone) {
   const auto make = [&](uint16_t) { return removal_request(wire::RemovePhase::kMember, {}, {}, record.id, txn); };
-  std::vector<uint16_t> members = copies_of(volume, record, caller);
-  const bool may_have_names = volume.is_unclean(record.home) && !volume.is_away(record.backup);
+  std::vector<uint16_t> members = copies_of(ns, record, caller);
+  const bool may_have_names = ns.topology.is_unclean(record.home) && !ns.topology.is_away(record.backup);
   const bool backup_alone = record.backup != 0 && !record.set.has(record.backup) && !may_have_names;
   if (backup_alone) std::erase(members, record.backup);
   Result<void> result;
-  for (const Answer& answer : volume.ask(members, make, caller)) {
+  for (const Answer& answer : ns.rpc.ask(members, make, caller)) {
     const auto last = answer.reply.body<wire::EntryBody>();
     if (answer.status && last && last->attr.mode != 0 && record.set.has(answer.ordinal))
       gone.push_back({record.id, last->attr, 0, last->dir.times_change});
@@ -54,82 +55,82 @@ Result<void> ask_members(Volume::Impl& volume, const wire::DirRecord& record, co
 }
 
 // A phase at home, which wants the parent too where the name's entry goes. kDirRemoved, kDirAbsent: the victim is gone.
-Result<void> ask_home(Volume::Impl& volume, wire::RemovePhase phase, const wire::DirRecord& victim,
+Result<void> ask_home(const Namespace& ns, wire::RemovePhase phase, const wire::DirRecord& victim,
                       const NodePtr& parent, std::string_view name, const Id& txn, const Caller& caller,
                       uint32_t flags = 0) {
   const wire::DirRef ref{parent->id(), 0, parent->record().epoch, 0};
   const wire::Request request = removal_request(phase, ref, name, victim.id, txn, flags);
-  auto done = volume.call(victim.home, request, caller);
+  auto done = ns.rpc.call(victim.home, request, caller);
   if (!done && done.error().code == wire::kDirAbsent && parent->record().home != victim.home) {
     // A victim that was renamed lies on a brick that need not have its parent.
-    if (auto made = volume.make_skeleton(parent, victim.home, caller); !made) return made;
-    done = volume.call(victim.home, request, caller);
+    if (auto made = ns.directories.make_skeleton(parent, victim.home, caller); !made) return made;
+    done = ns.rpc.call(victim.home, request, caller);
   }
   return done ? Result<void>{} : fail(done.error());
 }
 
-Result<Entry> victim_entry(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& found,
+Result<Entry> victim_entry(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved& found,
                            const Caller& caller) {
   wire::EntryBody body = found.body;
   if (found.stub) {
-    auto behind = object_behind(volume, dir, name, found, caller);
+    auto behind = object_behind(ns, dir, name, found, caller);
     if (!behind) return fail(behind.error());
     body = *behind;
   }
-  return volume.entry_from(body, dir, name, found.brick);
+  return ns.cache.entry_from(body, dir, name, found.brick);
 }
 
-Result<void> park_all_orphans(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+Result<void> park_all_orphans(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   const wire::DirRecord record = dir->record();
-  std::vector<uint16_t> ordinals = copies_of(volume, record, caller);
+  std::vector<uint16_t> ordinals = copies_of(ns, record, caller);
   ordinals.push_back(record.home);
   for (const uint16_t ordinal : ordinals)
-    if (auto parked = park_orphans(volume, dir, ordinal, caller); !parked) return parked;
+    if (auto parked = park_orphans(ns, dir, ordinal, caller); !parked) return parked;
   return {};
 }
 
 // From here on the set grows no more: whether it is empty on all of them. If not, it lives on.
-Result<void> empty_members(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn, const Caller& caller) {
+Result<void> empty_members(const Namespace& ns, const wire::DirRecord& record, const Id& txn, const Caller& caller) {
   std::vector<wire::DirAfter> gone;
-  const Result<void> empty = ask_members(volume, record, txn, caller, gone);
+  const Result<void> empty = ask_members(ns, record, txn, caller, gone);
   if (empty) return {};
-  if (auto back = cancel_removal(volume, record.id, txn, caller, gone); !back) return back;
+  if (auto back = cancel_removal(ns, record.id, txn, caller, gone); !back) return back;
   return empty;
 }
 
 // The end at home. `flags`: kNameIsHere, and of the name; then kDirRemoved if somebody else has been quicker.
-Result<void> commit_removal(Volume::Impl& volume, const wire::DirRecord& record, const NodePtr& parent,
+Result<void> commit_removal(const Namespace& ns, const wire::DirRecord& record, const NodePtr& parent,
                             std::string_view name, const Id& txn, const Caller& caller, uint32_t flags) {
-  auto done = ask_home(volume, wire::RemovePhase::kCommit, record, parent, name, txn, caller, flags);
+  auto done = ask_home(ns, wire::RemovePhase::kCommit, record, parent, name, txn, caller, flags);
   if (!done && (!is_gone(done.error()) || (flags && done.error().code == wire::kDirRemoved))) return done;
-  drop_backup(volume, record, txn);
+  drop_backup(ns, record, txn);
   return {};
 }
 
 // The same of one whose name takes part. Where it has been renamed since the removal began it lives on.
-Result<void> commit_with_name(Volume::Impl& volume, const wire::DirRecord& record, const NodePtr& parent,
+Result<void> commit_with_name(const Namespace& ns, const wire::DirRecord& record, const NodePtr& parent,
                               std::string_view name, const Id& txn, const Caller& caller) {
-  auto done = commit_removal(volume, record, parent, name, txn, caller, wire::kNameIsHere);
+  auto done = commit_removal(ns, record, parent, name, txn, caller, wire::kNameIsHere);
   if (done || is_unknown(done.error())) return done;
-  if (auto back = cancel_removal(volume, record.id, txn, caller); !back) return back;
+  if (auto back = cancel_removal(ns, record.id, txn, caller); !back) return back;
   return done;
 }
 
 // The end of one whose name is a stub that has gone. Its brick may have kept us waiting for so long that somebody has
 // taken the removal back: then it begins again. If something has been made in the directory since, that lives on, and
 // under its name.
-Result<void> finish_or_name_again(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
+Result<void> finish_or_name_again(const Namespace& ns, const NodePtr& dir, std::string_view name,
                                   const wire::Link& link, const NodePtr& victim, const Id& txn, const Caller& caller) {
-  auto done = finish_removal(volume, victim, dir, name, txn, caller);
+  auto done = finish_removal(ns, victim, dir, name, txn, caller);
   for (Patience patience; !done && (done.error().code == wire::kTxnDecided || done.error().code == EBUSY);) {
     if (!wait_busy(patience, caller)) break;
-    done = begin_removal(volume, victim, dir, name, txn, caller);
-    if (done || is_gone(done.error())) done = finish_removal(volume, victim, dir, name, txn, caller);
+    done = begin_removal(ns, victim, dir, name, txn, caller);
+    if (done || is_gone(done.error())) done = finish_removal(ns, victim, dir, name, txn, caller);
   }
   if (done || is_unknown(done.error())) return done;
-  if (auto back = cancel_removal(volume, victim->id(), txn, caller); !back) return back;
-  volume.will_make(dir, name);  // a listing may have missed it meanwhile
-  const auto named = volume.call_name(
+  if (auto back = cancel_removal(ns, victim->id(), txn, caller); !back) return back;
+  ns.coherence.will_make(dir, name);  // a listing may have missed it meanwhile
+  const auto named = ns.router.call_name(
       dir, name, IfAbsent::kMaterialize,
       [&](const wire::DirRef& ref) {
         return wire::Request(wire::Op::kStubMake, wire::StubBody{ref, link}, name);
@@ -138,17 +139,17 @@ Result<void> finish_or_name_again(Volume::Impl& volume, const NodePtr& dir, std:
   if (!named)
     spdlog::warn("nameless_directory dir={} name=\"{}\" error={} reason=\"its removal was taken back too late\"",
                  victim->id().hex(), name, named.error().code);
-  volume.drop_kept(dir);
+  ns.coherence.side_effect(dir);
   return done;
 }
 
 // One try. ENOTEMPTY may be due to orphans.
-Result<void> remove_once(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Resolved& found,
+Result<void> remove_once(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved& found,
                          const NodePtr& victim, const Caller& caller) {
   const Id txn = Id::random();
-  if (auto begun = begin_removal(volume, victim, dir, name, txn, caller); !begun) return begun;
+  if (auto begun = begin_removal(ns, victim, dir, name, txn, caller); !begun) return begun;
   if (found.stub) {  // the name's end is the commit; at home that is the name's own removal
-    auto gone = volume.call_name(
+    auto gone = ns.router.call_name(
         dir, name, IfAbsent::kNoEntry,
         [&](const wire::DirRef& ref) {
           return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, victim->id(), wire::kUnlinkStub, 0, {}}, name);
@@ -156,72 +157,71 @@ Result<void> remove_once(Volume::Impl& volume, const NodePtr& dir, std::string_v
         caller);
     if (!gone) {
       if (is_unknown(gone.error())) return fail(gone.error());
-      if (auto back = cancel_removal(volume, victim->id(), txn, caller); !back) return back;
+      if (auto back = cancel_removal(ns, victim->id(), txn, caller); !back) return back;
       return fail(gone.error());
     }
-    return finish_or_name_again(volume, dir, name, found.body.link, victim, txn, caller);
+    return finish_or_name_again(ns, dir, name, found.body.link, victim, txn, caller);
   }
-  return commit_with_name(volume, victim->record(), dir, name, txn, caller);
+  return commit_with_name(ns, victim->record(), dir, name, txn, caller);
 }
 
 }  // namespace
 
-void drop_backup(Volume::Impl& volume, const wire::DirRecord& record, const Id& txn) {
-  const bool is_made = !volume.backup_copies->forget(record.id);
-  if (is_made && record.backup != 0 && !record.set.has(record.backup))
-    volume.backup_copies->remove(record.backup, record.id, txn);
+void drop_backup(const Namespace& ns, const wire::DirRecord& record, const Id& txn) {
+  const bool is_made = !ns.backups.forget(record.id);
+  if (is_made && record.backup != 0 && !record.set.has(record.backup)) ns.backups.remove(record.backup, record.id, txn);
 }
 
-Result<void> begin_removal(Volume::Impl& volume, const NodePtr& victim, const NodePtr& parent, std::string_view name,
+Result<void> begin_removal(const Namespace& ns, const NodePtr& victim, const NodePtr& parent, std::string_view name,
                            const Id& txn, const Caller& caller) {
   // Copies of a subdirectory do not hold up the removal unless its name is there.
-  if (auto restored = restore_subdirectories(volume, victim, caller); !restored) return restored;
-  if (auto begun = ask_home(volume, wire::RemovePhase::kBegin, victim->record(), parent, name, txn, caller); !begun)
+  if (auto restored = restore_subdirectories(ns, victim, caller); !restored) return restored;
+  if (auto begun = ask_home(ns, wire::RemovePhase::kBegin, victim->record(), parent, name, txn, caller); !begun)
     return begun;
-  auto record = volume.home_record(victim, caller);
-  if (record) return empty_members(volume, *record, txn, caller);
-  if (auto back = cancel_removal(volume, victim->id(), txn, caller); !back) return back;
+  auto record = ns.directories.home_record(victim, caller);
+  if (record) return empty_members(ns, *record, txn, caller);
+  if (auto back = cancel_removal(ns, victim->id(), txn, caller); !back) return back;
   return fail(record.error());
 }
 
-Result<void> finish_removal(Volume::Impl& volume, const NodePtr& victim, const NodePtr& parent, std::string_view name,
+Result<void> finish_removal(const Namespace& ns, const NodePtr& victim, const NodePtr& parent, std::string_view name,
                             const Id& txn, const Caller& caller) {
-  return commit_removal(volume, victim->record(), parent, name, txn, caller, 0);
+  return commit_removal(ns, victim->record(), parent, name, txn, caller, 0);
 }
 
-Result<void> cancel_removal(Volume::Impl& volume, const Id& victim, const Id& txn, const Caller& caller,
+Result<void> cancel_removal(const Namespace& ns, const Id& victim, const Id& txn, const Caller& caller,
                             std::span<const wire::DirAfter> gone) {
-  auto dir = volume.directory(victim, caller);
+  auto dir = ns.directories.find(victim, caller);
   if (!dir) return is_gone(dir.error()) ? Result<void>{} : fail(dir.error());
   const wire::DirRecord record = (*dir)->record();
   const auto make = [&](uint16_t) { return removal_request(wire::RemovePhase::kCancel, {}, {}, victim, txn); };
   // Home first: who removes it may live after all, and must not end it when a member takes names again.
   const wire::RmdirBody at_home{{}, victim, txn, wire::RemovePhase::kCancel, 0};
   const auto lives =
-      volume.call(record.home, wire::Request(wire::Op::kRmdir, at_home, {}, {}, std::as_bytes(gone)), caller);
+      ns.rpc.call(record.home, wire::Request(wire::Op::kRmdir, at_home, {}, {}, std::as_bytes(gone)), caller);
   if (!lives) return is_gone(lives.error()) ? Result<void>{} : fail(lives.error());
   Result<void> result;
-  for (const Answer& answer : volume.ask(copies_of(volume, record, caller), make, caller))
+  for (const Answer& answer : ns.rpc.ask(copies_of(ns, record, caller), make, caller))
     if (!answer.status && !is_gone(answer.status.error())) result = answer.status;
   return result;
 }
 
-Result<void> park_orphans(Volume::Impl& volume, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+Result<void> park_orphans(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
   uint64_t position = 0;
   for (;;) {
     const wire::ReaddirBody body{
         {dir->id(), 0, dir->record().epoch, 0}, position, kOrphanPageSize, wire::kReaddirKeepAtime};
-    auto reply = volume.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
+    auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
     if (!reply) return is_gone(reply.error()) ? Result<void>{} : fail(reply.error());
     auto page = reply->body<wire::ReaddirReply>();
     if (!page) return fail(page.error());
     auto entries = parse_dirents(reply->data, page->count);
     if (!entries) return fail(entries.error());
     for (const DirentView& entry : *entries) {
-      auto met = entry_at(volume, ordinal, dir->id(), entry.name, caller);
+      auto met = entry_at(ns, ordinal, dir->id(), entry.name, caller);
       if (!met && is_gone(met.error())) continue;
       if (!met) return fail(met.error());
-      if (auto free = make_way(volume, ordinal, dir, entry.name, *met, {}, caller); !free)
+      if (auto free = make_way(ns, ordinal, dir, entry.name, *met, {}, caller); !free)
         return free.error().code == EEXIST ? fail(ENOTEMPTY) : free;
     }
     if (page->end) return {};
@@ -237,26 +237,26 @@ Result<bool> look_unless_unknown(const Error& error) { return is_unknown(error) 
 // Most directories are at home where their name is: the name's authority is asked without a look first, removes what it
 // holds alone, begins with what others hold too, and refuses what needs more. False: look.
 // `expected`: none, whatever the name leads to.
-Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& expected,
+Result<bool> remove_at_once(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& expected,
                             const Caller& caller) {
-  if (dir->record().epoch == 0 || is_any_unclean(volume)) return false;
-  const uint16_t ordinal = volume.hashed(dir, name);
+  if (dir->record().epoch == 0 || ns.topology.is_any_unclean()) return false;
+  const uint16_t ordinal = ns.topology.hashed(dir, name);
   if (ordinal == 0) return false;
   const Id txn = Id::random();
   const wire::DirRef parent{dir->id(), 0, dir->record().epoch, 0};
-  const auto asked = volume.call(
+  const auto asked = ns.rpc.call(
       ordinal, removal_request(wire::RemovePhase::kWhole, parent, name, expected, txn, wire::kNameIsHere), caller);
   if (!asked) return look_unless_unknown(asked.error());
   const auto body = asked->body<wire::EntryBody>();
   if (!body) return fail(body.error());
   if (body->dir.state == wire::DirState::kRemoving) {
-    if (auto empty = empty_members(volume, body->dir, txn, caller); !empty) return look_unless_unknown(empty.error());
-    if (auto done = commit_with_name(volume, body->dir, dir, name, txn, caller); !done)
+    if (auto empty = empty_members(ns, body->dir, txn, caller); !empty) return look_unless_unknown(empty.error());
+    if (auto done = commit_with_name(ns, body->dir, dir, name, txn, caller); !done)
       return look_unless_unknown(done.error());
   } else {
-    drop_backup(volume, body->dir, txn);
+    drop_backup(ns, body->dir, txn);
   }
-  if (const NodePtr victim = volume.nodes.find(body->object.id)) {
+  if (const NodePtr victim = ns.nodes.find(body->object.id)) {
     wire::Attr last = body->attr;
     last.nlink = 0;
     victim->set_removed(last);
@@ -266,27 +266,27 @@ Result<bool> remove_at_once(Volume::Impl& volume, const NodePtr& dir, std::strin
 
 }  // namespace
 
-Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected) {
-  Impl& impl = *impl_;
+Result<void> remove_directory(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
+                              const Id& expected) {
   if (auto good = wire::check_name(name); !good) return good;
-  const NameChange change(impl, dir, name);
-  if (auto gone = remove_at_once(impl, dir, name, expected, caller); !gone) return fail(gone.error());
+  const NameChange change(ns.coherence, dir, name);
+  if (auto gone = remove_at_once(ns, dir, name, expected, caller); !gone) return fail(gone.error());
   else if (*gone) return {};
   Patience patience;
   Id removed_by_other;  // since it was looked at. The name may lead to another directory, and never have been missing
   for (int orphan_rounds = 0; orphan_rounds < kOrphanRoundsMax;) {
-    auto found = resolve(impl, dir, name, caller);
+    auto found = resolve(ns, dir, name, caller);
     if (!found) return fail(found.error());
     if (found->is_other_than(expected)) return fail(ESTALE);
     if (!found->is_directory()) return fail(ENOTDIR);
     if (found->marked || !found->pending.is_none()) {
-      if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return waited;
+      if (auto waited = wait_for_name(ns, dir, name, patience, caller); !waited) return waited;
       continue;
     }
-    auto entry = victim_entry(impl, dir, name, *found, caller);
+    auto entry = victim_entry(ns, dir, name, *found, caller);
     if (!entry && entry.error().code != ESTALE) return fail(entry.error());
     const NodePtr victim = entry ? entry->node : nullptr;
-    auto removed = victim ? remove_once(impl, dir, name, *found, victim, caller) : fail(ENOENT);
+    auto removed = victim ? remove_once(ns, dir, name, *found, victim, caller) : fail(ENOENT);
     if (removed) {
       victim->set_removed(entry->attr);
       return {};
@@ -294,12 +294,12 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
     switch (removed.error().code) {
       case ENOTEMPTY:
         ++orphan_rounds;
-        if (auto parked = park_all_orphans(impl, victim, caller); !parked) return parked;
+        if (auto parked = park_all_orphans(ns, victim, caller); !parked) return parked;
         break;
       case wire::kDirRemoved:
       case wire::kDirAbsent:
       case EBUSY:  // somebody else has removed it or is at it, perhaps one who has died in it
-        removed = impl.revive(victim, victim->record().home, patience, caller);
+        removed = ns.directories.revive(victim, victim->record().home, patience, caller);
         if (removed) break;
         if (removed.error().code != ENOENT) return removed;
         [[fallthrough]];
@@ -310,7 +310,7 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
       case wire::kOtherId:
       case wire::kTxnDecided:
       case wire::kStub:
-        if (auto waited = wait_for_name(impl, dir, name, patience, caller); !waited) return waited;
+        if (auto waited = wait_for_name(ns, dir, name, patience, caller); !waited) return waited;
         break;
       default: return removed;
     }
@@ -318,46 +318,19 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
   return fail(ENOTEMPTY);
 }
 
-namespace {
-
 // It may be that of a rename over the directory, which the authority of the directory's name decides: only when that
-// has not committed, and never will, does the directory live on. EBUSY: its driver still has time.
-Result<void> end_given_up_removal(Volume::Impl& volume, const NodePtr& dir, const Caller& caller) {
+// has not committed, and never will, does the directory live on.
+Result<void> end_abandoned_removal(const Namespace& ns, const NodePtr& dir, int64_t waited_ms, const Caller& caller) {
+  if (waited_ms < ns.settle_after_ms.load(std::memory_order_relaxed)) return fail(EBUSY);
   const wire::DirRecord record = dir->record();
-  const auto home = volume.call(record.home, wire::Request(wire::Op::kDirExport, by_id(record.id)), caller);
+  const auto home = ns.rpc.call(record.home, wire::Request(wire::Op::kDirExport, by_id(record.id)), caller);
   if (!home) return is_gone(home.error()) ? Result<void>{} : fail(home.error());
-  const auto parent = volume.directory(record.parent, caller);
+  const auto parent = ns.directories.find(record.parent, caller);
   if (!parent) return fail(parent.error());
   const std::string name = home->name.empty() ? dir->name().name : home->name;  // empty: it lies outside of the tree
-  const auto settled = settle(volume, volume.hashed(*parent, name), record.txn, caller);
+  const auto settled = settle(ns, ns.topology.hashed(*parent, name), record.txn, caller);
   if (settled || settled.error().code != wire::kTxnUnknown) return settled;
-  return cancel_removal(volume, record.id, record.txn, caller);
-}
-
-}  // namespace
-
-// A tombstone, or a removal under way. What home says counts; a removal that does not end was given up by a client that
-// died.
-Result<void> Volume::Impl::revive(const NodePtr& dir, uint16_t ordinal, Patience& patience, const Caller& caller) {
-  // Which removal a member speaks of, asked before home: if that says that it lives, this one has ended.
-  wire::Reply refusal;
-  if (ordinal != dir->record().home)
-    (void)call(ordinal, wire::Request(wire::Op::kDirGet, wire::DirBody{by_id(dir->id())}), caller, &refusal);
-  auto record = home_record(dir, caller);
-  if (!record) return fail(record.error());
-  if (record->state != wire::DirState::kRemoving) {
-    if (ordinal == record->home) return wait_busy(patience, caller);  // cancelled meanwhile
-    // A member that has not heard of the cancellation.
-    const auto removal = refusal.body<wire::TxnRef>();
-    const Id txn = removal ? removal->txn : Id{};
-    auto told = call(ordinal, removal_request(wire::RemovePhase::kCancel, {}, {}, dir->id(), txn), caller);
-    if (!told && !is_gone(told.error())) return fail(told.error());
-    return wait_busy(patience, caller);
-  }
-  // Home keeps saying the same for as long as a living client would have needed.
-  if (patience.waited_ms() >= settle_after_ms.load(std::memory_order_relaxed))
-    if (auto ended = end_given_up_removal(*this, dir, caller); !ended && ended.error().code != EBUSY) return ended;
-  return wait_busy(patience, caller);
+  return cancel_removal(ns, record.id, record.txn, caller);
 }
 
 }  // namespace voldfs::dht

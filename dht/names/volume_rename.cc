@@ -4,10 +4,9 @@
 #include <optional>
 
 #include "dht/names/ancestry.h"
-#include "dht/cache/known_entries.h"
+#include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
-#include "dht/cache/recent_names.h"
 #include "dht/names/transaction.h"
 #include "dht/names/volume_create.h"
 #include "dht/names/volume_lookup.h"
@@ -19,7 +18,7 @@ namespace {
 
 // One rename: what was asked, and at each try what the two names lead to.
 struct Rename {
-  Volume::Impl& volume;
+  const Namespace& ns;
   NodePtr from;
   std::string_view name;
   NodePtr to;
@@ -55,15 +54,15 @@ bool is_conflict(const Error& error) {
 
 // The old name's authority does not have it, and may have lost its stub: a lookup searches the other bricks.
 bool may_have_lost_name(const Rename& rename, const Error& error) {
-  return error.code == ENOENT && rename.volume.is_unclean(rename.volume.hashed(rename.from, rename.name));
+  return error.code == ENOENT && rename.ns.topology.is_unclean(rename.ns.topology.hashed(rename.from, rename.name));
 }
 
 // `fresh`: what was remembered has turned out to be old.
 Result<Resolved> look_at(Rename& rename, const NodePtr& dir, std::string_view name, bool fresh) {
   if (!fresh)
-    if (auto known = rename.volume.recent_names->find(rename.volume.grants, dir, name))
+    if (auto known = rename.ns.cache.recent_names.find(rename.ns.coherence.grants(), dir, name))
       return *known ? Result<Resolved>(**known) : fail(ENOENT);
-  return resolve(rename.volume, dir, name, rename.caller);
+  return resolve(rename.ns, dir, name, rename.caller);
 }
 
 Result<void> look(Rename& rename, bool fresh) {
@@ -83,7 +82,7 @@ Result<void> settle_names(Rename& rename) {
   if (rename.source.marked || (rename.has_target && rename.target.marked)) return fail(EBUSY);
   for (const Resolved* name : {&rename.source, &rename.target}) {
     if (name->pending.is_none()) continue;
-    if (auto done = settle(rename.volume, name->authority, name->pending, rename.caller);
+    if (auto done = settle(rename.ns, name->authority, name->pending, rename.caller);
         !done && done.error().code != wire::kTxnUnknown)
       return done;
     return fail(EAGAIN);
@@ -110,9 +109,9 @@ Result<void> check_unprotected(const Rename& rename, const NodePtr& dir, std::st
   const auto check = [](const wire::Attr& attr) {
     return attr.flags & wire::kAttrProtected ? fail(EPERM) : Result<void>{};
   };
-  if (const NodePtr node = rename.volume.nodes.find(found.object.id))
-    if (const auto known = rename.volume.known_entries->attr(node)) return check(known->attr);
-  const auto there = object_behind(rename.volume, dir, name, found, unless_down(rename.caller));
+  if (const NodePtr node = rename.ns.nodes.find(found.object.id))
+    if (const auto known = rename.ns.cache.entries.attr(node)) return check(known->attr);
+  const auto there = object_behind(rename.ns, dir, name, found, unless_down(rename.caller));
   if (there) return check(there->attr);
   // Names do not wait for the brick of their file.
   return there.error().code == ESTALE || there.error().code == EHOSTDOWN ? Result<void>{} : fail(there.error());
@@ -122,18 +121,18 @@ Result<void> check_unprotected(const Rename& rename, const NodePtr& dir, std::st
 Result<Entry> directory_at(const Rename& rename, const NodePtr& dir, std::string_view name, const Resolved& found) {
   wire::EntryBody body = found.body;
   if (found.stub) {
-    auto behind = object_behind(rename.volume, dir, name, found, rename.caller);
+    auto behind = object_behind(rename.ns, dir, name, found, rename.caller);
     if (!behind) return fail(behind.error().code == ESTALE ? EAGAIN : behind.error().code);
     body = *behind;
   }
-  return rename.volume.entry_from(body, nullptr, {}, found.brick);
+  return rename.ns.cache.entry_from(body, nullptr, {}, found.brick);
 }
 
 wire::Request rename_request(const Rename& rename, const wire::DirRef& from, const Id& expected,
                              const Id& expected_target) {
   wire::RenameBody body{};
   body.from = from;
-  body.to = rename.volume.dir_ref(rename.to);
+  body.to = dir_ref(rename.to);
   body.expected = expected;
   body.expected_target = expected_target;
   body.flags = rename.flags;
@@ -145,19 +144,20 @@ Result<wire::RenameReply> send_rename(const Rename& rename, uint16_t ordinal, co
                                       const Id& expected_target) {
   for (int tries = 0; tries < kRetriesMax; ++tries) {
     if (!rename.to->record().set.has(ordinal))  // as in call_dir()
-      if (auto made = rename.volume.materialize(rename.to, ordinal, rename.caller); !made) return fail(made.error());
-    auto reply = rename.volume.call(
-        ordinal, rename_request(rename, rename.volume.dir_ref(rename.from), expected, expected_target), rename.caller);
+      if (auto made = rename.ns.directories.materialize(rename.to, ordinal, rename.caller); !made)
+        return fail(made.error());
+    auto reply = rename.ns.rpc.call(ordinal, rename_request(rename, dir_ref(rename.from), expected, expected_target),
+                                    rename.caller);
     if (reply) return reply->body<wire::RenameReply>();
     const int code = reply.error().code;
     if (code != wire::kDirAbsent && code != wire::kDirBehind && code != wire::kEpochOld) return fail(reply.error());
     for (const NodePtr& dir : {rename.from, rename.to}) {
       Result<void> mended;
       if (code == wire::kEpochOld)
-        mended = rename.volume.fetch_record(dir, rename.caller).map([](const wire::DirRecord&) {});
-      else if (code == wire::kDirBehind) mended = rename.volume.refresh(dir, {ordinal}, rename.caller);
+        mended = rename.ns.directories.fetch_record(dir, rename.caller).map([](const wire::DirRecord&) {});
+      else if (code == wire::kDirBehind) mended = rename.ns.directories.refresh(dir, {ordinal}, rename.caller);
       else if (dir->record().home == ordinal) continue;
-      else mended = rename.volume.materialize(dir, ordinal, rename.caller);
+      else mended = rename.ns.directories.materialize(dir, ordinal, rename.caller);
       if (!mended) return fail(mended.error());
     }
     if (code == wire::kEpochOld) return fail(EBUSY);  // the authorities may be others now
@@ -165,45 +165,40 @@ Result<wire::RenameReply> send_rename(const Rename& rename, uint16_t ordinal, co
   return fail(EIO);
 }
 
-// Its own change time is another, and so may be "..".
-void forget_moved(Node& directory) {
-  directory.forget_attrs();
-  directory.use_kernel_listing([](KernelListing& listing) { listing.note({}); });
-}
-
 // After the change on the disk: what the mount knows, and the copies' paths.
 void note_moved(const Rename& rename, const wire::EntryBody& moved, const NodePtr& to, std::string_view name) {
   if (moved.kind != wire::EntryKind::kObject) return;
   if (moved.type != wire::ObjectType::kDirectory) {
-    if (NodePtr node = rename.volume.nodes.find(moved.object.id)) node->set_name(to, name);
+    if (NodePtr node = rename.ns.nodes.find(moved.object.id)) node->set_name(to, name);
     return;
   }
-  auto entry = rename.volume.entry_from(moved, to, name, moved.dir.home);
+  auto entry = rename.ns.cache.entry_from(moved, to, name, moved.dir.home);
   if (!entry) return;
-  rename.volume.move_copies(moved, to, name, Id{}, true, rename.caller);
-  forget_moved(*entry->node);
+  rename.ns.directories.move_copies(moved, to, name, Id{}, true, rename.caller);
+  rename.ns.coherence.directory_moved(entry->node);
 }
 
 // The same after a transaction.
 void note_name(const Rename& rename, const Id& object, const NodePtr& to, std::string_view name) {
-  const NodePtr node = rename.volume.nodes.find(object);
+  const NodePtr node = rename.ns.nodes.find(object);
   if (!node) return;
   node->set_name(to, name);
-  if (node->is_directory()) forget_moved(*node);
+  if (node->is_directory()) rename.ns.coherence.directory_moved(node);
 }
 
 // A directory that gave way shows its end to those who have it open.
 void note_replaced(const Rename& rename, const wire::EntryBody& replaced) {
-  note_unlinked(rename.volume, replaced);
+  note_unlinked(rename.ns, replaced);
   if (replaced.kind != wire::EntryKind::kObject || replaced.type != wire::ObjectType::kDirectory) return;
-  drop_backup(rename.volume, replaced.dir, Id::random());
-  if (const NodePtr node = rename.volume.nodes.find(replaced.object.id)) node->set_removed(replaced.attr);
+  drop_backup(rename.ns, replaced.dir, Id::random());
+  if (const NodePtr node = rename.ns.nodes.find(replaced.object.id)) node->set_removed(replaced.attr);
 }
 
 // Whether one request will do, as a local rename(2): both names have one authority, and it has the objects. A directory
 // that is to be replaced must be its alone, for others are to be asked whether it is empty there.
 bool is_here(const Rename& rename) {
-  if (rename.source.authority != rename.volume.hashed(rename.to, rename.to_name) || rename.source.stub) return false;
+  if (rename.source.authority != rename.ns.topology.hashed(rename.to, rename.to_name) || rename.source.stub)
+    return false;
   if (!rename.has_target) return true;
   if (rename.target.stub) return false;
   wire::BrickSet others = rename.target.body.dir.set;
@@ -225,10 +220,10 @@ Result<void> rename_here(Rename& rename) {
 // Two authorities, an object that others hold, or another parent for a directory: a transaction at the new name's
 // authority. `first`: nobody has been in the way so far, and it is tried in one request less.
 Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, bool first) {
-  Transaction txn(rename.volume, rename.exchange() ? wire::TxnKind::kExchange : wire::TxnKind::kRename, rename.to,
-                  rename.to_name, link_to(rename.volume, rename.source), rename.caller);
+  Transaction txn(rename.ns, rename.exchange() ? wire::TxnKind::kExchange : wire::TxnKind::kRename, rename.to,
+                  rename.to_name, link_to(rename.ns, rename.source), rename.caller);
   txn.set_from(rename.from, rename.name);
-  if (rename.has_target) txn.set_replaced(link_to(rename.volume, rename.target));
+  if (rename.has_target) txn.set_replaced(link_to(rename.ns, rename.target));
   const bool replaces_directory = rename.has_target && rename.target.is_directory() && !rename.exchange();
   // Not under the lock, the age of which counts: who decides at once may have to wait for the new parent.
   const bool at_once = first && !lock && !rename.exchange() && !replaces_directory;
@@ -239,8 +234,7 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
     auto found = directory_at(rename, rename.to, rename.to_name, rename.target);
     if (!found) return fail(found.error());
     victim = *found;
-    if (auto begun = begin_removal(rename.volume, victim.node, rename.to, rename.to_name, txn.id(), rename.caller);
-        !begun)
+    if (auto begun = begin_removal(rename.ns, victim.node, rename.to, rename.to_name, txn.id(), rename.caller); !begun)
       return is_gone(begun.error()) ? fail(EAGAIN) : begun;  // removed or replaced since the look
   }
   if (auto marked = txn.mark(); !marked) return marked;
@@ -282,12 +276,12 @@ Result<void> rename_once(Rename& rename, bool first) {
 
   std::optional<TreeLock> lock;
   if (rename.moves_directory() && rename.from != rename.to) {
-    lock.emplace(rename.volume, rename.caller);
+    lock.emplace(rename.ns, rename.caller);
     if (auto held = lock->acquire(); !held) return held;
-    if (auto apart = check_not_below(rename.volume, rename.source.object.id, rename.to, rename.caller); !apart)
+    if (auto apart = check_not_below(rename.ns, rename.source.object.id, rename.to, rename.caller); !apart)
       return apart;
     if (rename.exchange())
-      if (auto apart = check_not_below(rename.volume, rename.target.object.id, rename.from, rename.caller); !apart)
+      if (auto apart = check_not_below(rename.ns, rename.target.object.id, rename.from, rename.caller); !apart)
         return apart;
   }
   // What the lock protects is done by a transaction: who has the lock next sees its mark, and ends it.
@@ -296,9 +290,9 @@ Result<void> rename_once(Rename& rename, bool first) {
 
 // Whatever file the old name leads to, to a name that is missing.
 Result<bool> rename_across_at_once(Rename& rename) {
-  const auto target = rename.volume.recent_names->find(rename.volume.grants, rename.to, rename.to_name);
+  const auto target = rename.ns.cache.recent_names.find(rename.ns.coherence.grants(), rename.to, rename.to_name);
   if (!target || *target) return false;
-  Transaction txn(rename.volume, wire::TxnKind::kRename, rename.to, rename.to_name, {}, rename.caller);
+  Transaction txn(rename.ns, wire::TxnKind::kRename, rename.to, rename.to_name, {}, rename.caller);
   txn.set_from(rename.from, rename.name);
   auto done = txn.mark();
   if (done) done = txn.decide();
@@ -315,9 +309,9 @@ Result<bool> rename_across_at_once(Rename& rename) {
 Result<bool> rename_at_once(Rename& rename) {
   if (!rename.expected.is_none() || !rename.expected_target.is_none()) return false;
   if (rename.exchange() || rename.from->record().epoch == 0 || rename.to->record().epoch == 0) return false;
-  const uint16_t ordinal = rename.volume.hashed(rename.from, rename.name);
+  const uint16_t ordinal = rename.ns.topology.hashed(rename.from, rename.name);
   if (ordinal == 0) return false;
-  if (ordinal != rename.volume.hashed(rename.to, rename.to_name)) return rename_across_at_once(rename);
+  if (ordinal != rename.ns.topology.hashed(rename.to, rename.to_name)) return rename_across_at_once(rename);
   auto reply = send_rename(rename, ordinal, {}, {});
   if (reply) {
     rename.note_done(reply->moved.object.id, {});
@@ -332,17 +326,17 @@ Result<bool> rename_at_once(Rename& rename) {
 
 }  // namespace
 
-Result<void> Volume::rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
-                            uint32_t flags, const Caller& caller, const Id& expected, const Id& expected_target,
-                            Renamed* renamed) {
+Result<void> rename_entry(const Namespace& ns, const NodePtr& from, std::string_view name, const NodePtr& to,
+                          std::string_view to_name, uint32_t flags, const Caller& caller, const Id& expected,
+                          const Id& expected_target, Renamed* renamed) {
   if (flags & ~static_cast<uint32_t>(RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (flags == (RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
   if (auto good = wire::check_name(name); !good) return good;
   if (auto good = wire::check_name(to_name); !good) return good;
-  to->will_have(to_name);
-  Rename rename{*impl_, from, name, to, to_name, flags, caller, expected, expected_target};
+  to->directory().names.will_have(to_name);
+  Rename rename{ns, from, name, to, to_name, flags, caller, expected, expected_target};
   rename.renamed = renamed;
-  const NameChange old_name(*impl_, from, name), new_name(*impl_, to, to_name);
+  const NameChange old_name(ns.coherence, from, name), new_name(ns.coherence, to, to_name);
   if (auto done = rename_at_once(rename); !done) return fail(done.error());
   else if (*done) return {};
 
@@ -358,24 +352,24 @@ Result<void> Volume::rename(const NodePtr& from, std::string_view name, const No
       auto victim = directory_at(rename, to, to_name, rename.target);
       if (!victim && victim.error().code == EAGAIN) continue;
       if (!victim) return fail(victim.error());
-      for (const uint16_t ordinal : impl_->holders_of(victim->node->record(), caller))
-        if (auto parked = park_orphans(*impl_, victim->node, ordinal, caller); !parked) return parked;
+      for (const uint16_t ordinal : ns.directories.holders_of(victim->node->record(), caller))
+        if (auto parked = park_orphans(ns, victim->node, ordinal, caller); !parked) return parked;
       continue;
     }
     if (done.error().code == EBUSY && rename.has_target && rename.target.is_directory()) {
       // Perhaps somebody else removes it, who may have died in it.
-      const NodePtr victim = impl_->nodes.find(rename.target.object.id);
+      const NodePtr victim = ns.nodes.find(rename.target.object.id);
       if (victim)
-        if (auto lives = impl_->revive(victim, victim->record().home, patience, caller);
+        if (auto lives = ns.directories.revive(victim, victim->record().home, patience, caller);
             !lives && lives.error().code != ENOENT)
           return lives;
     }
     if (done.error().code == wire::kDirRemoved) {
       for (const NodePtr& dir : {from, to})
-        if (auto lives = impl_->revive(dir, dir->record().home, patience, caller); !lives) return lives;
+        if (auto lives = ns.directories.revive(dir, dir->record().home, patience, caller); !lives) return lives;
     }
-    if (auto waited = wait_for_name(*impl_, from, name, patience, caller); !waited) return waited;
-    if (auto waited = wait_for_name(*impl_, to, to_name, patience, caller); !waited) return waited;
+    if (auto waited = wait_for_name(ns, from, name, patience, caller); !waited) return waited;
+    if (auto waited = wait_for_name(ns, to, to_name, patience, caller); !waited) return waited;
   }
   return fail(EBUSY);
 }

@@ -8,7 +8,7 @@
 namespace voldfs::dht {
 
 // Ids for new directories: random, but those that are made one after the other share their first byte. A brick sorts
-// its index and its tombstones into buckets by that byte (brick/FORMAT.md), so a tree that is made or removed meets a
+// its index and its tombstones into buckets by that byte (disk-format.md), so a tree that is made or removed meets a
 // few blocks of them, and not another one, to be read from the disk and journaled, with each directory. Any thread.
 class DirectoryIds {
  public:

@@ -4,7 +4,7 @@
 
 #include "dht/node/node.h"
 
-// All nodes of a mount, and which of them the kernel counts.
+// All nodes of a mount, and which of them are counted.
 namespace voldfs::dht {
 
 NodePtr NodeTable::get(const Id& id, wire::ObjectType type) {
@@ -17,8 +17,7 @@ NodePtr NodeTable::get(const Id& id, wire::ObjectType type) {
   Entry& entry = shard.nodes[id];
   NodePtr node = entry.node.lock();
   if (!node || node->type() != type) {  // an id never changes its type; a confused brick may say so
-    node = std::make_shared<Node>(id, type);
-    node->changes = (1 + made_.fetch_add(1)) << kChangesBits;
+    node = make_(id, type);
     entry.node = node;
   }
   return node;
@@ -39,9 +38,9 @@ bool NodeTable::count(const NodePtr& node, uint64_t n) {
   if (n == 0) return false;
   Shard& shard = this->shard(node->id());
   std::lock_guard lock(shard.mutex);
-  const bool is_new = node->kernel_lookups == 0;
+  const bool is_new = node->references_ == 0;
   if (is_new) counted_.fetch_add(1);
-  node->kernel_lookups += n;
+  node->references_ += n;
   Entry& entry = shard.nodes[node->id()];
   if (entry.node.expired()) entry.node = node;
   if (!entry.held) entry.held = node;
@@ -52,9 +51,9 @@ void NodeTable::forget(Node* node, uint64_t n) {
   Shard& shard = this->shard(node->id());
   NodePtr last;  // ends outside of the lock: a parent of it may be in the same shard
   std::lock_guard lock(shard.mutex);
-  const bool was_counted = node->kernel_lookups > 0;
-  node->kernel_lookups -= std::min(n, node->kernel_lookups);
-  if (node->kernel_lookups > 0) return;
+  const bool was_counted = node->references_ > 0;
+  node->references_ -= std::min(n, node->references_);
+  if (node->references_ > 0) return;
   if (was_counted) counted_.fetch_sub(1);
   forgotten_.fetch_add(1);
   const auto found = shard.nodes.find(node->id());
@@ -66,7 +65,7 @@ void NodeTable::forget(Node* node, uint64_t n) {
 bool NodeTable::is_counted(const Node& node) const {
   const Shard& shard = this->shard(node.id());
   std::lock_guard lock(shard.mutex);
-  return node.kernel_lookups > 0;
+  return node.references_ > 0;
 }
 
 size_t NodeTable::size() const {
@@ -92,14 +91,15 @@ std::vector<NodePtr> NodeTable::some_counted_files(size_t max) const {
 }
 
 // Each shard has its part of them, for ids are random.
-void NodeTable::for_oldest_counted(size_t max, const std::function<void(std::vector<NodePtr>)>& visit) {
+void NodeTable::for_oldest_counted(size_t max, int64_t (*time_of)(const Node&),
+                                   const std::function<void(std::vector<NodePtr>)>& visit) {
   using Told = std::pair<int64_t, NodePtr>;
   for (Shard& shard : shards_) {
     std::vector<Told> known;
     {
       std::lock_guard lock(shard.mutex);
       for (const auto& [id, entry] : shard.nodes)
-        if (entry.held) known.emplace_back(entry.held->told_to_keep_ms(), entry.held);
+        if (entry.held) known.emplace_back(time_of(*entry.held), entry.held);
     }
     if (known.size() <= max / kShards) continue;
     const auto rest = known.end() - static_cast<std::ptrdiff_t>(max / kShards);

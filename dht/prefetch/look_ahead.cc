@@ -2,31 +2,29 @@
 
 #include <algorithm>
 
+#include "dht/node/refs.h"
 #include "dht/util/dirent_view.h"
-#include "dht/cache/known_entries.h"
-#include "dht/cache/known_listings.h"
-#include "dht/cache/recent_names.h"
 
 namespace voldfs::dht {
 
 bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
-  const auto part = dir->attr_of(ordinal);
+  const auto part = dir->directory().attrs.of(ordinal);
   if (!part || part->attr.size > kPartBytesMax || dir->record().epoch == 0) return false;
   if (part->attr.size <= kSmallBytes) return walks_.claim(dir->id(), ordinal);
-  if (fetches_ == 0 || dir->fetched_ahead) return false;  // the thread does it beside the process
+  if (fetches_ == 0 || dir->directory().prefetch.fetched_ahead) return false;  // the thread does it beside the process
   const auto expected = entries_expected(dir);
   return expected && *expected <= kEntriesMax && walks_.claim(dir->id(), ordinal, *expected / kPartWorthIt);
 }
 
 bool LookAhead::fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller) {
-  const uint16_t ordinal = volume_.hashed(dir, name);
+  const uint16_t ordinal = topology_.hashed(dir, name);
   if (!is_worth_fetching(dir, ordinal)) return false;
   uint32_t begun = 0;
-  dir->use_known_names([&](KnownNames& names) { begun = names.begin_part(); });
+  dir->directory().names.use([&](KnownNames& names) { begun = names.begin_part(); });
   std::vector<Grant> grants;
   if (!fetch_brick(dir, ordinal, grants, caller)) return false;
-  if (!volume_.is_unclean(ordinal) && dir->record().epoch != 0)  // or its names may be elsewhere
-    dir->use_known_names([&](KnownNames& names) { names.complete_part(begun, grants.front()); });
+  if (!topology_.is_unclean(ordinal) && dir->record().epoch != 0)  // or its names may be elsewhere
+    dir->directory().names.use([&](KnownNames& names) { names.complete_part(begun, grants.front()); });
   return true;
 }
 
@@ -40,9 +38,9 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
     if (found.empty()) return std::nullopt;
     told = found.mapped();
   }
-  if (volume_.nodes.find(told->object.id) || volume_.hashed(dir, name) != told->brick) return std::nullopt;
+  if (nodes_.find(told->object.id) || topology_.hashed(dir, name) != told->brick) return std::nullopt;
   {
-    const Grants::Delivery delivery(volume_.grants);
+    const Grants::Delivery delivery(grants_);
     if (delivery.seconds(dir->id(), {&told->grant, 1}) == 0 ||
         delivery.seconds(told->object.id, {&told->grant, 1}) == 0)
       return std::nullopt;
@@ -52,13 +50,13 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
   body.type = told->type;
   body.object = told->object;
   body.attr = told->attr;
-  auto entry = volume_.entry_from(body, dir, name, told->brick, told->grant);
+  auto entry = cache_.entry_from(body, dir, name, told->brick, told->grant);
   forget(dir, name);  // a page may have brought it again before it had a node
   if (!entry) return std::nullopt;
-  volume_.known_entries->note(dir, name, *entry);
-  volume_.recent_names->note(dir, name, resolved_from(body, told->brick), told->grant);
+  cache_.entries.note(dir, name, *entry);
+  cache_.recent_names.note(dir, name, resolved_from(body, told->brick), told->grant);
   walks_.note_file(dir->id());
-  dir->fetches_unused = 0;
+  dir->directory().prefetch.fetches_unused = 0;
   return std::move(*entry);
 }
 
@@ -66,6 +64,11 @@ void LookAhead::forget(const NodePtr& dir, std::string_view name) {
   std::lock_guard lock(mutex_);
   for (Table& table : tables_)
     if (table.dir == dir->id()) table.entries.erase(std::string(name));
+}
+
+Result<void> LookAhead::changed(const Change& change) {
+  if (change.what & Change::kName) forget(change.node, change.name);
+  return {};
 }
 
 size_t LookAhead::size() {
@@ -82,8 +85,8 @@ size_t LookAhead::count_entries() const {
 // By the bricks' sizes of it; empty: nobody has told them.
 std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
   uint64_t size = 0;
-  for (const uint16_t ordinal : volume_.set_of(dir)) {
-    const auto known = dir->attr_of(ordinal);
+  for (const uint16_t ordinal : set_of(dir)) {
+    const auto known = dir->directory().attrs.of(ordinal);
     if (!known) return std::nullopt;
     size += known->attr.size;
   }
@@ -93,18 +96,18 @@ std::optional<uint64_t> LookAhead::entries_expected(const NodePtr& dir) const {
 void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
   if (found ? found->node->is_directory() : found.error().code != ENOENT) return;
   if (found) walks_.note_file(dir->id());
-  const uint32_t lookups = ++dir->lookups_asked >> 2 * dir->fetches_unused;
-  if (lookups < kLookupsMin || dir->record().epoch == 0 || dir->fetched_ahead) return;
+  const uint32_t lookups = ++dir->directory().prefetch.lookups_asked >> 2 * dir->directory().prefetch.fetches_unused;
+  if (lookups < kLookupsMin || dir->record().epoch == 0 || dir->directory().prefetch.fetched_ahead) return;
   const auto expected = entries_expected(dir);
   if (!expected || *expected > kEntriesMax || lookups * kWorthIt < *expected) return;
-  if (dir->fetched_ahead.exchange(true)) return;
-  if (dir->fetches_unused < kBackOffsMax) ++dir->fetches_unused;
+  if (dir->directory().prefetch.fetched_ahead.exchange(true)) return;
+  if (dir->directory().prefetch.fetches_unused < kBackOffsMax) ++dir->directory().prefetch.fetches_unused;
   ++fetches_;
   in_background([this, dir] {
     fetch(dir);
     --fetches_;
-    dir->lookups_asked = 0;
-    dir->fetched_ahead = false;
+    dir->directory().prefetch.lookups_asked = 0;
+    dir->directory().prefetch.fetched_ahead = false;
   });
 }
 
@@ -112,18 +115,18 @@ void LookAhead::asked(const NodePtr& dir, const Result<Entry>& found) {
 // set.
 void LookAhead::fetch(const NodePtr& dir) {
   std::vector<Grant> grants;
-  dir->use_known_names([](KnownNames& names) { names.begin(); });  // without those that were removed
+  dir->directory().names.use([](KnownNames& names) { names.begin(); });  // without those that were removed
   const uint16_t home = dir->record().home;
   Caller nobody;
   nobody.only_if_up = true;
-  if (!fetch_brick(dir, home, grants, nobody) || !volume_.home_record(dir, nobody)) return;
-  const std::vector<uint16_t> set = volume_.set_of(dir);
+  if (!fetch_brick(dir, home, grants, nobody) || !directories_.home_record(dir, nobody)) return;
+  const std::vector<uint16_t> set = set_of(dir);
   if (set.front() != home) return;
   for (const uint16_t ordinal : std::span(set).subspan(1))
     if (!fetch_brick(dir, ordinal, grants, nobody)) return;
   // One whose host went down may have forgotten names; or, at home, who has others.
-  if (std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return volume_.is_unclean(brick); })) return;
-  dir->use_known_names([&](KnownNames& names) { names.complete(std::move(grants)); });
+  if (std::any_of(set.begin(), set.end(), [&](uint16_t brick) { return topology_.is_unclean(brick); })) return;
+  dir->directory().names.use([&](KnownNames& names) { names.complete(std::move(grants)); });
 }
 
 bool LookAhead::fetch_brick(const NodePtr& dir, uint16_t ordinal, std::vector<Grant>& grants, const Caller& caller) {
@@ -142,25 +145,25 @@ bool LookAhead::is_plain(const NodePtr& dir, uint16_t ordinal, const DirentView&
   const wire::DirentHeader& header = entry.header;
   return header.with_attr && header.kind == wire::EntryKind::kObject && header.type != wire::ObjectType::kDirectory &&
          !header.leaving && !header.id.is_none() && entry.attr.nlink == 1 && !(entry.attr.flags & wire::kAttrPinned) &&
-         volume_.hashed(dir, entry.name) == ordinal;
+         topology_.hashed(dir, entry.name) == ordinal;
 }
 
 bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Caller caller) {
-  const OwnChangeWatch own_changes(volume_.nodes, *dir);
-  const uint64_t changes = dir->changes.load();
+  const OwnChangeWatch own_changes(nodes_, *dir);
+  const uint64_t changes = dir->directory().changes.count();
   caller.only_if_up = true;
   constexpr uint32_t kFlags = wire::kReaddirAttr | wire::kReaddirKeepAtime;
   const wire::ReaddirBody ask{{dir->id(), 0, dir->record().epoch, 0}, page.position, kPageSize, kFlags};
-  auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, ask), caller);
+  auto reply = rpc_.call(ordinal, wire::Request(wire::Op::kReaddir, ask), caller);
   if (!reply) return false;
   const auto told = reply->body<wire::ReaddirReply>();
   const auto entries = told ? parse_dirents(reply->data, told->count) : fail(EPROTO);
   page.grant = grant_of(*reply);
   if (!entries || page.grant.sequence == 0) return false;
-  if (page.position == 0) volume_.known_listings->note(*dir, changes, *told, *entries, page.grant);
+  if (page.position == 0) cache_.listings.note(*dir, changes, *told, *entries, page.grant);
   page.position = told->position;
   page.last = told->end != 0 || entries->empty();
-  dir->use_known_names([&](KnownNames& names) {
+  dir->directory().names.use([&](KnownNames& names) {
     for (const DirentView& entry : *entries) names.has(entry.name);
   });
   Table found{dir->id(), {}};
@@ -170,8 +173,7 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Cal
                             Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, page.grant});
   std::lock_guard lock(mutex_);
   // Under the lock: who makes a node from now on calls forget() behind this.
-  std::erase_if(found.entries,
-                [&](const auto& named) { return volume_.nodes.find(named.second.object.id) != nullptr; });
+  std::erase_if(found.entries, [&](const auto& named) { return nodes_.find(named.second.object.id) != nullptr; });
   if (found.entries.empty() || own_changes.has_seen_any()) return true;
   Table& table = table_of(dir->id());
   if (table.entries.size() + found.entries.size() > kEntriesMax) return true;

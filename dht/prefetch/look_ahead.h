@@ -9,8 +9,9 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "dht/cache/metadata_cache.h"
+#include "dht/route/directories.h"
 #include "dht/util/later.h"
-#include "dht/route/volume_impl.h"
 #include "dht/prefetch/walks.h"
 
 namespace voldfs::dht {
@@ -23,15 +24,15 @@ class OwnChangeWatch {
  public:
   OwnChangeWatch(const NodeTable& nodes, const Node& dir) : nodes_(nodes), dir_(dir) {}
   bool has_seen_any() const {
-    return was_changing_ || nodes_.forgotten() != forgotten_ || dir_.changing.load() != 0 ||
-           dir_.changes.load() != changes_;
+    return was_changing_ || nodes_.forgotten() != forgotten_ || dir_.directory().changes.is_in_flight() ||
+           dir_.directory().changes.count() != changes_;
   }
 
  private:
   const NodeTable& nodes_;
   const Node& dir_;
-  const uint64_t changes_ = dir_.changes.load(), forgotten_ = nodes_.forgotten();
-  const bool was_changing_ = dir_.changing.load() != 0;
+  const uint64_t changes_ = dir_.directory().changes.count(), forgotten_ = nodes_.forgotten();
+  const bool was_changing_ = dir_.directory().changes.is_in_flight();
 };
 
 // Looks ahead: when a process looks up a good part of a directory's names one by one, without listing it (git status,
@@ -45,9 +46,11 @@ class OwnChangeWatch {
 // What other mounts change is recalled, and then not used. What this mount changes is not recalled. But it changes a
 // file through its node, and nothing is kept or used of files that have one; or by its name, which is forgotten here.
 // Any thread. mutex_ comes before the locks of the NodeTable.
-class LookAhead {
+class LookAhead final : public CacheListener {
  public:
-  explicit LookAhead(Volume::Impl& volume) : volume_(volume) {}
+  LookAhead(const Topology& topology, NodeTable& nodes, const Grants& grants, MetadataCache& cache, Rpc& rpc,
+            Directories& directories)
+      : topology_(topology), nodes_(nodes), grants_(grants), cache_(cache), rpc_(rpc), directories_(directories) {}
 
   // Empty: a brick has to be asked.
   std::optional<Entry> take(const NodePtr& dir, std::string_view name);
@@ -55,8 +58,9 @@ class LookAhead {
   bool fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller);
   // Call when a lookup has cost a request.
   void asked(const NodePtr& dir, const Result<Entry>& found);
-  // Call when this mount changes what the name leads to, and when that has got a node.
+  // Call when what the name leads to has got a node.
   void forget(const NodePtr& dir, std::string_view name);
+  Result<void> changed(const Change& change) override;
   // Runs the task on the thread that fetches ahead, after those before it.
   void in_background(std::function<void()> task) { later_.run(std::chrono::milliseconds(0), std::move(task)); }
   void stop() { later_.stop(); }
@@ -104,7 +108,12 @@ class LookAhead {
   size_t count_entries() const;    // REQUIRES: mutex_
   Table& table_of(const Id& dir);  // REQUIRES: mutex_
 
-  Volume::Impl& volume_;
+  const Topology& topology_;
+  NodeTable& nodes_;
+  const Grants& grants_;
+  MetadataCache& cache_;
+  Rpc& rpc_;
+  Directories& directories_;
   std::atomic<uint32_t> fetches_ = 0;  // directories that the thread has still to fetch
   Walks walks_;
   std::mutex mutex_;

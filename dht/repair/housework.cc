@@ -26,8 +26,8 @@ constexpr int kRestsForOrphans = 9;  // a tenth of the disk's time, which may be
 
 }  // namespace
 
-Housework::Housework(Volume::Impl& volume, uint16_t own, const std::atomic<bool>& stop)
-    : volume_(volume), own_(own), stop_(stop) {
+Housework::Housework(const Namespace& ns, uint16_t own, const std::atomic<bool>& stop)
+    : ns_(ns), own_(own), stop_(stop) {
   caller_.only_if_up = true;
   caller_.interrupted = &stop;
 }
@@ -52,10 +52,10 @@ Result<void> Housework::rest(std::chrono::steady_clock::duration duration) {
 }
 
 Housework::Attendance Housework::attendance() {
-  const std::vector<uint16_t> present = volume_.present_ordinals(caller_);
-  if (!std::all_of(present.begin(), present.end(), [this](uint16_t ordinal) { return volume_.is_up(ordinal); }))
+  const std::vector<uint16_t> present = ns_.rpc.present_ordinals(caller_);
+  if (!std::all_of(present.begin(), present.end(), [this](uint16_t ordinal) { return ns_.topology.is_up(ordinal); }))
     return Attendance::kIncomplete;
-  return present.size() == volume_.all_ordinals().size() ? Attendance::kAll : Attendance::kAllButAway;
+  return present.size() == ns_.topology.all_ordinals().size() ? Attendance::kAll : Attendance::kAllButAway;
 }
 
 // --- Going through what a brick has -------------------------------------------------------------------------
@@ -75,7 +75,7 @@ Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& v
   wire::DirRef after{};
   for (;;) {
     if (auto go = pause(); !go) return go;
-    auto page = volume_.call(ordinal, wire::Request(wire::Op::kDirList, after), caller_);
+    auto page = ns_.rpc.call(ordinal, wire::Request(wire::Op::kDirList, after), caller_);
     if (!page) return fail(page.error());
     const auto ids = wire::parse_array<Id>(page->data);
     if (!ids) return fail(ids.error());
@@ -83,13 +83,13 @@ Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& v
     if (ids->back() <= after.id) return fail(EPROTO);
     for (const Id& id : *ids) {
       const wire::DirBody body{by_id(id)};
-      auto reply = volume_.call(ordinal, wire::Request(wire::Op::kDirGet, body), caller_);
+      auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kDirGet, body), caller_);
       if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, id))) continue;
       if (!reply) return fail(reply.error());
       auto entry = reply->body<wire::EntryBody>();
       if (!entry) return fail(entry.error());
       if (entry->dir.home == 0) continue;
-      NodePtr dir = volume_.nodes.get(id, wire::ObjectType::kDirectory);
+      NodePtr dir = ns_.nodes.get(id, wire::ObjectType::kDirectory);
       dir->update_record(entry->dir);
       dir->set_location({dir->record().home, {}});
       if (auto visited = visit(dir, *entry); !visited) return visited;
@@ -103,7 +103,7 @@ Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const V
   for (;;) {
     if (auto go = pause(); !go) return go;
     const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kListPageSize, 0};
-    auto reply = volume_.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
+    auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
     if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, dir->id()))) return {};
     if (!reply) return fail(reply.error());
     auto page = reply->body<wire::ReaddirReply>();
@@ -126,7 +126,7 @@ Result<void> Housework::each_name(uint16_t ordinal, const VisitEntry& visit) {
 // --- Transactions -------------------------------------------------------------------------------------------
 
 Result<void> Housework::settle() {
-  return settle_at(volume_, own_, caller_).map([](size_t) {});
+  return settle_at(ns_, own_, caller_).map([](size_t) {});
 }
 
 // --- Orphans ------------------------------------------------------------------------------------------------
@@ -135,12 +135,12 @@ Result<void> Housework::complete_backup(const NodePtr& dir, const wire::EntryBod
   const uint16_t backup = home.dir.backup;
   if (backup == 0 || backup == home.dir.home) return {};
   const wire::DirBody body{by_id(dir->id())};
-  const auto answer = volume_.call(backup, wire::Request(wire::Op::kDirGet, body), caller_);
+  const auto answer = ns_.rpc.call(backup, wire::Request(wire::Op::kDirGet, body), caller_);
   const auto copy = answer ? answer->body<wire::EntryBody>() : fail(answer.error());
   const bool is_good = copy && copy->dir.change >= home.dir.change;
   if (!copy && copy.error().code == EHOSTDOWN) return fail(copy.error());  // once more when it is there
   if (is_good || (!copy && copy.error().code != wire::kDirAbsent)) return {};
-  const auto made = volume_.make_backup(dir, caller_);
+  const auto made = ns_.directories.make_backup(dir, caller_);
   spdlog::info("backup_copy_made dir={} brick={} error={}", dir->id().hex(), backup, made ? 0 : made.error().code);
   const bool is_cut = !made && (made.error().code == EINTR || made.error().code == EHOSTDOWN);
   return is_cut ? made : Result<void>{};
@@ -151,7 +151,7 @@ Result<void> Housework::complete_backup(const NodePtr& dir, const wire::EntryBod
 Result<bool> Housework::is_orphan(const Orphan& orphan) {
   if (orphan.name.empty()) {
     const wire::DirBody body{by_id(orphan.dir)};
-    auto here = volume_.call(own_, wire::Request(wire::Op::kDirGet, body), caller_);
+    auto here = ns_.rpc.call(own_, wire::Request(wire::Op::kDirGet, body), caller_);
     if (!here) return is_gone(here.error()) ? Result<bool>(false) : fail(here.error());
     auto entry = here->body<wire::EntryBody>();
     if (!entry) return fail(entry.error());
@@ -160,14 +160,14 @@ Result<bool> Housework::is_orphan(const Orphan& orphan) {
     // remember that.
     const bool is_old = !is_new(*entry);
     if (is_old && entry->dir.role != wire::kRoleBackup) return false;
-    auto home = volume_.call(entry->dir.home, wire::Request(wire::Op::kDirGet, body), caller_);
-    if (home || volume_.is_unclean(entry->dir.home)) return false;
+    auto home = ns_.rpc.call(entry->dir.home, wire::Request(wire::Op::kDirGet, body), caller_);
+    if (home || ns_.topology.is_unclean(entry->dir.home)) return false;
     return is_old ? home.error().code == wire::kDirRemoved : is_gone(home.error());
   }
-  const auto dir = volume_.directory(orphan.dir, caller_);
+  const auto dir = ns_.directories.find(orphan.dir, caller_);
   if (!dir) return dir.error().code == ENOENT ? Result<bool>(false) : fail(dir.error());
-  auto found = resolve(volume_, *dir, orphan.name, caller_);
-  if (found) return found->object.id != orphan.object && !volume_.is_unclean(found->authority);
+  auto found = resolve(ns_, *dir, orphan.name, caller_);
+  if (found) return found->object.id != orphan.object && !ns_.topology.is_unclean(found->authority);
   return found.error().code == ENOENT ? Result<bool>(true) : fail(found.error());
 }
 
@@ -187,13 +187,14 @@ Result<std::vector<Housework::Orphan>> Housework::find_orphans() {
       if (auto done = is_home ? complete_backup(dir, here) : suspect({dir->id(), {}, dir->id()}); !done) return done;
     return each_entry(
         own_, dir, [&](const NodePtr&, const wire::DirentHeader& entry, std::string_view name) -> Result<void> {
-          if (entry.leaving && volume_.hashed(dir, name) == own_) {  // by a transaction that may be recorded nowhere
-            const auto settled = resolve(volume_, dir, name, caller_);
+          if (entry.leaving &&
+              ns_.topology.hashed(dir, name) == own_) {  // by a transaction that may be recorded nowhere
+            const auto settled = resolve(ns_, dir, name, caller_);
             return settled || settled.error().code != EINTR ? Result<void>{} : fail(EINTR);
           }
           const bool may_be = dir->record().epoch != 0 && entry.kind == wire::EntryKind::kObject && !entry.leaving &&
                               entry.type != wire::ObjectType::kDirectory && !entry.id.is_none();
-          if (!may_be || volume_.hashed(dir, name) == own_) return {};
+          if (!may_be || ns_.topology.hashed(dir, name) == own_) return {};
           return suspect({dir->id(), std::string(name), entry.id});
         });
   });
@@ -203,11 +204,11 @@ Result<std::vector<Housework::Orphan>> Housework::find_orphans() {
 
 // A transaction that is prepared may yet lead to it. One whose driver is dead is ended here.
 Result<bool> Housework::is_spoken_for(const Orphan& orphan) {
-  const auto dir = volume_.directory(orphan.dir, caller_);
+  const auto dir = ns_.directories.find(orphan.dir, caller_);
   if (!dir) return fail(dir.error());
-  const uint16_t authority = volume_.hashed(*dir, orphan.name);
-  if (auto settled = settle_at(volume_, authority, caller_); !settled) return fail(settled.error());
-  auto alive = transactions_at(volume_, authority, caller_);
+  const uint16_t authority = ns_.topology.hashed(*dir, orphan.name);
+  if (auto settled = settle_at(ns_, authority, caller_); !settled) return fail(settled.error());
+  auto alive = transactions_at(ns_, authority, caller_);
   if (!alive) return fail(alive.error());
   for (const Txn& txn : *alive)
     if (txn.record.to.dir == orphan.dir && txn.new_name == orphan.name) return true;
@@ -218,7 +219,7 @@ bool Housework::remove_copy(const Orphan& orphan) {
   auto is = is_orphan(orphan);
   if (!is || !*is) return false;
   const wire::RmdirBody body{{}, orphan.object, Id::random(), wire::RemovePhase::kMember, 0};
-  auto gone = volume_.call(own_, wire::Request(wire::Op::kRmdir, body), caller_);
+  auto gone = ns_.rpc.call(own_, wire::Request(wire::Op::kRmdir, body), caller_);
   spdlog::info("copy_removed dir={} error={} reason=\"its home does not have it\"", orphan.object.hex(),
                gone ? 0 : gone.error().code);
   return gone.has_value();
@@ -226,14 +227,14 @@ bool Housework::remove_copy(const Orphan& orphan) {
 
 bool Housework::park_file(const Orphan& orphan) {
   // Before the others are asked: what is given the name after that stays.
-  const auto met = entry_at(volume_, own_, orphan.dir, orphan.name, caller_);
+  const auto met = entry_at(ns_, own_, orphan.dir, orphan.name, caller_);
   if (!met || met->object.id != orphan.object) return false;
   auto spoken_for = is_spoken_for(orphan);
   if (!spoken_for || *spoken_for) return false;
   auto is = is_orphan(orphan);
   if (!is || !*is) return false;
   const wire::UnlinkBody body{by_id(orphan.dir), orphan.object, 0, 0, met->link.txn};
-  auto done = volume_.call(own_, wire::Request(wire::Op::kPark, body, orphan.name), caller_);
+  auto done = ns_.rpc.call(own_, wire::Request(wire::Op::kPark, body, orphan.name), caller_);
   spdlog::warn("parked dir={} name=\"{}\" object={} error={} reason=\"no name leads to it\"", orphan.dir.hex(),
                orphan.name, orphan.object.hex(), done ? 0 : done.error().code);
   return done.has_value();
@@ -256,9 +257,9 @@ Result<bool> Housework::adopt() {
     const wire::DirRecord& here = entry.dir;
     if (here.epoch != 0) return {};
     Result<void> step;
-    if ((here.role & wire::kRoleFound) && dir->id() == kRootId) step = unite_root(volume_, own_, caller_);
+    if ((here.role & wire::kRoleFound) && dir->id() == kRootId) step = unite_root(ns_, own_, caller_);
     else if (here.role & wire::kRoleFound) return {};  // whoever goes through its parent meets it
-    else if (here.role & wire::kRoleHome) step = finish_adoption(volume_, dir, caller_);
+    else if (here.role & wire::kRoleHome) step = finish_adoption(ns_, dir, caller_);
     if (!step && (step.error().code == EINTR || step.error().code == EHOSTDOWN)) return step;
     if (!step) {
       spdlog::info("adoption_unfinished dir={} error={}", dir->id().hex(), step.error().code);

@@ -15,7 +15,7 @@ namespace voldfs::dht {
 class Housework {
  public:
   // `own`: ordinal of the brick that is looked after.
-  Housework(Volume::Impl& volume, uint16_t own, const std::atomic<bool>& stop);
+  Housework(const Namespace& ns, uint16_t own, const std::atomic<bool>& stop);
 
   // Ends the transactions that the brick decides and whose drivers are dead.
   Result<void> settle();
@@ -39,7 +39,7 @@ class Housework {
   // Whether work that asks every brick could be completed now.
   enum class Attendance {
     kAll,
-    kAllButAway,  // the missing ones are not waited for (Impl::is_away())
+    kAllButAway,  // the missing ones are not waited for (Topology::is_away())
     kIncomplete,
   };
   Attendance attendance();
@@ -84,7 +84,7 @@ class Housework {
   Result<void> pause();
   Result<void> rest(std::chrono::steady_clock::duration duration);
 
-  Volume::Impl& volume_;
+  const Namespace& ns_;
   const uint16_t own_;
   const std::atomic<bool>& stop_;
   Caller caller_;

@@ -9,6 +9,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include "dht/components.h"
+
 namespace voldfs::dht {
 
 namespace {
@@ -63,7 +65,7 @@ void Maintenance::look() {
     not_before_ = Clock::now() + std::chrono::milliseconds(options_.again_ms);
     return;
   }
-  Housework housework(volume_->impl(), brick_.ordinal, stop_);
+  Housework housework(volume_->components().names, brick_.ordinal, stop_);
   if (auto done = work(housework, chores); !done) {
     if (!stop_) spdlog::info("maintenance_unfinished error={}", done.error().code);
     not_before_ = Clock::now() + std::chrono::milliseconds(options_.again_ms);
@@ -83,8 +85,8 @@ Explained<void> Maintenance::mount() {
   auto volume = Volume::open(std::move(*map), brick_.secret, std::move(options), kMountWaitMs);
   if (!volume) return explain(volume.error());
   volume_ = std::move(*volume);
-  volume_->impl().settle_after_ms = options_.settle_after_ms;
-  volume_->impl().away_after_ms = options_.away_after_ms;
+  volume_->components().settle_after_ms = options_.settle_after_ms;
+  volume_->components().topology.away_after_ms = options_.away_after_ms;
   mounted_ = true;
   return {};
 }

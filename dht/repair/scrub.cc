@@ -29,19 +29,18 @@ bool is_older(const wire::Attr& one, const wire::Attr& other) {
 }
 
 // The name as it is when nobody is changing it.
-Result<Resolved> resolve_at_rest(Volume::Impl& volume, const NodePtr& dir, std::string_view name,
-                                 const Caller& caller) {
+Result<Resolved> resolve_at_rest(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller) {
   Patience patience;
   for (;;) {
-    auto found = resolve(volume, dir, name, caller);
+    auto found = resolve(ns, dir, name, caller);
     if (!found || (!found->marked && found->pending.is_none())) return found;
-    if (auto waited = wait_for_name(volume, dir, name, patience, caller); !waited) return fail(waited.error());
+    if (auto waited = wait_for_name(ns, dir, name, patience, caller); !waited) return fail(waited.error());
   }
 }
 
-Result<bool> leads_to(Volume::Impl& volume, const NodePtr& dir, std::string_view name, const Id& object,
+Result<bool> leads_to(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& object,
                       const Caller& caller) {
-  const auto found = resolve(volume, dir, name, caller);
+  const auto found = resolve(ns, dir, name, caller);
   if (!found && found.error().code != ENOENT) return fail(found.error());
   return found && found->object.id == object;
 }
@@ -53,31 +52,31 @@ struct Place {
   bool is_name = false;  // it leads to the directory
 };
 
-Result<Place> place_at_home(Volume::Impl& volume, const Resolved& found, const Caller& caller) {
+Result<Place> place_at_home(const Namespace& ns, const Resolved& found, const Caller& caller) {
   const wire::DirRef ref = by_id(found.object.id);
-  auto told = volume.call(found.brick, wire::Request(wire::Op::kDirExport, ref), caller);
+  auto told = ns.rpc.call(found.brick, wire::Request(wire::Op::kDirExport, ref), caller);
   const auto home = told ? told->body<wire::EntryBody>() : fail(told.error());
   if (!home) return fail(home.error());
-  auto parent = volume.directory(home->dir.parent, caller);
+  auto parent = ns.directories.find(home->dir.parent, caller);
   if (!parent && parent.error().code != ENOENT) return fail(parent.error());
   Place place{parent ? *parent : nullptr, told->name, false};
   if (!place.parent || place.name.empty()) return place;
-  auto leads = leads_to(volume, place.parent, place.name, found.object.id, caller);
+  auto leads = leads_to(ns, place.parent, place.name, found.object.id, caller);
   if (!leads) return fail(leads.error());
   place.is_name = *leads;
   return place;
 }
 
 // A directory has one name: it leaves the one that its home has come back to, as at a rename's end.
-Result<void> move_again(Volume::Impl& volume, const Place& from, const NodePtr& dir, std::string_view name,
+Result<void> move_again(const Namespace& ns, const Place& from, const NodePtr& dir, std::string_view name,
                         const Resolved& found, const Caller& caller) {
   const Id txn = Id::random();
-  if (from.is_name && volume.hashed(from.parent, from.name) == found.brick) {
-    const wire::MarkBody mark{by_id(from.parent->id()), txn, volume.brick_id(found.authority), found.object.id};
-    auto marked = volume.call(found.brick, wire::Request(wire::Op::kTxnMark, mark, from.name), caller);
+  if (from.is_name && ns.topology.hashed(from.parent, from.name) == found.brick) {
+    const wire::MarkBody mark{by_id(from.parent->id()), txn, ns.topology.brick_id(found.authority), found.object.id};
+    auto marked = ns.rpc.call(found.brick, wire::Request(wire::Op::kTxnMark, mark, from.name), caller);
     if (!marked) return fail(marked.error());
   }
-  auto moved = volume.move_directory(found.object.id, dir, name, txn, caller);
+  auto moved = ns.directories.move_directory(found.object.id, dir, name, txn, caller);
   spdlog::info("directory_moved_again dir={} parent={} name=\"{}\" error={}", found.object.id.hex(), dir->id().hex(),
                name, moved ? 0 : moved.error().code);
   return moved;
@@ -113,20 +112,20 @@ std::string name_beside(std::string_view name, const Id& id) {
 // This brick is its home, and has forgotten it. Somebody may have made another directory of the name since, before he
 // could see this one: then it gets a name beside that, for what is in it is led to by nothing else.
 Result<void> Housework::make_home_again(const NodePtr& dir, bool has_names) {
-  auto lost = find_lost_home(volume_, own_, dir->id(), caller_);
+  auto lost = find_lost_home(ns_.directories, own_, dir->id(), caller_);
   if (!lost) return fail(lost.error());
-  auto made = lost->name.empty() ? fail(EEXIST) : dht::make_home_again(volume_, own_, *lost, caller_);
+  auto made = lost->name.empty() ? fail(EEXIST) : dht::make_home_again(ns_.directories, own_, *lost, caller_);
   if (!made && made.error().code == EEXIST && !lost->name.empty()) {
     // A lookup has an empty directory give way that was made there by hand.
-    const auto parent = volume_.directory(lost->body.dir.parent, caller_);
-    const auto is_back = parent ? leads_to(volume_, *parent, lost->name, dir->id(), caller_) : fail(parent.error());
+    const auto parent = ns_.directories.find(lost->body.dir.parent, caller_);
+    const auto is_back = parent ? leads_to(ns_, *parent, lost->name, dir->id(), caller_) : fail(parent.error());
     if (!is_back) return fail(is_back.error());
     if (*is_back) return {};
   }
   const bool is_taken = !made && (made.error().code == EEXIST || made.error().code == wire::kLeaving);
   if (!is_taken || !has_names) return is_taken ? fail(ENOENT) : made;
   lost->name = name_beside(lost->name, dir->id());
-  return dht::make_home_again(volume_, own_, *lost, caller_);
+  return dht::make_home_again(ns_.directories, own_, *lost, caller_);
 }
 
 // The set at home may lack who joined it last, and its counter be behind what copies of the directory have. Of another
@@ -138,7 +137,7 @@ Result<void> Housework::mend_home(uint16_t ordinal, const NodePtr& dir, const wi
   const wire::SetGrowBody grow{dir->id(), is_member ? ordinal : own_, 0, 0, copy.dir.change};
   const auto send = [&] {
     const auto make = [&](const wire::DirRef&) { return wire::Request(wire::Op::kSetGrow, grow); };
-    return volume_.call_dir(own_, dir, IfAbsent::kNoEntry, make, caller_);
+    return ns_.router.call_dir(own_, dir, IfAbsent::kNoEntry, make, caller_);
   };
   auto grown = send();
   if (!grown && is_gone(grown.error()) && copy.dir.role != wire::kRoleSkeleton) {
@@ -150,7 +149,8 @@ Result<void> Housework::mend_home(uint16_t ordinal, const NodePtr& dir, const wi
   const auto home = grown->body<wire::EntryBody>();
   if (!home) return fail(home.error());
   dir->update_record(home->dir);
-  const auto behind = home->dir.change > copy.dir.change ? volume_.refresh(dir, {ordinal}, caller_) : Result<void>{};
+  const auto behind =
+      home->dir.change > copy.dir.change ? ns_.directories.refresh(dir, {ordinal}, caller_) : Result<void>{};
   return behind || is_gone(behind.error()) ? Result<void>{} : behind;
 }
 
@@ -163,22 +163,22 @@ Result<void> Housework::mend_home(uint16_t ordinal, const NodePtr& dir, const wi
 // by none. One that was there before voldfs may have been hidden by the other all along.
 Result<void> Housework::lead_to_again(uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry,
                                       std::string_view name) {
-  if (entry.kind != wire::EntryKind::kObject || volume_.hashed(dir, name) != own_) return {};
-  auto found = resolve(volume_, dir, name, caller_);
+  if (entry.kind != wire::EntryKind::kObject || ns_.topology.hashed(dir, name) != own_) return {};
+  auto found = resolve(ns_, dir, name, caller_);
   if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());
   const bool is_another = found->object.id != entry.id && !found->is_directory() && !found->marked;
   if (!is_another || entry.type == wire::ObjectType::kDirectory || !found->pending.is_none()) return {};
-  const auto claims = entry_at(volume_, ordinal, dir->id(), name, caller_);
+  const auto claims = entry_at(ns_, ordinal, dir->id(), name, caller_);
   if (!claims) return is_gone(claims.error()) ? Result<void>{} : fail(claims.error());
   if (!is_file(*claims) || claims->leaving) return {};
   const bool would_be_lost = !claims->object.id.is_adopted() && claims->attr.nlink == 1;
   if (claims->link.txn.is_none() && !would_be_lost) return {};
-  const auto have = found->stub ? object_behind(volume_, dir, name, *found, caller_) : found->body;
+  const auto have = found->stub ? object_behind(ns_, dir, name, *found, caller_) : found->body;
   if (!have && have.error().code != ESTALE) return fail(have.error());
   if (have && !is_older(have->attr, claims->attr)) return {};
   if (auto parked = park_here(own_, dir, name, found->object.id, "what has replaced it is on another brick"); !parked)
     return parked;
-  found = resolve(volume_, dir, name, caller_);
+  found = resolve(ns_, dir, name, caller_);
   return found || found.error().code == ENOENT ? Result<void>{} : fail(found.error());
 }
 
@@ -186,7 +186,7 @@ Result<void> Housework::lead_to_again(uint16_t ordinal, const NodePtr& dir, cons
 // its old name again, and that may have been used since. Another brick has forgotten nothing: if the file does not have
 // the name there, it is the stub that has come back.
 Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name, const Resolved& found) {
-  auto there = entry_at(volume_, found.brick, dir->id(), name, caller_);
+  auto there = entry_at(ns_, found.brick, dir->id(), name, caller_);
   if (!there && !is_gone(there.error())) return fail(there.error());
   if (there && is_file(*there) && there->object.id == found.object.id) return {};
   const IfAbsent absent = found.brick == own_ ? IfAbsent::kMaterialize : IfAbsent::kNoEntry;
@@ -194,16 +194,16 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
   settle.object = found.object, settle.to_dir = dir->id();
   const auto send = [&](wire::Reply& refusal) {
     const auto make = [&](const wire::DirRef&) { return wire::Request(wire::Op::kSettle, settle, "", name); };
-    return volume_.call_dir(found.brick, dir, absent, make, caller_, &refusal);
+    return ns_.router.call_dir(found.brick, dir, absent, make, caller_, &refusal);
   };
   wire::Reply refusal;
   auto named = send(refusal);
   if (!named && named.error().code == wire::kOtherId) {
     const auto met = refusal.body<wire::EntryBody>();
     if (!met) return fail(met.error());
-    const auto still = leads_to(volume_, dir, name, found.object.id, caller_);  // so that nothing leads to that one
+    const auto still = leads_to(ns_, dir, name, found.object.id, caller_);  // so that nothing leads to that one
     if (!still || !*still) return still ? Result<void>{} : fail(still.error());
-    if (auto parked = volume_.park(found.brick, dir, name, *met, caller_); !parked) return parked;
+    if (auto parked = ns_.directories.park(found.brick, dir, name, *met, caller_); !parked) return parked;
     named = send(refusal);
   }
   const int code = named ? 0 : named.error().code;
@@ -213,19 +213,19 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
   if (is_lost && keeps_lost_names_ && found.brick == own_ && !(there && is_file(*there))) return {};
   if (is_lost) return park_here(found.authority, dir, name, found.object.id, "no file of that name is where it leads");
   if (!named || found.brick != own_) return named ? Result<void>{} : fail(named.error());
-  const auto still = leads_to(volume_, dir, name, found.object.id, caller_);
+  const auto still = leads_to(ns_, dir, name, found.object.id, caller_);
   if (!still || *still) return still ? Result<void>{} : fail(still.error());
-  return remove_object(volume_, own_, dir, name, found.object, {}, caller_);  // removed meanwhile
+  return remove_object(ns_, own_, dir, name, found.object, {}, caller_);  // removed meanwhile
 }
 
 Result<void> Housework::mend_directory_stub(const NodePtr& dir, std::string_view name, const Resolved& found) {
   if (keeps_lost_names_ && found.brick == own_) {  // a mere backup has no name, and home is made again under this one
-    const auto home = object_behind(volume_, dir, name, found, caller_);
+    const auto home = object_behind(ns_, dir, name, found, caller_);
     if (!home && home.error().code != ESTALE) return fail(home.error());
   }
-  auto place = place_at_home(volume_, found, caller_);
+  auto place = place_at_home(ns_, found, caller_);
   // Home may have forgotten it, or that it was renamed: then its own scrub comes here.
-  const bool may_have_forgotten = found.brick != own_ && volume_.is_unclean(found.brick);
+  const bool may_have_forgotten = found.brick != own_ && ns_.topology.is_unclean(found.brick);
   if (!place && place.error().code == wire::kDirAbsent && may_have_forgotten) return {};
   if (!place && is_gone(place.error()))
     return park_here(found.authority, dir, name, found.object.id, "a stub that leads to nothing");
@@ -235,21 +235,21 @@ Result<void> Housework::mend_directory_stub(const NodePtr& dir, std::string_view
     if (!place->is_name || may_have_forgotten) return {};  // otherwise home knows better
     return park_here(own_, dir, name, found.object.id, "the directory has been renamed");
   }
-  if (place->parent == dir) return move_again(volume_, *place, dir, name, found, caller_);
-  TreeLock lock(volume_, caller_);
+  if (place->parent == dir) return move_again(ns_, *place, dir, name, found, caller_);
+  TreeLock lock(ns_, caller_);
   if (auto held = lock.acquire(); !held) return held;
-  auto apart = check_not_below(volume_, found.object.id, dir, caller_);
+  auto apart = check_not_below(ns_, found.object.id, dir, caller_);
   if (!apart && apart.error().code == EINVAL)  // somebody has moved its new parent into it
     return park_here(found.authority, dir, name, found.object.id, "the directory would lie below itself");
   if (apart) apart = lock.check_fresh();
-  return apart ? move_again(volume_, *place, dir, name, found, caller_) : apart;
+  return apart ? move_again(ns_, *place, dir, name, found, caller_) : apart;
 }
 
 // A stub that has to do with this brick, for it lies here or leads here.
 Result<void> Housework::mend_stub(uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry,
                                   std::string_view name) {
-  if (entry.kind != wire::EntryKind::kStub || volume_.hashed(dir, name) != ordinal) return {};
-  auto found = resolve_at_rest(volume_, dir, name, caller_);
+  if (entry.kind != wire::EntryKind::kStub || ns_.topology.hashed(dir, name) != ordinal) return {};
+  auto found = resolve_at_rest(ns_, dir, name, caller_);
   if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());
   if (!found->stub || (ordinal != own_ && found->brick != own_)) return {};
   return found->is_directory() ? mend_directory_stub(dir, name, *found) : mend_file_stub(dir, name, *found);
@@ -260,9 +260,9 @@ Result<void> Housework::mend_stub(uint16_t ordinal, const NodePtr& dir, const wi
 // now. (Or for a removal, which is lost like this on a local file system too.) So it has its former name again.
 // ENOENT: there is nothing of the kind.
 Result<wire::EntryBody> Housework::nameless_at(const NodePtr& dir, std::string_view name) {
-  const auto found = resolve(volume_, dir, name, caller_);
+  const auto found = resolve(ns_, dir, name, caller_);
   if (found || found.error().code != ENOENT) return found ? fail(ENOENT) : fail(found.error());
-  const auto here = entry_at(volume_, own_, dir->id(), name, caller_);
+  const auto here = entry_at(ns_, own_, dir->id(), name, caller_);
   if (!here) return is_gone(here.error()) ? fail(ENOENT) : fail(here.error());
   const bool is_home = (here->dir.role & wire::kRoleHome) && here->dir.state == wire::DirState::kLive;
   const bool has_no_name = is_file(*here) ? here->attr.nlink == 1 : is_home;
@@ -273,7 +273,7 @@ Result<wire::EntryBody> Housework::nameless_at(const NodePtr& dir, std::string_v
 // Called later than any client lives that was removing or renaming it when it was found: he takes the name away first,
 // and the object some time after that.
 Result<void> Housework::name_again(const Orphan& nameless) {
-  const auto dir = volume_.directory(nameless.dir, caller_);
+  const auto dir = ns_.directories.find(nameless.dir, caller_);
   if (!dir) return is_gone(dir.error()) ? Result<void>{} : fail(dir.error());
   const auto here = nameless_at(*dir, nameless.name);
   if (!here) return here.error().code == ENOENT ? Result<void>{} : fail(here.error());
@@ -281,11 +281,11 @@ Result<void> Housework::name_again(const Orphan& nameless) {
   const auto spoken_for = is_spoken_for(nameless);
   if (!spoken_for || *spoken_for) return spoken_for ? Result<void>{} : fail(spoken_for.error());
   spdlog::info("named_again dir={} name=\"{}\" object={}", nameless.dir.hex(), nameless.name, nameless.object.hex());
-  const auto led = leave_stub(volume_, *dir, nameless.name, own_, *here, caller_);
+  const auto led = leave_stub(ns_, *dir, nameless.name, own_, *here, caller_);
   if (!led && led.error().code != ENOENT) return led;
   if (!led || is_file(*here)) return {};
   // It may have gone, or say that it is in another directory.
-  const auto found = resolve_at_rest(volume_, *dir, nameless.name, caller_);
+  const auto found = resolve_at_rest(ns_, *dir, nameless.name, caller_);
   if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());
   const bool is_led_to = found->stub && found->object.id == nameless.object;
   return is_led_to ? mend_directory_stub(*dir, nameless.name, *found) : Result<void>{};
@@ -298,7 +298,7 @@ Result<void> Housework::park_here(uint16_t ordinal, const NodePtr& dir, std::str
   spdlog::warn("parked brick={} dir={} name=\"{}\" object={} reason=\"{}\"", ordinal, dir->id().hex(), name,
                object.hex(), why);
   const wire::UnlinkBody body{by_id(dir->id()), object, 0, 0, {}};
-  auto parked = volume_.call(ordinal, wire::Request(wire::Op::kPark, body, name), caller_);
+  auto parked = ns_.rpc.call(ordinal, wire::Request(wire::Op::kPark, body, name), caller_);
   if (parked || is_gone(parked.error())) return {};
   const int code = parked.error().code;  // or somebody has changed the name since
   return code == wire::kOtherId || code == wire::kLeaving ? Result<void>{} : fail(code);
@@ -310,8 +310,8 @@ Result<void> Housework::park_here(uint16_t ordinal, const NodePtr& dir, std::str
 // name that cannot be put right, for the disk does not read it any more, say, keeps nobody from the others. If it may
 // be another time, the scrub has failed in the end, and begins anew.
 Result<bool> Housework::scrub(std::optional<std::vector<Id>>* unnamed) {
-  std::vector<uint16_t> bricks = volume_.all_ordinals();
-  const bool is_whole = std::erase_if(bricks, [this](uint16_t ordinal) { return volume_.is_away(ordinal); }) == 0;
+  std::vector<uint16_t> bricks = ns_.topology.all_ordinals();
+  const bool is_whole = std::erase_if(bricks, [this](uint16_t ordinal) { return ns_.topology.is_away(ordinal); }) == 0;
   unfinished_ = {};
   const auto as_it_can = [is_whole, this](Result<void> mended, const Id& dir, std::string_view name = {}) {
     const int code = mended ? 0 : mended.error().code;
@@ -350,7 +350,7 @@ Result<bool> Housework::scrub(std::optional<std::vector<Id>>* unnamed) {
   std::vector<Orphan> nameless;
   const auto find_nameless = [&](const NodePtr& dir, const wire::DirentHeader& entry, std::string_view name) {
     const bool may_be = entry.kind == wire::EntryKind::kObject && dir->record().epoch != 0;
-    if (!may_be || volume_.hashed(dir, name) == own_) return Result<void>{};
+    if (!may_be || ns_.topology.hashed(dir, name) == own_) return Result<void>{};
     const auto found = nameless_at(dir, name);
     if (!found) return found.error().code == ENOENT ? Result<void>{} : fail(found.error());
     if (nameless.size() < kNamelessMax) nameless.push_back({dir->id(), std::string(name), found->object.id});
@@ -359,7 +359,7 @@ Result<bool> Housework::scrub(std::optional<std::vector<Id>>* unnamed) {
   };
   if (auto done = each(own_, find_nameless); !done) return fail(done.error());
   if (!nameless.empty())
-    if (auto done = rest(std::chrono::milliseconds(2 * volume_.settle_after_ms)); !done) return fail(done.error());
+    if (auto done = rest(std::chrono::milliseconds(2 * ns_.settle_after_ms)); !done) return fail(done.error());
   for (const Orphan& found : nameless)
     if (auto done = as_it_can(name_again(found), found.dir, found.name); !done) return fail(done.error());
   if (!unfinished_ && unnamed && not_led_to.size() <= kNamelessMax) *unnamed = std::move(not_led_to);

@@ -78,7 +78,7 @@ void BackupCopies::add(uint16_t backup, Due due) {
   if (waiting.size() < kWaitingMax) return;
   leave_if_too_many(backup, waiting);
   // Only while something is told: a brick that has just started takes nothing in for as long as others reclaim.
-  if (in_hand_.empty() || !volume_.is_up(backup)) return;
+  if (in_hand_.empty() || !topology_.is_up(backup)) return;
   packet_ended_.wait_for(lock, kHeldUpMax, [this, before = packets_] { return packets_ != before; });
 }
 
@@ -177,7 +177,7 @@ void BackupCopies::put_back(uint16_t backup, std::vector<Due>::iterator at, std:
 Result<void> BackupCopies::complete(Birth& birth) {
   if (birth.is_whole()) return {};
   const wire::DirRef dir = by_id(birth.body.record.id);
-  const auto reply = volume_.call(birth.body.record.home, wire::Request(wire::Op::kDirExport, dir), unless_down({}));
+  const auto reply = rpc_.call(birth.body.record.home, wire::Request(wire::Op::kDirExport, dir), unless_down({}));
   auto home = reply ? reply->body<wire::EntryBody>() : fail(reply.error());
   if (home && reply->data.size() > kTogetherBytes) home = fail(E2BIG);
   if (!home) {
@@ -208,7 +208,7 @@ bool BackupCopies::tell(uint16_t backup, std::vector<Due>& incomplete) {
   std::vector<Due> untold;
   bool is_more_due = false;
   // Before homes are asked for what cannot be told.
-  bool is_told = volume_.is_up(backup) || volume_.call(backup, wire::Request(wire::Op::kStatus), quick);
+  bool is_told = topology_.is_up(backup) || rpc_.call(backup, wire::Request(wire::Op::kStatus), quick);
   if (is_told) {
     std::vector<Due> taken = take(backup, is_more_due);
     untold = complete_all(taken);
@@ -251,7 +251,7 @@ void BackupCopies::append(std::vector<std::byte>& requests, const Due& due) {
 }
 
 bool BackupCopies::send(uint16_t backup, std::span<const std::byte> requests, std::span<const Due> due) {
-  const auto reply = volume_.call(backup, wire::Request(wire::Op::kBatch, requests), unless_down({}));
+  const auto reply = rpc_.call(backup, wire::Request(wire::Op::kBatch, requests), unless_down({}));
   const auto statuses = reply ? wire::parse_array<uint32_t>(reply->data) : fail(reply.error());
   if (!statuses || statuses->size() != due.size()) return false;
   if (std::find(statuses->begin(), statuses->end(), uint32_t{wire::kGrace}) != statuses->end())

@@ -14,8 +14,8 @@
 #include <unordered_set>
 #include <vector>
 
+#include "dht/route/rpc.h"
 #include "dht/util/later.h"
-#include "dht/route/volume_impl.h"
 
 namespace voldfs::dht {
 
@@ -25,7 +25,7 @@ namespace voldfs::dht {
 // bricks' maintenance (housework.h). Any thread.
 class BackupCopies {
  public:
-  explicit BackupCopies(Volume::Impl& volume) : volume_(volume) {}
+  BackupCopies(const Topology& topology, Rpc& rpc) : topology_(topology), rpc_(rpc) {}
 
   // Home has made the directory.
   void make(const wire::EntryBody& home, std::string_view name) { tell_of(home, name, false); }
@@ -98,7 +98,8 @@ class BackupCopies {
   static void append(std::vector<std::byte>& requests, const Due& due);
   bool send(uint16_t backup, std::span<const std::byte> requests, std::span<const Due> due);
 
-  Volume::Impl& volume_;
+  const Topology& topology_;
+  Rpc& rpc_;
   // Held while backups are told, for minutes where much has waited: they hear of things in their order, and when
   // tell_all() returns, nothing is under way. Before mutex_. No operation waits for it.
   std::mutex telling_;

@@ -7,23 +7,18 @@
 
 #include "dht/util/later.h"
 #include "dht/volume.h"
+#include "fuse/coherence/kernel.h"
+#include "fuse/coherence/kernel_pages.h"
 
 namespace voldfs::fuse {
 
-struct Mount;
-
-// What the kernel keeps of the mount's inodes: attributes and pages. A recall never waits for an operation in flight:
-// it invalidates the attributes, and the pages follow before the next read. Names are in kernel_names.h. Any thread.
-class KernelCaches final : public dht::Caches {
+// Drops the kernel's pages of a file that another mount has changed. A recall never waits for an operation in flight:
+// it invalidates the attributes (kernel_attributes.h), and the pages follow here, before the next read or lock. Any
+// thread.
+class KernelCaches {
  public:
-  // The mount outlives this.
-  explicit KernelCaches(const Mount& mount) : mount_(mount) {}
+  KernelCaches(const KernelLink& link, dht::Volume& volume) : link_(link), volume_(volume) {}
 
-  Result<void> drop_attributes(const dht::NodePtr& node) override;
-  void drop_open(const dht::NodePtr& node) override;
-  void drop_opens() override;
-  // As drop_attributes(), but waits for no inode: the caller may have the reply in hand that makes it (late_reply.h).
-  void drop_late(const dht::NodePtr& node);
   // Call before a read is told `now`, of a file that is open through the daemon: it is not to find a page that is
   // older. Waits for pages that are being read or written. May change what it is to be told. Errors: of a read. A
   // worker's thread. `asked_ms`: when it got the request, by CLOCK_BOOTTIME.
@@ -45,17 +40,15 @@ class KernelCaches final : public dht::Caches {
 
  private:
   Result<void> extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller);
-  void verify(const dht::OpenFilePtr& file, dht::KernelPages& pages);
+  void verify(const dht::OpenFilePtr& file, KernelPages& pages);
   void end_verifying(uint64_t ticket);
-  // As Notifier::invalidate_inode(); logs an error.
-  Result<bool> invalidate(const dht::NodePtr& node, int64_t start, int64_t size = 0);
-
   struct Waiter {
     uint32_t thread;
     std::function<void()> then;
   };
 
-  const Mount& mount_;
+  const KernelLink link_;
+  dht::Volume& volume_;
   dht::Later later_;
   std::mutex mutex_;
   bool stopped_ = false;                                                 // guarded by mutex_

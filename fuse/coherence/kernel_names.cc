@@ -11,9 +11,7 @@
 namespace voldfs::fuse {
 namespace {
 
-std::chrono::milliseconds time_until(int64_t until) {
-  return std::chrono::milliseconds(until - dht::Node::kernel_ms());
-}
+std::chrono::milliseconds time_until(int64_t until) { return std::chrono::milliseconds(until - kernel_ms()); }
 
 // The recall is still right, but it takes until the name's validity has ended.
 void warn_not_sent(int error) {
@@ -25,31 +23,30 @@ void warn_not_sent(int error) {
 }  // namespace
 
 void KernelNames::drop(const dht::NodePtr& dir, std::string_view name, Done done) {
-  const auto note = table_.recall({dir->id(), name}, dht::Node::kernel_ms());
+  const auto note = table_.recall({dir->id(), name}, kernel_ms());
   if (!note) return done();
-  enqueue({dir, std::string(name), Notifier::Entry::kDrop, *note, complete_at(note->until, std::move(done))});
+  enqueue({dir, std::string(name), Kernel::Entry::kDrop, *note, complete_at(note->until, std::move(done))});
 }
 
 void KernelNames::expire_names_of(const dht::NodePtr& node, Done done) {
   dht::Node::Name name = node->name();
-  const auto recall = name.parent
-                          ? table_.recall_owner(node->id(), {name.parent->id(), name.name}, dht::Node::kernel_ms())
-                          : std::nullopt;
+  const auto recall =
+      name.parent ? table_.recall_owner(node->id(), {name.parent->id(), name.name}, kernel_ms()) : std::nullopt;
   if (!recall) return done();
   auto completion = complete_at(recall->note.until, std::move(done));
-  if (!recall->is_of_name || !kernel_.can_expire) return;
+  if (!recall->is_of_name || !options_.can_expire) return;
   // An answer that the kernel takes in after the notification would make the name valid again.
   timer_.run(time_until(recall->note.told + kNameMarginMs),
-             [this, invalidation = Invalidation{std::move(name.parent), std::move(name.name), Notifier::Entry::kExpire,
+             [this, invalidation = Invalidation{std::move(name.parent), std::move(name.name), Kernel::Entry::kExpire,
                                                 recall->note, std::move(completion)}] { enqueue(invalidation); });
 }
 
-bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, dht::Node::kernel_ms()); }
+bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, kernel_ms()); }
 
 void KernelNames::await_current(const Id& dir, std::string_view name, const Id& object) {
   std::unique_lock lock(mutex_);
   while (!stopped_) {
-    const auto note = table_.recall_unless({dir, name}, object, dht::Node::kernel_ms());
+    const auto note = table_.recall_unless({dir, name}, object, kernel_ms());
     if (!note) return;
     name_ended_.wait_for(lock, time_until(note->until));
   }
@@ -102,13 +99,15 @@ void KernelNames::drain(const dht::Node* dir) {
 }
 
 void KernelNames::send(const Invalidation& invalidation) {
-  if (invalidation.completion->is_complete() || !kernel_.may_wait_for_lock()) return;
-  if (const auto sent = kernel_.invalidate(*invalidation.dir, invalidation.name, invalidation.how); !sent)
+  if (invalidation.completion->is_complete() || !options_.may_wait_for_lock()) return;
+  if (const auto sent =
+          link_.kernel.invalidate_entry(link_.number_of(*invalidation.dir), invalidation.name, invalidation.how);
+      !sent)
     return warn_not_sent(sent.error().code);
   // This mount may have renamed the dentry first. A rename checks by itself that it has moved the right object
   // (NameTable::renamed()), but it does not know of a new owner.
   const bool has_ended = table_.end({invalidation.dir->id(), invalidation.name}, invalidation.note);
-  if (has_ended || invalidation.how == Notifier::Entry::kDrop) invalidation.completion->complete();
+  if (has_ended || invalidation.how == Kernel::Entry::kDrop) invalidation.completion->complete();
 }
 
 }  // namespace voldfs::fuse

@@ -16,9 +16,8 @@
 
 #include "brick/base/result.h"
 #include "dht/util/later.h"
-#include "dht/cache/name_cache.h"
+#include "fuse/coherence/kernel.h"
 #include "fuse/coherence/name_table.h"
-#include "fuse/coherence/notifier.h"
 
 namespace voldfs::fuse {
 
@@ -28,27 +27,35 @@ namespace voldfs::fuse {
 // the directory, and the answer may wait for another mount in the same position. So each directory's notifications have
 // a thread of their own, and a recall is complete when its notification has returned or when the name's validity has
 // ended, whichever is first. Any thread; the mutex comes before the table's.
-class KernelNames final : public dht::NameCache {
+class KernelNames {
  public:
-  struct Kernel {
-    // As Notifier::invalidate_entry().
-    std::function<Result<void>(const dht::Node& dir, const std::string& name, Notifier::Entry how)> invalidate;
+  using Done = std::function<void()>;
+  struct Options {
     // False while a call may hold a directory's lock for long. A notification that waits for the lock would block all
     // further lookups in the directory, so the name runs out instead.
     std::function<bool()> may_wait_for_lock;
-    bool can_expire = false;  // Notifier::Entry::kExpire
+    bool can_expire = false;  // Kernel::Entry::kExpire
   };
-  explicit KernelNames(Kernel kernel) : kernel_(std::move(kernel)) {}
-  ~KernelNames() override { stop(); }
+  KernelNames(const KernelLink& link, Options options) : link_(link), options_(std::move(options)) {}
+  ~KernelNames() { stop(); }
   KernelNames(const KernelNames&) = delete;
   KernelNames& operator=(const KernelNames&) = delete;
 
   NameTable& table() { return table_; }
 
-  void drop(const dht::NodePtr& dir, std::string_view name, Done done) override;
-  void expire_names_of(const dht::NodePtr& node, Done done) override;
-  bool has_names_in(const Id& dir) override;
-  void await_current(const Id& dir, std::string_view name, const Id& object) override;
+  // These two complete later, because an invalidation may wait for a call of this mount: `done` is called once, on any
+  // thread, perhaps before they return. REQUIRES: Grants::recalled(), so that no older reply reaches the kernel.
+
+  // Another mount has changed what the name leads to. What is mounted on the name is unmounted.
+  void drop(const dht::NodePtr& dir, std::string_view name, Done done);
+  // Another mount has changed the owner. The kernel looks the node's names up again, and they stay.
+  void expire_names_of(const dht::NodePtr& node, Done done);
+
+  // Whether the kernel may still cache any name of the directory.
+  bool has_names_in(const Id& dir);
+  // Blocks until the kernel no longer takes the name to lead to anything but `object`: a recall has dropped the name,
+  // or its validity has ended.
+  void await_current(const Id& dir, std::string_view name, const Id& object);
 
   // Sends no more notifications, and waits for those under way. Call when the kernel's connection has ended.
   void stop();
@@ -70,7 +77,7 @@ class KernelNames final : public dht::NameCache {
   struct Invalidation {
     dht::NodePtr dir;
     std::string name;
-    Notifier::Entry how;
+    Kernel::Entry how;
     NameTable::Note note;
     std::shared_ptr<Completion> completion;
   };
@@ -80,7 +87,8 @@ class KernelNames final : public dht::NameCache {
   void drain(const dht::Node* dir);
   void send(const Invalidation& invalidation);
 
-  const Kernel kernel_;
+  const KernelLink link_;
+  const Options options_;
   NameTable table_;
   std::mutex mutex_;
   std::condition_variable name_ended_;

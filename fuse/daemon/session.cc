@@ -90,7 +90,7 @@ Session::~Session() {
   mount_.interrupts.stop();
   mount_.later.stop();
   mount_.node_limit.reset();
-  if (mount_.names) mount_.names->stop();
+  if (mount_.coherence) mount_.coherence->names.stop();
   if (mount_.caches) mount_.caches->stop_verifying();
   if (mount_.kept_opens) mount_.kept_opens->close_all();
   if (session_) fuse_session_destroy(session_);
@@ -144,16 +144,21 @@ Explained<void> Session::negotiate() {
 Explained<void> Session::serve_caches() {
   unique_fd device(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));
   if (!device) return explain(std::string("cannot duplicate the descriptor of /dev/fuse: ") + std::strerror(errno));
-  mount_.kept_opens = std::make_unique<KeptOpens>(mount_);
+  dht::Volume& volume = *mount_.volume;
   mount_.notifier = std::make_unique<Notifier>(std::move(device));
-  mount_.caches = std::make_unique<KernelCaches>(mount_);
-  mount_.names = std::make_unique<KernelNames>(KernelNames::Kernel{
-      [&mount = mount_](const dht::Node& dir, const std::string& name, Notifier::Entry how) {
-        return mount.notifier->invalidate_entry(node_number(mount, dir), name, how);
-      },
-      [&mount = mount_] { return std::ranges::all_of(mount.volume->brick_use(), &dht::BrickUse::up); }, can_expire_});
-  mount_.node_limit = std::make_unique<NodeLimit>(mount_);
-  mount_.volume->set_caches(mount_.caches.get(), mount_.names.get());
+  const KernelLink link{*mount_.notifier, mount_.root.get()};
+  const auto are_all_up = [&volume] { return std::ranges::all_of(volume.brick_use(), &dht::BrickUse::up); };
+  mount_.coherence = std::make_unique<KernelCoherence>(link, volume.grants(), volume.nodes(),
+                                                       KernelNames::Options{are_all_up, can_expire_});
+  mount_.validities = std::make_unique<Validities>(mount_.behaviour, *mount_.coherence);
+  mount_.caches = std::make_unique<KernelCaches>(link, volume);
+  mount_.direct_io =
+      std::make_unique<DirectIoPages>(link, *mount_.caches, mount_.mappable_opens, mount_.direct_io_is_coherent);
+  mount_.kept_opens = std::make_unique<KeptOpens>(volume);
+  mount_.node_limit = std::make_unique<NodeLimit>(link, volume, mount_.behaviour);
+  volume.listen(*mount_.kept_opens);
+  volume.listen(*mount_.coherence);
+  volume.connect_eagerly();  // a name cannot be moved with its validity to a brick without a session
   if (mount_.kernel_passes_through) {
     unique_fd own(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));
     if (!own) return explain(std::string("cannot duplicate the descriptor of /dev/fuse: ") + std::strerror(errno));
@@ -172,7 +177,7 @@ Result<void> Session::start_workers() {
     const auto known_files = [this] {
       std::vector<uint64_t> numbers;
       for (const dht::NodePtr& file : mount_.volume->nodes().some_counted_files(kFilesTriedMax))
-        numbers.push_back(node_number(mount_, *file));
+        numbers.push_back(node_number(mount_.root.get(), *file));
       return numbers;
     };
     const unsigned cpus = possible_cpus();
@@ -238,13 +243,13 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
   const dht::Grants::Delivery delivery(mount_.volume->grants());
   protocol::StatxOut attributes;
   if (found) {
-    attributes = to_statx(*found, validity(mount_, *found, header.pid, delivery).attr_s);
+    attributes = to_statx(*found, mount_.validities->issue(*found, header.pid, delivery).attr_s);
     attributes.stat.ino = mount_.shown_inode(attributes.stat.ino);
     parts[1] = {&attributes, sizeof attributes};
     out.len += sizeof attributes;
   } else {
     out.error = -to_errno(found.error());
-    if (out.error == -ESTALE) mount_.second_looks.note(mount_, header.pid);
+    if (out.error == -ESTALE) mount_.second_looks.note(*mount_.volume, mount_.later, header.pid);
   }
   // Refused only when the kernel has given the request up.
   static_cast<void>(ReplyChannel::current()->send(parts, found ? 2 : 1));

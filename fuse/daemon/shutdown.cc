@@ -17,8 +17,8 @@ namespace {
 // needs no path to the mount. A mapped file is open.
 void write_mapped_pages(const Mount& mount) {
   for (const dht::NodePtr& file : mount.volume->nodes().some_counted_files(SIZE_MAX)) {
-    if (!file->is_open()) continue;
-    if (const auto dropped = mount.notifier->invalidate_inode(node_number(mount, *file), 0, 0); !dropped)
+    if (!file->state().is_open()) continue;
+    if (const auto dropped = mount.notifier->invalidate_inode(node_number(mount.root.get(), *file), 0, 0); !dropped)
       spdlog::warn("pages_not_written error={}", dropped.error().code);
   }
 }

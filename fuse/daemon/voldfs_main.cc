@@ -112,6 +112,7 @@ void heed_log_level(const dht::VolumeMap& map) {
 
 Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume found, uint32_t wait_ms) {
   dht::VolumeOptions options;
+  options.make_node = make_kernel_inode;
   options.client.connections_max = job.options.connections;
   options.client.use_unix_sockets = job.options.unix_sockets;
   options.on_brick_down = job.options.on_brick_down;

@@ -8,7 +8,6 @@
 
 #include "brick/base/clock.h"
 #include "dht/files/open_file.h"
-#include "fuse/ops/mount.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -33,7 +32,7 @@ void KeptOpens::remove(List::iterator at, List& removed) {
 }
 
 bool KeptOpens::is_granted(const dht::OpenFile& file) const {
-  return dht::Grants::Delivery(mount_.volume->grants()).seconds(file.node()->id(), {&file.grant_at_open(), 1}) > 0;
+  return dht::Grants::Delivery(volume_.grants()).seconds(file.node()->id(), {&file.grant_at_open(), 1}) > 0;
 }
 
 bool KeptOpens::keep(std::unique_ptr<FileHandle>& handle, const dht::Caller& who) {
@@ -97,6 +96,13 @@ KeptOpens::List KeptOpens::take_out(const Id& file) {
 
 void KeptOpens::end(const Id& file) { release(take_out(file)); }
 
+Result<void> KeptOpens::changed(const dht::Change& change) {
+  if (!(change.what & dht::Change::kGrant)) return {};
+  if (change.node) drop(change.node->id());
+  else drop_all();
+  return {};
+}
+
 void KeptOpens::drop(const Id& file) {
   if (List ended = take_out(file); !ended.empty()) release_soon(std::move(ended));
 }
@@ -148,7 +154,7 @@ void KeptOpens::sweep() {
 void KeptOpens::release(List ended) {
   for (Kept& kept : ended) {
     kept.handle->backing.reset();
-    mount_.volume->release(kept.handle->file, dht::Caller{});
+    volume_.release(kept.handle->file, dht::Caller{});
   }
 }
 

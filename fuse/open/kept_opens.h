@@ -11,21 +11,20 @@
 #include <vector>
 
 #include "dht/util/later.h"
+#include "dht/volume.h"
 #include "fuse/open/handles.h"
 
 namespace voldfs::fuse {
-
-struct Mount;
 
 // Deferred close: the last open for reading of a file outlives its close(2) for a while, and serves the same user's
 // next open(2) without a request to the brick. It does so only while the grant holds that came with the attributes of
 // the open, so nothing that another client has done can change the outcome; the kernel checks permissions before it
 // asks us. It ends when the brick recalls the file, before this mount removes the file's name, and after kKeptMs. Any
 // thread. mutex_ is a leaf lock.
-class KeptOpens {
+class KeptOpens final : public dht::CacheListener {
  public:
   // The mount's volume and backing files outlive close_all().
-  explicit KeptOpens(const Mount& mount) : mount_(mount) {}
+  explicit KeptOpens(dht::Volume& volume) : volume_(volume) {}
 
   // Takes over a handle whose last descriptor is closed and whose locks are dropped, and releases it later. False: the
   // caller has to release it.
@@ -38,9 +37,8 @@ class KeptOpens {
   // Call before the file is opened in another way than it was: releases its open at once, as no application has it
   // open.
   void end(const Id& file);
-  // Uses the file's open no more, and releases it soon. Never waits: called while a brick waits for us.
-  void drop(const Id& file);
-  void drop_all();
+  // Uses an open no more whose grant has ended, and releases it soon. Never waits: called while a brick waits for us.
+  Result<void> changed(const dht::Change& change) override;
   // Releases everything, because others need the room.
   void release_all();
   // The same, and nothing is kept after it.
@@ -58,6 +56,8 @@ class KeptOpens {
   static constexpr int64_t kKeptMs = 5'000;
   static constexpr std::chrono::milliseconds kSweep{1'000};
 
+  void drop(const Id& file);
+  void drop_all();
   bool is_granted(const dht::OpenFile& file) const;
   static size_t key_of(const Id& dir, std::string_view name);
   void remove(List::iterator at, List& removed);  // REQUIRES: mutex_
@@ -67,7 +67,7 @@ class KeptOpens {
   void release(List ended);
   void release_soon(List ended);
 
-  const Mount& mount_;
+  dht::Volume& volume_;
   std::mutex mutex_;
   List kept_;                                       // guarded by mutex_; the oldest first
   std::unordered_map<Id, List::iterator> by_file_;  // guarded by mutex_

@@ -21,9 +21,9 @@ Result<dht::Entry> describe(const dht::NodePtr& node, int descriptor) {
 }
 
 // The descriptor tells what the brick would, but for the link in .voldfs/open of a file that has lost its last name.
-std::optional<dht::Entry> describe_named(const Mount& mount, const dht::NodePtr& node, int descriptor) {
+std::optional<dht::Entry> describe_named(const dht::Volume& volume, const dht::NodePtr& node, int descriptor) {
   auto entry = describe(node, descriptor);
-  if (!entry || entry->attr.nlink != 1 || !mount.volume->has_name(node)) return std::nullopt;
+  if (!entry || entry->attr.nlink != 1 || !volume.has_name(node)) return std::nullopt;
   return std::move(*entry);
 }
 
@@ -46,20 +46,20 @@ Result<void> touch(int descriptor, const wire::Attr& wanted, uint32_t valid) {
 
 }  // namespace
 
-std::optional<dht::Entry> stat_pinned(const Mount& mount, const dht::NodePtr& node) {
+std::optional<dht::Entry> stat_pinned(const dht::Volume& volume, BackingFiles* backings, const dht::NodePtr& node) {
   std::optional<dht::Entry> found;
-  if (!mount.backings || !node->is_file()) return found;
-  mount.backings->with_writer(*node, [&](int descriptor) { found = describe_named(mount, node, descriptor); });
+  if (!backings || !node->is_file()) return found;
+  backings->with_writer(*node, [&](int descriptor) { found = describe_named(volume, node, descriptor); });
   return found;
 }
 
-std::optional<Result<dht::Entry>> touch_pinned(const Mount& mount, const dht::NodePtr& node, const wire::Attr& wanted,
-                                               uint32_t valid) {
+std::optional<Result<dht::Entry>> touch_pinned(const dht::Volume& volume, BackingFiles* backings,
+                                               const dht::NodePtr& node, const wire::Attr& wanted, uint32_t valid) {
   constexpr uint32_t kMayBeSet = wire::kSetTimes | wire::kSetOwners | wire::kSetCtime | wire::kKillPrivileges;
   std::optional<Result<dht::Entry>> done;
-  if (!mount.backings || !node->is_file() || (valid & ~kMayBeSet)) return done;
-  mount.backings->with_writer(*node, [&](int descriptor) {
-    const auto before = describe_named(mount, node, descriptor);
+  if (!backings || !node->is_file() || (valid & ~kMayBeSet)) return done;
+  backings->with_writer(*node, [&](int descriptor) {
+    const auto before = describe_named(volume, node, descriptor);
     if (!before || changes_rights(before->attr, wanted, valid)) return;
     done = touch(descriptor, wanted, valid).and_then([&] { return describe(node, descriptor); });
   });

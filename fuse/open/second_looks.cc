@@ -9,7 +9,6 @@
 #include "brick/base/clock.h"
 #include "dht/files/open_file.h"
 #include "fuse/protocol/limits.h"
-#include "fuse/ops/mount.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -18,24 +17,24 @@ uint64_t hash_of_open(uint32_t thread, const dht::Node& file) { return IdHash{}(
 
 }  // namespace
 
-void SecondLooks::note(Mount& mount, uint32_t thread) {
+void SecondLooks::note(dht::Volume& volume, dht::Later& later, uint32_t thread) {
   std::lock_guard lock(mutex_);
   const bool is_new = !looks_.contains(thread);
   if (thread == 0 || (is_new && looks_.size() == kThreadsMax)) return;
   looks_[thread].end_ms = boottime_ms() + kDueMs;
   used_ = true;
-  if (is_new) end_later(mount, thread);
+  if (is_new) end_later(volume, later, thread);
 }
 
-void SecondLooks::end_later(Mount& mount, uint32_t thread) {
-  mount.later.run(std::chrono::milliseconds(kDueMs), [this, &mount, thread] {
+void SecondLooks::end_later(dht::Volume& volume, dht::Later& later, uint32_t thread) {
+  later.run(std::chrono::milliseconds(kDueMs), [this, &volume, &later, thread] {
     std::unique_lock lock(mutex_);
-    if (boottime_ms() < looks_.at(thread).end_ms) return end_later(mount, thread);
+    if (boottime_ms() < looks_.at(thread).end_ms) return end_later(volume, later, thread);
     const auto ended = looks_.extract(thread);
     used_ = !looks_.empty();
     lock.unlock();
     for (const dht::OpenFilePtr& file : ended.mapped().held)
-      if (file) mount.volume->release(file, dht::Caller{});
+      if (file) volume.release(file, dht::Caller{});
   });
 }
 

@@ -7,11 +7,10 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "dht/util/later.h"
 #include "dht/volume.h"
 
 namespace voldfs::fuse {
-
-struct Mount;
 
 // A file may be replaced after its name was looked up and before the request comes that the lookup was for. The kernel
 // then looks the path up once more, and tells the application ESTALE if that file has gone too (fs/namei.c,
@@ -20,7 +19,7 @@ struct Mount;
 class SecondLooks {
  public:
   // Call before the thread is told ESTALE. 0, of another PID namespace, is no thread.
-  void note(Mount& mount, uint32_t thread);
+  void note(dht::Volume& volume, dht::Later& later, uint32_t thread);
   // As Volume::lookup. If it may be the thread's second look, a file that is found is held open for a while.
   Result<dht::Entry> lookup(dht::Volume& volume, const dht::NodePtr& dir, std::string_view name,
                             const dht::Caller& caller, dht::Grant* missing);
@@ -43,7 +42,7 @@ class SecondLooks {
 
   bool is_due(uint32_t thread);
   dht::OpenFilePtr hold(uint32_t thread, dht::OpenFilePtr file);  // returns what is not held any more, or null
-  void end_later(Mount& mount, uint32_t thread);
+  void end_later(dht::Volume& volume, dht::Later& later, uint32_t thread);
 
   std::array<std::atomic<uint64_t>, kThreadsMax> nameless_{};  // hashes of a thread and the file that it was refused
   std::atomic<bool> used_ = false;

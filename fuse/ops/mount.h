@@ -7,13 +7,16 @@
 
 #include "dht/util/later.h"
 #include "dht/volume.h"
+#include "fuse/coherence/kernel_inode.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/coherence/validity.h"
 #include "fuse/open/backing_files.h"
 #include "fuse/coherence/forgotten_nodes.h"
 #include "fuse/ops/ino32.h"
+#include "fuse/options/mount_behaviour.h"
 #include "fuse/transport/interrupts.h"
 #include "fuse/open/kept_opens.h"
 #include "fuse/coherence/kernel_caches.h"
-#include "fuse/coherence/kernel_names.h"
 #include "fuse/coherence/known_directories.h"
 #include "fuse/coherence/mappable_opens.h"
 #include "fuse/ops/mount_metrics.h"
@@ -24,33 +27,12 @@
 
 namespace voldfs::fuse {
 
-// Requests over io_uring: kAuto where kernel and setting allow it.
-enum class OverIoUring : uint8_t { kAuto, kOff };
-enum class DirectIo : uint8_t { kAuto, kOn, kOff };
-
-// How the volume is mounted, as far as the operations need to know.
-struct MountBehaviour {
-  // Seconds, when the user has fixed them; otherwise what the bricks' leases allow. Those of names only shorten that.
-  std::optional<double> attribute_timeout_s, entry_timeout_s, negative_timeout_s;
-  DirectIo direct_io = DirectIo::kAuto;
-  OverIoUring over_io_uring = OverIoUring::kAuto;
-  bool idle_wait = true;    // of the rings' workers, where it is possible (idle_wait.h)
-  bool passthrough = true;  // of files on this host's bricks, where kernel and privileges allow it
-  // -o sync, and -o dirsync or sync. The kernel heeds them neither for names nor for what it passes through.
-  bool sync_data = false, sync_names = false;
-  // How many nodes the kernel is to have, about; 0: as many as it likes. None: what costs nobody anything (NodeLimit).
-  std::optional<uint32_t> nodes_max;
-
-  // The kernel may keep a name, or that it is missing, without asking each time.
-  bool keeps_names() const { return entry_timeout_s != 0.0 || negative_timeout_s != 0.0; }
-};
-
 // A mounted volume, as every operation finds it. Set up before the first request, constant from then on; any thread.
 struct Mount {
   std::unique_ptr<Notifier> notifier;
-  std::unique_ptr<KernelCaches> caches;   // before the volume, whose threads call it to the end
-  std::unique_ptr<KernelNames> names;     // the same
-  std::unique_ptr<KeptOpens> kept_opens;  // the same; closed before the volume ends
+  std::unique_ptr<KernelCoherence> coherence;  // before the volume, whose threads call it to the end
+  std::unique_ptr<KernelCaches> caches;        // the same
+  std::unique_ptr<KeptOpens> kept_opens;       // the same; closed before the volume ends
   std::unique_ptr<dht::Volume> volume;
   dht::NodePtr root;  // of the volume, or the directory that is mounted
   MountBehaviour behaviour;
@@ -60,9 +42,11 @@ struct Mount {
   bool reads_ahead_alone = false;          // a READ of several pages is read-ahead, which nobody waits for (ops_io.cc)
   std::unique_ptr<BackingFiles> backings;  // null: no passthrough
   // The kernel writes back and drops the cached pages that FOPEN_DIRECT_IO goes past, and lets such an open be mapped
-  // (FUSE_DIRECT_IO_ALLOW_MMAP, Linux 6.6). Otherwise the mount sees to the pages (ops_io.cc).
+  // (FUSE_DIRECT_IO_ALLOW_MMAP, Linux 6.6). Otherwise the mount sees to the pages (page_cache.h).
   bool direct_io_is_coherent = false;
   MappableOpens mappable_opens;
+  std::unique_ptr<Validities> validities;
+  std::unique_ptr<DirectIoPages> direct_io;
   std::unique_ptr<NodeLimit> node_limit;
   SecondLooks second_looks;  // before `later`, which works for it to the end
   dht::Later later;

@@ -49,7 +49,7 @@ wire::Attr wire_attr(const struct stat& in) {
 
 Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, const dht::OpenFilePtr& file,
                               const dht::Caller& caller) {
-  if (auto known = stat_pinned(mount, node)) return std::move(*known);
+  if (auto known = stat_pinned(*mount.volume, mount.backings.get(), node)) return std::move(*known);
   return mount.volume->getattr(node, file, caller);
 }
 
@@ -108,15 +108,15 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   if (FileHandle* handle = file_handle(info); handle && (valid & FUSE_SET_ATTR_SIZE))
     if (auto spared = spare_others_data(request, node, *handle, static_cast<uint64_t>(attr->st_size))) return *spared;
   // The kernel cuts its own pages, so they stay what the file is; but the file's times change.
-  if (valid & FUSE_SET_ATTR_SIZE) static_cast<void>(node->exchange_data_stamp({}));
+  if (valid & FUSE_SET_ATTR_SIZE) inode_of(*node).forget_data_stamp();
   wire::Attr wanted = wire_attr(*attr);
   uint32_t fields = wire_valid(valid);
   if (auto known = as_chown(request, node, wanted, fields); !known) return known;
-  auto touched = touch_pinned(request.mount(), node, wanted, fields);
+  auto touched = touch_pinned(request.volume(), request.mount().backings.get(), node, wanted, fields);
   const auto changed =
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
-  node->note_permissions_taken(changed->attr);
+  inode_of(*node).note_permissions_taken(changed->attr);
   return request.reply_attr(*changed);
 }
 

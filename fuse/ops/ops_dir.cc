@@ -1,6 +1,7 @@
 #include <algorithm>
 #include <vector>
 
+#include "fuse/coherence/listing_cache.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/operations.h"
 #include "fuse/transport/workers.h"
@@ -107,14 +108,14 @@ Result<void> list_from(Request& request, DirectoryHandle& handle, off_t from, ui
 Result<void> opendir(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   auto handle = std::make_unique<DirectoryHandle>();
   handle->node = request.node(ino);
-  auto stream = request.volume().open_directory(handle->node, request.caller());
-  if (!stream) return fail(stream.error());
-  handle->stream = std::move(*stream);
-  const dht::ListingUse use = request.volume().listing_use(*handle->stream);
+  auto listing = open_listing(request.volume(), handle->node, request.caller());
+  if (!listing) return fail(listing.error());
+  handle->stream = std::move(listing->stream);
+  const ListingUse use = listing->use;
   // The kernel's listing would hand the short offsets of one open to the next.
   if (request.mount().ino32) handle->short_offsets = std::make_unique<ShortOffsets>();
-  info->cache_readdir = use != dht::ListingUse::kUnused && !handle->short_offsets;
-  info->keep_cache = use != dht::ListingUse::kRenewed;
+  info->cache_readdir = use != ListingUse::kUnused && !handle->short_offsets;
+  info->keep_cache = use != ListingUse::kRenewed;
   return request.reply_open(*info, std::move(handle));
 }
 

@@ -29,15 +29,15 @@ uint32_t io_flags(const fuse_file_info& info, const protocol::WriteIn& raw) {
 // Direct reads and writes come with the owner of locks (fs/fuse/file.c, fuse_send_read and fuse_send_write).
 bool is_for_pages(const fuse_file_info& info) { return info.lock_owner == 0; }
 
+IoKind kind_of(const fuse_file_info& info) {
+  return {.of_direct_open = file_handle(&info)->direct,
+          .is_for_pages = is_for_pages(info),
+          .appends = (info.flags & O_APPEND) != 0};
+}
+
 // The kernel reads ahead. For direct reads somebody waits too.
 bool is_read_ahead(const Mount& mount, const fuse_file_info& info, size_t size) {
   return mount.reads_ahead_alone && is_for_pages(info) && size > static_cast<size_t>(::getpagesize());
-}
-
-// Call before a change of the content after which the kernel takes the file to reach to `end` at least.
-void will_write(dht::Node& node, uint64_t end) {
-  static_cast<void>(node.exchange_data_stamp({}));
-  if (const auto pages = node.kernel_pages()) pages->size().note_written(end);
 }
 
 // The open answers EIO, and so its descriptor is not to be used.
@@ -62,73 +62,21 @@ Result<wire::WriteReply> write_to(Request& request, const FileHandle& handle, of
   return written;
 }
 
-// Whether the request goes past the page cache on a kernel that neither writes back nor drops the pages of its range
-// (Linux 6.1, fs/fuse/file.c, fuse_direct_io). No page is locked for such a request, so it may wait for pages.
-bool ignores_pages(const Mount& mount, const FileHandle& handle, const fuse_file_info& info) {
-  return !mount.direct_io_is_coherent && handle.direct && !is_for_pages(info);
-}
-
-// Has the kernel write back and drop its pages of a range, and waits for that. A size of 0 reaches to the file's end.
-// ENOMEM: no other worker is left for the reads and writes that the pages may be waiting for.
-Result<void> drop_pages(Request& request, fuse_ino_t ino, off_t offset, size_t size) {
-  if (WorkerBuffers::current().is_last()) return fail(ENOMEM);
-  return request.mount().notifier->invalidate_inode(ino, offset, static_cast<int64_t>(size)).map([](bool) {});
-}
-
-// Brings what mappings have stored in a range to the brick.
-Result<void> write_back_pages(Request& request, fuse_ino_t ino, off_t offset, size_t size) {
-  if (!request.mount().mappable_opens.has(*request.node(ino))) return {};
-  return drop_pages(request, ino, offset, size);
-}
-
-// Drops the pages that a write has made stale. `offset` is where the kernel believes the data to be.
-void drop_stale_pages(Request& request, fuse_ino_t ino, const fuse_file_info& info, off_t offset,
-                      const wire::WriteReply& written) {
-  const Mount& mount = request.mount();
-  const dht::NodePtr node = request.node(ino);
-  // An append went elsewhere than the kernel believes: pages that it has there are old, and when the descriptor became
-  // O_APPEND only after its open, those at its own place are wrong. They are locked until the reply.
-  const bool misplaced = (info.flags & O_APPEND) && written.offset != static_cast<uint64_t>(offset);
-  const off_t start = misplaced ? std::min(offset, static_cast<off_t>(written.offset)) : offset;
-  const size_t size = misplaced ? 0 : written.size;
-  if (!misplaced && written.size == 0) return;
-  // A mapping may have read and changed the last page during an append. That page has zeros in place of the new data,
-  // and must be written back while the kernel still has the old size.
-  const FileHandle& handle = *file_handle(&info);
-  const bool may_be_dirty =
-      handle.direct && !is_for_pages(info) && (info.flags & O_APPEND) && mount.mappable_opens.has(*node);
-  if (may_be_dirty || ignores_pages(mount, handle, info)) {
-    // The data is written, so the reply must say so even if the pages can only go after it.
-    if (drop_pages(request, ino, start, size)) return;
-  } else if (!misplaced) {
-    // The kernel drops its pages of what is written beside them before it sends the write, and not behind it
-    // (fs/fuse/file.c, fuse_direct_io): what was read meanwhile may be old, and would stay.
-    const auto pages = is_for_pages(info) ? nullptr : node->kernel_pages();
-    if (!pages || !pages->were_read_lately()) return;
-  }
-  mount.caches->drop_pages_soon(node, start, static_cast<int64_t>(size));
-}
-
-// Whether the kernel repeats this write through its page cache if the reply says that nothing was written. Its generic
-// code for O_DIRECT does so (fs/fuse/file.c, fuse_cache_write_iter), unless it has FUSE_ASYNC_DIO.
-bool is_repeated_if_declined(const Mount& mount, const FileHandle& handle, const fuse_file_info& info) {
-  return !mount.direct_io_is_coherent && !handle.direct && !is_for_pages(info);
-}
-
 }  // namespace
 
-Result<void> read(Request& request, fuse_ino_t ino, size_t size, off_t offset, fuse_file_info* info) {
+Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   const auto into = WorkerBuffers::current().payload().first(std::min(size, kPayloadMax));
-  if (ignores_pages(request.mount(), *file_handle(info), *info))
-    if (const auto stored = write_back_pages(request, ino, offset, size); !stored) return stored;
+  dht::Node& node = *file_handle(info)->file->node();
+  if (const auto stored = request.mount().direct_io->write_back(node, kind_of(*info), offset, size); !stored)
+    return stored;
   dht::Caller caller = request.caller();
   // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
   // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
   caller.only_if_up = is_read_ahead(request.mount(), *info, size);
-  const auto pages = is_for_pages(*info) ? open_file(info)->node()->kernel_pages() : nullptr;
+  const auto pages = is_for_pages(*info) ? inode_of(node).pages() : nullptr;
   const uint32_t flags = (info->flags & O_DIRECT) && !is_for_pages(*info) ? wire::kIoDirect : 0;
   const auto got = [&] {  // the file may be gone as soon as it is answered
-    const dht::KernelPages::Reading reading(pages);
+    const KernelPages::Reading reading(pages);
     return read_from(request, *file_handle(info), offset, into, flags, caller);
   }();
   if (!got) return fail(got.error());
@@ -148,12 +96,12 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   // If an O_DIRECT write fails, the kernel truncates the file to the size that it knows (fs/fuse/file.c,
   // fuse_direct_IO), which cuts off what another mount has written since. The repeated write reports the error without
   // that. An append is declined before it is tried, so that it cannot be made twice.
-  const bool may_decline = is_repeated_if_declined(request.mount(), handle, *info);
+  DirectIoPages& direct_io = *request.mount().direct_io;
+  const IoKind kind = kind_of(*info);
+  const bool may_decline = direct_io.is_repeated_if_declined(kind);
   if (may_decline && appends) return request.reply_written(0);
-  if (ignores_pages(request.mount(), handle, *info))
-    if (const auto stored = write_back_pages(request, ino, offset, appends ? 0 : size); !stored) return stored;
-  will_write(*node, static_cast<uint64_t>(offset) + size);
-  if (const auto pages = node->kernel_pages()) handle.direct ? pages->forget() : pages->note_writing();
+  if (const auto stored = direct_io.write_back(*node, kind, offset, appends ? 0 : size); !stored) return stored;
+  will_write(*node, kind, static_cast<uint64_t>(offset) + size);
   const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
   if (flags & wire::kIoDirect) {
     const uint64_t end = static_cast<uint64_t>(offset) + size;
@@ -163,8 +111,9 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   if (!written) return may_decline ? request.reply_written(0) : fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
   // What is written past the kernel's pages takes set-id bits away at the brick alone: the kernel keeps the mode.
-  if ((flags & wire::kIoKillPrivileges) && node->end_kept_set_id()) request.mount().caches->drop_attributes(node);
-  drop_stale_pages(request, ino, *info, offset, *written);
+  if ((flags & wire::kIoKillPrivileges) && inode_of(*node).end_kept_set_id())
+    request.mount().coherence->attributes.drop(node);
+  direct_io.drop_stale(node, kind, offset, *written);
   return request.reply_written(written->size);
 }
 
@@ -187,7 +136,7 @@ Result<void> fsync(Request& request, fuse_ino_t, int data_only, fuse_file_info* 
 
 // The kernel drops its pages of a range that was punched or zeroed, after the reply and under the inode's lock.
 Result<void> fallocate(Request& request, fuse_ino_t ino, int mode, off_t offset, off_t length, fuse_file_info* info) {
-  will_write(*request.node(ino), mode & FALLOC_FL_KEEP_SIZE ? 0 : static_cast<uint64_t>(offset + length));
+  will_change(*request.node(ino), mode & FALLOC_FL_KEEP_SIZE ? 0 : static_cast<uint64_t>(offset + length));
   const auto done =
       request.volume().fallocate(open_file(info), static_cast<uint32_t>(mode), static_cast<uint64_t>(offset),
                                  static_cast<uint64_t>(length), request.caller());
@@ -213,7 +162,7 @@ Result<void> copy_file_range(Request& request, fuse_ino_t, off_t from_offset, fu
                              off_t to_offset, fuse_file_info* to_info, size_t size, int flags) {
   if (flags != 0) return fail(EINVAL);
   size = std::min(size, kCopyMax);
-  will_write(*request.node(to), static_cast<uint64_t>(to_offset) + size);
+  will_change(*request.node(to), static_cast<uint64_t>(to_offset) + size);
   const auto copied =
       request.volume().copy_range(open_file(from_info), static_cast<uint64_t>(from_offset), open_file(to_info),
                                   static_cast<uint64_t>(to_offset), size, request.caller());

@@ -70,32 +70,6 @@ Result<void> rename_to(Request& request, const dht::NodePtr& from, const char* n
   return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
 }
 
-// The kernel moves a dentry with the validity that it has left. The brick of the new name waits for this mount no
-// longer than its grants hold, so those have to outlast the validity, or the validity has to end first.
-void carry_validity(const Request& request, const NameRef& from, const dht::NodePtr& to, std::string_view new_name) {
-  constexpr std::chrono::milliseconds kStep{10};  // between two looks at whether a heartbeat was answered
-  NameTable& table = request.mount().names->table();
-  const int64_t until = table.carry(from, {to->id(), new_name}, dht::Node::kernel_ms());
-  if (until == 0) return;
-  while (until - dht::Node::kernel_ms() > request.volume().recall_term_ms(to, new_name))
-    std::this_thread::sleep_for(kStep);
-  if (const int64_t now = dht::Node::kernel_ms(); now >= until) table.share(from.dir, now);  // do not wait again
-}
-
-// Another mount may have replaced the old name since the kernel looked it up. The kernel would then move the dentry of
-// the replaced object, out of reach of the recall, so its validity has to end before the reply.
-void finish_rename(const Request& request, const NameRef& from, const NameRef& to, const dht::Renamed& renamed,
-                   bool exchanges) {
-  NameTable& table = request.mount().names->table();
-  const int64_t now = dht::Node::kernel_ms();
-  const int64_t wrong_until =
-      table.renamed(from, to, renamed.moved, exchanges ? std::optional(renamed.swapped) : std::nullopt, now);
-  if (wrong_until <= now) return;
-  table.share(from.dir, now);
-  table.share(to.dir, now);
-  std::this_thread::sleep_for(std::chrono::milliseconds(wrong_until - now));
-}
-
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
   if (ino == FUSE_ROOT_ID) return;
   dht::NodePtr node = request.node(ino);
@@ -177,12 +151,13 @@ Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_
   const bool exchanges = flags & RENAME_EXCHANGE;
   const dht::NodePtr doomed = exchanges ? nullptr : replaced;
   const NameRef old_ref{from->id(), name}, new_ref{to->id(), new_name};
-  carry_validity(request, old_ref, to, new_name);
-  if (exchanges) carry_validity(request, new_ref, from, name);
+  NameTable& table = request.mount().coherence->names.table();
+  carry_validity(table, request.volume(), old_ref, to, new_name);
+  if (exchanges) carry_validity(table, request.volume(), new_ref, from, name);
   return take_name(request, from, name, doomed, [&](const Id& source) {
     dht::Renamed renamed;
     const auto done = rename_to(request, from, name, source, to, new_name, doomed, flags, renamed);
-    if (done) finish_rename(request, old_ref, new_ref, renamed, exchanges);
+    if (done) finish_rename(table, old_ref, new_ref, renamed, exchanges);
     if (!done && done.error().code == ESTALE) return done;
     known.note(*from, name, !done ? moved.get() : exchanges ? replaced.get() : nullptr);
     known.note(*to, new_name, done ? moved.get() : replaced.get());

@@ -5,37 +5,9 @@
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
 
-// Opening, creating, closing; and whether the kernel may go on with the pages that it has.
+// Opening, creating, closing.
 namespace voldfs::fuse {
 namespace {
-
-// True when the file is what it was when it was opened last, and nobody has written to it through this mount
-// since then. From here on, its KernelPages watch.
-bool pages_are_current(const dht::Grants& grants, dht::Node& node, const dht::SmallStamp& now) {
-  const auto before = node.exchange_data_stamp(now);
-  if (!before.is_as(now)) return false;
-  return before.is_old_enough() || dht::Grants::Delivery(grants).seconds(node.id(), {&before.grant(), 1}) > 0;
-}
-
-// Also when it was written through this mount, by way of those pages. Then they must stay: the kernel unlocks a page
-// that it has written to before the brick has it (fs/fuse/file.c, fuse_fill_write_pages), and if it is dropped then,
-// who reads it next gets the old one, which stays.
-bool pages_hold_what_is_written(const dht::Grants& grants, const dht::Node& node) {
-  const auto pages = node.kernel_pages();
-  return pages && pages->are_current(dht::Grants::Delivery(grants), node.id());
-}
-
-bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
-  dht::Node& node = *file.node();
-  const auto now = dht::DataStamp::of(file.attr_at_open(), file.grant_at_open());
-  const bool was_closed = node.make_kernel_pages(file.attr_at_open(), file.grant_at_open());
-  const bool may_be_current = was_closed || node.kernel_pages()->is_first_open_done();
-  const bool current = may_be_current && pages_are_current(grants, node, dht::SmallStamp(now));
-  if (current && was_closed) node.kernel_pages()->note_verified(now);
-  if (current || pages_hold_what_is_written(grants, node)) return true;
-  if (was_closed) node.kernel_pages()->note_first_open_drops(file.grant_at_open());
-  return false;
-}
 
 // Whether the kernel's page cache is left out. It must be for appends: the kernel puts an append's data into its
 // pages where it believes the file to end, and another client may have appended meanwhile. It is for O_DIRECT, whose
@@ -67,18 +39,13 @@ void describe(const Mount& mount, const std::unique_ptr<FileHandle>& handle, fus
       mode == BackingFiles::Mode::kBesideIt || (mode == BackingFiles::Mode::kDaemon && is_direct(mount, info.flags));
   info.direct_io = handle->direct;
   info.parallel_direct_writes = handle->direct;
-  const bool writes = (info.flags & O_ACCMODE) != O_RDONLY;
-  const bool current = mode == BackingFiles::Mode::kDaemon && may_keep_pages(mount.volume->grants(), *file);
-  // With a backing file the kernel takes no FOPEN_KEEP_CACHE (fs/fuse/iomode.c).
-  info.keep_cache = current && !(info.flags & O_TRUNC);
-  handle->reads_pages = mode == BackingFiles::Mode::kDaemon && !handle->direct && (info.flags & O_ACCMODE) != O_WRONLY;
-  if (handle->reads_pages) file->node()->kernel_pages()->note_reader();
-  if (mode == BackingFiles::Mode::kDaemon && (info.flags & O_TRUNC))
-    file->node()->kernel_pages()->size().note_emptied();
-  if (mode == BackingFiles::Mode::kDaemon || !writes) return;
-  // What the kernel writes itself nobody tells us of.
-  static_cast<void>(file->node()->exchange_data_stamp({}));
-  if (const auto pages = file->node()->kernel_pages()) pages->forget();
+  const bool through_daemon = mode == BackingFiles::Mode::kDaemon;
+  handle->reads_pages = through_daemon && !handle->direct && (info.flags & O_ACCMODE) != O_WRONLY;
+  info.keep_cache = note_open(mount.volume->grants(), *file,
+                              {.through_daemon = through_daemon,
+                               .reads_pages = handle->reads_pages,
+                               .writes = (info.flags & O_ACCMODE) != O_RDONLY,
+                               .truncates = (info.flags & O_TRUNC) != 0});
 }
 
 std::unique_ptr<FileHandle> fill_handle(const Mount& mount, const dht::OpenFilePtr& file, fuse_file_info& info) {
@@ -142,10 +109,7 @@ Result<void> reply_created(Request& request, const Result<dht::Created>& created
     request.release(*handle, request.caller());
     return synced;
   }
-  const dht::NodePtr& node = created->entry.node;
-  const bool is_new = !request.volume().nodes().is_counted(*node);
-  if (const auto pages = node->kernel_pages(); pages && is_new && !created->entry.attr_grants.empty())
-    pages->begin(created->entry.attr_grants.front());
+  note_created(request.volume().nodes(), created->entry);
   count_if_mappable(request.mount(), *handle, info.flags);
   return request.reply_create(created->entry, info, std::move(handle));
 }

@@ -33,7 +33,8 @@ Result<void> getxattr(Request& request, fuse_ino_t ino, const char* name, size_t
     const auto bytes = std::as_bytes(std::span(status));
     return reply_value(request, std::vector<std::byte>(bytes.begin(), bytes.end()), size);
   }
-  return reply_value(request, request.volume().getxattr(request.node(ino), name, request.caller()), size);
+  const auto value = request.mount().coherence->read_xattr(request.volume(), request.node(ino), name, request.caller());
+  return reply_value(request, value, size);
 }
 
 Result<void> listxattr(Request& request, fuse_ino_t ino, size_t size) {

@@ -36,7 +36,8 @@ bool is_capable(const dht::Caller& caller, int capability, const wire::Attr& fil
 
 // For mode and owner: what home has told last is no older than what the kernel has gone by.
 Result<wire::Attr> directory_attr(const Request& request, const dht::NodePtr& dir) {
-  if (const auto told = dir->attr_of(dir->location().brick); told && told->attr.mode != 0) return told->attr;
+  if (const auto told = dir->directory().attrs.of(dir->location().brick); told && told->attr.mode != 0)
+    return told->attr;
   return request.volume().getattr(dir, nullptr, request.caller()).map([](const dht::Entry& now) { return now.attr; });
 }
 

@@ -43,7 +43,7 @@ Result<void> Request::reply_error(Error error) {
   const int code = to_errno(error);
   const bool is_outcome_unknown = code == EIO || code == EINTR || code == ENOTCONN || code == EHOSTDOWN;
   if (is_outcome_unknown) await_changed_names();
-  if (code == ESTALE) mount_.second_looks.note(mount_, caller().pid);
+  if (code == ESTALE) mount_.second_looks.note(*mount_.volume, mount_.later, caller().pid);
   return sent(fuse_reply_err(finish(), code));
 }
 
@@ -62,7 +62,7 @@ Result<void> Request::reply_entry(const dht::Entry& entry, const NameRef& name) 
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, caller().pid, delivery, name));
+    set_validity(param, mount_.validities->issue(entry, caller().pid, delivery, name));
     result = sent(fuse_reply_entry(finish(), &param));
   }
   if (!result) volume().nodes().forget(entry.node.get(), 1);
@@ -72,7 +72,7 @@ Result<void> Request::reply_entry(const dht::Entry& entry, const NameRef& name) 
 Result<void> Request::reply_negative(const NameRef& name, const dht::Grant& missing) {
   fuse_entry_param param{};
   const dht::Grants::Delivery delivery(volume().grants());
-  param.entry_timeout = validity_of_missing(mount_, name, missing, delivery);
+  param.entry_timeout = mount_.validities->issue_negative(name, missing, delivery);
   if (param.entry_timeout == 0) return reply_error(Error(ENOENT));
   return sent(fuse_reply_entry(finish(), &param));
 }
@@ -81,7 +81,7 @@ Result<void> Request::reply_attr(const dht::Entry& entry) {
   struct stat attributes = to_stat(entry.node->id(), entry.attr);
   attributes.st_ino = mount_.shown_inode(attributes.st_ino);
   const dht::Grants::Delivery delivery(volume().grants());
-  const Validity valid = validity(mount_, entry, caller().pid, delivery);
+  const Validity valid = mount_.validities->issue(entry, caller().pid, delivery);
   return sent(fuse_reply_attr(finish(), &attributes, valid.attr_s));
 }
 
@@ -113,7 +113,7 @@ Result<void> Request::reply_create(const dht::Entry& entry, const fuse_file_info
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());
-    set_validity(param, validity(mount_, entry, who.pid, delivery, made_name()));
+    set_validity(param, mount_.validities->issue(entry, who.pid, delivery, made_name()));
     result = sent(fuse_reply_create(finish(), &param, &out));
   }
   if (result) {
@@ -138,7 +138,7 @@ Result<void> Request::reply_directory(const Id& dir, std::span<std::byte> page, 
   {
     const dht::Grants::Delivery delivery(volume().grants());
     for (const Looked& each : looked) {
-      const Validity valid = validity(mount_, each.entry, caller().pid, delivery, {dir, each.name});
+      const Validity valid = mount_.validities->issue(each.entry, caller().pid, delivery, {dir, each.name});
       const protocol::EntryValidity out{whole(valid.name_s), whole(valid.attr_s), rest(valid.name_s),
                                         rest(valid.attr_s)};
       std::memcpy(page.data() + each.offset + protocol::kEntryValidityOffset, &out, sizeof out);

@@ -113,20 +113,6 @@ class Request {
   std::string_view names_[2];  // in those directories
 };
 
-// The number by which the kernel knows a node. 1 is the mount's root.
-fuse_ino_t node_number(const Mount& mount, const dht::Node& node);
-// For how many seconds the kernel may keep what it is about to be given. Hold `delivery` until the kernel has it.
-// `thread`: the application's that has asked. `name`: by which the kernel gets the entry, if it does; it is noted in
-// the table of names.
-struct Validity {
-  double name_s, attr_s;
-};
-Validity validity(const Mount& mount, const dht::Entry& entry, uint32_t thread, const dht::Grants::Delivery& delivery,
-                  const NameRef& name = {});
-// The same for a name that is missing.
-double validity_of_missing(const Mount& mount, const NameRef& name, const dht::Grant& missing,
-                           const dht::Grants::Delivery& delivery);
-
 // What stat(2) says of it.
 struct stat to_stat(const Id& id, const wire::Attr& attr);
 

@@ -9,7 +9,7 @@
 #include "brick/base/ports.h"
 #include "brick/base/result.h"
 #include "brick/client/brick_client.h"
-#include "fuse/ops/mount.h"
+#include "fuse/options/mount_behaviour.h"
 
 namespace voldfs::fuse {
 

@@ -9,8 +9,8 @@
 
 #include "brick/base/clock.h"
 #include "fuse/protocol/fuse_protocol.h"
-#include "fuse/coherence/late_reply.h"
 #include "fuse/protocol/limits.h"
+#include "fuse/transport/reply_hook.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -30,7 +30,7 @@ class DevFuseTransport::DeviceChannel final : public Channel {
       : device_(std::move(device)), pause_(std::move(pause)) {}
 
   Result<std::span<std::byte>> receive(std::span<std::byte> buffer) override {
-    see_to_late_reply();
+    run_reply_hook();
     if (!pause_->is_on) return read(buffer);
     std::lock_guard lock(pause_->mutex);
     std::this_thread::sleep_for(std::chrono::microseconds(pause_->until_us - monotonic_us()));

@@ -14,8 +14,8 @@
 
 #include "brick/base/ring_wait.h"
 #include "fuse/protocol/fuse_protocol.h"
-#include "fuse/coherence/late_reply.h"
 #include "fuse/protocol/limits.h"
+#include "fuse/transport/reply_hook.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -90,7 +90,7 @@ class RingChannel final : public Channel {
     state_ = State::kListening;
     for (;;) {
       if (waits_idle) idle_wait_.begin();
-      see_to_late_reply();
+      run_reply_hook();
       const int result = submit_and_wait(ring_, 1);
       idle_wait_.end();
       if (result < 0 && result != -EINTR) return fail(-result);

@@ -12,8 +12,8 @@
 #include "brick/base/clock.h"
 #include "brick/client/limits.h"
 #include "fuse/protocol/fuse_protocol.h"
-#include "fuse/coherence/late_reply.h"
 #include "fuse/protocol/limits.h"
+#include "fuse/transport/reply_hook.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -194,7 +194,7 @@ void Workers::run(const std::shared_ptr<Channel>& channel) {
     if (!channel->is_free()) await_answer(*channel);
     if (!end_request()) break;
   }
-  see_to_late_reply();
+  run_reply_hook();
   WorkerBuffers::current_ = nullptr;
 }
 

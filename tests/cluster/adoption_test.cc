@@ -146,7 +146,7 @@ class Adoption : public testing::Test {
       ASSERT_EQ(code(found), 0);
       finish(volume, found->node);
     }
-    ASSERT_EQ(code(dht::finish_adoption(volume.impl(), dir, kRoot)), 0);
+    ASSERT_EQ(code(dht::finish_adoption(volume.components().names, dir, kRoot)), 0);
   }
 
   Cluster cluster_{{.bricks = 3, .adopt = true}};
@@ -328,7 +328,7 @@ TEST_F(Adoption, Directory_BroughtTogetherDuringALookup_IsThere) {
   cluster_.start_all();
   auto slow = cluster_.mount(), fast = cluster_.mount();
   std::atomic<int> lookups = 0;
-  slow->impl().before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+  slow->components().rpc.before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
     auto copy = request;
     const bool asks_others = copy.header().op == static_cast<uint16_t>(wire::Op::kLookup) && ordinal != 2;
     if (asks_others && lookups++ == 0) walk(*fast, name);
@@ -337,7 +337,7 @@ TEST_F(Adoption, Directory_BroughtTogetherDuringALookup_IsThere) {
   auto found = slow->lookup(slow->root(), name, kRoot);
   EXPECT_EQ(code(found), 0);
   EXPECT_GT(lookups, 0);
-  slow->impl().before_request = nullptr;
+  slow->components().rpc.before_request = nullptr;
   EXPECT_EQ(code(slow->lookup(slow->root(), "missing", kRoot)), ENOENT);
   EXPECT_EQ(check_bricks(cluster_), "");
 }
@@ -434,7 +434,7 @@ TEST_F(Adoption, Finished_TellsOfEverythingThatIsHidden) {
   std::ostringstream log;
   auto& sinks = spdlog::default_logger()->sinks();
   sinks.push_back(std::make_shared<spdlog::sinks::ostream_sink_mt>(log));
-  const auto finished = dht::finish_adoption(volume->impl(), volume->root(), kRoot);
+  const auto finished = dht::finish_adoption(volume->components().names, volume->root(), kRoot);
   sinks.pop_back();
   EXPECT_EQ(code(finished), 0);
   for (const Hidden& entry : hidden)
@@ -499,7 +499,7 @@ TEST_F(AdoptionFault, ClientDiesWhileUniting_NextOneCompletesIt) {
     auto dying = cluster_.mount();
     die_after(*dying, requests);
     (void)dying->lookup(dying->root(), "shared" + std::to_string(requests % 4), kRoot);
-    dying->impl().before_request = nullptr;
+    dying->components().rpc.before_request = nullptr;
   }
   auto volume = cluster_.mount();
   for (const std::string& file : files_) ASSERT_TRUE(walk(*volume, file));

@@ -63,7 +63,7 @@ class BackupCopies : public testing::Test {
     attr.mode = 0700;
     EXPECT_EQ(code(volume.setattr(dir, nullptr, attr, wire::kSetMode, kRoot)), 0);
   }
-  void tell() { mount_.volume->impl().backup_copies->tell_all(); }
+  void tell() { mount_.volume->components().backups.tell_all(); }
   // What brick 2 is the backup of and nothing else.
   std::vector<fs::path> copies() const {
     std::vector<fs::path> found;
@@ -215,7 +215,7 @@ TEST_F(BackupCopies, ChangedWhileTheBackupIsDown_ItHearsOfThatWhenItIsBack) {
   ASSERT_EQ(code(volume->rename(root, old_name, root, new_name, 0, kRoot)), 0);
   ASSERT_EQ(code(volume->rmdir(root, removed, kRoot)), 0);  // of which it is told last
   cluster_.restart(2);
-  ASSERT_TRUE(wait_until(10'000, [&] { return volume->impl().backup_copies->tell_all(), copies().size() == 2; }));
+  ASSERT_TRUE(wait_until(10'000, [&] { return volume->components().backups.tell_all(), copies().size() == 2; }));
   const auto other = mount_without_home();
   look(*other, changed, 0700);
   look(*other, new_name, 0750);
@@ -249,7 +249,7 @@ TEST_F(BackupCopies, ManyToldWhenTheBackupIsBack_OperationsDoNotWaitForThem) {
   faults.release = true;
   others.get();
   EXPECT_TRUE(
-      wait_until(20'000, [&] { return volume->impl().backup_copies->tell_all(), copies().size() == kMany + 3; }));
+      wait_until(20'000, [&] { return volume->components().backups.tell_all(), copies().size() == kMany + 3; }));
 }
 
 // Home is asked for the first one until much more waits.
@@ -257,7 +257,8 @@ TEST_F(BackupCopies, OneBackupHasMuchToHear_TheOtherHearsMeanwhile) {
   const dht::NodePtr outer = make_with_default_acl();
   tell();
   std::vector<uint16_t> told;  // written while backups are told
-  mount_.volume->impl().before_request = [&told](uint16_t brick, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().rpc.before_request = [&told](uint16_t brick,
+                                                           const wire::Request& request) -> Result<void> {
     if (static_cast<wire::Op>(request.header().op) == wire::Op::kBatch) told.push_back(brick);
     return {};
   };
@@ -269,7 +270,7 @@ TEST_F(BackupCopies, OneBackupHasMuchToHear_TheOtherHearsMeanwhile) {
   make(outer, name_of(outer, "other", 3));
   faults.release = true;
   tell();
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().rpc.before_request = nullptr;
   ASSERT_GE(told.size(), 5u);
   EXPECT_EQ(std::count(told.begin(), told.end(), 3), 1);
   EXPECT_LE(std::find(told.begin(), told.end(), 3) - told.begin(), 2);

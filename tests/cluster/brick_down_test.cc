@@ -34,7 +34,7 @@ class FullBrickFault : public testing::TestWithParam<wire::Op> {
     mount_->file(mount_->root, cluster_->name_at(2, mount_->root, "other"));
     cluster_->fail_operation(1, GetParam(), ENOSPC);
     cluster_->stop(2);
-    ASSERT_TRUE(wait_until(kDownDeadlineMs, [this] { return !mount_->volume->impl().is_up(2); }));
+    ASSERT_TRUE(wait_until(kDownDeadlineMs, [this] { return !mount_->volume->components().topology.is_up(2); }));
   }
   std::future<int> make() {
     return std::async(std::launch::async, [this] {
@@ -69,7 +69,7 @@ TEST_P(FullBrickFault, NextOneDown_AnotherHasRoom_IsMadeThere) {
 TEST_P(FullBrickFault, TheOnlyOtherOneDown_IsWaitedFor) {
   begin(2);
   std::atomic<bool> is_refused = false;
-  mount_->volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_->volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     is_refused = is_refused || request.header().op != static_cast<uint16_t>(GetParam());  // and something else is tried
     return {};
   };
@@ -77,7 +77,7 @@ TEST_P(FullBrickFault, TheOnlyOtherOneDown_IsWaitedFor) {
   EXPECT_TRUE(wait_until(kDownDeadlineMs, [&] { return is_refused.load(); }));
   cluster_->restart(2);
   EXPECT_EQ(made.get(), 0);
-  mount_->volume->impl().before_request = nullptr;
+  mount_->volume->components().rpc.before_request = nullptr;
   expect_there();
 }
 
@@ -101,11 +101,11 @@ TEST_F(NoAnswerFault, BrickCannotEndASession_CountsAsDown) {
     if (made) volume_.release(made->file, kRoot);
   });
   ASSERT_TRUE(wait_until(kDownDeadlineMs, [&] { return faults.held == 1; }));
-  cluster_.brick(1).end_sessions(volume_.impl().client_options->client);
+  cluster_.brick(1).end_sessions(volume_.components().topology.client_options().client);
   auto asked = std::async(std::launch::async, [this] {
     dht::Caller quick;
     quick.only_if_up = true;
-    return code(volume_.impl().call(1, wire::Request(wire::Op::kStatfs), quick));
+    return code(volume_.components().rpc.call(1, wire::Request(wire::Op::kStatfs), quick));
   });
   EXPECT_EQ(asked.wait_for(std::chrono::milliseconds(kDownDeadlineMs)), std::future_status::ready);
   faults.release = true;
@@ -117,9 +117,11 @@ TEST_F(NoAnswerFault, BrickCannotEndASession_CountsAsDown) {
 TEST_F(NoAnswerFault, BrickGoesWhenAFileIsOpenedAgain_WhoIsKilledDoesNotWait) {
   auto made = volume_.create(mount_.root, name_, 0644, O_RDWR | O_CREAT, kRoot);
   ASSERT_EQ(code(made), 0);
-  ASSERT_EQ(code(volume_.impl().call(1, {wire::Op::kRelease, wire::OpenRef{made->file->number(), 0, 0}}, kRoot)), 0);
+  ASSERT_EQ(code(volume_.components().rpc.call(1, {wire::Op::kRelease, wire::OpenRef{made->file->address().open, 0, 0}},
+                                               kRoot)),
+            0);
   std::atomic<bool> is_down = false;
-  volume_.impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  volume_.components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (request.header().op == static_cast<uint16_t>(wire::Op::kOpen) && !is_down.exchange(true)) cluster_.kill(1);
     return {};
   };
@@ -134,7 +136,7 @@ TEST_F(NoAnswerFault, BrickGoesWhenAFileIsOpenedAgain_WhoIsKilledDoesNotWait) {
   EXPECT_TRUE(is_down);
   cluster_.restart(1);
   EXPECT_EQ(read.get(), EINTR);
-  volume_.impl().before_request = nullptr;
+  volume_.components().rpc.before_request = nullptr;
   volume_.release(made->file, kRoot);
 }
 
@@ -145,13 +147,13 @@ class CommittedRenameFault : public testing::Test {
     return cluster_.name_at(ordinal, mount_.root, prefix);
   }
   void rename_without_3(const std::string& from, const std::string& to) {
-    mount_.volume->impl().finished_txns.tell_all();
-    mount_.volume->impl().backup_copies->tell_all();
+    mount_.volume->components().finished_txns.tell_all();
+    mount_.volume->components().backups.tell_all();
     cluster_.kill(3);
     const auto volume = cluster_.mount(client::OnBrickDown::kError, 0);
     ASSERT_EQ(code(volume->rename(volume->root(), from, volume->root(), to, 0, kRoot)), 0);
     witness_ = cluster_.mount(client::OnBrickDown::kError, 0);
-    witness_->impl().settle_after_ms = 0;
+    witness_->components().settle_after_ms = 0;
   }
   Id look(const std::string& name, int expected = 0) {
     auto found = witness_->lookup(witness_->root(), name, kRoot);
@@ -171,7 +173,7 @@ class CommittedRenameFault : public testing::Test {
   void expect_in_the_end(const Tree& tree) {
     cluster_.restart(3);
     TreeMount other(cluster_);
-    other.volume->impl().settle_after_ms = 0;
+    other.volume->components().settle_after_ms = 0;
     EXPECT_EQ(text(other.tree()), text(tree));
     witness_.reset();
     EXPECT_EQ(cluster_.check(), "");
@@ -206,7 +208,7 @@ TEST_F(CommittedRenameFault, NewDirectorysHomeIsLost_OldNameStaysGone) {
     mount_.file(dir, cluster_.name_at(2, dir));
     const Id file = mount_.file(mount_.root, old_name);
     const std::string name = cluster_.name_at(2, dir, "new");
-    mount_.volume->impl().backup_copies->tell_all();
+    mount_.volume->components().backups.tell_all();
     cluster_.kill(3);
     auto volume = cluster_.mount(client::OnBrickDown::kError, 0);
     const auto to = volume->lookup(volume->root(), made, kRoot);
@@ -214,9 +216,9 @@ TEST_F(CommittedRenameFault, NewDirectorysHomeIsLost_OldNameStaysGone) {
     ASSERT_EQ(code(volume->rename(volume->root(), old_name, to->node, name, 0, kRoot)), 0);
     cluster_.lose_disk(3);
     if (!is_known) volume = cluster_.mount();
-    volume->impl().settle_after_ms = 0;
+    volume->components().settle_after_ms = 0;
     EXPECT_TRUE(wait_until(kDownDeadlineMs, [&] {  // it may not have noticed yet that brick 3 is back
-      const auto ended = dht::settle_all(volume->impl(), kRoot);
+      const auto ended = dht::settle_all(volume->components().names, kRoot);
       return ended && *ended == 1;
     }));
     witness_ = cluster_.mount();
@@ -234,9 +236,9 @@ TEST_F(CommittedRenameFault, OldDirectorysHomeIsLost_NewNameCanBeRemoved) {
   const dht::NodePtr dir = mount_.directory(mount_.root, made_);
   const std::string old_name = cluster_.name_at(3, dir, "old");
   mount_.file(dir, old_name);
-  mount_.volume->impl().backup_copies->tell_all();
-  mount_.volume->impl().before_request = [is_dead = std::make_shared<std::atomic<bool>>(false)](
-                                             uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().backups.tell_all();
+  mount_.volume->components().rpc.before_request = [is_dead = std::make_shared<std::atomic<bool>>(false)](
+                                                       uint16_t, const wire::Request& request) -> Result<void> {
     const auto op = static_cast<wire::Op>(request.header().op);
     if (is_dead->exchange(*is_dead || op == wire::Op::kTxnDecide || op == wire::Op::kTxnCommit)) return fail(EIO);
     return {};
@@ -244,7 +246,7 @@ TEST_F(CommittedRenameFault, OldDirectorysHomeIsLost_NewNameCanBeRemoved) {
   (void)mount_.volume->rename(dir, old_name, mount_.root, name_, 0, kRoot);
   cluster_.lose_disk(3);
   witness_ = cluster_.mount();
-  witness_->impl().settle_after_ms = 0;
+  witness_->components().settle_after_ms = 0;
   EXPECT_EQ(code(witness_->unlink(witness_->root(), name_, kRoot)), 0);
   look(name_, ENOENT);
 }

@@ -29,7 +29,7 @@ class ContendedDirectories : public testing::Test {
   void make_renamed_directory() {
     make_directory();
     ASSERT_EQ(mount_.rename(name_, renamed_), 0);
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
     others_ = look(other_, renamed_);
   }
   static dht::NodePtr look(TreeMount& mount, const std::string& name) {
@@ -69,11 +69,11 @@ class ContendedDirectories : public testing::Test {
   }
   // An rmdir is refused, and brick 2 does not hear so.
   void lose_cancellation_at_2() {
-    mount_.volume->impl().before_request = [](uint16_t brick, const wire::Request& request) -> Result<void> {
+    mount_.volume->components().rpc.before_request = [](uint16_t brick, const wire::Request& request) -> Result<void> {
       return brick == 2 && is_phase(request, wire::RemovePhase::kCancel) ? fail(EIO) : Result<void>{};
     };
     EXPECT_EQ(rmdir(mount_, name_), EIO);
-    mount_.volume->impl().before_request = nullptr;
+    mount_.volume->components().rpc.before_request = nullptr;
   }
   // These names and no other, each of them with its file, and nothing has been left on the bricks.
   void expect_tree(const Tree& expected) {
@@ -123,7 +123,7 @@ TEST_F(ContendedDirectories, FileMovedIntoOneThatIsBeingRemoved_IsNotLost) {
 // It was thought to be given up, while its brick did not answer.
 TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameComesBack) {
   make_renamed_directory();
-  other_.volume->impl().settle_after_ms = 0;
+  other_.volume->components().settle_after_ms = 0;
   const std::string inside = cluster_.name_at(1, dir_);
   {
     Meanwhile meanwhile(mount_, {{wire::Op::kUnlink, 2, [&] { EXPECT_EQ(create(other_, others_, inside), 0); }}});
@@ -136,18 +136,18 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameComesBack) {
 // Who removes it has learnt brick 2's names of the root meanwhile, at a time when this one was missing.
 TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameIsNotThoughtMissing) {
   make_renamed_directory();
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   const auto file = [&](int i) { return cluster_.name_at(3, mount_.root, "f" + std::to_string(i)); };
   constexpr int kWalk = 8;  // files that are found before a lookup lists (dht/prefetch/walks.h)
   for (int i = 0; i < kWalk; ++i) mount_.file(mount_.root, file(i));
   const auto learn_names = [&] {
     for (int i = 0; i < kWalk; ++i) look(other_, file(i));
     EXPECT_EQ(code(other_.volume->lookup(other_.root, cluster_.name_at(2, other_.root, "x"), kRoot)), ENOENT);
-    EXPECT_TRUE(other_.root->grant_of_missing(renamed_, 2).may_be_kept);
+    EXPECT_TRUE(other_.root->directory().names.grant_of_missing(renamed_, 2).may_be_kept);
   };
   ASSERT_EQ(code(other_.volume->getattr(other_.root, nullptr, kRoot)), 0);
   std::atomic<int> steps = 0;  // not by Meanwhile: the second one makes requests through the same mount
-  other_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  other_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (request.header().op == static_cast<uint16_t>(wire::Op::kUnlink) && ++steps == 1) {
       EXPECT_EQ(create(mount_, dir_, cluster_.name_at(1, dir_)), 0);
     }
@@ -155,7 +155,7 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameIsNotThoughtM
     return {};
   };
   EXPECT_EQ(rmdir(other_, renamed_), ENOTEMPTY);
-  other_.volume->impl().before_request = nullptr;
+  other_.volume->components().rpc.before_request = nullptr;
   EXPECT_EQ(steps, 2);
   EXPECT_EQ(look(other_, renamed_), others_);
 }
@@ -163,7 +163,7 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeTheNameGoes_NameIsNotThoughtM
 // A rename over it, the commit of which was kept waiting for as long.
 TEST_F(ContendedDirectories, RemovalTakenBackBeforeItIsReplaced_RenameIsRefused) {
   make_renamed_directory();
-  other_.volume->impl().settle_after_ms = 0;
+  other_.volume->components().settle_after_ms = 0;
   const std::string inside = cluster_.name_at(1, dir_), moved = cluster_.name_at(1, mount_.root, "moved");
   const Id moved_id = mount_.directory(mount_.root, moved)->id();
   {
@@ -176,7 +176,7 @@ TEST_F(ContendedDirectories, RemovalTakenBackBeforeItIsReplaced_RenameIsRefused)
 
 TEST_F(ContendedDirectories, FileMadeInOneThatHasBeenReplaced_HearsSo) {
   make_renamed_directory();
-  other_.volume->impl().settle_after_ms = 0;
+  other_.volume->components().settle_after_ms = 0;
   const std::string inside = cluster_.name_at(1, dir_), moved = cluster_.name_at(1, mount_.root, "moved");
   const Id moved_id = mount_.directory(mount_.root, moved)->id();
   {
@@ -193,14 +193,14 @@ TEST_F(ContendedDirectories, MissingNameInOneThatIsBeingRemoved_HomeHasLostItsPo
   cluster_.reboot_host(1);
   const std::string missing = cluster_.name_at(1, dir_);
   bool is_asked = false;
-  mount_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (!is_phase(request, wire::RemovePhase::kCommit)) return {};
     is_asked = true;
     EXPECT_EQ(code(other_.volume->lookup(others_, missing, kRoot)), ENOENT);
     return {};
   };
   EXPECT_EQ(rmdir(mount_, name_), 0);
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().rpc.before_request = nullptr;
   EXPECT_TRUE(is_asked);
 }
 
@@ -208,7 +208,7 @@ TEST_F(ContendedDirectories, LinkedIntoOneThatIsBeingRemoved_IsThere) {
   make_directory();
   const Id id = mount_.file(mount_.root, file_);
   const std::string inside = cluster_.name_at(1, dir_);
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   {
     Meanwhile meanwhile(mount_, {{wire::Op::kTxnCommit, 1, [&] { begin_removal_and_die(); }}});
     EXPECT_EQ(code(mount_.volume->link(look(mount_, file_), dir_, inside, kRoot)), 0);
@@ -224,7 +224,7 @@ class RefusedRemoval : public ContendedDirectories {
     make_directory();
     kept_ = cluster_.name_at(1, dir_, "kept");
     kept_id_ = mount_.file(dir_, kept_);
-    other_.volume->impl().settle_after_ms = 0;
+    other_.volume->components().settle_after_ms = 0;
   }
   Meanwhile removal_before_the_commit() {
     return {mount_, {{wire::Op::kTxnCommit, 2, [&] { EXPECT_EQ(rmdir(other_, name_), ENOTEMPTY); }}}};
@@ -261,7 +261,7 @@ TEST_F(ContendedDirectories, RenameOverOneWhoseRemovalHasBegun_NotEmpty_IsRefuse
   make_directory();
   const std::string inside = cluster_.name_at(2, dir_), moved = cluster_.name_at(1, mount_.root, "moved");
   const Id id = mount_.file(dir_, inside), moved_id = mount_.directory(mount_.root, moved)->id();
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   begin_removal_and_die();
   EXPECT_EQ(mount_.rename(moved, name_), ENOTEMPTY);
   expect_tree({{moved, moved_id}, {name_, dir_->id()}, {name_ + "/" + inside, id}});
@@ -273,7 +273,7 @@ TEST_F(ContendedDirectories, LastNameHasLeft_RemovedBeforeTheCleanup_TheFileKeep
   const Id id = mount_.file(mount_.root, file_);
   const std::string inside = cluster_.name_at(1, dir_), outside = cluster_.name_at(2, mount_.root, "outside");
   ASSERT_EQ(code(mount_.volume->link(look(mount_, file_), dir_, inside, kRoot)), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   {
     Meanwhile meanwhile(mount_, {{wire::Op::kSettle, 3, [&] { EXPECT_EQ(rmdir(other_, name_), 0); }}});
     EXPECT_EQ(code(mount_.volume->rename(dir_, inside, mount_.root, outside, 0, kRoot)), 0);
@@ -298,7 +298,7 @@ TEST_F(ContendedDirectories, FirstNameOnABrick_RemovalGivenUp_IsMade) {
   make_directory();
   mount_.file(dir_, cluster_.name_at(2, dir_));
   begin_removal_and_die();
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   EXPECT_EQ(create(mount_, dir_, cluster_.name_at(3, dir_)), 0);
 }
 
@@ -329,7 +329,7 @@ TEST_F(ContendedDirectories, FileRenamedIntoOneWhoseRemovalIsGivenUp_ComesToItsP
   make_directory();
   const std::string there = cluster_.name_at(2, dir_, "there"), inside = cluster_.name_at(2, dir_, "inside");
   const Id there_id = mount_.file(dir_, there), id = mount_.file(mount_.root, file_);
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   {
     Meanwhile meanwhile(mount_, {{wire::Op::kSetGrow, 1, [&] { begin_removal_and_die(); }}});
     EXPECT_EQ(code(mount_.volume->rename(mount_.root, file_, dir_, inside, 0, kRoot)), 0);

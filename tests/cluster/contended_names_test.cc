@@ -146,7 +146,7 @@ class HalfRemovedName : public ContendedNames {
   HalfRemovedName() {
     id_ = mount_.file(mount_.root, name2_);
     EXPECT_EQ(link(mount_, name2_, name_), 0);
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
   }
   void unlink_while(const std::function<void()>& act) {
     Meanwhile meanwhile(mount_, {{wire::Op::kUnlink, 2, act}});
@@ -234,7 +234,7 @@ TEST_F(ContendedNames, RenameThatIsMetBehindItsMark_StartsOver) {
                                   }}});
     EXPECT_EQ(mount_.rename(from, to), changes ? ENOENT : 0);
     EXPECT_TRUE(meanwhile.all_done());
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
   }
   expect_tree({{name3_, id_}});
 }
@@ -247,13 +247,13 @@ TEST_F(ContendedNames, RenameOfALink_AnotherWasMarkedByAClientThatDied_IsDone) {
   {
     TreeMount victim(cluster_);
     auto dead = std::make_shared<std::atomic<bool>>(false);
-    victim.volume->impl().before_request = [dead](uint16_t, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [dead](uint16_t, const wire::Request& request) -> Result<void> {
       wire::Request copy = request;
       if (static_cast<wire::Op>(copy.header().op) == wire::Op::kTxnDecide) *dead = true;
       return *dead ? Result<void>(fail(EIO)) : Result<void>();
     };
     EXPECT_EQ(victim.rename(name_, name2_), EIO);
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
   }
   EXPECT_EQ(mount_.rename(second, name3_), 0);
   expect_tree({{name_, id_}, {name3_, id_}});
@@ -278,8 +278,8 @@ TEST_F(ContendedPlace, RemovedAndMadeAgain_NothingIsKept) {
   make();
   const uint16_t brick = look(mount_, name_)->location().brick;
   ASSERT_NE(brick, 1);
-  mount_.volume->impl().finished_txns.tell_all();
-  other_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
+  other_.volume->components().finished_txns.tell_all();
   {
     Meanwhile meanwhile(mount_, {{wire::Op::kUnlink, brick, [this] { make(); }}});
     EXPECT_EQ(unlink(mount_, name_), 0);
@@ -305,7 +305,7 @@ TEST_F(ContendedPlace, RoomAgain_MadeAtTheAuthorityMeanwhile_IsRefused) {
 }
 
 TEST_F(ContendedPlace, ThoughtDead_IsRefused) {
-  other_.volume->impl().settle_after_ms = 0;
+  other_.volume->components().settle_after_ms = 0;
   expect_refused_after(
       wire::Op::kTxnCommit, [this] { make(); });
   expect_one();

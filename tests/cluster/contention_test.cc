@@ -35,7 +35,7 @@ class Client {
   void run(uint64_t steps) {
     for (const std::string& file : files_) nodes_.push_back(mount_.volume->lookup(mount_.root, file, kRoot)->node);
     for (uint64_t i = 0; i < steps; ++i) step();
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
   }
   // Answers that no local file system gives.
   const std::set<std::string>& strange() const { return strange_; }

@@ -224,11 +224,11 @@ class ChmodOnItsWay : public testing::Test {
 
   ChmodOnItsWay() {
     mount_.file(dir_, cluster_.name_at(backup_, dir_));
-    mount_.volume->impl().backup_copies->tell_all();
+    mount_.volume->components().backups.tell_all();
     others_ = other_.volume->lookup(other_.root, name_, kRoot)->node;
   }
   void begin_chmod() {
-    other_.volume->impl().before_request = [](uint16_t brick, const wire::Request&) {
+    other_.volume->components().rpc.before_request = [](uint16_t brick, const wire::Request&) {
       return brick == kHome ? Result<void>{} : fail(EHOSTDOWN);
     };
     wire::Attr attr{};
@@ -237,8 +237,8 @@ class ChmodOnItsWay : public testing::Test {
   }
   // It goes on as it does for a backup that was away.
   void expect_copy_follows(const std::string& name) {
-    other_.volume->impl().before_request = nullptr;
-    other_.volume->impl().backup_copies->tell_all();
+    other_.volume->components().rpc.before_request = nullptr;
+    other_.volume->components().backups.tell_all();
     struct stat copy {};
     ASSERT_EQ(::stat((cluster_.brick_path(backup_) / name).c_str(), &copy), 0);
     EXPECT_EQ(copy.st_mode & 07777, 0700u);
@@ -255,8 +255,8 @@ class ChmodOnItsWay : public testing::Test {
 TEST_F(ChmodOnItsWay, RenameThatTheOtherHasEndedBefore_CopyDoesNotSkipIt) {
   const std::string renamed = cluster_.name_at(2, mount_.root, "renamed");
   const auto overtake = [this] {
-    other_.volume->impl().settle_after_ms = 0;
-    EXPECT_EQ(dht::settle_all(other_.volume->impl(), kRoot).value_or(0), 1u);
+    other_.volume->components().settle_after_ms = 0;
+    EXPECT_EQ(dht::settle_all(other_.volume->components().names, kRoot).value_or(0), 1u);
     begin_chmod();
   };
   const Meanwhile meanwhile(mount_, {{wire::Op::kDirUpdate, kHome, overtake}});
@@ -276,11 +276,11 @@ TEST_F(ChmodOnItsWay, GrowthByABrickThatTheSetHasAlready_CopyDoesNotSkipIt) {
 // Copies take changes in the order of their numbers, and so end up with what home has.
 TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {
   constexpr size_t kChanges = 1000, kThreads = 6;
-  mount_.volume->impl().backup_copies->tell_all();
+  mount_.volume->components().backups.tell_all();
   std::mutex mutex;
   std::set<uint64_t> numbers;
   for (TreeMount* mount : {&mount_, &other_})
-    mount->volume->impl().before_request = [&](uint16_t brick, const wire::Request& request) {
+    mount->volume->components().rpc.before_request = [&](uint16_t brick, const wire::Request& request) {
       if (brick == 2 && request.header().op == static_cast<uint16_t>(wire::Op::kSetattr)) {
         wire::SetattrBody body;
         std::memcpy(&body, request.body().data(), sizeof body);
@@ -298,7 +298,7 @@ TEST_F(ContendedAttr, ChangedAtOnce_NoTwoChangesHaveOneNumber) {
         EXPECT_EQ(code(volume.setattr(dir, nullptr, attr, wire::kSetMode, kRoot)), 0);
     });
   threads.clear();
-  for (TreeMount* mount : {&mount_, &other_}) mount->volume->impl().before_request = nullptr;
+  for (TreeMount* mount : {&mount_, &other_}) mount->volume->components().rpc.before_request = nullptr;
   EXPECT_EQ(numbers.size(), kChanges * kThreads);
 }
 

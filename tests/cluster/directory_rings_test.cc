@@ -31,13 +31,13 @@ class DirectoryRings : public testing::Test {
     size_t done = 0;
     Id lock;  // the mount's
   };
-  ~DirectoryRings() override { mount_.volume->impl().before_request = nullptr; }
+  ~DirectoryRings() override { mount_.volume->components().rpc.before_request = nullptr; }
 
   // In this order, each right before the mount's next request of that kind; and its lock is lost by then.
   void when_late(std::vector<Step> steps) {
     script_->steps = std::move(steps);
-    mount_.volume->impl().before_request = [this, script = script_](uint16_t,
-                                                                    const wire::Request& request) -> Result<void> {
+    mount_.volume->components().rpc.before_request = [this, script = script_](
+                                                         uint16_t, const wire::Request& request) -> Result<void> {
       const auto op = static_cast<wire::Op>(request.header().op);
       std::unique_lock guard(script->mutex);
       if (op == wire::Op::kVolumeLock) {
@@ -49,7 +49,7 @@ class DirectoryRings : public testing::Test {
       const Step step = script->steps[script->done++];
       const wire::VolumeLockBody lost{0, 0, script->lock};
       guard.unlock();
-      EXPECT_EQ(code(other_.volume->impl().call(1, wire::Request(wire::Op::kVolumeLock, lost), kRoot)), 0);
+      EXPECT_EQ(code(other_.volume->components().rpc.call(1, wire::Request(wire::Op::kVolumeLock, lost), kRoot)), 0);
       step.act();
       return {};
     };
@@ -67,7 +67,7 @@ class DirectoryRings : public testing::Test {
   }
   // No name is marked any more. (A backup that has missed a change hears of it when it is asked.)
   void expect_nothing_left() {
-    for (TreeMount* const mount : {&mount_, &other_}) mount->volume->impl().finished_txns.tell_all();
+    for (TreeMount* const mount : {&mount_, &other_}) mount->volume->components().finished_txns.tell_all();
     std::istringstream findings(check_bricks(cluster_));
     for (std::string finding; std::getline(findings, finding);)
       EXPECT_NE(finding.find("[backup]"), std::string::npos) << finding;
@@ -116,7 +116,7 @@ class ExchangeRings : public DirectoryRings, public testing::WithParamInterface<
     others_q_ = look(other_, other_.root, q_name_), others_b_ = look(other_, others_q_, first);
     others_a_ = look(other_, look(other_, other_.root, p_name_), a_name_);
     EXPECT_EQ(move(mount_, q_, first, q_, b_name_), 0);
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
     if (second == Second::kAtHome || second == Second::kRenamed) look(other_, others_q_, b_name_);
   }
   int exchange() { return move(mount_, p_, a_name_, q_, b_name_, RENAME_EXCHANGE); }

@@ -76,10 +76,11 @@ TEST(BackupsRecord, BroughtAlongFromAnOldSkeleton_KeepsItsSet) {
   const dht::NodePtr middle = mount.directory(dir, cluster.name_at(1, dir));
   const dht::NodePtr below = mount.directory(middle, cluster.name_at(way, middle));
   mount.file(dir, cluster.name_at(member, dir));
-  mount.volume->impl().backup_copies->tell_all();
+  mount.volume->components().backups.tell_all();
   ASSERT_EQ(mount.rename(name, cluster.name_at(1, mount.root, "new")), 0);
   mount.file(below, cluster.name_at(backup, below));
-  const auto told = mount.volume->impl().call(backup, {wire::Op::kDirGet, wire::DirBody{{dir->id(), 0, 1, 0}}}, kRoot);
+  const auto told =
+      mount.volume->components().rpc.call(backup, {wire::Op::kDirGet, wire::DirBody{{dir->id(), 0, 1, 0}}}, kRoot);
   ASSERT_EQ(code(told), 0);
   EXPECT_TRUE(told->body<wire::EntryBody>()->dir.set.has(member));
 }

@@ -19,14 +19,15 @@ using Bricks = std::multiset<uint16_t>;
 class Syncs {
  public:
   explicit Syncs(dht::Volume& volume) : volume_(volume), seen_(std::make_shared<Seen>()) {
-    volume_.impl().before_request = [seen = seen_](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+    volume_.components().rpc.before_request = [seen = seen_](uint16_t ordinal,
+                                                             const wire::Request& request) -> Result<void> {
       std::lock_guard lock(seen->mutex);
       if (request.header().op == static_cast<uint16_t>(wire::Op::kFsync))
         seen->objects.emplace_back(ordinal, Id::from_bytes(request.body().data()));
       return {};
     };
   }
-  ~Syncs() { volume_.impl().before_request = nullptr; }
+  ~Syncs() { volume_.components().rpc.before_request = nullptr; }
   Bricks take() {
     Bricks bricks;
     for (const auto& [brick, id] : take_all()) bricks.insert(brick);
@@ -288,7 +289,7 @@ TEST_F(DurabilityFault, SessionEnds_WriteUnderWay_IsRepeated) {
       EXPECT_EQ(code(written), how == wire::kIoAppend ? EIO : 0);
     });
     EXPECT_TRUE(wait_until(20'000, [&] { return faults.held == 1; }));
-    cluster_.brick(1).end_sessions(volume_->impl().client_options->client);
+    cluster_.brick(1).end_sessions(volume_->components().topology.client_options().client);
     faults.release = true;
     writer.join();
   }

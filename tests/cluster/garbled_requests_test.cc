@@ -44,7 +44,8 @@ class GarbledRequests : public testing::TestWithParam<size_t> {
 
   void record(const Steps& operation) {
     TreeMount mount(cluster_);
-    mount.volume->impl().before_request = [this](uint16_t brick, const wire::Request& request) -> Result<void> {
+    mount.volume->components().rpc.before_request = [this](uint16_t brick,
+                                                           const wire::Request& request) -> Result<void> {
       Recorded copy{brick, request.header(), {}, std::string(request.name()), std::string(request.name2()), {}};
       std::ranges::copy(request.body(), copy.body.begin());
       copy.data.assign(request.data().begin(), request.data().end());
@@ -139,10 +140,10 @@ TEST_P(GarbledRequests, OfAnOperation_BricksLiveAndStayInside) {
     const auto volume = cluster_.mount();
     for (int i = 0; i < kRequests; ++i) {
       const Recorded next = garbled();
-      carried_out += volume->impl().call(next.brick, next.request(), kRoot).has_value();
+      carried_out += volume->components().rpc.call(next.brick, next.request(), kRoot).has_value();
     }
     for (uint16_t brick = 1; brick <= cluster_.count(); ++brick)
-      EXPECT_EQ(code(volume->impl().call(brick, wire::Request(wire::Op::kStatus), kRoot)), 0);
+      EXPECT_EQ(code(volume->components().rpc.call(brick, wire::Request(wire::Op::kStatus), kRoot)), 0);
   }
   EXPECT_GT(carried_out, kRequests / 50) << "they are refused too early to test anything";
   for (uint16_t brick = 1; brick <= cluster_.count(); ++brick) {

@@ -9,7 +9,7 @@
 #include <thread>
 
 #include "brick/wire/op_info.h"
-#include "dht/route/volume_impl.h"
+#include "dht/components.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/steps.h"
 
@@ -124,7 +124,7 @@ class Interleavings : public testing::TestWithParam<bool> {
     std::vector<Call> calls;
     while (calls.size() < kClients * kCalls) calls.push_back(Call::any(random, with_directories));
     // One that takes all others for dead, and ends their transactions.
-    if (GetParam()) clients_.back()->volume->impl().settle_after_ms = 0;
+    if (GetParam()) clients_.back()->volume->components().settle_after_ms = 0;
     {
       std::vector<std::jthread> threads;
       for (size_t i = 0; i < kClients; ++i)
@@ -163,7 +163,7 @@ class Interleavings : public testing::TestWithParam<bool> {
         make_spread_directory(names_[i], static_cast<uint16_t>(1 + random() % kBricks));
       else EXPECT_EQ(make(witness_, link), 0);
     }
-    witness_.volume->impl().finished_txns.tell_all();
+    witness_.volume->components().finished_txns.tell_all();
     return look();
   }
 
@@ -177,12 +177,12 @@ class Interleavings : public testing::TestWithParam<bool> {
   void run_client(size_t client, Turns& turns, std::span<Call> calls) {
     static constexpr const char* kKindNames[] = {"link",     "unlink", "rename", "rename to free",
                                                  "exchange", "lookup", "mkdir",  "rmdir"};
-    dht::Volume::Impl& volume = clients_[client]->volume->impl();
+    dht::Components& volume = clients_[client]->volume->components();
     const auto note = [&](const std::string& what) {
       trace_ += std::string(8 * client, ' ') + what + '\n';
       return trace_.size();
     };
-    volume.before_request = [&, own = std::this_thread::get_id()](uint16_t brick, const wire::Request& request) {
+    volume.rpc.before_request = [&, own = std::this_thread::get_id()](uint16_t brick, const wire::Request& request) {
       if (std::this_thread::get_id() != own) return Result<void>();
       turns.take(client);
       note(fmt::format("  {} @{}", wire::op_name(static_cast<wire::Op>(request.header().op)), brick));
@@ -197,7 +197,7 @@ class Interleavings : public testing::TestWithParam<bool> {
       call.ended = note(call.kind == Call::kLookup && call.error == 0 ? "= " + text(call.file)
                                                                       : fmt::format("= {}", call.error));
     }
-    volume.before_request = nullptr;
+    volume.rpc.before_request = nullptr;
     volume.finished_txns.tell_all();
     turns.leave(client);
   }

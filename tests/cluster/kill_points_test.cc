@@ -51,7 +51,8 @@ class KillPointsFaultSlow : public testing::TestWithParam<Point>, protected Step
     std::atomic<int> op = 0;
     std::atomic<bool> killed = false;
     Id tree_lock;
-    victim.volume->impl().before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [&](uint16_t ordinal,
+                                                         const wire::Request& request) -> Result<void> {
       const Id lock = tree_lock_of(request);
       const bool is_again = !lock.is_none() && !std::exchange(tree_lock, lock).is_none();
       const int number = is_again ? requests.load() : requests++;
@@ -84,10 +85,10 @@ class KillPointsFaultSlow : public testing::TestWithParam<Point>, protected Step
       cluster_.kill(asked);
       cluster_.restart(asked);
     }
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
     // Nobody need wait for the end of a dead client's lease.
     if (!tree_lock.is_none())
-      (void)witness.volume->impl().call(
+      (void)witness.volume->components().rpc.call(
           cluster_.map().root_home, wire::Request(wire::Op::kVolumeLock, wire::VolumeLockBody{0, 0, tree_lock}), kRoot);
     return {result, requests};
   }

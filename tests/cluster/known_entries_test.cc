@@ -30,7 +30,7 @@ class KnownEntries : public testing::Test {
     EXPECT_EQ(code(other_->mkdir(dir_of_other_, "directory", 0755, kRoot)), 0);
     EXPECT_EQ(code(other_->symlink(dir_of_other_, "symlink", "target", kRoot)), 0);
     other_->tell_releases();
-    other_->impl().backup_copies->tell_all();  // which takes back what is told before
+    other_->components().backups.tell_all();  // which takes back what is told before
     dir_ = volume_->lookup(volume_->root(), "dir", kRoot)->node;
   }
   void make_file(const std::string& name) {
@@ -216,7 +216,7 @@ TEST_F(KnownEntries, RenameByOtherIsMet_WhatElseIsKnownOfTheBrickStays) {
   ASSERT_TRUE(wait_until(kEntryDeadlineMs, [&] { return requests() == 0; }));
   EXPECT_EQ(code(look(to)), ENOENT);
   int met = 0;
-  other_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  other_->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     wire::Request copy = request;
     if (copy.header().op != static_cast<uint16_t>(wire::Op::kSettle) || met++ != 0) return {};
     EXPECT_EQ(code(look(files_[0])), ENOENT);
@@ -225,7 +225,7 @@ TEST_F(KnownEntries, RenameByOtherIsMet_WhatElseIsKnownOfTheBrickStays) {
     return {};
   };
   EXPECT_EQ(code(other_->rename(dir_of_other_, files_[0], dir_of_other_, to, 0, kRoot)), 0);
-  other_->impl().before_request = nullptr;
+  other_->components().rpc.before_request = nullptr;
   EXPECT_GT(met, 0);
 }
 
@@ -233,7 +233,7 @@ TEST_F(KnownEntries, RenameByOtherIsMet_WhatElseIsKnownOfTheBrickStays) {
 TEST_F(KnownEntries, SessionLost_IsAskedForAgain) {
   const auto held = hold(files_);
   for (uint16_t ordinal = 1; ordinal <= cluster_.count(); ++ordinal)
-    cluster_.brick(ordinal).end_sessions(volume_->impl().client_options->client);
+    cluster_.brick(ordinal).end_sessions(volume_->components().topology.client_options().client);
   for (const std::string& name : files_) {
     ASSERT_EQ(code(set_mode(*other_, dir_of_other_, name, 0600)), 0);
     EXPECT_TRUE(wait_until(kEntryDeadlineMs, [&] { return attr(name).mode == (S_IFREG | 0600u); })) << name;
@@ -244,7 +244,7 @@ TEST_F(KnownEntries, LinkAcrossBricks_OvertakesALookup_HasTwoLinks) {
   const auto before = look(files_.front());
   ASSERT_EQ(code(before), 0);
   ASSERT_EQ(code(volume_->link(before->node, dir_, cluster_.name_at(cluster_.count(), dir_, "link"), kRoot)), 0);
-  volume_->impl().known_entries->note_attr(*before);
+  volume_->components().cache.entries.note_attr(*before);
   EXPECT_EQ(volume_->getattr(before->node, nullptr, kRoot)->attr.nlink, 2u);
 }
 

@@ -10,7 +10,8 @@
 #include <vector>
 
 #include "dht/route/backup_copies.h"
-#include "dht/route/volume_impl.h"
+#include "dht/components.h"
+#include "fuse/coherence/listing_cache.h"
 #include "tests/lib/meanwhile.h"
 #include "tests/lib/mount.h"
 
@@ -24,7 +25,7 @@ constexpr uint32_t kAttrRoom = 32u << 10;
 class Listings : public testing::Test {
  protected:
   Listings() {
-    other_.volume->impl().backup_copies->tell_all();  // which takes back what is told before
+    other_.volume->components().backups.tell_all();  // which takes back what is told before
     dir_ = mount_.volume->lookup(mount_.root, "dir", kRoot)->node;
   }
 
@@ -35,13 +36,13 @@ class Listings : public testing::Test {
     const std::string name = cluster_.name_at(brick, dir, std::to_string(made_++) + "-");
     mount.file(dir, name);
     mount.volume->tell_releases();
-    mount.volume->impl().backup_copies->tell_all();
+    mount.volume->components().backups.tell_all();
     names_.insert(name);
     return name;
   }
   // Holds what is listed with attributes, as the kernel does. `at_most`: entries beside "." and "..".
   NameSet list(size_t at_most = SIZE_MAX) {
-    const auto stream = mount_.volume->open_directory(dir_, kRoot);
+    const auto stream = fuse::open_listing(*mount_.volume, dir_, kRoot).value().stream;
     NameSet names;
     uint64_t cookie = 0, before = 0;
     const auto take = [&](const dht::ListedEntry& entry) {
@@ -52,7 +53,7 @@ class Listings : public testing::Test {
     };
     do {
       before = cookie;
-      EXPECT_EQ(code(mount_.volume->read_directory(**stream, cookie, kAttrRoom, kRoot, take)), 0);
+      EXPECT_EQ(code(mount_.volume->read_directory(*stream, cookie, kAttrRoom, kRoot, take)), 0);
     } while (cookie != before && names.size() < at_most);
     return names;
   }
@@ -85,20 +86,21 @@ TEST_F(Listings, OtherLetsTheSetGrow_RightBeforeThePage_TheListingIsNotKept) {
     EXPECT_EQ(list(), NameSet{});
     EXPECT_TRUE(meanwhile.all_done());
   }
-  EXPECT_FALSE(mount_.volume->is_listing_current(dir_));
+  EXPECT_FALSE(fuse::is_listing_current(mount_.volume->grants(), dir_));
   EXPECT_EQ(list(), names_);
-  EXPECT_TRUE(mount_.volume->is_listing_current(dir_));
+  EXPECT_TRUE(fuse::is_listing_current(mount_.volume->grants(), dir_));
 }
 
 TEST_F(Listings, OwnCreateLetsTheSetGrowAndFails_TheListingIsNotKept) {
   list();
-  ASSERT_TRUE(mount_.volume->is_listing_current(dir_));
-  mount_.volume->impl().before_request = [](uint16_t, const wire::Request& request) {
+  ASSERT_TRUE(fuse::is_listing_current(mount_.volume->grants(), dir_));
+  mount_.volume->components().rpc.before_request = [](uint16_t, const wire::Request& request) {
     return request.header().op == static_cast<uint16_t>(wire::Op::kMknod) ? fail(EIO) : Result<void>();
   };
   EXPECT_EQ(code(mount_.volume->mknod(dir_, cluster_.name_at(away(), dir_), S_IFREG | 0644, 0, kRoot)), EIO);
-  mount_.volume->impl().before_request = nullptr;
-  EXPECT_FALSE(mount_.volume->is_listing_current(dir_));  // nobody would recall it for a name on the new brick
+  mount_.volume->components().rpc.before_request = nullptr;
+  EXPECT_FALSE(
+      fuse::is_listing_current(mount_.volume->grants(), dir_));  // nobody would recall it for a name on the new brick
 }
 
 class FilledListings : public Listings {
@@ -121,7 +123,7 @@ class FilledListings : public Listings {
   }
   // 1 where bricks note no time of access (noatime), so that it is never known to be up to date.
   int requests_for_atime() {
-    const wire::Attr attr = dir_->attr_of(home()).value().attr;
+    const wire::Attr attr = dir_->directory().attrs.of(home()).value().attr;
     return std::pair(attr.atime, attr.atime_ns) <= std::pair(attr.ctime, attr.ctime_ns) ? 1 : 0;
   }
 };
@@ -147,7 +149,7 @@ TEST_F(FilledListings, FetchedForLookups_HomeIsAskedForTheTimeOfAccessAlone) {
   EXPECT_EQ(requests.count(), 0);
   struct stat on_brick;
   ASSERT_EQ(::stat((cluster_.brick_path(home()) / "dir").c_str(), &on_brick), 0);
-  EXPECT_EQ(dir_->attr_of(home())->attr.atime_ns, on_brick.st_atim.tv_nsec);
+  EXPECT_EQ(dir_->directory().attrs.of(home())->attr.atime_ns, on_brick.st_atim.tv_nsec);
   EXPECT_GE(attr.atime, on_brick.st_atim.tv_sec);
 }
 
@@ -182,7 +184,7 @@ TEST_F(FilledListingsFault, AuthorityLosesAStub_ItsFileIsListed) {
   other_.file(other_.root, old_name);
   list();
   ASSERT_EQ(code(other_.volume->rename(other_.root, old_name, others_, name, 0, kRoot)), 0);
-  other_.volume->impl().finished_txns.tell_all();
+  other_.volume->components().finished_txns.tell_all();
   cluster_.stop(away());
   ASSERT_TRUE(std::filesystem::remove(cluster_.brick_path(away()) / "dir" / name));
   cluster_.restart(away());
@@ -193,7 +195,7 @@ TEST_F(FilledListingsFault, AuthorityLosesAStub_ItsFileIsListed) {
 }
 
 TEST_F(FilledListings, OlderBrick_TimeOfAccessIsAskedFor) {
-  mount_.volume->impl().before_request = [](uint16_t, const wire::Request& request) {
+  mount_.volume->components().rpc.before_request = [](uint16_t, const wire::Request& request) {
     if (request.header().op == static_cast<uint16_t>(wire::Op::kReaddir)) {
       wire::ReaddirBody body;
       std::memcpy(&body, request.body().data(), sizeof body);

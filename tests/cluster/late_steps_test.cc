@@ -34,8 +34,9 @@ wire::Op op_of(const wire::Request& request) {
 class LateSettler {
  public:
   LateSettler(Cluster& cluster, wire::Op op) : mount_(cluster) {
-    mount_.volume->impl().settle_after_ms = 0;
-    mount_.volume->impl().before_request = [this, op](uint16_t, const wire::Request& request) -> Result<void> {
+    mount_.volume->components().settle_after_ms = 0;
+    mount_.volume->components().rpc.before_request = [this, op](uint16_t,
+                                                                const wire::Request& request) -> Result<void> {
       if (op_of(request) == op && !is_there_.exchange(true))
         while (!goes_on_) std::this_thread::yield();
       return {};
@@ -44,7 +45,7 @@ class LateSettler {
   ~LateSettler() { go_on(); }
 
   void begin() {
-    thread_ = std::thread([this] { (void)dht::settle_all(mount_.volume->impl(), kRoot); });
+    thread_ = std::thread([this] { (void)dht::settle_all(mount_.volume->components().names, kRoot); });
     EXPECT_TRUE(wait_until(kLateWaitMs, [&] { return is_there_.load(); }));
   }
   void go_on() {
@@ -63,7 +64,7 @@ class LateStepsFault : public testing::Test {
   // Once, before the mount's first request of this kind.
   static void before(TreeMount& mount, wire::Op op, const std::function<void()>& act) {
     auto done = std::make_shared<std::atomic<bool>>(false);
-    mount.volume->impl().before_request = [=](uint16_t, const wire::Request& request) -> Result<void> {
+    mount.volume->components().rpc.before_request = [=](uint16_t, const wire::Request& request) -> Result<void> {
       if (op_of(request) == op && !done->exchange(true)) act();
       return {};
     };
@@ -101,7 +102,7 @@ TEST_F(LateStepsFault, Settle_OverARestartOfTheBrick_LeavesTheFileThatHasItsOldN
   LateSettler late(cluster_, wire::Op::kSettle);
   before(mount_, wire::Op::kSettle, [&] { late.begin(); });
   ASSERT_EQ(mount_.rename(a_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   cluster_.kill(1);
   cluster_.restart(1);
   ASSERT_EQ(mount_.rename(b_, a_), 0);
@@ -114,12 +115,12 @@ TEST_F(LateStepsFault, Settle_OverARestartOfTheBrick_LeavesTheFileThatHasItsOldN
 
 // Cleanups conclude from this list that no transaction is about a name.
 TEST_F(LateStepsFault, MoreTransactionsThanAReplyHolds_AllAreListed) {
-  dht::Volume::Impl& volume = mount_.volume->impl();
+  dht::Components& volume = mount_.volume->components();
   const std::string name(wire::kNameMax, 'n');
   wire::TxnRecord record{};
-  record.from = {kRootId, volume.brick_id(2)};
-  record.to = {kRootId, volume.brick_id(1)};
-  record.object.brick = volume.brick_id(2);
+  record.from = {kRootId, volume.topology.brick_id(2)};
+  record.to = {kRootId, volume.topology.brick_id(1)};
+  record.object.brick = volume.topology.brick_id(2);
   record.object.object = Id::random();
   record.object.type = wire::ObjectType::kFile;
   record.kind = wire::TxnKind::kRename;
@@ -127,9 +128,9 @@ TEST_F(LateStepsFault, MoreTransactionsThanAReplyHolds_AllAreListed) {
   std::vector<Id> prepared, listed;
   while (prepared.size() * (sizeof record + 2 * name.size()) <= wire::kDataMax) {
     record.txn = prepared.emplace_back(Id::random());
-    ASSERT_EQ(code(volume.call(1, wire::Request(wire::Op::kTxnPrepare, record, name, name), kRoot)), 0);
+    ASSERT_EQ(code(volume.rpc.call(1, wire::Request(wire::Op::kTxnPrepare, record, name, name), kRoot)), 0);
   }
-  const auto txns = dht::transactions_at(volume, 1, kRoot);
+  const auto txns = dht::transactions_at(volume.names, 1, kRoot);
   ASSERT_EQ(code(txns), 0);
   for (const dht::Txn& txn : *txns) listed.push_back(txn.record.txn);
   std::ranges::sort(prepared);
@@ -141,19 +142,19 @@ TEST_F(LateStepsFault, MoreTransactionsThanAReplyHolds_AllAreListed) {
 TEST_F(LateStepsFault, RecordThatStayed_MakesNoNameAgain) {
   const Id id = mount_.file(mount_.root, a_);
   ASSERT_EQ(mount_.rename(a_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
-  mount_.volume->impl().before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
     return op_of(request) == wire::Op::kBatch ? Result<void>(fail(EIO)) : Result<void>();
   };
   ASSERT_EQ(mount_.rename(b_, a_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = nullptr;
   ASSERT_EQ(mount_.rename(a_, b_), 0);
   cluster_.kill(1);
   cluster_.restart(1);
   TreeMount other(cluster_);
-  other.volume->impl().settle_after_ms = 0;
-  EXPECT_EQ(code(dht::settle_all(other.volume->impl(), kRoot)), 0);
+  other.volume->components().settle_after_ms = 0;
+  EXPECT_EQ(code(dht::settle_all(other.volume->components().names, kRoot)), 0);
   expect_links({b_}, id, 1);
   EXPECT_TRUE(matches(other.tree(), {{b_, id}})) << text(other.tree());
   EXPECT_EQ(cluster_.check(), "");
@@ -163,18 +164,18 @@ TEST_F(LateStepsFault, RecordThatStayed_MakesNoNameOfADirectoryAgain) {
   const Id id = mount_.directory(mount_.root, a_)->id();
   const std::string back = cluster_.name_at(1, mount_.root, "back");
   ASSERT_EQ(mount_.rename(a_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
-  mount_.volume->impl().before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
     return op_of(request) == wire::Op::kBatch ? Result<void>(fail(EIO)) : Result<void>();
   };
   ASSERT_EQ(mount_.rename(b_, back), 0);
-  mount_.volume->impl().finished_txns.tell_all();
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = nullptr;
   ASSERT_EQ(mount_.rename(back, c_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   TreeMount other(cluster_);
-  other.volume->impl().settle_after_ms = 0;
-  EXPECT_EQ(code(dht::settle_all(other.volume->impl(), kRoot)), 0);
+  other.volume->components().settle_after_ms = 0;
+  EXPECT_EQ(code(dht::settle_all(other.volume->components().names, kRoot)), 0);
   EXPECT_TRUE(matches(other.tree(), {{c_, id}})) << text(other.tree());
   EXPECT_EQ(code(other.volume->lookup(other.root, back, kRoot)), ENOENT);
   EXPECT_EQ(cluster_.check(), "");
@@ -185,17 +186,17 @@ TEST_F(LateStepsFault, AbortOfALink_LeavesTheLinkThatWasMadeSince) {
   {
     TreeMount victim(cluster_);
     std::atomic<bool> dead = false;
-    victim.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
       dead = dead || op_of(request) == wire::Op::kTxnCommit;
       return dead ? Result<void>(fail(EIO)) : Result<void>();
     };
     EXPECT_EQ(link(victim, a_, b_), EIO);
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
   }
   LateSettler late(cluster_, wire::Op::kUnlink);
   before(mount_, wire::Op::kUnlink, [&] { late.begin(); });
-  mount_.volume->impl().settle_after_ms = 0;
-  EXPECT_EQ(code(dht::settle_all(mount_.volume->impl(), kRoot)), 0);
+  mount_.volume->components().settle_after_ms = 0;
+  EXPECT_EQ(code(dht::settle_all(mount_.volume->components().names, kRoot)), 0);
   expect_links({a_}, id, 1);
   ASSERT_EQ(link(mount_, a_, b_), 0);
   late.go_on();
@@ -209,8 +210,9 @@ TEST_F(LateStepsFault, AbortOfALink_LeavesTheLinkThatWasMadeSince) {
 TEST_F(LateStepsFault, LinkThatWasAborted_IsMadeOnce) {
   const Id id = mount_.file(mount_.root, a_);
   TreeMount settler(cluster_);
-  settler.volume->impl().settle_after_ms = 0;
-  before(mount_, wire::Op::kLink, [&] { EXPECT_EQ(code(dht::settle_all(settler.volume->impl(), kRoot)), 0); });
+  settler.volume->components().settle_after_ms = 0;
+  before(mount_, wire::Op::kLink,
+         [&] { EXPECT_EQ(code(dht::settle_all(settler.volume->components().names, kRoot)), 0); });
   EXPECT_EQ(link(mount_, a_, b_), 0);
   expect_links({a_, b_}, id, 1);
   EXPECT_EQ(cluster_.check(), "");
@@ -221,17 +223,17 @@ TEST_F(LateStepsFault, LinkThatWasAborted_OfADriverThatDiesThen_IsNotMade) {
   {
     TreeMount victim(cluster_);
     std::atomic<bool> dead = false;
-    victim.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
       if (dead) return fail(EIO);
       if (op_of(request) != wire::Op::kLink) return {};
       TreeMount settler(cluster_);
-      settler.volume->impl().settle_after_ms = 0;
-      EXPECT_EQ(code(dht::settle_all(settler.volume->impl(), kRoot)), 0);
+      settler.volume->components().settle_after_ms = 0;
+      EXPECT_EQ(code(dht::settle_all(settler.volume->components().names, kRoot)), 0);
       dead = true;
       return {};
     };
     EXPECT_EQ(link(victim, a_, b_), EIO);
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
   }
   expect_links({a_}, id, 1);
   EXPECT_EQ(fs::hard_link_count(cluster_.brick_path(1) / a_), 1u);
@@ -243,8 +245,9 @@ TEST_F(LateStepsFault, LinkThatWasAborted_OfADriverThatDiesThen_IsNotMade) {
 TEST_F(LateStepsFault, LinkThatIsAbortedAtItsCommit_IsCountedOnce) {
   const Id id = mount_.file(mount_.root, a_);
   TreeMount settler(cluster_);
-  settler.volume->impl().settle_after_ms = 0;
-  before(mount_, wire::Op::kTxnCommit, [&] { EXPECT_EQ(code(dht::settle_all(settler.volume->impl(), kRoot)), 0); });
+  settler.volume->components().settle_after_ms = 0;
+  before(mount_, wire::Op::kTxnCommit,
+         [&] { EXPECT_EQ(code(dht::settle_all(settler.volume->components().names, kRoot)), 0); });
   EXPECT_EQ(link(mount_, a_, b_), 0);
   expect_links({a_, b_}, id, 1);
   EXPECT_EQ(cluster_.check(), "");
@@ -253,12 +256,12 @@ TEST_F(LateStepsFault, LinkThatIsAbortedAtItsCommit_IsCountedOnce) {
 TEST_F(LateStepsFault, RemovalOfWhatWasReplaced_LeavesTheNameThatItHasAgain) {
   const Id moved = mount_.file(mount_.root, a_), replaced = mount_.file(mount_.root, c_);
   ASSERT_EQ(link(mount_, c_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   LateSettler late(cluster_, wire::Op::kUnlink);
   before(mount_, wire::Op::kUnlink, [&] { late.begin(); });
   ASSERT_EQ(mount_.rename(a_, b_), 0);
   expect_links({b_}, moved, 1);
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().rpc.before_request = nullptr;
   ASSERT_EQ(unlink(mount_, b_), 0);
   ASSERT_EQ(link(mount_, c_, b_), 0);
   late.go_on();
@@ -271,7 +274,7 @@ TEST_F(LateStepsFault, ExchangeOfFilesOfAThirdBrick_IsNotDoneAgain) {
   const Id first = mount_.file(mount_.root, first_name), second = mount_.file(mount_.root, second_name);
   ASSERT_EQ(mount_.rename(first_name, a_), 0);
   ASSERT_EQ(mount_.rename(second_name, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   LateSettler late(cluster_, wire::Op::kSettle);
   before(mount_, wire::Op::kSettle, [&] { late.begin(); });
   ASSERT_EQ(mount_.rename(a_, b_, RENAME_EXCHANGE), 0);
@@ -297,15 +300,15 @@ TEST_F(LateStepsFault, MarkOfANameThatHasGone_SaysNothingWhenTheFileGetsThatName
   constexpr char kMark[] = "trusted.voldfs.leaving";
   std::vector<char> mark(512);
   ssize_t size = -1;
-  mount_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (op_of(request) == wire::Op::kBatch) return fail(EIO);
     if (op_of(request) == wire::Op::kSettle)
       size = ::getxattr((cluster_.brick_path(1) / a_).c_str(), kMark, mark.data(), mark.size());
     return {};
   };
   ASSERT_EQ(mount_.rename(a_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = nullptr;
   ASSERT_GT(size, 0);
   ASSERT_EQ(::setxattr((cluster_.brick_path(1) / b_).c_str(), kMark, mark.data(), static_cast<size_t>(size), 0), 0);
   ASSERT_EQ(link(mount_, b_, a_), 0);
@@ -324,10 +327,10 @@ TEST_F(LateStepsFault, MarkOfAnExchange_OutlivesARenameOfAnotherLink) {
   ASSERT_EQ(link(mount_, a_, marked), 0);
   ASSERT_EQ(link(mount_, a_, c_), 0);
   ASSERT_EQ(link(mount_, b_, second_too), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   TreeMount other(cluster_);
   int commits = 0;
-  mount_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (op_of(request) != wire::Op::kTxnCommit || ++commits != 2) return {};
     // The new name leads to the first file; the old one's mark says that it leads to the second.
     EXPECT_EQ(other.rename(c_, free), 0);
@@ -336,9 +339,9 @@ TEST_F(LateStepsFault, MarkOfAnExchange_OutlivesARenameOfAnotherLink) {
   };
   EXPECT_EQ(mount_.rename(marked, b_, RENAME_EXCHANGE), 0);
   EXPECT_GE(commits, 2);
-  mount_.volume->impl().before_request = nullptr;
-  mount_.volume->impl().finished_txns.tell_all();
-  other.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().rpc.before_request = nullptr;
+  mount_.volume->components().finished_txns.tell_all();
+  other.volume->components().finished_txns.tell_all();
   TreeMount third(cluster_);
   const Tree expected{{a_, first}, {b_, first}, {free, first}, {second_too, second}};
   EXPECT_TRUE(matches(third.tree(), expected)) << text(third.tree());
@@ -350,20 +353,20 @@ TEST_F(LateStepsFault, MarkOfAnExchange_OutlivesARenameOfAnotherLink) {
 TEST_F(LateStepsFault, LinkThatNothingLeadsTo_GoesWhenItIsParked) {
   const Id id = mount_.file(mount_.root, a_);
   ASSERT_EQ(link(mount_, a_, b_), 0);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   {
     TreeMount victim(cluster_);
     std::atomic<int> unlinks = 0;  // of the name, which is a stub; of the stub; of the file
-    victim.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
       return op_of(request) == wire::Op::kUnlink && ++unlinks > 2 ? Result<void>(fail(EIO)) : Result<void>();
     };
     EXPECT_EQ(unlink(victim, b_), EIO);
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
   }
   EXPECT_EQ(fs::hard_link_count(cluster_.brick_path(1) / a_), 2u);
-  auto there = dht::entry_at(mount_.volume->impl(), 1, kRootId, b_, kRoot);
+  auto there = dht::entry_at(mount_.volume->components().names, 1, kRootId, b_, kRoot);
   ASSERT_EQ(code(there), 0);
-  EXPECT_EQ(code(mount_.volume->impl().park(1, mount_.root, b_, *there, kRoot)), 0);
+  EXPECT_EQ(code(mount_.volume->components().directories.park(1, mount_.root, b_, *there, kRoot)), 0);
   expect_links({a_}, id, 1);
   EXPECT_TRUE(fs::is_empty(cluster_.brick_path(1) / ".voldfs/parked"));
   EXPECT_EQ(cluster_.check(), "");
@@ -379,15 +382,15 @@ TEST(LateStubFault, OfAFileThatWasRemoved_IsNoName) {
   int removed = 0;
   for (int i = 0; i < kFiles; ++i) {
     const std::string name = "f" + std::to_string(i);
-    if (mount.volume->impl().hashed(mount.root, name) == 1) continue;
+    if (mount.volume->components().topology.hashed(mount.root, name) == 1) continue;
     bool made = false;
-    late.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    late.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
       if (op_of(request) != wire::Op::kStubMake || std::exchange(made, true)) return {};
       EXPECT_EQ(code(mount.volume->unlink(mount.root, name, kRoot)), 0);
       return {};
     };
     EXPECT_EQ(code(late.volume->lookup(late.root, name, kRoot)), ENOENT);
-    late.volume->impl().before_request = nullptr;
+    late.volume->components().rpc.before_request = nullptr;
     EXPECT_TRUE(made);
     TreeMount other(cluster);
     EXPECT_EQ(code(other.volume->lookup(other.root, name, kRoot)), ENOENT);
@@ -437,7 +440,7 @@ TEST_F(LateStepsFault, Rmdir_OfANameThatAnExchangeHasGivenAway_LeavesTheFile) {
   ASSERT_EQ(code(mount_.volume->unlink(dir, inside, kRoot)), 0);
   ASSERT_EQ(mount_.rename(c_, a_), 0);
   const Id file = mount_.file(mount_.root, b_);
-  mount_.volume->impl().finished_txns.tell_all();
+  mount_.volume->components().finished_txns.tell_all();
   TreeMount other(cluster_);
   before(mount_, wire::Op::kDirGet, [&] {  // it has looked at the name
     cluster_.fail_operation(1, wire::Op::kTxnCommit, EIO);
@@ -457,15 +460,15 @@ TEST_F(LateStepsFault, Exchange_OneDirectoryGoesBeforeTheCleanupEnds_TheOthersFi
     const std::string inside = cluster_.name_at(1, dir);
     second = driver.file(driver.root, b_);
     ASSERT_EQ(code(driver.volume->rename(driver.root, b_, dir, inside, 0, kRoot)), 0);
-    driver.volume->impl().finished_txns.tell_all();
+    driver.volume->components().finished_txns.tell_all();
     cluster_.fail_operation(2, wire::Op::kSettle, EIO);
     ASSERT_EQ(code(driver.volume->rename(driver.root, a_, dir, inside, RENAME_EXCHANGE, kRoot)), 0);
     ASSERT_EQ(code(driver.volume->unlink(dir, inside, kRoot)), 0);
     ASSERT_EQ(code(driver.volume->rmdir(driver.root, c_, kRoot)), 0);
     cluster_.fail_operation(2, wire::Op::kSettle, 0);
   }
-  mount_.volume->impl().settle_after_ms = 0;
-  EXPECT_EQ(code(dht::settle_all(mount_.volume->impl(), kRoot)), 0);
+  mount_.volume->components().settle_after_ms = 0;
+  EXPECT_EQ(code(dht::settle_all(mount_.volume->components().names, kRoot)), 0);
   expect_links({a_}, second, 2);
 }
 

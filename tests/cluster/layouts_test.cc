@@ -39,7 +39,8 @@ class Layouts : public testing::Test {
       }
       if (bricks == 4) break;
       cluster_.add_brick();
-      EXPECT_TRUE(wait_until(kHeardMs, [&] { return mount_.volume->impl().map()->version == cluster_.map().version; }));
+      EXPECT_TRUE(wait_until(
+          kHeardMs, [&] { return mount_.volume->components().topology.map()->version == cluster_.map().version; }));
     }
   }
 
@@ -135,7 +136,7 @@ TEST_F(Layouts, BrickDown_DirectoriesAreFoundByTheirBackups) {
     const std::string name = fresh_name(dir, brick);
     below[dir.path + name] = mount_.directory(dir.node, name)->id();
   });
-  mount_.volume->impl().backup_copies->tell_all();
+  mount_.volume->components().backups.tell_all();
   for (uint16_t brick = 1; brick <= cluster_.count(); ++brick) {
     cluster_.kill(brick);
     const auto other = cluster_.mount(client::OnBrickDown::kError, 0);
@@ -167,7 +168,7 @@ TEST_F(Layouts, RemovalThatWasGivenUp_IsTakenBack) {
     die_after(*victim.volume, 1);
     EXPECT_EQ(code(victim.volume->rmdir(found->node, name, kRoot)), EIO);
   }
-  mount_.volume->impl().settle_after_ms = 0;
+  mount_.volume->components().settle_after_ms = 0;
   tree_[dir.path + made] = mount_.file(dir.node, made);
   expect_whole();
 }
@@ -268,8 +269,8 @@ TEST_F(LayoutsOfAnOldMap, RenamedToANewBrick_ClientDiedBehindTheCommit_OldNameIs
     TreeMount victim(cluster_);
     auto to = victim.volume->lookup(victim.root, new_name_, kRoot);
     ASSERT_EQ(code(to), 0);
-    victim.volume->impl().before_request = [dead = std::make_shared<std::atomic<bool>>(false)](
-                                               uint16_t, const wire::Request& request) -> Result<void> {
+    victim.volume->components().rpc.before_request = [dead = std::make_shared<std::atomic<bool>>(false)](
+                                                         uint16_t, const wire::Request& request) -> Result<void> {
       const bool decides = request.header().op == static_cast<uint16_t>(wire::Op::kTxnDecide);
       return dead->exchange(*dead || decides) ? fail(EIO) : Result<void>{};
     };

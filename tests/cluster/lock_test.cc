@@ -59,7 +59,7 @@ class LocksFault : public testing::Test {
   void cut_off(const Client& client) {
     cluster_.brick(1).faults().any = cluster_.brick(1).faults().refuse_connections = true;
     cluster_.brick(1).cut_connections();
-    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return !client.volume->impl().is_up(1); }));
+    ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return !client.volume->components().topology.is_up(1); }));
   }
   void let_in() { cluster_.brick(1).faults().refuse_connections = false; }
   // A signal ends the wait for a write lock on all of the file; the brick has granted that, and was cut off. Once.
@@ -86,8 +86,8 @@ class LocksFault : public testing::Test {
   }
   // Calls `at` before the client's requests that take a lock again.
   static void at_reclaim(Client& client, std::function<void()> at) {
-    client.volume->impl().before_request = [at = std::move(at)](uint16_t,
-                                                                const wire::Request& request) -> Result<void> {
+    client.volume->components().rpc.before_request = [at = std::move(at)](
+                                                         uint16_t, const wire::Request& request) -> Result<void> {
       auto copy = request;
       const bool locks = copy.header().op == static_cast<uint16_t>(wire::Op::kLock);
       if (locks && (copy.header().flags & wire::kRequestFlagReclaim)) at();
@@ -206,7 +206,7 @@ TEST_F(LocksFault, Wait_GivenUpWhileTheBrickIsAway_WhatIsGrantedGoesBack) {
   cut_off(a_);
   a_.volume->cancel_lock(ticket);
   EXPECT_EQ(end.get_future().get(), EINTR);
-  cluster_.brick(1).end_sessions(b_.volume->impl().client_options->client);  // and the holder's lock
+  cluster_.brick(1).end_sessions(b_.volume->components().topology.client_options().client);  // and the holder's lock
   let_in();
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return b_.lock(wire::LockType::kWrite) == 0; }));
 }
@@ -251,7 +251,7 @@ TEST_F(LocksFault, WaitForALongerLock_EndsWhileTheBrickIsAway_TheRestIsFree) {
 TEST_F(LocksFault, WaitForMore_SessionEndsBehindIt_NothingIsLockedAgain) {
   ASSERT_EQ(a_.lock(wire::LockType::kRead), 0);
   wait_and_miss_the_grant(a_);
-  cluster_.brick(1).end_sessions(a_.volume->impl().client_options->client);
+  cluster_.brick(1).end_sessions(a_.volume->components().topology.client_options().client);
   let_in();
   Request other = a_.request(wire::LockType::kUnlock);
   other.owner = 7;
@@ -311,10 +311,10 @@ TEST_F(LocksFault, SessionEnds_DataThroughTheLocksOpen_IsEIOUntilOpenedAgain) {
   auto beside = a_.volume->open(a_.file->node(), O_RDWR, kRoot);
   ASSERT_EQ(code(beside), 0);
   bool is_over = false;
-  a_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  a_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     auto copy = request;
     if (copy.header().op != static_cast<uint16_t>(wire::Op::kWrite) || std::exchange(is_over, true)) return {};
-    cluster_.brick(1).end_sessions(a_.volume->impl().client_options->client);
+    cluster_.brick(1).end_sessions(a_.volume->components().topology.client_options().client);
     EXPECT_EQ(b_.lock(wire::LockType::kWrite), 0);
     EXPECT_EQ(code(a_.volume->getattr(a_.file->node(), a_.file, kRoot)), 0);  // with a new session
     return {};
@@ -329,7 +329,7 @@ TEST_F(LocksFault, SessionEnds_DataThroughTheLocksOpen_IsEIOUntilOpenedAgain) {
   EXPECT_EQ(a_.lock(wire::LockType::kWrite), 0);
   EXPECT_EQ(write(a_.file), EIO);  // of what he has read before he does not know that it is old
   EXPECT_EQ(write(*beside), 0);
-  a_.volume->impl().before_request = nullptr;
+  a_.volume->components().rpc.before_request = nullptr;
   a_.volume->release(*beside, kRoot);
 }
 
@@ -347,7 +347,7 @@ TEST_F(LocksFault, SessionEnds_BrickRestartsBehindIt_LockIsNotTakenAgain) {
   server::Faults& faults = cluster_.brick(1).faults();
   faults.refuse_connections = true;
   faults.any = true;
-  cluster_.brick(1).end_sessions(a_.volume->impl().client_options->client);
+  cluster_.brick(1).end_sessions(a_.volume->components().topology.client_options().client);
   ASSERT_EQ(b_.lock(wire::LockType::kWrite), 0);
   ASSERT_EQ(b_.lock(wire::LockType::kUnlock), 0);
   ASSERT_EQ(::sched_setaffinity(0, sizeof allowed, &allowed), 0);
@@ -355,7 +355,7 @@ TEST_F(LocksFault, SessionEnds_BrickRestartsBehindIt_LockIsNotTakenAgain) {
   const auto has_been_asked = [&] {
     return is_back && nlohmann::json::parse(cluster_.brick(1).status())["operations"].contains("lock");
   };
-  b_.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  b_.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (request.header().flags & wire::kRequestFlagReclaim)
       wait_until(kDeadlineMs, has_been_asked);  // so long it lasts
     return {};
@@ -367,7 +367,7 @@ TEST_F(LocksFault, SessionEnds_BrickRestartsBehindIt_LockIsNotTakenAgain) {
   EXPECT_EQ(code(a_.volume->write(a_.file, 0, data, 0, kRoot)), EIO);
   EXPECT_TRUE(has_been_asked());
   EXPECT_EQ(b_.lock(wire::LockType::kWrite), 0);  // when all is reclaimed, and nobody is in what stands above
-  b_.volume->impl().before_request = nullptr;
+  b_.volume->components().rpc.before_request = nullptr;
 }
 
 TEST_F(LocksFault, HostReboots_LockIsTakenAgain) {
@@ -394,9 +394,9 @@ TEST_F(LocksFault, FlockAskedForAgain_BrickRestarts_OtherBricksAnswer) {
 
   std::atomic<int> asked = 0, here = -1, there = -1;
   std::atomic<bool> killed = false, answered = false;
-  a_.volume->impl().before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+  a_.volume->components().rpc.before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
     if (request.header().op != static_cast<uint16_t>(wire::Op::kLock)) return {};
-    for (const auto& file : {a_.file, made->file}) file->node()->note_close();
+    for (const auto& file : {a_.file, made->file}) file->node()->state().note_close();
     if (ordinal == 1 && ++asked == 2) wait_until(kDeadlineMs, [&] { return killed.load(); });
     return {};
   };
@@ -418,7 +418,7 @@ TEST_F(LocksFault, FlockAskedForAgain_BrickRestarts_OtherBricksAnswer) {
   EXPECT_EQ(here, -1);
   answered = true;
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return here == EAGAIN; })) << here;
-  for (const Client* client : {&a_, &b_}) client->volume->impl().before_request = nullptr;
+  for (const Client* client : {&a_, &b_}) client->volume->components().rpc.before_request = nullptr;
   b_.volume->release(*theirs, kRoot);
   a_.volume->release(made->file, kRoot);
 }
@@ -434,7 +434,7 @@ TEST_F(LocksFault, OpenEnds_ItsOwnerLocksAPartAgain_RestIsFree) {
   Client next{std::move(a_.volume), nullptr, a_.owner};
   open(next, a_.owner);
   std::atomic<bool> is_taken = false;
-  next.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  next.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     const bool goes = request.header().op == static_cast<uint16_t>(wire::Op::kLockCancel);
     if (goes && !is_taken.exchange(true)) {
       EXPECT_EQ(next.lock(part(next, 0, 9)), 0);
@@ -443,7 +443,7 @@ TEST_F(LocksFault, OpenEnds_ItsOwnerLocksAPartAgain_RestIsFree) {
   };
   next.volume->drop_locks_of_open(a_.file, kRoot);
   EXPECT_TRUE(is_taken);
-  next.volume->impl().before_request = nullptr;
+  next.volume->components().rpc.before_request = nullptr;
   EXPECT_EQ(b_.lock(part(b_, 10, 99)), 0);
   EXPECT_EQ(b_.lock(part(b_, 0, 9)), EAGAIN);
   next.volume->release(next.file, kRoot);
@@ -471,7 +471,7 @@ TEST_F(LocksFault, Cycle_OpenedBeforeItIsRefused_IsWaitedOut) {
   lock(b, b_.file, wire::LockType::kWrite, false, [](int error) { EXPECT_EQ(error, 0); });
   b.ask(wire::LockType::kWrite, true, [&](int error) { b_waits.set_value(error); });
   std::atomic<int> refusals = 0;
-  a.volume->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  a.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     auto copy = request;
     if (copy.header().op != static_cast<uint16_t>(wire::Op::kLockCancel) || refusals++ != 0) return {};
     EXPECT_EQ(a.lock(wire::LockType::kUnlock), 0);
@@ -482,7 +482,7 @@ TEST_F(LocksFault, Cycle_OpenedBeforeItIsRefused_IsWaitedOut) {
   EXPECT_EQ(refusals, 1);
   lock(b, b_.file, wire::LockType::kUnlock, false, [](int error) { EXPECT_EQ(error, 0); });
   EXPECT_EQ(a_waits.get_future().get(), 0);
-  a.volume->impl().before_request = nullptr;
+  a.volume->components().rpc.before_request = nullptr;
   for (Client* client : {&a, &b}) client->volume->release(client->file, kRoot);
   a_.volume = std::move(a.volume), b_.volume = std::move(b.volume);
 }

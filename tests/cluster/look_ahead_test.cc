@@ -47,7 +47,7 @@ class LookAhead : public testing::Test {
   }
   static std::string name(int i) { return kPrefix + std::to_string(i); }
   void await_fetch() {
-    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_->fetched_ahead; }));
+    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_->directory().prefetch.fetched_ahead; }));
   }
 
   Result<dht::Entry> lookup(int i) { return volume_->lookup(dir_, name(i), kRoot); }
@@ -61,7 +61,7 @@ class LookAhead : public testing::Test {
   int look_until_ahead() {
     constexpr int kLooked = kFiles / 3;
     for (int i = kFiles - 1; i >= kFiles - kLooked; --i) EXPECT_EQ(code(lookup(i)), 0) << i;
-    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return volume_->impl().look_ahead->size() >= kFiles - kLooked; }));
+    EXPECT_TRUE(wait_until(kAheadWaitMs, [&] { return volume_->components().look_ahead.size() >= kFiles - kLooked; }));
     return kFiles - kLooked;
   }
 
@@ -110,7 +110,7 @@ TEST_F(LookAhead, Directory_IsNotReadAccordingToItsTimes) {
 TEST_F(LookAhead, LookupsMeanwhile_DoNotHaveItFetchedAgain) {
   std::atomic<int> pages = 0;
   std::atomic<bool> go_on = false;
-  volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  volume_->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (!is(request, wire::Op::kReaddir)) return {};
     ++pages;
     go_on.wait(false);
@@ -121,19 +121,19 @@ TEST_F(LookAhead, LookupsMeanwhile_DoNotHaveItFetchedAgain) {
   go_on.notify_all();
   await_fetch();
   EXPECT_EQ(pages, 2);  // one of each brick
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
 }
 
 TEST_F(LookAhead, PageComesDuringALookup_ItsEntryOfThatFileIsNeverUsed) {
   std::promise<void> go_on;
-  volume_->impl().look_ahead->in_background([held = go_on.get_future().share()] { held.wait(); });
+  volume_->components().look_ahead.in_background([held = go_on.get_future().share()] { held.wait(); });
   for (int i = 1; i < kFiles / 2; ++i) EXPECT_EQ(code(lookup(i)), 0) << i;
-  volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  volume_->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     if (is(request, wire::Op::kLookup)) go_on.set_value(), await_fetch();
     return {};
   };
   make_private(*volume_, lookup(0));  // and its node goes
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
   EXPECT_TRUE(costs_nothing(kFiles - 1));
   EXPECT_EQ(lookup(0)->attr.mode, S_IFREG | 0600u);
 }
@@ -142,11 +142,11 @@ TEST_F(LookAhead, ThreadIsBusy_LookupsInAnotherDirectoryFetchForThemselves) {
   const dht::NodePtr made = other_->mkdir(other_->root(), "middling", 0755, kRoot)->node;
   constexpr int kFewer = 200;
   for (int i = 0; i < kFewer; ++i) add_file(*other_, made, name(i));
-  other_->impl().backup_copies->tell_all();
+  other_->components().backups.tell_all();
   const dht::NodePtr middling = volume_->lookup(volume_->root(), "middling", kRoot)->node;
   std::promise<void> go_on;  // at its end
-  volume_->impl().look_ahead->in_background([held = go_on.get_future().share()] { held.wait(); });
-  for (int i = 0; i < kFiles && !dir_->fetched_ahead; ++i) EXPECT_EQ(code(lookup(i)), 0);
+  volume_->components().look_ahead.in_background([held = go_on.get_future().share()] { held.wait(); });
+  for (int i = 0; i < kFiles && !dir_->directory().prefetch.fetched_ahead; ++i) EXPECT_EQ(code(lookup(i)), 0);
   const uint64_t before = dht::rounds_waited;
   for (int i = 0; i < kFewer; ++i) EXPECT_EQ(code(volume_->lookup(middling, name(i), kRoot)), 0);
   EXPECT_LT(dht::rounds_waited - before, kFewer / 2u);
@@ -155,7 +155,7 @@ TEST_F(LookAhead, ThreadIsBusy_LookupsInAnotherDirectoryFetchForThemselves) {
 // A lock file, or the journal of a database.
 TEST_F(LookAhead, NameThatComesAndGoes_DoesNotHaveTheDirectoryListedAllTheTime) {
   std::atomic<int> pages = 0;
-  volume_->impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+  volume_->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
     pages += is(request, wire::Op::kReaddir);
     return {};
   };
@@ -165,7 +165,7 @@ TEST_F(LookAhead, NameThatComesAndGoes_DoesNotHaveTheDirectoryListedAllTheTime) 
     EXPECT_EQ(code(volume_->mknod(dir_, "lock", S_IFREG | 0644, 0, kRoot)), 0);
     EXPECT_EQ(code(volume_->unlink(dir_, "lock", kRoot)), 0);
   }
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
   EXPECT_LE(pages, 4);  // two of each brick
 }
 
@@ -175,14 +175,14 @@ TEST_F(LookAhead, NamesThatTheirMakerHasRemoved_AreSoonKnownToBeMissing) {
   const uint64_t before = dht::rounds_waited;
   for (int i = 0; i < kFiles; ++i) {
     EXPECT_EQ(code(other_->lookup(dir_of_other_, name(i), kRoot)), ENOENT);
-    ASSERT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_of_other_->fetched_ahead; }));
+    ASSERT_TRUE(wait_until(kAheadWaitMs, [&] { return !dir_of_other_->directory().prefetch.fetched_ahead; }));
   }
   EXPECT_LT(dht::rounds_waited - before, kFiles / 3u);
 }
 
 TEST_F(LookAhead, FewLookups_FetchNothing) {
   for (int i = 0; i < 5; ++i) EXPECT_FALSE(costs_nothing(i));
-  EXPECT_EQ(volume_->impl().look_ahead->size(), 0u);
+  EXPECT_EQ(volume_->components().look_ahead.size(), 0u);
 }
 
 TEST_F(LookAhead, ChangedByOther_IsSeen) {
@@ -251,7 +251,7 @@ class WalkByNames : public testing::Test {
     const dht::NodePtr made = other_->mkdir(other_->root(), dir_name, 0755, kRoot)->node;
     for (const uint16_t ordinal : {1, 2})
       for (int i = 0; i < kFilesOfBrick; ++i) add_file(*other_, made, name(made, ordinal, i));
-    other_->impl().backup_copies->tell_all();  // later it would recall what is counted on
+    other_->components().backups.tell_all();  // later it would recall what is counted on
     return {volume_->lookup(volume_->root(), dir_name, kRoot)->node, made};
   }
   Result<dht::Entry> lookup(const Small& small, uint16_t ordinal, int i) {
@@ -297,11 +297,11 @@ TEST_F(WalkByNames, NamesThatAPageHasNot_AreMissingUntilSomebodyMakesThem) {
 TEST_F(WalkByNames, NamesMayBeAnywhereAgain_APageProvesNothing) {
   look_up_all(next_, {1});
   const std::string missing = name(next_.dir, 1, 100);
-  ASSERT_TRUE(next_.dir->grant_of_missing(missing, 1).may_be_kept);
+  ASSERT_TRUE(next_.dir->directory().names.grant_of_missing(missing, 1).may_be_kept);
   wire::DirRecord adopted = next_.dir->record();
   adopted.epoch = 0, ++adopted.change;
   next_.dir->update_record(adopted);
-  EXPECT_FALSE(next_.dir->grant_of_missing(missing, 1).may_be_kept);
+  EXPECT_FALSE(next_.dir->directory().names.grant_of_missing(missing, 1).may_be_kept);
 }
 
 TEST_F(WalkByNames, BrickDown_CostsItsOwnFilesAlone) {

@@ -53,9 +53,9 @@ class LossPointsFault : public testing::TestWithParam<Point>, protected StepPoin
 
   void lose_sessions(TreeMount& victim, TreeMount& witness) {
     for (uint16_t ordinal = 1; ordinal <= cluster_.count(); ++ordinal)
-      cluster_.brick(ordinal).end_sessions(victim.volume->impl().client_options->client);
+      cluster_.brick(ordinal).end_sessions(victim.volume->components().topology.client_options().client);
     if (is_late(std::get<1>(GetParam()))) {
-      EXPECT_EQ(code(dht::settle_all(witness.volume->impl(), kRoot)), 0);
+      EXPECT_EQ(code(dht::settle_all(witness.volume->components().names, kRoot)), 0);
     }
   }
 
@@ -80,7 +80,8 @@ class LossPointsFault : public testing::TestWithParam<Point>, protected StepPoin
     };
     thread = std::thread([&] {
       const auto own = std::this_thread::get_id();
-      victim.volume->impl().before_request = [&, own](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+      victim.volume->components().rpc.before_request = [&, own](uint16_t ordinal,
+                                                                const wire::Request& request) -> Result<void> {
         if (std::this_thread::get_id() == own && requests++ == at) lose(ordinal, request);
         return {};
       };
@@ -97,7 +98,7 @@ class LossPointsFault : public testing::TestWithParam<Point>, protected StepPoin
       }
     }
     thread.join();
-    victim.volume->impl().before_request = nullptr;
+    victim.volume->components().rpc.before_request = nullptr;
     return {result, requests};
   }
 
@@ -143,7 +144,7 @@ TEST(SessionLossFault, Open_IsAskedForAgain_UnlessItTruncates) {
       if (opened) mount.volume->release(*opened, kRoot);
     });
     EXPECT_TRUE(wait_until(kLossDeadlineMs, [&] { return faults.held != 0; }));
-    cluster.brick(1).end_sessions(mount.volume->impl().client_options->client);
+    cluster.brick(1).end_sessions(mount.volume->components().topology.client_options().client);
     faults.release = true;
     opener.join();
     EXPECT_TRUE(result == expected || (expected != 0 && result == wire::kUnsettled)) << result << ", flags " << flags;

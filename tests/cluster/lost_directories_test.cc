@@ -66,7 +66,7 @@ TEST_F(PowerLossFault, SetLostAtHome_OtherBricksFilesAreListed_AndHoldUpRmdir) {
     ASSERT_EQ(code(found), 0);
     for (int i = 0; i < 20; ++i)  // so many that its names are fetched ahead
       EXPECT_EQ(code(volume_->lookup(found->node, "missing" + std::to_string(i), kRoot)), ENOENT);
-    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !found->node->fetched_ahead; }));
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !found->node->directory().prefetch.fetched_ahead; }));
     EXPECT_EQ(code(volume_->lookup(found->node, inside, kRoot)), 0) << is_scrubbed;
     EXPECT_EQ(list(found->node), Names{inside}) << is_scrubbed;
     EXPECT_EQ(code(volume_->rmdir(volume_->root(), name, kRoot)), ENOTEMPTY) << is_scrubbed;
@@ -268,7 +268,7 @@ TEST_F(PowerLossFault, DiskLost_FilesAreMadeInDirectoriesThatAreKnown) {
     ASSERT_EQ(code(directory), 0);
     empty.push_back(directory->node);
   }
-  volume_->impl().backup_copies->tell_all();
+  volume_->components().backups.tell_all();
   cluster_.lose_disk(1);
   make_file(inner->node, made);
   EXPECT_EQ(list(inner->node), (Names{kept, made}));

@@ -75,7 +75,7 @@ class AwayBrickFault : public MaintenanceFault {
 
 TEST_F(AwayBrickFault, BeforeTheScrub_OthersServe) {
   auto volume = cluster_.mount();
-  volume->impl().away_after_ms = 1;
+  volume->components().topology.away_after_ms = 1;
   expect_served(*volume);
 }
 

@@ -22,7 +22,7 @@ class MaintenanceFault : public testing::Test {
 
   explicit MaintenanceFault(const Cluster::Options& options = {.bricks = 2}) : cluster_(options) {}
 
-  dht::Housework housework(dht::Volume& volume, uint16_t own) { return {volume.impl(), own, stop_}; }
+  dht::Housework housework(dht::Volume& volume, uint16_t own) { return {volume.components().names, own, stop_}; }
 
   void make_file(dht::Volume& volume, const dht::NodePtr& dir, const std::string& name) {
     auto made = volume.create(dir, name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot);
@@ -36,7 +36,7 @@ class MaintenanceFault : public testing::Test {
     const std::string at1 = cluster_.name_at(1, root, prefix + "a"), at2 = cluster_.name_at(2, root, prefix + "b");
     make_file(volume, root, at1);
     EXPECT_EQ(code(volume.rename(root, at1, root, at2, 0, kRoot)), 0);
-    volume.impl()
+    volume.components()
         .finished_txns.tell_all();  // the transaction is forgotten, or a brick that is killed now would keep it
     EXPECT_TRUE(is_stub(2, at2));
     EXPECT_TRUE(exists(1, at2));
@@ -60,11 +60,11 @@ class MaintenanceFault : public testing::Test {
     auto volume = cluster_.mount();
     die_after(*volume, requests);
     act(*volume);
-    volume->impl().before_request = nullptr;
+    volume->components().rpc.before_request = nullptr;
   }
   // As a brick's maintenance does, without its waits.
   size_t clean_up(dht::Volume& volume, uint16_t own) {
-    volume.impl().settle_after_ms = 0;
+    volume.components().settle_after_ms = 0;
     auto work = housework(volume, own);
     auto found = work.find_orphans();
     EXPECT_EQ(code(found), 0);

@@ -60,7 +60,7 @@ TEST_F(MaintenanceFault, ClientDiesBehindMkdir_BackupGetsItsCopy) {
   dying(1, [&](dht::Volume& volume) {
     const auto made = volume.mkdir(volume.root(), name, 0755, kRoot);
     ASSERT_EQ(code(made), 0);
-    EXPECT_TRUE(volume.impl().backup_copies->forget(made->node->id()));
+    EXPECT_TRUE(volume.components().backups.forget(made->node->id()));
   });
   EXPECT_EQ(clean_up(*witness, 2), 0u);
   witness.reset();
@@ -71,7 +71,7 @@ TEST_F(MaintenanceFault, DirectoryRenamedWhileItsBackupIsDown_CopyGetsTheName) {
   auto volume = cluster_.mount(client::OnBrickDown::kError, 0);
   const std::string name = cluster_.name_at(1, volume->root()), to = cluster_.name_at(1, volume->root(), "to");
   ASSERT_EQ(code(volume->mkdir(volume->root(), name, 0755, kRoot)), 0);
-  volume->impl().backup_copies->tell_all();
+  volume->components().backups.tell_all();
   cluster_.kill(2);
   ASSERT_EQ(code(volume->rename(volume->root(), name, volume->root(), to, 0, kRoot)), 0);
   volume.reset();
@@ -88,10 +88,10 @@ TEST_F(MaintenanceFault, CopyWithoutAHome_IsRemoved) {
   const std::string name = cluster_.name_at(2, witness->root());
   auto made = witness->mkdir(witness->root(), name, 0755, kRoot);
   ASSERT_EQ(code(made), 0);
-  witness->impl().backup_copies->tell_all();
+  witness->components().backups.tell_all();
   wire::MaterializeBody lost{made->node->record(), made->attr};
   lost.record.id = Id::random(), lost.record.role = wire::kRoleBackup;
-  ASSERT_EQ(code(witness->impl().call(1, wire::Request(wire::Op::kMaterialize, lost, "lost"), kRoot)), 0);
+  ASSERT_EQ(code(witness->components().rpc.call(1, wire::Request(wire::Op::kMaterialize, lost, "lost"), kRoot)), 0);
   EXPECT_EQ(clean_up(*witness, 1), 1u);
   EXPECT_EQ(clean_up(*witness, 1), 0u);
   witness.reset();
@@ -107,14 +107,14 @@ TEST_F(MaintenanceFault, WorkInProgress_IsNotTouched) {
     EXPECT_NE(code(volume.create(volume.root(), name, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot)), 0);
   });
   ASSERT_TRUE(exists(1, name));
-  witness->impl().settle_after_ms = 3'600'000;  // its driver may be alive
+  witness->components().settle_after_ms = 3'600'000;  // its driver may be alive
   auto work = housework(*witness, 1);
   auto found = work.find_orphans();
   ASSERT_EQ(code(found), 0);
   ASSERT_EQ(found->size(), 1u);
   EXPECT_EQ(work.park_orphans(*found).value(), 0u);
   EXPECT_TRUE(exists(1, name));
-  witness->impl().settle_after_ms = 0;  // it is dead: the transaction's end takes the file along
+  witness->components().settle_after_ms = 0;  // it is dead: the transaction's end takes the file along
   EXPECT_EQ(work.park_orphans(*found).value(), 0u);
   EXPECT_FALSE(exists(1, name));
   EXPECT_EQ(parked(1), 0u);

@@ -23,15 +23,20 @@ using testing::IsEmpty;
 using testing::UnorderedElementsAre;
 
 // Stands for the kernel. Records each recalled name, and "owner" for each change of owner.
-class RecordingKernel final : public dht::Caches, public dht::NameCache {
+class RecordingKernel final : public dht::CacheListener {
  public:
-  Result<void> drop_attributes(const dht::NodePtr& /*node*/) override { return refuses ? fail(EIO) : Result<void>(); }
-  void drop_open(const dht::NodePtr& /*node*/) override {}
-  void drop_opens() override { ++drops_of_all; }
-  void drop(const dht::NodePtr& /*dir*/, std::string_view name, Done done) override { record(name, done); }
-  void expire_names_of(const dht::NodePtr& /*node*/, Done done) override { record("owner", done); }
-  bool has_names_in(const Id& /*dir*/) override { return has_names; }
-  void await_current(const Id& /*dir*/, std::string_view /*name*/, const Id& /*object*/) override {}
+  Result<void> changed(const dht::Change& change) override {
+    if (change.origin != dht::Change::Origin::kRecall) return {};
+    if (!change.node) {
+      ++drops_of_all;
+      return {};
+    }
+    if (has_names && change.node->is_directory() && (change.what & dht::Change::kRights)) change.reply->keep_names();
+    if (refuses) return fail(EIO);
+    if (change.what & dht::Change::kOwner) record("owner", change.reply->defer());
+    else if (change.what & dht::Change::kName) record(change.name, change.reply->defer());
+    return {};
+  }
 
   std::vector<std::string> take() {
     const std::lock_guard lock(mutex_);
@@ -42,7 +47,7 @@ class RecordingKernel final : public dht::Caches, public dht::NameCache {
   std::atomic<int> drops_of_all = 0, unanswered = 0;
 
  private:
-  void record(std::string_view what, const Done& done) {
+  void record(std::string_view what, const std::function<void()>& done) {
     {
       const std::lock_guard lock(mutex_);
       recalled_.emplace_back(what);
@@ -57,7 +62,10 @@ class RecordingKernel final : public dht::Caches, public dht::NameCache {
 
 class RecalledNames : public testing::Test {
  protected:
-  RecalledNames() { mount_.volume->set_caches(&kernel_, &kernel_); }
+  RecalledNames() {
+    mount_.volume->listen(kernel_);
+    mount_.volume->connect_eagerly();
+  }
 
   std::string name_at(uint16_t brick, const std::string& prefix) {
     return cluster_.name_at(brick, other_.root, prefix);
@@ -132,13 +140,14 @@ TEST_F(RecalledNames, CommitThatIsRepeated_RecallsNoName) {
     if (request.header().op == static_cast<uint16_t>(wire::Op::kTxnFinish)) return fail(EIO);  // the records stay
     return {};
   };
-  other_.volume->impl().before_request = note_commits;
+  other_.volume->components().rpc.before_request = note_commits;
   ASSERT_EQ(other_.rename(a_, far_, RENAME_EXCHANGE), 0);
   const auto commits = sent;
   ASSERT_FALSE(commits.empty());
   kernel_.take();
-  for (const auto& [brick, request] : commits) EXPECT_EQ(code(other_.volume->impl().call(brick, request, kRoot)), 0);
-  other_.volume->impl().before_request = nullptr;
+  for (const auto& [brick, request] : commits)
+    EXPECT_EQ(code(other_.volume->components().rpc.call(brick, request, kRoot)), 0);
+  other_.volume->components().rpc.before_request = nullptr;
   EXPECT_THAT(kernel_.take(), IsEmpty());
 }
 
@@ -205,7 +214,6 @@ TEST_F(RecalledNames, NoAcknowledgement_ChangeWaitsForTheGrantsAndNotForTheSessi
 
 TEST_F(RecalledNames, KernelRefusesAnInvalidation_ChangeWaitsForTheGrants) {
   prepare({a_});
-  nodes_.front()->note_kept(1, 0);
   kernel_.refuses = true;
   const int64_t until_ms = boottime_ms() + mount_.volume->recall_term_ms(mount_.root, a_);
   ASSERT_EQ(setattr(a_, wire::kSetMtimeNow), 0);
@@ -235,7 +243,7 @@ TEST_F(RecalledNames, OpenThatNeedsAName_FileHasNone_IsStaleAndTruncatesNothing)
 TEST_F(RecalledNamesFault, ConnectionLostOrBrickRestarted_DropsNoName_AndGoesOnRecalling) {
   prepare({a_, b_});
   cluster_.brick(1).cut_connections();
-  ASSERT_TRUE(eventually([this] { return kernel_.drops_of_all > 0 && mount_.volume->impl().is_up(1); }));
+  ASSERT_TRUE(eventually([this] { return kernel_.drops_of_all > 0 && mount_.volume->components().topology.is_up(1); }));
   ASSERT_EQ(unlink(a_), 0);
   EXPECT_THAT(kernel_.take(), ElementsAre(a_));
   cluster_.kill(1);

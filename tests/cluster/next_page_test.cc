@@ -44,7 +44,7 @@ class NextPageTest : public testing::Test {
     EXPECT_EQ(code(volume_->read_directory(*stream_, cookie_, kRoom, kRoot, take)), 0);
     const auto done = std::make_shared<std::promise<void>>();
     const auto fetched = done->get_future();
-    volume_->impl().look_ahead->in_background([done] { done->set_value(); });
+    volume_->components().look_ahead.in_background([done] { done->set_value(); });
     fetched.wait();
     return cookie_ != before;
   }
@@ -68,20 +68,20 @@ class NextPageTest : public testing::Test {
 };
 
 TEST_F(NextPageTest, NothingChanges_ReaderAsksForNoPageItself) {
-  volume_->impl().before_request = [reader = std::this_thread::get_id()](uint16_t, const wire::Request&) {
+  volume_->components().rpc.before_request = [reader = std::this_thread::get_id()](uint16_t, const wire::Request&) {
     return std::this_thread::get_id() == reader ? fail(EIO) : Result<void>();
   };
   read_rest();
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
   EXPECT_EQ(sizes_.size(), kFiles + 2);
 }
 
 TEST_F(NextPageTest, FetchFails_ReaderAsksItself) {
-  volume_->impl().before_request = [reader = std::this_thread::get_id()](uint16_t, const wire::Request&) {
+  volume_->components().rpc.before_request = [reader = std::this_thread::get_id()](uint16_t, const wire::Request&) {
     return std::this_thread::get_id() != reader ? fail(EIO) : Result<void>();
   };
   read_rest();
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
   EXPECT_EQ(sizes_.size(), kFiles + 2);
 }
 

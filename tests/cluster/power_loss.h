@@ -61,7 +61,7 @@ class PowerLossFault : public testing::Test {
   }
   int rename(const std::string& from, const std::string& to, uint32_t flags = 0) {
     const int done = code(volume_->rename(volume_->root(), from, volume_->root(), to, flags, kRoot));
-    volume_->impl().finished_txns.tell_all();  // nobody remembers how it was
+    volume_->components().finished_txns.tell_all();  // nobody remembers how it was
     return done;
   }
   // Brick 1 has the file, and has forgotten its new name when it is back after the power cut.
@@ -109,8 +109,8 @@ class PowerLossFault : public testing::Test {
   }
   Result<bool> try_to_scrub(uint16_t ordinal, std::optional<std::vector<Id>>* unnamed = nullptr) {
     const std::atomic<bool> stop = false;
-    volume_->impl().settle_after_ms = 0;  // whoever was at work is dead
-    return dht::Housework(volume_->impl(), ordinal, stop).scrub(unnamed);
+    volume_->components().settle_after_ms = 0;  // whoever was at work is dead
+    return dht::Housework(volume_->components().names, ordinal, stop).scrub(unnamed);
   }
   void scrub(uint16_t ordinal) {
     const auto scrubbed = try_to_scrub(ordinal);

@@ -147,15 +147,15 @@ TEST_F(PowerLossFault, FileIsRemovedWhileTheScrubIsThere_ItsNameStaysGone) {
   power_returns(1);
   HeldRemoval removal(cluster_, name);
   int looks = 0;
-  volume_->impl().before_request = [&, own = std::this_thread::get_id()](uint16_t ordinal,
-                                                                         const wire::Request& request) -> Result<void> {
+  volume_->components().rpc.before_request = [&, own = std::this_thread::get_id()](
+                                                 uint16_t ordinal, const wire::Request& request) -> Result<void> {
     const bool is_look = request.header().op == static_cast<uint16_t>(wire::Op::kLookup) && request.name() == name;
     if (std::this_thread::get_id() != own || ordinal != 2 || !is_look || ++looks != 2) return {};
     removal.end();
     return {};
   };
   scrub(1);
-  volume_->impl().before_request = nullptr;
+  volume_->components().rpc.before_request = nullptr;
   EXPECT_EQ(removal.result(), 0);
   EXPECT_EQ(code(volume_->lookup(volume_->root(), name, kRoot)), ENOENT);
   EXPECT_EQ(check(), "");
@@ -194,8 +194,8 @@ TEST_F(PowerLossFault, LinkLost_WhoMadeItIsDead_Scrub_ItIsMadeAgain) {
   make_file(volume_->root(), name);
   auto file = volume_->lookup(volume_->root(), name, kRoot);
   ASSERT_EQ(code(file), 0);
-  volume_->impl().before_request = [dead = std::make_shared<std::atomic<bool>>(false)](
-                                       uint16_t, const wire::Request& request) -> Result<void> {
+  volume_->components().rpc.before_request = [dead = std::make_shared<std::atomic<bool>>(false)](
+                                                 uint16_t, const wire::Request& request) -> Result<void> {
     const bool commits = request.header().op == static_cast<uint16_t>(wire::Op::kTxnCommit);
     if (dead->exchange(*dead || commits)) return fail(EIO);
     return {};
@@ -204,7 +204,7 @@ TEST_F(PowerLossFault, LinkLost_WhoMadeItIsDead_Scrub_ItIsMadeAgain) {
   ASSERT_TRUE(fs::exists(path(2, link)));
   fs::remove(path(1, link));
   power_returns(1);
-  volume_->impl().settle_after_ms = 0;
+  volume_->components().settle_after_ms = 0;
   scrub(1);
   EXPECT_EQ(code(volume_->unlink(volume_->root(), name, kRoot)), 0);
   EXPECT_EQ(content(link), name);
@@ -217,7 +217,7 @@ TEST_F(PowerLossFault, LinkLostWhereTheFileIs_Scrub_ItIsMadeAgain) {
   auto file = volume_->lookup(volume_->root(), name, kRoot);
   ASSERT_EQ(code(file), 0);
   ASSERT_EQ(code(volume_->link(file->node, volume_->root(), link, kRoot)), 0);
-  volume_->impl().finished_txns.tell_all();
+  volume_->components().finished_txns.tell_all();
   fs::remove(path(1, link));
   power_returns(1);
   scrub(1);
@@ -287,7 +287,7 @@ TEST_F(PowerLossFault, ReplacedFileIsBack_AllHostsWentDown_NameLeadsToWhatReplac
   power_returns(2);
   scrub(1);
   std::atomic<bool> stop = false;
-  const auto orphans = dht::Housework(volume_->impl(), 1, stop).find_orphans();
+  const auto orphans = dht::Housework(volume_->components().names, 1, stop).find_orphans();
   ASSERT_EQ(code(orphans), 0);
   EXPECT_TRUE(orphans->empty());  // before brick 2 has been looked at
   scrub(2);

@@ -256,7 +256,7 @@ TEST_F(ReaddirFault, BrickDown_ItsDirectoriesAreListedWhereOthersHaveSomethingBe
       make_file(*volume, dir->node, whole);
       if (name == outer) inner = dir->node->name().name, file = whole;
     }
-    volume->impl().backup_copies->tell_all();
+    volume->components().backups.tell_all();
     cluster.kill(1);
 
     std::multiset<std::string> names;
@@ -290,7 +290,7 @@ TEST_F(ReaddirFault, OtherBrickDown_InTheMiddleOfTheNames_NoneIsListedTwice) {
     make_file(*volume, root, on2);
     auto victim = cluster.mount();
     std::atomic<bool> dead = false;
-    victim->impl().before_request = [&dead](uint16_t, const wire::Request& request) -> Result<void> {
+    victim->components().rpc.before_request = [&dead](uint16_t, const wire::Request& request) -> Result<void> {
       wire::Request copy = request;
       if (copy.header().op == static_cast<uint16_t>(wire::Op::kTxnCommit)) dead = true;
       return dead ? fail(EIO) : Result<void>{};
@@ -299,7 +299,7 @@ TEST_F(ReaddirFault, OtherBrickDown_InTheMiddleOfTheNames_NoneIsListedTwice) {
     victim.reset();
   }
   int asked = 0;
-  volume->impl().before_request = [&asked](uint16_t, const wire::Request& request) -> Result<void> {
+  volume->components().rpc.before_request = [&asked](uint16_t, const wire::Request& request) -> Result<void> {
     wire::Request copy = request;
     const bool asks = copy.header().op == static_cast<uint16_t>(wire::Op::kTxnStatus);
     return asks && ++asked == 2 ? fail(EHOSTDOWN) : Result<void>{};
@@ -308,7 +308,7 @@ TEST_F(ReaddirFault, OtherBrickDown_InTheMiddleOfTheNames_NoneIsListedTwice) {
   auto stream = volume->open_directory(root, kRoot);
   (void)read_some(*volume, **stream, 0, 100, names, EIO);
   EXPECT_EQ(names.size(), 1u);
-  volume->impl().before_request = nullptr;
+  volume->components().rpc.before_request = nullptr;
 }
 
 TEST(OpenDirectories, ManyThatAreHalfRead_KeepBoundedPagesAndGoOn) {
@@ -332,12 +332,12 @@ TEST(OpenDirectories, ManyThatAreHalfRead_KeepBoundedPagesAndGoOn) {
     cookie = listed = 0;
     ASSERT_TRUE(read_up_to(3));
   }
-  EXPECT_GT(*volume->impl().kept_page_bytes, dht::DirStream::kKeptBytesMax / 2);
-  EXPECT_LE(*volume->impl().kept_page_bytes, dht::DirStream::kKeptBytesMax);
+  EXPECT_GT(*volume->components().kept_page_bytes, dht::DirStream::kKeptBytesMax / 2);
+  EXPECT_LE(*volume->components().kept_page_bytes, dht::DirStream::kKeptBytesMax);
   ASSERT_TRUE(read_up_to(SIZE_MAX));
   EXPECT_EQ(listed, kFiles + 2);
   streams.clear();
-  EXPECT_EQ(*volume->impl().kept_page_bytes, 0u);
+  EXPECT_EQ(*volume->components().kept_page_bytes, 0u);
 }
 
 }  // namespace

@@ -72,7 +72,7 @@ TEST_F(Rename, OverAnotherBricksFile_TheFilesBrickIsTold) {
   mount_.make_file(root_, at1_);
   const Id replaced = mount_.make_file(root_, at2_);
   Id told;
-  volume_.impl().before_request = [&](uint16_t brick, const wire::Request& request) -> Result<void> {
+  volume_.components().rpc.before_request = [&](uint16_t brick, const wire::Request& request) -> Result<void> {
     wire::SettleBody body;
     if (brick != 1 || request.header().op != static_cast<uint16_t>(wire::Op::kSettle)) return {};
     std::memcpy(&body, request.body().data(), sizeof body);
@@ -80,7 +80,7 @@ TEST_F(Rename, OverAnotherBricksFile_TheFilesBrickIsTold) {
     return {};
   };
   EXPECT_EQ(rename(at1_, at2_), 0);
-  volume_.impl().before_request = nullptr;
+  volume_.components().rpc.before_request = nullptr;
   EXPECT_EQ(told, replaced);
 }
 
@@ -93,8 +93,8 @@ TEST_F(Rename, OldNameIsALinkAgain_BeforeTheRecordHasGone_StaysWhenTheNewNameGoe
     if (lies_elsewhere) {
       EXPECT_EQ(rename(first, at1_), 0);
     }
-    volume_.impl().finished_txns.tell_all();
-    volume_.impl().before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
+    volume_.components().finished_txns.tell_all();
+    volume_.components().rpc.before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
       if (static_cast<wire::Op>(request.header().op) == wire::Op::kBatch) return fail(EIO);
       return {};
     };
@@ -102,8 +102,8 @@ TEST_F(Rename, OldNameIsALinkAgain_BeforeTheRecordHasGone_StaysWhenTheNewNameGoe
     auto node = volume_.lookup(root_, at2_, kRoot);
     ASSERT_EQ(code(node), 0);
     EXPECT_EQ(code(volume_.link(node->node, root_, at1_, kRoot)), 0);
-    volume_.impl().finished_txns.tell_all();
-    volume_.impl().before_request = nullptr;
+    volume_.components().finished_txns.tell_all();
+    volume_.components().rpc.before_request = nullptr;
     Mount other(cluster_);
     EXPECT_EQ(code(other.volume->unlink(other.root, at2_, kRoot)), 0);
     EXPECT_EQ(other.id_of(other.root, at2_), Id{});
@@ -163,7 +163,7 @@ TEST_F(Rename, OntoAStub_CostsNoSecondTry) {
     EXPECT_EQ(rename(at1_, at2_), 0);
     const int count = requests.count();
     EXPECT_EQ(mount_.id_of(root_, at2_), id);
-    volume_.impl().finished_txns.tell_all();
+    volume_.components().finished_txns.tell_all();
     volume_.tell_releases();
     return count;
   };
@@ -251,7 +251,7 @@ void for_each_death(Cluster& cluster, const std::function<void(Mount&)>& prepare
   for (int requests = 0; requests < kRequestsMax; ++requests) {
     SCOPED_TRACE("the client dies after request " + std::to_string(requests));
     Mount witness(cluster);
-    witness.volume->impl().settle_after_ms = 0;
+    witness.volume->components().settle_after_ms = 0;
     prepare(witness);
     int result = 0;
     {
@@ -261,7 +261,7 @@ void for_each_death(Cluster& cluster, const std::function<void(Mount&)>& prepare
       die_after(*victim.volume, 0);
     }
     check(witness);
-    auto settled = dht::settle_all(witness.volume->impl(), kRoot);
+    auto settled = dht::settle_all(witness.volume->components().names, kRoot);
     EXPECT_EQ(code(settled), 0);
     check(witness);
     if (testing::Test::HasFailure()) return;
@@ -378,21 +378,21 @@ class RenameLateFault : public RenameFault {
   // Renames it, and back; a second client's `op`, of the first rename's cleanup, arrives after that.
   void rename_and_back(wire::Op op, const std::string& from, const std::string& to) {
     Mount late(cluster_);
-    late.volume->impl().settle_after_ms = 0;
+    late.volume->components().settle_after_ms = 0;
     std::atomic<bool> both = false, is_late = false, goes_on = false;
     const auto is_op = [op](const wire::Request& request) {
       auto copy = request;
       return copy.header().op == static_cast<uint16_t>(op);
     };
     std::thread thread;
-    volume_.impl().before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+    volume_.components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
       if (!is_op(request) || both.exchange(true)) return {};
-      late.volume->impl().before_request = [&](uint16_t, const wire::Request& its) -> Result<void> {
+      late.volume->components().rpc.before_request = [&](uint16_t, const wire::Request& its) -> Result<void> {
         if (is_op(its) && !is_late.exchange(true))
           while (!goes_on) std::this_thread::yield();
         return {};
       };
-      thread = std::thread([&] { (void)dht::settle_all(late.volume->impl(), kRoot); });
+      thread = std::thread([&] { (void)dht::settle_all(late.volume->components().names, kRoot); });
       while (!is_late) std::this_thread::yield();
       return {};
     };
@@ -401,8 +401,8 @@ class RenameLateFault : public RenameFault {
     goes_on = true;
     ASSERT_TRUE(thread.joinable());
     thread.join();
-    late.volume->impl().before_request = nullptr;
-    volume_.impl().before_request = nullptr;
+    late.volume->components().rpc.before_request = nullptr;
+    volume_.components().rpc.before_request = nullptr;
   }
 };
 

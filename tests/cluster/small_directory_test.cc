@@ -79,7 +79,7 @@ TEST_P(SmallDirectory, RoundTrips_GrowByOneForEachBrickThatJoins) {
         make(mount_, dir, cluster_.name_at(brick, dir, "more" + std::to_string(i) + "-"));
   });
   expect_rounds(mount_, "ls", 1, [&] { EXPECT_EQ(list(mount_, dir, 0), 2 * kSmallFiles); });
-  mount_.volume->impl().backup_copies->tell_all();  // or the backup may be hearing of the directory right then
+  mount_.volume->components().backups.tell_all();  // or the backup may be hearing of the directory right then
   expect_rounds(mount_, "chmod", 2, [&] {
     wire::Attr attr{};
     attr.mode = 0700;
@@ -100,7 +100,7 @@ TEST_P(SmallDirectory, RoundTrips_GrowByOneForEachBrickThatJoins) {
   mount_.directory(mount_.root, "dir2");
   expect_rounds(mount_, "rmdir of what home alone has", 1,
                 [&] { EXPECT_EQ(code(mount_.volume->rmdir(mount_.root, "dir2", kRoot)), 0); });
-  mount_.volume->impl().backup_copies->tell_all();
+  mount_.volume->components().backups.tell_all();
   EXPECT_EQ(check_bricks(cluster_), "");
 }
 
@@ -134,7 +134,7 @@ class JoiningBrick : public testing::Test {
     TreeMount third(cluster_);
     const Tree found = third.tree();
     EXPECT_TRUE(matches(found, expected)) << text(found);
-    for (TreeMount* mount : {&mount_, &other_}) mount->volume->impl().backup_copies->tell_all();
+    for (TreeMount* mount : {&mount_, &other_}) mount->volume->components().backups.tell_all();
     EXPECT_EQ(check_bricks(cluster_), "");
   }
 
@@ -178,7 +178,8 @@ TEST_F(JoiningBrick, OtherMakesANameWhileAFileIsRenamedIntoIt_IsFound) {
   faults.dial(wire::Op::kSettle).hold_before = 1;
   std::thread mover([&] { EXPECT_EQ(code(mount_.volume->rename(mount_.root, from, dir_, to, 0, kRoot)), 0); });
   EXPECT_TRUE(wait_until(10'000, [&] { return faults.held == 1; }));
-  EXPECT_EQ(code(other_.volume->impl().home_record(others_, kRoot)), 0);  // or it would ask home to let the set grow
+  EXPECT_EQ(code(other_.volume->components().directories.home_record(others_, kRoot)),
+            0);  // or it would ask home to let the set grow
   EXPECT_EQ(create(other_, others_, others), 0);
   faults.release = true;
   mover.join();
@@ -232,11 +233,11 @@ TEST_F(JoiningBrick, NewTree_IsTwoRoundTripsAtAnyDepth) {
 }
 
 TEST_F(JoiningBrick, OlderBrick_GetsTheDirectoryByItself) {
-  mount_.volume->impl().before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
+  mount_.volume->components().rpc.before_request = [](uint16_t, const wire::Request& request) -> Result<void> {
     return request.header().flags & wire::kRequestFlagBringsDirectories ? fail(EOPNOTSUPP) : Result<void>{};
   };
   EXPECT_EQ(create(mount_, dir_, name_), 0);
-  mount_.volume->impl().before_request = nullptr;
+  mount_.volume->components().rpc.before_request = nullptr;
   expect_tree({{dir_name_, dir_->id()}, {dir_name_ + "/" + name_, Id{}}});
 }
 
@@ -261,7 +262,7 @@ TEST_F(JoiningBrickFault, BrickIsDown_OthersGoOn_AndItJoinsWhenItIsBack) {
   const dht::NodePtr root = impatient->root(), dir = impatient->lookup(root, dir_name_, kRoot)->node;
   const dht::NodePtr other_dir = impatient->mkdir(root, name_of_directory("other"), 0755, kRoot)->node;
   cluster_.kill(kJoins);
-  ASSERT_TRUE(wait_until(10'000, [&] { return !impatient->impl().is_up(kJoins); }));
+  ASSERT_TRUE(wait_until(10'000, [&] { return !impatient->components().topology.is_up(kJoins); }));
   EXPECT_EQ(code(impatient->create(dir, name_, 0644, O_RDWR | O_CREAT | O_EXCL, kRoot)), EIO);
   EXPECT_EQ(code(impatient->create(other_dir, cluster_.name_at(kJoins, other_dir), 0644, O_RDWR | O_CREAT, kRoot)),
             EIO);

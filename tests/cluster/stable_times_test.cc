@@ -51,8 +51,8 @@ class StableTimes : public testing::Test {
     return times_in(fresh);
   }
   void finish_late_work() {
-    mount_.volume->impl().backup_copies->tell_all();
-    mount_.volume->impl().finished_txns.tell_all();
+    mount_.volume->components().backups.tell_all();
+    mount_.volume->components().finished_txns.tell_all();
     mount_.volume->tell_releases();
   }
 

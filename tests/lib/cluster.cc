@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "brick/client/connection.h"
+#include "fuse/coherence/kernel_inode.h"
 #include "tests/lib/mount.h"
 
 namespace voldfs::test {
@@ -131,6 +132,7 @@ std::unique_ptr<dht::Volume> Cluster::mount(client::OnBrickDown on_down, uint32_
   options.client.on_brick_down = on_down;
   options.client.down_timeout_ms = down_timeout_ms;
   options.client.use_unix_sockets = false;
+  options.make_node = fuse::make_kernel_inode;  // so that a test can add the kernel as a cache
   auto volume = dht::Volume::open(map_, secret_, std::move(options), kMountWaitMs);
   if (!volume) abort_test(volume.error());
   return std::move(*volume);
@@ -199,19 +201,19 @@ std::string Cluster::name_at(uint16_t ordinal, const dht::NodePtr& dir, const st
 
 void die_after(dht::Volume& volume, int requests) {
   auto left = std::make_shared<std::atomic<int>>(requests);
-  volume.impl().before_request = [left](uint16_t, const wire::Request&) -> Result<void> {
+  volume.components().rpc.before_request = [left](uint16_t, const wire::Request&) -> Result<void> {
     return left->fetch_sub(1) > 0 ? Result<void>{} : fail(EIO);
   };
 }
 
 RequestCount::RequestCount(dht::Volume& volume) : volume_(volume), count_(std::make_shared<std::atomic<int>>(0)) {
-  volume.impl().before_request = [count = count_, own = std::this_thread::get_id()](
-                                     uint16_t, const wire::Request&) -> Result<void> {
+  volume.components().rpc.before_request = [count = count_, own = std::this_thread::get_id()](
+                                               uint16_t, const wire::Request&) -> Result<void> {
     if (std::this_thread::get_id() == own) ++*count;
     return {};
   };
 }
 
-RequestCount::~RequestCount() { volume_.impl().before_request = nullptr; }
+RequestCount::~RequestCount() { volume_.components().rpc.before_request = nullptr; }
 
 }  // namespace voldfs::test

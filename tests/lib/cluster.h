@@ -8,7 +8,7 @@
 
 #include "brick/server/brick_server.h"
 #include "dht/volume.h"
-#include "dht/route/volume_impl.h"
+#include "dht/components.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/private_directory.h"
 

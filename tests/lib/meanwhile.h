@@ -23,8 +23,8 @@ class Meanwhile {
  public:
   Meanwhile(TreeMount& mount, std::vector<Step> steps) : mount_(mount), script_(std::make_shared<Script>()) {
     script_->steps = std::move(steps);
-    mount.volume->impl().before_request = [script = script_](uint16_t brick,
-                                                             const wire::Request& request) -> Result<void> {
+    mount.volume->components().rpc.before_request = [script = script_](uint16_t brick,
+                                                                       const wire::Request& request) -> Result<void> {
       wire::Request copy = request;
       std::lock_guard lock(script->mutex);
       if (script->next == script->steps.size()) return {};
@@ -36,7 +36,7 @@ class Meanwhile {
       return {};
     };
   }
-  ~Meanwhile() { mount_.volume->impl().before_request = nullptr; }
+  ~Meanwhile() { mount_.volume->components().rpc.before_request = nullptr; }
   bool all_done() const { return script_->next == script_->steps.size(); }
 
  private:

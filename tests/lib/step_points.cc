@@ -17,7 +17,7 @@ constexpr int kRequestsMax = 60;  // more than any operation here needs
 bool StepPoints::run_once(const Steps& operation, int at) {
   SCOPED_TRACE("request " + std::to_string(at));
   TreeMount witness(cluster_);
-  witness.volume->impl().settle_after_ms = 0;
+  witness.volume->components().settle_after_ms = 0;
   const StepNames names(cluster_, witness.root);
   const Tree after = operation.prepare(cluster_, witness, names);
   const Tree before = witness.tree();
@@ -29,7 +29,7 @@ bool StepPoints::run_once(const Steps& operation, int at) {
     end_victim(victim, outcome, before, after);
   }
   check(witness, outcome, before, after);
-  EXPECT_EQ(code(dht::settle_all(witness.volume->impl(), kRoot)), 0);
+  EXPECT_EQ(code(dht::settle_all(witness.volume->components().names, kRoot)), 0);
   check(witness, outcome, before, after);
   cluster_.fail_operation(1, wire::Op::kCreate, 0);
   if (!testing::Test::HasFailure()) witness.remove_all();
@@ -48,7 +48,7 @@ void StepPoints::park_orphans() {
   const std::atomic<bool> stop = false;
   const auto volume = cluster_.mount();
   for (uint16_t ordinal = 1; ordinal <= cluster_.count(); ++ordinal) {
-    dht::Housework housework(volume->impl(), ordinal, stop);
+    dht::Housework housework(volume->components().names, ordinal, stop);
     auto orphans = housework.find_orphans();
     ASSERT_EQ(code(orphans), 0);
     EXPECT_EQ(code(housework.park_orphans(*orphans)), 0);

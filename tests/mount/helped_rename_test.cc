@@ -27,7 +27,8 @@ std::unique_ptr<dht::Volume> connect_to(const MountedVolume& volume) {
 
 std::string name_at(dht::Volume& volume, uint16_t brick) {
   for (int i = 0;; ++i)
-    if (std::string name = std::to_string(i); volume.impl().hashed(volume.root(), name) == brick) return name;
+    if (std::string name = std::to_string(i); volume.components().topology.hashed(volume.root(), name) == brick)
+      return name;
 }
 
 auto mtime_of(const std::string& path, int flags = 0) {
@@ -46,14 +47,14 @@ TEST(HelpedRename, InACallThatIsRefused_DirectoryShowsTheChange) {
     ASSERT_EQ(write_file(root + name + "/file", 1), 0);
   }
   int commits = 0;  // one for each name
-  driver->impl().before_request = [&](uint16_t, wire::Request request) -> Result<void> {
+  driver->components().rpc.before_request = [&](uint16_t, wire::Request request) -> Result<void> {
     if (static_cast<wire::Op>(request.header().op) != wire::Op::kTxnCommit || ++commits != 2) return {};
     mtime_of(root);
     EXPECT_EQ(fails(::rename((root + one).c_str(), (root + other).c_str())), ENOTEMPTY);
     return {};
   };
   ASSERT_EQ(code(driver->rename(driver->root(), one, driver->root(), other, RENAME_EXCHANGE, kRoot)), 0);
-  driver->impl().before_request = nullptr;
+  driver->components().rpc.before_request = nullptr;
   ASSERT_EQ(commits, 2);
   const auto kept = mtime_of(root);
   EXPECT_EQ(kept, mtime_of(root, AT_STATX_FORCE_SYNC));

@@ -11,10 +11,10 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/client/connection.h"
+#include "dht/components.h"
 #include "dht/util/by_id.h"
 #include "dht/map/map_file.h"
 #include "dht/volume.h"
-#include "dht/route/volume_impl.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -36,11 +36,11 @@ bool answers(const dht::BrickEntry& brick, const Id& volume, const std::vector<u
 }
 
 // All names in the root may have been the lost disk's, and what is below them not.
-bool has_directories(dht::Volume::Impl& volume) {
+bool has_directories(dht::Components& volume) {
   dht::Caller caller;
   caller.only_if_up = true;
   const auto next_to_root = [](uint16_t) { return wire::Request(wire::Op::kDirList, dht::by_id(kRootId)); };
-  const std::vector<dht::Answer> answers = volume.ask(volume.all_ordinals(), next_to_root, caller);
+  const std::vector<dht::Answer> answers = volume.rpc.ask(volume.topology.all_ordinals(), next_to_root, caller);
   return std::any_of(answers.begin(), answers.end(),
                      [](const dht::Answer& answer) { return answer.status && !answer.reply.data.empty(); });
 }
@@ -76,7 +76,7 @@ Explained<FoundRoot> find_volume_root(const std::string& map_file) {
   options.on_brick_down = client::OnBrickDown::kError;
   const auto volume = dht::Volume::open(*map, *secret, std::move(options), kMountMs);
   if (!volume) return explain(volume.error());
-  if (!has_names(**volume) && !has_directories((*volume)->impl())) return FoundRoot{};
+  if (!has_names(**volume) && !has_directories((*volume)->components())) return FoundRoot{};
   const auto entry = (*volume)->getattr((*volume)->root(), nullptr, {});
   const auto names = (*volume)->listxattr((*volume)->root(), {});
   const std::string unreadable = "The root directory of volume " + map->name + " cannot be read: look at its bricks.";

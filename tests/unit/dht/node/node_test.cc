@@ -28,24 +28,9 @@ TEST(Node, UpdateRecord_Older_IsIgnored) {
   EXPECT_EQ(node.record().home, 2);
 }
 
-// A mount has had very many files open.
-TEST(Node, LastOpenEnds_OfThePagesOnlyTheirGrantIsLeft) {
-  Node node(Id::random(), wire::ObjectType::kFile);
-  const Grant grant{7, 1, 1, true};
-  auto one = node.durability(), other = one;
-  EXPECT_TRUE(node.make_kernel_pages({}, {}));
-  node.kernel_pages()->begin(grant);
-  node.end_open(std::move(one));
-  EXPECT_NE(node.kernel_pages(), nullptr);
-  node.end_open(std::move(other));
-  EXPECT_EQ(node.kernel_pages(), nullptr);
-  EXPECT_TRUE(node.make_kernel_pages({}, {}));
-  EXPECT_EQ(node.kernel_pages()->verified_by().sequence, grant.sequence);
-}
-
 TEST(Node, Removed_LastOpenEnds_IsStillKnown) {
   Node node(Id::random(), wire::ObjectType::kFile);
-  auto open = node.durability();
+  auto open = node.state().durability();
   node.set_removed({});
   node.end_open(std::move(open));
   EXPECT_TRUE(node.removed());
@@ -55,14 +40,14 @@ TEST(Node, Removed_LastOpenEnds_IsStillKnown) {
 TEST(Node, NoCapability_SeenBeforeThisMountSetOne_IsNotBelieved) {
   Node node(Id::random(), wire::ObjectType::kFile);
   const auto told = [](uint64_t sequence) { return Grant{sequence, 1, 1, true}; };
-  const auto open = node.durability();
-  node.note_no_capability(told(7));
-  EXPECT_EQ(node.no_capability().sequence, 7u);
-  node.note_xattrs_changed(told(8), true);
-  node.note_no_capability(told(7));
-  EXPECT_EQ(node.no_capability().sequence, 0u);
-  node.note_no_capability(told(9));
-  EXPECT_EQ(node.no_capability().sequence, 9u);
+  const auto open = node.state().durability();
+  node.state().note_no_capability(told(7));
+  EXPECT_EQ(node.state().no_capability().sequence, 7u);
+  node.state().note_xattrs_changed(told(8), true);
+  node.state().note_no_capability(told(7));
+  EXPECT_EQ(node.state().no_capability().sequence, 0u);
+  node.state().note_no_capability(told(9));
+  EXPECT_EQ(node.state().no_capability().sequence, 9u);
 }
 
 TEST(NodeTable, Get_SameId_IsOneNodeWhileHeld) {
@@ -96,19 +81,20 @@ TEST(NodeTable, OldestCounted_AreThoseBeyondTheNumber) {
   std::vector<Id> young;
   for (size_t i = 0; i < kOld + kYoung; ++i) {
     const NodePtr node = table.get(Id::random(), wire::ObjectType::kFile);
-    if (i >= kOld) node->note_kept(1, 0), young.push_back(node->id());
+    if (i >= kOld) node->set_location({1, {}}), young.push_back(node->id());
     EXPECT_TRUE(table.count(node, 1));
     EXPECT_FALSE(table.count(node, 1));
   }
   EXPECT_EQ(table.counted(), kOld + kYoung);
+  const auto time_of = [](const Node& node) { return int64_t{node.location().brick}; };
   const auto forget = [&](std::vector<NodePtr> oldest) {
     for (const NodePtr& node : oldest) table.forget(node.get(), 2);
   };
-  table.for_oldest_counted(kYoung + kOld / 2, forget);
+  table.for_oldest_counted(kYoung + kOld / 2, time_of, forget);
   EXPECT_LE(table.counted(), kYoung + kOld / 2);
   EXPECT_GT(table.counted(), kYoung);
   for (const Id& id : young) EXPECT_NE(table.find(id), nullptr);
-  table.for_oldest_counted(0, forget);
+  table.for_oldest_counted(0, time_of, forget);
   EXPECT_EQ(table.counted(), 0u);
   EXPECT_EQ(table.size(), 0u);
 }

@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "tests/lib/eventually.h"
+#include "tests/lib/fake_kernel.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -22,26 +23,26 @@ class KernelNamesTest : public testing::Test {
   ~KernelNamesTest() override { unlock_.set_value(); }
 
   void start(bool can_expire = true) {
-    const auto invalidate = [this](const dht::Node& dir, const std::string& name, Notifier::Entry how) -> Result<void> {
-      if (&dir == locked_.get()) unlocked_.wait();
+    kernel_.on_entry = [this](uint64_t dir, const std::string& name, Kernel::Entry how) -> Result<void> {
+      if (dir == node_number(nullptr, *locked_)) unlocked_.wait();
       const std::lock_guard lock(mutex_);
-      sent_.push_back((how == Notifier::Entry::kDrop ? "drop " : "expire ") + name);
-      sent_at_ = dht::Node::kernel_ms();
+      sent_.push_back((how == Kernel::Entry::kDrop ? "drop " : "expire ") + name);
+      sent_at_ = kernel_ms();
       return error_ == 0 ? Result<void>() : fail(error_.load());
     };
-    names_ =
-        std::make_unique<KernelNames>(KernelNames::Kernel{invalidate, [this] { return may_wait_.load(); }, can_expire});
+    names_ = std::make_unique<KernelNames>(KernelLink{kernel_, nullptr},
+                                           KernelNames::Options{[this] { return may_wait_.load(); }, can_expire});
   }
   // Returns when the name runs out, at the earliest.
   int64_t tell(const dht::NodePtr& dir, int64_t validity_ms) {
-    const int64_t now = dht::Node::kernel_ms();
+    const int64_t now = kernel_ms();
     file_->set_name(dir, "f");
     EXPECT_EQ(names_->table().tell({dir->id(), "f"}, {file_->id()}, validity_ms, now), validity_ms);
     return now + validity_ms + kNameMarginMs;
   }
-  dht::NameCache::Done done() {
+  KernelNames::Done done() {
     return [this] {
-      done_at_ = dht::Node::kernel_ms();
+      done_at_ = kernel_ms();
       ++completed_;
     };
   }
@@ -56,6 +57,7 @@ class KernelNamesTest : public testing::Test {
 
   const dht::NodePtr dir_ = node(wire::ObjectType::kDirectory), locked_ = node(wire::ObjectType::kDirectory);
   const dht::NodePtr file_ = node(wire::ObjectType::kFile);
+  test::FakeKernel kernel_;
   std::promise<void> unlock_;
   const std::shared_future<void> unlocked_ = unlock_.get_future().share();
   std::atomic<int> error_ = 0, completed_ = 0;
@@ -96,7 +98,7 @@ TEST_F(KernelNamesTest, Drop_DirectoryLocked_CompletesWhenTheNameRunsOut) {
 TEST_F(KernelNamesTest, Drop_AnotherDirectoryLocked_DoesNotWaitForIt) {
   start();
   tell(locked_, kNeverMs);
-  ASSERT_EQ(names_->table().tell({dir_->id(), "g"}, {}, kNeverMs, dht::Node::kernel_ms()), kNeverMs);
+  ASSERT_EQ(names_->table().tell({dir_->id(), "g"}, {}, kNeverMs, kernel_ms()), kNeverMs);
   names_->drop(locked_, "f", [] { ADD_FAILURE() << "the locked directory's recall has completed"; });
   names_->drop(dir_, "g", done());
   ASSERT_TRUE(completes());

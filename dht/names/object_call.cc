@@ -1,0 +1,50 @@
+#include "dht/names/object_call.h"
+
+#include "dht/names/volume_lookup.h"
+
+namespace voldfs::dht {
+
+Result<wire::Reply> call_object(const Namespace& ns, const NodePtr& node, const MakeObjectRequest& make,
+                                const Caller& caller, wire::Reply* refusal, std::span<std::byte> data_into,
+                                SubvolumeId* asked) {
+  wire::Reply own_refusal;
+  if (!refusal) refusal = &own_refusal;
+  for (int tries = 0; tries < kRetriesMax; ++tries) {
+    const Location location = node->location();  // once, so that the handle is of this brick
+    if (asked) *asked = location.brick;
+    auto reply = ns.rpc.call(location.brick, make({node->id(), location.handle}), caller, refusal, data_into);
+    if (reply) return reply;
+    Result<void> mended;
+    switch (reply.error().code) {
+      case wire::kStaleHandle:
+      case wire::kDirAbsent:
+      case wire::kStub: mended = relocate(ns, node, caller); break;
+      case wire::kMoved: mended = follow_move(ns.topology, *node, *refusal); break;
+      case wire::kDirBehind: mended = ns.directories.refresh(node, {location.brick}, caller); break;
+      case wire::kDirRemoved: return fail(ESTALE);
+      default: return reply;
+    }
+    if (!mended) return fail(mended.error());
+  }
+  return fail(ESTALE);
+}
+
+Result<void> follow_move(const Topology& topology, Node& node, const wire::Reply& refusal) {
+  const auto stub = refusal.body<wire::EntryBody>();
+  const SubvolumeId there = stub ? topology.ordinal_of(stub->link.brick) : SubvolumeId{0};
+  if (there == 0) return fail(EIO);
+  node.set_location({there, node.is_directory() ? wire::Handle{} : stub->link.handle});
+  return {};
+}
+
+Result<void> relocate(const Namespace& ns, const NodePtr& node, const Caller& caller) {
+  if (node == ns.root) return fail(EIO);
+  const Node::Name name = node->name();
+  if (!name.parent) return fail(ESTALE);
+  const auto found = lookup_at_bricks(ns, name.parent, name.name, caller);
+  if (!found) return fail(found.error().code == ENOENT ? ESTALE : found.error().code);
+  if (found->node != node) return fail(ESTALE);
+  return found->lost ? fail(EIO) : Result<void>{};
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,24 @@
+#pragma once
+
+#include <atomic>
+#include <vector>
+
+#include "dht/route/rpc.h"
+#include "dht/util/told_later.h"
+
+// Requests that no operation waits for. They are sent in batches. Any thread.
+namespace voldfs::dht {
+
+// The numbers of opens that have ended.
+class ReleaseQueue final : public ToldLater<uint32_t> {
+ public:
+  explicit ReleaseQueue(Rpc& rpc);
+};
+
+// Transactions that are cleaned up, so that the deciding brick may drop their records.
+class FinishQueue final : public ToldLater<Id> {
+ public:
+  FinishQueue(const Topology& topology, Rpc& rpc);
+};
+
+}  // namespace voldfs::dht

@@ -1,0 +1,90 @@
+#include "dht/route/router.h"
+
+#include <utility>
+
+#include "dht/node/refs.h"
+
+namespace voldfs::dht {
+
+// Home lets no brick join a directory that is being removed. Whether it is removed shows when that has ended.
+template <class Join>
+auto Router::join_if_it_lives(const Join& join, const NodePtr& dir, Patience& patience, const Caller& caller)
+    -> decltype(join()) {
+  for (;;) {
+    auto joined = join();
+    if (joined || joined.error().code != wire::kDirRemoved) return joined;
+    if (auto lives = directories_.revive(dir, dir->record().home, patience, caller); !lives) return fail(lives.error());
+  }
+}
+
+Result<wire::Reply> Router::call_name(const NodePtr& dir, std::string_view name, IfAbsent absent,
+                                      const MakeDirRequest& make, const Caller& caller, SubvolumeId* asked,
+                                      wire::Reply* refusal) {
+  for (int tries = 0; tries < kRetriesMax; ++tries) {
+    const SubvolumeId ordinal = topology_.hashed(dir, name);
+    if (ordinal == 0) {  // an epoch that this map does not know
+      if (auto newer = topology_.fetch_map(dir->record().home); !newer) return fail(newer.error());
+      continue;
+    }
+    if (asked) *asked = ordinal;
+    auto reply = call_dir(ordinal, dir, absent, make, caller, refusal);
+    if (reply || reply.error().code != wire::kEpochOld) return reply;
+  }
+  return fail(EIO);
+}
+
+Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, IfAbsent absent,
+                                     const MakeDirRequest& make, const Caller& caller, wire::Reply* refusal) {
+  const auto join = [&] { return directories_.join(dir, ordinal, caller); };
+  const auto materialize = [&] { return directories_.materialize(dir, ordinal, caller); };
+  Patience patience;
+  std::vector<std::byte> brought;  // the directory, which travels with the request if the brick does not have it yet
+  for (int tries = 0; tries < kRetriesMax;) {
+    // A brick may hold a directory without being in its set: as its backup, or on the path to something below. It must
+    // join the set first, or nobody would ask it for the name.
+    if (absent == IfAbsent::kMaterialize && !dir->record().set.has(ordinal)) {
+      auto joined = join_if_it_lives(join, dir, patience, caller);
+      if (!joined) return fail(joined.error());
+      brought = std::move(*joined);
+      ++tries;
+    }
+    wire::DirRef ref = dir_ref(dir);
+    if (absent == IfAbsent::kNoEntry) ref.change = 0;  // it does not depend on the copy's attributes
+    wire::Request request = make(ref);
+    if (!brought.empty()) request.bring(brought);
+    auto reply = rpc_.call(ordinal, std::move(request), caller, refusal);
+    if (reply && !brought.empty()) directories_.note_joined(dir, ordinal, *reply);
+    if (reply) return reply;
+
+    int code = reply.error().code;
+    // The obstacle may be a directory further up, or the brick cannot take directories along. Then go step by step.
+    if (!std::exchange(brought, {}).empty() && (code == wire::kDirRemoved || code == EOPNOTSUPP))
+      code = wire::kDirAbsent;
+    switch (code) {
+      case wire::kDirAbsent: {
+        if (absent == IfAbsent::kNoEntry) return fail(ENOENT);
+        // Home has removed the directory, or has lost it and gets it back.
+        auto made = ordinal == dir->record().home
+                        ? directories_.home_record(dir, caller).map([](const wire::DirRecord&) {})
+                        : join_if_it_lives(materialize, dir, patience, caller);
+        if (!made) return fail(made.error());
+        ++tries;
+        break;
+      }
+      case wire::kDirBehind:
+        if (auto done = directories_.refresh(dir, {ordinal}, caller); !done) return fail(done.error());
+        ++tries;
+        break;
+      case wire::kDirRemoved:
+        if (auto lives = directories_.revive(dir, ordinal, patience, caller); !lives) return fail(lives.error());
+        break;
+      case wire::kEpochOld:
+        if (auto record = directories_.fetch_record(dir, caller); !record) return fail(record.error());
+        return reply;
+      default: return reply;
+    }
+  }
+  return fail(EIO);
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,228 @@
+#include "dht/subvolume/topology.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+namespace voldfs::dht {
+
+namespace {
+
+std::string_view option_of(const VolumeMap& map, const char* key) {
+  const auto found = map.options.find(key);
+  return found == map.options.end() ? std::string_view() : found->second;
+}
+
+std::optional<uint32_t> number_option_of(const VolumeMap& map, const char* key) {
+  const std::string_view text = option_of(map, key);
+  uint32_t number = 0;
+  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (parsed.ec != std::errc() || parsed.ptr != text.data() + text.size()) return std::nullopt;
+  return number;
+}
+
+client::OnBrickDown on_down_of(const VolumeMap& map, const VolumeOptions& options) {
+  if (!map.started) return client::OnBrickDown::kStopped;
+  if (options.on_brick_down) return *options.on_brick_down;
+  const std::string_view wanted = option_of(map, "client.on-brick-down");
+  if (wanted == "wait") return client::OnBrickDown::kWait;
+  if (wanted == "error") return client::OnBrickDown::kError;
+  return options.client.on_brick_down;
+}
+
+uint32_t down_timeout_ms_of(const VolumeMap& map, const VolumeOptions& options) {
+  if (options.down_timeout_ms) return *options.down_timeout_ms;
+  const auto seconds = number_option_of(map, "client.brick-down-timeout");
+  return seconds && *seconds <= UINT32_MAX / 1000 ? *seconds * 1000 : options.client.down_timeout_ms;
+}
+
+Result<wire::Reply> call_if_up(Subvolume& subvolume, wire::Request request) {
+  Caller quick;
+  quick.only_if_up = true;
+  return subvolume.call(std::move(request), quick, nullptr, {});
+}
+
+}  // namespace
+
+Topology::Topology(VolumeOptions options)
+    : options_(std::move(options)), client_options_(std::make_shared<const client::ClientOptions>(options_.client)) {}
+
+void Topology::start(VolumeMap map, Subscribe subscribe) {
+  subscribe_ = std::move(subscribe);
+  {
+    const std::lock_guard lock(mutex_);
+    map_text_ = map.to_json();
+    map_ = std::make_shared<const VolumeMap>(std::move(map));
+    apply(*map_);
+  }
+  if (options_.heed_map) options_.heed_map(*this->map());
+}
+
+void Topology::stop() {
+  map_watch_.stop();
+  decltype(subvolumes_) ending;  // they end after the mutex is released, because their threads take it
+  const std::lock_guard lock(mutex_);
+  ending.swap(subvolumes_);
+}
+
+std::shared_ptr<const VolumeMap> Topology::map() const {
+  const std::lock_guard lock(mutex_);
+  return map_;
+}
+
+uint32_t Topology::dir_copies() const {
+  constexpr uint32_t kDefault = 2;
+  const auto copies = number_option_of(*map(), "volume.dir-copies");
+  return copies && *copies >= 1 && *copies <= kDefault ? *copies : kDefault;
+}
+
+SubvolumeId Topology::hashed(const wire::DirRecord& dir, std::string_view name) const {
+  const auto current = map();
+  const Layout* layout = current->layout(dir.epoch);
+  return layout ? layout->place(dir.id, name) : SubvolumeId{0};
+}
+
+SubvolumeId Topology::ordinal_of(const Id& brick) const {
+  const auto current = map();
+  const BrickEntry* entry = current->brick(brick);
+  return entry ? entry->ordinal : 0;
+}
+
+Id Topology::brick_id(SubvolumeId ordinal) const {
+  const auto current = map();
+  const BrickEntry* entry = current->brick(ordinal);
+  return entry ? entry->id : Id{};
+}
+
+std::vector<SubvolumeId> Topology::all_ordinals() const {
+  std::vector<SubvolumeId> ordinals;
+  const auto current = map();
+  for (const BrickEntry& brick : current->bricks)
+    if (brick.state != BrickState::kGone) ordinals.push_back(brick.ordinal);
+  std::sort(ordinals.begin(), ordinals.end());
+  return ordinals;
+}
+
+Subvolume* Topology::subvolume(SubvolumeId ordinal) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = subvolumes_.find(ordinal);
+  return found == subvolumes_.end() ? nullptr : found->second.get();
+}
+
+Subvolume* Topology::discover(SubvolumeId ordinal) {
+  if (Subvolume* known = subvolume(ordinal); known || ordinal == 0) return known;
+  for (const SubvolumeId other : all_ordinals())
+    if (Subvolume* found = fetch_map(other) ? subvolume(ordinal) : nullptr) return found;
+  return nullptr;
+}
+
+bool Topology::is_up(SubvolumeId ordinal) const {
+  const Subvolume* found = subvolume(ordinal);
+  return found && found->is_up();
+}
+
+bool Topology::is_away(SubvolumeId ordinal) const {
+  const Subvolume* found = subvolume(ordinal);
+  return found && found->down_for_ms() >= away_after_ms;
+}
+
+bool Topology::is_any_unclean() const {
+  return std::ranges::any_of(all_ordinals(), [this](SubvolumeId ordinal) { return is_unclean(ordinal); });
+}
+
+void Topology::note_unclean(SubvolumeId ordinal, bool unclean) {
+  // Each reply comes here, so the shared cache line is written only for a change.
+  if (is_unclean(ordinal) != unclean) unclean_[ordinal].store(unclean, std::memory_order_relaxed);
+}
+
+Result<void> Topology::fetch_map(SubvolumeId ordinal) {
+  Subvolume* source = subvolume(ordinal);
+  if (!source) return fail(EIO);
+  const auto reply = call_if_up(*source, wire::Request(wire::Op::kMapGet));
+  if (!reply) return fail(reply.error().code == EHOSTDOWN ? EIO : reply.error().code);
+  return adopt_map({reinterpret_cast<const char*>(reply->data.data()), reply->data.size()});
+}
+
+void Topology::pass_on_map(SubvolumeId ordinal, const wire::Reply& reply) {
+  std::string text;
+  {
+    const std::lock_guard lock(mutex_);
+    const uint64_t theirs = reply.header.map_version;  // 0: it has not answered
+    if (theirs == 0 || theirs >= map_->version) return;
+    // Only once, whatever the result is: its disk may be full.
+    if (std::exchange(maps_passed_on_[ordinal], map_->version) == map_->version) return;
+    text = map_text_;
+  }
+  const auto done =
+      call_if_up(*subvolume(ordinal), wire::Request(wire::Op::kMapPut, std::as_bytes(std::span<const char>(text))));
+  spdlog::info("map_passed_on brick={} error={}", ordinal, done ? 0 : done.error().code);
+}
+
+Result<void> Topology::adopt_map(std::string_view json) {
+  auto found = VolumeMap::parse(json);
+  if (!found) {
+    spdlog::warn("map_refused reason=\"{}\"", found.error());
+    return fail(EPROTO);
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    switch (compare_maps(*map_, *found)) {
+      case MapOrder::kNewer: break;
+      case MapOrder::kSame: map_text_ = json; return {};
+      case MapOrder::kOlder: return {};
+      case MapOrder::kSibling:
+      case MapOrder::kOtherVolume:
+        spdlog::error("map_refused volume={} version={} reason=\"not a successor of the map in use\"",
+                      found->volume.uuid(), found->version);
+        return fail(EPROTO);
+    }
+    map_ = std::make_shared<const VolumeMap>(std::move(*found));
+    map_text_ = json;
+    apply(*map_);
+  }
+  if (connects_eagerly_)
+    for (const SubvolumeId ordinal : all_ordinals())
+      if (Subvolume* each = subvolume(ordinal)) static_cast<void>(each->connect(0));  // goes on in the background
+  if (options_.save_map) options_.save_map(json);
+  if (options_.heed_map) options_.heed_map(*map());
+  return {};
+}
+
+// False: the subvolume does not answer.
+bool Topology::probe_map(SubvolumeId ordinal) {
+  Subvolume* source = subvolume(ordinal);
+  if (!source) return true;
+  const auto text = source->probe_map();
+  if (text) static_cast<void>(adopt_map(*text));  // it has logged a refusal, which would be the same next time
+  return text.has_value();
+}
+
+client::Notifications Topology::notifications(SubvolumeId ordinal) {
+  client::Notifications notify = subscribe_(ordinal);
+  notify.map_changed = [this](SubvolumeId from) { map_watch_.behind(from); };
+  notify.reclaim = [this, reclaim = std::move(notify.reclaim)](SubvolumeId restarted, bool lost) {
+    {
+      const std::lock_guard lock(mutex_);
+      maps_passed_on_.erase(restarted);
+    }
+    return reclaim(restarted, lost);
+  };
+  return notify;
+}
+
+void Topology::apply(const VolumeMap& map) {
+  for (const BrickEntry& brick : map.bricks) {
+    if (brick.state == BrickState::kGone) continue;
+    if (const auto known = subvolumes_.find(brick.ordinal); known != subvolumes_.end())
+      known->second->reconfigure(brick);
+    else
+      subvolumes_.emplace(brick.ordinal, options_.make_subvolume(brick, client_options_, notifications(brick.ordinal)));
+  }
+  const client::OnBrickDown how = on_down_of(map, options_);
+  const uint32_t timeout_ms = down_timeout_ms_of(map, options_);
+  for (const auto& [ordinal, each] : subvolumes_) each->set_on_down(how, timeout_ms);
+}
+
+}  // namespace voldfs::dht

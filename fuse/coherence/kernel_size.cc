@@ -1,0 +1,74 @@
+#include "fuse/coherence/kernel_size.h"
+
+#include <algorithm>
+
+#include "brick/base/clock.h"
+
+namespace voldfs::fuse {
+
+KernelSize::KernelSize(const wire::Attr& as_opened)
+    : size_(as_opened.size),
+      changed_(as_opened.ctime, as_opened.ctime_ns),
+      access_(as_opened.mode, as_opened.uid, as_opened.gid) {}
+
+// Of one time there may be two answers, for a write sets it before the size. A file that has grown is believed in spite
+// of its time: a brick's clock may have been set back.
+bool KernelSize::is_overtaken(const wire::Attr& attr, int64_t now_ms) const {
+  const Time changed(attr.ctime, attr.ctime_ns);
+  if (changed == changed_) return attr.size < size_ && now_ms < changed_ms_ + kKernelSettleMs;
+  return changed < changed_ && (attr.size <= size_ || now_ms < needs_answers_until_ms_);
+}
+
+bool KernelSize::note_told(const wire::Attr& attr) {
+  const Time changed(attr.ctime, attr.ctime_ns);
+  const Access access(attr.mode, attr.uid, attr.gid);
+  const int64_t now = boottime_ms();
+  std::lock_guard lock(mutex_);
+  if (attr.size != size_) is_exact_ = false, resized_ms_ = now;
+  if (is_overtaken(attr, now)) return false;  // the kernel ignores it, as a rule
+  if (changed != changed_) changed_ms_ = now;
+  if (attr.size < size_ || access != access_) needs_answers_until_ms_ = now + kKernelSettleMs;
+  const bool has_grown = attr.size > std::max(size_, written_);
+  size_ = attr.size, changed_ = changed, access_ = access;
+  return has_grown;
+}
+
+bool KernelSize::needs_answers() const {
+  std::lock_guard lock(mutex_);
+  return boottime_ms() < needs_answers_until_ms_;
+}
+
+bool KernelSize::is_exact() const {
+  std::lock_guard lock(mutex_);
+  return is_exact_;
+}
+
+bool KernelSize::may_extend(uint64_t size) const {
+  std::lock_guard lock(mutex_);
+  return size <= size_;
+}
+
+// An answer with the size of before may still be taken in: that to a SETATTR is, whatever has overtaken it.
+void KernelSize::note_extended(uint64_t size) {
+  std::lock_guard lock(mutex_);
+  is_exact_ = size == size_ && boottime_ms() >= resized_ms_ + kKernelSettleMs;
+}
+
+void KernelSize::note_written(uint64_t end) {
+  std::lock_guard lock(mutex_);
+  written_ = std::max(written_, end);
+  if (end > size_) size_ = end, is_exact_ = false;
+}
+
+void KernelSize::note_emptied() {
+  std::lock_guard lock(mutex_);
+  if (size_ > 0) needs_answers_until_ms_ = boottime_ms() + kKernelSettleMs;
+  size_ = written_ = 0, is_exact_ = false;
+}
+
+void KernelSize::note_read_to(uint64_t end) {
+  std::lock_guard lock(mutex_);
+  is_exact_ &= end >= size_;
+}
+
+}  // namespace voldfs::fuse
