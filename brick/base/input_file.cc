@@ -24,7 +24,11 @@ bool looks_like_utf16(std::string_view text) {
 }  // namespace
 
 Result<std::string> read_at_most(const std::string& path, size_t size_max) {
-  const unique_fd fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
+  return read_at_most(AT_FDCWD, path, size_max);
+}
+
+Result<std::string> read_at_most(int directory, const std::string& path, size_t size_max) {
+  const unique_fd fd(::openat(directory, path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
   if (!fd) return fail_errno();
   std::string content;
   struct stat st {};

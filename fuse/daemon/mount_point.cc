@@ -18,15 +18,16 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "fuse/protocol/limits.h"
-#include "fuse/options/mount_paths.h"
+#include "brick/base/input_file.h"
 #include "fuse/daemon/under_systemd.h"
-#include "fuse/options/whole_file.h"
+#include "fuse/options/mount_paths.h"
+#include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {
 namespace {
 
 constexpr char kType[] = "fuse.voldfs";
+constexpr size_t kMountTableSizeMax = size_t{128} << 20;
 
 // Something that asks this mount, in a process of its own. Who waits for an answer of his own process waits for ever
 // where that is being killed: the threads that would answer go first, and the kernel ends the connection only when all
@@ -84,7 +85,8 @@ auto within(const MountNamespace& space, const Work& work) {
 std::vector<MountLine> mounts_of(const MountNamespace& space) {
   const unique_fd proc(::open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC));
   std::string text;
-  static_cast<void>(space.run([&] { text = read_whole_file(proc.get(), "thread-self/mountinfo").value_or(""); }));
+  static_cast<void>(
+      space.run([&] { text = read_at_most(proc.get(), "thread-self/mountinfo", kMountTableSizeMax).value_or(""); }));
   return parse_mountinfo(text);
 }
 
