@@ -42,7 +42,37 @@ bool is_generated_path(std::string_view line) {
 }
 
 bool has_after_blank(std::string_view value, const std::string& mark) {
-  return value.find(" " + mark) != std::string_view::npos || value.find("\t" + mark) != std::string_view::npos;
+  return std::ranges::any_of(std::array{" ", "\t", "\xc2\xa0"},
+                             [&](const char* blank) { return value.find(blank + mark) != std::string_view::npos; });
+}
+
+// Whether the value holds " --" or " -NAME=". A dash alone is common in names of directories.
+bool has_second_flag(std::string_view value) {
+  for (size_t dash = value.find('-', 1); dash != std::string_view::npos; dash = value.find('-', dash + 1)) {
+    const size_t end = value.find_first_not_of("abcdefghijklmnopqrstuvwxyz_", dash + 1);
+    const bool is_setting = end != std::string_view::npos && end > dash + 1 && value[end] == '=';
+    if (is_setting && (value[dash - 1] == ' ' || value[dash - 1] == '\t')) return true;
+  }
+  return has_after_blank(value, "--");
+}
+
+// Why a value without quotes is probably not meant as it stands. Null: it is.
+const char* doubt_about(std::string_view typed) {
+  const std::string_view value = trim_blanks(typed);
+  const auto has = [value](std::string_view part) { return value.find(part) != std::string_view::npos; };
+  if (has_after_blank(typed, "#") || has_after_blank(typed, ";") || has_after_blank(typed, "//"))
+    return "a comment needs a line of its own.";
+  if (has_second_flag(typed) || has_after_blank(typed, "\\") || value.ends_with('\\'))
+    return "each flag needs a line of its own.";
+  if (value.starts_with('~') || value.starts_with('$') || has("/$") || has("${") || has("$("))
+    return "~ and variables are not expanded.";
+  if (has("\\ ") || has("/\"") || has("/'")) return "backslashes and quotes inside a value are not removed.";
+  if (value.starts_with('=')) return "the line has a second =.";
+  if (value.ends_with(';') || value.ends_with(',')) return "the line ends with a semicolon or a comma.";
+  for (const char* quote : {"\xe2\x80\x98", "\xe2\x80\x9c", "\xe2\x80\x9e"}) {
+    if (value.starts_with(quote)) return "the value begins with a typographic quote.";
+  }
+  return nullptr;
 }
 
 // What the text after "=" means. A text that may mean two things is refused.
@@ -58,16 +88,8 @@ Explained<std::string> flag_value_of(std::string_view typed) {
       return explain("the closing quote must end the line.");
     return std::string(value.substr(1, value.size() - 2));
   }
-  const auto refuse = [](const std::string& cause) {
-    return explain(cause + " If this is part of the value, put the value in quotes.");
-  };
-  if (has_after_blank(typed, "#") || has_after_blank(typed, ";") || has_after_blank(typed, "//"))
-    return refuse("a comment needs a line of its own.");
-  if (has_after_blank(typed, "--") || has_after_blank(typed, "\\")) return refuse("each flag needs a line of its own.");
-  if (value.starts_with("~/") || value.starts_with('$')) return refuse("~ and variables are not expanded.");
-  for (const char* quote : {"\xe2\x80\x98", "\xe2\x80\x9c", "\xe2\x80\x9e"}) {
-    if (value.starts_with(quote)) return refuse("the value begins with a typographic quote.");
-  }
+  if (const char* const doubt = doubt_about(typed))
+    return explain(std::string(doubt) + " If this is part of the value, put the value in quotes.");
   return std::string(value);
 }
 

@@ -46,6 +46,16 @@ TEST(FlagFileTest, Parse_LineThatCouldBeMisread_IsNamed) {
     EXPECT_THAT(refusal_of(parse_flag_file(std::string("--b\r\n") + line, "f")), HasSubstr("f, line 2: ")) << line;
 }
 
+TEST(FlagFileTest, Parse_SyntaxOfOtherFormats_IsRefusedUnlessQuoted) {
+  for (const std::string value : {"/x -b=2", "=/x", "~", "~me/x", "/x\\", "/x\xc2\xa0# why", "/x;", "/x,", "/x/$HOST",
+                                  "/x${N}", "/x$(id)", "/a\\ b", "/x/\"a b\""}) {
+    EXPECT_THAT(refusal_of(parse_flag_file("--a=" + value, "f")), HasSubstr("f, line 1: --a: ")) << value;
+    EXPECT_EQ(flag_values("--a='" + value + "'"), (FlagValues{{"a", value}}));
+  }
+  for (const std::string value : {"/my - disk", "/a -b", "/c$", "/a-b=c", "/it's", "/a,b;c", "/a~", "[::1]:1"})
+    EXPECT_EQ(flag_values("--a=" + value), (FlagValues{{"a", value}}));
+}
+
 TEST(FlagFileTest, Parse_TrailingSpaceOfAnExistingDirectory_IsRefused) {
   const test::PrivateDirectory directory;
   std::filesystem::create_directory(directory / "state ");
