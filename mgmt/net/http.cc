@@ -19,6 +19,7 @@
 #include "brick/base/unique_fd.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/secret.h"
+#include "mgmt/net/server_certificate.h"
 #include "mgmt/net/strangers.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -170,6 +171,15 @@ std::string no_answer(const HttpTarget& target, const Tls::Other& other, httplib
     return "The answer of voldmgmt at " + where + " is larger than " + size_limit_text(kStateJson.size_max) + ".";
   if (error == httplib::Error::Read) return "voldmgmt at " + where + " has not answered, or not in time.";
   return "No answer from voldmgmt at " + where + " (" + httplib::to_string(error) + ").";
+}
+
+std::string webhook_failure(httplib::Error error) {
+  switch (error) {
+    case httplib::Error::Connection: return "its host is unknown, or nobody listens there";
+    case httplib::Error::ConnectionTimeout: return "its host does not answer";
+    case httplib::Error::SSLConnection: return "it speaks no TLS, or not in time";
+    default: return "it has not answered in HTTP, or not in time";
+  }
 }
 
 httplib::Request json_request(const std::string& method, const std::string& path, const std::string& body) {
@@ -358,9 +368,16 @@ Explained<HttpReply> http_call(const HttpTarget& target, const std::string& meth
 Explained<void> http_post_url(const std::string& url, const std::string& body, int timeout_ms) {
   const auto parsed = parse_webhook_url(url);
   if (!parsed) return explain(parsed.error());
+  ServerCertificateCheck certificate(parsed->host);  // outlives the client
   std::unique_ptr<httplib::ClientImpl> client;
-  if (parsed->is_https) client = std::make_unique<httplib::SSLClient>(parsed->host, parsed->port);
-  else client = std::make_unique<httplib::ClientImpl>(parsed->host, parsed->port);
+  if (parsed->is_https) {
+    auto secured = std::make_unique<httplib::SSLClient>(parsed->host, parsed->port);
+    secured->enable_server_certificate_verification(false);  // httplib's own; `certificate` is in its place
+    certificate.apply_to(secured->ssl_context());
+    client = std::move(secured);
+  } else {
+    client = std::make_unique<httplib::ClientImpl>(parsed->host, parsed->port);
+  }
   client->set_connection_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
   client->set_read_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
   client->set_write_timeout(timeout_ms / 1000, timeout_ms % 1000 * 1000);
@@ -376,7 +393,9 @@ Explained<void> http_post_url(const std::string& url, const std::string& body, i
   };
   const auto result = client->send(request);
   if (result) status = result->status;
-  if (status == 0) return explain(httplib::to_string(result.error()));
+  if (!certificate.fault().empty()) return explain(certificate.fault());
+  if (status == 0) return explain(webhook_failure(result.error()));
+  if (status / 100 == 3) return explain("answered " + std::to_string(status) + "; redirections are not followed");
   if (status / 100 != 2) return explain("answered " + std::to_string(status));
   return {};
 }
