@@ -6,15 +6,12 @@
 #include <future>
 
 #include "brick/base/json_input.h"
-#include "mgmt/util/webhook_url.h"
 
 namespace voldfs::mgmt {
 
 namespace {
 
 constexpr int kTellPeerTimeoutMs = 700;
-constexpr int kWebhookTimeoutMs = 2000;
-constexpr int kWebhookTries = 3;
 
 // ISO 8601 with milliseconds, UTC.
 std::string now_text() {
@@ -79,6 +76,7 @@ Events::Events(Node& node) : node_(node), stream_(Id::random().hex()) {
 Events::~Events() {
   stop();
   sender_.join();
+  for (auto& [url, webhook] : webhooks_) webhook.stop();  // all at once, before each is waited for
 }
 
 void Events::stop() {
@@ -155,7 +153,7 @@ void Events::send_loop() {
       unsent = std::move(unsent_.front());
       unsent_.pop_front();
       if (const uint64_t dropped = std::exchange(dropped_, 0))
-        spdlog::warn("events_dropped count={} reason=\"peers or webhooks are too slow\"", dropped);
+        spdlog::warn("events_dropped count={} reason=\"peers are too slow\"", dropped);
     }
     send(unsent);
   }
@@ -173,18 +171,10 @@ void Events::send(const Unsent& unsent) {
     }));
   }
   for (auto& each : told) each.wait();
+  std::erase_if(webhooks_, [&](const auto& webhook) { return !state->webhooks.contains(webhook.first); });
   if (!unsent.to_peers && !node_.leading()) return;
-  for (const std::string& url : state->webhooks) {
-    Explained<void> posted = explain("");
-    for (int i = 0; i < kWebhookTries && !posted; ++i) {
-      posted = http_post_url(url, dump_json(unsent.event), kWebhookTimeoutMs);
-      const std::lock_guard lock(mutex_);
-      if (stopping_) return;
-    }
-    if (!posted)
-      spdlog::warn("webhook_not_posted url={} event={} reason=\"{}\"", without_password(url),
-                   unsent.event.value("type", ""), posted.error());
-  }
+  for (const std::string& url : state->webhooks)
+    webhooks_.try_emplace(url, url).first->second.post(unsent.event.value("type", ""), dump_json(unsent.event));
 }
 
 }  // namespace voldfs::mgmt

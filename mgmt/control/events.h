@@ -3,10 +3,12 @@
 #include <condition_variable>
 #include <cstdint>
 #include <deque>
+#include <map>
 #include <mutex>
 #include <string>
 #include <thread>
 
+#include "mgmt/control/webhook_sender.h"
 #include "mgmt/member/node.h"
 
 namespace voldfs::mgmt {
@@ -37,7 +39,7 @@ class Events {
   // The events with a number above `after`, waiting for one up to `wait_ms`: {stream, next, missed, events: [...]}.
   // Numbers count within `stream`, which is new with every start of the daemon: with another stream, all that are kept.
   Json after(const std::string& stream, uint64_t number, int wait_ms);
-  // Ends all waiting; nothing is sent any more.
+  // Ends all waiting; no further event is sent.
   void stop();
 
  private:
@@ -59,6 +61,7 @@ class Events {
   uint64_t dropped_ = 0;                            // guarded by mutex_
   int followers_ = 0;                               // guarded by mutex_
   bool stopping_ = false;                           // guarded by mutex_
+  std::map<std::string, WebhookSender> webhooks_;   // by URL; only sender_ uses it
   std::thread sender_;
 };
 

@@ -1,0 +1,45 @@
+#pragma once
+
+#include <condition_variable>
+#include <cstddef>
+#include <deque>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+
+namespace voldfs::mgmt {
+
+// Posts events to one webhook, in their order. Each webhook has its own thread and queue, so one that does not answer
+// delays no other. Any thread.
+class WebhookSender {
+ public:
+  static constexpr size_t kQueuedMax = 1024;  // beyond this the oldest event is dropped and counted
+
+  explicit WebhookSender(std::string url);
+  ~WebhookSender();  // waits for the attempt that is under way
+  WebhookSender(const WebhookSender&) = delete;
+  WebhookSender& operator=(const WebhookSender&) = delete;
+
+  // Does not block. `type` is for the log.
+  void post(std::string type, std::string body);
+  // Does not block. No further attempt begins.
+  void stop();
+
+ private:
+  struct Queued {
+    std::string type, body;
+  };
+  std::optional<Queued> take_next();  // nothing: it is stopped
+  void deliver(const Queued& event);
+
+  const std::string url_;
+  std::mutex mutex_;
+  std::condition_variable changed_;  // with mutex_
+  std::deque<Queued> queue_;         // guarded by mutex_
+  size_t dropped_ = 0;               // guarded by mutex_
+  bool stopping_ = false;            // guarded by mutex_
+  std::thread thread_;
+};
+
+}  // namespace voldfs::mgmt
