@@ -5,6 +5,8 @@
 #include <spdlog/sinks/systemd_sink.h>
 #include <spdlog/spdlog.h>
 #include <sys/file.h>
+#include <sys/stat.h>
+#include <sys/un.h>
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
@@ -86,6 +88,18 @@ void normalize_directory(const char* flag, std::string& directory) {
   directory = absolute_path(directory);
   if (directory.empty() || !fits_flag_file(directory))
     exit_for_wrong_flags(std::string("--") + flag + " must name a directory, without a line break in its path.");
+  if (struct stat found{}; ::stat(directory.c_str(), &found) == 0 && !S_ISDIR(found.st_mode))
+    exit_for_wrong_flags(std::string("--") + flag + ": " + quote_for_message(directory) + " is not a directory.");
+}
+
+std::string control_socket() { return FLAGS_run_dir + "/voldmgmt.socket"; }
+
+void check_run_dir() {
+  if (control_socket().size() >= sizeof sockaddr_un::sun_path)
+    exit_for_wrong_flags("--run_dir is too long: the path of a socket has at most 107 bytes.");
+  // The sockets of bricks lie there, and maps name them.
+  if (!is_utf8(FLAGS_run_dir))
+    exit_for_wrong_flags("--run_dir: " + quote_for_message(FLAGS_run_dir) + " is not UTF-8.");
 }
 
 Explained<mgmt::NodeOptions> node_options() {
@@ -114,6 +128,7 @@ Explained<mgmt::NodeOptions> node_options() {
   options.raft_port = static_cast<uint16_t>(FLAGS_raft_port ? FLAGS_raft_port : listen->port - 1);
   options.brick_port_first = static_cast<uint16_t>(FLAGS_brick_port_first);
   options.map_port = static_cast<uint16_t>(FLAGS_map_port);
+  if (options.raft_port == options.api_port) exit_for_wrong_flags("--listen and --raft_port name the same port.");
   options.election_ms = static_cast<uint32_t>(FLAGS_election_ms);
   options.voter_lost_ms = static_cast<uint32_t>(FLAGS_voter_lost_s) * 1000;
   char host[HOST_NAME_MAX + 1] = {};
@@ -177,7 +192,7 @@ Explained<void> serve(const mgmt::NodeOptions& options, const sigset_t& ends) {
       options.address, options.api_port, [&] { return (*node)->credentials(); }, handler);
   if (!remote) return explain(remote.error());
   // Last: who is answered there may give a command, for which nodes ask each other, and this one itself.
-  auto local = mgmt::HttpServer::on_unix_socket(options.run_dir + "/voldmgmt.socket", handler);
+  auto local = mgmt::HttpServer::on_unix_socket(control_socket(), handler);
   if (!local) return explain(local.error());
   spdlog::info("serving node={} name={} listen={} raft_port={}", (*node)->identity().node.uuid(), options.name,
                FLAGS_listen, options.raft_port);
@@ -202,6 +217,7 @@ int main(int argc, char** argv) {
   normalize_directory("conf_dir", FLAGS_conf_dir);
   normalize_directory("run_dir", FLAGS_run_dir);
   normalize_directory("log_dir", FLAGS_log_dir);
+  check_run_dir();
   // With priorities, where the journal takes it.
   const bool journal = is_read_by_journal();
   if (journal) spdlog::set_default_logger(spdlog::systemd_logger_mt("voldmgmt", "voldmgmt"));

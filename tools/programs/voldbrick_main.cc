@@ -1,11 +1,13 @@
 // voldbrick: serves one brick's directory, and looks after it as a client of its volume.
 
+#include <arpa/inet.h>
 #include <fcntl.h>
 #include <gflags/gflags.h>
 #include <signal.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/sinks/systemd_sink.h>
 #include <spdlog/spdlog.h>
+#include <sys/un.h>
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
@@ -68,6 +70,12 @@ DEFINE_validator(log_level, check_log_level);
 int usage(const char* sentence) {
   std::fprintf(stderr, "voldbrick: %s `voldbrick --help` tells the flags.\n", sentence);
   return voldfs::kExitWrongFlags;
+}
+
+// The zone of an IPv6 address is not looked at, because its interface may come later.
+bool is_address_literal(const std::string& host) {
+  in_addr address{};
+  return voldfs::is_ipv6_address(host) || ::inet_aton(host.c_str(), &address) != 0;
 }
 
 int refuse(const std::string& sentence) {
@@ -163,6 +171,9 @@ int main(int argc, char** argv) {
   FLAGS_path = voldfs::absolute_path(FLAGS_path);
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);
   if (!listen) return usage("--listen=ADDRESS:PORT is needed.");
+  if (!is_address_literal(listen->host))
+    return usage("--listen names no address: give an IPv4 or IPv6 literal and a port, as 192.0.2.1:24200.");
+  if (FLAGS_unix.size() >= sizeof sockaddr_un::sun_path) return usage("--unix is too long: at most 107 bytes.");
   const auto brick = voldfs::Id::parse(FLAGS_brick);
   if (!FLAGS_brick.empty() && !brick) return usage("--brick is no id.");
   if (::geteuid() != 0) {

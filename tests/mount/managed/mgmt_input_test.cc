@@ -67,6 +67,25 @@ TEST_F(MgmtInputTest, WrongFlag_ExitsWith2) {
   expect_failure(run_program({"voldmgmt", "--listen=nowhere"}), 2, "--listen");
 }
 
+// systemd would start the daemon again without end after any other status.
+TEST_F(MgmtInputTest, ValueThatCanNeverWork_ExitsWith2) {
+  const std::string long_path = "/" + std::string(120, 'x');
+  const auto brick = [&](const std::string& flag) {
+    return run_program({"voldbrick", "--path=" + top_, "--listen=127.0.0.2:24200", flag});
+  };
+  expect_failure(brick("--listen=localhost:24200"), 2, "--listen names no address");
+  expect_failure(brick("--listen=300.1.1.1:24200"), 2, "--listen names no address");
+  expect_failure(brick("--unix=" + long_path), 2, "--unix is too long");
+  const auto node = [&](const std::string& flag) {
+    return run_program({"voldmgmt", "--listen=127.0.0.2:24107", "--state_dir=" + top_ + "/var",
+                        "--conf_dir=" + top_ + "/etc", "--run_dir=" + top_ + "/run", flag});
+  };
+  expect_failure(node("--raft_port=24107"), 2, "the same port");
+  expect_failure(node("--state_dir=" + saved("file", "")), 2, "is not a directory");
+  expect_failure(node("--run_dir=" + long_path), 2, "--run_dir is too long");
+  expect_failure(node("--run_dir=" + top_ + "/caf\xe9"), 2, "is not UTF-8");
+}
+
 TEST_F(MgmtInputTest, Arguments_StayAsTyped) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
   create_volume("vol");
@@ -164,6 +183,27 @@ TEST_F(MgmtInputTest, Webhook_WithPasswordAndQuery_GetsEventsAndIsLoggedWithoutT
   EXPECT_THAT(post, HasSubstr("Authorization: Basic bWU6cEBzcw=="));
   EXPECT_TRUE(eventually([&] { return has(logs(), "url=http://me:***@127.0.0.1:1/"); }));
   EXPECT_THAT(logs(), Not(HasSubstr("hidden")));
+}
+
+TEST_F(MgmtInputTest, Webhook_BesideOneThatNeverAnswers_GetsItsEventsAtOnce) {
+  constexpr size_t kEvents = 10;
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  create_volume("vol");
+  const Loopback silent = bind_loopback(), listener = bind_loopback();
+  for (const Loopback* each : {&silent, &listener}) ASSERT_EQ(::listen(each->socket.get(), 64), 0);
+  for (const Loopback* each : {&silent, &listener})
+    run(nodes_[0], {"webhook", "add", "http://127.0.0.1:" + std::to_string(each->port)});
+  for (size_t i = 0; i < kEvents; ++i) {
+    const std::string value = "value" + std::to_string(i);
+    run(nodes_[0], {"volume", "set", "vol", "user.x", value});
+    std::string post = receive_post(listener.socket.get());
+    if (has(post, "volume.created")) post = receive_post(listener.socket.get());
+    EXPECT_THAT(post, HasSubstr(value));
+  }
+  const std::string log = logs();
+  size_t given_up = 0;
+  for (size_t at = 0; (at = log.find("webhook_not_posted", at)) != std::string::npos; ++at) ++given_up;
+  EXPECT_LT(given_up, kEvents - 1) << "each event has waited for the silent webhook";
 }
 
 }  // namespace
