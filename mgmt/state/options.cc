@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "brick/base/edit_distance.h"
+#include "brick/base/user_text.h"
 #include "mgmt/state/cluster_state.h"
 
 namespace voldfs::mgmt {
@@ -129,6 +130,17 @@ Explained<std::string> check_option(std::string_view key, std::string_view value
     case OptionType::kSeconds: return check_number(*option, value);
   }
   return bad_value(*option, value);
+}
+
+std::string plain_option_value(std::string_view key, std::string_view value) {
+  const OptionInfo* const option = find_option(key);
+  if (!option) return std::string(value);
+  const auto checked = check_option(key, ascii_lower(trim_blanks(value)));
+  if (!checked) return std::string(value);
+  if (option->type == OptionType::kBool || option->type == OptionType::kChoice) return *checked;
+  int64_t whole = 0;  // check_number() has seen that only zeros follow a point
+  std::from_chars(checked->data(), checked->data() + checked->size(), whole);
+  return std::to_string(whole);
 }
 
 std::string range_of(const OptionInfo& option) {

@@ -26,6 +26,9 @@ const OptionInfo* find_option(std::string_view key);
 bool known_option(std::string_view key);
 // The value as it is stored ("yes" becomes "on"), or a sentence: no such option (with the nearest key), out of range.
 Explained<std::string> check_option(std::string_view key, std::string_view value);
+// The spelling of a value that bricks and mounts read: "5.0" becomes "5", and "DEBUG" becomes "debug". Any other value
+// is returned as it is. Call it before a command enters the log, because all releases must apply an entry alike.
+std::string plain_option_value(std::string_view key, std::string_view value);
 std::string range_of(const OptionInfo& option);  // for people: "0 to 50 percent", "one of wait, error"
 
 }  // namespace voldfs::mgmt

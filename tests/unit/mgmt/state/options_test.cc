@@ -38,5 +38,14 @@ TEST(OptionsTest, Check_UserKey_TakesAnyText) {
   EXPECT_FALSE(check_option("user.with space", "x"));
 }
 
+TEST(OptionsTest, PlainValue_IsWhatBricksAndMountsRead) {
+  for (const char* five : {"5", "5.0", "5.", "05", "5.00%", " 5\r"})
+    EXPECT_EQ(plain_option_value("brick.min-free", five), "5") << five;
+  for (const char* zero : {"-0", ".0"}) EXPECT_EQ(plain_option_value("client.brick-down-timeout", zero), "0") << zero;
+  EXPECT_EQ(plain_option_value("brick.log-level", "DEBUG"), "debug");
+  EXPECT_EQ(plain_option_value("brick.min-free", "5.5"), "5.5");
+  EXPECT_EQ(plain_option_value("user.x", " 5.0 A"), " 5.0 A");
+}
+
 }  // namespace
 }  // namespace voldfs::mgmt
