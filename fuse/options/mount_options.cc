@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "brick/base/edit_distance.h"
+#include "brick/base/user_text.h"
 #include "fuse/options/glusterfs_options.h"
 #include "fuse/options/option_list.h"
 #include "fuse/options/server_list.h"
@@ -52,8 +53,8 @@ std::string level(const std::string& value, std::optional<std::string>& out) {
                                                                                      {"error", "error"},
                                                                                      {"critical", "critical"},
                                                                                      {"none", "off"}}};
-  std::string lower = value;
-  std::transform(lower.begin(), lower.end(), lower.begin(), [](unsigned char c) { return std::tolower(c); });
+  std::string lower = ascii_lower(value);
+  if (lower == "warn") lower = "warning";  // as voldbrick and the volume's options spell it
   for (const auto& [name, spdlog_name] : kLevels)
     if (lower == name) return out = std::string(spdlog_name), std::string();
   return "wants trace, debug, info, warning, error, critical or none";
@@ -67,13 +68,13 @@ std::string on_off(const std::string& value, bool& out) {
 }
 
 std::string transport(const std::string& value, bool& unix_sockets) {
-  if (value == "auto") return unix_sockets = true, std::string();
-  if (value == "tcp") return unix_sockets = false, std::string();
+  if (ascii_lower(value) == "auto") return unix_sockets = true, std::string();
+  if (ascii_lower(value) == "tcp") return unix_sockets = false, std::string();
   return "wants auto or tcp";
 }
 
 std::string direct_io(const std::string& value, DirectIo& out) {
-  if (value == "auto") return out = DirectIo::kAuto, std::string();
+  if (ascii_lower(value) == "auto") return out = DirectIo::kAuto, std::string();
   const auto on = parse_boolean(value);
   if (!on) return "wants auto, on or off";
   out = *on ? DirectIo::kOn : DirectIo::kOff;
@@ -143,8 +144,8 @@ const Option kOptions[] = {
     {"log-level", true, [](MountOptions& o, const std::string& v) { return level(v, o.log_level); }},
     {"on-brick-down", true,
      [](MountOptions& o, const std::string& v) -> std::string {
-       if (v == "wait") return o.on_brick_down = client::OnBrickDown::kWait, std::string();
-       if (v == "error") return o.on_brick_down = client::OnBrickDown::kError, std::string();
+       if (ascii_lower(v) == "wait") return o.on_brick_down = client::OnBrickDown::kWait, std::string();
+       if (ascii_lower(v) == "error") return o.on_brick_down = client::OnBrickDown::kError, std::string();
        return "wants wait or error";
      }},
     {"brick-timeout", true,

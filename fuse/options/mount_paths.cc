@@ -2,7 +2,10 @@
 
 #include <unistd.h>
 
+#include <algorithm>
+#include <climits>
 #include <filesystem>
+#include <string_view>
 
 namespace voldfs::fuse {
 namespace {
@@ -28,6 +31,15 @@ Explained<std::string> normal_subdirectory(const std::string& path) {
   if (normal.ends_with('/')) normal.pop_back();
   if (normal == ".." || normal.starts_with("../")) return explain("directory " + path + " is not in the volume");
   return normal == "." ? "" : normal;
+}
+
+std::string default_log_file(const std::string& directory) {
+  constexpr std::string_view kSuffix = ".log";
+  constexpr size_t kStemMax = NAME_MAX - kSuffix.size();
+  std::string stem = directory.substr(std::min<size_t>(1, directory.size() - 1));
+  std::ranges::replace(stem, '/', '-');
+  if (stem.size() > kStemMax) stem.erase(0, stem.size() - kStemMax);
+  return "/var/log/voldfs/" + stem.append(kSuffix);
 }
 
 Explained<void> check_hides_nothing(const std::string& directory, const dht::VolumeMap& map) {

@@ -27,6 +27,7 @@ namespace {
 constexpr char kCacheDirectory[] = "/var/lib/voldfs/mounts";
 constexpr char kNodeStateDirectory[] = "/var/lib/voldfs";  // voldmgmt's, on the nodes of the cluster
 constexpr char kSecretDirectory[] = "/etc/voldfs/secrets";
+constexpr uint16_t kGlusterdPort = 24007;
 
 bool path_exists(const std::string& path) { return ::access(path.c_str(), F_OK) == 0; }
 
@@ -103,6 +104,9 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
   if (!copy || !is_certain || !copy->map.started) {
     bool met_others = false;
     auto map = ask_servers(servers, source.volume, options.map_port, *secret, met_others);
+    // A line of fstab that was written for GlusterFS may spell out its default port.
+    if (!map && !met_others && options.map_port == kGlusterdPort)
+      map = ask_servers(servers, source.volume, kMapPort, *secret, met_others);
     if (map) {
       out.map = std::move(*map);
       out.secret = std::move(*secret);

@@ -11,7 +11,9 @@ OptionItem option_item(std::string_view text) {
   OptionItem item{std::string(text), std::string(text.substr(0, equals)), std::nullopt};
   if (equals == std::string_view::npos) return item;
   std::string_view value = text.substr(equals + 1);
-  if (value.size() >= 2 && value.front() == '"' && value.back() == '"') value = value.substr(1, value.size() - 2);
+  // No shell removes single quotes from a line of fstab. A path would become a relative one with them.
+  if (value.size() >= 2 && (value.front() == '"' || value.front() == '\'') && value.back() == value.front())
+    value = value.substr(1, value.size() - 2);
   item.value = std::string(value);
   return item;
 }

@@ -14,7 +14,7 @@ namespace voldfs::fuse {
 struct OptionItem {
   std::string text;  // as it was given
   std::string name;
-  std::optional<std::string> value;  // without the double quotes around it
+  std::optional<std::string> value;  // without the quotes around it
 };
 
 // Splits a list at the commas that are not between double quotes. Empty items are left out. Fails if a quote is not

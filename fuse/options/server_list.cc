@@ -1,11 +1,12 @@
 #include "fuse/options/server_list.h"
 
 #include "brick/base/host.h"
+#include "brick/base/user_text.h"
 
 namespace voldfs::fuse {
 namespace {
 
-// Splits at each separator outside of brackets. Keeps empty parts.
+// Splits at each separator outside of brackets, and trims the parts. Keeps empty ones.
 std::vector<std::string_view> split_hosts(std::string_view text, char separator) {
   std::vector<std::string_view> parts;
   bool in_brackets = false;
@@ -13,10 +14,10 @@ std::vector<std::string_view> split_hosts(std::string_view text, char separator)
   for (size_t at = 0; at < text.size(); ++at) {
     if (text[at] == '[' || text[at] == ']') in_brackets = text[at] == '[';
     if (in_brackets || text[at] != separator) continue;
-    parts.push_back(text.substr(start, at - start));
+    parts.push_back(trim_blanks(text.substr(start, at - start)));
     start = at + 1;
   }
-  parts.push_back(text.substr(start));
+  parts.push_back(trim_blanks(text.substr(start)));
   return parts;
 }
 
@@ -42,7 +43,9 @@ Explained<std::vector<std::string>> parse_backup_servers(std::string_view text) 
   std::vector<std::string> servers;
   for (const std::string_view group : split_hosts(text, ',')) {
     const auto parts = is_ipv6_address(group) ? std::vector{group} : split_hosts(group, ':');
-    for (const std::string_view part : parts) {
+    for (const std::string_view& part : parts) {
+      // Templates leave an empty list or a colon at an end. Two colons are part of an IPv6 address.
+      if (part.empty() && (&part == &parts.front() || &part == &parts.back())) continue;
       servers.push_back(canonical_host(part));
       if (!is_server(servers.back()))
         return explain("wants SERVER:SERVER:..., with IPv6 addresses in brackets, as in [2001:db8::1]:[2001:db8::2]");

@@ -79,6 +79,14 @@ TEST_F(NamedServer, TwoClustersHaveAVolumeOfOneName_TheNamedOneIsMounted) {
   EXPECT_TRUE(fs::exists(top_ + "/new/cache/vol.json"));
 }
 
+TEST_F(NamedServer, DefaultPortOfGlusterfs_StandsForTheMapPort) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  start_volume(nodes_[0], nodes_[0].address, "own");
+  const std::string source = nodes_[0].address + ":/vol";
+  EXPECT_THAT(mounted(source, access("vol", "cache") + ",server-port=24008"), testing::HasSubstr("(port 24008)"));
+  EXPECT_EQ(mounted(source, access("vol", "cache") + ",server-port=24007"), "own");
+}
+
 TEST_F(NamedServer, Ipv6Cluster_TakesEachSpellingOfAnAddress) {
   if (!fs::exists("/proc/net/if_inet6")) GTEST_SKIP() << "the kernel has no IPv6";
   ASSERT_NO_FATAL_FAILURE(add_ipv6_node("one", "fd00:6::a"));

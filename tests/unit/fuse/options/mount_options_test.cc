@@ -101,6 +101,19 @@ TEST(MountOptions, DoubleQuotes_KeepCommasInAValue) {
             R"(log-file="/a,b",enable-ino32)");
 }
 
+TEST(MountOptions, LetterCaseAndSingleQuotes_MakeNoDifference) {
+  MountOptions options;
+  const auto parsed = parse_mount_options(
+      "log-level=Warn,transport=TCP,direct-io-mode=AUTO,on-brick-down=Error,log-file='/a b',secret=/it's", false,
+      options);
+  ASSERT_TRUE(parsed) << parsed.error();
+  EXPECT_EQ(options.log_level, "warning");
+  EXPECT_FALSE(options.unix_sockets);
+  EXPECT_EQ(options.on_brick_down, client::OnBrickDown::kError);
+  EXPECT_EQ(options.log_file, "/a b");
+  EXPECT_EQ(options.secret, "/it's");
+}
+
 TEST(MountOptions, BackupServers_MayBeIpv6Addresses) {
   const auto servers = [](const std::string& value) {
     MountOptions options;
@@ -110,7 +123,9 @@ TEST(MountOptions, BackupServers_MayBeIpv6Addresses) {
   EXPECT_THAT(servers("2001:db8::1"), testing::ElementsAre("2001:db8::1"));
   EXPECT_THAT(servers("[2001:DB8::1]:h:[::1]"), testing::ElementsAre("2001:db8::1", "h", "::1"));
   EXPECT_THAT(servers(R"("::1,a:b")"), testing::ElementsAre("::1", "a", "b"));
-  for (const char* value : {"", "a::b:h", "fd00::1:fd00::2", "[::1", "a:"})
+  EXPECT_THAT(servers(""), testing::IsEmpty());
+  for (const char* value : {"a:b:", ":a:b", R"("a, b")"}) EXPECT_THAT(servers(value), testing::ElementsAre("a", "b"));
+  for (const char* value : {"a::b:h", "fd00::1:fd00::2", "[::1", "::1:h"})
     EXPECT_THAT(refused(std::string("backup-volfile-servers=") + value), HasSubstr("in brackets")) << value;
 }
 

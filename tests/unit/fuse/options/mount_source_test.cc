@@ -4,6 +4,7 @@
 #include <sys/sysmacros.h>
 
 #include "fuse/daemon/mount_table.h"
+#include "fuse/options/mount_paths.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -17,6 +18,7 @@ TEST(MountSource, FormsOfMountGlusterfs_AreTaken) {
   const Case cases[] = {{"a:/vol", {"a"}, ""},
                         {"a:vol", {"a"}, ""},
                         {"a,b:vol/x/y/", {"a", "b"}, "x/y"},
+                        {"a, b:/vol", {"a", "b"}, ""},
                         {"a://vol//x/./z/../y", {"a"}, "x/y"},
                         {"a:/vol/x:/y:z", {"a"}, "x:/y:z"},
                         {"::1:/vol", {"::1"}, ""},
@@ -49,6 +51,12 @@ TEST(MountSource, Malformed_IsRefusedWithTheCause) {
     ASSERT_FALSE(source) << text;
     EXPECT_THAT(source.error(), testing::HasSubstr(cause));
   }
+}
+
+TEST(MountPaths, DefaultLog_HasANameThatFits) {
+  EXPECT_EQ(default_log_file("/mnt/a b"), "/var/log/voldfs/mnt-a b.log");
+  EXPECT_EQ(default_log_file("/" + std::string(200, 'a') + "/" + std::string(200, 'b')),
+            "/var/log/voldfs/" + std::string(50, 'a') + "-" + std::string(200, 'b') + ".log");
 }
 
 TEST(MountTable, EscapedPathsAndOptionalFields_AreRead) {
