@@ -14,10 +14,13 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "brick/base/user_text.h"
+
 namespace voldfs::fuse {
 namespace {
 
 constexpr uint64_t kAnswerUs = 5'000'000;  // systemd's
+constexpr size_t kUnitNameMax = 255;       // systemd.unit(5)
 
 // The unit that this process belongs to; empty: none.
 std::string own_unit() {
@@ -47,7 +50,8 @@ void leave_login(const std::string& directory) {
   const std::string from = own_unit();
   if (from.empty()) return;
   const bool is_mounts_own = from.ends_with(".mount");
-  const std::string scope = "voldfs-" + std::to_string(::getpid()) + ".scope", description = "voldfs at " + directory;
+  const std::string scope = "voldfs-" + std::to_string(::getpid()) + ".scope";
+  const auto [description, before] = scope_properties(directory);
   constexpr const char *kSystemd = "org.freedesktop.systemd1", *kPath = "/org/freedesktop/systemd1",
                        *kManager = "org.freedesktop.systemd1.Manager";
   sd_bus* bus = nullptr;
@@ -61,12 +65,12 @@ void leave_login(const std::string& directory) {
   } else if (done >= 0) {
     // Process 0 is the one that asks, whatever its number is where systemd lives.
     done = ::sd_bus_call_method(bus, kSystemd, kPath, kManager, "StartTransientUnit", &why, nullptr, "ssa(sv)a(sa(sv))",
-                                scope.c_str(), "fail", 6,                          //
-                                "PIDs", "au", 1, 0u,                               //
-                                "TasksMax", "t", UINT64_MAX,                       //
-                                "Before", "as", 1, mount_unit(directory).c_str(),  //
-                                "Slice", "s", "system.slice",                      //
-                                "CollectMode", "s", "inactive-or-failed",          //
+                                scope.c_str(), "fail", 6,                  //
+                                "PIDs", "au", 1, 0u,                       //
+                                "TasksMax", "t", UINT64_MAX,               //
+                                "Before", "as", 1, before.c_str(),         //
+                                "Slice", "s", "system.slice",              //
+                                "CollectMode", "s", "inactive-or-failed",  //
                                 "Description", "s", description.c_str(), 0);
   }
   if (done < 0)
@@ -88,6 +92,12 @@ std::string mount_unit(const std::string& directory) {
     else name += escaped;
   }
   return (name.empty() ? "-" : name) + ".mount";
+}
+
+ScopeProperties scope_properties(const std::string& directory) {
+  const std::string unit = mount_unit(directory);
+  // Every network mount is ordered after this target (systemd.mount(5)).
+  return {"voldfs at " + quote_for_message(directory), unit.size() <= kUnitNameMax ? unit : "remote-fs-pre.target"};
 }
 
 }  // namespace voldfs::fuse

@@ -18,4 +18,12 @@ void leave_login(const std::string& directory);
 // systemd's name for the mount at an absolute path, systemd.unit(5): /srv/my-data is srv-my\x2ddata.mount.
 std::string mount_unit(const std::string& directory);
 
+// What leave_login() tells systemd of the scope. systemd refuses the whole scope for a text that is not UTF-8, and for
+// the name of a unit that is too long.
+struct ScopeProperties {
+  std::string description;
+  std::string before;  // the scope is stopped after this unit
+};
+ScopeProperties scope_properties(const std::string& directory);
+
 }  // namespace voldfs::fuse
