@@ -167,6 +167,8 @@ TEST_F(MgmtInputTest, Json_BeyondTheLimitsOrMalformed_IsRefusedWithASentence) {
   EXPECT_THAT(huge.body, HasSubstr("larger than 64 MiB"));
   EXPECT_THAT(request("POST", "/v1/commands", "{}").body, HasSubstr(R"(\"op\" is missing)"));
   EXPECT_THAT(request("POST", "/v1/commands", R"({"op":1})").body, HasSubstr(R"(\"op\" must be a string)"));
+  expect_failure(ctl(nodes_[0], {"volume", "start", std::string(4097, 'v')}), 1, "at most 4096 bytes");
+  expect_failure(ctl(nodes_[0], {"volume", "reset", "v", std::string(4097, 'k')}), 1, "at most 4096 bytes");
   EXPECT_THAT(request("GET", "/v1/events?after=x").body, HasSubstr("not a whole number"));
   EXPECT_EQ(request("GET", "/v1/volumes/caf%E9").status, 404);
 }
