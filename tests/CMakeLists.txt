@@ -140,6 +140,8 @@ foreach(tool gate lint tidy)
   set_tests_properties(${tool} PROPERTIES LABELS unit TIMEOUT 60)
 endforeach()
 set_tests_properties(tidy PROPERTIES TIMEOUT 180 SKIP_RETURN_CODE 77)
+add_test(NAME completion COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_completion.py ${CMAKE_SOURCE_DIR})
+set_tests_properties(completion PROPERTIES LABELS unit TIMEOUT 120)
 # Not how fast it is, which nothing here depends on.
 foreach(what rows threads ratios given profile killed)
   add_test(NAME bench.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_bench.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR} ${what})
