@@ -25,22 +25,19 @@
 #include "brick/server/brick_server.h"
 #include "dht/repair/maintenance.h"
 
-DEFINE_string(path, "", "the brick's directory");
-DEFINE_string(map, "", "the volume map's file; its secret lies beside it as FILE.secret. Needed with --init");
-DEFINE_string(listen, "", "ADDRESS:PORT to listen on, as 192.0.2.1:24200 or [2001:db8::1]:24200; port 0: any");
-DEFINE_string(unix, "", "path of a unix socket to listen on too, for mounts on this host; empty: none");
-DEFINE_bool(init, false, "make the directory a brick if it is none");
-DEFINE_string(brick, "", "id of the brick in the map; needed with --init where the map does not name the path");
-DEFINE_string(log_file, "", "file to append the log to, opened anew at SIGHUP; empty: standard error");
-DEFINE_string(log_level, "info", "the least that is logged: debug, info, warn, error");
-DEFINE_uint32(lease_ms, 20'000, "milliseconds that a client's session lives without a heartbeat; 1000 to 600000");
-DEFINE_uint32(min_free, 1, "percent of space and inodes below which new files are refused; 0 to 50");
-DEFINE_bool(
-    maintenance, true,
-    "look after the brick: end what dead clients left half done, find names again after a power failure, take in "
-    "files that were here before");
-DEFINE_uint32(map_port, 0,
-              "port shared by this host's bricks that answers with the volume map, usually 24108; 0: none");
+DEFINE_string(path, "", "Directory of the brick");
+DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");
+DEFINE_string(listen, "", "ADDRESS:PORT to listen on, such as 192.0.2.1:24200 or [2001:db8::1]:24200. Port 0: any");
+DEFINE_string(unix, "", "Also listen on this unix socket, for mounts on this host. Empty: none");
+DEFINE_bool(init, false, "Make the directory a brick if it is not one");
+DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the path identifies the brick");
+DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
+DEFINE_string(log_level, "info", "Lowest level that is logged: debug, info, warn or error");
+DEFINE_uint32(lease_ms, 20'000, "Milliseconds for which the session of a silent client is kept, 1000 to 600000");
+DEFINE_uint32(min_free, 1, "Refuse new files below this percentage of free space or inodes, 0 to 50");
+DEFINE_bool(maintenance, true,
+            "Finish the operations of dead clients, restore names after a power failure, and adopt existing files");
+DEFINE_uint32(map_port, 0, "Also serve the volume map on this port, which bricks share; usually 24108. 0: none");
 
 namespace {
 
