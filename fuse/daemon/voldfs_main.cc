@@ -62,12 +62,7 @@ Explained<void> start_log(const Job& job) {
   if (FLAGS_foreground && job.options.log_file.empty()) {
     logger = spdlog::stderr_logger_mt("voldfs");
   } else {
-    std::string path = job.options.log_file;
-    if (path.empty()) {
-      std::string name = job.directory.substr(std::min<size_t>(1, job.directory.size() - 1));
-      std::replace(name.begin(), name.end(), '/', '-');
-      path = "/var/log/voldfs/" + name + ".log";
-    }
+    const std::string path = job.options.log_file.empty() ? default_log_file(job.directory) : job.options.log_file;
     const auto refuse = [&path](int error) {
       return explain("cannot write the log " + path + " (log-file=FILE names another): " + std::strerror(error));
     };
