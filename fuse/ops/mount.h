@@ -21,6 +21,7 @@
 #include "fuse/coherence/mappable_opens.h"
 #include "fuse/ops/mount_metrics.h"
 #include "fuse/ops/mount_status.h"
+#include "fuse/ops/stub_copies.h"
 #include "fuse/coherence/node_limit.h"
 #include "fuse/coherence/notifier.h"
 #include "fuse/open/second_looks.h"
@@ -52,6 +53,7 @@ struct Mount {
   dht::Later later;
   ForgottenNodes forgotten_nodes;
   KnownDirectories known_directories;
+  StubCopies stub_copies;
   Interrupts interrupts;
   std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
   RequestCounts requests;

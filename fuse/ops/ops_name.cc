@@ -70,6 +70,14 @@ Result<void> rename_to(Request& request, const dht::NodePtr& from, const char* n
   return !done && done.error().code == EEXIST ? fail(ESTALE) : done;
 }
 
+bool is_stub_copy(Request& request, const dht::NodePtr& dir, const char* name) {
+  const StubCopies& copies = request.mount().stub_copies;
+  const uint32_t pid = request.caller().pid;
+  if (!copies.has_any(pid)) return false;
+  const auto found = request.volume().lookup(dir, name, request.caller());  // the rename reports a failure
+  return found && found->attr.size == 0 && copies.has(pid, found->node->id());
+}
+
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
   if (ino == FUSE_ROOT_ID) return;
   dht::NodePtr node = request.node(ino);
@@ -149,6 +157,7 @@ Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_
   const dht::NodePtr moved = known.take(request.volume().nodes(), *from, name);
   const dht::NodePtr replaced = known.take(request.volume().nodes(), *to, new_name);
   const bool exchanges = flags & RENAME_EXCHANGE;
+  if (!exchanges && is_stub_copy(request, from, name)) flags |= RENAME_NOREPLACE;
   const dht::NodePtr doomed = exchanges ? nullptr : replaced;
   const NameRef old_ref{from->id(), name}, new_ref{to->id(), new_name};
   NameTable& table = request.mount().coherence->names.table();

@@ -24,6 +24,7 @@ Result<void> setxattr(Request& request, fuse_ino_t ino, const char* name, const 
   const auto done = request.volume().setxattr(request.node_to_change(ino), name, std::as_bytes(std::span(value, size)),
                                               wire_flags, request.caller());
   if (!done) return done;
+  if (StubCopies::is_mark(name)) request.mount().stub_copies.add(request.caller().pid, request.node(ino)->id());
   return request.reply_ok();
 }
 

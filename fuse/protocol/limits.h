@@ -54,7 +54,8 @@ inline constexpr size_t kIno32FilesMax = 3'000'000;
 // With enable-ino32: offsets of an open directory that outlast a rewind (short_offsets.h).
 inline constexpr size_t kShortOffsetsKept = 65'536;
 
-inline constexpr size_t kWholeFileMax = 128u << 20;  // of a map, a node's state or the mount table
+// Copies of link stubs that the mount remembers (stub_copies.h).
+inline constexpr size_t kStubCopiesMax = 65'536;
 
 inline constexpr uint32_t kUnmountWaitMs = 10'000;   // for requests in flight, after SIGTERM
 inline constexpr int kSyncWaitMs = 30'000;           // for pages of mappings to be written, before that

@@ -48,5 +48,33 @@ TEST_P(BrickBackup, RestoredIntoAMount_GivesNewObjectsWithTheUsersAttributes) {
   }
 }
 
+// The parameter is the attribute that makes a file a link stub.
+class BrickBackupStub : public testing::TestWithParam<const char*> {};
+INSTANTIATE_TEST_SUITE_P(Marks, BrickBackupStub,
+                         testing::Values("trusted.voldfs.link", "trusted.glusterfs.dht.linkto"));
+
+TEST_P(BrickBackupStub, RestoredByRsync_NeverReplacesTheFile) {
+  MountedVolume volume(1);
+  const std::filesystem::path mount = volume.mount(), backups = volume.native();
+  for (const char* const backup : {"data", "stub", "empty"}) std::filesystem::create_directory(backups / backup);
+  std::ofstream(backups / "data/f") << "data";
+  std::ofstream(backups / "empty/f").close();
+  std::ofstream(backups / "stub/f").close();
+  std::filesystem::permissions(backups / "stub/f", std::filesystem::perms::sticky_bit);
+  ASSERT_EQ(::setxattr((backups / "stub/f").c_str(), GetParam(), "x", 1, 0), 0);
+  const auto restore = [&](const char* backup) {
+    const std::string command = "rsync -aX " + (backups / backup).string() + "/ " + (mount / "d").string();
+    return std::system(command.c_str()) == 0;  // NOLINT(cert-env33-c,concurrency-mt-unsafe)
+  };
+
+  EXPECT_TRUE(restore("stub"));
+  EXPECT_TRUE(restore("data"));
+  EXPECT_FALSE(restore("stub"));
+  EXPECT_EQ(std::filesystem::file_size(mount / "d/f"), 4U);
+  EXPECT_EQ(std::distance(std::filesystem::directory_iterator(mount / "d"), {}), 1);
+  EXPECT_TRUE(restore("empty"));
+  EXPECT_EQ(std::filesystem::file_size(mount / "d/f"), 0U);
+}
+
 }  // namespace
 }  // namespace voldfs::test
