@@ -17,6 +17,7 @@ namespace voldfs::dht {
 namespace {
 
 constexpr auto kAgainDelay = std::chrono::milliseconds(100);  // a brick that is down or in its grace period
+constexpr int kDeadlockChecks = 6;  // of a wait, in 62 ms, before it gets EDEADLK
 
 // For requests that are given up when the brick is down.
 const std::atomic<bool> kInterrupted = true;
@@ -107,11 +108,15 @@ void LockWaits::end(uint64_t ticket, int error) {
     const bool stays = found->second.lock.type != wire::LockType::kUnlock || error == ENOLCK;
     if (error == 0) held_.apply(found->second.lock, found->second.file.get());
     else if (stays) held_.restore(std::exchange(found->second.given_up, {}));
-    if (error == EAGAIN && is_left_over(found->second)) {
+    // The kernel may give a new open the owner number of one whose release is still under way. The locks of the one and
+    // the wait of the other then look like a cycle, on any mount. That ends with the release, and a true cycle lasts.
+    const bool may_pass = error == EDEADLK && ++found->second.refusals < kDeadlockChecks;
+    if (may_pass || (error == EAGAIN && is_left_over(found->second))) {
+      const auto delay = may_pass ? kCloseDelay * (1 << found->second.refusals) : kCloseDelay;
       found->second.state = State::kAgain;
       found->second.caller.only_if_up = true;
       guard.unlock();
-      return later_.run(kCloseDelay, [this, ticket] { send(ticket); });
+      return later_.run(delay, [this, ticket] { send(ticket); });
     }
     if (error != 0 && found->second.is_unsure) unsure = found->second.lock, brick = found->second.file->brick();
     granted = std::move(found->second.granted);

@@ -57,6 +57,27 @@ TEST_F(LockAnswers, ProcessesThatLockInOneOrder_NeverGetEdeadlk) {
   for (const auto& locker : lockers) EXPECT_EQ(locker->wait(120'000), 0);
 }
 
+// The kernel gives a new open the owner number of one that has just been closed.
+TEST_F(LockAnswers, OpensThatLockInOneOrderAndAreClosed_NeverGetEdeadlk) {
+  const std::array mounts{mount_, volume_.mount(kTcp).string()};
+  const uint64_t first_seed = begin_with_seed();
+  std::vector<std::unique_ptr<Child>> lockers(8);
+  for (size_t n = 0; n < lockers.size(); ++n) {
+    lockers[n] = std::make_unique<Child>([&, n] {
+      std::mt19937_64 random(first_seed + n);
+      int error = 0;
+      for (int round = 0; round < shrunk(200) && error == 0; ++round) {
+        const unique_fd fd = open_for_locks(mounts[n % 2] + (random() % 2 == 0 ? "/f" : "/g"));
+        const uint64_t choice = random() % 3;
+        if (choice < 2) error = lock_errno(fd.get(), F_OFD_SETLKW, byte_range(F_WRLCK, 0, 1));
+        if (choice > 0 && error == 0) error = lock_errno(fd.get(), F_OFD_SETLKW, byte_range(F_WRLCK, 2, 1));
+      }
+      return error;
+    });
+  }
+  for (const auto& locker : lockers) EXPECT_EQ(locker->wait(120'000), 0);
+}
+
 TEST_F(LockAnswers, LockOfAnOpenFileDescription_IsGoneAfterItsClose) {
   const unique_fd other = open_for_locks(mount_ + "/f");
   const auto lock_and_close = [&] {
