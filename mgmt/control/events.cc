@@ -26,48 +26,7 @@ std::string now_text() {
   return text;
 }
 
-struct EventKind {
-  const char* op;
-  const char* type;
-};
-constexpr EventKind kKinds[] = {
-    {"cluster-init", "cluster.created"},  {"cluster-replace", "cluster.replaced"},
-    {"peer-add", "peer.joined"},          {"peer-remove", "peer.left"},
-    {"peer-set-address", "peer.changed"}, {"peer-set-role", "peer.role"},
-    {"peer-renew", "peer.renewed"},       {"peer-takeover", "peer.replaced"},
-    {"voter-replace", "peer.role"},       {"volume-create", "volume.created"},
-    {"volume-return", "volume.created"},  {"volume-start", "volume.started"},
-    {"volume-stop", "volume.stopped"},    {"volume-delete", "volume.deleted"},
-    {"volume-set", "volume.options-set"}, {"volume-reset", "volume.options-reset"},
-    {"volume-rename", "volume.renamed"},
-};
-
 }  // namespace
-
-Json event_of(const ClusterState& before, const Json& command, const Json& result) {
-  if (!command.is_object() || !result.value("ok", false) || result.value("already", false)) return nullptr;
-  const std::string op = command.value("op", "");
-  const auto* kind =
-      std::find_if(std::begin(kKinds), std::end(kKinds), [&](const EventKind& each) { return op == each.op; });
-  if (kind == std::end(kKinds)) return nullptr;
-  // Fields that are chosen, for a command may carry secrets.
-  Json data = {{"command", command.at("id")}, {"version", result.at("version")}};
-  for (const char* key : {"volume", "to", "options", "keys", "address", "role", "force"}) {
-    if (command.contains(key)) data[key] = command.at(key);
-  }
-  if (const auto volumes = command.find("volumes"); volumes != command.end()) {
-    for (const auto& [name, volume] : volumes->items()) data["volumes"].push_back(name);
-  }
-  for (const char* key : {"peer", "lost", "standby"}) {
-    const auto found = command.find(key);
-    if (found == command.end()) continue;
-    if (found->is_object()) data[key] = found->value("name", "");
-    if (!found->is_string()) continue;
-    const Peer* peer = before.peer_named(found->get_ref<const std::string&>());
-    data[key] = peer ? peer->name : found->get<std::string>();
-  }
-  return {{"type", kind->type}, {"data", std::move(data)}};
-}
 
 Events::Events(Node& node) : node_(node), stream_(Id::random().hex()) {
   sender_ = std::thread([this] { send_loop(); });

@@ -65,7 +65,4 @@ class Events {
   std::thread sender_;
 };
 
-// The event that a command of the state makes, {type, data}; null: none. `before` is the state that it is applied to.
-Json event_of(const ClusterState& before, const Json& command, const Json& result);
-
 }  // namespace voldfs::mgmt

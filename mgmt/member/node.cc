@@ -12,7 +12,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/json_input.h"
-#include "mgmt/control/events.h"
+#include "mgmt/state/command_event.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
 #include "mgmt/util/secret.h"

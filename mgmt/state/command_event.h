@@ -1,0 +1,10 @@
+#pragma once
+
+#include "mgmt/state/cluster_state.h"
+
+namespace voldfs::mgmt {
+
+// Returns the event {type, data} that an applied command causes, or null. `before` is the state that it was applied to.
+Json event_of(const ClusterState& before, const Json& command, const Json& result);
+
+}  // namespace voldfs::mgmt
