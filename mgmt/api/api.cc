@@ -133,7 +133,7 @@ Json Api::set_address(const Json& command) {
   if (!result.value("ok", false)) return result;
   const auto id = Id::parse(command.value("peer", ""));
   const Peer* moving = id ? before->peer(*id) : nullptr;
-  result["behind"] = node_.await_peers(result.value("version", uint64_t{0}), moving);
+  result["behind"] = node_.peers().await_version(result.value("version", uint64_t{0}), moving);
   return result;
 }
 
@@ -185,7 +185,7 @@ Explained<void> Api::ask_holders(const ClusterState& state, const Volume& volume
     const Json question = {{"force", force}, {"bricks", std::move(its_bricks)}};
     asked[id] = std::async(std::launch::async, [this, peer = state.peer(id), question]() -> Explained<Json> {
       if (peer->id == node_.identity().node) return local_validate(question);
-      return node_.call_peer(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
+      return node_.peers().call(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
     });
   }
   std::string refused;
@@ -219,7 +219,7 @@ Explained<void> Api::ask_holders(const ClusterState& state, const Volume& volume
 
 Explained<Json> Api::plan_create(const Json& command) const {
   const auto state = node_.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads({}));
+  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
   const bool force = command.value("force", false);
   Json planned = {{"id", command.at("id")},
                   {"op", "volume-create"},
@@ -297,7 +297,7 @@ Api::PeerStatus Api::peer_status(const ClusterState& state, const Peer& peer, co
   const int printing = printing_ms(state, only);
   const int64_t until = boottime_ms() + kStatusMs - printing;
   auto called = std::async(std::launch::async, [&] {
-    return node_.call_peer(peer, "GET", "/v1/local/bricks" + (only ? "?volume=" + *only : ""), nullptr,
+    return node_.peers().call(peer, "GET", "/v1/local/bricks" + (only ? "?volume=" + *only : ""), nullptr,
                            kAskPeerMs - printing);
   });
   std::optional<Explained<Json>> answer;
@@ -345,7 +345,7 @@ Json Api::status(const Only& only) const {
 
 std::string Api::metrics() const {
   const auto state = node_.state();
-  const ConsensusStatus log = node_.log_status();
+  const ConsensusStatus log = node_.log().status();
   const Json bricks = local_bricks(std::nullopt);
   size_t online = 0;
   for (const auto& [id, brick] : bricks.items()) online += brick.value("online", false);

@@ -92,7 +92,7 @@ Json closed_logs(const ClusterState& state, const Id& me) {
 // enough.
 Json closed_bricks(const ClusterState& state, const Node& node) {
   const auto closed = ask_peers(state, node.identity().node, [&](const Peer& peer) -> Explained<Json> {
-    const auto answer = node.call_peer(peer, "GET", "/v1/local/bricks", nullptr, kPeerTimeoutMs);
+    const auto answer = node.peers().call(peer, "GET", "/v1/local/bricks", nullptr, kPeerTimeoutMs);
     if (!answer) return explain(answer.error());
     const Json served = answer->value("bricks", Json::object());
     const std::set<Id> self{peer.id};
@@ -159,7 +159,7 @@ Json Api::doctor() const {
   nodes[node_.identity().name] = local_doctor();
   auto answers = ask_peers(*state, node_.identity().node, [this](const Peer& peer) -> Explained<Json> {
     const int64_t asked = wall_clock_ms(), begun = boottime_ms();
-    auto answer = node_.call_peer(peer, "GET", "/v1/local/doctor", nullptr, kDoctorTimeoutMs);
+    auto answer = node_.peers().call(peer, "GET", "/v1/local/doctor", nullptr, kDoctorTimeoutMs);
     // Its clock, against the middle of the time that the answer took.
     if (answer) (*answer)["skew_ms"] = answer->value("clock_ms", int64_t{0}) - asked - (boottime_ms() - begun) / 2;
     return answer;
@@ -232,7 +232,7 @@ Json Api::rotate_logs(const Json& request) const {
   const Json message = {{"bricks", bricks}};
   Json rotated = local_rotate(message)["rotated"], missing = Json::array(), failed = Json::array();
   const auto answers = ask_peers(*state, node_.identity().node, [&](const Peer& peer) {
-    return node_.call_peer(peer, "POST", "/v1/local/rotate", message, kPeerTimeoutMs);
+    return node_.peers().call(peer, "POST", "/v1/local/rotate", message, kPeerTimeoutMs);
   });
   for (const auto& [peer, answer] : answers) {
     if (answer.is_null()) missing.push_back(peer);

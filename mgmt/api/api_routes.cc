@@ -113,7 +113,7 @@ HttpReply Api::handle(const HttpRequest& request) try {
       }
       arguments.body = std::move(*body);
     }
-    if (route.access != Access::kNodes) node_.await_applied();
+    if (route.access != Access::kNodes) node_.log().await_applied();
     return (this->*route.answer)(request, arguments);
   }
   return known_path ? error_reply(405, "There is no " + request.method + " of " + request.path + ".")
@@ -221,19 +221,19 @@ HttpReply Api::post_rotate(const HttpRequest&, const Arguments& arguments) {
 
 // Between nodes.
 HttpReply Api::get_ping(const HttpRequest&, const Arguments&) {
-  const ConsensusStatus log = node_.log_status();
+  const ConsensusStatus log = node_.log().status();
   return reply({{"node", known()},
                 {"version", node_.state()->version},
                 {"leading", log.leading},
                 {"voter", node_.identity().voter},
-                {"votes", node_.votes()},
-                {"blank", node_.log_is_empty()},
+                {"votes", node_.log().is_voter()},
+                {"blank", node_.log().is_empty()},
                 {"commands_format", kCommandsFormat},
                 {"log",
                  {{"last_term", log.last_term},
                   {"last_index", log.last_index},
-                  {"trouble", node_.log_trouble()},
-                  {"full", node_.is_full()}}}});
+                  {"trouble", node_.log().trouble()},
+                  {"full", node_.log().is_disk_full()}}}});
 }
 HttpReply Api::get_local_bricks(const HttpRequest& request, const Arguments&) {
   return reply({{"bricks", local_bricks(only_of(request))}});

@@ -126,7 +126,7 @@ void Events::send(const Unsent& unsent) {
     if (!unsent.to_peers || id == me || state->retired.contains(peer.voter)) continue;
     told.push_back(std::async(std::launch::async, [&, peer = peer] {
       static_cast<void>(
-          node_.call_peer(peer, "POST", "/v1/local/event", unsent.event, kTellPeerTimeoutMs));  // best effort
+          node_.peers().call(peer, "POST", "/v1/local/event", unsent.event, kTellPeerTimeoutMs));  // best effort
     }));
   }
   for (auto& each : told) each.wait();

@@ -109,7 +109,7 @@ void Watch::look_at_place(const ClusterState& state) {
 }
 
 void Watch::look_at_peers(const ClusterState& state) {
-  const auto missing = node_.unreachable_peers();
+  const auto missing = node_.peers().find_unreachable();
   const int64_t now = boottime_ms();
   for (const auto& [id, peer] : state.peers) {
     const bool silent = std::find(missing.begin(), missing.end(), peer.name) != missing.end();

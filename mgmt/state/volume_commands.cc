@@ -158,7 +158,7 @@ Explained<void> check_free(const ClusterState& state, const std::string& name) {
 }  // namespace
 
 // {volume, volume_id, incarnation, secret, created, bricks: [{id, peer, path, unix_socket?, weight?, disk?}], busy?}
-// `disk`, the mount point below which the directory is to be made, is for the brick's node alone (Node::note_disks()).
+// `disk`, the mount point below which the directory is to be made, is for the brick's node alone (Applier::record_disks()).
 Explained<Json> Commands::volume_create(ClusterState& state, const Json& command) {
   const std::string name = text_field(command, "volume");
   if (auto valid = check_name(name); !valid) return explain(valid.error());

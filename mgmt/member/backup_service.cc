@@ -1,0 +1,170 @@
+#include "mgmt/member/backup_service.h"
+
+#include <future>
+#include <map>
+#include <set>
+
+#include "brick/base/host.h"
+#include "mgmt/member/backup.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr auto kBackupCatchUpTimeout = std::chrono::milliseconds(700);
+constexpr int kFindBricksTimeoutMs = 3000;  // the peers read their disks
+constexpr auto kFirstEntryTimeout = std::chrono::seconds(15);
+
+}  // namespace
+
+Explained<Json> BackupService::backup() const {
+  const ConsensusStatus status = log_.status();
+  auto known = local_.state();
+  const Peer* leader = status.leader && !status.leading ? known->peer_of_voter(status.leader) : nullptr;
+  if (leader) {
+    const auto ping = peers_.call(*leader, "GET", "/v1/local/ping", nullptr, kPingTimeoutMs);
+    local_.await_version(ping ? ping->value("version", uint64_t{0}) : 0, kBackupCatchUpTimeout);
+    known = local_.state();
+  }
+  if (known->cluster.is_none()) return explain("There is nothing to be kept: " + quorum_.why_nobody_leads({}));
+  return backup_document(local_.identity().name, known->to_json());
+}
+
+Explained<Json> BackupService::restore(const Json& document, const std::string& as, const std::string& command_id) {
+  if (const auto before = local_.result_of(command_id)) return *before;
+  if (!is_backup(document)) return explain("This is no backup made by `voldctl backup`.");
+  auto backup = ClusterState::from_json(document.at("state"));
+  if (!backup) return explain(backup.error());
+  const auto known = local_.state();
+  const bool is_same_cluster = backup->cluster == known->cluster;
+  const bool is_in_use = known->peers.size() > 1 || !known->volumes.empty();
+  if (is_same_cluster || (is_from_bricks(document) && is_in_use)) {
+    const auto missing = find_missing_bricks(*backup);
+    if (!missing) return explain(missing.error());
+    auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
+    if (result && !missing->empty()) (*result)["away"] = *missing;
+    return result;
+  }
+  if (is_in_use)
+    return explain("The backup is of the cluster " + backup->cluster.uuid() + ", and this node is part of " +
+                   known->cluster.uuid() + ", with " + std::to_string(known->peers.size()) + " peers and " +
+                   std::to_string(known->volumes.size()) +
+                   " volumes. Restore it on a node of its own cluster, or on a new one.");
+  const bool may_be_own = backup->cluster == local_.identity().cluster || is_from_bricks(document);
+  if (may_be_own && !peers_.fetch_majority_state().is_null())
+    return explain(
+        "Other nodes know the cluster's state, and this node gets it back from them by itself. To go back to the backup "
+        "all the same, run this there.");
+  return begin_anew(*backup, as, command_id);
+}
+
+// Asks the nodes for their bricks of the backup. Returns the missing ones as [HOST:/PATH]; their disks may be mounted
+// later. Fails if a directory belongs to another brick by now.
+Explained<Json> BackupService::find_missing_bricks(const ClusterState& backup) const {
+  const auto known = local_.state();
+  std::map<const Peer*, Json> bricks;
+  for (const auto& [name, volume] : backup.volumes) {
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      const Peer* holder = known->peer(volume->owners.at(brick.id));
+      if (!holder) holder = known->peer_named(brick.node);  // a backup made from bricks has peer ids of its own
+      if (holder)
+        bricks[holder].push_back(
+            {{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", volume->ready.contains(brick.id)}});
+    }
+  }
+  std::map<const Peer*, std::future<Explained<Json>>> answers;
+  for (const auto& [holder, its_bricks] : bricks) {
+    answers[holder] =
+        std::async(std::launch::async, [this, holder = holder, &its_bricks = its_bricks]() -> Explained<Json> {
+          if (holder->id == local_.identity().node) return look_for_bricks(its_bricks);
+          return peers_.call(*holder, "POST", "/v1/local/validate", {{"returning", its_bricks}}, kFindBricksTimeoutMs);
+        });
+  }
+  Json missing = Json::array();
+  std::string taken;
+  for (auto& [holder, future] : answers) {
+    const auto answer = future.get();
+    if (!answer) continue;
+    for (const Json& path : answer->value("missing", Json::array()))
+      missing.push_back(holder->name + ":" + path.get<std::string>());
+    for (const Json& path : answer->value("taken", Json::array()))
+      taken += (taken.empty() ? "" : ", ") + holder->name + ":" + path.get<std::string>();
+  }
+  if (taken.empty()) return missing;
+  return explain("Nothing was changed: these directories are bricks of the backup, and other ones by now: " + taken +
+                 ". If those are not needed, delete their volumes and move the directories away, and give the command "
+                 "again.");
+}
+
+// Takes the volumes, options and webhooks from the backup, and keeps the present peers. A peer that only the backup
+// lists is added as a lost one if it holds bricks, so that another node can replace it.
+Explained<Json> BackupService::replace_state(const ClusterState& backup, const std::string& command_id) const {
+  const auto known = local_.state();
+  std::set<Id> holders, present;
+  for (const auto& [name, volume] : backup.volumes) {
+    for (const auto& [brick, owner] : volume->owners) holders.insert(owner);
+  }
+  ClusterState wanted = backup;
+  wanted.peers.clear();
+  wanted.retired.insert(known->retired.begin(), known->retired.end());
+  for (const auto& [id, peer] : backup.peers) {
+    if (holders.contains(id)) wanted.peers[id] = peer;
+  }
+  Json peers = Json::array();  // the command copies their addresses into the maps
+  for (const auto& [id, peer] : known->peers) {
+    present.insert(id);
+    wanted.peers[id] = peer;
+    peers.push_back(peer_to_json(peer));
+  }
+  retire_peers_except(wanted, present);
+  return proposer_.commit(new_command(
+      "cluster-replace",
+      {{"state", wanted.to_json()}, {"peers", std::move(peers)}, {"incarnation", Id::random().uuid()}}, command_id));
+}
+
+// Adds all volumes of the backup or none. The command for a single volume has a form that every release knows.
+Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std::string& command_id) const {
+  Json volumes = Json::object();
+  for (const auto& [name, volume] : backup.volumes)
+    volumes[name] = {{"map", volume->map.to_json()}, {"secret", volume->secret}, {"created", volume->created}};
+  Json fields = {{"volumes", volumes}};
+  if (volumes.size() == 1) {
+    fields = volumes.front();
+    fields["volume"] = volumes.begin().key();
+  } else if (const std::string older = peers_.find_older_than(kCommandsFormat); !older.empty()) {
+    return explain(
+        "Nothing was changed: several volumes come back together only when all peers run this version of "
+        "voldmgmt. Update it on " +
+        older + " first, or start it there; or bring them back one by one, with a backup of each.");
+  }
+  fields["incarnation"] = Id::random().uuid();
+  return proposer_.commit(new_command("volume-return", std::move(fields), command_id));
+}
+
+// Begins a new log whose first entry is the backup.
+Explained<Json> BackupService::begin_anew(const ClusterState& backup, const std::string& as,
+                                          const std::string& command_id) {
+  const Identity me = local_.identity();
+  const Peer* self = as.empty() ? backup.peer(me.node) : backup.peer_named(as);
+  if (!self) self = backup.peer_named(as.empty() ? me.name : canonical_host(as));
+  if (!self) {
+    std::string names;
+    for (const auto& [id, peer] : backup.peers) names += (names.empty() ? "" : ", ") + peer.name;
+    return explain("The backup has no peer " + (as.empty() ? me.name : as) +
+                   ". Say with --as which one this node is to be: " + names + ".");
+  }
+  {
+    const auto held = lifecycle_.lock();
+    if (auto begun = lifecycle_.seed(held, backup, *self, command_id); !begun) return explain(begun.error());
+  }
+  // Wait until the entry is published and not only committed, so that the next command sees the new voters.
+  const bool is_published = local_.await(
+      kFirstEntryTimeout, [&](const ClusterState& state) { return state.incarnation != backup.incarnation; });
+  local_.clear_seed_command_id();
+  if (!is_published)
+    return explain(
+        "The log has been begun anew, and the backup is not in it yet: look at `voldctl volume list` in a moment.");
+  return Json{{"ok", true}, {"node", self->name}};
+}
+
+}  // namespace voldfs::mgmt
