@@ -1,6 +1,7 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -38,6 +39,7 @@ class Node {
   HttpServer::Credentials credentials() const { return local_.credentials(); }
   std::shared_ptr<const ClusterState> state() const { return local_.state(); }
   bool state_is_current() const { return local_.is_current(); }
+  std::optional<Json> result_of(const std::string& command_id) const { return local_.result_of(command_id); }
   std::string take_disk(const Id& brick) { return applier_.take_disk(brick); }
   void on_change(Listeners::OnChange callback) { listeners_.set_on_change(std::move(callback)); }
   void on_event(Listeners::OnEvent callback) { listeners_.set_on_event(std::move(callback)); }

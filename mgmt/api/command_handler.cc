@@ -1,0 +1,103 @@
+#include "mgmt/api/command_handler.h"
+
+#include <map>
+
+#include "mgmt/api/replies.h"
+#include "mgmt/member/backup.h"
+#include "mgmt/util/fault_point.h"
+#include "mgmt/util/webhook_url.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr auto kSlotTimeout = std::chrono::seconds(10);
+
+}  // namespace
+
+// Returns null for an unknown command, and for those that only nodes may give.
+CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
+  static const std::map<std::string_view, Executor> executors = {
+      {"volume-create", &CommandHandler::create_volume},
+      {"volume-start", &CommandHandler::commit},
+      {"volume-stop", &CommandHandler::commit},
+      {"volume-delete", &CommandHandler::commit},
+      {"volume-set", &CommandHandler::commit},
+      {"volume-reset", &CommandHandler::commit},
+      {"volume-rename", &CommandHandler::commit},
+      {"peer-remove", &CommandHandler::commit},
+      {"peer-set-address", &CommandHandler::set_peer_address},
+      {"peer-set-role", &CommandHandler::commit},
+      {"webhook-add", &CommandHandler::commit},
+      {"webhook-remove", &CommandHandler::commit},
+  };
+  const auto found = executors.find(op);
+  return found == executors.end() ? nullptr : found->second;
+}
+
+HttpReply CommandHandler::post_command(const ApiRequest& request) {
+  Json command = request.body;
+  command.erase("again");
+  return json_reply(with_retry_doubt(node_, request.body, execute(command)));
+}
+
+HttpReply CommandHandler::post_local_commit(const ApiRequest& request) {
+  return json_reply(node_.commit_here(request.body));
+}
+
+HttpReply CommandHandler::post_local_validate(const ApiRequest& request) const {
+  const Json& body = request.body;
+  return json_reply(body.contains("returning") ? look_for_bricks(body.at("returning")) : planner_.validate_here(body));
+}
+
+Json CommandHandler::execute(const Json& command) {
+  const std::string op = command.at("op");
+  const Executor executor = find_executor(op);
+  if (!executor) return refused_command("There is no command \"" + op + "\".");
+  if (op == "webhook-add") {
+    if (auto url = parse_webhook_url(command.value("url", "")); !url) return refused_command(url.error());
+  }
+  if (!slots_.try_acquire_for(kSlotTimeout))
+    return refused_command("Too many changes at once on this node. Nothing was changed; try again in a moment.");
+  struct Slot {
+    decltype(slots_)& slots;
+    ~Slot() { slots.release(); }
+  } const slot{slots_};
+  // A retry of a committed command is not validated again, because its own bricks would be in the way.
+  if (auto before = node_.result_of(command.at("id").get<std::string>())) return std::move(*before);
+  fault_point("change.begin");
+  return (this->*executor)(command);
+}
+
+// A command that this node's state refuses passes here. The leader's state may be newer, so the log decides.
+Explained<void> CommandHandler::check_limits_after(const Json& command) const {
+  ClusterState trial = *node_.state();
+  if (!trial.apply(command).value("ok", false)) return {};
+  return check_limits(trial, command);
+}
+
+Json CommandHandler::commit(const Json& command) {
+  if (auto within = check_limits_after(command); !within) return refused_command(within.error());
+  return node_.commit(command);
+}
+
+Json CommandHandler::create_volume(const Json& command) {
+  const auto planned = planner_.plan_volume(command);
+  fault_point("create.planned");
+  return planned ? node_.commit(*planned) : refused_command(planned.error());
+}
+
+// The administrator moves the peer next, and a node that has not heard of the new address then cannot find it. With two
+// nodes, no third one could pass it on. So this waits for all peers, and asks the moving one at its old address.
+Json CommandHandler::set_peer_address(const Json& command) {
+  if (auto within = check_limits_after(command); !within) return refused_command(within.error());
+  const auto before = node_.state();
+  Json result = node_.commit(command);
+  if (!result.value("ok", false)) return result;
+  const auto id = Id::parse(command.value("peer", ""));
+  const Peer* moving = id ? before->peer(*id) : nullptr;
+  result["behind"] = node_.peers().await_version(result.value("version", uint64_t{0}), moving);
+  return result;
+}
+
+}  // namespace voldfs::mgmt

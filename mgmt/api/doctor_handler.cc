@@ -1,0 +1,173 @@
+#include "mgmt/api/doctor_handler.h"
+
+#include <xxhash.h>
+
+#include <chrono>
+
+#include "brick/base/clock.h"
+#include "brick/base/host.h"
+#include "mgmt/api/ask_peers.h"
+#include "mgmt/api/replies.h"
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/examine.h"
+#include "mgmt/util/address.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr int kDoctorTimeoutMs = 5000;  // the peer reads its disks
+constexpr int64_t kClockWarningMs = 1000, kClockErrorMs = 10'000;
+
+int64_t wall_clock_ms() {
+  return std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::system_clock::now().time_since_epoch())
+      .count();
+}
+
+// Finds the peers whose API can be reached from here but whose log cannot, as when a firewall opens only one port.
+Json unreachable_logs(const ClusterState& state, const Id& me) {
+  const auto closed = ask_peers(state, me, [](const Peer& peer) -> Explained<Json> {
+    return Json(!can_connect(peer.address, peer.raft_port, kPeerTimeoutMs) &&
+                can_connect(peer.address, peer.api_port, kPeerTimeoutMs));
+  });
+  Json findings = Json::array();
+  for (const auto& [id, peer] : state.peers) {
+    const auto found = closed.find(peer.name);
+    if (found == closed.end() || found->second != true || state.retired.contains(peer.voter)) continue;
+    const std::string port = std::to_string(peer.raft_port);
+    findings.push_back(finding("error", "peers",
+                               "Port " + port + " of peer " + peer.name + " (" + peer.address +
+                                   "), where its log listens, cannot be reached from here; its port " +
+                                   std::to_string(peer.api_port) + " can.",
+                               "Let port " + port +
+                                   " through between all nodes: without it changes do not get there. If it is: "
+                                   "journalctl -u voldmgmt on " +
+                                   peer.name + " says why its log is closed."));
+  }
+  return findings;
+}
+
+Json unreachable_brick_finding(const std::string& name, const Json& brick) {
+  const std::string port = brick.at("port"), path = brick.at("path");
+  return finding(
+      "error", "ports",
+      "Port " + port + " of peer " + name + ", where its brick " + path + " is served, cannot be reached from here.",
+      "Let the bricks' ports through between all nodes, too: bricks look after their volume together.");
+}
+
+// Finds bricks that their peer reports as online but that cannot be reached from here; the first of each peer.
+Json unreachable_bricks(const ClusterState& state, const Node& node) {
+  const auto closed = ask_peers(state, node.identity().node, [&](const Peer& peer) -> Explained<Json> {
+    const auto answer = node.peers().call(peer, "GET", "/v1/local/bricks", nullptr, kPeerTimeoutMs);
+    if (!answer) return explain(answer.error());
+    const Json served = answer->value("bricks", Json::object());
+    const std::set<Id> self{peer.id};
+    for (const auto& [volume, secret, brick] : contacts_of(state, "all", &self)) {
+      const auto entry = served.find(brick.id.uuid());
+      if (entry != served.end() && entry->value("online", false) &&
+          !can_connect(brick.host, brick.port, kPeerTimeoutMs))
+        return Json{{"port", std::to_string(brick.port)}, {"path", brick.path}};
+    }
+    return Json();
+  });
+  Json findings = Json::array();
+  for (const auto& [name, brick] : closed) {
+    if (!brick.is_null()) findings.push_back(unreachable_brick_finding(name, brick));
+  }
+  return findings;
+}
+
+Json silent_peer_finding(const ClusterState& state, const Peer& peer) {
+  const bool lost = state.retired.contains(peer.voter);
+  return finding("error", "peers",
+                 "Peer " + peer.name + " (" + endpoint_text(peer.address, peer.api_port) + ") does not answer" +
+                     (lost ? "; it was given up as lost." : "."),
+                 lost ? "To put another machine in its place: voldctl peer probe ADDRESS --replace=" + peer.name
+                      : "Start voldmgmt there (systemctl start voldmgmt), and look whether its ports " +
+                            std::to_string(peer.api_port) + " and " + std::to_string(peer.raft_port) +
+                            " are let through.");
+}
+
+}  // namespace
+
+HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
+  const auto state = node_.state();
+  Json nodes = Json::object(), findings = Json::array();
+  nodes[node_.identity().name] = local_report();
+  auto answers = ask_peers(*state, node_.identity().node, [this](const Peer& peer) -> Explained<Json> {
+    const int64_t asked = wall_clock_ms(), begun = boottime_ms();
+    auto answer = node_.peers().call(peer, "GET", "/v1/local/doctor", nullptr, kDoctorTimeoutMs);
+    // The peer's clock is compared with ours at the middle of the round trip.
+    if (answer) (*answer)["skew_ms"] = answer->value("clock_ms", int64_t{0}) - asked - (boottime_ms() - begun) / 2;
+    return answer;
+  });
+  for (const auto& [id, peer] : state->peers) {
+    const auto answer = answers.find(peer.name);
+    if (answer == answers.end()) continue;
+    if (answer->second.is_null()) {
+      findings.push_back(silent_peer_finding(*state, peer));
+      continue;
+    }
+    nodes[peer.name] = answer->second;
+    const int64_t skew = answer->second.value("skew_ms", int64_t{0}), size = skew < 0 ? -skew : skew;
+    if (size >= kClockWarningMs)
+      findings.push_back(
+          finding(size >= kClockErrorMs ? "error" : "warning", "clocks",
+                  "The clock of " + peer.name + " is " + std::to_string(size / 1000) + "." +
+                      std::to_string(size % 1000 / 100) + " s " + (skew < 0 ? "behind" : "ahead of") + " this node's.",
+                  "Times of files come out wrong. Run a time service on all nodes (chrony, systemd-timesyncd)."));
+    if (answer->second.value("version", "") != version_)
+      findings.push_back(finding("warning", "versions",
+                                 "Peer " + peer.name + " runs voldfs " + answer->second.value("version", "?") +
+                                     ", and this node " + version_ + ".",
+                                 "Bring all nodes to the same version, one after another."));
+    if (answer->second.value("state_version", uint64_t{0}) == state->version &&
+        answer->second.value("state_hash", "") != nodes[node_.identity().name].value("state_hash", ""))
+      findings.push_back(finding(
+          "error", "state", "Peer " + peer.name + " has another state than this node, though of the same version.",
+          "This must not happen. Keep both nodes' state directories for whoever looks into it; then stop voldmgmt on one, move its log directory away, and start it: it takes the state from the others."));
+  }
+  if (!node_.knowledge().led)
+    findings.push_back(finding(
+        "error", "state",
+        "This node has no contact with a majority of the cluster: nothing can be changed, and what it knows may be old.",
+        "Bring back the peers that do not answer; if they are lost for good: voldctl peer recover."));
+  for (auto& [name, node] : nodes.items()) {
+    for (Json& each : node["findings"]) {
+      each["node"] = name;
+      findings.push_back(std::move(each));
+    }
+    node.erase("findings");
+  }
+  for (Json& each : findings) each.emplace("node", node_.identity().name);
+  return json_reply({{"known", known_field(node_)}, {"nodes", std::move(nodes)}, {"findings", std::move(findings)}});
+}
+
+HttpReply DoctorHandler::get_local_doctor(const ApiRequest&) const { return json_reply(local_report()); }
+
+Json DoctorHandler::local_report() const {
+  const int64_t begun_ms = wall_clock_ms();
+  const auto state = node_.state();
+  // The hash omits the results of commands, because a refused command adds one without changing the version.
+  const std::string text = state->public_text();
+  ExamineOptions options;
+  options.state_dir = node_.options().state_dir;
+  options.conf_dir = node_.options().conf_dir;
+  options.node = node_.identity().node;
+  options.address = node_.options().address;
+  options.api_port = node_.options().api_port;
+  options.raft_port = node_.options().raft_port;
+  options.troubles = reconciler_.troubles();
+  Json findings = examine_node(*state, options);
+  for (Json& each : unreachable_logs(*state, options.node)) findings.push_back(std::move(each));
+  for (Json& each : unreachable_bricks(*state, node_)) findings.push_back(std::move(each));
+  return {{"name", node_.identity().name},
+          {"version", version_},
+          {"state_version", state->version},
+          // A string, because some JSON parsers cannot hold 64 bits.
+          {"state_hash", std::to_string(XXH3_64bits(text.data(), text.size()))},
+          {"clock_ms", begun_ms + (wall_clock_ms() - begun_ms) / 2},
+          {"findings", std::move(findings)}};
+}
+
+}  // namespace voldfs::mgmt

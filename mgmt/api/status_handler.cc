@@ -1,0 +1,164 @@
+#include "mgmt/api/status_handler.h"
+
+#include <algorithm>
+#include <future>
+
+#include "brick/base/clock.h"
+#include "brick/base/json_input.h"
+#include "mgmt/api/replies.h"
+#include "mgmt/host/brick_link.h"
+#include "mgmt/host/brick_pids.h"
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/util/fault_point.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+// The timeouts use most of the second, so that a brick on a busy machine is not reported as down.
+constexpr int kStatusMs = 850, kAskPeerMs = 800;
+constexpr uint32_t kBrickTimeoutMs = 650;
+constexpr int64_t kFindPidsMinMs = 120;                       // for finding the processes of bricks that have timed out
+constexpr auto kPeerSilent = std::chrono::milliseconds(250);  // after this, a peer's bricks are asked directly
+constexpr uint32_t kAskClientsMs = 800;
+constexpr size_t kBricksPrintedPerMs = 35, kPrintingMaxMs = 350;
+
+// The part of the second that the client needs to parse and print the status of all volumes.
+int printing_ms(const ClusterState& state, const std::optional<std::string>& volume) {
+  size_t bricks = 0;
+  for (const auto& [name, each] : state.volumes) bricks += volume ? 0 : each->map.bricks.size();
+  return static_cast<int>(std::min(bricks / kBricksPrintedPerMs, kPrintingMaxMs));
+}
+
+// Asks the bricks, and adds the answers that arrive before `until_ms` (CLOCK_BOOTTIME) to their entries in `bricks`.
+void add_answers(const std::vector<BrickContact>& asked, int64_t until_ms, Json& bricks) {
+  const auto answers = ask_bricks(asked, static_cast<uint32_t>(std::max<int64_t>(until_ms - boottime_ms(), 0)));
+  for (size_t i = 0; i < asked.size(); ++i)
+    if (answers[i].value("online", false)) bricks[asked[i].brick.id.uuid()].update(answers[i]);
+}
+
+// Completes the entry of a brick that has not answered, but has a process or may have one.
+void mark_unsure(const std::string& path, const BrickPids& pids, Json& entry) {
+  entry["unsure"] = true;
+  const auto pid = pids.find(path);
+  if (pid == pids.end()) {
+    entry.emplace("trouble",
+                  "The brick directory " + path + " could not be looked at in time: does a disk of this node hang?");
+    return;
+  }
+  entry["pid"] = *pid->second;
+  entry.emplace("trouble", "Process " + std::to_string(*pid->second) + " serves the brick " + path +
+                               " and has not answered in time: it is starting, or the machine is busy, or it hangs.");
+}
+
+}  // namespace
+
+HttpReply StatusHandler::get_status(const ApiRequest& request) {
+  const auto only = request.query("volume");
+  fault_point("status.begin");
+  const std::string live = statuses_.run({node_.state(), only}, [&] { return dump_json(cluster_status(only)); }).get();
+  return {200, "{\"known\":" + known_field(node_).dump() + ",\"state\":" + state_field(request, *node_.state()) +
+                   ",\"status\":" + live + "}\n"};
+}
+
+HttpReply StatusHandler::get_clients(const ApiRequest& request) const {
+  const std::string volume = request.query("volume").value_or("all");
+  const auto state = node_.state();
+  return json_reply({{"known", known_field(node_)}, {"bricks", ask_by_id(contacts_of(*state, volume), kAskClientsMs)}});
+}
+
+HttpReply StatusHandler::get_local_bricks(const ApiRequest& request) const {
+  return json_reply({{"bricks", local_bricks(request.query("volume"))}});
+}
+
+Json StatusHandler::local_bricks(const VolumeFilter& only) const {
+  const Id me = node_.identity().node;
+  const auto state = node_.state();
+  const int64_t until = boottime_ms() + kBrickTimeoutMs - printing_ms(*state, only);
+  const auto troubles = reconciler_.troubles();
+  Json bricks = Json::object();
+  std::vector<BrickContact> started, silent;
+  for (const auto& [name, volume] : state->volumes) {
+    if (only && *only != name) continue;
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (volume->owners.at(brick.id) != me) continue;
+      silent.push_back({volume->map.volume, volume->secret, brick});
+      if (volume->map.started) started.push_back(silent.back());
+      Json& entry = bricks[brick.id.uuid()] = {{"online", false}};
+      if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) entry["trouble"] = trouble->second;
+    }
+  }
+  const auto is_online = [&](const BrickContact& each) { return bricks[each.brick.id.uuid()].value("online", false); };
+  add_answers(started, until, bricks);
+  // Reading /proc/locks blocks every process that locks a file meanwhile. So it is read only for silent bricks.
+  std::erase_if(silent, is_online);
+  std::vector<std::string> paths;
+  paths.reserve(silent.size());
+  for (const BrickContact& each : silent) paths.push_back(each.brick.path);
+  const BrickPids pids = find_brick_pids(std::move(paths), std::max(until - boottime_ms(), kFindPidsMinMs));
+  // A brick may be down because of its disk. That disk has just answered, so it does not hang.
+  for (const BrickContact& each : silent) {
+    const DiskHealth health = pids.contains(each.brick.path) ? disk_health(each.brick.path) : DiskHealth::kOk;
+    if (health != DiskHealth::kOk) bricks[each.brick.id.uuid()].update(disk_status(each.brick.path, health));
+  }
+  std::erase_if(silent,
+                [&](const BrickContact& each) { return pids.contains(each.brick.path) && !pids.at(each.brick.path); });
+  add_answers(silent, until, bricks);  // the bricks of stopped volumes have not been asked yet
+  for (const BrickContact& each : silent)
+    if (!is_online(each)) mark_unsure(each.brick.path, pids, bricks[each.brick.id.uuid()]);
+  return bricks;
+}
+
+// Asks the peers in parallel; for one volume, only those that hold its bricks. "missing" names the silent ones.
+Json StatusHandler::cluster_status(const VolumeFilter& only) const {
+  const auto state = node_.state();
+  const Identity me = node_.identity();
+  std::vector<std::pair<const Peer*, std::future<PeerStatus>>> answers;
+  const VolumePtr volume = only ? state->volume(*only) : nullptr;
+  const auto is_concerned = [&](const Id& peer) {
+    return !volume || std::ranges::any_of(volume->owners, [&](const auto& owner) { return owner.second == peer; });
+  };
+  for (const auto& [id, peer] : state->peers) {
+    if (id != me.node && is_concerned(id))
+      answers.emplace_back(
+          &peer, std::async(std::launch::async, [&, peer = &peer] { return peer_status(*state, *peer, only); }));
+  }
+  Json bricks = local_bricks(only), peers = Json::object(), missing = Json::array();
+  peers[me.node.uuid()] = {{"connected", true}};
+  for (auto& [peer, future] : answers) {
+    PeerStatus answer = future.get();
+    peers[peer->id.uuid()] = {{"connected", answer.connected}};
+    if (!answer.connected) missing.push_back(peer->name);
+    bricks.update(answer.bricks);
+  }
+  return {{"bricks", std::move(bricks)}, {"peers", std::move(peers)}, {"missing", std::move(missing)}};
+}
+
+// The bricks of a silent peer may be alive. They are asked directly while the request to the peer is still pending.
+StatusHandler::PeerStatus StatusHandler::peer_status(const ClusterState& state, const Peer& peer,
+                                                     const VolumeFilter& only) const {
+  const int printing = printing_ms(state, only);
+  const int64_t until = boottime_ms() + kStatusMs - printing;
+  auto called = std::async(std::launch::async, [&] {
+    return node_.peers().call(peer, "GET", "/v1/local/bricks" + (only ? "?volume=" + *only : ""), nullptr,
+                              kAskPeerMs - printing);
+  });
+  std::optional<Explained<Json>> answer;
+  if (called.wait_for(kPeerSilent) == std::future_status::ready) answer = called.get();
+  Json bricks = Json::object();
+  if ((!answer || !*answer) && !(only && only->empty())) {
+    const std::set<Id> self{peer.id};
+    bricks = ask_by_id(contacts_of(state, only.value_or("all"), &self),
+                       static_cast<uint32_t>(std::max<int64_t>(until - boottime_ms(), 1)));
+  }
+  if (!answer) answer = called.get();
+  if (!*answer) return {false, std::move(bricks)};
+  const Json reported = (*answer)->value("bricks", Json::object());
+  for (const auto& [id, entry] : reported.items()) {
+    const bool online = bricks.contains(id) && bricks[id].value("online", false);
+    if (!online || entry.value("online", false)) bricks[id] = entry;
+  }
+  return {true, std::move(bricks)};
+}
+
+}  // namespace voldfs::mgmt
