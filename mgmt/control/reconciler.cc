@@ -33,16 +33,8 @@ constexpr int64_t kAllFactor = 15;                     // times what the last on
 constexpr size_t kLargeState = 1 << 20;
 constexpr int64_t kStateGapFactor = 10,
                   kStateGapMaxMs = 1'000;  // between writes of a large state.json, by what the last one took
-constexpr uint32_t kTellTimeoutMs = 1'000;
-constexpr int64_t kTellAgainMs = 3'000;                  // to a brick that did not take it
-constexpr std::chrono::milliseconds kTellPatience{100};  // that a pass has with those that it tells
 // A brick of a volume that is stopped goes once it has been able to tell its clients so, or they would wait for it.
 constexpr int64_t kFarewellMs = 300, kFarewellMaxMs = 3'000;
-
-// The version alone does not tell a volume from one that was made anew under its name.
-uint64_t source_of(const dht::VolumeMap& map) {
-  return XXH3_64bits_withSeed(map.volume.bytes.data(), 16, map.version) ^ XXH3_64bits(map.incarnation.bytes.data(), 16);
-}
 
 bool is_brick(const std::string& path) { return ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0; }
 
@@ -68,7 +60,8 @@ Result<void> make_brick_directory(const std::string& path) {
 
 }  // namespace
 
-Reconciler::Reconciler(Node& node, Supervisor::Options supervisor) : node_(node), supervisor_(std::move(supervisor)) {
+Reconciler::Reconciler(Node& node, Supervisor::Options supervisor)
+    : node_(node), supervisor_(std::move(supervisor)), pusher_(node.options().address) {
   thread_ = std::thread([this] { run(); });
 }
 
@@ -98,14 +91,14 @@ void Reconciler::run() {
   for (;;) {
     {
       std::unique_lock lock(mutex_);
-      const bool soon = !stopping_since_ms_.empty() || !tellings_.empty() || boottime_ms() < state_next_ms_;
+      const bool soon = !stopping_since_ms_.empty() || !pusher_.is_idle() || boottime_ms() < state_next_ms_;
       const std::chrono::milliseconds to_all(all_next_ms_ + 1 - boottime_ms());
       const auto period = to_all.count() > 0 ? std::min(to_all, kPassPeriod) : kPassPeriod;
       const bool woken = wake_.wait_for(lock, soon ? kSoonPeriod : period, [&] { return changed_ || stopping_; });
       if (stopping_) return;
       changed_ = false;
       // The documents that files are made of leave holes all over the heap.
-      if (!woken && !soon && std::exchange(untidy_, false)) ::malloc_trim(0);
+      if (!woken && !soon && files_.take_generated()) ::malloc_trim(0);
     }
     pass();
   }
@@ -137,7 +130,7 @@ void Reconciler::pass() {
   locks_ = BrickProcesses::look();
   write_confs(bricks);
   note_disks(bricks);
-  flush_derived();
+  files_.flush();
   fault_point("pass.files");
   for (const auto& [volume, brick] : bricks) run_brick(volume, brick);
   if (is_current_ && (all || gone)) remove_strays(*state);
@@ -185,44 +178,13 @@ bool Reconciler::is_outdated(const dht::VolumeMap& map) const {
   return there && there->volume == map.volume && there->version > map.version;
 }
 
-std::optional<Reconciler::Signature> Reconciler::signature_of(const std::string& path) {
-  struct stat st {};
-  if (::lstat(path.c_str(), &st) != 0) return std::nullopt;
-  return Signature{st.st_ino, st.st_size, int64_t{st.st_ctim.tv_sec} * 1'000'000'000 + st.st_ctim.tv_nsec};
-}
-
-// Gathers what is to be written; flush_derived() writes it.
-void Reconciler::write_derived(const std::string& path, uint64_t source, mode_t mode,
-                               const std::function<std::string()>& content) {
-  const Derived& derived = derived_[path];
-  const auto before = signature_of(path);
-  if (before && derived.source == source && *before == derived.signature) return;
-  const bool lost = derived.source == source && derived.signature.inode != 0;
-  untidy_ = true;
-  const auto written = ensure_file(batch_, path, content(), mode);
-  if (!written) {
-    spdlog::error("derived_file_not_written path={} reason=\"{}\"", path, written.error());
-    in_batch_.clear();  // the batch may have dropped them; the next pass looks at what is there
-    return;
-  }
-  if (lost && *written) spdlog::warn("derived_file_mended path={}", path);
-  in_batch_.emplace_back(path, source);
-}
-
-void Reconciler::flush_derived() {
-  if (const auto done = batch_.commit(); !done) spdlog::error("derived_files_not_written reason=\"{}\"", done.error());
-  else
-    for (const auto& [path, source] : in_batch_) derived_[path] = {signature_of(path).value_or(Signature{}), source};
-  in_batch_.clear();
-}
-
 std::string Reconciler::state_text(const ClusterState& state) const {
   return document_text_of("{\"node\":\"" + node_.identity().node.uuid() + "\",\"state\":" + state.snapshot() + "}");
 }
 
 // For when all nodes have lost their state directories. Nobody waits for it, so that it costs a change nothing.
 void Reconciler::write_state_copy(const ClusterState& state) {
-  write_derived(node_.options().conf_dir + "/state.json", state.version, 0600, [&] { return state_text(state); });
+  files_.write(node_.options().conf_dir + "/state.json", state.version, 0600, [&] { return state_text(state); });
 }
 
 // A large one is not written for each of many changes: the pass after the last of them writes it.
@@ -230,20 +192,20 @@ void Reconciler::write_state(const ClusterState& state) {
   const int64_t now = boottime_ms();
   if (now < state_next_ms_) return;
   size_t size = 0;
-  write_derived(node_.options().state_dir + "/state.json", state.version, 0600, [&] {
+  files_.write(node_.options().state_dir + "/state.json", state.version, 0600, [&] {
     std::string text = state_text(state);
     size = text.size();
     return text;
   });
   if (size < kLargeState) return;  // its flush is shared with that of the other files
-  flush_derived();
+  files_.flush();
   state_next_ms_ = boottime_ms() + std::min(kStateGapMaxMs, (boottime_ms() - now) * kStateGapFactor);
 }
 
 void Reconciler::write_authority() {
   const std::string pem = node_.credentials().tls->authority_pem();
-  write_derived(node_.options().conf_dir + "/authority.pem", XXH3_64bits(pem.data(), pem.size()), 0644,
-                [&] { return pem; });
+  files_.write(node_.options().conf_dir + "/authority.pem", XXH3_64bits(pem.data(), pem.size()), 0644,
+               [&] { return pem; });
 }
 
 // The cluster chooses the ports of new bricks, and this node's flag says from where on: an edited one is told. Without
@@ -260,10 +222,10 @@ void Reconciler::tell_first_port(const ClusterState& state) {
 void Reconciler::write_maps(const Volumes& volumes) {
   const std::string directory = node_.options().state_dir + "/maps/";
   for (const auto& [name, volume] : volumes) {
-    const uint64_t source = source_of(volume->map);
-    write_derived(directory + name + ".json.secret", source, 0600,
-                  [&volume = volume] { return volume->secret + "\n"; });
-    write_derived(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
+    const uint64_t source = map_fingerprint(volume->map);
+    files_.write(directory + name + ".json.secret", source, 0600,
+                 [&volume = volume] { return volume->secret + "\n"; });
+    files_.write(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
   }
 }
 
@@ -281,7 +243,7 @@ void Reconciler::write_confs(const OwnBricks& bricks) {
     if (!volume.map.started && volume.ready.empty()) continue;
     if (!fits_flag_file(brick.path)) continue;  // bring_up() reports it
     const std::string conf = conf_text(volume, brick);
-    write_derived(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
+    files_.write(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
   }
 }
 
@@ -295,7 +257,7 @@ void Reconciler::note_disks(const OwnBricks& bricks) {
     const std::string note = prepared_path(brick.id);
     if (::access(note.c_str(), F_OK) == 0) continue;
     if (disk.empty()) disk = mount_point_of(brick.path);
-    if (const auto noted = ensure_file(batch_, note, disk + "\n", 0644); !noted)
+    if (const auto noted = files_.write_once(note, disk + "\n", 0644); !noted)
       spdlog::error("disk_of_new_brick_not_noted path={} reason=\"{}\"", brick.path, noted.error());
   }
 }
@@ -354,8 +316,7 @@ std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& br
     return "The directory " + brick.path + " is not the brick: it has no .voldfs. Is its disk mounted?";
   const auto server = locks_.process_of_brick(brick.path);
   // It is ended, and started again where the map has it. Its clients know where that is, and wait for it meanwhile.
-  if (const auto told = told_.find(brick.id);
-      server && told != told_.end() && told->second.pid == *server && told->second.elsewhere) {
+  if (server && pusher_.listens_at_old_address(brick.id, *server)) {
     supervisor_.bring_down(brick.id, server, brick.path);
     return "The brick " + brick.path + " is moving to its new address, " + endpoint_of(brick) + ".";
   }
@@ -397,17 +358,11 @@ void Reconciler::bring_down(const Volume& volume, const dht::BrickEntry& brick) 
   if (server) {
     const int64_t now = boottime_ms();
     const int64_t since = stopping_since_ms_.try_emplace(brick.id, now).first->second;
-    const Told& told = told_[brick.id];
-    const bool farewell = told.done && told.source == source_of(volume.map) && now >= told.at_ms + kFarewellMs;
+    const auto told_ms = pusher_.accepted_ms(brick.id, volume.map);
+    const bool farewell = told_ms && now >= *told_ms + kFarewellMs;
     if (!farewell && now < since + kFarewellMaxMs) return;
   }
   if (supervisor_.bring_down(brick.id, server, brick.path)) stopping_since_ms_.erase(brick.id);
-}
-
-// Whether it was started before its node had the address that it has now.
-bool Reconciler::listens_elsewhere(const BrickContact& contact) {
-  const Json status = ask_bricks({contact}, kTellTimeoutMs).front();
-  return status.contains("listen") && status.at("listen") != endpoint_of(contact.brick);
 }
 
 // Running bricks of this node get the newest map, and tell their clients. One that does not take it is asked again
@@ -415,56 +370,9 @@ bool Reconciler::listens_elsewhere(const BrickContact& contact) {
 void Reconciler::tell_bricks(const OwnBricks& bricks) {
   for (const auto& [volume, brick] : bricks) {
     const auto pid = locks_.process_of_brick(brick.path);
-    if (!pid) continue;
-    Told& told = told_[brick.id];
-    const uint64_t source = source_of(volume.map);
-    const bool again = told.pid == *pid && told.source == source;
-    if (!again || !told.done) unsettled_.insert(volume.map.name);
-    if (tellings_.contains(brick.id)) continue;  // perhaps an older one: this one is next
-    if (again && (told.done || boottime_ms() < told.at_ms + kTellAgainMs)) continue;
-    told = {*pid, source, false, 0, false};
-    begin_telling(volume, brick, again);
+    if (pid && !pusher_.push(volume, brick, *pid)) unsettled_.insert(volume.map.name);
   }
-  heed_told();
-}
-
-void Reconciler::begin_telling(const Volume& volume, const dht::BrickEntry& brick, bool again) {
-  Telling& telling = tellings_[brick.id];
-  telling.contact = {volume.map.volume, volume.secret, brick};
-  telling.map = volume.map.to_json();
-  telling.again = again;
-  telling.result = std::async(std::launch::async, [&telling, here = node_.options().address] {
-    const auto put = push_map(telling.contact, telling.map, kTellTimeoutMs);
-    // Not before this node has moved there itself: until then the old address is the one that can be listened on.
-    if (put && telling.contact.brick.host == here) telling.elsewhere = listens_elsewhere(telling.contact);
-    return put;
-  });
-}
-
-// What has come of it; most bricks answer at once.
-void Reconciler::heed_told() {
-  const auto until = std::chrono::steady_clock::now() + kTellPatience;
-  const size_t before = tellings_.size();
-  for (auto at = tellings_.begin(); at != tellings_.end();) {
-    auto& [brick, telling] = *at;
-    if (telling.result.wait_until(until) != std::future_status::ready) {
-      ++at;
-      continue;
-    }
-    const auto result = telling.result.get();
-    Told& told = told_[brick];
-    told.at_ms = boottime_ms();
-    told.done = result.has_value();
-    told.elsewhere = telling.elsewhere;
-    if (!result && !telling.again && result.error().code == ESTALE)
-      spdlog::error(
-          "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
-          brick.uuid());
-    else if (!result && !telling.again)
-      spdlog::info("map_not_taken brick={} error={}", brick.uuid(), result.error().code);  // it is starting, or hangs
-    at = tellings_.erase(at);
-  }
-  if (tellings_.size() < before) wake();
+  if (pusher_.collect()) wake();
 }
 
 // Files of volumes and bricks that are no more. A brick that runs without being in the state is stopped first: only its
@@ -487,8 +395,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
       if (name.ends_with(suffix)) name.erase(name.size() - std::strlen(suffix));
     }
     if (state.volumes.contains(name)) continue;
-    derived_.erase(file.path());
-    ::unlink(file.path().c_str());
+    files_.remove(file.path());
   }
   for (const auto& file : fs::directory_iterator(node_.options().conf_dir + "/bricks", ignored)) {
     const auto id = Id::parse(file.path().stem().string());
@@ -504,8 +411,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
     if (!find_hung({path}).empty()) continue;
     const auto server = served.contains(path) ? std::nullopt : locks_.process_of_brick(path);
     if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;
-    derived_.erase(file.path());
-    ::unlink(file.path().c_str());
+    files_.remove(file.path());
   }
 }
 

@@ -1,15 +1,14 @@
 #pragma once
 
 #include <condition_variable>
-#include <future>
 #include <map>
 #include <mutex>
 #include <set>
 #include <string>
 #include <thread>
 
-#include "mgmt/host/brick_link.h"
-#include "mgmt/util/files.h"
+#include "mgmt/control/derived_files.h"
+#include "mgmt/control/map_pusher.h"
 #include "mgmt/member/node.h"
 #include "mgmt/host/supervisor.h"
 
@@ -37,32 +36,6 @@ class Reconciler {
   }
 
  private:
-  struct Signature {
-    ino_t inode = 0;
-    int64_t size = 0, changed_ns = 0;
-    bool operator==(const Signature&) const = default;
-  };
-  // Which map a running brick was handed last, and how that went.
-  struct Told {
-    pid_t pid = 0;
-    uint64_t source = 0;  // of the map, as source_of() has it
-    bool done = false;
-    int64_t at_ms = 0;
-    bool elsewhere = false;  // it listens where its node was before
-  };
-  // A map on its way to a running brick.
-  struct Telling {
-    BrickContact contact;
-    std::string map;
-    bool again = false;  // the brick has not taken this one before
-    bool elsewhere = false;
-    std::future<Result<void>> result;  // last, for the rest is in use until it is there
-  };
-  struct Derived {
-    Signature signature;
-    uint64_t source = 0;  // version that it was made from
-  };
-
   using Volumes = std::map<std::string, VolumePtr, std::less<>>;
   struct OwnBrick {
     const Volume& volume;
@@ -75,9 +48,6 @@ class Reconciler {
   Volumes changed_volumes(const ClusterState& state) const;
   OwnBricks reachable_bricks(const Volumes& volumes);
   bool is_outdated(const dht::VolumeMap& map) const;
-  void write_derived(const std::string& path, uint64_t source, mode_t mode,
-                     const std::function<std::string()>& content);
-  void flush_derived();
   void write_maps(const Volumes& volumes);
   void write_confs(const OwnBricks& bricks);
   std::string state_text(const ClusterState& state) const;
@@ -93,32 +63,24 @@ class Reconciler {
   void bring_down(const Volume& volume, const dht::BrickEntry& brick);
   std::string conf_text(const Volume& volume, const dht::BrickEntry& brick) const;
   void tell_bricks(const OwnBricks& bricks);
-  void begin_telling(const Volume& volume, const dht::BrickEntry& brick, bool again);
-  void heed_told();
-  static bool listens_elsewhere(const BrickContact& contact);
   void remove_strays(const ClusterState& state);
   std::string conf_path(const Id& brick) const;
   std::string prepared_path(const Id& brick) const;
-  static std::optional<Signature> signature_of(const std::string& path);
 
   Node& node_;
-  Supervisor supervisor_;                                   // the thread's
-  BrickProcesses locks_;                                    // the thread's, of this pass
-  bool is_current_ = false;                                 // the thread's, of this pass: the log has been read
-  std::map<std::string, Derived> derived_;                  // the thread's
-  FileBatch batch_;                                         // the thread's
-  std::vector<std::pair<std::string, uint64_t>> in_batch_;  // the thread's: path and source of what is being written
-  std::map<Id, Told> told_;                                 // the thread's
-  std::map<Id, Telling> tellings_;                          // the thread's, but for what is being told
-  std::map<Id, int64_t> stopping_since_ms_;                 // the thread's
-  Volumes seen_;                                            // the thread's, of the last pass
+  Supervisor supervisor_;                         // the thread's
+  BrickProcesses locks_;                          // the thread's, of this pass
+  bool is_current_ = false;                       // the thread's, of this pass: the log has been read
+  DerivedFiles files_;                            // the thread's
+  MapPusher pusher_;                              // the thread's
+  std::map<Id, int64_t> stopping_since_ms_;       // the thread's
+  Volumes seen_;                                  // the thread's, of the last pass
   std::set<std::string, std::less<>> unsettled_;  // the thread's: volumes that the last pass has not brought to an end
   int64_t all_next_ms_ = 0,
           state_next_ms_ = 0;  // the thread's: when everything is looked at; when state.json may be written
   mutable std::mutex mutex_;
   std::condition_variable wake_;            // with mutex_
   bool changed_ = true, stopping_ = false;  // guarded by mutex_
-  bool untidy_ = false;                     // documents were made since memory was last given back
   std::map<Id, std::string> troubles_;      // guarded by mutex_
   std::thread thread_;
 };

@@ -1,0 +1,89 @@
+#include "mgmt/control/map_pusher.h"
+
+#include <spdlog/spdlog.h>
+#include <xxhash.h>
+
+#include "brick/base/clock.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr uint32_t kPushTimeoutMs = 1'000;
+constexpr int64_t kPushRetryMs = 3'000;
+constexpr std::chrono::milliseconds kCollectTimeout{100};  // most bricks answer at once
+
+bool reports_other_endpoint(const BrickContact& contact) {
+  const Json status = ask_bricks({contact}, kPushTimeoutMs).front();
+  return status.contains("listen") && status.at("listen") != endpoint_of(contact.brick);
+}
+
+}  // namespace
+
+uint64_t map_fingerprint(const dht::VolumeMap& map) {
+  return XXH3_64bits_withSeed(map.volume.bytes.data(), 16, map.version) ^ XXH3_64bits(map.incarnation.bytes.data(), 16);
+}
+
+bool MapPusher::push(const Volume& volume, const dht::BrickEntry& brick, pid_t pid) {
+  LastPush& last = last_[brick.id];
+  const uint64_t fingerprint = map_fingerprint(volume.map);
+  const bool is_same = last.pid == pid && last.fingerprint == fingerprint;
+  if (is_same && last.accepted) return true;
+  if (in_flight_.contains(brick.id)) return false;  // if that map is older, this one follows
+  if (is_same && boottime_ms() < last.ended_ms + kPushRetryMs) return false;
+  last = {pid, fingerprint, false, 0, false};
+  start(volume, brick, is_same);
+  return false;
+}
+
+void MapPusher::start(const Volume& volume, const dht::BrickEntry& brick, bool is_retry) {
+  InFlight& push = in_flight_[brick.id];
+  push.contact = {volume.map.volume, volume.secret, brick};
+  push.map = volume.map.to_json();
+  push.is_retry = is_retry;
+  push.result = std::async(std::launch::async, [&push, here = node_address_] {
+    const auto result = push_map(push.contact, push.map, kPushTimeoutMs);
+    // A brick cannot listen at the new address before this node has moved there.
+    if (result && push.contact.brick.host == here) push.at_old_address = reports_other_endpoint(push.contact);
+    return result;
+  });
+}
+
+bool MapPusher::collect() {
+  const auto deadline = std::chrono::steady_clock::now() + kCollectTimeout;
+  const size_t before = in_flight_.size();
+  for (auto at = in_flight_.begin(); at != in_flight_.end();) {
+    auto& [brick, push] = *at;
+    if (push.result.wait_until(deadline) != std::future_status::ready) {
+      ++at;
+      continue;
+    }
+    const auto result = push.result.get();
+    LastPush& last = last_[brick];
+    last.ended_ms = boottime_ms();
+    last.accepted = result.has_value();
+    last.at_old_address = push.at_old_address;
+    if (!result && !push.is_retry && result.error().code == ESTALE)
+      spdlog::error(
+          "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
+          brick.uuid());
+    else if (!result && !push.is_retry)
+      spdlog::info("map_not_taken brick={} error={}", brick.uuid(), result.error().code);  // it is starting, or hangs
+    at = in_flight_.erase(at);
+  }
+  return in_flight_.size() < before;
+}
+
+std::optional<int64_t> MapPusher::accepted_ms(const Id& brick, const dht::VolumeMap& map) const {
+  const auto last = last_.find(brick);
+  if (last == last_.end() || !last->second.accepted || last->second.fingerprint != map_fingerprint(map))
+    return std::nullopt;
+  return last->second.ended_ms;
+}
+
+bool MapPusher::listens_at_old_address(const Id& brick, pid_t pid) const {
+  const auto last = last_.find(brick);
+  return last != last_.end() && last->second.pid == pid && last->second.at_old_address;
+}
+
+}  // namespace voldfs::mgmt
