@@ -4,6 +4,7 @@
 
 #include "mgmt/api/replies.h"
 #include "mgmt/member/backup.h"
+#include "mgmt/state/options.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -22,7 +23,7 @@ CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
       {"volume-start", &CommandHandler::commit},
       {"volume-stop", &CommandHandler::commit},
       {"volume-delete", &CommandHandler::commit},
-      {"volume-set", &CommandHandler::commit},
+      {"volume-set", &CommandHandler::set_options},
       {"volume-reset", &CommandHandler::commit},
       {"volume-rename", &CommandHandler::commit},
       {"peer-remove", &CommandHandler::commit},
@@ -85,6 +86,15 @@ Json CommandHandler::create_volume(const Json& command) {
   const auto planned = planner_.plan_volume(command);
   fault_point("create.planned");
   return planned ? node_.commit(*planned) : refused_command(planned.error());
+}
+
+// Bricks and mounts read only the plain spelling of a value.
+Json CommandHandler::set_options(const Json& command) {
+  if (!command.contains("options")) return commit(command);
+  Json plain = command;
+  for (const auto& [key, value] : command.at("options").items())
+    plain["options"][key] = plain_option_value(key, value.get<std::string>());
+  return commit(plain);
 }
 
 // The administrator moves the peer next, and a node that has not heard of the new address then cannot find it. With two
