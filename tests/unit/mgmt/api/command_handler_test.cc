@@ -1,0 +1,53 @@
+#include "mgmt/api/command_handler.h"
+
+#include <gtest/gtest.h>
+
+#include "tests/lib/loopback.h"
+#include "tests/lib/private_directory.h"
+
+namespace voldfs::mgmt {
+namespace {
+
+// A cluster of one with the volume "vol". No brick is made.
+class CommandHandlerTest : public testing::Test {
+ protected:
+  void SetUp() override {
+    NodeOptions options{directory_ / "state", directory_ / "conf", directory_ / "run", "node", "127.0.0.1"};
+    options.raft_port = raft_port_.port;
+    auto started = Node::start(options);
+    ASSERT_TRUE(started) << started.error();
+    node_ = std::move(*started);
+    const Json brick = {{"id", Id::random().uuid()}, {"peer", node_->identity().node.uuid()}, {"path", "/brick"}};
+    const Json made = node_->commit(new_command("volume-create", {{"volume", "vol"},
+                                                                  {"volume_id", Id::random().uuid()},
+                                                                  {"secret", std::string(64, 'a')},
+                                                                  {"created", 1},
+                                                                  {"bricks", Json::array({brick})}}));
+    ASSERT_TRUE(made.value("ok", false)) << made;
+  }
+
+  Json post(const Json& command) {
+    const HttpRequest http;
+    return Json::parse(CommandHandler(*node_).post_command({http, command, ""}).body);
+  }
+
+  const test::PrivateDirectory directory_;
+  const test::Loopback raft_port_ = test::bind_loopback();
+  std::unique_ptr<Node> node_;
+};
+
+TEST_F(CommandHandlerTest, VolumeSet_StoresThePlainSpelling) {
+  const Json options = {{"brick.min-free", "7.0"}, {"user.note", "7.0"}};
+  const Json result = post(new_command("volume-set", {{"volume", "vol"}, {"options", options}}));
+  ASSERT_TRUE(result.value("ok", false)) << result;
+  const VolumePtr volume = node_->state()->volume("vol");
+  EXPECT_EQ(volume->map.options.at("brick.min-free"), "7");
+  EXPECT_EQ(volume->map.options.at("user.note"), "7.0");
+}
+
+TEST_F(CommandHandlerTest, CommandOfNodes_IsRefused) {
+  EXPECT_EQ(post(new_command("cluster-replace")).value("error", ""), "There is no command \"cluster-replace\".");
+}
+
+}  // namespace
+}  // namespace voldfs::mgmt
