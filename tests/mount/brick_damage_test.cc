@@ -45,7 +45,7 @@ enum class When : uint8_t { kServing, kStopped, kStoppedThenRepaired };
 struct HandDamage {
   const char* name;
   const char* command;
-  When quick;  // the time at which the quick suite tries it
+  When quick = When::kStoppedThenRepaired;  // the time at which the quick suite tries it
   Victim victim = Victim::kHome;
   bool needs_repair = false;  // the brick does not start without what it removes
 };
@@ -61,10 +61,22 @@ constexpr std::array kHandDamages{
     HandDamage{"TreeAtHomeMadeAnew", "rm -r d && mkdir d", When::kServing},
     HandDamage{"TreeAtBackup", "rm -r d", When::kStoppedThenRepaired, Victim::kBackup},
     HandDamage{"TreeAtMember", "rm -r d", When::kStopped, Victim::kOther},
+    HandDamage{"TreeAtMemberMadeAnew", "rm -r d && mkdir d", When::kStoppedThenRepaired, Victim::kOther},
     HandDamage{"AllButDotVoldfs", "rm -r ./*", When::kStoppedThenRepaired},
     HandDamage{"FoldersOfDotVoldfs", "cd .voldfs && rm -r index tombs backup parked tmp open txn", When::kServing},
     HandDamage{"FilesOfDotVoldfs", "cd .voldfs && rm key secret map.json named settled changed",
                When::kStoppedThenRepaired, Victim::kHome, true},
+};
+
+// Changes that the bricks do not mend by themselves. These rows run with a repair only.
+constexpr std::array kHandChanges{
+    HandDamage{"TreeRestoredWithoutAttributes", "cp -r --preserve=mode,links d t && rm -r d && mv t d"},
+    HandDamage{"BrickRestoredWithoutAttributes",
+               "b=$PWD && cd .. && cp -r --preserve=mode,links $b $b.t && rm -r $b && mv $b.t $b"},
+    HandDamage{"TreeMovedAsideAndCopiedBack", "mv d t && cp -a t d && mv t d/aside", When::kStoppedThenRepaired,
+               Victim::kOther},
+    HandDamage{"SubdirectoriesCopied", "for s in d/*/; do cp -a $s ${s%/}.copy; done"},
+    HandDamage{"SubdirectoriesMoved", "mkdir t && mv d/*/ t && mv t d/by-hand"},
 };
 
 class DamagedVolume : public testing::Test {
@@ -236,6 +248,8 @@ std::vector<DamageRow> damage_rows(bool is_quick) {
   for (const HandDamage& damage : kHandDamages)
     for (const When when : {When::kServing, When::kStopped, When::kStoppedThenRepaired})
       if ((when == damage.quick) == is_quick) rows.emplace_back(damage, when);
+  if (is_quick)
+    for (const HandDamage& change : kHandChanges) rows.emplace_back(change, When::kStoppedThenRepaired);
   return rows;
 }
 

@@ -213,8 +213,13 @@ class VolumeCheck {
     }
     if (!is_directory || link.state == wire::LinkState::kPending || entry.leaving) return;
     const ScannedEntry* const own = home->entry;
-    if (own && !own->leaving && names_.find(*own->dir, own->name) == own)
-      find(scan, Severity::kError, "two-names", path, "leads to a directory that has another name, " + own->path());
+    const ScannedEntry* const name = own && !own->leaving ? names_.find(*own->dir, own->name) : nullptr;
+    if (!name || name == &entry || name->leaving) return;
+    const bool is_its_stub =
+        name->stub && name->stub->object == link.object && name->stub->state == wire::LinkState::kCommitted;
+    if (name == own || is_its_stub)
+      find(scan, name == own ? Severity::kError : unless_lost_, "two-names", path,
+           "leads to a directory that has another name, " + own->path());
   }
 
   // Whoever goes up from a directory comes to the root; after a rename(2) into its own subtree he would not.

@@ -30,14 +30,6 @@ Result<void> park_from(const BrickScan& scan, int dir, const std::string& name, 
   return parked ? store::park(parked.get(), dir, name, id.hex()) : fail_errno();
 }
 
-// FORMAT.md, "Backups".
-std::string backup_key(const Id& parent, const std::string& name) {
-  const std::string text = std::string(parent.bytes.begin(), parent.bytes.end()) + name;
-  XXH128_canonical_t key;
-  XXH128_canonicalFromHash(&key, XXH3_128bits(text.data(), text.size()));
-  return store::IdFolder::path(Id::from_bytes(key.digest));
-}
-
 Result<unique_fd> open_by_handle(const BrickScan& scan, const std::string& handle) {
   return store::Handles(scan.root.get(), kIndexKey).open_index_text(handle, kBuiltFlags);
 }
@@ -54,6 +46,14 @@ Result<void> replace_stub(const BrickScan& scan, const std::string& from, int pa
 }
 
 }  // namespace
+
+// FORMAT.md, "Backups".
+std::string backup_path_of(const Id& parent, const std::string& name) {
+  const std::string text = std::string(parent.bytes.begin(), parent.bytes.end()) + name;
+  XXH128_canonical_t key;
+  XXH128_canonicalFromHash(&key, XXH3_128bits(text.data(), text.size()));
+  return "backup/" + store::IdFolder::path(Id::from_bytes(key.digest));
+}
 
 Result<wire::DirRecord> read_record(int directory, const Id& id) {
   const auto value = store::read_xattr(directory, store::kXattrDir);
@@ -226,7 +226,7 @@ Result<unique_fd> DirectoryBuilder::open_in_tree(const BrickScan& scan, const Id
 Result<void> DirectoryBuilder::make_backup(const BrickScan& scan, const Source& source) {
   const int dot = scan.dot.get();
   const Id& id = source.record.id;
-  const std::string to = "backup/" + backup_key(source.record.parent, source.name);
+  const std::string to = backup_path_of(source.record.parent, source.name);
   const auto known = locate(scan, id);
   const auto copy = known ? open_by_handle(scan, known->handle) : build(scan, source, wire::kRoleBackup);
   if (!copy) return fail(copy.error());
@@ -241,6 +241,20 @@ Result<void> DirectoryBuilder::make_backup(const BrickScan& scan, const Source& 
   }
   if (::renameat2(dot, from.c_str(), dot, to.c_str(), RENAME_NOREPLACE) != 0) return fail_errno();
   return note_location(scan, id, copy->get(), to);
+}
+
+Result<void> DirectoryBuilder::move(const BrickScan& scan, const ScannedDirectory& directory, const Source& source) {
+  const auto parent = open_scanned(scan, *directory.entry->dir);
+  if (!parent) return fail(parent.error());
+  const int dot = scan.dot.get();
+  const int dir = parent->get();
+  const char* name = directory.entry->name.c_str();
+  const std::string aside = built_path(directory.id);
+  const auto take_out = [&] { return system_result(::renameat2(dir, name, dot, aside.c_str(), RENAME_NOREPLACE)); };
+  const auto put_back = [&] { return system_result(::renameat2(dot, aside.c_str(), dir, name, RENAME_NOREPLACE)); };
+  if (auto taken = keeping_mtime(dir, take_out); !taken) return taken;
+  const auto placed = place(scan, source, aside);
+  return placed ? placed : keeping_mtime(dir, put_back).and_then([&] { return placed; });
 }
 
 Result<void> DirectoryBuilder::update_copy(const BrickScan& scan, const Source& source) {

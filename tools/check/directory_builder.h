@@ -31,6 +31,10 @@ class DirectoryBuilder {
   // Brings the brick's copy up to date; makes it first unless it is there. A backup that is nothing else lies in
   // .voldfs/backup.
   Result<void> update_copy(const BrickScan& scan, const Source& source);
+  // Moves a directory that lies in the tree to the source's parent and name.
+  Result<void> move(const BrickScan& scan, const ScannedDirectory& directory, const Source& source);
+  // Gives a copy the source's record and attributes, and this role.
+  static Result<void> refresh(int copy, const Source& source, uint8_t role);
 
  private:
   struct Location {
@@ -40,8 +44,6 @@ class DirectoryBuilder {
   // Where the brick's copy is now. The scan does not know what this pass has made or moved.
   std::optional<Location> locate(const BrickScan& scan, const Id& id) const;
   Result<void> note_location(const BrickScan& scan, const Id& id, int copy, std::string backup_path);
-  // Gives a copy the source's record and attributes, and this role.
-  static Result<void> refresh(int copy, const Source& source, uint8_t role);
   Result<void> make_backup(const BrickScan& scan, const Source& source);
   Result<unique_fd> build(const BrickScan& scan, const Source& source, uint8_t role);
   Result<void> place(const BrickScan& scan, const Source& source, const std::string& from);
@@ -52,6 +54,8 @@ class DirectoryBuilder {
   unsigned depth_ = 0;                                  // of open_in_tree()
 };
 
+// Where a backup that is nothing else keeps the directory of this name, from .voldfs.
+std::string backup_path_of(const Id& parent, const std::string& name);
 Result<wire::DirRecord> read_record(int directory, const Id& id);
 Result<void> write_record(int directory, const wire::DirRecord& record);
 

@@ -5,12 +5,8 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <climits>
-#include <cstring>
 #include <iterator>
-#include <map>
 #include <set>
-#include <span>
 #include <tuple>
 #include <utility>
 
@@ -49,56 +45,6 @@ Result<void> write_counter(const BrickScan& scan, const ScannedDirectory& direct
   return store::set_xattr(fd->get(), store::kXattrDir, store::encode_directory(record));
 }
 
-using Entries = std::span<const ScannedEntry* const>;
-
-struct Birth {
-  int64_t seconds;
-  uint32_t nanoseconds;
-  auto operator<=>(const Birth&) const = default;
-};
-
-// When its inode was made; the same for all where the file system does not know.
-Result<Birth> birth_of(const BrickScan& scan, const ScannedEntry& entry) {
-  auto dir = open_below(scan.root.get(), entry.dir->path(), false);
-  if (!dir) return fail(dir.error());
-  struct statx stat {};
-  if (::statx(dir->get(), entry.name.c_str(), AT_SYMLINK_NOFOLLOW, STATX_BTIME, &stat) < 0) return fail_errno();
-  return Birth{stat.stx_btime.tv_sec, stat.stx_btime.tv_nsec};
-}
-
-// Files of one id: somebody has copied one on the brick with all attributes. The oldest keeps it, and the others get
-// what files get that were put here by hand.
-Result<void> separate(const BrickScan& scan, Entries entries) {
-  std::map<uint64_t, Id> ids;  // by inode
-  std::pair<Birth, uint64_t> oldest{{INT64_MAX, 0}, 0};
-  for (const ScannedEntry* entry : entries) {
-    auto birth = birth_of(scan, *entry);
-    if (!birth) return fail(birth.error());
-    oldest = std::min(oldest, {*birth, entry->inode});
-    ids.try_emplace(entry->inode, Id::random_adopted());
-  }
-  for (const ScannedEntry* entry : entries) {
-    if (entry->inode == oldest.second) continue;
-    auto dir = open_below(scan.root.get(), entry->dir->path(), false);
-    if (!dir) return fail(dir.error());
-    if (auto set = store::set_id_at(dir->get(), entry->name.c_str(), ids[entry->inode]); !set) return set;
-  }
-  return {};
-}
-
-void separate_all(RepairPass& pass) {
-  for (const auto& [ordinal, scan] : pass.bricks()) {
-    Entries rest = scan->objects;  // in the order of their ids
-    while (!rest.empty()) {
-      const auto other = [&](const ScannedEntry* entry) { return entry->id != rest.front()->id; };
-      const auto same = rest.first(static_cast<size_t>(std::find_if(rest.begin(), rest.end(), other) - rest.begin()));
-      rest = rest.subspan(same.size());
-      if (std::all_of(same.begin(), same.end(), [&](auto* entry) { return entry->inode == same[0]->inode; })) continue;
-      pass.note(*scan, same[0]->path(), separate(*scan, same));
-    }
-  }
-}
-
 void repair_index_and_counters(RepairPass& pass) {
   for (const auto& [ordinal, scan] : pass.bricks()) {
     for (const IndexEntry& entry : compare_index(*scan)) pass.note(*scan, "/.voldfs/index", write_index(*scan, entry));
@@ -127,13 +73,29 @@ class Repair {
     if (pass.has_changed()) rescan();
     return pass.has_changed();
   }
-  // Whether what is not in the scans is surely not on the bricks, and the map is theirs.
+  // Whether what is not in the scans is surely not on the bricks, and the map is theirs. A root may lack its id.
   bool may_conclude() const {
     return std::ranges::all_of(scans(), [this](const auto& scan) {
       const dht::BrickEntry* entry = map_.brick(scan->identity.brick);
+      const Id& root = scan->root_directory().id;
       return scan->whole && scan->identity.volume == map_.volume && entry && entry->ordinal == scan->identity.ordinal &&
-             (!scan->map || scan->map->version <= map_.version) && scan->root_directory().id == kRootId;
+             (!scan->map || scan->map->version <= map_.version) && (root == kRootId || root.is_none());
     });
+  }
+  bool has_root_ids() const {
+    return std::ranges::all_of(scans(), [](const auto& scan) { return scan->root_directory().id == kRootId; });
+  }
+  // Runs each step that concludes from what is missing once. True: one has changed something, or has tried to.
+  bool run_round() {
+    if (is_stopped_ || !may_conclude()) return false;
+    failures_.clear();  // what has failed is tried again
+    bool has_changed = false;
+    for (const auto step : {repair_directory_ids, repair_file_ids, repair_records})
+      has_changed |= may_conclude() && run(step);
+    for (const auto step : {repair_copied_files, repair_own_files, repair_homes, repair_stubs, repair_home_paths,
+                            repair_orphans, repair_copy_paths, repair_copies})
+      has_changed |= may_conclude() && has_root_ids() && run(step);
+    return has_changed;
   }
   // A repair takes away the traces by which a brick notices damage, and bricks that are not named may have a part.
   void request_scrubs() {
@@ -193,16 +155,12 @@ void compare_findings(const Repair& repair, const dht::VolumeMap& map, Findings&
 }  // namespace
 
 void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
-  constexpr int kRoundsMax = 4;  // an orphan makes way, gets its stub, and its directory's backup hears of that
+  // A directory gets its record, a file in it its id, an orphan makes way, gets its stub, and a backup hears of that.
+  constexpr int kRoundsMax = 8;
   Repair repair(scans, map);
-  const bool may_conclude = repair.may_conclude();
-  repair.run(separate_all);
-  bool is_unfinished = may_conclude;
-  for (int round = 0; is_unfinished && round < kRoundsMax; ++round) {
-    is_unfinished = false;
-    for (const auto step : {repair_own_files, repair_homes, repair_stubs, repair_orphans, repair_copies})
-      is_unfinished |= repair.may_conclude() && repair.run(step);
-  }
+  if (!repair.may_conclude()) repair.run(repair_file_ids);
+  for (int round = 0; round < kRoundsMax; ++round)
+    if (!repair.run_round()) break;
   repair.run(repair_index_and_counters);
   if (!repair.has_changed()) return;
   repair.request_scrubs();

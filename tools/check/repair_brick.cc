@@ -2,6 +2,8 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/store_init.h"
@@ -47,6 +49,16 @@ void repair_secret(RepairPass& pass, const BrickScan& scan, const std::string& n
   }
 }
 
+// What lies in .voldfs/open under another file's id is parked.
+void repair_open(RepairPass& pass, const BrickScan& scan) {
+  for (const Id& id : scan.open) {
+    const std::string path = "open/" + id.hex();
+    const auto found = store::get_id_at(scan.dot.get(), path.c_str());
+    if (found ? *found == id : found.error().code != ENODATA && found.error().code != EUCLEAN) continue;
+    pass.note(scan, "/.voldfs/" + path, store::park(open_folder(scan, "parked").get(), scan.dot.get(), path, id.hex()));
+  }
+}
+
 void repair_dot(RepairPass& pass, const BrickScan& scan) {
   const int dot = scan.dot.get();
   struct stat attr {};
@@ -56,6 +68,7 @@ void repair_dot(RepairPass& pass, const BrickScan& scan) {
     if (::mkdirat(dot, folder, S_IRWXU) != 0 && errno != EEXIST) pass.note(scan, "/.voldfs", fail_errno());
   if (const unique_fd tmp = open_folder(scan, "tmp"); store::has_files(tmp.get()))
     pass.note(scan, "/.voldfs/tmp", store::empty_folder(tmp.get(), open_folder(scan, "parked").get()));
+  repair_open(pass, scan);
   repair_secret(pass, scan, "key");
   repair_secret(pass, scan, "secret");
   if (!scan.map)
@@ -76,25 +89,44 @@ Result<void> repair_entry(const BrickScan& scan, const ScannedEntry& entry, bool
                        [&] { return store::park(open_folder(scan, "parked").get(), dir->get(), entry.name, parked); });
 }
 
+Result<void> remove_attribute(const BrickScan& scan, const ScannedEntry& entry, const char* attribute) {
+  const auto dir = open_scanned(scan, *entry.dir);
+  if (!dir) return fail(dir.error());
+  const auto removed = store::remove_xattr_at(dir->get(), entry.name.c_str(), attribute);
+  return removed || removed.error().code == ENODATA ? Result<void>() : removed;  // by another link of the file
+}
+
 bool is_broken_stub(const ScannedEntry& entry) {
   const bool has_the_look = S_ISREG(entry.mode) && (entry.mode & ALLPERMS) == store::kStubMode && entry.size == 0;
   return entry.is_stub() ? entry.bad_stub || !has_the_look || entry.id : has_the_look && !entry.id;
 }
 
+// `needs_id`: otherwise a file gets its id when a mount meets it. `is_mark_void`: an unreadable one says nothing.
+void repair_attributes(RepairPass& pass, const BrickScan& scan, const ScannedEntry& entry, bool needs_id,
+                       bool is_mark_void) {
+  const auto remove = [&](const char* name) { pass.note(scan, entry.path(), remove_attribute(scan, entry, name)); };
+  if (entry.bad_leaving && is_mark_void) remove(store::kXattrLeaving);
+  if (S_ISDIR(entry.mode)) {
+    if (entry.bad_stub) remove(store::kXattrName);  // the directory's home then is an orphan, and is named again
+    return;
+  }
+  if (entry.is_stub() && entry.id && entry.size != 0) return remove(store::kXattrLink);  // it is a file
+  const bool is_broken = is_broken_stub(entry);
+  if (is_broken || entry.bad_id || (needs_id && !entry.id && !entry.is_stub()))
+    pass.note(scan, entry.path(), repair_entry(scan, entry, is_broken));
+}
+
 }  // namespace
 
 void repair_own_files(RepairPass& pass) {
+  // Without a transaction on any brick, a mark that cannot be read belongs to none.
+  const auto has_none = [](const auto& brick) { return brick.second->transactions.empty(); };
+  const bool are_marks_void = pass.has_all_bricks() && std::ranges::all_of(pass.bricks(), has_none);
   for (const auto& [ordinal, scan] : pass.bricks()) {
     repair_dot(pass, *scan);
     for (const auto& directory : scan->directories) {
-      // In a directory of epoch 0 a file gets its id when it is met.
       const bool needs_ids = directory->record && directory->record->epoch != 0;
-      for (const auto& entry : directory->entries) {
-        if (S_ISDIR(entry->mode)) continue;
-        const bool is_broken = is_broken_stub(*entry);
-        if (is_broken || entry->bad_id || (needs_ids && !entry->id && !entry->is_stub()))
-          pass.note(*scan, entry->path(), repair_entry(*scan, *entry, is_broken));
-      }
+      for (const auto& entry : directory->entries) repair_attributes(pass, *scan, *entry, needs_ids, are_marks_void);
     }
   }
 }

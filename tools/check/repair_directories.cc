@@ -34,15 +34,6 @@ bool is_worth_a_home(const RepairPass& pass, const ScannedDirectory& copy, const
          (!is_buried(home, copy.id) && (copy.has_role(wire::kRoleMember) || !pass.stubs_of(copy.id).empty()));
 }
 
-// rmdir(2) refuses one that has something in it.
-Result<void> remove_empty_copy(const BrickScan& scan, const ScannedDirectory& copy) {
-  if (copy.entry == nullptr) return system_result(::unlinkat(scan.dot.get(), copy.path_in_dot.c_str(), AT_REMOVEDIR));
-  const auto parent = open_scanned(scan, *copy.entry->dir);
-  if (!parent) return fail(parent.error());
-  return keeping_mtime(
-      parent->get(), [&] { return system_result(::unlinkat(parent->get(), copy.entry->name.c_str(), AT_REMOVEDIR)); });
-}
-
 // Home's set gets all members, and its counter goes to the highest of the copies'.
 void widen_home(RepairPass& pass, const BrickScan& scan, const ScannedDirectory& home) {
   wire::DirRecord record = *home.record;
@@ -82,9 +73,76 @@ void repair_copy(RepairPass& pass, DirectoryBuilder& builder, const BrickScan& s
   pass.note(scan, home.path(), unburied ? builder.update_copy(scan, *source) : unburied);
 }
 
-bool lacks_membership(const ScannedDirectory& copy) {
-  return copy.record && !copy.has_role(wire::kRoleMember | wire::kRoleHome) &&
-         std::ranges::any_of(copy.entries, [](const auto& entry) { return !entry->directory && !entry->is_stub(); });
+bool lacks_membership(const RepairPass& pass, const BrickScan& scan, const ScannedDirectory& copy) {
+  if (!copy.record || copy.has_role(wire::kRoleMember | wire::kRoleHome)) return false;
+  return std::ranges::any_of(copy.entries, [&](const auto& entry) {
+    if (entry->directory == nullptr && !entry->is_stub()) return true;
+    const bool may_be_name = entry->is_stub() || is_settled_home(*entry->directory);
+    return may_be_name && pass.hashed(*copy.record, entry->name) == scan.identity.ordinal;
+  });
+}
+
+bool is_movable(const RepairPass& pass, const ScannedDirectory& directory) {
+  return directory.entry != nullptr && directory.entry->dir->record && !directory.entry->dir->id.is_none() &&
+         !directory.id.is_none() && !pass.is_in_flight(directory.id);
+}
+
+// The name that the other bricks know a directory by in the parent of home's record. Without one, home's own.
+std::string name_in_recorded_parent(const RepairPass& pass, const ScannedDirectory& home) {
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    const ScannedDirectory* copy = scan->directory(home.id);
+    if (copy != nullptr && copy->entry != nullptr && copy->entry->dir->id == home.record->parent)
+      return copy->entry->name;
+  }
+  return home.entry->name;
+}
+
+// Where a home belongs: under the name of its stub, or else in the parent of its record. Empty: it stays.
+std::optional<DirectoryBuilder::Source> place_of_home(const RepairPass& pass, const DirectoryBuilder& builder,
+                                                      const BrickScan& scan, const ScannedDirectory& home) {
+  const ScannedEntry& entry = *home.entry;
+  const bool is_in_parent = entry.dir->id == home.record->parent;
+  const auto& stubs = pass.stubs_of(home.id);
+  const auto is_here = [&entry](const ScannedEntry* stub) {
+    return stub->dir->id == entry.dir->id && stub->name == entry.name;
+  };
+  const auto own_stub = std::ranges::find_if(stubs, is_here);
+  if (is_in_parent && (stubs.empty() || own_stub != stubs.end())) return std::nullopt;
+  DirectoryBuilder::Source place{&scan, &home, *home.record, entry.name};
+  if (!stubs.empty()) {
+    const ScannedEntry& stub = own_stub != stubs.end() ? **own_stub : *stubs.front();
+    const ScannedDirectory* there = scan.directory(stub.dir->id);
+    const ScannedEntry* in_the_way = there != nullptr ? there->entry_named(stub.name) : nullptr;
+    const bool is_taken = in_the_way != nullptr && (in_the_way != &stub || stub.is_named_copy());
+    if (!stub.dir->record || (is_in_parent && is_taken)) return std::nullopt;
+    place.record.parent = stub.dir->id;
+    place.name = stub.name;
+  } else if (builder.source_of(home.record->parent)) {
+    place.name = name_in_recorded_parent(pass, home);
+  } else if (pass.has_all_bricks()) {
+    place.record.parent = entry.dir->id;  // the recorded parent is on no brick
+  } else {
+    return std::nullopt;
+  }
+  return place;
+}
+
+// Where a copy belongs: under the name that its home lies under. Empty: it stays. If that path is taken, the copy is
+// parked only where its present name hashes to this brick, because a listing could show that name.
+std::optional<DirectoryBuilder::Source> place_of_copy(const RepairPass& pass, const BrickScan& scan,
+                                                      const ScannedDirectory& copy) {
+  const BrickScan* at_home = pass.brick(copy.record->home);
+  const ScannedDirectory* home = at_home != nullptr ? at_home->directory(copy.id) : nullptr;
+  if (home == nullptr || !is_settled_home(*home) || home->entry == nullptr || copy.entry->is_stub() ||
+      home->entry->dir->id != home->record->parent)
+    return std::nullopt;
+  const DirectoryBuilder::Source place{at_home, home, *home->record, home->entry->name};
+  if (!is_misplaced(copy, place)) return std::nullopt;
+  const ScannedDirectory* there = scan.directory(place.record.parent);
+  const ScannedEntry* in_the_way = there != nullptr ? there->entry_named(place.name) : nullptr;
+  const bool is_free = in_the_way == nullptr || (in_the_way->stub && in_the_way->stub->object == copy.id);
+  const bool is_listed = pass.hashed(*copy.entry->dir->record, copy.entry->name) == scan.identity.ordinal;
+  return is_free || is_listed ? std::optional(place) : std::nullopt;
 }
 
 }  // namespace
@@ -98,10 +156,32 @@ void repair_homes(RepairPass& pass) {
         const auto made = builder.open_in_tree(*home, copy->id, false);
         pass.note(*home, copy->path(), made ? remove_tombstone(*home, copy->id) : fail(made.error()));
       }
-      if (lacks_membership(*copy)) {
+      if (lacks_membership(pass, *scan, *copy)) {
         const auto joined = builder.open_in_tree(*scan, copy->id, true);
         pass.note(*scan, copy->path(), joined ? Result<void>() : fail(joined.error()));
       }
+    }
+  }
+}
+
+void repair_home_paths(RepairPass& pass) {
+  DirectoryBuilder builder(pass);
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    for (const auto& home : scan->directories) {
+      if (!is_settled_home(*home) || !is_movable(pass, *home)) continue;
+      if (const auto place = place_of_home(pass, builder, *scan, *home))
+        pass.note(*scan, home->path(), builder.move(*scan, *home, *place));
+    }
+  }
+}
+
+void repair_copy_paths(RepairPass& pass) {
+  DirectoryBuilder builder(pass);
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    for (const auto& copy : scan->directories) {
+      if (!copy->record || copy->has_role(wire::kRoleHome) || !is_movable(pass, *copy)) continue;
+      if (const auto place = place_of_copy(pass, *scan, *copy))
+        pass.note(*scan, copy->path(), builder.move(*scan, *copy, *place));
     }
   }
 }
@@ -113,10 +193,9 @@ void repair_copies(RepairPass& pass) {
       const auto& directory = *each;
       if (const BrickScan* home = missing_home(pass, *directory)) {
         if (is_worth_a_home(pass, *directory, *home)) continue;  // which could not be made
-        const auto removed = remove_empty_copy(*scan, *directory);
+        const auto removed = remove_empty_directory(*scan, *directory);
         if (removed || removed.error().code != ENOTEMPTY) pass.note(*scan, directory->path(), removed);
-      } else if (directory->has_role(wire::kRoleHome) && !directory->has_role(wire::kRoleFound) &&
-                 !pass.is_in_flight(directory->id)) {
+      } else if (is_settled_home(*directory) && !pass.is_in_flight(directory->id)) {
         widen_home(pass, *scan, *directory);
         for (const auto& [other_ordinal, other] : pass.bricks())
           if (other != scan) repair_copy(pass, builder, *other, *directory);

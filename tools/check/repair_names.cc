@@ -66,9 +66,11 @@ Result<void> link_under_name(const RepairPass& pass, DirectoryBuilder& builder, 
   });
 }
 
+// Whether another name leads to the directory, and home lies under that one.
 bool is_second_name(const RepairPass& pass, const ScannedEntry& stub, const ScannedDirectory& home) {
-  return home.entry != nullptr && home.entry != &stub && !home.has_role(wire::kRoleOffHash) &&
-         pass.names().find(*home.entry->dir, home.entry->name) == home.entry;
+  const ScannedEntry* name = home.entry != nullptr ? pass.names().find(*home.entry->dir, home.entry->name) : nullptr;
+  if (name == nullptr || name == &stub) return false;
+  return name == home.entry ? !home.has_role(wire::kRoleOffHash) : name->stub && name->stub->object == home.id;
 }
 
 void repair_stub(RepairPass& pass, DirectoryBuilder& builder, const BrickScan& scan, const ScannedEntry& stub,
@@ -77,6 +79,7 @@ void repair_stub(RepairPass& pass, DirectoryBuilder& builder, const BrickScan& s
   const auto remove = [&] { pass.note(scan, stub.path(), remove_stub(scan, stub)); };
   const uint16_t authority = pass.hashed(*stub.dir->record, stub.name);
   if (authority != 0 && authority != scan.identity.ordinal && stub.dir->record->epoch != 0) return remove();
+  if (pass.map().brick(stub.stub->brick) == nullptr && pass.has_all_bricks()) return remove();
   const BrickScan* there = pass.brick(stub.stub->brick);
   if (there == nullptr) return;
   if (stub.stub->type == wire::ObjectType::kDirectory) {
@@ -180,8 +183,10 @@ void repair_orphan(RepairPass& pass, DirectoryBuilder& builder, const BrickScan&
   if (claim != nullptr && claim->stub && claim->stub->object == *object.id) return;
   if (claim == nullptr || claim == &object)
     return pass.note(scan, object.path(), name_again(builder, scan, object, *authority));
-  // FORMAT.md, rule 4: the second file of one name stays where it is.
-  if (!is_adopted || !pass.stubs_of(*object.id).empty()) pass.note(scan, object.path(), move_beside(scan, object));
+  // FORMAT.md, rule 4: the second file of one name stays where it is, unless the first belongs there.
+  const bool is_in_the_way = claim->stub && claim->stub->brick == scan.identity.brick;
+  if (!is_adopted || is_in_the_way || !pass.stubs_of(*object.id).empty())
+    pass.note(scan, object.path(), move_beside(scan, object));
 }
 
 }  // namespace

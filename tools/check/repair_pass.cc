@@ -1,6 +1,7 @@
 #include "tools/check/repair_pass.h"
 
 #include <fcntl.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <system_error>
@@ -65,6 +66,15 @@ void RepairPass::note(const BrickScan& scan, const std::string& path, const Resu
 Result<unique_fd> open_scanned(const BrickScan& scan, const ScannedDirectory& directory) {
   const std::array<uint8_t, 16> no_key{};  // the index has no MACs
   return store::Handles(scan.root.get(), no_key).open_index_text(directory.index_text, O_RDONLY | O_DIRECTORY);
+}
+
+Result<void> remove_empty_directory(const BrickScan& scan, const ScannedDirectory& directory) {
+  const ScannedEntry* entry = directory.entry;
+  if (entry == nullptr) return system_result(::unlinkat(scan.dot.get(), directory.path_in_dot.c_str(), AT_REMOVEDIR));
+  const auto parent = open_scanned(scan, *entry->dir);
+  if (!parent) return fail(parent.error());
+  return keeping_mtime(parent->get(),
+                       [&] { return system_result(::unlinkat(parent->get(), entry->name.c_str(), AT_REMOVEDIR)); });
 }
 
 std::string lost_name(const std::string& name, const Id& id) {

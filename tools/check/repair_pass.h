@@ -67,11 +67,25 @@ Result<void> keeping_mtime(int dir, const Change& change) {
 // 0 or -1 of a system call, as a Result.
 inline Result<void> system_result(int returned) { return returned == 0 ? Result<void>() : fail_errno(); }
 
+// Whether this is the directory's home, and not a part that the brick has found.
+inline bool is_settled_home(const ScannedDirectory& directory) {
+  return directory.has_role(wire::kRoleHome) && !directory.has_role(wire::kRoleFound);
+}
+
+// Removes a directory that has nothing in it. ENOTEMPTY.
+Result<void> remove_empty_directory(const BrickScan& scan, const ScannedDirectory& directory);
+
 // The steps, in the order in which they run. Each gets a pass of its own.
-void repair_own_files(RepairPass& pass);  // repair_brick.cc: key, secret and map; ids; damaged stubs
-void repair_homes(RepairPass& pass);      // repair_directories.cc: homes that are gone
-void repair_stubs(RepairPass& pass);      // repair_names.cc: stubs whose object is gone, or lacks the name
-void repair_orphans(RepairPass& pass);    // repair_names.cc: objects whose stub is gone
-void repair_copies(RepairPass& pass);     // repair_directories.cc: sets, backups, copies that are left over
+void repair_directory_ids(RepairPass& pass);  // repair_ids.cc: directories of one brick that share an id
+void repair_file_ids(RepairPass& pass);       // repair_ids.cc: files of one brick that share an id
+void repair_records(RepairPass& pass);        // repair_records.cc: directories without id or record; roles
+void repair_copied_files(RepairPass& pass);   // repair_ids.cc: files of several bricks that share an id
+void repair_own_files(RepairPass& pass);      // repair_brick.cc: key, secret and map; ids; damaged stubs and marks
+void repair_homes(RepairPass& pass);          // repair_directories.cc: homes that are gone
+void repair_stubs(RepairPass& pass);          // repair_names.cc: stubs whose object is gone, or lacks the name
+void repair_home_paths(RepairPass& pass);     // repair_directories.cc: homes that were moved by hand
+void repair_orphans(RepairPass& pass);        // repair_names.cc: objects whose stub is gone
+void repair_copy_paths(RepairPass& pass);     // repair_directories.cc: copies that lie under another path than home
+void repair_copies(RepairPass& pass);         // repair_directories.cc: sets, backups, copies that are left over
 
 }  // namespace voldfs::check

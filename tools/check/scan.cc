@@ -117,7 +117,16 @@ class Walk {
     return *scan_.directories.back();
   }
 
+  // The repair replaces an id or a record that is missing, but not one that the disk fails to read.
+  void note_unread_attributes(const ScannedDirectory& directory, int fd) {
+    if (!directory.id.is_none() && directory.record) return;
+    for (const char* attribute : {store::kXattrId, store::kXattrDir})
+      if (const auto value = store::read_xattr(fd, attribute); !value && value.error().code != ENODATA)
+        return scan_.find_unreadable(directory.path(), std::string("its ") + attribute + " cannot be read");
+  }
+
   void read_directory(ScannedDirectory& directory, int fd, unsigned depth) {
+    note_unread_attributes(directory, fd);
     auto names = names_in(fd, ".");
     if (!names || depth > kDepthMax) {
       scan_.find_unreadable(directory.path(), "cannot be listed");
