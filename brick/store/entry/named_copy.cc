@@ -4,9 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <array>
 #include <cerrno>
-#include <utility>
 
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/record.h"
@@ -14,24 +12,6 @@
 #include "brick/store/disk/xattr.h"
 
 namespace voldfs::store {
-
-Result<std::optional<Leaving>> read_name_mark_at(int dir, const char* entry) {
-  std::array<std::byte, kRecordMax> value;
-  auto size = get_xattr_at(dir, entry, kXattrName, value);
-  if (!size && size.error().code == ENODATA) return std::optional<Leaving>();
-  if (!size) return fail(size.error());
-  auto mark = decode_leaving(std::span(value).first(*size));
-  if (!mark) return fail(mark.error());
-  return std::optional<Leaving>(std::move(*mark));
-}
-
-Result<std::optional<Id>> read_named_copy_at(int dir, const char* name, const Id& dir_id) {
-  auto mark = read_name_mark_at(dir, name);
-  if (!mark) return fail(mark.error());
-  // Of a former place: what moves away leaves its name behind.
-  if (!*mark || (*mark)->parent != dir_id || (*mark)->name != name) return std::optional<Id>();
-  return std::optional<Id>((*mark)->authority);
-}
 
 Result<void> take_stubs_name(int from_dir, const std::string& from_name, const Directory& to, const std::string& name,
                              const Id& home_brick) {

@@ -11,7 +11,6 @@
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle.h"
-#include "brick/store/entry/named_copy.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
@@ -22,7 +21,6 @@
 namespace voldfs::store {
 namespace {
 
-constexpr char kOwnName[] = ".voldfs";
 constexpr int kParkedNamesMax = 1000;  // of one object with as many hard links that are parked at once
 constexpr size_t kFileNameMax = 255;
 
@@ -81,43 +79,16 @@ Result<Id> file_id(int dir, const char* name) {
   return fresh;
 }
 
-bool is_own_name(const Directory& dir, std::string_view name) { return dir.is_root() && name == kOwnName; }
-
 }  // namespace
 
 Result<void> check_new_name(const Directory& dir, std::string_view name) {
-  if (is_own_name(dir, name)) return fail(EPERM);
+  if (dir.is_own_name(name)) return fail(EPERM);
   return wire::check_name(name);
 }
 
 Result<void> check_known_name(const Directory& dir, std::string_view name) {
-  if (is_own_name(dir, name)) return fail(ENOENT);
+  if (dir.is_own_name(name)) return fail(ENOENT);
   return wire::check_name(name);
-}
-
-bool looks_like_stub(const wire::Attr& attr) {
-  return S_ISREG(attr.mode) && (attr.mode & 07777) == kStubMode && attr.size == 0;
-}
-
-Result<std::optional<wire::Link>> read_link_at(int dir, const char* name) {
-  std::array<std::byte, kRecordMax> value;
-  auto size = get_xattr_at(dir, name, kXattrLink, value);
-  if (!size && size.error().code == ENODATA) return std::optional<wire::Link>();
-  if (!size) return fail(size.error());
-  auto link = decode_link(std::span(value).first(*size));
-  if (!link) return fail(link.error());
-  return *link;
-}
-
-Result<std::optional<Leaving>> read_leaving_at(int dir, const char* name, const Id& dir_id) {
-  std::array<std::byte, kRecordMax> value;
-  auto size = get_xattr_at(dir, name, kXattrLeaving, value);
-  if (!size && size.error().code == ENODATA) return std::optional<Leaving>();
-  if (!size) return fail(size.error());
-  auto mark = decode_leaving(std::span(value).first(*size));
-  if (!mark) return fail(mark.error());
-  if (mark->parent != dir_id || mark->name != name) return std::optional<Leaving>();  // of another hard link
-  return *mark;
 }
 
 namespace {

@@ -6,8 +6,9 @@
 #include <string_view>
 
 #include "brick/base/result.h"
-#include "brick/store/tables/directories.h"
+#include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/record.h"
+#include "brick/store/tables/directories.h"
 #include "brick/wire/message.h"
 #include "brick/wire/ops.h"
 
@@ -68,13 +69,6 @@ Result<wire::EntryBody> read_entry(Store& store, const Directory& dir, const std
 // The same without a file's handle, for operations that remove the name: no client will open the file by it.
 Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std::string& name,
                                   NameTraces* traces = nullptr);
-
-// A file that may be a link stub, by its attributes alone.
-bool looks_like_stub(const wire::Attr& attr);
-// The entry's stub, if it is one. ENOENT.
-Result<std::optional<wire::Link>> read_link_at(int dir, const char* name);
-// The entry's leaving mark, if it has one for this name. ENOENT.
-Result<std::optional<Leaving>> read_leaving_at(int dir, const char* name, const Id& dir_id);
 
 // Removes an outdated mark from an object that is about to get the name. A cleanup that was cut after the name had gone
 // leaves its mark on the object, and that would count again if the object got the same name once more. Under the name's

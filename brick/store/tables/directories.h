@@ -34,6 +34,8 @@ class Directory {
   const Id& id() const { return id_; }
   bool is_root() const { return id_ == kRootId; }
   int fd() const { return fd_.get(); }  // O_RDONLY | O_DIRECTORY
+  // Whether the entry of this name is the brick's own, which clients neither see nor change.
+  bool is_own_name(std::string_view name) const { return is_root() && name == ".voldfs"; }
 
   wire::DirRecord record() const;
 

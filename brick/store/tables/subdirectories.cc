@@ -8,8 +8,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/store/disk/attr.h"
-#include "brick/store/entry/named_copy.h"
-#include "brick/store/entry/names_entry.h"
+#include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/xattr.h"
 
@@ -46,7 +45,7 @@ Result<void> recount_subdirectories(Directory& dir) {
   uint32_t count = 0;
   Result<bool> leads = false;
   const auto read = each_entry(dir.fd(), ".", [&](const dirent& entry) {
-    if (!check_known_name(dir, entry.d_name) || (entry.d_type != DT_DIR && entry.d_type != DT_REG)) return true;
+    if (dir.is_own_name(entry.d_name) || (entry.d_type != DT_DIR && entry.d_type != DT_REG)) return true;
     leads =
         entry.d_type == DT_DIR ? is_name_of_directory(dir, entry.d_name) : is_stub_of_directory(dir.fd(), entry.d_name);
     if (leads && *leads) ++count;
