@@ -11,6 +11,7 @@
 #include <thread>
 
 #include "brick/base/metrics_server.h"
+#include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/disk_monitor.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/net/lane.h"
@@ -136,7 +137,7 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
   const BrickServerOptions& own = impl->options;
 
-  if (auto loaded = impl->sessions.load(*impl->store); !loaded) {
+  if (auto loaded = impl->sessions.load(*impl->store, recover_intent); !loaded) {
     return explain("The sessions of " + own.store.path + " cannot be read (error " +
                    std::to_string(loaded.error().code) + "): see .voldfs/sessions there.");
   }

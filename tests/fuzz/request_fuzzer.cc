@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "brick/server/state/lock_table.h"
-#include "brick/server/state/operation.h"
+#include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_lock.h"
 #include "brick/store/tables/store.h"
 #include "brick/wire/frame.h"

@@ -4,7 +4,7 @@
 #include <span>
 #include <vector>
 
-#include "brick/server/state/operation.h"
+#include "brick/server/ops/operations.h"
 #include "brick/server/state/server_state.h"
 
 namespace voldfs::server {

@@ -1,6 +1,7 @@
+#include "brick/server/ops/operations.h"
+
 #include <array>
 
-#include "brick/server/state/operation.h"
 #include "brick/server/ops/ops_directory.h"
 #include "brick/server/ops/ops_io.h"
 #include "brick/server/ops/ops_lock.h"

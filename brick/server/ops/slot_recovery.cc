@@ -1,3 +1,5 @@
+#include "brick/server/ops/slot_recovery.h"
+
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
@@ -8,7 +10,6 @@
 #include <cstring>
 #include <vector>
 
-#include "brick/server/state/operation.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/tables/directories.h"

@@ -9,7 +9,7 @@
 #include "brick/wire/message.h"
 
 // The seam between the server's machinery (connections, sessions, slots) and what the operations do on the
-// disk (brick/server/ops_*.cc over brick/store).
+// disk (brick/server/ops over brick/store).
 namespace voldfs::store {
 class Store;
 }
@@ -76,13 +76,9 @@ struct Operation {
   bool changes;                        // what other clients may have cached: changed_by() says what (lease_effects.h)
 };
 
-// The whole list of operations, in the order of wire::Op (brick/server/ops/operations.cc). nullptr: unknown.
-const Operation* find_operation(wire::Op op);
-
-// Called at the brick's start for each slot that noted an intent without a result: tells whether the change
-// has happened, completing it if it is half done. kHappened: `reply` is what the client would have been
-// told. Before any connection is accepted.
+// What became of an operation whose slot has an intent and no result.
 enum class Outcome { kHappened, kDidNot, kUnknown };
-Outcome recover_intent(store::Store& store, uint64_t session_id, const Intent& intent, wire::ReplyBuilder& reply);
+using IntentRecovery = Outcome (*)(store::Store& store, uint64_t session_id, const Intent& intent,
+                                   wire::ReplyBuilder& reply);
 
 }  // namespace voldfs::server

@@ -52,13 +52,11 @@ void keep_unheard(store::Store& store, const SlotFile& file) {
   }
 }
 
-}  // namespace
-
-size_t recover_slots(store::Store& store, SlotFile& file, std::set<Id>& to_count) {
-  size_t settled = 0;
+// Decides each slot that noted an intent without a result. `to_count`: directories whose subdirectories have to be
+// counted again when all slots are settled.
+void recover_slots(store::Store& store, SlotFile& file, IntentRecovery recover_intent, std::set<Id>& to_count) {
   for (uint32_t slot = 0; slot < file.slots(); ++slot) {
     if (file.state(slot) != SlotState::kNoted) continue;
-    ++settled;
     if (file.intent(slot).counts != 0) to_count.insert({file.intent(slot).dir, file.intent(slot).dir2});
     wire::ReplyBuilder reply;
     const Outcome outcome = recover_intent(store, file.header().session, file.intent(slot), reply);
@@ -74,13 +72,14 @@ size_t recover_slots(store::Store& store, SlotFile& file, std::set<Id>& to_count
       file.finish_with(slot, wire::kUnsettled, nothing);
     }
   }
-  return settled;
 }
+
+}  // namespace
 
 Sessions::Sessions(int dot, const Id& boot, uint32_t lease_ms, CleanUp clean_up)
     : dot_(dot), boot_(boot), lease_ms_(lease_ms), clean_up_(std::move(clean_up)) {}
 
-Result<void> Sessions::load(store::Store& store) {
+Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) {
   std::set<Id> to_count;  // when all is settled
   const auto names = names_in(dot_, "sessions");
   if (!names) return names.error().code == ENOENT ? Result<void>{} : fail(names.error());
@@ -101,7 +100,7 @@ Result<void> Sessions::load(store::Store& store) {
       continue;
     }
     if (!file) return fail(file.error());
-    recover_slots(store, **file, to_count);
+    recover_slots(store, **file, recover_intent, to_count);
     if (wire::caches_nothing((*file)->header().client)) {  // nor has it anything to reclaim
       remove_file(name);
       continue;

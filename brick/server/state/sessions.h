@@ -8,6 +8,7 @@
 #include <unordered_map>
 #include <vector>
 
+#include "brick/server/state/operation.h"
 #include "brick/server/state/session.h"
 
 namespace voldfs::server {
@@ -23,7 +24,7 @@ class Sessions {
 
   // At the start, before anybody connects: takes up the sessions that an earlier life of the brick has left, and
   // settles what their slots noted without a result. Those of an earlier boot of the host have ended.
-  Result<void> load(store::Store& store);
+  Result<void> load(store::Store& store, IntentRecovery recover_intent);
   // Removes the files of these. Until then they tell a further restart that clients may still believe something.
   void end_grace();
 
@@ -86,9 +87,5 @@ class Sessions {
   };
   std::unordered_map<uint64_t, Ended> lately_ended_;  // guarded by mutex_; by id
 };
-
-// Decides each slot of a mapped session file that noted an intent without a result. Returns how many there were.
-// `to_count`: directories whose subdirectories have to be counted again when all slots are settled.
-size_t recover_slots(store::Store& store, SlotFile& file, std::set<Id>& to_count);
 
 }  // namespace voldfs::server

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "brick/server/state/lock_table.h"
-#include "brick/server/state/operation.h"
+#include "brick/server/ops/operations.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle.h"

@@ -6,7 +6,7 @@
 #include <set>
 #include <vector>
 
-#include "brick/server/state/operation.h"
+#include "brick/server/ops/operations.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {

@@ -11,6 +11,7 @@
 #include <new>
 #include <sstream>
 
+#include "brick/server/ops/slot_recovery.h"
 #include "brick/store/tables/subdirectories.h"
 #include "tests/unit/brick/server/names_fixture.h"
 
