@@ -6,6 +6,8 @@
 // statx(2) as the wire has it, with the birth time where the file system knows one. Any thread.
 namespace voldfs::store {
 
+inline constexpr uint32_t kPermissions = 07777;  // the bits of a mode that chmod(2) sets
+
 Result<wire::Attr> get_attr(int fd);                        // also of an O_PATH descriptor
 Result<wire::Attr> get_attr_at(int dir, const char* name);  // of the entry itself, no link is followed
 

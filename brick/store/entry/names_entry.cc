@@ -170,8 +170,8 @@ Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std:
 }
 
 bool is_mere_copy(const wire::EntryBody& entry) {
-  const bool is_directory = entry.kind == wire::EntryKind::kObject && entry.type == wire::ObjectType::kDirectory;
-  return is_directory && (!(entry.dir.role & wire::kRoleHome) || (entry.dir.role & wire::kRoleOffHash));
+  if (!is_object(entry) || !is_directory(entry)) return false;
+  return !(entry.dir.role & wire::kRoleHome) || (entry.dir.role & wire::kRoleOffHash);
 }
 
 Result<void> check_entry(const wire::EntryBody& entry, const Id& expected) {

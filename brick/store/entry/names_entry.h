@@ -76,6 +76,9 @@ Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std:
 Result<void> drop_dead_mark(int object, const Directory& to, const std::string& name);
 Result<void> drop_dead_mark(int dir, const std::string& entry, const Directory& to, const std::string& name);
 
+inline bool is_directory(const wire::EntryBody& entry) { return entry.type == wire::ObjectType::kDirectory; }
+inline bool is_object(const wire::EntryBody& entry) { return entry.kind == wire::EntryKind::kObject; }
+
 // Whether an entry is a directory whose name is on another brick: a copy, or home after a rename to another authority.
 // Its path here is a convenience and gives way to any real name.
 bool is_mere_copy(const wire::EntryBody& entry);

@@ -25,7 +25,6 @@
 namespace voldfs::store {
 namespace {
 
-constexpr mode_t kPermissions = 07777;
 constexpr uint64_t kLostChangesMax = 1 << 16;  // of one directory, in the seconds that a power cut takes along
 constexpr int kMakeTries = 10;                 // of a copy that others make and remove at the same time
 

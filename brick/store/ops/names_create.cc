@@ -19,8 +19,6 @@
 namespace voldfs::store {
 namespace {
 
-constexpr mode_t kPermissionBits = 07777;
-
 // A change in a directory that was removed meanwhile fails with ENOENT.
 Error in_directory(const Directory& dir, Error error) {
   return error.code == ENOENT && dir.removed() ? Error(wire::kDirRemoved) : error;
@@ -120,8 +118,7 @@ Result<wire::EntryBody> create_file(Store& store, const DirectoryPtr& dir, const
   unique_fd fd;
   {
     CallerScope scope(maker.caller);
-    fd.reset(
-        openat(dir->fd(), name.c_str(), creation_flags(body.flags) | O_CREAT | O_EXCL, body.mode & kPermissionBits));
+    fd.reset(openat(dir->fd(), name.c_str(), creation_flags(body.flags) | O_CREAT | O_EXCL, body.mode & kPermissions));
     if (!fd) return fail(in_directory(*dir, Error::from_errno()));
   }
   auto entry = complete_file(store, std::move(fd), body, maker);
@@ -169,7 +166,7 @@ Result<wire::EntryBody> make_tmpfile(Store& store, const DirectoryPtr& dir, cons
   {
     CallerScope scope(maker.caller);
     constexpr int kFlags = O_TMPFILE | O_RDWR | O_CLOEXEC;
-    fd.reset(openat(dir->fd(), ".", kFlags, body.mode & kPermissionBits));
+    fd.reset(openat(dir->fd(), ".", kFlags, body.mode & kPermissions));
     if (!fd) return fail(in_directory(*dir, Error::from_errno()));
   }
   auto lock = store.name_locks().object(body.id);

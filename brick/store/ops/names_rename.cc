@@ -39,9 +39,6 @@ struct Rename {
   bool has_target() const { return target.kind != wire::EntryKind{}; }
 };
 
-bool is_directory(const wire::EntryBody& entry) { return entry.type == wire::ObjectType::kDirectory; }
-bool is_object(const wire::EntryBody& entry) { return entry.kind == wire::EntryKind::kObject; }
-
 // The directory that the new name leads to, if it does; without the name's lock, which comes after its entries().
 DirectoryPtr peek_directory(Store& store, const Directory& to, const std::string& name) {
   unique_fd fd(openat(to.fd(), name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

@@ -24,9 +24,6 @@
 namespace voldfs::store {
 namespace {
 
-bool is_directory_entry(const wire::EntryBody& entry) { return entry.type == wire::ObjectType::kDirectory; }
-bool is_object_entry(const wire::EntryBody& entry) { return entry.kind == wire::EntryKind::kObject; }
-
 NameLocks::Guard lock_txn(Store& store, const Id& txn) { return store.name_locks().name(txn, {}); }
 
 // What the new name leads to now; kind 0: nothing.
@@ -49,7 +46,7 @@ Result<Target> read_target(Store& store, const Directory& to, const TxnValue& tx
   if (target.entry.object.id != txn.record.replaced.object || is_unsettled(store, target.entry))
     return fail(wire::kOtherId);
   // The same file, but it has been given the name once more, and the cleanup would take the former one away.
-  const bool is_stub = target.exists() && !is_object_entry(target.entry) && !is_directory_entry(target.entry);
+  const bool is_stub = target.exists() && !is_object(target.entry) && !is_directory(target.entry);
   if (is_stub && txn.record.kind == wire::TxnKind::kRename && target.entry.link.txn != txn.record.replaced.txn)
     return fail(wire::kOtherId);
   return target;
@@ -57,7 +54,7 @@ Result<Target> read_target(Store& store, const Directory& to, const TxnValue& tx
 
 Result<void> check_replaced(Store& store, const TxnValue& txn, const Target& target) {
   if (!target.exists() || txn.record.kind == wire::TxnKind::kExchange) return {};
-  if (!is_object_entry(target.entry) || !is_directory_entry(target.entry)) return {};
+  if (!is_object(target.entry) || !is_directory(target.entry)) return {};
   const auto& record = target.entry.dir;
   // Whoever else has begun to remove it may still hear that it is not empty.
   const bool is_begun = record.state == wire::DirState::kRemoving && record.txn == txn.record.txn;
@@ -90,10 +87,10 @@ bool is_directory_at(int dir, const std::string& name) {
 // lives on under the other name (an exchange), the two change places, and the rest is tidying.
 Result<void> put_stub(Store& store, const Directory& to, const TxnValue& txn, const Target& target) {
   const std::string stub = stub_name(txn.record.txn);
-  const bool is_copy = target.exists() && !is_object_entry(target.entry) && is_directory_at(to.fd(), txn.new_name);
+  const bool is_copy = target.exists() && !is_object(target.entry) && is_directory_at(to.fd(), txn.new_name);
   const bool lives_on =
-      is_copy || (txn.record.kind == wire::TxnKind::kExchange && target.exists() && is_object_entry(target.entry));
-  const bool swap = lives_on || (is_object_entry(target.entry) && is_directory_entry(target.entry));
+      is_copy || (txn.record.kind == wire::TxnKind::kExchange && target.exists() && is_object(target.entry));
+  const bool swap = lives_on || (is_object(target.entry) && is_directory(target.entry));
   if (!swap) {
     if (auto kept = keep_replaced(store, to.fd(), txn.new_name, target.entry); !kept) return kept;
   }
@@ -123,7 +120,7 @@ Result<void> tidy_committed(Store& store, const TxnValue& txn) {
 
 Result<void> count_committed(const DirectoryPtr& to, const TxnValue& txn, const Target& target) {
   const int change = (txn.record.object.type == wire::ObjectType::kDirectory ? 1 : 0) -
-                     (target.exists() && is_directory_entry(target.entry) ? 1 : 0);
+                     (target.exists() && is_directory(target.entry) ? 1 : 0);
   return change != 0 ? to->count_subdirectory(change) : Result<void>();
 }
 
@@ -162,8 +159,8 @@ Result<TxnValue> commit_locked(Store& store, const DirectoryPtr& to, const Direc
   auto target = read_target(store, *to, *txn, met);
   if (!target) return fail(target.error());
   if (auto checked = check_replaced(store, *txn, *target); !checked) return fail(checked.error());
-  const bool is_replaced = is_object_entry(target->entry) && is_directory_entry(target->entry) &&
-                           txn->record.kind != wire::TxnKind::kExchange;
+  const bool is_replaced =
+      is_object(target->entry) && is_directory(target->entry) && txn->record.kind != wire::TxnKind::kExchange;
   if (is_replaced && !replaced) return fail(EAGAIN);
   if (is_replaced) {
     // Emptied of copies already; rmdir(2) comes after the commit point, so that now is the time to be sure.
@@ -174,7 +171,7 @@ Result<TxnValue> commit_locked(Store& store, const DirectoryPtr& to, const Direc
     if (auto free = vacate(store, *to, txn->new_name, occupant); !free) return fail(free.error());
   }
   auto object = store.name_locks().object(target->entry.object.id);
-  const bool counts = txn->record.object.type == wire::ObjectType::kDirectory || is_directory_entry(target->entry);
+  const bool counts = txn->record.object.type == wire::ObjectType::kDirectory || is_directory(target->entry);
   note.begin({.object = txn->record.txn, .counts = counts, .dir = to->id()});
   if (auto put = put_stub(store, *to, *txn, *target); !put) return fail(put.error());
   if (auto counted = count_committed(to, *txn, *target); !counted) return fail(counted.error());
@@ -331,8 +328,8 @@ Result<wire::EntryBody> mark_leaving(Store& store, const DirectoryPtr& dir, cons
   auto entry = read_entry(store, *dir, name);
   if (!entry) return entry;
   met = *entry;
-  const bool is_expected = body.expected.is_none() ? is_object_entry(*entry) && !is_directory_entry(*entry)
-                                                   : entry->object.id == body.expected;
+  const bool is_expected =
+      body.expected.is_none() ? is_object(*entry) && !is_directory(*entry) : entry->object.id == body.expected;
   if (!is_expected || is_unsettled(store, *entry)) return fail(wire::kOtherId);
   if (entry->leaving) return entry->link.txn == body.txn ? entry : fail(wire::kLeaving);
   if (is_mere_copy(*entry)) return fail(ENOENT);
@@ -382,13 +379,12 @@ Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string
   RootScope scope;
   // A home that says already that its name is a stub elsewhere is not counted: this was cut before, and the names
   // counted anew.
-  const bool counts =
-      is_directory_entry(*entry) && !(is_object_entry(*entry) && (entry->dir.role & wire::kRoleOffHash));
+  const bool counts = is_directory(*entry) && !(is_object(*entry) && (entry->dir.role & wire::kRoleOffHash));
   note.begin({.object = entry->object.id, .counts = counts});
-  if (!is_object_entry(*entry) && !is_directory_at(dir->fd(), name)) {
+  if (!is_object(*entry) && !is_directory_at(dir->fd(), name)) {
     if (unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
   } else {
-    if (is_directory_entry(*entry)) {
+    if (is_directory(*entry)) {
       auto directory = store.directories().find(entry->object.id);
       if (!directory) return fail(directory.error());
       if (auto noted = note_off_hash(**directory, true); !noted) return noted;

@@ -4,6 +4,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/unit/brick/server/raw_frames.h"
 #include "tests/unit/brick/server/running_brick.h"
 #include "tests/unit/brick/server/server_requests.h"
 
@@ -13,7 +14,6 @@ namespace {
 
 using wire::Op;
 
-constexpr uint32_t kSoonMs = 20'000;  // of what happens at once, on a busy machine
 
 // Reads of a file that the brick holds until end(), each over a connection of its own. The first `fitting` come one
 // after the other: of handshakes at the same time the brick may let in one more or less.

@@ -13,12 +13,12 @@ using wire::LockKind;
 using wire::LockType;
 
 constexpr uint64_t kEnd = INT64_MAX;
-const Id kFile = Id::random(), kOther = Id::random(), kClient = Id::random();
+const Id kLocked = Id::random(), kSecond = Id::random(), kClient = Id::random();
 
 class LockTableTest : public testing::Test {
  protected:
   static LockBody body(uint64_t owner, LockType type, uint64_t start = 0, uint64_t end = kEnd,
-                       LockKind kind = LockKind::kPosix, const Id& file = kFile) {
+                       LockKind kind = LockKind::kPosix, const Id& file = kLocked) {
     LockBody lock{};
     lock.object.id = file;
     lock.owner = {kClient, owner};
@@ -95,20 +95,20 @@ TEST_F(LockTableTest, Waiters_AreServedInOrder) {
 
 TEST_F(LockTableTest, Wait_ThatClosesACycle_IsEDEADLK) {
   ASSERT_EQ(0, set(body(1, LockType::kWrite)));
-  ASSERT_EQ(0, set(body(2, LockType::kWrite, 0, kEnd, LockKind::kPosix, kOther)));
-  ASSERT_EQ(wire::kQueued, wait(body(1, LockType::kWrite, 0, kEnd, LockKind::kPosix, kOther)));
+  ASSERT_EQ(0, set(body(2, LockType::kWrite, 0, kEnd, LockKind::kPosix, kSecond)));
+  ASSERT_EQ(wire::kQueued, wait(body(1, LockType::kWrite, 0, kEnd, LockKind::kPosix, kSecond)));
   EXPECT_EQ(EDEADLK, wait(body(2, LockType::kWrite)));
-  EXPECT_EQ(0, set(body(2, LockType::kUnlock, 0, kEnd, LockKind::kPosix, kOther)));
+  EXPECT_EQ(0, set(body(2, LockType::kUnlock, 0, kEnd, LockKind::kPosix, kSecond)));
   ASSERT_EQ(1u, ended_.size());
   EXPECT_EQ(0, ended_[0].error);
 }
 
 TEST_F(LockTableTest, Grant_ThatClosesACycle_EndsTheOtherWaitEDEADLK) {
   ASSERT_EQ(0, set(body(1, LockType::kWrite)));
-  ASSERT_EQ(0, set(body(3, LockType::kWrite, 0, 0, LockKind::kPosix, kOther)));
+  ASSERT_EQ(0, set(body(3, LockType::kWrite, 0, 0, LockKind::kPosix, kSecond)));
   ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite)));                                  // 2 waits for 1
   ASSERT_EQ(wire::kQueued, wait(body(3, LockType::kWrite)));                                  // 3 waits for 1
-  ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite, 0, 0, LockKind::kPosix, kOther)));  // 2 waits for 3 too
+  ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite, 0, 0, LockKind::kPosix, kSecond)));  // 2 waits for 3 too
   ASSERT_EQ(0, set(body(1, LockType::kUnlock)));  // 2 holds now; 3 waits for 2, which waits for 3
   ASSERT_EQ(2u, ended_.size());
   EXPECT_EQ(2u, ended_[0].owner);
