@@ -40,13 +40,24 @@ wire::EntryBody stub_entry(const wire::EntryBody& copy, const Id& home) {
   return entry;
 }
 
+// Adoption writes attributes, and so moves the ctime. A client must not see the one from before.
+Result<void> read_ctime_again(int dir, const char* name, wire::Attr& attr) {
+  const auto now = get_attr_at(dir, name);
+  if (!now) return fail(now.error());
+  attr.ctime = now->ctime, attr.ctime_ns = now->ctime_ns;
+  return {};
+}
+
 Result<wire::EntryBody> directory_entry(Store& store, const Directory& dir, const std::string& name,
                                         wire::EntryBody entry) {
   auto id = get_id_at(dir.fd(), name.c_str());
   if (!id && id.error().code != ENODATA) return fail(id.error());
   auto directory = id ? store.directories().find(*id) : Result<DirectoryPtr>(fail(wire::kDirAbsent));
-  if (!directory) directory = store.directories().take(dir.id(), dir.fd(), name);
-  if (!directory) return fail(directory.error());
+  if (!directory) {
+    directory = store.directories().take(dir.id(), dir.fd(), name);
+    if (!directory) return fail(directory.error());
+    if (auto read = read_ctime_again(dir.fd(), name.c_str(), entry.attr); !read) return fail(read.error());
+  }
   entry.object.id = (*directory)->id();
   entry.dir = (*directory)->record();
   if (entry.dir.role & wire::kRoleHome) return entry;
@@ -67,9 +78,7 @@ Result<void> set_protected_id(int dir, const char* name, const Id& id) {
   return set ? protected_again : set;
 }
 
-Result<Id> file_id(int dir, const char* name) {
-  auto id = get_id_at(dir, name);
-  if (id || id.error().code != ENODATA) return id;
+Result<Id> adopt_file(int dir, const char* name) {
   RootScope scope;
   const Id fresh = Id::random_adopted();
   auto set = set_id_at(dir, name, fresh, XATTR_CREATE);
@@ -162,7 +171,11 @@ Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std:
       return entry;
     }
   }
-  auto id = file_id(dir.fd(), name.c_str());
+  auto id = get_id_at(dir.fd(), name.c_str());
+  if (!id && id.error().code == ENODATA) {
+    id = adopt_file(dir.fd(), name.c_str());
+    if (auto read = read_ctime_again(dir.fd(), name.c_str(), entry.attr); !read) return fail(read.error());
+  }
   if (!id) return fail(id.error());
   entry.object.id = *id;
   if (!entry.leaving) entry.link.txn = store.naming_txns().find(dir.id(), name, *id);

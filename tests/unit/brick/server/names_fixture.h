@@ -2,6 +2,10 @@
 
 #include <fcntl.h>
 
+#include <ctime>
+#include <tuple>
+#include <utility>
+
 #include "brick/store/tables/directories.h"
 #include "tests/unit/brick/server/test_brick.h"
 
@@ -81,6 +85,18 @@ class NamesTest : public ::testing::Test {
     struct stat stat {};
     EXPECT_EQ(0, ::lstat((brick_ / path).c_str(), &stat));
     return stat.st_mtim;
+  }
+  // As a client sees it.
+  std::pair<int64_t, uint32_t> ctime_at(const std::string& name) {
+    const auto attr = lookup(name).body<wire::EntryBody>().attr;
+    return {attr.ctime, attr.ctime_ns};
+  }
+  // Returns when a further change of any file gets a later time than all earlier changes have.
+  static void await_next_tick() {
+    timespec now{}, tick{};
+    ::clock_gettime(CLOCK_REALTIME, &now);
+    while (std::tie(tick.tv_sec, tick.tv_nsec) <= std::tie(now.tv_sec, now.tv_nsec))
+      ::clock_gettime(CLOCK_REALTIME_COARSE, &tick);
   }
   void age(const std::string& path) {  // so that a change of the time shows
     const timespec old[2] = {{1000, 0}, {1000, 0}};

@@ -128,6 +128,17 @@ TEST_F(OpsName, Lookup_DirectoryThatWasPutByHand_IsAdoptedAsEpoch0) {
   EXPECT_FALSE(created("below", entry.object.id).is_none());
 }
 
+TEST_F(OpsName, Lookup_EntryThatWasPutByHand_FirstCtimeStays) {
+  ASSERT_EQ(0, ::mknod((brick_ / "file").c_str(), S_IFREG | 0600, 0));
+  ASSERT_EQ(0, ::symlink("file", (brick_ / "symlink").c_str()));
+  ASSERT_EQ(0, ::mkdir((brick_ / "directory").c_str(), 0755));
+  await_next_tick();
+  for (const char* name : {"file", "symlink", "directory"}) {
+    const auto first = ctime_at(name);
+    EXPECT_EQ(first, ctime_at(name)) << name;
+  }
+}
+
 TEST_F(OpsName, Unlink_OpenFile_LivesOnUntilItIsClosed) {
   const auto entry = create("file").body<wire::EntryBody>();
   const auto gone = unlink("file");
