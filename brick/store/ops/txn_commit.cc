@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/kept_ctime.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/tables/name_lock.h"
@@ -336,6 +337,11 @@ Result<wire::EntryBody> mark_leaving(Store& store, const DirectoryPtr& dir, cons
   auto object_lock = store.name_locks().object(entry->object.id);
   const auto mark = encode_leaving({dir->id(), body.txn, body.authority, name});
   RootScope scope;
+  if (is_object(*entry) && is_directory(*entry)) {  // the rename may be refused; one that succeeds releases the ctime
+    const auto home = store.directories().find(entry->object.id);
+    if (!home) return fail(home.error());
+    keep_ctime((*home)->fd());
+  }
   auto set = set_xattr_at(dir->fd(), name.c_str(), kXattrLeaving, mark, XATTR_CREATE);
   if (!set && set.error().code == EEXIST) {
     // One mark an inode: that of another hard link's name is in the way for as long as it lasts.

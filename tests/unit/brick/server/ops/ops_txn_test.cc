@@ -65,6 +65,23 @@ TEST_F(OpsTxn, Commit_PutsThePreparedStubInPlace) {
   EXPECT_EQ(wire::kTxnUnknown, ask(Op::kTxnStatus, record.txn).status);
 }
 
+TEST_F(OpsTxn, MarkedDirectory_CtimeMovesOnlyIfItIsRenamed) {
+  const Id dir = made("old"), refused = Id::random(), committed = Id::random();
+  const auto before = ctime_at("old");
+  await_next_tick();
+  ASSERT_EQ(0, brick_.call(Op::kTxnMark, mark(refused, dir), "old").status);
+  ASSERT_EQ(0, brick_.call(Op::kTxnUnmark, mark(refused, dir), "old").status);
+  EXPECT_EQ(before, ctime_at("old"));
+
+  ASSERT_EQ(0, brick_.call(Op::kTxnMark, mark(committed, dir), "old").status);
+  wire::DirUpdateBody renamed{};
+  renamed.id = dir, renamed.parent = kRootId, renamed.txn = committed;
+  const auto answer = brick_.call(Op::kDirUpdate, renamed, "new");
+  ASSERT_EQ(0, answer.status);
+  const auto attr = answer.body<wire::EntryBody>().attr;
+  EXPECT_LT(before, std::pair(attr.ctime, attr.ctime_ns));
+}
+
 TEST_F(OpsTxn, Status_StubCannotBeLookedAt_IsTheErrorAndNotCommitted) {
   const auto record = prepared(Id::random());
   test::with_failing_call({SYS_newfstatat, EIO}, [&] {
