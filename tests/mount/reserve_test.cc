@@ -1,7 +1,10 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -138,6 +141,23 @@ TEST_P(ReserveFault, NothingLeft_NamesWorkAfterARestart) {
   use_all_inodes();
   volume_.start_brick(0);
   EXPECT_EQ(use_names_as_user(0, 8), 0) << volume_.logs();
+}
+
+TEST_P(ReserveFault, NoBlockLeft_DirectoriesTakeAttributes) {
+  constexpr int kDirectories = 16;
+  const auto dir = [&](int i) { return work_ / ("dir" + std::to_string(i)); };
+  // ext4 keeps equal attributes in one block, and needs another one when they come to differ.
+  for (int i = 0; i < kDirectories; ++i) ASSERT_TRUE(fs::create_directory(dir(i)));
+  const std::string value(300, 'v');
+  for (int i = 0; i < kDirectories; ++i) {
+    use_all_blocks();
+    const unique_fd opened(::open(dir(i).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+    const int flags = FS_NODUMP_FL;
+    EXPECT_EQ(fails(::ioctl(opened.get(), FS_IOC_SETFLAGS, &flags)), 0) << i;
+    EXPECT_EQ(fails(::fsetxattr(opened.get(), "user.a", value.data(), value.size(), XATTR_CREATE)), 0) << i;
+    use_all_blocks();
+    EXPECT_EQ(fails(::fremovexattr(opened.get(), "user.a")), 0) << i;
+  }
 }
 
 TEST_P(ReserveFault, WriterKeepsTrying_GetsNothingOfTheReserve) {

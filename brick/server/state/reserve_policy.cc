@@ -17,6 +17,11 @@ enum class Allocates : std::uint8_t {
   kUpkeep,
 };
 
+template <class Body>
+bool is_of_directory(const Result<Body>& body) {
+  return body && body->open == 0 && body->object.handle.size == 0;
+}
+
 Allocates what_it_allocates(const wire::RequestView& request) {
   using wire::Op;
   switch (request.op()) {
@@ -26,8 +31,10 @@ Allocates what_it_allocates(const wire::RequestView& request) {
     case Op::kTmpfile:
     case Op::kWrite:
     case Op::kFallocate:
-    case Op::kCopyRange:
-    case Op::kSetxattr: return Allocates::kUserData;
+    case Op::kCopyRange: return Allocates::kUserData;
+    // A new file goes to a brick that has room for its attributes. A new directory cannot.
+    case Op::kSetxattr:
+      return is_of_directory(request.as<wire::XattrBody>()) ? Allocates::kNewName : Allocates::kUserData;
     case Op::kLookup:
     case Op::kReaddir: return Allocates::kRarely;
     case Op::kMkdir:
@@ -50,24 +57,31 @@ Allocates what_it_allocates(const wire::RequestView& request) {
     case Op::kTxnAbort:
     case Op::kTxnFinish:
     case Op::kTxnMark:
+    case Op::kTxnUnmark:
+    case Op::kRemovexattr:
     case Op::kTxnLeave:
     case Op::kTxnRefuse: return Allocates::kUpkeep;
-    // These two may change a directory's record, for which ext4 may need a block.
+    // These may change a directory's record, for which ext4 may need a block.
+    case Op::kFlagsSet:
+      return is_of_directory(request.as<wire::SetattrBody>()) ? Allocates::kUpkeep : Allocates::kNothing;
     case Op::kUnlink: {
       const auto body = request.as<wire::UnlinkBody>();
       return body && (body->flags & wire::kUnlinkStub) != 0 ? Allocates::kUpkeep : Allocates::kNothing;
     }
     case Op::kSetattr: {
       const auto body = request.as<wire::SetattrBody>();
-      const bool is_directory = body && body->open == 0 && body->object.handle.size == 0;
-      return is_directory && (body->valid & wire::kSetSize) == 0 ? Allocates::kUpkeep : Allocates::kNothing;
+      return is_of_directory(body) && (body->valid & wire::kSetSize) == 0 ? Allocates::kUpkeep : Allocates::kNothing;
     }
     default: return Allocates::kNothing;
   }
 }
 
-// Whether a second run is harmless after one that has failed half-way. These act on whatever has the name by then.
-bool may_run_again(wire::Op op) { return op != wire::Op::kRename && op != wire::Op::kUnlink && op != wire::Op::kRmdir; }
+// Whether a second run is harmless after one that has failed half-way. These would act on whatever has the name by
+// then, or be refused because of what the first run has done.
+bool may_run_again(wire::Op op) {
+  using wire::Op;
+  return op != Op::kRename && op != Op::kUnlink && op != Op::kRmdir && op != Op::kSetxattr && op != Op::kRemovexattr;
+}
 
 }  // namespace
 

@@ -7,7 +7,7 @@
 namespace voldfs::server {
 
 // Runs the operation's handler. On a full disk, operations on names and directories draw on the reserve. New files and
-// users' data never do: they fail with ENOSPC, and the client puts a new file on another brick.
+// their data never do: they fail with ENOSPC, and the client puts a new file on another brick.
 Result<void> run_with_reserve(store::Reserve& reserve, const Operation& operation, Call& call);
 
 }  // namespace voldfs::server
