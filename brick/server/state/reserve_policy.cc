@@ -7,8 +7,6 @@ namespace {
 
 using store::Reserve;
 
-constexpr unsigned kLoanRetriesMax = 2;
-
 enum class Allocates : std::uint8_t {
   kNothing,
   kUserData,
@@ -100,7 +98,7 @@ Result<void> run_with_reserve(Reserve& reserve, const Operation& operation, Call
   // The loan comes first where it can, because an operation takes several steps and should not fail between two.
   auto result = allocates != Allocates::kRarely && reserve.is_needed() ? run_with_loan(0) : operation.handler(call);
   // The disk has filled up meanwhile, or the loan was too small.
-  for (unsigned failures = 1; failures <= kLoanRetriesMax; ++failures) {
+  for (unsigned failures = 1; failures <= Reserve::kFailuresMax; ++failures) {
     if (result || result.error().code != ENOSPC || !may_run_again(operation.op)) break;
     result = run_with_loan(failures);
   }

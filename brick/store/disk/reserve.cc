@@ -95,9 +95,15 @@ bool Reserve::is_needed() const {
   const uint64_t sequence = loan_sequence_.load();
   const auto disk = disk_space(dot_);
   if (!disk) return false;  // the operation meets the error itself
-  // Room that is lent to another thread is about to go again.
-  if (sequence % 2 != 0 || loan_sequence_.load() != sequence) return true;
-  return disk->f_bavail < headroom_blocks_ || disk->f_ffree < headroom_inodes_;
+  uint64_t blocks = headroom_blocks_;
+  uint64_t inodes = headroom_inodes_;
+  // The end of another thread's loan takes back what was lent, and what the reserve lacks. That loan alone is no reason
+  // for the next one, or concurrent operations would keep each other in line long after the disk has room again.
+  if (sequence % 2 != 0 || loan_sequence_.load() != sequence) {
+    blocks += (headroom_blocks_ << kFailuresMax) + less_or_zero(target_bytes_, bytes_) / block_size_;
+    inodes += (kLoanInodes << kFailuresMax) + kLoanInodes;
+  }
+  return disk->f_bavail < blocks || disk->f_ffree < inodes;
 }
 
 void Reserve::refill() {

@@ -29,6 +29,8 @@ class Reserve {
     uint64_t bytes = 0, inodes = 0;
   };
 
+  static constexpr unsigned kFailuresMax = 2;  // that a Loan is told of
+
   // Makes room for one operation of the calling thread, which may also use ext4's blocks for root meanwhile. There is
   // one loan at a time.
   class Loan {
