@@ -1,10 +1,9 @@
 #pragma once
 
-#include <sys/statvfs.h>
-
 #include <cstdint>
 #include <string>
 
+#include "brick/base/file_system_trials.h"
 #include "brick/base/result.h"
 
 // Tries out everything that a brick needs from its file system. The probe works in a directory of its own inside `dir`,
@@ -18,8 +17,5 @@ Explained<void> probe_for_new_brick(int dir, const std::string& path, uint32_t m
 // For a brick that starts. Refuses a file system that takes no writes, or lacks extended attributes or file handles.
 // Anything else that is lacking is logged, and a full disk passes.
 Explained<void> probe_for_existing_brick(int dir, const std::string& path);
-
-// Whether more than `percent` of the blocks, and of the inodes, are free for users.
-bool is_above_min_free(const struct statvfs& disk, uint32_t percent);
 
 }  // namespace voldfs::store

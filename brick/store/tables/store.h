@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/file_system_trials.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
@@ -33,7 +34,7 @@ struct StoreOptions {
   Id brick;              // for init: which of the map's bricks this is; none: found by path in the map
   bool is_lost = false;  // for init: the brick has served before, on a disk that is lost
   // New files are refused (ENOSPC) below this much free space or inodes; the map's brick.min-free wins.
-  uint32_t min_free_percent = 1;
+  uint32_t min_free_percent = kDefaultMinFreePercent;
   uint32_t grace_ms = 20'000;  // after a start, how long clients may reclaim
   uint64_t opens_max = 0;      // files open at a time, of all clients; 0: what the process's limit has room for
   Id boot;                     // of the host; none: what the kernel says. Tests reboot hosts by it
