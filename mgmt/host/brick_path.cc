@@ -1,7 +1,9 @@
 #include "mgmt/host/brick_path.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <cerrno>
@@ -9,8 +11,11 @@
 #include <filesystem>
 #include <map>
 
+#include "brick/base/file_system_trials.h"
 #include "brick/base/former_use.h"
 #include "brick/base/host.h"
+#include "brick/base/id.h"
+#include "brick/base/unique_fd.h"
 #include "brick/base/user_text.h"
 
 namespace voldfs::mgmt {
@@ -39,6 +44,15 @@ Explained<void> check_new_brick_path(const std::string& path) {
   if (std::ranges::none_of(path, [](unsigned char c) { return c < ' ' || c == 0x7f; })) return {};
   return explain("The brick path " + quote_for_message(path) +
                  " has a line break or another control character. Choose another directory.");
+}
+
+// Refuses what the brick would refuse at its first start. What this process has no right to try is left to the brick.
+static Explained<void> check_file_system(const std::string& directory, const std::string& brick) {
+  const unique_fd dir(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  // Other commands may be trying the same directory.
+  const auto failure = try_file_system(dir.get(), ".voldfs-probe-" + Id::random().hex());
+  if (!failure || !failure->requirement || failure->error.code == EPERM || failure->error.code == EACCES) return {};
+  return explain(trial_message(brick, *failure));
 }
 
 static Explained<void> check_brick_path(const std::string& path, bool force) {
@@ -77,8 +91,10 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
     return refuse(std::string("its file system cannot be asked: ") + std::strerror(errno) + ".");
   if (space.f_flag & ST_RDONLY) return refuse("its file system is read-only.");
   if (space.f_blocks == 0) return refuse("its file system holds no files of users.");
-  if (space.f_bavail == 0) return refuse("its file system is full.");
-  return {};
+  if (!is_above_min_free(space, kDefaultMinFreePercent)) return refuse("its file system is full.");
+  // Without CAP_FOWNER, the time of another user's directory could not be put back.
+  const bool is_tried_above = !there || (brick.st_uid != ::geteuid() && brick.st_dev == parent.st_dev);
+  return check_file_system(is_tried_above ? above.string() : path, path);
 }
 
 std::string mount_point_of(const std::string& brick) {

@@ -23,7 +23,8 @@ bool names_brick(std::string_view text, const std::string& node, const std::stri
 Explained<void> check_new_brick_path(const std::string& path);
 
 // Why these directories of this node may not become the bricks of a new volume, a sentence for each that may not.
-// Changes nothing. `force` allows the root file system, a mount point itself, and several on one file system.
+// Tries out each file system, and leaves nothing behind. `force` allows the root file system, a mount point itself, and
+// several on one file system.
 std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force);
 
 // The weights of a new volume's bricks in these directories of this node, by path: the GiB of the file system that each

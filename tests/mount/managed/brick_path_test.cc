@@ -4,6 +4,7 @@
 #include <sys/mount.h>
 
 #include "dht/map/volume_map.h"
+#include "tests/lib/failing_call.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/mgmt_nodes.h"
 
@@ -86,6 +87,29 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
     EXPECT_THAT(refusals(paths), ElementsAre(HasSubstr(why)));
     EXPECT_THAT(refusals(paths, true), IsEmpty()) << why;
   }
+}
+
+TEST_F(BrickPathTest, FileSystemThatTheBrickWouldRefuse_IsRefusedAtOnce_NothingIsLeft) {
+  const std::string data = disk("data"), old = data + "/old";
+  fs::create_directories(old);
+  const auto long_ago = fs::last_write_time(old) - std::chrono::hours(1);
+  fs::last_write_time(old, long_ago);
+  const std::pair<FailingCall, const char*> lacks[] = {{{SYS_renameat2, EINVAL}, "RENAME_NOREPLACE"},
+                                                       {{SYS_fsetxattr, EOPNOTSUPP}, "no extended attributes"},
+                                                       {{SYS_name_to_handle_at, EOPNOTSUPP}, "no file handles"}};
+  for (const std::string& path : {old, data + "/new"}) {
+    for (const auto& lack : lacks)
+      with_failing_call(lack.first, [&] { EXPECT_THAT(refusals({path}, true), ElementsAre(HasSubstr(lack.second))); });
+    // The daemon may lack a capability that the brick has.
+    with_failing_call({SYS_fsetxattr, EPERM}, [&] { EXPECT_THAT(refusals({path}), IsEmpty()); });
+  }
+  EXPECT_TRUE(fs::is_empty(old));
+  EXPECT_TRUE(fs::last_write_time(old) == long_ago);
+  EXPECT_EQ(std::distance(fs::directory_iterator(data), {}), 1);
+
+  const std::string crowded = disk("crowded", "size=4m,nr_inodes=8");
+  for (int i = 0; i < 8; ++i) std::ofstream(crowded + "/" + std::to_string(i)) << "";
+  EXPECT_THAT(refusals({crowded + "/brick"}), ElementsAre(HasSubstr("its file system is full.")));
 }
 
 TEST_F(BrickPathTest, Create_NodesRefuse_NothingIsMadeAndEachReasonIsSaid) {
