@@ -55,6 +55,28 @@ static Explained<void> check_file_system(const std::string& directory, const std
   return explain(trial_message(brick, *failure));
 }
 
+// Without symbolic links, as far as the path exists.
+static fs::path resolved(const std::string& path) {
+  std::error_code error;
+  const fs::path real = fs::weakly_canonical(path, error);
+  return error ? fs::path(path) : real;
+}
+
+// The directory at or above `path` that is a brick, or was one. Empty: none.
+static fs::path brick_around(const fs::path& path) {
+  for (fs::path at = path;; at = at.parent_path()) {
+    struct stat dot {};
+    if (::lstat((at / ".voldfs").c_str(), &dot) == 0) return at;
+    if (!at.has_relative_path()) return {};
+  }
+}
+
+// Whether one of the two directories is the other, or lies in it.
+static bool are_nested(const fs::path& one, const fs::path& other) {
+  const auto [rest, other_rest] = std::mismatch(one.begin(), one.end(), other.begin(), other.end());
+  return rest == one.end() || other_rest == other.end();
+}
+
 static Explained<void> check_brick_path(const std::string& path, bool force) {
   const auto refuse = [&](const std::string& why) { return explain("Brick " + path + ": " + why); };
   struct stat brick {};
@@ -66,19 +88,16 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
                   ", does not exist. Make it, or mount the disk that should be there.");
   if (!S_ISDIR(parent.st_mode)) return refuse(above.string() + " is no directory.");
   const bool there = ::stat(path.c_str(), &brick) == 0;
+  if (!there && errno != ENOENT) return refuse(std::string(std::strerror(errno)) + ".");
+  if (!there && ::lstat(path.c_str(), &brick) == 0) return refuse("it is a symbolic link that leads to nothing.");
   if (there && !S_ISDIR(brick.st_mode)) return refuse("it is no directory.");
-  // A brick that is being served, or was: its files belong to a volume.
-  for (fs::path at = path;; at = at.parent_path()) {
-    struct stat dot {};
-    if (::lstat((at / ".voldfs").c_str(), &dot) == 0) {
-      return at == fs::path(path)
-                 ? refuse(
-                       "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its files: voldctl backup FILE --from-bricks " +
-                       path +
-                       ", then voldctl restore FILE. If nobody wants them, empty the directory, .voldfs included.")
-                 : refuse("it lies in the brick " + at.string() + ".");
-    }
-    if (!at.has_relative_path()) break;
+  for (const fs::path& spelling : {fs::path(path), resolved(path)}) {
+    const fs::path other = brick_around(spelling);
+    if (other == spelling)
+      return refuse(
+          "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its files: voldctl backup FILE --from-bricks " +
+          path + ", then voldctl restore FILE. If nobody wants them, empty the directory, .voldfs included.");
+    if (!other.empty()) return refuse("it lies in the brick " + other.string() + ".");
   }
   if (const std::string use = there ? former_use(path) : ""; !use.empty()) return refuse(use);
   if (::stat("/", &root) == 0 && (there ? brick : parent).st_dev == root.st_dev && !force)
@@ -117,11 +136,20 @@ static dev_t device_of(const std::string& path) {
 std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force) {
   std::vector<std::string> refusals;
   std::map<dev_t, std::string> first;  // on each file system
+  std::map<std::string, fs::path> earlier;  // resolved
   for (const std::string& path : paths) {
     if (const auto checked = check_brick_path(path, force); !checked) {
       refusals.push_back(checked.error());
       continue;
     }
+    const fs::path real = resolved(path);
+    const auto nested = std::ranges::find_if(earlier, [&](const auto& each) { return are_nested(each.second, real); });
+    if (nested != earlier.end()) {
+      refusals.push_back("Brick " + path + ": it is the same directory as " + nested->first +
+                         ", or one lies in the other. Follow the symbolic links, and choose another directory.");
+      continue;
+    }
+    earlier.emplace(path, real);
     const auto [at, is_first] = first.try_emplace(device_of(path), path);
     if (!is_first && !force)
       refusals.push_back(

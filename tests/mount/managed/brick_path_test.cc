@@ -89,6 +89,23 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
   }
 }
 
+TEST_F(BrickPathTest, SymbolicLinksAndLongNames_AreRefusedByWhatTheyLeadTo) {
+  const std::string data = disk("data");
+  for (const char* made : {"/brick/.voldfs", "/brick/below", "/real"}) fs::create_directories(data + made);
+  fs::create_directory_symlink("brick/below", data + "/inside");
+  fs::create_directory_symlink("real", data + "/alias");
+  fs::create_directory_symlink("nothing", data + "/dangling");
+  const std::pair<std::vector<std::string>, std::string> never[] = {
+      {{data + "/inside/new"}, "it lies in the brick"},
+      {{data + "/dangling"}, "leads to nothing"},
+      {{data + "/" + std::string(300, 'n')}, "File name too long"},
+      {{data + "/real/a", data + "/alias/a"}, "the same directory as " + data + "/real/a"},
+      {{data + "/real", data + "/alias/a"}, "one lies in the other"},
+      {{data + "/alias/a", data + "/real"}, "one lies in the other"}};
+  for (const auto& [paths, why] : never) EXPECT_THAT(refusals(paths, true), ElementsAre(HasSubstr(why)));
+  EXPECT_THAT(refusals({data + "/real/a", data + "/alias/ab"}, true), IsEmpty());
+}
+
 TEST_F(BrickPathTest, FileSystemThatTheBrickWouldRefuse_IsRefusedAtOnce_NothingIsLeft) {
   const std::string data = disk("data"), old = data + "/old";
   fs::create_directories(old);
