@@ -143,6 +143,22 @@ TEST_P(ReserveFault, NothingLeft_NamesWorkAfterARestart) {
   EXPECT_EQ(use_names_as_user(0, 8), 0) << volume_.logs();
 }
 
+TEST_P(ReserveFault, NoBlockLeft_UsersLinksAndRenamesMakeADirectoryGrow) {
+  constexpr int kFiles = 150;
+  make_old_files(kFiles);
+  use_all_blocks();
+  const auto run = [&] {
+    if (::setgid(kUser) != 0 || ::setuid(kUser) != 0) return 255;
+    for (int i = 0; i < kFiles; ++i) {
+      const std::string old = work_ / ("old-" + std::to_string(i));
+      if (::link(old.c_str(), (old + std::string(240, 'l')).c_str()) != 0) return errno;
+      if (::rename(old.c_str(), (old + std::string(240, 'r')).c_str()) != 0) return errno;
+    }
+    return 0;
+  };
+  EXPECT_EQ(Child(run).wait(4 * kDeadlineMs), 0);
+}
+
 TEST_P(ReserveFault, NoBlockLeft_DirectoriesTakeAttributes) {
   constexpr int kDirectories = 16;
   const auto dir = [&](int i) { return work_ / ("dir" + std::to_string(i)); };

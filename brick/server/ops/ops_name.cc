@@ -22,6 +22,11 @@ void copy_name(std::string_view name, char (&into)[256], uint16_t& size) {
   std::copy_n(name.data(), size, into);
 }
 
+// A further name of an object has no owner, so the credentials decide only which blocks its directory may grow by.
+store::Credentials credentials_for_name(const Call& call) {
+  return store::is_under_loan() ? store::Credentials{} : store::Credentials::of(call.request.header);
+}
+
 }  // namespace
 
 Result<store::DirectoryPtr> enter(Call& call, const wire::DirRef& ref, bool reading) {
@@ -141,7 +146,7 @@ Result<void> op_rename(Call& call) {
   auto to = enter(call, body->to);
   if (!to) return fail(to.error());
   wire::EntryBody met{};
-  const store::CallerScope scope(call.request.header);
+  const store::CallerScope scope(credentials_for_name(call));
   auto reply =
       store::rename_name(call.store, *from, std::string(call.request.name), *to, std::string(call.request.name2), *body,
                          note_change(call, body->from.id, body->to.id, body->flags), met);
@@ -156,7 +161,7 @@ Result<void> op_link(Call& call) {
   auto dir = enter(call, body->dir);
   if (!dir) return fail(dir.error());
   wire::EntryBody met{};
-  const store::CallerScope scope(call.request.header);
+  const store::CallerScope scope(credentials_for_name(call));
   auto entry = store::link_object(call.store, *dir, std::string(call.request.name), *body,
                                   note_change(call, body->dir.id, {}, 0), met);
   if (!entry) return refuse(call, entry.error(), met);

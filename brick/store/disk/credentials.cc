@@ -103,6 +103,8 @@ Credentials Credentials::of(const wire::RequestHeader& request) {
   return {request.uid, request.gid, request.umask & 0777};
 }
 
+bool is_under_loan() { return innermost != nullptr && innermost->uses_reserve; }
+
 CallerScope::CallerScope(const Credentials& credentials) : outer_(innermost), own_(credentials) {
   own_.uses_reserve |= outer_ != nullptr && outer_->uses_reserve;
   innermost = &own_;

@@ -45,4 +45,8 @@ class RootScope : public CallerScope {
   RootScope() : CallerScope(Credentials{}) {}
 };
 
+// Whether the calling thread is in a scope with `uses_reserve`. A brick in a container may lack CAP_SYS_RESOURCE, and
+// then reaches the blocks that ext4 keeps for root only with uid 0.
+bool is_under_loan();
+
 }  // namespace voldfs::store

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <algorithm>
@@ -69,17 +68,11 @@ Result<void> make_as(const Credentials& caller, int dir, const char* name, mode_
   return mkdirat(dir, name, mode) == 0 ? Result<void>{} : fail_errno();
 }
 
-// The blocks that the file system keeps for root, less what the brick may need itself.
-bool has_reserve(int dir) {
-  struct statvfs disk;
-  return fstatvfs(dir, &disk) == 0 && disk.f_bfree > disk.f_bavail && disk.f_bfree > disk.f_blocks / 100;
-}
-
-// A file that finds its brick full is made on another one, and a stub leads there. A directory takes no more than its
-// stub would, so it is made in its place nevertheless, and takes what the stub would: of root's reserve.
+// Under a loan of the reserve, a directory that finds no block as the caller is made as root and then given to the
+// caller (is_under_loan()).
 Result<void> make_empty(int dir, const char* name, mode_t mode, const Credentials& caller) {
   auto made = make_as(caller, dir, name, mode);
-  if (made || made.error().code != ENOSPC || !has_reserve(dir)) return made;
+  if (made || made.error().code != ENOSPC || !is_under_loan()) return made;
   Credentials root = caller;
   root.uid = 0;
   if (auto done = make_as(root, dir, name, mode); !done) return done;
