@@ -135,7 +135,7 @@ static dev_t device_of(const std::string& path) {
 
 std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force) {
   std::vector<std::string> refusals;
-  std::map<dev_t, std::string> first;  // on each file system
+  std::map<dev_t, std::string> first;       // on each file system
   std::map<std::string, fs::path> earlier;  // resolved
   for (const std::string& path : paths) {
     if (const auto checked = check_brick_path(path, force); !checked) {

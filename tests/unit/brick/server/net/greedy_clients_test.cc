@@ -14,7 +14,6 @@ namespace {
 
 using wire::Op;
 
-
 // Reads of a file that the brick holds until end(), each over a connection of its own. The first `fitting` come one
 // after the other: of handshakes at the same time the brick may let in one more or less.
 class HeldReads {

@@ -106,8 +106,8 @@ TEST_F(LockTableTest, Wait_ThatClosesACycle_IsEDEADLK) {
 TEST_F(LockTableTest, Grant_ThatClosesACycle_EndsTheOtherWaitEDEADLK) {
   ASSERT_EQ(0, set(body(1, LockType::kWrite)));
   ASSERT_EQ(0, set(body(3, LockType::kWrite, 0, 0, LockKind::kPosix, kSecond)));
-  ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite)));                                  // 2 waits for 1
-  ASSERT_EQ(wire::kQueued, wait(body(3, LockType::kWrite)));                                  // 3 waits for 1
+  ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite)));                                   // 2 waits for 1
+  ASSERT_EQ(wire::kQueued, wait(body(3, LockType::kWrite)));                                   // 3 waits for 1
   ASSERT_EQ(wire::kQueued, wait(body(2, LockType::kWrite, 0, 0, LockKind::kPosix, kSecond)));  // 2 waits for 3 too
   ASSERT_EQ(0, set(body(1, LockType::kUnlock)));  // 2 holds now; 3 waits for 2, which waits for 3
   ASSERT_EQ(2u, ended_.size());
