@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "brick/base/clock.h"
+#include "mgmt/host/hung_disks.h"
 
 namespace voldfs::mgmt {
 
@@ -56,12 +57,21 @@ void Watch::look_at_bricks(const ClusterState& state) {
   const Id me = node_.identity().node;
   const auto troubles = reconciler_.troubles();
   const BrickProcesses locks = BrickProcesses::look();
+  std::vector<std::string> paths;
+  for (const auto& [name, volume] : state.volumes)
+    for (const dht::BrickEntry& brick : volume->map.bricks)
+      if (volume->owners.at(brick.id) == me) paths.push_back(brick.path);
+  const std::set<std::string> hung = find_hung(paths);
   std::map<Id, Brick> now;
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->owners.at(brick.id) != me) continue;
       const auto known = bricks_.find(brick.id);
       if (known == bricks_.end() && !volume->map.started) continue;  // nobody waits for it
+      if (hung.contains(brick.path)) {                               // a look at it would block this thread
+        if (known != bricks_.end()) now.insert(*known);
+        continue;
+      }
       Brick seen = known == bricks_.end() ? Brick{boottime_ms(), false, false} : known->second;
       const bool was = std::exchange(seen.served, locks.process_of_brick(brick.path).has_value());
       const bool never_came = !seen.served && volume->map.started && boottime_ms() - seen.first_look_ms > kPatienceMs;

@@ -23,7 +23,7 @@ class Proposer {
   // Commits the command here, or forwards it to the leader. Without a majority it is refused at once, and the result
   // lists the "missing" peers. The outcome is uncertain only if the result has "in_doubt".
   Json commit(const Json& command) const;
-  // Commits the command only if this node leads. Otherwise the result has "not_leading".
+  // Commits the command only if this node leads. Otherwise the result has "not_leading", unless no log is open.
   Json commit_here(const Json& command) const;
 
  private:

@@ -177,6 +177,10 @@ TEST_F(MgmtStatusTest, DiskHangs_OtherBricksAreManagedAndDoctorNamesIt) {
     EXPECT_NE(brick_pid(node.brick("other-brick")), 0);
     const Output examined = ctl(node, {"doctor", "--json"});
     EXPECT_TRUE(has(examined.out, "of volume vol: its disk does not answer")) << examined;
+    EXPECT_TRUE(eventually([&] {
+      if (const pid_t other = brick_pid(node.brick("other-brick"))) ::kill(other, SIGKILL);
+      return has(run(node, {"events"}), "brick.down");
+    }));
   }
   run(node, {"volume", "stop", "vol"});
   EXPECT_TRUE(eventually([&] { return brick_pid(node.brick("vol-brick")) == 0; }));
