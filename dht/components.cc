@@ -41,6 +41,7 @@ Components::~Components() {
   for (const SubvolumeId home : backups.stop())
     if (Subvolume* subvolume = topology.subvolume(home)) subvolume->leave_unfinished();
   topology.stop();
+  locks.clear();  // its opens leave the table, which ends first
 }
 
 namespace {

@@ -8,8 +8,8 @@
 
 namespace voldfs::dht {
 
-// Owns the classes of a mounted volume and connects them. Each member uses only members above it. For Volume, the
-// maintenance and tests.
+// Owns the classes of a mounted volume and connects them. Each member uses only members above it, except through the
+// callbacks that the constructor sets. For Volume, the maintenance and tests.
 struct Components {
   Components(VolumeMap map, const VolumeOptions& options);
   ~Components();

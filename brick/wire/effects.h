@@ -9,7 +9,7 @@
 #include "brick/wire/message.h"
 
 // What each operation changes. Both ends read this one table: a brick to recall other clients' grants, and a client to
-// update its own caches, because no brick recalls a client's own changes.
+// update its caches of files, because no brick recalls a client's own changes.
 namespace voldfs::wire {
 
 // A request and its reply. Borrows from both.

@@ -12,7 +12,7 @@
 namespace voldfs::dht {
 
 // The one owner of coherence (docs/design/coherence.md). It knows which grants hold, turns recalls and this mount's own
-// changes into Change events, and passes each event to every cache. No other code invalidates a cache. Any thread.
+// changes into Change events, and passes each event to every cache. Any thread.
 class Coherence {
  public:
   Coherence(const Topology& topology, NodeTable& nodes) : topology_(topology), nodes_(nodes) {}

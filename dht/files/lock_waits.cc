@@ -40,6 +40,12 @@ Caller without_patience() {
 
 }  // namespace
 
+void LockWaits::clear() {
+  decltype(waits_) ending;  // after the mutex is released
+  std::lock_guard guard(mutex_);
+  ending.swap(waits_);
+}
+
 uint64_t LockWaits::reserve() {
   std::lock_guard guard(mutex_);
   waits_.try_emplace(next_ticket_);

@@ -18,7 +18,7 @@
 namespace voldfs::dht {
 
 // The POSIX and flock(2) locks of a mount: those that it holds, to take them again when a brick restarts, and those
-// that it waits for, each under a ticket. Waiting for a lock blocks no thread. Any thread; mutex_ is a leaf, never held
+// that it waits for, each under a ticket. Waiting for a lock blocks no thread. Any thread; mutex_ is never held
 // across a request or a callback.
 class LockWaits {
  public:
@@ -31,6 +31,8 @@ class LockWaits {
   LockWaits(const Topology& topology, Rpc& rpc) : topology_(topology), rpc_(rpc) {}
   // Ends the requests that are sent in the background.
   void stop() { later_.stop(); }
+  // Drops the waits unanswered, and with them their opens. REQUIRES: no brick can notify any more.
+  void clear();
 
   // Returns a ticket for exactly one lock(). cancel() works from now on.
   uint64_t reserve();

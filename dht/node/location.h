@@ -10,8 +10,8 @@ namespace voldfs::dht {
 // A subvolume's ordinal in the volume map. 0: none.
 using SubvolumeId = uint16_t;
 
-// Where an object is: a file's subvolume and its handle there, or a directory's home. It changes when the object moves,
-// and only follow_move() and a lookup change it.
+// Where an object is: a file's subvolume and its handle there, or a directory's home. It changes when the object moves:
+// follow_move() sets it, and so does each reply that describes the object.
 struct Location {
   SubvolumeId brick = 0;
   wire::Handle handle{};

@@ -103,7 +103,7 @@ class BackupCopies {
   // Held while backups are told, for minutes where much has waited: they hear of things in their order, and when
   // tell_all() returns, nothing is under way. Before mutex_. No operation waits for it.
   std::mutex telling_;
-  std::mutex mutex_;                          // leaf
+  std::mutex mutex_;                          // before Later's
   std::condition_variable packet_ended_;      // with mutex_
   uint64_t packets_ = 0;                      // guarded by mutex_; that have ended
   std::unordered_set<Id> in_hand_;            // guarded by mutex_; whose copies are in the packet under way

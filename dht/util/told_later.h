@@ -93,7 +93,7 @@ class ToldLater {
   const Limits limits_;
   const Tell tell_;
   std::mutex telling_;                              // so that tell_all() returns when all has been told; before mutex_
-  std::mutex mutex_;                                // leaf
+  std::mutex mutex_;                                // before Later's
   std::map<uint16_t, std::vector<Thing>> waiting_;  // guarded by mutex_; by brick
   bool scheduled_ = false;                          // guarded by mutex_
   Later later_;

@@ -69,6 +69,10 @@ Result<void> KernelAttributes::drop(const dht::NodePtr& node) {
   }
 }
 
+void KernelAttributes::drop_set_id(const dht::NodePtr& node) {
+  if (inode_of(*node).end_kept_set_id()) static_cast<void>(drop(node));  // it logs an error; the data is written
+}
+
 void KernelAttributes::drop_late(const dht::NodePtr& node) {
   static_cast<void>(link_.invalidate(*node, first_page_of(*node)));  // it logs an error, and nobody waits for this
   if (const auto pages = inode_of(*node).pages()) pages->note_answers_overtaken();

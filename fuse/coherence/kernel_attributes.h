@@ -23,12 +23,16 @@ class KernelAttributes {
   // Call when a thread's own call has changed the node, and the kernel will ask for the new attributes by itself.
   Result<void> outdate_replies(const dht::NodePtr& node, uint32_t thread);
 
-  // Invalidates the attributes, whether the kernel keeps them or not.
-  Result<void> drop(const dht::NodePtr& node);
-  // The same without waiting for an inode, because the caller may hold the reply that makes it (late_reply.h).
+  // Call after a write past the kernel's pages, which takes set-id bits away at the brick alone.
+  void drop_set_id(const dht::NodePtr& node);
+  // Invalidates the attributes without waiting for an inode, because the caller may hold the reply that makes it
+  // (late_reply.h).
   void drop_late(const dht::NodePtr& node);
 
  private:
+  // Invalidates the attributes, whether the kernel keeps them or not.
+  Result<void> drop(const dht::NodePtr& node);
+
   const KernelLink link_;
   dht::Grants& grants_;
   dht::NodeTable& nodes_;

@@ -1,5 +1,7 @@
 #include "fuse/coherence/page_cache.h"
 
+#include <spdlog/spdlog.h>
+
 #include <algorithm>
 
 #include "fuse/coherence/kernel_inode.h"
@@ -62,6 +64,22 @@ void will_write(dht::Node& node, const IoKind& kind, uint64_t end) {
 void will_change(dht::Node& node, uint64_t end) {
   inode_of(node).forget_data_stamp();
   if (const auto pages = inode_of(node).pages()) pages->size().note_written(end);
+}
+
+PageRead::PageRead(const dht::Node& node, const IoKind& kind)
+    : pages_(kind.is_for_pages ? inode_of(node).pages() : nullptr), reading_(pages_) {}
+
+void PageRead::ended_at(uint64_t end) const {
+  if (pages_) pages_->size().note_read_to(end);
+}
+
+// The kernel writes a changed page before it drops it (fs/fuse/file.c, fuse_launder_folio). A mapped file is open.
+void write_mapped_pages(const KernelLink& link, const dht::NodeTable& nodes) {
+  for (const dht::NodePtr& file : nodes.some_counted_files(SIZE_MAX)) {
+    if (!file->state().is_open()) continue;
+    if (const auto dropped = link.kernel.invalidate_inode(link.number_of(*file), 0, 0); !dropped)
+      spdlog::warn("pages_not_written error={}", dropped.error().code);
+  }
 }
 
 // Has the kernel write back and drop its pages of a range, and waits for that.

@@ -31,6 +31,21 @@ struct IoKind {
   bool appends;
 };
 
+// Lives while a READ fetches its data, which may be for the kernel's pages.
+class [[nodiscard]] PageRead {
+ public:
+  PageRead(const dht::Node& node, const IoKind& kind);
+  // The read has met the file's end at this offset.
+  void ended_at(uint64_t end) const;
+
+ private:
+  const std::shared_ptr<KernelPages> pages_;  // null: it fills no pages
+  const KernelPages::Reading reading_;
+};
+
+// Has the kernel write the changed pages of all mappings. Unlike syncfs(2), this needs no path to the mount.
+void write_mapped_pages(const KernelLink& link, const dht::NodeTable& nodes);
+
 // As will_change(), for a WRITE.
 void will_write(dht::Node& node, const IoKind& kind, uint64_t end);
 

@@ -65,6 +65,8 @@ double Validities::issue_name(const NameRef& name, const dht::Node* node, double
   return static_cast<double>(told_ms) / 1'000;
 }
 
+void note_setattr_reply(const dht::Entry& entry) { inode_of(*entry.node).note_permissions_taken(entry.attr); }
+
 void carry_validity(NameTable& table, const dht::Volume& volume, const NameRef& from, const dht::NodePtr& to,
                     std::string_view new_name) {
   constexpr std::chrono::milliseconds kStep{10};  // between two looks at whether a heartbeat was answered

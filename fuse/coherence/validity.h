@@ -31,6 +31,9 @@ class Validities {
   KernelCoherence& kernel_;
 };
 
+// Call before the reply to a SETATTR, whose permissions the kernel always takes in.
+void note_setattr_reply(const dht::Entry& entry);
+
 // The kernel moves a dentry with the validity that it has left, but the brick of the new name waits for this mount no
 // longer than its grants hold. Call this before a rename; it blocks until the grants outlast the validity.
 void carry_validity(NameTable& table, const dht::Volume& volume, const NameRef& from, const dht::NodePtr& to,

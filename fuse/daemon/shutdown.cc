@@ -11,19 +11,6 @@
 #include "fuse/ops/request.h"
 
 namespace voldfs::fuse {
-namespace {
-
-// The kernel writes a changed page before it drops it (fs/fuse/file.c, fuse_launder_folio). Unlike syncfs(2), this
-// needs no path to the mount. A mapped file is open.
-void write_mapped_pages(const Mount& mount) {
-  for (const dht::NodePtr& file : mount.volume->nodes().some_counted_files(SIZE_MAX)) {
-    if (!file->state().is_open()) continue;
-    if (const auto dropped = mount.notifier->invalidate_inode(node_number(mount.root.get(), *file), 0, 0); !dropped)
-      spdlog::warn("pages_not_written error={}", dropped.error().code);
-  }
-}
-
-}  // namespace
 
 void shut_down(const MountPoint& point, const Mount& mount, const Session& session) {
   point.unmount_if_idle();
@@ -31,7 +18,9 @@ void shut_down(const MountPoint& point, const Mount& mount, const Session& sessi
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(kSyncWaitMs);
   point.sync(kSyncWaitMs);  // much faster for many pages, where there is a path
   // The end of the connection ends this thread's wait too.
-  const auto written = std::async(std::launch::async, write_mapped_pages, std::cref(mount));
+  const auto written = std::async(std::launch::async, [&mount] {
+    write_mapped_pages({*mount.notifier, mount.root.get()}, mount.volume->nodes());
+  });
   if (written.wait_until(deadline) != std::future_status::ready)
     spdlog::warn("unmounted_with_pages_unwritten directory={}", point.directory());
   point.disconnect();

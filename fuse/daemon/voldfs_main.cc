@@ -25,6 +25,7 @@
 #include "brick/base/descriptors.h"
 #include "brick/base/metrics_server.h"
 #include "dht/volume.h"
+#include "fuse/coherence/kernel_inode.h"
 #include "fuse/daemon/guard.h"
 #include "fuse/protocol/kernel_version.h"
 #include "fuse/protocol/limits.h"

@@ -20,7 +20,7 @@ namespace voldfs::fuse {
 // next open(2) without a request to the brick. It does so only while the grant holds that came with the attributes of
 // the open, so nothing that another client has done can change the outcome; the kernel checks permissions before it
 // asks us. It ends when the brick recalls the file, before this mount removes the file's name, and after kKeptMs. Any
-// thread. mutex_ is a leaf lock.
+// thread. mutex_ comes before Later's.
 class KeptOpens final : public dht::CacheListener {
  public:
   // The mount's volume and backing files outlive close_all().

@@ -7,7 +7,6 @@
 
 #include "dht/util/later.h"
 #include "dht/volume.h"
-#include "fuse/coherence/kernel_inode.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/validity.h"
 #include "fuse/open/backing_files.h"

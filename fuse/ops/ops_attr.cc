@@ -107,8 +107,7 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   const dht::NodePtr node = request.node_to_change(ino);
   if (FileHandle* handle = file_handle(info); handle && (valid & FUSE_SET_ATTR_SIZE))
     if (auto spared = spare_others_data(request, node, *handle, static_cast<uint64_t>(attr->st_size))) return *spared;
-  // The kernel cuts its own pages, so they stay what the file is; but the file's times change.
-  if (valid & FUSE_SET_ATTR_SIZE) inode_of(*node).forget_data_stamp();
+  if (valid & FUSE_SET_ATTR_SIZE) will_change(*node, 0);  // the kernel cuts its own pages
   wire::Attr wanted = wire_attr(*attr);
   uint32_t fields = wire_valid(valid);
   if (auto known = as_chown(request, node, wanted, fields); !known) return known;
@@ -116,7 +115,7 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   const auto changed =
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
-  inode_of(*node).note_permissions_taken(changed->attr);
+  note_setattr_reply(*changed);
   return request.reply_attr(*changed);
 }
 

@@ -73,14 +73,14 @@ Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_
   // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
   // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
   caller.only_if_up = is_read_ahead(request.mount(), *info, size);
-  const auto pages = is_for_pages(*info) ? inode_of(node).pages() : nullptr;
   const uint32_t flags = (info->flags & O_DIRECT) && !is_for_pages(*info) ? wire::kIoDirect : 0;
   const auto got = [&] {  // the file may be gone as soon as it is answered
-    const KernelPages::Reading reading(pages);
-    return read_from(request, *file_handle(info), offset, into, flags, caller);
+    const PageRead reading(node, kind_of(*info));
+    auto read = read_from(request, *file_handle(info), offset, into, flags, caller);
+    if (read && *read < into.size()) reading.ended_at(static_cast<uint64_t>(offset) + *read);
+    return read;
   }();
   if (!got) return fail(got.error());
-  if (pages && *got < into.size()) pages->size().note_read_to(static_cast<uint64_t>(offset) + *got);
   request.mount().metrics.bytes_read.fetch_add(*got, std::memory_order_relaxed);
   return request.reply_data(into.first(*got));
 }
@@ -110,9 +110,7 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   }
   if (!written) return may_decline ? request.reply_written(0) : fail(written.error());
   request.mount().metrics.bytes_written.fetch_add(written->size, std::memory_order_relaxed);
-  // What is written past the kernel's pages takes set-id bits away at the brick alone: the kernel keeps the mode.
-  if ((flags & wire::kIoKillPrivileges) && inode_of(*node).end_kept_set_id())
-    request.mount().coherence->attributes.drop(node);
+  if (flags & wire::kIoKillPrivileges) request.mount().coherence->attributes.drop_set_id(node);
   direct_io.drop_stale(node, kind, offset, *written);
   return request.reply_written(written->size);
 }

@@ -223,7 +223,7 @@ TEST(KnownListings, BeyondTheBound_TheOldestGo) {
     dir->update_record(record);
     const std::vector<dht::DirentView> entries(bytes / 256, {.name = name});
     const wire::ReaddirReply told{0, static_cast<uint32_t>(entries.size()), 1, {}};
-    listings.note(*dir, 0, told, entries, {1, grants.ask(1).generation, 1, true});
+    listings.note(*dir, dir->directory().changes.count(), told, entries, {1, grants.ask(1).generation, 1, true});
     return dir;
   };
   EXPECT_FALSE(listings.find(*directory_of(KnownListings::kPartBytesMax + 256), 1));
