@@ -5,7 +5,7 @@
 
 namespace voldfs {
 
-// Milliseconds since the host's boot, time in suspend included: what leases are counted in (brick/WIRE.md, "What a
+// Milliseconds since the host's boot, time in suspend included: what leases are counted in (wire-protocol.md, "What a
 // client may keep").
 inline int64_t boottime_ms() {
   timespec now{};

@@ -18,7 +18,7 @@ struct Id {
 
   // From the kernel's random source. Ends the process if there is none.
   static Id random();
-  // The same, marked as the id of a file that was there before voldfs (FORMAT.md, rule 3): version 8.
+  // The same, marked as the id of a file that was there before voldfs (disk-format.md, rule 3): version 8.
   static Id random_adopted();
   bool is_adopted() const { return bytes[6] >> 4 == 8; }
   // 32 hexadecimal digits, with or without the dashes of a UUID.

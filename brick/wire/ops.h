@@ -5,7 +5,7 @@
 // The operations of a brick and the bodies of their requests and replies. A number, once given, is never
 // used for anything else. "names:" tells which texts a request carries.
 //
-// A new operation: here, and in op_info.cc, WIRE.md and server/operations.cc with its ops_*.cc; server/lease_effects.cc
+// A new operation: here, and in op_info.cc, wire-protocol.md and server/operations.cc with its ops_*.cc; server/lease_effects.cc
 // and dht/lease/own_changes.cc, if it changes something; server/slot_recovery.cc, if it is `once`.
 namespace voldfs::wire {
 
@@ -84,7 +84,7 @@ enum class Op : uint16_t {
   kTxnMark = 101,     // MarkBody; name; at the old name's authority: the name is leaving
   kTxnUnmark = 102,   // MarkBody; name; after an abort -> EntryBody: the id of the object that had the mark
   kTxnLeave = 103,    // MarkBody; name; after a commit: the old name's entry goes
-  kTxnList = 104,     // data: nothing, or the Id to go on behind -> data: records with their names (WIRE.md)
+  kTxnList = 104,     // data: nothing, or the Id to go on behind -> data: records with their names (wire-protocol.md)
   kVolumeLock = 105,  // VolumeLockBody; at the root's home: serializes renames of directories between parents
   kTxnDecide = 106,   // TxnRecord; name, name2: prepares and commits, or leaves nothing -> TxnRecord; name, name2
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one

@@ -3,7 +3,7 @@
 namespace voldfs::wire {
 
 // What a reply's `status` holds: 0, a Linux errno (x86-64 numbering, below 1000), or one of these. They
-// never change their numbers (WIRE.md, "Status").
+// never change their numbers (wire-protocol.md, "Status").
 enum Status : int {
   kDirAbsent = 1000,    // this brick does not hold the directory: no name of it exists here
   kDirBehind = 1001,    // this brick's copy of the directory is older than the request: send kDirRefresh

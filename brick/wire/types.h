@@ -4,9 +4,9 @@
 
 #include "brick/base/id.h"
 
-// The structures that cross the wire and, where FORMAT.md says so, lie on disk. Little-endian (the build
+// The structures that cross the wire and, where disk-format.md says so, lie on disk. Little-endian (the build
 // refuses another machine), naturally aligned, without implicit padding; reserved bytes are zero when sent
-// and refused when not. brick/WIRE.md describes every byte.
+// and refused when not. wire-protocol.md describes every byte.
 namespace voldfs::wire {
 
 inline constexpr uint32_t kRequestMagic = 0x51444c56;  // "VLDQ"
@@ -36,7 +36,7 @@ struct RequestHeader {
   uint32_t magic;        // kRequestMagic
   uint16_t version;      // kVersion; the handshake negotiates it
   uint16_t op;           // enum Op
-  uint16_t body_size;    // bytes of the operation's structure, exactly as WIRE.md says
+  uint16_t body_size;    // bytes of the operation's structure, exactly as wire-protocol.md says
   uint16_t name_size;    // bytes of the first text, no NUL
   uint16_t name2_size;   // bytes of the second text, no NUL
   uint16_t flags;        // kFlag*
@@ -146,12 +146,12 @@ inline constexpr uint8_t kRoleBackup = 2;    // holds a copy of the record, for 
 inline constexpr uint8_t kRoleMember = 4;    // is in the set: may hold names of the directory
 inline constexpr uint8_t kRoleSkeleton = 8;  // is here only because something below it is; beside kRoleBackup alone
 inline constexpr uint8_t kRoleOffHash = 16;  // home, and its name is a stub on another brick; the brick's own note
-// Adopted by this brick, which does not know what others have of it (FORMAT.md).
+// Adopted by this brick, which does not know what others have of it (disk-format.md).
 inline constexpr uint8_t kRoleFound = 32;
 
 enum class DirState : uint8_t { kLive = 0, kRemoving = 1, kMoving = 2 };
 
-// What bricks and clients know of a directory: where it lives and which bricks have names of it. FORMAT.md has the
+// What bricks and clients know of a directory: where it lives and which bricks have names of it. disk-format.md has the
 // shorter form on disk.
 struct DirRecord {
   Id id;
@@ -244,7 +244,7 @@ enum class TxnKind : uint8_t { kRename = 1, kLink = 2, kExchange = 3, kPlace = 4
 inline constexpr uint16_t kTxnFollower = 1;
 enum class TxnState : uint8_t { kPrepared = 1, kCommitted = 2, kAborted = 3 };
 
-// A transaction's record, kept at the new name's authority (FORMAT.md, "Transactions"). The two names, old
+// A transaction's record, kept at the new name's authority (disk-format.md, "Transactions"). The two names, old
 // then new, follow as texts.
 struct TxnRecord {
   Id txn;

@@ -19,7 +19,7 @@
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 
-// Bricks that had files before voldfs (FORMAT.md, rules 3 and 4).
+// Bricks that had files before voldfs (disk-format.md, rules 3 and 4).
 namespace voldfs::test {
 namespace {
 

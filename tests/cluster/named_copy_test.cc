@@ -10,7 +10,7 @@
 #include "tools/check/export.h"
 
 // A directory whose name leads to another brick than the one that is asked for it, where it has files too: they lie
-// under their own names there (FORMAT.md, "Named copies").
+// under their own names there (disk-format.md, "Named copies").
 namespace voldfs::test {
 namespace {
 

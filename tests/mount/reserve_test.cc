@@ -18,7 +18,7 @@
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
 
-// The first of two bricks is full, and the volume takes new names all the same (brick/FORMAT.md, "The reserve").
+// The first of two bricks is full, and the volume takes new names all the same (disk-format.md, "The reserve").
 namespace voldfs::test {
 namespace {
 

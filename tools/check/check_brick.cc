@@ -124,7 +124,7 @@ class BrickCheck {
     }
   }
 
-  // FORMAT.md, rule 3.
+  // disk-format.md, rule 3.
   void without_id(const ScannedEntry& entry, const std::string& path) {
     const bool adopted = !entry.dir->record || entry.dir->record->epoch == 0;
     find(adopted ? Severity::kNote : Severity::kPending, "no-id", path,
@@ -212,7 +212,7 @@ std::string read_target(int dot, const Id& id) {
   return size < 0 ? std::string() : std::string(target, static_cast<size_t>(size));
 }
 
-// Rule 6 of FORMAT.md: the kernel says ESTALE of a directory that it could not read, too.
+// Rule 6 of disk-format.md: the kernel says ESTALE of a directory that it could not read, too.
 bool is_gone(const BrickScan& scan, const store::Handles& handles, const IndexEntry& entry) {
   auto fd = handles.open_index_text(entry.target, O_RDONLY | O_DIRECTORY);
   if (!fd) return scan.whole && (fd.error().code == ESTALE || fd.error().code == EINVAL);

@@ -4,7 +4,7 @@
 
 namespace voldfs::check {
 
-// Checks the rules of FORMAT.md that concern one brick alone: identity, ids, records, stubs, marks, index, what is left
+// Checks the rules of disk-format.md that concern one brick alone: identity, ids, records, stubs, marks, index, what is left
 // in `.voldfs`.
 Findings check_brick(const BrickScan& scan);
 

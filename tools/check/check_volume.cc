@@ -158,7 +158,7 @@ class VolumeCheck {
     off_hash(scan, entry);
   }
 
-  // FORMAT.md, rule 4.
+  // disk-format.md, rule 4.
   bool is_hidden(const ScannedEntry& entry) const {
     const bool by_hand = entry.directory ? !entry.directory->record || entry.directory->has_role(wire::kRoleFound)
                                          : !entry.id || (entry.id->is_adopted() && stubs_.count(*entry.id) == 0);

@@ -34,7 +34,7 @@ Result<unique_fd> open_by_handle(const BrickScan& scan, const std::string& handl
   return store::Handles(scan.root.get(), kIndexKey).open_index_text(handle, kBuiltFlags);
 }
 
-// The directory at DOT/FROM takes the place of the stub that leads to it (FORMAT.md, "Named copies").
+// The directory at DOT/FROM takes the place of the stub that leads to it (disk-format.md, "Named copies").
 Result<void> replace_stub(const BrickScan& scan, const std::string& from, int parent, const store::Leaving& name,
                           bool is_home) {
   const int dot = scan.dot.get();
@@ -47,7 +47,7 @@ Result<void> replace_stub(const BrickScan& scan, const std::string& from, int pa
 
 }  // namespace
 
-// FORMAT.md, "Backups".
+// disk-format.md, "Backups".
 std::string backup_path_of(const Id& parent, const std::string& name) {
   const std::string text = std::string(parent.bytes.begin(), parent.bytes.end()) + name;
   XXH128_canonical_t key;

@@ -9,7 +9,7 @@
 
 namespace voldfs::check {
 
-// Makes directories on stopped bricks from what other bricks have of them, as brick/FORMAT.md describes them. The index
+// Makes directories on stopped bricks from what other bricks have of them, as disk-format.md describes them. The index
 // and the counters of subdirectories are left to the end of the repair. Lives as long as one pass. One thread.
 class DirectoryBuilder {
  public:

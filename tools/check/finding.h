@@ -8,7 +8,7 @@
 namespace voldfs::check {
 
 enum class Severity : uint8_t {
-  kError,    // breaks a rule of FORMAT.md
+  kError,    // breaks a rule of disk-format.md
   kPending,  // left by something that was cut off; mends itself when the brick serves, an error with --strict
   kNote,     // allowed, and worth knowing
 };

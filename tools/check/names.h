@@ -9,7 +9,7 @@
 
 namespace voldfs::check {
 
-// What a mount shows under a name where several bricks have something there (FORMAT.md, rules 1 and 4). Borrows what
+// What a mount shows under a name where several bricks have something there (disk-format.md, rules 1 and 4). Borrows what
 // it is made of.
 class Names {
  public:

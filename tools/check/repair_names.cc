@@ -183,7 +183,7 @@ void repair_orphan(RepairPass& pass, DirectoryBuilder& builder, const BrickScan&
   if (claim != nullptr && claim->stub && claim->stub->object == *object.id) return;
   if (claim == nullptr || claim == &object)
     return pass.note(scan, object.path(), name_again(builder, scan, object, *authority));
-  // FORMAT.md, rule 4: the second file of one name stays where it is, unless the first belongs there.
+  // disk-format.md, rule 4: the second file of one name stays where it is, unless the first belongs there.
   const bool is_in_the_way = claim->stub && claim->stub->brick == scan.identity.brick;
   if (!is_adopted || is_in_the_way || !pass.stubs_of(*object.id).empty())
     pass.note(scan, object.path(), move_beside(scan, object));

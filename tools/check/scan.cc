@@ -24,7 +24,7 @@ namespace {
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 constexpr unsigned kDepthMax = 4096;  // of directories: PATH_MAX allows half of it
 
-// An attribute of an entry, decoded. `bad`: it is there, and is not what FORMAT.md says.
+// An attribute of an entry, decoded. `bad`: it is there, and is not what disk-format.md says.
 template <class Value, class Decode>
 std::unique_ptr<Value> read_value(int dir, const char* name, const char* attribute, bool& bad, Decode decode) {
   auto raw = store::read_xattr_at(dir, name, attribute);
@@ -244,7 +244,7 @@ void read_folders(BrickScan& scan) {
   }
 }
 
-// FORMAT.md, `state`: another boot's.
+// disk-format.md, `state`: another boot's.
 bool owes_scrub(const BrickScan& scan) {
   constexpr std::string_view kUnclean = "unclean ";
   const auto state = store::read_small_file(scan.dot.get(), "state");

@@ -88,7 +88,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     if (session->ended()) return wire::kSessionGone;
   }
   if (since == 0) since = server.leases.now();
-  // No grant for a client that caches nothing (WIRE.md, "Handshake"), or that a restart would not wait for.
+  // No grant for a client that caches nothing (wire-protocol.md, "Handshake"), or that a restart would not wait for.
   const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
   const bool by_name = session->recalls_names();
   if (const auto held = held_before(request); held && may_keep)

@@ -2,7 +2,7 @@
 
 #include "brick/server/state/operation.h"
 
-// Steps of operations over several bricks (FORMAT.md, "Transactions").
+// Steps of operations over several bricks (disk-format.md, "Transactions").
 namespace voldfs::server {
 
 Result<void> op_txn_prepare(Call& call);

@@ -23,7 +23,7 @@ inline constexpr uint8_t kLeaseEntries = 2;  // a directory's names here, also t
 // Of a file: that it has no security.capability, which no store changes.
 inline constexpr uint8_t kLeaseNoCapability = kLeaseEntries;
 inline constexpr uint8_t kLeaseOwner = kLeaseEntries;  // and its owner and permissions, also of a pinned one
-// The attributes of a file that the session has just made, also if it has it pinned (WIRE.md, "Descriptors").
+// The attributes of a file that the session has just made, also if it has it pinned (wire-protocol.md, "Descriptors").
 inline constexpr uint8_t kLeaseNewAttr = kLeaseAttr | 4;
 // An object's owner and group, which a kernel trusts for as long as it caches a name of the object. It comes with every
 // grant to a session that has wire::kFeatureNameRecall, and only a change of owner takes it.

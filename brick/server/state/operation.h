@@ -22,7 +22,7 @@ struct ServerState;
 
 // What a slot remembers of an operation before it is carried out, so that a brick that was killed in the
 // middle can tell whether it has happened. In a MAP_SHARED file: survives kill -9, costs no system call.
-// What each field holds for each operation is in FORMAT.md, "Sessions".
+// What each field holds for each operation is in disk-format.md, "Sessions".
 struct Intent {
   uint16_t op = 0;  // wire::Op
   uint16_t name_size = 0, name2_size = 0, reserved = 0;

@@ -10,7 +10,7 @@
 #include "brick/base/result.h"
 #include "brick/server/state/operation.h"
 
-// What a session remembers beyond the brick's death: `sessions/N` of FORMAT.md, mapped.
+// What a session remembers beyond the brick's death: `sessions/N` of disk-format.md, mapped.
 namespace voldfs::server {
 
 enum class SlotState : uint32_t { kEmpty = 0, kBegun = 1, kNoted = 2, kDone = 3 };

@@ -7,8 +7,8 @@
 #include "brick/store/disk/record.h"
 #include "brick/wire/types.h"
 
-// Reads the attributes that make a directory entry a link stub, a leaving name or a named copy (FORMAT.md). `dir` is a
-// descriptor of the directory, and `dir_id` its id. A missing entry is ENOENT. Any thread.
+// Reads the attributes that make a directory entry a link stub, a leaving name or a named copy (disk-format.md). `dir`
+// is a descriptor of the directory, and `dir_id` its id. A missing entry is ENOENT. Any thread.
 namespace voldfs::store {
 
 // Whether a file may be a link stub, judging by its mode and size.

@@ -9,7 +9,7 @@
 
 namespace voldfs::store {
 
-// A folder of `.voldfs` whose entries are named by ids, in 256 buckets by their first byte (FORMAT.md). Any thread.
+// A folder of `.voldfs` whose entries are named by ids, in 256 buckets by their first byte (disk-format.md). Any thread.
 class IdFolder {
  public:
   // Opens it, and makes it first if it is missing. Converts to false if that has failed.

@@ -3,7 +3,7 @@
 #include <sys/stat.h>
 
 // Hides voldfs's own changes of a directory from the ctime that clients see. No system call sets a ctime, so the one to
-// report is saved in `trusted.voldfs.ctime` (FORMAT.md). Any thread.
+// report is saved in `trusted.voldfs.ctime` (disk-format.md). Any thread.
 namespace voldfs::store {
 
 // Saves the directory's ctime, unless one is saved already. Call before a change that users are not to see. A failure

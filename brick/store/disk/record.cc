@@ -9,7 +9,7 @@ namespace {
 constexpr uint16_t kFormat = 1;
 constexpr uint16_t kFormatWithTimes = 2;  // of a directory's record
 
-// Fields one after the other, as FORMAT.md lists them; all of them little-endian and unaligned.
+// Fields one after the other, as disk-format.md lists them; all of them little-endian and unaligned.
 class Writer {
  public:
   template <class T>

@@ -8,7 +8,7 @@
 #include "brick/base/result.h"
 #include "brick/wire/types.h"
 
-// The values of `trusted.voldfs.*` (FORMAT.md, "Extended attributes"): to and from the structures of the wire.
+// The values of `trusted.voldfs.*` (disk-format.md, "Extended attributes"): to and from the structures of the wire.
 // Decoding trusts nothing: EIO for a value that this version does not understand.
 namespace voldfs::store {
 

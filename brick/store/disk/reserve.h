@@ -11,7 +11,7 @@
 
 namespace voldfs::store {
 
-// The blocks and inodes that a brick keeps for link stubs, directories and records (FORMAT.md, "The reserve").
+// The blocks and inodes that a brick keeps for link stubs, directories and records (disk-format.md, "The reserve").
 //
 // Placeholder files occupy the reserve, so nobody who fills the disk can use it. On a full disk each operation on names
 // runs under a Loan, which frees a small part and afterwards occupies again what the operation has left.

@@ -9,7 +9,7 @@
 
 // A directory's name may lead, at its authority, to a home on another brick. A stub says so, or, where the directory
 // has a copy on the authority's brick too, the copy itself: stub and copy have the same path, and files lie under their
-// own names. Such a copy is a stub to everybody who asks for the name (FORMAT.md, "Named copies"). Callers hold the
+// own names. Such a copy is a stub to everybody who asks for the name (disk-format.md, "Named copies"). Callers hold the
 // name's lock.
 namespace voldfs::store {
 

@@ -63,7 +63,7 @@ struct NameTraces {
   bool marked = false;  // perhaps with a leaving mark, which may be of another name
 };
 // What a name leads to, as the wire says it. Under the name's lock. An object without an id gets one (adoption,
-// FORMAT.md rule 3). ENOENT; also for a skeleton, which is nobody's name.
+// disk-format.md rule 3). ENOENT; also for a skeleton, which is nobody's name.
 Result<wire::EntryBody> read_entry(Store& store, const Directory& dir, const std::string& name,
                                    NameTraces* traces = nullptr);
 // The same without a file's handle, for operations that remove the name: no client will open the file by it.
@@ -86,7 +86,7 @@ bool is_mere_copy(const wire::EntryBody& entry);
 // Refuses an entry that takes part in a transaction (kLeaving) or is not what the request expects (kOtherId).
 Result<void> check_entry(const wire::EntryBody& entry, const Id& expected);
 
-// Takes DIR/NAME out of the tree, into .voldfs/parked (FORMAT.md), whatever it is. Handles and index still lead to it.
+// Takes DIR/NAME out of the tree, into .voldfs/parked (disk-format.md), whatever it is. Handles and index still lead to it.
 Result<void> park(Store& store, int dir, const std::string& name, const std::string& parked_name);
 // The same before there is a store: `parked` is .voldfs/parked.
 Result<void> park(int parked, int dir, const std::string& name, const std::string& parked_name);

@@ -9,7 +9,7 @@ namespace voldfs::store {
 
 class Store;
 
-// The records of transactions in `.voldfs/txn` (FORMAT.md, "Transactions"). One call is one step that a kill leaves
+// The records of transactions in `.voldfs/txn` (disk-format.md, "Transactions"). One call is one step that a kill leaves
 // done or not done. The caller holds the transaction's lock: NameLocks::name(txn, "").
 
 // The record, its state as the files say it. kTxnUnknown.

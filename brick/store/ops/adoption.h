@@ -6,7 +6,7 @@
 #include "brick/store/entry/names_entry.h"
 #include "brick/wire/ops.h"
 
-// Adoption of what was on bricks before voldfs (FORMAT.md, rules 3 and 4): a client unites the parts of each directory,
+// Adoption of what was on bricks before voldfs (disk-format.md, rules 3 and 4): a client unites the parts of each directory,
 // and makes stubs that lead to its files.
 namespace voldfs::store {
 

@@ -3,7 +3,7 @@
 #include "brick/store/ops/directory_remove.h"
 
 // Copies of directories of which this brick is the backup and nothing else: no name of them is here, and nothing lies
-// below them. They are not in the tree but in `.voldfs/backup`, found by parent and name (FORMAT.md, "Backups"), so
+// below them. They are not in the tree but in `.voldfs/backup`, found by parent and name (disk-format.md, "Backups"), so
 // that the copy of a new directory neither needs its parent here nor touches it.
 namespace voldfs::store {
 

@@ -6,7 +6,7 @@
 namespace voldfs::store {
 
 // rmdir, whole or in phases (kRmdir; wire::RemovePhase). A directory is empty here if nothing but skeletons and mere
-// copies of directories lies in it: these are removed or parked (FORMAT.md rule 8).
+// copies of directories lies in it: these are removed or parked (disk-format.md rule 8).
 //
 //   kWhole   home: removes it if the set is home alone. Otherwise as kBegin, which met.dir.state says.
 //   kBegin   home: from now on nothing is added. Takes over from another transaction that began and did not end.

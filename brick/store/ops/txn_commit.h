@@ -6,7 +6,7 @@
 
 namespace voldfs::store {
 
-// The steps of a transaction (FORMAT.md, "Transactions"). All can be repeated. `met`: what a name led to, where the
+// The steps of a transaction (disk-format.md, "Transactions"). All can be repeated. `met`: what a name led to, where the
 // status says so.
 
 // At the new name's authority. EINVAL; kTxnDecided: the transaction is decided already, or refused.

@@ -126,7 +126,7 @@ void DamageWatch::note_change(const Id& id) {
   slot.was_cut = 0;
 }
 
-// The entry stays (FORMAT.md, rule 6), so its mtime becomes 0 to say that it has been reported.
+// The entry stays (disk-format.md, rule 6), so its mtime becomes 0 to say that it has been reported.
 void DamageWatch::note_stale_entry(int index, const Id& id) {
   const std::string path = IdFolder::path(id);
   const std::lock_guard lock(mutex_);

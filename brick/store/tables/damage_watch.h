@@ -16,7 +16,7 @@ namespace voldfs::store {
 class Directory;
 
 // Notices directories that another program has changed or removed, while the brick served or while it was stopped
-// (FORMAT.md, "Damage"). `.voldfs/changed` holds the time at which the brick itself last changed each directory; a
+// (disk-format.md, "Damage"). `.voldfs/changed` holds the time at which the brick itself last changed each directory; a
 // later change of names is somebody else's. Directories share slots, so a change can be missed, but the brick's own
 // change never counts as damage. Any thread.
 class DamageWatch {

@@ -35,7 +35,7 @@ bool same_object(int fd1, int fd2) {
   return fstat(fd1, &one) == 0 && fstat(fd2, &two) == 0 && one.st_dev == two.st_dev && one.st_ino == two.st_ino;
 }
 
-// The id of a directory that was put on a brick by hand (FORMAT.md, rule 3): the same on every brick.
+// The id of a directory that was put on a brick by hand (disk-format.md, rule 3): the same on every brick.
 Id adopted_id(const Id& volume, const Id& parent, const std::string& name) {
   std::string text = "voldfs adopt";
   text.append(reinterpret_cast<const char*>(volume.bytes.data()), volume.bytes.size());
@@ -329,7 +329,7 @@ Result<DirectoryPtr> Directories::take(const Id& parent, int parent_fd, const st
   return insert(*directory);
 }
 
-// Rule 3 of FORMAT.md. The id last: until it is there, the directory counts as not yet taken in.
+// Rule 3 of disk-format.md. The id last: until it is there, the directory counts as not yet taken in.
 Result<void> Directories::adopt(int fd, const Id& id, const Id& parent) {
   wire::DirRecord record{};
   record.id = id;

@@ -87,7 +87,7 @@ class [[nodiscard]] EntriesGuard {
 };
 
 // All directories of the brick by id: a bounded cache of open ones over the index in `.voldfs/index`
-// (FORMAT.md). Any thread.
+// (disk-format.md). Any thread.
 class Directories {
  public:
   struct Options {
@@ -114,7 +114,7 @@ class Directories {
   DirectoryPtr cached(const Id& id);
 
   // Registers the directory that lies under `name` in `parent`: reads its id and record, gives it both if it has none
-  // (adoption, FORMAT.md rule 3), and writes its index entry. Under the name's lock.
+  // (adoption, disk-format.md rule 3), and writes its index entry. Under the name's lock.
   Result<DirectoryPtr> take(const Id& parent, int parent_fd, const std::string& name);
   // Gives a new directory its record and id, in this order, and puts it into the index. If that fails, it is in neither
   // index nor cache. `is_fresh`: the id is new, and an index entry that has it is not replaced but an error, EEXIST.

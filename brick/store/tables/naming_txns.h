@@ -15,7 +15,7 @@ namespace voldfs::store {
 // carries the same transaction. A client that removes such a name removes the stub first and the file's own name after
 // it. Meanwhile the same file may have been given the same name once more, which must stay.
 //
-// `.voldfs/named` (FORMAT.md), mapped. Of a bucket's entries the newest are kept: tens of thousands of names are made
+// `.voldfs/named` (disk-format.md), mapped. Of a bucket's entries the newest are kept: tens of thousands of names are made
 // before one is forgotten. Any thread.
 class NamingTxns {
  public:

@@ -16,7 +16,7 @@ namespace voldfs::store {
 
 class Handles;
 
-// The files of which a descriptor was handed out (WIRE.md, "Descriptors"). One that was handed out for writing is
+// The files of which a descriptor was handed out (wire-protocol.md, "Descriptors"). One that was handed out for writing is
 // *pinned*: it changes without a request, so that no client may cache its attributes. It stays pinned until the last
 // such open has ended and nobody has it open for writing any more: a mapping outlives its open, and an application's
 // open file the session and even the client. The kernel knows: it grants a read lease (fcntl(2), F_SETLEASE) on a file

@@ -13,7 +13,7 @@ namespace voldfs::store {
 // clients may clean up after one transaction, and a request of one of them may come late: when another has finished it,
 // and the names have changed again. It must find that there is nothing left for it to do.
 //
-// `.voldfs/settled` (FORMAT.md), mapped: it outlives kill -9, as requests do that wait for the brick, and records of
+// `.voldfs/settled` (disk-format.md), mapped: it outlives kill -9, as requests do that wait for the brick, and records of
 // transactions that a brick which was down has kept. Of a bucket's entries the newest are kept; thousands of
 // transactions come and go before one is forgotten. Any thread.
 class SettledTxns {

@@ -15,7 +15,7 @@
 #include "brick/store/disk/identity.h"
 #include "brick/wire/types.h"
 
-// One brick's directory, as brick/FORMAT.md describes it. The operations on it are in files of their own
+// One brick's directory, as disk-format.md describes it. The operations on it are in files of their own
 // (names_*.cc, directory_*.cc, object_*.cc, txn_*.cc), as free functions that take a Store.
 namespace voldfs::store {
 

@@ -16,7 +16,7 @@ namespace voldfs::store {
 namespace {
 
 // A directory's home counts, unless its name is a stub elsewhere, or is not brought together yet; a copy that stands in
-// for its stub does (FORMAT.md).
+// for its stub does (disk-format.md).
 Result<bool> is_name_of_directory(const Directory& dir, const char* name) {
   std::array<std::byte, kRecordMax> value;
   auto size = get_xattr_at(dir.fd(), name, kXattrDir, value);

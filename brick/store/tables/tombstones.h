@@ -9,7 +9,7 @@
 namespace voldfs::store {
 
 // The ids that must not come back, for a day: of removed directories and of refused transactions. `.voldfs/tombs`
-// (FORMAT.md). Any thread; its locks are leaves.
+// (disk-format.md). Any thread; its locks are leaves.
 class Tombstones {
  public:
   // `dot`: a descriptor of `.voldfs`. Converts to false if the folder cannot be opened.

@@ -29,7 +29,7 @@ inline std::string read_file(const std::string& path) {
   return {std::istreambuf_iterator<char>(file), {}};
 }
 
-// A volume of two bricks, made by hand as FORMAT.md says, sound to begin with: the directory /d with its home on one
+// A volume of two bricks, made by hand as disk-format.md says, sound to begin with: the directory /d with its home on one
 // and its backup and a member's copy on the other, files on either, a stub and the file that it leads to.
 class CheckedVolume : public testing::Test {
  protected:

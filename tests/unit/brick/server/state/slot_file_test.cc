@@ -31,7 +31,7 @@ Id id_of(uint8_t byte) {
   return id;
 }
 
-// A brick that was updated reads what the program before it has noted: brick/FORMAT.md, "Sessions".
+// A brick that was updated reads what the program before it has noted: disk-format.md, "Sessions".
 TEST(SlotFileGolden, NotedIntent_Bytes) {
   const store::ScratchDirectory scratch;
   const auto file = SlotFile::create(scratch.fd(), id_of(0xbb), 7, id_of(0xcc), 2);

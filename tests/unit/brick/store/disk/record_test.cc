@@ -4,7 +4,7 @@
 
 #include <cstring>
 
-// What an attribute was in the first release it stays: brick/FORMAT.md, "Extended attributes", byte by byte.
+// What an attribute was in the first release it stays: disk-format.md, "Extended attributes", byte by byte.
 namespace voldfs::store {
 namespace {
 
