@@ -63,7 +63,7 @@ class ChangeLog final : public CacheListener {
 class RpcTest : public testing::Test {
  protected:
   RpcTest() {
-    map.volume = Id::random(), map.name = "vol", map.version = 1, map.root_home = 1;
+    map.volume = Id::random(), map.incarnation = Id::random(), map.name = "vol", map.version = 1, map.root_home = 1;
     BrickEntry brick;
     brick.id = Id::random(), brick.ordinal = 1, brick.host = "127.0.0.1", brick.port = 1, brick.path = "/brick";
     map.bricks = {brick};
