@@ -1,5 +1,7 @@
 #include "dht/route/deferred.h"
 
+#include "brick/wire/frame.h"
+
 namespace voldfs::dht {
 
 namespace {
