@@ -1,4 +1,5 @@
 #include "dht/route/deferred.h"
+#include "brick/wire/frame.h"
 
 #include "brick/wire/frame.h"
 
