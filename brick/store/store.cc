@@ -212,6 +212,10 @@ Explained<void> Store::Impl::load_map() {
   if (order == MapOrder::kOlder || order == MapOrder::kSibling)
     spdlog::info("map_file_older path={}", options.map_file);
   if (order != MapOrder::kNewer) return {};
+  if (own && !own->is_growth_kept_by(*given)) {
+    spdlog::error("map_refused path={} reason=\"it lacks bricks or layouts of the volume\"", options.map_file);
+    return {};
+  }
   if (auto written = write_small_file(dot.get(), "map.json", given->text, 0600); !written) {
     if (!is_full(written.error()))
       return explain(complaint(std::string("cannot keep the map: ") + std::strerror(written.error().code) + "."));
@@ -471,6 +475,7 @@ Result<void> Store::put_map(std::string_view document) {
     case MapOrder::kSame: return {};
     case MapOrder::kNewer: break;
   }
+  if (!impl_->map.is_growth_kept_by(*found)) return fail(ESTALE);
   RootScope scope;
   if (auto written = write_small_file(impl_->dot.get(), "map.json", document, 0600); !written) return written;
   std::lock_guard lock(impl_->map_mutex);

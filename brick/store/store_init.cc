@@ -43,14 +43,16 @@ constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
 constexpr size_t kKeySize = 32;
 
 uint16_t next_ordinal(const MapDocument& map, uint16_t after) {
-  for (const auto& brick : map.bricks) {
+  for (const auto& brick : map.first_bricks) {
     if (brick.ordinal > after) return brick.ordinal;
   }
-  const uint16_t first = map.bricks.front().ordinal;
+  const uint16_t first = map.first_bricks.front().ordinal;
   return first == after ? uint16_t{0} : first;
 }
 
-// The root is on every brick of the volume: home on one, backup on the next, member on all.
+// The root is on every brick of the volume: home on one, backup on the next, member on all. Bricks that were added
+// later do not count for the backup, so that all bricks agree on it whenever they are made. Only home may put those
+// into the set.
 wire::DirRecord root_record(const MapDocument& map, uint16_t ordinal, bool adopted) {
   wire::DirRecord record{};
   record.id = record.parent = kRootId;
@@ -61,7 +63,8 @@ wire::DirRecord root_record(const MapDocument& map, uint16_t ordinal, bool adopt
   record.role = wire::kRoleMember;
   if (ordinal == record.home) record.role |= wire::kRoleHome;
   if (ordinal == record.backup) record.role |= wire::kRoleBackup;
-  for (const auto& brick : map.bricks) record.set.add(brick.ordinal);
+  for (const auto& brick : ordinal == record.home ? map.bricks : map.first_bricks) record.set.add(brick.ordinal);
+  if (adopted) record.set.add(ordinal);
   if (adopted && ordinal != record.home) record.role |= wire::kRoleFound;  // home is to hear of it
   return record;
 }

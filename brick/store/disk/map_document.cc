@@ -34,6 +34,20 @@ MapDocument::Brick brick_of(const json& entry) {
   return brick;
 }
 
+// Needs the bricks. A map of one layout is taken without a look into it.
+void read_layouts(const json& root, MapDocument& map) {
+  map.first_bricks = map.bricks;
+  const auto layouts = root.find("layouts");
+  if (layouts == root.end() || !layouts->is_array() || layouts->size() < 2) return;
+  for (const json& layout : *layouts) map.layouts.push_back(layout.dump());
+  const json& targets = layouts->front().at("targets");
+  std::erase_if(map.first_bricks, [&](const MapDocument::Brick& brick) {
+    return std::none_of(targets.begin(), targets.end(),
+                        [&](const json& target) { return target.at("ordinal") == brick.ordinal; });
+  });
+  if (map.first_bricks.empty()) throw BadField("the first layout has no brick");
+}
+
 MapDocument document_of(const json& root) {
   MapDocument map;
   const json& volume = root.at("volume");
@@ -48,6 +62,7 @@ MapDocument document_of(const json& root) {
   map.root_home = root.at("root_home").get<uint16_t>();
   for (const json& entry : root.at("bricks")) map.bricks.push_back(brick_of(entry));
   std::sort(map.bricks.begin(), map.bricks.end(), [](const auto& a, const auto& b) { return a.ordinal < b.ordinal; });
+  read_layouts(root, map);
   if (auto options = root.find("options"); options != root.end()) {
     for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
   }
@@ -69,6 +84,12 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
   } catch (const std::exception& error) {
     return explain("The volume map cannot be understood: " + cause_of(error) + ".");
   }
+}
+
+bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
+  if (layouts.empty()) return true;
+  return std::ranges::find(later.layouts, layouts.back()) != later.layouts.end() &&
+         std::ranges::all_of(bricks, [&](const Brick& each) { return later.brick(each.id) != nullptr; });
 }
 
 const MapDocument::Brick* MapDocument::brick(const Id& id) const {

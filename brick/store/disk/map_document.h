@@ -25,11 +25,16 @@ struct MapDocument {
   std::vector<Id> ancestors;  // its parent and those before it
   uint64_t version = 0;
   std::vector<Brick> bricks;
+  std::vector<Brick> first_bricks;   // those that the volume was created with
+  std::vector<std::string> layouts;  // as JSON, the newest last; empty while there is only one
   uint16_t root_home = 0;
   std::map<std::string, std::string> options;
 
   static Explained<MapDocument> parse(std::string_view text);
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
+  // Whether `later` has the bricks and the layout that this map has gained since the volume was created. A map from an
+  // older backup does not, and directories could not be read by it.
+  bool is_growth_kept_by(const MapDocument& later) const;
   const Brick* brick(const Id& id) const;  // null: not in the map
   const Brick* brick_at(const std::string& path) const;
 };
