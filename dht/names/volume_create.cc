@@ -14,8 +14,11 @@ namespace {
 
 constexpr int kCreateTriesMax = 16;
 
-// All bricks that may have room for it, as the name ranks them.
-std::vector<uint16_t> places(const Layout& layout, const NodePtr& dir, std::string_view name) {
+// All bricks that may have room for it, as the name ranks them. A stub may lead to any brick, so the newest layout
+// counts and not the directory's own.
+std::vector<uint16_t> places(const Namespace& ns, const NodePtr& dir, std::string_view name) {
+  const auto map = ns.topology.map();
+  const Layout& layout = map->newest_layout();
   return layout.rank(dir->id(), name, layout.targets().size());
 }
 
@@ -56,14 +59,12 @@ Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::strin
 Result<wire::Reply> place_elsewhere(const Namespace& ns, const NodePtr& dir, std::string_view name, Id& id,
                                     wire::ObjectType type, const MakeDirRequest& make, const Caller& caller,
                                     uint16_t& brick) {
-  const auto map = ns.topology.map();
-  const Layout* layout = map->layout(dir->record().epoch);
-  if (!layout) return fail(EIO);
+  if (ns.topology.hashed(dir, name) == 0) return fail(EIO);
   Caller quick = caller;
   quick.only_if_up = true;  // there are others to ask
   for (int tries = 0; tries < kCreateTriesMax; ++tries) {
     uint16_t down = 0;
-    for (const uint16_t ordinal : places(*layout, dir, name)) {
+    for (const uint16_t ordinal : places(ns, dir, name)) {
       if (ordinal == ns.topology.hashed(dir, name)) continue;
       Result<wire::Reply> made = fail(EHOSTDOWN);
       if (is_there(ns, ordinal, quick)) {
@@ -123,10 +124,8 @@ Result<wire::Reply> make_anywhere(const Namespace& ns, const NodePtr& dir, const
                                   const Caller& caller, uint16_t& asked) {
   Caller quick = caller;
   quick.only_if_up = true;
-  const auto map = ns.topology.map();
-  const Layout* layout = map->layout(dir->record().epoch);
-  const std::vector<uint16_t> rank = layout ? places(*layout, dir, id.hex()) : std::vector<uint16_t>{};
-  for (const uint16_t ordinal : rank) {
+  const bool knows_layout = ns.topology.map()->layout(dir->record().epoch) != nullptr;
+  for (const uint16_t ordinal : knows_layout ? places(ns, dir, id.hex()) : std::vector<uint16_t>{}) {
     asked = ordinal;
     auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick);
     if (made) return made;

@@ -1,3 +1,5 @@
+#include <algorithm>
+
 #include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/volume_lookup.h"
@@ -8,8 +10,29 @@ namespace {
 
 constexpr int kMkdirTriesMax = 16;
 
+// The newest layout that needs no brick that is down, other than those that the parent's layout needs too. So a brick
+// that was added and does not serve holds up no work in old directories, nor in those that are made below them.
+uint32_t choose_epoch(const Namespace& ns, const VolumeMap& map, const Layout& parents, const Caller& caller) {
+  wire::BrickSet usable{}, down{};
+  for (const Target& target : parents.targets())
+    if (target.weight != 0) usable.add(target.ordinal);
+  const auto is_usable = [&](const Target& target) {
+    const uint16_t ordinal = target.ordinal;
+    if (target.weight == 0 || usable.has(ordinal)) return true;
+    if (down.has(ordinal)) return false;
+    const bool answers =
+        ns.topology.is_up(ordinal) || ns.rpc.call(ordinal, wire::Request(wire::Op::kStatus), unless_down(caller));
+    (answers ? usable : down).add(ordinal);
+    return answers;
+  };
+  for (auto layout = map.layouts.rbegin(); layout->epoch() != parents.epoch(); ++layout)
+    if (std::ranges::all_of(layout->targets(), is_usable)) return layout->epoch();
+  return parents.epoch();
+}
+
 // Home is the name's authority, the backup the next in rank; both stay what they are whatever the name becomes.
-Result<wire::DirRecord> plan(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& id) {
+Result<wire::DirRecord> plan(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& id,
+                             const Caller& caller) {
   const auto map = ns.topology.map();
   const wire::DirRecord parent = dir->record();
   const Layout* layout = map->layout(parent.epoch);
@@ -19,7 +42,7 @@ Result<wire::DirRecord> plan(const Namespace& ns, const NodePtr& dir, std::strin
   wire::DirRecord record{};
   record.id = id;
   record.parent = parent.id;
-  record.epoch = map->newest_layout().epoch();
+  record.epoch = layout == &map->newest_layout() ? layout->epoch() : choose_epoch(ns, *map, *layout, caller);
   record.home = rank[0];
   record.backup = rank.size() > 1 ? rank[1] : uint16_t{0};
   record.change = 1;
@@ -54,7 +77,7 @@ Result<Entry> make_directory(const Namespace& ns, const NodePtr& dir, std::strin
     }
     if (ns.topology.hashed(dir, name) == 0)  // an epoch that this map does not know
       if (auto newer = ns.topology.fetch_map(dir->record().home); !newer) return fail(newer.error());
-    auto record = plan(ns, dir, name, ns.directory_ids.next());
+    auto record = plan(ns, dir, name, ns.directory_ids.next(), caller);
     if (!record) return fail(record.error());
     const auto make = [&](const wire::DirRef& parent) {
       return wire::Request(wire::Op::kMkdir, wire::MkdirBody{parent, mode, 0, *record}, name);

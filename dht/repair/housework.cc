@@ -58,6 +58,8 @@ Housework::Attendance Housework::attendance() {
   return present.size() == ns_.topology.all_ordinals().size() ? Attendance::kAll : Attendance::kAllButAway;
 }
 
+Result<void> Housework::refresh_root() { return ns_.directories.refresh(ns_.root, {own_}, caller_); }
+
 // --- Going through what a brick has -------------------------------------------------------------------------
 
 namespace {

@@ -17,6 +17,9 @@ class Housework {
   // `own`: ordinal of the brick that is looked after.
   Housework(const Namespace& ns, uint16_t own, const std::atomic<bool>& stop);
 
+  // Gives the brick's root the record, owner, mode and extended attributes of the volume's root.
+  Result<void> refresh_root();
+
   // Ends the transactions that the brick decides and whose drivers are dead.
   Result<void> settle();
 

@@ -18,6 +18,14 @@ namespace {
 constexpr uint32_t kMountWaitMs = 3'000;
 constexpr int kNiceness = 19;
 
+// Such a brick is not in the root's set until it gets a file there, so no mount tells it of the root's attributes.
+bool was_added(const std::string& map_text, uint16_t ordinal) {
+  const auto map = VolumeMap::parse(map_text);
+  if (!map) return false;  // mount() reports it
+  const std::vector<Target>& first = map->layouts.front().targets();
+  return std::ranges::none_of(first, [&](const Target& target) { return target.ordinal == ordinal; });
+}
+
 }  // namespace
 
 Maintenance::Maintenance(Brick brick, Options options)
@@ -44,6 +52,8 @@ bool Maintenance::sleep(uint32_t milliseconds) {
 void Maintenance::run() {
   ::pthread_setname_np(::pthread_self(), "maintenance");
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNiceness);
+  owes_root_ = was_added(brick_.map(), brick_.ordinal);
+  if (owes_root_) look();
   while (sleep(options_.look_ms)) look();
   leave();
 }
@@ -53,7 +63,7 @@ void Maintenance::look() {
   const Chores chores = brick_.chores();
   const bool may_have_orphans = chores.clients_died != deaths_seen_ && now >= find_at_;
   const bool something = chores.unclean || owes_scrub_ || chores.adopted || is_adopting_ || chores.overdue ||
-                         may_have_orphans || !orphans_.empty();
+                         may_have_orphans || !orphans_.empty() || owes_root_;
   if (!something) {
     if (volume_ && now - idle_since_ >= std::chrono::milliseconds(options_.leave_ms)) leave();
     return;
@@ -101,6 +111,11 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
   const auto note = [&result](const auto& done) {
     if (!done && result) result = fail(done.error());
   };
+  if (owes_root_) {
+    const auto refreshed = housework.refresh_root();
+    owes_root_ = !refreshed;
+    note(refreshed);
+  }
   const Housework::Attendance attendance = housework.attendance();
   const bool is_complete = attendance == Housework::Attendance::kAll;
   if (chores.overdue) note(housework.settle());

@@ -86,6 +86,7 @@ class Maintenance {
   Clock::time_point scrub_at_{};            // not before: after a failed one, users have the disks as long
   bool owes_scrub_ = false;                 // for the bricks that were away
   bool is_adopting_ = false;                // adoption is not complete
+  bool owes_root_ = false;                  // the brick was added, and its root is to become like the volume's
   uint64_t deaths_seen_ = 0;                // clients whose orphans were looked for
   std::vector<Housework::Orphan> orphans_;  // found, to be looked at again
   Clock::time_point park_at_{}, find_at_{};
