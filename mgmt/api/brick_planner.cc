@@ -1,12 +1,20 @@
 #include "mgmt/api/brick_planner.h"
 
+#include <unistd.h>
+
 #include <algorithm>
 #include <ctime>
 #include <future>
 
+#include "brick/base/former_use.h"
 #include "brick/base/host.h"
+#include "brick/base/user_text.h"
+#include "dht/map/map_file.h"
 #include "mgmt/host/brick_path.h"
+#include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
+#include "mgmt/state/added_weight.h"
+#include "mgmt/util/refusals.h"
 #include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
@@ -16,84 +24,228 @@ namespace {
 constexpr int kValidateTimeoutMs = 3000;
 constexpr size_t kSocketPathMax = 108;  // sun_path, unix(7)
 
+// Turns HOST:/PATH of each into {id, peer, path}.
+Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
+  Json bricks = Json::array();
+  for (const Json& text : texts) {
+    const auto spec = parse_brick(text.get<std::string>());
+    if (!spec) return explain(spec.error());
+    if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
+    const Peer* peer = state.peer_named(spec->host);
+    if (!peer) peer = state.peer_named(canonical_host(spec->host));
+    if (!peer) {
+      std::string names;
+      for (const auto& [id, each] : state.peers) names += (names.empty() ? "" : ", ") + each.name;
+      return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
+                     ". To take it in: voldctl peer probe " + spec->host + ".");
+    }
+    bricks.push_back({{"id", Id::random().uuid()}, {"peer", peer->id.uuid()}, {"path", spec->path}});
+  }
+  return bricks;
+}
+
+// Returns the volume as the command would leave it. A dry run reports errors in the command itself before any node is
+// asked. The state machine checks it again.
+Explained<VolumePtr> dry_run(ClusterState trial, const Json& command) {
+  if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
+  if (auto within = check_limits(trial, command); !within) return explain(within.error());
+  return trial.volume(command.at("volume").get<std::string>());
+}
+
+// The fields that the commands which add a layout have in common.
+Json growth_command(const ClusterState& state, const Volume& volume, const Json& request) {
+  Json voters = Json::array();
+  for (const auto& [id, peer] : state.peers) voters.push_back(peer.voter);
+  return {{"id", request.at("id")},
+          {"op", request.at("op")},
+          {"volume", volume.map.name},
+          {"volume_id", request.value("volume_id", volume.map.volume.uuid())},
+          {"voters", std::move(voters)}};
+}
+
+// What to ask each node that holds a brick of `volume`, by peer. `before`: the volume without the new bricks, or null.
+std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, bool force) {
+  Json blank = {{"force", force}, {"bricks", Json::array()}};
+  if (before) blank["beside"] = Json::array();
+  std::map<Id, Json> questions;
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    Json& question = questions.try_emplace(volume.owners.at(brick.id), blank).first->second;
+    if (before && before->owners.contains(brick.id))
+      question["beside"].push_back({{"path", brick.path}, {"made", before->ready.contains(brick.id)}});
+    else question["bricks"].push_back({{"path", brick.path}, {"port", brick.port}});
+  }
+  return questions;
+}
+
+// Fails if a node that is to hold a brick of `command` refuses or does not answer. Otherwise it adds their unix
+// sockets, busy ports and mount points to `command`.
+Explained<void> take_answers(const ClusterState& state, const std::map<Id, Explained<Json>>& answers, Json& command) {
+  std::string refused;
+  const auto refuse = [&](const std::string& why) { refused += (refused.empty() ? "" : "\n") + why; };
+  for (const auto& [id, answer] : answers) {
+    const auto is_its = [peer = id.uuid()](const Json& brick) { return brick.at("peer") == peer; };
+    if (std::none_of(command.at("bricks").begin(), command.at("bricks").end(), is_its)) continue;
+    const std::string& name = state.peer(id)->name;
+    if (!answer) refuse("Peer " + name + ", which is to hold a brick, does not answer. Nothing was changed.");
+    if (!answer) continue;
+    if (answer->contains("error")) refuse("On " + name + ": " + answer->value("error", ""));
+    for (const Json& refusal : answer->value("refusals", Json::array()))
+      refuse("On " + name + ": " + refusal.get<std::string>());
+    if (const Json busy = answer->value("busy", Json::array()); !busy.empty()) command["busy"][id.uuid()] = busy;
+  }
+  if (!refused.empty()) return explain(refused);
+  for (Json& brick : command.at("bricks")) {
+    const Json& answer = *answers.at(Id::parse(brick.at("peer").get<std::string>()).value_or(Id{}));
+    // For mounts on the brick's own host.
+    const std::string socket =
+        answer.value("run_dir", "/run/voldfs") + "/" + brick.at("id").get<std::string>() + ".socket";
+    if (socket.size() < kSocketPathMax) brick["unix_socket"] = socket;
+    const auto disks = answer.find("disks");  // an older release sends none
+    const std::string path = brick.at("path");
+    if (disks != answer.end() && disks->contains(path)) brick["disk"] = disks->at(path);
+  }
+  return {};
+}
+
+// Those of a volume's bricks on this node, [{path, made}], whose disks are there and answer.
+std::vector<std::string> reachable_paths(const Json& bricks) {
+  std::vector<std::string> paths, reachable;
+  for (const Json& brick : bricks) paths.push_back(brick.at("path"));
+  const std::set<std::string> hung = find_hung(paths);
+  for (const Json& brick : bricks) {
+    const std::string path = brick.at("path");
+    if (hung.contains(path)) continue;
+    if (!brick.at("made").get<bool>() || ::access((path + "/.voldfs").c_str(), F_OK) == 0) reachable.push_back(path);
+  }
+  return reachable;
+}
+
+// Of the layouts that these bricks know. 0: none can be read.
+uint32_t newest_epoch_at(const std::vector<std::string>& bricks) {
+  uint32_t epoch = 0;
+  for (const std::string& path : bricks) {
+    if (const auto map = dht::read_map_file(path + "/.voldfs/map.json"))
+      epoch = std::max(epoch, map->newest_layout().epoch());
+  }
+  return epoch;
+}
+
+// Files on an added brick could have the names of the volume's own.
+std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
+  std::vector<std::string> refusals;
+  for (const std::string& path : paths) {
+    if (::access(path.c_str(), F_OK) == 0 && holds_files(path))
+      refusals.push_back("Brick " + path +
+                         ": it is not empty. Add an empty directory, and copy the files in through a mount.");
+  }
+  return refusals;
+}
+
 }  // namespace
 
 Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   const auto state = node_.state();
   if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
-  const bool force = request.value("force", false);
   Json planned = {{"id", request.at("id")},
                   {"op", "volume-create"},
                   {"volume", request.at("volume")},
                   {"volume_id", Id::random().uuid()},
                   {"secret", to_hex(random_bytes(32))},
-                  {"created", static_cast<int64_t>(::time(nullptr))},
-                  {"bricks", Json::array()}};
-  for (const Json& text : request.at("bricks")) {
-    const auto spec = parse_brick(text.get<std::string>());
-    if (!spec) return explain(spec.error());
-    if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
-    const Peer* peer = state->peer_named(spec->host);
-    if (!peer) peer = state->peer_named(canonical_host(spec->host));
-    if (!peer) {
-      std::string names;
-      for (const auto& [id, each] : state->peers) names += (names.empty() ? "" : ", ") + each.name;
-      return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
-                     ". To take it in: voldctl peer probe " + spec->host + ".");
-    }
-    planned["bricks"].push_back({{"id", Id::random().uuid()}, {"peer", peer->id.uuid()}, {"path", spec->path}});
+                  {"created", static_cast<int64_t>(::time(nullptr))}};
+  auto bricks = plan_bricks(*state, request.at("bricks"));
+  if (!bricks) return bricks;
+  planned["bricks"] = std::move(*bricks);
+  const auto volume = dry_run(*state, planned);
+  if (!volume) return explain(volume.error());
+  const Answers answers = ask_nodes(*state, questions_about(**volume, nullptr, request.value("force", false)));
+  if (const auto taken = take_answers(*state, answers, planned); !taken) return explain(taken.error());
+  // An older release sends no weights. Then all bricks weigh the same.
+  if (!std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) return planned;
+  for (size_t i = 0; i < planned.at("bricks").size(); ++i) {
+    const dht::BrickEntry& brick = (*volume)->map.bricks[i];
+    planned["bricks"][i]["weight"] = answers.at((*volume)->owners.at(brick.id))->at("weights").at(brick.path);
   }
-  // A dry run reports errors in the command itself before any node is asked. The state machine checks it again.
-  ClusterState trial = *state;
-  if (const Json tried = trial.apply(planned); !tried.value("ok", false)) return explain(tried.value("error", ""));
-  if (auto within = check_limits(trial, planned); !within) return explain(within.error());
-  const VolumePtr volume = trial.volume(planned.at("volume").get<std::string>());
-  if (const auto asked = validate_everywhere(*state, *volume, force, planned); !asked) return explain(asked.error());
   return planned;
 }
 
-// Asks all nodes that are to hold a brick of the volume, in parallel. Adds their unix sockets, busy ports, mount points
-// and weights to `command`.
-Explained<void> BrickPlanner::validate_everywhere(const ClusterState& state, const Volume& volume, bool force,
-                                                  Json& command) const {
-  std::map<Id, Json> bricks;  // by peer
-  for (const dht::BrickEntry& brick : volume.map.bricks)
-    bricks[volume.owners.at(brick.id)].push_back({{"path", brick.path}, {"port", brick.port}});
-  std::map<Id, std::future<Explained<Json>>> asked;
-  for (auto& [id, its_bricks] : bricks) {
-    const Json question = {{"force", force}, {"bricks", std::move(its_bricks)}};
-    asked[id] = std::async(std::launch::async, [this, peer = state.peer(id), question]() -> Explained<Json> {
-      if (peer->id == node_.identity().node) return validate_here(question);
-      return node_.peers().call(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
+Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
+  const auto state = node_.state();
+  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
+  const VolumePtr before = state->volume(request.at("volume").get<std::string>());
+  if (!before) return explain(no_volume(request.at("volume").get<std::string>()));
+  Json planned = growth_command(*state, *before, request);
+  auto bricks = plan_bricks(*state, request.at("bricks"));
+  if (!bricks) return bricks;
+  planned["bricks"] = std::move(*bricks);
+  const auto volume = dry_run(*state, planned);
+  if (!volume) return explain(volume.error());
+  if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
+  const Answers answers = ask_nodes(*state, questions_about(**volume, before.get(), request.value("force", false)));
+  if (const auto taken = take_answers(*state, answers, planned); !taken) return explain(taken.error());
+  for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
+    if (answer && answer->value("epoch", 0u) > before->map.newest_layout().epoch())
+      return explain(
+          "Nothing was changed: a brick on " + state->peer(id)->name + " knows of bricks or weights of volume " +
+          before->map.name +
+          " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
+  }
+  std::map<Id, uint64_t> sizes;  // by brick
+  for (const dht::BrickEntry& brick : (*volume)->map.bricks) {
+    const auto& answer = answers.at((*volume)->owners.at(brick.id));
+    if (answer && answer->contains("sizes")) sizes[brick.id] = answer->at("sizes").value(brick.path, uint64_t{0});
+  }
+  for (size_t i = 0; i < planned.at("bricks").size(); ++i) {
+    const Id& brick = (*volume)->map.bricks[before->map.bricks.size() + i].id;
+    planned["bricks"][i]["weight"] = added_weight(before->map, sizes, sizes[brick]);
+  }
+  return planned;
+}
+
+Explained<Json> BrickPlanner::plan_weights(const Json& request) const {
+  const auto state = node_.state();
+  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
+  const VolumePtr volume = state->volume(request.at("volume").get<std::string>());
+  if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
+  Json weights = Json::object();
+  for (const auto& [text, weight] : request.at("weights").items()) {
+    const auto brick = std::ranges::find_if(volume->map.bricks, [&text = text](const dht::BrickEntry& each) {
+      return names_brick(text, each.node, each.host, each.path);
     });
+    if (brick == volume->map.bricks.end())
+      return explain("Volume " + volume->map.name + " has no brick " + quote_for_message(text) +
+                     ". Those that it has: voldctl volume info " + volume->map.name + ".");
+    if (!weights.emplace(brick->id.uuid(), weight).second) return explain("Brick " + text + " was named twice.");
   }
-  std::string refused;
-  std::map<std::string, std::string> run_dirs;
-  std::map<std::string, Json> disks;  // by peer, {path: mount point}; an older release sends none
-  Json weights = Json::object();      // {peer: {path: weight}}; used only if every peer sends them
-  for (auto& [id, future] : asked) {
-    const auto answer = future.get();
-    const std::string& name = state.peer(id)->name;
-    const auto refuse = [&](const std::string& why) { refused += (refused.empty() ? "" : "\n") + why; };
-    if (!answer) refuse("Peer " + name + ", which is to hold a brick, does not answer. Nothing was changed.");
-    if (!answer) continue;
-    for (const Json& refusal : answer->value("refusals", Json::array()))
-      refuse("On " + name + ": " + refusal.get<std::string>());
-    run_dirs[id.uuid()] = answer->value("run_dir", "/run/voldfs");
-    disks[id.uuid()] = answer->value("disks", Json::object());
-    if (answer->contains("weights")) weights[id.uuid()] = answer->at("weights");
-    if (const Json busy = answer->value("busy", Json::array()); !busy.empty()) command["busy"][id.uuid()] = busy;
+  Json planned = growth_command(*state, *volume, request);
+  planned["weights"] = std::move(weights);
+  if (const auto tried = dry_run(*state, planned); !tried) return explain(tried.error());
+  if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
+  return planned;
+}
+
+// Once the log has such a command, no older node is admitted. From then on a peer may be down.
+Explained<void> BrickPlanner::check_peers_know_growth(const ClusterState& state) const {
+  const std::string older =
+      state.commands_format < kFormatOfGrowth ? node_.peers().find_older_than(kFormatOfGrowth) : "";
+  if (older.empty()) return {};
+  return explain("Nothing was changed: peer " + older +
+                 " runs an older voldmgmt, or does not answer. All peers must confirm that they can change the bricks "
+                 "of a volume. Update voldmgmt there, or start it.");
+}
+
+// In parallel.
+BrickPlanner::Answers BrickPlanner::ask_nodes(const ClusterState& state, const std::map<Id, Json>& questions) const {
+  std::map<Id, std::future<Explained<Json>>> asked;
+  for (const auto& [id, question] : questions) {
+    asked[id] =
+        std::async(std::launch::async, [this, peer = state.peer(id), &question = question]() -> Explained<Json> {
+          if (peer->id == node_.identity().node) return validate_here(question);
+          return node_.peers().call(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
+        });
   }
-  if (!refused.empty()) return explain(refused);
-  for (Json& brick : command.at("bricks")) {
-    const std::string peer = brick.at("peer"), path = brick.at("path");
-    // For mounts on the brick's own host.
-    const std::string socket = run_dirs.at(peer) + "/" + brick.at("id").get<std::string>() + ".socket";
-    if (socket.size() < kSocketPathMax) brick["unix_socket"] = socket;
-    if (const auto disk = disks.at(peer).find(path); disk != disks.at(peer).end()) brick["disk"] = *disk;
-    if (weights.size() == asked.size()) brick["weight"] = weights.at(peer).at(path);
-  }
-  return {};
+  Answers answers;
+  for (auto& [id, future] : asked) answers.emplace(id, future.get());
+  return answers;
 }
 
 Json BrickPlanner::validate_here(const Json& request) const {
@@ -103,14 +255,21 @@ Json BrickPlanner::validate_here(const Json& request) const {
     paths.push_back(brick.at("path"));
     ports.push_back(brick.at("port"));
   }
-  const auto refusals = check_brick_paths(paths, request.value("force", false));
+  const bool are_added = request.contains("beside");
+  std::vector<std::string> beside = are_added ? reachable_paths(request.at("beside")) : std::vector<std::string>();
+  auto refusals = check_brick_paths(paths, request.value("force", false), beside);
+  if (refusals.empty() && are_added) refusals = check_empty(paths);
   if (!refusals.empty()) return {{"ok", false}, {"refusals", refusals}};
   Json disks = Json::object();
   for (const std::string& path : paths) disks[path] = mount_point_of(path);
+  const uint32_t epoch = newest_epoch_at(beside);
+  beside.insert(beside.end(), paths.begin(), paths.end());
   return {{"ok", true},
           {"run_dir", node_.options().run_dir},
           {"busy", busy_ports(ports)},
           {"disks", std::move(disks)},
+          {"epoch", epoch},
+          {"sizes", brick_sizes(beside)},
           {"weights", brick_weights(paths)}};
 }
 

@@ -20,6 +20,8 @@ constexpr auto kSlotTimeout = std::chrono::seconds(10);
 CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
   static const std::map<std::string_view, Executor> executors = {
       {"volume-create", &CommandHandler::create_volume},
+      {"volume-add-brick", &CommandHandler::add_bricks},
+      {"volume-set-weight", &CommandHandler::set_weights},
       {"volume-start", &CommandHandler::commit},
       {"volume-stop", &CommandHandler::commit},
       {"volume-delete", &CommandHandler::commit},
@@ -85,6 +87,16 @@ Json CommandHandler::commit(const Json& command) {
 Json CommandHandler::create_volume(const Json& command) {
   const auto planned = planner_.plan_volume(command);
   fault_point("create.planned");
+  return planned ? node_.commit(*planned) : refused_command(planned.error());
+}
+
+Json CommandHandler::add_bricks(const Json& command) {
+  const auto planned = planner_.plan_added_bricks(command);
+  return planned ? node_.commit(*planned) : refused_command(planned.error());
+}
+
+Json CommandHandler::set_weights(const Json& command) {
+  const auto planned = planner_.plan_weights(command);
   return planned ? node_.commit(*planned) : refused_command(planned.error());
 }
 

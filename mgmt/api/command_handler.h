@@ -32,6 +32,8 @@ class CommandHandler {
   // The executors.
   Json commit(const Json& command);
   Json create_volume(const Json& command);
+  Json add_bricks(const Json& command);
+  Json set_weights(const Json& command);
   Json set_options(const Json& command);
   Json set_peer_address(const Json& command);
 

@@ -35,6 +35,10 @@ Explained<void> check_request_fields(const nlohmann::json& body) {
         [](const Value& value) { return value.is_array() && std::all_of(value.begin(), value.end(), kIsName); });
   check({"options"}, "an object of strings",
         [](const Value& value) { return value.is_object() && kHoldsStrings(value); });
+  check({"weights"}, "an object of whole numbers", [](const Value& value) {
+    return value.is_object() &&
+           std::all_of(value.begin(), value.end(), [](const Value& each) { return each.is_number_integer(); });
+  });
   check({"backup"}, "an object", [](const Value& value) { return value.is_object(); });
   return result;
 }

@@ -133,10 +133,15 @@ static dev_t device_of(const std::string& path) {
   return st.st_dev;
 }
 
-std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force) {
+std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force,
+                                           const std::vector<std::string>& beside) {
   std::vector<std::string> refusals;
   std::map<dev_t, std::string> first;       // on each file system
   std::map<std::string, fs::path> earlier;  // resolved
+  for (const std::string& path : beside) {
+    first.try_emplace(device_of(path), path);
+    earlier.emplace(path, resolved(path));
+  }
   for (const std::string& path : paths) {
     if (const auto checked = check_brick_path(path, force); !checked) {
       refusals.push_back(checked.error());
@@ -159,16 +164,22 @@ std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths
   return refusals;
 }
 
-std::map<std::string, uint32_t> brick_weights(const std::vector<std::string>& paths) {
+std::map<std::string, uint64_t> brick_sizes(const std::vector<std::string>& paths) {
   std::map<dev_t, uint64_t> sharing;
   for (const std::string& path : paths) ++sharing[device_of(path)];
-  std::map<std::string, uint32_t> weights;
+  std::map<std::string, uint64_t> sizes;
   for (const std::string& path : paths) {
     struct statvfs space {};
     ::statvfs(mount_point_of(path).c_str(), &space);
-    const uint64_t gib = uint64_t{space.f_blocks} * space.f_frsize >> 30;
-    weights[path] = static_cast<uint32_t>(std::clamp<uint64_t>(gib / sharing[device_of(path)], 1, UINT32_MAX));
+    sizes[path] = uint64_t{space.f_blocks} * space.f_frsize / std::max<uint64_t>(sharing[device_of(path)], 1);
   }
+  return sizes;
+}
+
+std::map<std::string, uint32_t> brick_weights(const std::vector<std::string>& paths) {
+  std::map<std::string, uint32_t> weights;
+  for (const auto& [path, size] : brick_sizes(paths))
+    weights[path] = static_cast<uint32_t>(std::clamp<uint64_t>(size >> 30, 1, UINT32_MAX));
   return weights;
 }
 

@@ -24,8 +24,12 @@ Explained<void> check_new_brick_path(const std::string& path);
 
 // Why these directories of this node may not become the bricks of a new volume, a sentence for each that may not.
 // Tries out each file system, and leaves nothing behind. `force` allows the root file system, a mount point itself, and
-// several on one file system.
-std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force);
+// several on one file system. `beside`: the bricks that the volume has on this node already.
+std::vector<std::string> check_brick_paths(const std::vector<std::string>& paths, bool force,
+                                           const std::vector<std::string>& beside = {});
+
+// The bytes of the file system that each of these directories is on, shared among those that are on it. By path.
+std::map<std::string, uint64_t> brick_sizes(const std::vector<std::string>& paths);
 
 // The weights of a new volume's bricks in these directories of this node, by path: the GiB of the file system that each
 // is on, shared among those that are on it.

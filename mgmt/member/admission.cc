@@ -113,7 +113,7 @@ Explained<Json> Admission::try_probe(const Probe& probe) {
   // A former member must drop its log, because its old voter number is refused.
   const bool anew = !listed || known->retired.contains(listed->voter);
   peer.voter = random_voter();  // a placeholder; the node chooses its own number
-  auto command = plan_command(probe, peer);
+  auto command = plan_command(probe, peer, candidate->commands_format);
   if (!command) return explain(command.error());
   // The next step makes the node give up its own cluster, so the commit must be possible.
   if (const auto led = quorum_.await_leader(); !led) return explain(led.error());
@@ -167,12 +167,12 @@ Explained<Admission::Candidate> Admission::identify(const Probe& probe, const st
   peer->address = probe.address;
   peer->api_port = probe.port;
   peer->witness = probe.witness;
-  return Candidate{std::move(*peer), std::move(tls)};
+  return Candidate{std::move(*peer), std::move(tls), answer->value("commands_format", 0u)};
 }
 
 // Returns the command that admits `peer`, after a dry run, so that the node does not leave its own cluster in vain. For
 // a takeover, `peer` becomes the entry of the lost peer, at the new address.
-Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer) const {
+Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t commands_format) const {
   const auto known = local_.state();
   Json command;
   if (probe.replace.empty()) {
@@ -192,6 +192,7 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer) const {
     peer.voter = probed.voter;
     command = new_command("peer-takeover", {{"peer", peer_to_json(peer)}, {"was", old->voter}});
   }
+  command["commands_format"] = commands_format;
   ClusterState trial = *known;
   if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
   if (auto within = check_limits(trial, command); !within) return explain(within.error());
@@ -239,6 +240,8 @@ Explained<Json> Admission::renew(const Json& request) {
   if (request.value("raft_port", peer->raft_port) != peer->raft_port) return Json{{"ok", false}};
   const auto ping = peers_.ping(*peer, kProbeTimeoutMs);
   if (!ping || ping->value("voter", voter) != voter) return Json{{"ok", false}};
+  if (ping->value("commands_format", 1u) < known->commands_format)
+    return explain("Peer " + peer->name + " runs an older voldmgmt, which cannot read this cluster's log.");
   fault_point("renew.begin");
   const std::weak_ptr<Consensus> examined = log_.get();
   const ConsensusStatus status = log_.status();

@@ -42,12 +42,13 @@ class Admission {
   struct Candidate {
     Peer peer;
     std::shared_ptr<const Tls> tls;  // that the node has accepted
+    uint32_t commands_format = 0;    // that it knows; 0: it does not say
   };
 
   Explained<Json> try_probe(const Probe& probe);
   std::optional<Peer> find_member(const std::string& address, uint16_t port) const;
   Explained<Candidate> identify(const Probe& probe, const std::string& token_secret, const Id& cluster) const;
-  Explained<Json> plan_command(const Probe& probe, Peer& peer) const;
+  Explained<Json> plan_command(const Probe& probe, Peer& peer, uint32_t commands_format) const;
   Json already_member(const Peer& peer) const;
   bool await_caught_up(const Peer& peer, uint64_t version) const;
 

@@ -47,6 +47,41 @@ Explained<Id> peer_of(ClusterState& state, const dht::BrickEntry& brick) {
   return peer.id;
 }
 
+// The peer that holds a brick which the backup's `volume` does not have yet.
+Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::VolumeMap& grown,
+                       const dht::BrickEntry& brick, const ClusterState& known) {
+  if (const Peer* present = known.cluster == backup.cluster ? known.peer_named(brick.node) : nullptr) {
+    backup.peers.try_emplace(present->id, *present);
+    return present->id;
+  }
+  for (const dht::BrickEntry& other : grown.bricks) {  // the node may have had another name then
+    if (other.node == brick.node && volume.owners.contains(other.id)) return volume.owners.at(other.id);
+  }
+  return peer_of(backup, brick);
+}
+
+// A volume that was deleted since the backup has left its port to the added brick.
+Explained<void> check_port(const ClusterState& backup, const std::string& volume, const dht::BrickEntry& added) {
+  for (const auto& [name, other] : backup.volumes) {
+    for (const dht::BrickEntry& brick : other->map.bricks) {
+      if (brick.host != added.host || brick.port != added.port) continue;
+      return explain(
+          "Nothing was changed: since the backup, volume " + volume + " has got the brick " + added.node + ":" +
+          added.path + ", with the port that volume " + name +
+          " has in the backup. Bring volumes back from their bricks: voldctl backup FILE --from-bricks DIRECTORY...");
+    }
+  }
+  return {};
+}
+
+// Notes the brick's map in `grown`, by volume, if it has more layouts than the first and than the one that is there.
+void note_growth(const std::string& brick, Json& grown) {
+  const auto map = dht::read_map_file(brick + "/.voldfs/map.json");
+  if (!map || map->layouts.size() < 2) return;
+  Json& noted = grown[map->volume.uuid()];
+  if (noted.is_null() || noted.at("layouts").size() < map->layouts.size()) noted = Json::parse(map->to_json());
+}
+
 }  // namespace
 
 Json backup_document(const std::string& node, Json state) {
@@ -100,15 +135,49 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
 }
 
 Json look_for_bricks(const Json& bricks) {
-  Json found = {{"taken", Json::array()}, {"missing", Json::array()}};
+  Json found = {{"taken", Json::array()}, {"missing", Json::array()}, {"grown", Json::object()}};
   for (const Json& brick : bricks) {
     const std::string path = brick.at("path");
     const auto text = read_file(path + "/.voldfs/brick.json");
     const Json identity = text ? parse_json_or_null(*text, kSmallJson) : Json();
     if (!text && brick.at("made").get<bool>()) found["missing"].push_back(path);
     if (identity.is_object() && identity.value("brick", Json()) != brick.at("brick")) found["taken"].push_back(path);
+    else if (text) note_growth(path, found["grown"]);
   }
   return found;
+}
+
+Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known) {
+  const auto is_it = [&](const auto& entry) { return entry.second->map.volume == grown.volume; };
+  const auto kept = std::ranges::find_if(backup.volumes, is_it);
+  if (kept == backup.volumes.end() || kept->second->map.newest_layout().epoch() >= grown.newest_layout().epoch())
+    return {};
+  const auto present = std::ranges::find_if(known.volumes, is_it);
+  const bool is_present = present != known.volumes.end();
+  auto volume = std::make_shared<Volume>(*kept->second);
+  for (const dht::BrickEntry& brick : grown.bricks) {
+    const auto there = std::ranges::find(volume->map.bricks, brick.id, &dht::BrickEntry::id);
+    if (there != volume->map.bricks.end()) {
+      there->weight = brick.weight;
+      continue;
+    }
+    if (auto free = check_port(backup, kept->first, brick); !free) return free;
+    const auto owner = owner_of(backup, *volume, grown, brick, known);
+    if (!owner) return explain("Volume " + kept->first + ": " + owner.error());
+    volume->owners[brick.id] = *owner;
+    volume->map.bricks.push_back(brick);
+    // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
+    const bool is_unmade =
+        is_present && present->second->map.brick(brick.id) && !present->second->ready.contains(brick.id);
+    if (!is_unmade) volume->ready.insert(brick.id);
+  }
+  volume->map.layouts = grown.layouts;
+  volume->map.version = std::max(volume->map.version, grown.version);
+  if (const auto read = dht::VolumeMap::parse(volume->map.to_json()); !read)
+    return explain("Nothing was changed: volume " + kept->first + " has other bricks than in the backup. " +
+                   read.error());
+  kept->second = std::move(volume);
+  return {};
 }
 
 }  // namespace voldfs::mgmt

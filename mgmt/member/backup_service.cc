@@ -15,6 +15,16 @@ constexpr auto kBackupCatchUpTimeout = std::chrono::milliseconds(700);
 constexpr int kFindBricksTimeoutMs = 3000;  // the peers read their disks
 constexpr auto kFirstEntryTimeout = std::chrono::seconds(15);
 
+// `found`: what look_for_bricks() has returned.
+Explained<void> keep_growth_of_bricks(ClusterState& backup, const Json& found, const ClusterState& known) {
+  for (const Json& document : found.value("grown", Json::object())) {
+    const auto map = dht::VolumeMap::parse(document.dump());
+    if (!map) return explain(map.error());
+    if (auto kept = keep_growth(backup, *map, known); !kept) return kept;
+  }
+  return {};
+}
+
 }  // namespace
 
 Explained<Json> BackupService::backup() const {
@@ -39,7 +49,10 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
   const bool is_same_cluster = backup->cluster == known->cluster;
   const bool is_in_use = known->peers.size() > 1 || !known->volumes.empty();
   if (is_same_cluster || (is_from_bricks(document) && is_in_use)) {
-    const auto missing = find_missing_bricks(*backup);
+    for (const auto& [name, volume] : known->volumes) {
+      if (auto kept = keep_growth(*backup, volume->map, *known); !kept) return explain(kept.error());
+    }
+    const auto missing = compare_with_bricks(*backup);
     if (!missing) return explain(missing.error());
     auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
     if (result && !missing->empty()) (*result)["away"] = *missing;
@@ -59,8 +72,8 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
 }
 
 // Asks the nodes for their bricks of the backup. Returns the missing ones as [HOST:/PATH]; their disks may be mounted
-// later. Fails if a directory belongs to another brick by now.
-Explained<Json> BackupService::find_missing_bricks(const ClusterState& backup) const {
+// later. Fails if a directory belongs to another brick by now. Adds to `backup` the growth that the bricks know of.
+Explained<Json> BackupService::compare_with_bricks(ClusterState& backup) const {
   const auto known = local_.state();
   std::map<const Peer*, Json> bricks;
   for (const auto& [name, volume] : backup.volumes) {
@@ -85,6 +98,7 @@ Explained<Json> BackupService::find_missing_bricks(const ClusterState& backup) c
   for (auto& [holder, future] : answers) {
     const auto answer = future.get();
     if (!answer) continue;
+    if (auto kept = keep_growth_of_bricks(backup, *answer, *known); !kept) return explain(kept.error());
     for (const Json& path : answer->value("missing", Json::array()))
       missing.push_back(holder->name + ":" + path.get<std::string>());
     for (const Json& path : answer->value("taken", Json::array()))
@@ -131,7 +145,7 @@ Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std
   if (volumes.size() == 1) {
     fields = volumes.front();
     fields["volume"] = volumes.begin().key();
-  } else if (const std::string older = peers_.find_older_than(kCommandsFormat); !older.empty()) {
+  } else if (const std::string older = peers_.find_older_than(kFormatOfReturns); !older.empty()) {
     return explain(
         "Nothing was changed: several volumes come back together only when all peers run this version of "
         "voldmgmt. Update it on " +
@@ -142,8 +156,7 @@ Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std
 }
 
 // Begins a new log whose first entry is the backup.
-Explained<Json> BackupService::begin_anew(const ClusterState& backup, const std::string& as,
-                                          const std::string& command_id) {
+Explained<Json> BackupService::begin_anew(ClusterState& backup, const std::string& as, const std::string& command_id) {
   const Identity me = local_.identity();
   const Peer* self = as.empty() ? backup.peer(me.node) : backup.peer_named(as);
   if (!self) self = backup.peer_named(as.empty() ? me.name : canonical_host(as));
@@ -153,6 +166,15 @@ Explained<Json> BackupService::begin_anew(const ClusterState& backup, const std:
     return explain("The backup has no peer " + (as.empty() ? me.name : as) +
                    ". Say with --as which one this node is to be: " + names + ".");
   }
+  Json own_bricks = Json::array();
+  for (const auto& [name, volume] : backup.volumes) {
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (volume->owners.at(brick.id) == self->id)
+        own_bricks.push_back({{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", false}});
+    }
+  }
+  if (auto kept = keep_growth_of_bricks(backup, look_for_bricks(own_bricks), ClusterState()); !kept)
+    return explain(kept.error());
   {
     const auto held = lifecycle_.lock();
     if (auto begun = lifecycle_.seed(held, backup, *self, command_id); !begun) return explain(begun.error());

@@ -23,14 +23,15 @@ class BackupService {
   //  - In a cluster that is in use, a backup made from bricks adds its volumes.
   //  - On a single node without volumes, the cluster begins anew. The node becomes the peer named `as` or, if that is
   //    empty, the peer with its id or name. The other nodes return by themselves, or are replaced by a probe.
-  // A retry with the same `command_id` returns the first result.
+  // A volume keeps the bricks and layouts that it has gained since the backup, as far as this node or the bricks that
+  // it reaches know them. A retry with the same `command_id` returns the first result.
   Explained<Json> restore(const Json& document, const std::string& as, const std::string& command_id);
 
  private:
-  Explained<Json> find_missing_bricks(const ClusterState& backup) const;
+  Explained<Json> compare_with_bricks(ClusterState& backup) const;
   Explained<Json> replace_state(const ClusterState& backup, const std::string& command_id) const;
   Explained<Json> add_volumes(const ClusterState& backup, const std::string& command_id) const;
-  Explained<Json> begin_anew(const ClusterState& backup, const std::string& as, const std::string& command_id);
+  Explained<Json> begin_anew(ClusterState& backup, const std::string& as, const std::string& command_id);
 
   LocalState& local_;
   const LogHandle& log_;

@@ -65,7 +65,7 @@ Explained<Json> Joiner::join(const LogLifecycle::Lock& held, const Json& request
 }
 
 Json Joiner::describe(const Identity& me) const {
-  return {{"peer", peer_to_json(local_.as_peer(me))}, {"voter", me.voter}};
+  return {{"peer", peer_to_json(local_.as_peer(me))}, {"voter", me.voter}, {"commands_format", kCommandsFormat}};
 }
 
 bool Joiner::block_joining() {

@@ -29,6 +29,8 @@ const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std
     {"webhook-add", Commands::webhook_add},
     {"webhook-remove", Commands::webhook_remove},
     {"volume-create", Commands::volume_create},
+    {"volume-add-brick", Commands::volume_add_brick},
+    {"volume-set-weight", Commands::volume_set_weight},
     {"volume-start", Commands::volume_start},
     {"volume-stop", Commands::volume_stop},
     {"volume-delete", Commands::volume_delete},
@@ -127,6 +129,14 @@ Explained<void> check_maps(const ClusterState& before, const ClusterState& after
   return {};
 }
 
+// Of a command that admits a node, which will read the whole log.
+Explained<void> check_format(const ClusterState& state, const Json& command, const Peer& peer) {
+  if (state.commands_format == 0 || command.value("commands_format", 0u) >= state.commands_format) return {};
+  return explain(
+      "The node at " + peer.address +
+      " runs an older voldmgmt, which cannot follow a cluster whose volumes have grown. Update it there first.");
+}
+
 // Of a command that gives a peer a new voter number: whether another has done so since it was made.
 bool is_overtaken(const Json& command, const Peer& peer) { return command.value("was", peer.voter) != peer.voter; }
 
@@ -158,9 +168,18 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
     const Peer* moved = after.peer_named((peer.is_object() ? peer.at("id") : peer).get<std::string>());
     return moved ? check_ports(after, *moved) : Explained<void>();
   }
-  if (op != "volume-create" && op != "volume-set") return {};
+  const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight";
+  if (op != "volume-create" && op != "volume-set" && !adds_layout) return {};
   const VolumePtr volume = after.volume(text(command, "volume"));
   if (!volume) return {};  // the command was done long ago, and is only tried again
+  if (adds_layout) {
+    dht::VolumeMap without_options = volume->map;
+    without_options.options.clear();
+    if (without_options.to_json().size() <= kNewMapSizeMax) return {};
+    return explain("The map of volume " + volume->map.name + " has no room for this: its bricks and layouts may take " +
+                   std::to_string(kNewMapSizeMax >> 10) +
+                   " KiB, and each change of bricks or weights adds a layout of all bricks.");
+  }
   if (op == "volume-create" && volume->map.to_json().size() > kNewMapSizeMax)
     return explain("The volume's map would be too large: it takes fewer bricks, or shorter paths of them.");
   if (Json(volume->map.options).dump().size() > kOptionsSizeMax)
@@ -223,6 +242,7 @@ Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& comma
   if (!replaced) return explain(replaced.error());
   if (!state.cluster.is_none() && replaced->cluster != state.cluster)
     return explain("This is the state of another cluster (" + replaced->cluster.uuid() + ").");
+  replaced->commands_format = state.commands_format;  // it describes this log, and not the one of a backup
   // What was refused once is refused for ever.
   replaced->retired.insert(state.retired.begin(), state.retired.end());
   for (const Json& entry : command.value("peers", Json::array())) {
@@ -258,7 +278,7 @@ Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& comma
   return Json::object();
 }
 
-// {peer}: adds it, as a voter while there are fewer than kVotersMax.
+// {peer, commands_format?}: adds it, as a voter while there are fewer than kVotersMax.
 Explained<Json> Commands::peer_add(ClusterState& state, const Json& command) {
   auto peer = peer_from_json(command.at("peer"));
   if (!peer) return explain(peer.error());
@@ -266,6 +286,7 @@ Explained<Json> Commands::peer_add(ClusterState& state, const Json& command) {
     return explain("The node " + peer->name + " has lost its memory of past votes and needs a new voter number.");
   if (const Peer* there = state.peer(peer->id); there && *there == *peer) return Json::object();
   if (state.peers.contains(peer->id)) return explain("The node " + peer->name + " is in this cluster already.");
+  if (auto known = check_format(state, command, *peer); !known) return explain(known.error());
   if (state.peers.size() >= kPeersMax)
     return explain("A cluster has at most " + std::to_string(kPeersMax) +
                    " peers. Detach one first: voldctl peer detach HOST.");
@@ -353,8 +374,8 @@ Explained<Json> Commands::peer_renew(ClusterState& state, const Json& command) {
   return Json::object();
 }
 
-// {peer, was}: another machine in the place of a peer of this id, which is lost: with its bricks, and with a voter
-// number of its own.
+// {peer, was, commands_format?}: another machine in the place of a peer of this id, which is lost: with its bricks, and
+// with a voter number of its own.
 Explained<Json> Commands::peer_takeover(ClusterState& state, const Json& command) {
   auto peer = peer_from_json(command.at("peer"));
   if (!peer) return explain(peer.error());
@@ -369,6 +390,7 @@ Explained<Json> Commands::peer_takeover(ClusterState& state, const Json& command
                    " has been taken in as peer " + peer->name +
                    ". If that is lost too, give the command again: the one at " + peer->address + " waits for it.");
   }
+  if (auto known = check_format(state, command, *peer); !known) return explain(known.error());
   if (state.retired.contains(peer->voter) || state.peer_of_voter(peer->voter))
     return explain("This voter number was used before.");
   if (auto unique = check_unique(state, *peer); !unique) return explain(unique.error());

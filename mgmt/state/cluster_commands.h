@@ -29,6 +29,8 @@ struct Commands {
 
   // volume_commands.cc
   static Explained<Json> volume_create(ClusterState& state, const Json& command);
+  static Explained<Json> volume_add_brick(ClusterState& state, const Json& command);
+  static Explained<Json> volume_set_weight(ClusterState& state, const Json& command);
   static Explained<Json> volume_return(ClusterState& state, const Json& command);
   static Explained<Json> volume_start(ClusterState& state, const Json& command);
   static Explained<Json> volume_stop(ClusterState& state, const Json& command);

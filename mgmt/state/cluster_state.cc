@@ -177,6 +177,7 @@ Json ClusterState::head() const {
                {"volumes", nullptr},
                {"retired", retired},
                {"webhooks", webhooks}};
+  if (commands_format != 0) json["commands_format"] = commands_format;
   for (const auto& [id, peer] : peers) json["peers"].push_back(peer_to_json(peer));
   return json;
 }
@@ -249,6 +250,7 @@ Explained<ClusterState> ClusterState::from_json(const Json& json) try {
   state.parent_incarnation = id_of(json, "parent_incarnation");
   state.version = json.at("version").get<uint64_t>();
   state.retired = json.at("retired").get<std::set<uint64_t>>();
+  state.commands_format = json.value("commands_format", 0u);
   state.webhooks = json.value("webhooks", std::set<std::string>());
   for (const Json& entry : json.at("peers")) {
     auto peer = peer_from_json(entry);

@@ -76,6 +76,7 @@ inline constexpr size_t kPeersMax = 64;
 inline constexpr size_t kVotersMax = 5;
 inline constexpr size_t kVolumesMax = 4096;
 inline constexpr size_t kBricksPerVolumeMax = 1023;  // ordinals end there
+inline constexpr size_t kLayoutsPerVolumeMax = 4096;  // no program reads a map with more
 inline constexpr size_t kPortsPerPeer = 4096;        // from brick_port_first up
 inline constexpr size_t kNameMax = 63;
 inline constexpr size_t kOptionValueMax = 4096;
@@ -85,7 +86,9 @@ inline constexpr size_t kWebhookUrlMax = 1024;
 inline constexpr uint32_t kStateFormat = 1;
 // Counted up when a command gets a form that earlier programs refuse. Nodes tell each other theirs, for one that is not
 // updated yet would refuse it alone, and have another state than the others from then on.
-inline constexpr uint32_t kCommandsFormat = 2;  // 2: volume-return of several volumes
+inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several volumes
+inline constexpr uint32_t kFormatOfGrowth = 3;   // volume-add-brick, volume-set-weight
+inline constexpr uint32_t kCommandsFormat = kFormatOfGrowth;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.
@@ -119,6 +122,8 @@ class ClusterState {
   std::map<std::string, VolumePtr, std::less<>> volumes;
   std::set<uint64_t> retired;      // voters that must never vote again
   std::set<std::string> webhooks;  // URLs that events are posted to
+  // The format that a node must know to read this log. No older node is admitted. 0: any.
+  uint32_t commands_format = 0;
 
  private:
   friend struct Commands;

@@ -11,16 +11,45 @@ struct EventKind {
   const char* type;
 };
 constexpr EventKind kKinds[] = {
-    {"cluster-init", "cluster.created"},  {"cluster-replace", "cluster.replaced"},
-    {"peer-add", "peer.joined"},          {"peer-remove", "peer.left"},
-    {"peer-set-address", "peer.changed"}, {"peer-set-role", "peer.role"},
-    {"peer-renew", "peer.renewed"},       {"peer-takeover", "peer.replaced"},
-    {"voter-replace", "peer.role"},       {"volume-create", "volume.created"},
-    {"volume-return", "volume.created"},  {"volume-start", "volume.started"},
-    {"volume-stop", "volume.stopped"},    {"volume-delete", "volume.deleted"},
-    {"volume-set", "volume.options-set"}, {"volume-reset", "volume.options-reset"},
+    {"cluster-init", "cluster.created"},
+    {"cluster-replace", "cluster.replaced"},
+    {"peer-add", "peer.joined"},
+    {"peer-remove", "peer.left"},
+    {"peer-set-address", "peer.changed"},
+    {"peer-set-role", "peer.role"},
+    {"peer-renew", "peer.renewed"},
+    {"peer-takeover", "peer.replaced"},
+    {"voter-replace", "peer.role"},
+    {"volume-create", "volume.created"},
+    {"volume-return", "volume.created"},
+    {"volume-start", "volume.started"},
+    {"volume-stop", "volume.stopped"},
+    {"volume-delete", "volume.deleted"},
+    {"volume-set", "volume.options-set"},
+    {"volume-reset", "volume.options-reset"},
     {"volume-rename", "volume.renamed"},
+    {"volume-add-brick", "volume.bricks-added"},
+    {"volume-set-weight", "volume.weights-set"},
 };
+
+// Adds the bricks that the command has added or weighted, as HOST:/PATH.
+void add_bricks(const ClusterState& before, const Json& command, Json& data) {
+  if (command.at("op") == "volume-add-brick") {
+    for (const Json& brick : command.at("bricks")) {
+      const std::string id = brick.at("peer");
+      const Peer* peer = before.peer_named(id);
+      data["bricks"].push_back((peer ? peer->name : id) + ":" + brick.at("path").get<std::string>());
+    }
+  }
+  const VolumePtr volume =
+      command.at("op") == "volume-set-weight" ? before.volume(command.value("volume", "")) : nullptr;
+  if (!volume) return;
+  for (const dht::BrickEntry& brick : volume->map.bricks) {
+    const Json& weights = command.at("weights");
+    if (const auto weight = weights.find(brick.id.uuid()); weight != weights.end())
+      data["weights"][brick.node + ":" + brick.path] = *weight;
+  }
+}
 
 }  // namespace
 
@@ -35,6 +64,7 @@ Json event_of(const ClusterState& before, const Json& command, const Json& resul
   for (const char* key : {"volume", "to", "options", "keys", "address", "role", "force"}) {
     if (command.contains(key)) data[key] = command.at(key);
   }
+  add_bricks(before, command, data);
   if (const auto volumes = command.find("volumes"); volumes != command.end()) {
     for (const auto& [name, volume] : volumes->items()) data["volumes"].push_back(name);
   }

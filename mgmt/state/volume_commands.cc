@@ -41,12 +41,13 @@ class Taken {
     }
     for (const auto& [name, volume] : state.volumes) {
       for (const dht::BrickEntry& brick : volume->map.bricks)
-        note(volume->owners.at(brick.id), brick.host, brick.port, {brick.path, name});
+        note(volume->owners.at(brick.id), brick.host, brick.port, {brick.path, name, false});
     }
   }
 
   struct Place {
     std::string_view path, volume;
+    bool is_new = true;  // it is one of this command's
   };
   void note(const Id& peer, std::string_view host, uint16_t port, Place place) {
     OfPeer& its = of_[peer];
@@ -55,14 +56,13 @@ class Taken {
     at_[host].set(port);
   }
 
-  // Of a brick of the new volume `name`.
-  Explained<void> check_path(const Peer& peer, const std::string& path, const std::string& name) const {
+  // Of a new brick.
+  Explained<void> check_path(const Peer& peer, const std::string& path) const {
     const auto found = of_.find(peer.id);
     if (found == of_.end()) return {};
     for (const Place& other : found->second.places) {
       if (!nested(other.path, path)) continue;
-      if (other.path == path && other.volume == name)
-        return explain("Brick " + peer.name + ":" + path + " was named twice.");
+      if (other.path == path && other.is_new) return explain("Brick " + peer.name + ":" + path + " was named twice.");
       if (other.path == path)
         return explain("Brick " + peer.name + ":" + path + " is already part of volume " + std::string(other.volume) +
                        ": choose another directory.");
@@ -111,7 +111,7 @@ Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volum
     return explain("Peer " + peer->name + " is a witness and holds no bricks: name a directory of another peer.");
   dht::BrickEntry brick;
   brick.id = *id;
-  brick.ordinal = static_cast<uint16_t>(volume.map.bricks.size() + 1);
+  brick.ordinal = static_cast<uint16_t>(volume.map.bricks.empty() ? 1 : volume.map.bricks.back().ordinal + 1);
   brick.node = peer->name;
   brick.host = peer->address;
   brick.path = text_field(json, "path");
@@ -119,7 +119,7 @@ Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volum
   brick.weight = json.value("weight", 100u);
   if (brick.path.size() < 2 || brick.path[0] != '/' || brick.path.size() > 1024)
     return explain("A brick's path is absolute, as in HOST:/data/brick1.");
-  if (auto free = taken.check_path(*peer, brick.path, volume.map.name); !free) return free;
+  if (auto free = taken.check_path(*peer, brick.path); !free) return free;
   const auto port = taken.free_port(*peer);
   if (!port) return explain(port.error());
   brick.port = *port;
@@ -197,6 +197,79 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
 
 namespace {
 
+// The volume of a command that adds a layout: {volume, volume_id, voters}. `voters` have confirmed that they know the
+// command. A node that has joined since may not know it.
+Explained<Volume> volume_to_grow(const ClusterState& state, const Json& command) {
+  const auto volume = volume_at(state, command);
+  if (!volume) return explain(volume.error());
+  if (text_field(command, "volume_id") != (*volume)->map.volume.uuid())
+    return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
+  const auto voters = command.at("voters").get<std::set<uint64_t>>();
+  for (const auto& [id, peer] : state.peers) {
+    if (state.commands_format < kFormatOfGrowth && !state.retired.contains(peer.voter) && !voters.contains(peer.voter))
+      return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
+  }
+  return **volume;
+}
+
+// Publishes the volume with a new layout, of its bricks' present weights.
+Explained<Json> add_layout(ClusterState& state, Volume volume) {
+  dht::VolumeMap& map = volume.map;
+  if (map.layouts.size() >= kLayoutsPerVolumeMax)
+    return explain("Volume " + map.name + " has " + std::to_string(kLayoutsPerVolumeMax) +
+                   " layouts, which is the most: its bricks and weights cannot be changed again.");
+  std::vector<dht::Target> targets;
+  for (const dht::BrickEntry& brick : map.bricks) {
+    if (brick.state == dht::BrickState::kActive) targets.push_back({brick.ordinal, brick.id, brick.weight});
+  }
+  if (std::ranges::all_of(targets, [](const dht::Target& target) { return target.weight == 0; }))
+    return explain("At least one brick of volume " + map.name + " must have a weight above 0.");
+  const uint32_t epoch = map.newest_layout().epoch() + 1;
+  map.layouts.emplace_back(epoch, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
+  state.commands_format = std::max(state.commands_format, kFormatOfGrowth);
+  publish(state, std::move(volume));
+  return Json{{"epoch", epoch}};
+}
+
+}  // namespace
+
+// {volume, volume_id, voters, bricks, busy?}: `bricks` and `busy` as in volume-create.
+Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& command) {
+  auto volume = volume_to_grow(state, command);
+  if (!volume) return explain(volume.error());
+  const Json& bricks = command.at("bricks");
+  if (!bricks.is_array() || bricks.empty()) return explain("No brick was given.");
+  if (volume->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
+    return explain("A volume has at most " + std::to_string(kBricksPerVolumeMax) + " bricks.");
+  Taken taken(state, command.value("busy", Json::object()));
+  for (const Json& brick : bricks) {
+    if (auto added = add_brick(state, taken, *volume, brick); !added) return explain(added.error());
+  }
+  return add_layout(state, std::move(*volume));
+}
+
+// {volume, volume_id, voters, weights: {BRICK_ID: WEIGHT}}: all of them or none.
+Explained<Json> Commands::volume_set_weight(ClusterState& state, const Json& command) {
+  auto volume = volume_to_grow(state, command);
+  if (!volume) return explain(volume.error());
+  const Json& weights = command.at("weights");
+  if (!weights.is_object() || weights.empty()) return explain("No weight was given.");
+  bool already = true;
+  for (const auto& [id, weight] : weights.items()) {
+    const auto brick = std::ranges::find(volume->map.bricks, Id::parse(id).value_or(Id{}), &dht::BrickEntry::id);
+    if (brick == volume->map.bricks.end()) return explain("Volume " + volume->map.name + " has no such brick.");
+    if (!weight.is_number_integer() || weight < 0 || weight > UINT32_MAX)
+      return explain("A weight is a whole number from 0 to " + std::to_string(UINT32_MAX) + ".");
+    already = std::exchange(brick->weight, weight.get<uint32_t>()) == weight.get<uint32_t>() && already;
+  }
+  if (!already) return add_layout(state, std::move(*volume));
+  state.commands_format =
+      std::max(state.commands_format, kFormatOfGrowth);  // an older node would refuse this entry too
+  return done(true);
+}
+
+namespace {
+
 // One that was deleted comes back, stopped, as its bricks know it. Mounts and bricks that know a later map take the new
 // incarnation for its successor all the same.
 Explained<Json> return_volume(ClusterState& state, const Json& command) {
@@ -225,7 +298,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
     if (!peer)
       return explain("Volume " + name + " has a brick on " + brick.node +
                      ", which is no peer of this cluster: voldctl peer probe " + brick.node + ".");
-    if (auto free = taken.check_path(*peer, brick.path, name); !free) return explain(free.error());
+    if (auto free = taken.check_path(*peer, brick.path); !free) return explain(free.error());
     const auto port = taken.free_port(*peer, brick.port);
     if (!port) return explain(port.error());
     brick.port = *port;
