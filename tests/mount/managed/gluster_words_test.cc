@@ -15,10 +15,10 @@ class GlusterWordsTest : public MgmtNodes {
   static bool has(const std::string& text, const std::string& part) { return text.find(part) != std::string::npos; }
 };
 
-TEST_F(GlusterWordsTest, Bricks_CannotBeChangedYet_IsAClearRefusal) {
+TEST_F(GlusterWordsTest, Files_CannotBeMovedYet_IsAClearRefusal) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
   create_volume("vol");
-  for (const char* verb : {"add-brick", "remove-brick", "replace-brick", "rebalance"}) {
+  for (const char* verb : {"remove-brick", "replace-brick", "rebalance"}) {
     const Output output = ctl(nodes_[0], {"volume", verb, "vol", "x:/y"});
     EXPECT_EQ(output.code, 1);
     EXPECT_TRUE(has(output.err, "nothing was changed") && has(output.err, verb)) << output.err;

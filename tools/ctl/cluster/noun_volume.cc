@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <charconv>
 #include <chrono>
 #include <map>
 #include <memory>
@@ -55,17 +56,23 @@ void name_peers(const Place& place, Arguments& bricks) {
   }
 }
 
+// Refuses gluster's words for the other kinds of volumes.
+Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words) {
+  for (const char* kind : {"replica", "arbiter", "thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
+    if (std::find(words.begin(), words.end(), kind) != words.end())
+      return explain(
+          "volume " + verb + ": " + name +
+          ": failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which each file is on one brick. There is no `" +
+          kind + "`.");
+  }
+  return {};
+}
+
 Explained<Report> create(const Place& place, const std::string& name, Arguments bricks) {
   const bool force = take_last(bricks, "force");
   if (bricks.size() > 1 && bricks[0] == "transport" && bricks[1] == "tcp")
     bricks.erase(bricks.begin(), bricks.begin() + 2);  // as gluster has it
-  for (const char* kind : {"replica", "arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
-    if (std::find(bricks.begin(), bricks.end(), kind) != bricks.end())
-      return explain(
-          "volume create: " + name +
-          ": failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which each file is on one brick. There is no `" +
-          kind + "`.");
-  }
+  if (auto plain = check_distributed("create", name, bricks); !plain) return explain(plain.error());
   if (bricks.empty()) return wrong_line("volume create: name at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
   return changed("create", name,
@@ -74,8 +81,9 @@ Explained<Report> create(const Place& place, const std::string& name, Arguments 
 }
 
 // Until the volume's bricks are there (or gone). They come when they can: what is missing at the deadline is said, as
-// [{brick, trouble}], and is no failure of the change, which has happened.
-Json await_bricks(const Place& place, const std::string& name, bool online) {
+// [{brick, trouble}], and is no failure of the change, which has happened. Bricks before the ordinal `first` are not
+// waited for.
+Json await_bricks(const Place& place, const std::string& verb, const std::string& name, bool online, size_t first = 0) {
   std::mutex mutex;
   std::string waiting_for;  // guarded by mutex
   const Progress progress(place.quiet(), [&] {
@@ -100,7 +108,7 @@ Json await_bricks(const Place& place, const std::string& name, bool online) {
       const Json live = reading->status.at("bricks").value(brick.at("id").get<std::string>(), Json());
       const bool unsure = is_unsure(live), answers = !unsure && live.value("online", false);
       const bool is_gone = !unsure && !answers;
-      if (online ? answers : is_gone) {
+      if (brick.at("ordinal") < first || (online ? answers : is_gone)) {
         ++settled;
         continue;
       }
@@ -114,10 +122,22 @@ Json await_bricks(const Place& place, const std::string& name, bool online) {
     if (missing.empty() || boottime_ms() > begun + (hopeless ? kTroubleTimeoutMs : kBricksTimeoutMs)) return missing;
     const size_t all = reading->state["volumes"][name].at("map").at("bricks").size();
     const std::lock_guard lock(mutex);
-    waiting_for = std::string("volume ") + (online ? "start: " : "stop: ") + name + ": " + std::to_string(settled) +
-                  " of " + std::to_string(all) + (online ? " bricks are up" : " bricks are down") + ", waiting for " +
-                  names;
+    waiting_for = "volume " + verb + ": " + name + ": " + std::to_string(settled) + " of " + std::to_string(all) +
+                  (online ? " bricks are up" : " bricks are down") + ", waiting for " + names;
   }
+}
+
+// Adds what await_bricks() has returned.
+Report with_pending(Report report, const Json& pending, bool online) {
+  report.json["pending"] = pending;
+  if (pending.empty()) return report;
+  report.exit_code = kExitPartial;
+  report.note = online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:";
+  for (const Json& each : pending) {
+    const std::string trouble = each.at("trouble");
+    report.note += "\n  " + each.at("brick").get<std::string>() + (trouble.empty() ? "" : ": " + trouble);
+  }
+  return report;
 }
 
 // `volume start` and `volume stop`.
@@ -129,15 +149,50 @@ Explained<Report> serve(const Place& place, const std::string& name, Arguments r
     return declined("volume stop");
   auto report = changed(verb, name, change_cluster(place, "volume-" + verb, {{"volume", name}, {"force", force}}));
   if (!report) return report;
-  const Json& pending = report->json["pending"] = await_bricks(place, name, online);
-  if (pending.empty()) return report;
-  report->exit_code = kExitPartial;
-  report->note = online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:";
-  for (const Json& each : pending) {
-    const std::string trouble = each.at("trouble");
-    report->note += "\n  " + each.at("brick").get<std::string>() + (trouble.empty() ? "" : ": " + trouble);
+  return with_pending(std::move(*report), await_bricks(place, verb, name, online), online);
+}
+
+// A change that an older voldmgmt does not know.
+Explained<Report> grow(const Place& place, const std::string& verb, const std::string& name, Json fields) {
+  fields["volume"] = name;
+  auto result = change_cluster(place, "volume-" + verb, std::move(fields));
+  if (!result && result.error().starts_with("There is no command"))
+    result = explain("Nothing was changed: voldmgmt is older than this voldctl. Update it on all peers first.");
+  return changed(verb, name, result);
+}
+
+Explained<Report> add_bricks(const Place& place, const std::string& name, Arguments bricks) {
+  const bool force = take_last(bricks, "force");
+  if (auto plain = check_distributed("add-brick", name, bricks); !plain) return explain(plain.error());
+  if (bricks.empty()) return wrong_line("volume add-brick: name at least one brick, as in HOST:/PATH.");
+  name_peers(place, bricks);
+  const auto before = read_cluster(place, false, name);
+  auto report = grow(place, "add-brick", name, {{"bricks", bricks}, {"force", force}});
+  if (!report) return report;
+  const Json volume = before ? before->state.at("volumes").value(name, Json()) : Json();
+  if (volume.is_null() || !volume.value("started", false)) return with_pending(std::move(*report), Json::array(), true);
+  const size_t first = volume.at("map").at("bricks").back().at("ordinal").get<size_t>() + 1;
+  return with_pending(std::move(*report), await_bricks(place, "add-brick", name, true, first), true);
+}
+
+Explained<Report> set_weights(const Place& place, const std::string& name, const Arguments& words) {
+  if (words.empty() || words.size() % 2 != 0)
+    return wrong_line("volume set-weight: the arguments are NAME HOST:/PATH WEIGHT [HOST:/PATH WEIGHT]...");
+  Arguments bricks;
+  for (size_t i = 0; i < words.size(); i += 2) bricks.push_back(words[i]);
+  name_peers(place, bricks);
+  Json weights = Json::object();
+  for (size_t i = 0; i < bricks.size(); ++i) {
+    const std::string& text = words[2 * i + 1];
+    uint32_t weight = 0;
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), weight);
+    if (error != std::errc() || end != text.data() + text.size())
+      return wrong_line("volume set-weight: " + quote_for_message(text) + " is no whole number from 0 to " +
+                        std::to_string(UINT32_MAX) + ".");
+    if (!weights.emplace(bricks[i], weight).second)
+      return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was named twice.");
   }
-  return report;
+  return grow(place, "set-weight", name, {{"weights", std::move(weights)}});
 }
 
 Explained<Report> remove(const Place& place, const std::string& name) {
@@ -324,11 +379,11 @@ Explained<Report> log_rotate(const Place& place, Arguments words) {
   return report;
 }
 
-// What changes the bricks of a volume: its place is kept, so that a script gets a clear refusal and not a usage error.
+// What moves files between bricks: its place is kept, so that a script gets a clear refusal and not a usage error.
 Explained<Report> not_yet(const std::string& verb) {
   return explain("volume " + verb +
-                 ": failed: nothing was changed. This version of voldfs cannot change the bricks of a volume yet: "
-                 "give a volume all its bricks at `voldctl volume create`, or make another volume. "
+                 ": failed: nothing was changed. This version of voldfs cannot move files between bricks yet. "
+                 "An added brick gets files without that: those of new directories, and those that find a brick full. "
                  "For a disk that is lost: voldbrick(8), A LOST DISK.");
 }
 
@@ -442,7 +497,11 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
        [](const Place& p, const Words& w) { return status(p, w.rest); });
   verb("log", "rotate NAME [BRICK]: make the bricks start new log files", "", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return log_rotate(p, w.rest); });
-  for (const char* later : {"add-brick", "remove-brick", "replace-brick", "rebalance"}) {
+  verb("add-brick", "NAME HOST:/PATH... [force]: add bricks to a volume", "!", "", "BRICK",
+       [](const Place& p, const Words& w) { return add_bricks(p, w.name, w.rest); });
+  verb("set-weight", "NAME HOST:/PATH WEIGHT...: set the bricks' shares of new directories", "!", "", "ARGUMENTS",
+       [](const Place& p, const Words& w) { return set_weights(p, w.name, w.rest); });
+  for (const char* later : {"remove-brick", "replace-brick", "rebalance"}) {
     verb(later, "Not implemented", "", "", "ARGUMENTS",
          [name = std::string(later)](const Place&, const Words&) { return not_yet(name); });
   }

@@ -64,6 +64,7 @@ std::string brick_detail(const Json& brick, const Json& live) {
     text += field("Inode Count", std::to_string(live.at("total_inodes").get<uint64_t>()));
     text += field("Free Inodes", std::to_string(live.at("free_inodes").get<uint64_t>()));
   }
+  if (brick.contains("weight")) text += field("Weight", std::to_string(brick.at("weight").get<uint32_t>()));
   return text;
 }
 

@@ -90,10 +90,11 @@ Explained<Report> place(const PlaceArguments& arguments) {
   if (!map) return explain(map.error());
   const auto dir = Id::parse(arguments.dir);
   if (!dir) return explain("\"" + arguments.dir + "\" is not the id of a directory: 32 hexadecimal digits.");
+  const dht::Layout& layout = *dir == kRootId ? map->layouts.front() : map->newest_layout();  // the root keeps its own
   Report report;
   report.json = json::array();
   for (const std::string& name : arguments.names) {
-    const dht::BrickEntry* brick = map->brick(map->newest_layout().place(*dir, name));  // parse() made sure of one
+    const dht::BrickEntry* brick = map->brick(layout.place(*dir, name));  // parse() made sure of one
     report.text += name + ": Brick" + std::to_string(brick->ordinal) + ' ' + place_of(*brick) + '\n';
     report.json.push_back(
         {{"name", name}, {"ordinal", brick->ordinal}, {"brick", brick->id.uuid()}, {"path", brick->path}});
