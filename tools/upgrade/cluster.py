@@ -93,6 +93,8 @@ class Cluster:
         self.first = self.nodes[0]
         self.secret = work / "secret"
         self.map = work / "map.json"
+        self.added_brick = work / "added-brick"  # of the first node, once the volume has grown
+        self.is_grown = False
 
     def join(self, replace: bool = False) -> None:
         """Takes the other nodes into the cluster of the first. With `replace` each takes its former place."""
@@ -126,7 +128,8 @@ class Cluster:
     def await_bricks(self, volume: str = VOLUME, online: bool = True) -> None:
         def settled() -> None:
             bricks = self.first.ask("volume", "status", volume)["bricks"]
-            expect("which bricks are online", [brick["online"] for brick in bricks.values()], [online] * NODES)
+            count = NODES + (self.is_grown and volume == VOLUME)
+            expect("which bricks are online", [brick["online"] for brick in bricks.values()], [online] * count)
 
         eventually(settled)
 
@@ -143,7 +146,8 @@ class Cluster:
 
     def name_on_each_brick(self, directory: str, prefix: str) -> list[str]:
         """Returns for each node a name that is hashed to its brick in `directory`, a path from the volume's root."""
-        copy = next(node.brick / directory for node in self.nodes if (node.brick / directory).is_dir())
+        bricks = [*(node.brick for node in self.nodes), self.added_brick]
+        copy = next(brick / directory for brick in bricks if (brick / directory).is_dir())
         identity = os.getxattr(copy, "trusted.voldfs.id")[:16].hex()
         candidates = [f"{prefix}{number}" for number in range(CANDIDATE_NAMES)]
         placed = self.first.ask("map", "place", f"--dir={identity}", self.map, *candidates)

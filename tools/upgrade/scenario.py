@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from upgrade import checks, coherence, interfaces, tree
+from upgrade import checks, coherence, growth, interfaces, tree
 from upgrade.builds import Build
 from upgrade.checks import Failed, eventually, expect
 from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
@@ -121,6 +121,11 @@ class Scenario:
             self.set_option_through_each_node(f"new voldmgmt on {node.name}")
             expect("the brick's process", node.brick_pid(), brick)
             node.expect_brick_of(self.old)
+        if node is self.cluster.nodes[-1]:
+            self.grow()
+        else:
+            with self.step("add-brick is refused while a voldmgmt is old"):
+                growth.expect_refusal(self.cluster, self.new)
         with self.step(f"{node.name}: the brick is updated; every node sets an option"):
             terminate(brick)
             eventually(lambda: node.expect_brick_of(self.new))
@@ -131,6 +136,15 @@ class Scenario:
         pairings = {first: [(last, self.new)], second: [(second, self.old)], last: [(last, self.new)]}
         for asked, build in pairings[node]:
             self.check_voldctl(asked, build)
+
+    def grow(self) -> None:
+        with self.step("a brick is added beside an old brick; old and new mounts share the files on it") as notes:
+            growth.grow(self.cluster, self.mounts)
+            growth.check_files(self.cluster, old=self.mounts[0], new=self.mounts[-1])
+            self.verify_tree()
+            notes.append(f"{self.workload.checkpoint()} rounds")
+        with self.step("an old voldmgmt cannot join any more"):
+            growth.expect_old_node_refused(self.cluster, self.work, self.old)
 
     def check_stage(self, updated: int) -> None:
         stage = f"{updated} of {len(self.cluster.nodes)} bricks new"
@@ -175,6 +189,7 @@ class Scenario:
         with self.step("all nodes lose their state, and the old backup brings the cluster back") as notes:
             for node in self.cluster.nodes:
                 node.stop()
+            terminate(int((self.cluster.added_brick / ".voldfs/lock").read_text()))
             for node in self.cluster.nodes:
                 terminate(node.brick_pid())
                 node.erase()
@@ -211,7 +226,8 @@ class Scenario:
     def finish(self) -> None:
         with self.step("voldcheck finds the bricks sound"):
             self.stop_volume()
-            checks.run(self.new.bin / "voldcheck", *(node.brick for node in self.cluster.nodes))
+            checks.run(self.new.bin / "voldcheck", *(node.brick for node in self.cluster.nodes),
+                       self.cluster.added_brick)
         with self.step("no daemon and no mount has logged an error"):
             errors = [f"{log.relative_to(self.work)}: {line}" for log in logs(self.work)
                       for line in log.read_text(errors="replace").splitlines() if ERROR_LINE.search(line)]
