@@ -22,7 +22,7 @@ uint64_t name_key(HashRule rule, const Id& parent, std::string_view name);
 
 struct Target {  // a subvolume that names can be placed on; a brick is the one kind there is
   uint16_t ordinal;
-  Id brick;
+  Id brick;         // the id that it hashes with: its own, or that of the brick that it has replaced
   uint32_t weight;  // 0: gets no names
 };
 

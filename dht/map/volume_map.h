@@ -5,6 +5,7 @@
 #include <string>
 #include <string_view>
 #include <vector>
+#include <optional>
 
 #include "brick/base/id.h"
 #include "brick/base/map_order.h"
@@ -25,6 +26,20 @@ struct BrickEntry {
   std::string path;         // directory on the node
   uint32_t weight = 100;
   BrickState state = BrickState::kActive;
+  uint32_t generation = 0;  // how often an empty disk has taken this brick's place
+};
+
+enum class TaskKind : uint8_t { kFixLayout, kRebalance, kRemoveBrick };
+
+// What the movers of the bricks are to do (docs/design/rebalance.md). Its target is the newest layout.
+struct Task {
+  Id id;
+  TaskKind kind = TaskKind::kRebalance;
+  uint32_t base_epoch = 1;  // the layout of the last complete rebalance
+  bool force = false;       // every file behind a stub moves, not only the minimal share
+  bool running = true;      // false: stopped, or its bricks are gone
+
+  friend bool operator==(const Task&, const Task&) = default;
 };
 
 // The volume map (docs/design/placement.md): all that a client or a brick must know. A value; one JSON document.
@@ -39,6 +54,9 @@ struct VolumeMap {
   uint16_t root_home = 0;          // ordinal
   std::map<std::string, std::string> options;
   bool started = true;  // false: its bricks are not to be waited for
+  // The latest task. A map with one has format 2, which locks out programs that cannot follow moved files. It never
+  // loses it again.
+  std::optional<Task> task;
 
   // A sentence says what is wrong and where. Unknown keys are kept out; a newer `format` is refused.
   static Explained<VolumeMap> parse(std::string_view json);
@@ -48,6 +66,7 @@ struct VolumeMap {
   const BrickEntry* brick(const Id& id) const;
   const Layout* layout(uint32_t epoch) const;  // epoch 0 hashes as epoch 1; null: newer than this map
   const Layout& newest_layout() const;
+  bool has_running_task() const { return task && task->running; }
   MapAge age() const;
 };
 

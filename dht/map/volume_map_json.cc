@@ -17,7 +17,10 @@ namespace {
 
 using nlohmann::json;
 
-constexpr uint64_t kFormat = 1;
+constexpr uint64_t kFormat = 1, kFormatWithRequires = 2;
+constexpr size_t kRequiresMax = 64;
+constexpr const char* kMoves = "moves";
+constexpr const char* kTaskKinds[] = {"fix-layout", "rebalance", "remove-brick"};  // by TaskKind
 static_assert(kSmallJson.size_max == wire::kDataMax, "a map travels in one payload");
 constexpr size_t kVolumeNameMax = 64;
 constexpr size_t kLayoutsMax = 4096;
@@ -124,6 +127,8 @@ BrickEntry parse_brick(const json& object, size_t index) {
   if (brick.path.empty() || brick.path[0] != '/') members.refuse("path", "is not an absolute path");
   brick.weight = static_cast<uint32_t>(members.number("weight", 0, UINT32_MAX));
   brick.state = state_of(members);
+  if (object.contains("generation"))
+    brick.generation = static_cast<uint32_t>(members.number("generation", 0, UINT32_MAX));
   return brick;
 }
 
@@ -167,7 +172,7 @@ Layout parse_layout(const json& object, size_t index, const VolumeMap& map) {
     const BrickEntry* brick = map.brick(ordinal);
     if (brick == nullptr) target.refuse("ordinal", "is of no brick of the map");
     if (!ordinals.insert(ordinal).second) target.refuse("ordinal", "stands there twice");
-    targets.push_back({ordinal, brick->id, weight});
+    targets.push_back({ordinal, entry.contains("hashes_as") ? target.id_not_none("hashes_as") : brick->id, weight});
     has_weight = has_weight || weight > 0;
   }
   if (!has_weight) throw Flaw{where + " has no target that names could be placed on."};
@@ -211,13 +216,36 @@ std::vector<Id> parse_ancestors(const Members& document) {
   return ancestors;
 }
 
+void check_requires(const Members& document) {
+  for (const json& entry : document.array("requires", kRequiresMax)) {
+    if (entry == kMoves) continue;
+    throw Flaw{"The volume uses the feature " + entry.dump(-1, ' ', true, json::error_handler_t::replace) +
+               ", which this program does not know. Update it on this machine."};
+  }
+}
+
+Task parse_task(const json& object, const VolumeMap& map) {
+  const Members members(object, "\"task\" of the map");
+  Task task;
+  task.id = members.id_not_none("id");
+  const auto kind = std::find(std::begin(kTaskKinds), std::end(kTaskKinds), members.text("kind"));
+  if (kind == std::end(kTaskKinds)) members.refuse("kind", "is none of fix-layout, rebalance, remove-brick");
+  task.kind = static_cast<TaskKind>(kind - std::begin(kTaskKinds));
+  task.base_epoch = static_cast<uint32_t>(members.number("base_epoch", 1, UINT32_MAX));
+  if (map.layout(task.base_epoch) == nullptr) members.refuse("base_epoch", "is of no layout of the map");
+  task.force = members.flag("force", false);
+  task.running = members.flag("running", true);
+  return task;
+}
+
 VolumeMap parse_document(const json& json_document) {
   const Members document(json_document, "The map");
   const uint64_t format = document.number("format", 1, UINT64_MAX);
-  if (format != kFormat) {
+  if (format > kFormatWithRequires) {
     throw Flaw{"The map has format " + std::to_string(format) + ", and this program knows format " +
-               std::to_string(kFormat) + ". Update it on this machine."};
+               std::to_string(kFormatWithRequires) + ". Update it on this machine."};
   }
+  if (format == kFormatWithRequires) check_requires(document);
   if (document.text("checksum") != checksum_of(json_document)) {
     throw Flaw{
         "The map's checksum does not match: it is damaged or was edited. Get a whole copy, for example "
@@ -247,19 +275,33 @@ VolumeMap parse_document(const json& json_document) {
   }
   map.options = parse_options(document.at("options"));
   map.started = document.flag("started", true);
+  if (format == kFormatWithRequires) map.task = parse_task(document.at("task"), map);
   return map;
 }
 
 json brick_to_json(const BrickEntry& brick) {
-  return {{"id", brick.id.uuid()}, {"ordinal", brick.ordinal}, {"node", brick.node},
-          {"host", brick.host},    {"port", brick.port},       {"unix", brick.unix_socket},
-          {"path", brick.path},    {"weight", brick.weight},   {"state", kStates[static_cast<size_t>(brick.state)]}};
+  json object = {
+      {"id", brick.id.uuid()}, {"ordinal", brick.ordinal}, {"node", brick.node},
+      {"host", brick.host},    {"port", brick.port},       {"unix", brick.unix_socket},
+      {"path", brick.path},    {"weight", brick.weight},   {"state", kStates[static_cast<size_t>(brick.state)]}};
+  if (brick.generation != 0) object["generation"] = brick.generation;
+  return object;
 }
 
-json layout_to_json(const Layout& layout) {
+json task_to_json(const Task& task) {
+  return {{"id", task.id.uuid()},
+          {"kind", kTaskKinds[static_cast<size_t>(task.kind)]},
+          {"base_epoch", task.base_epoch},
+          {"force", task.force},
+          {"running", task.running}};
+}
+
+json layout_to_json(const Layout& layout, const VolumeMap& map) {
   json targets = json::array();
   for (const Target& target : layout.targets()) {
     targets.push_back({{"ordinal", target.ordinal}, {"weight", target.weight}});
+    const BrickEntry* brick = map.brick(target.ordinal);
+    if (map.task && brick != nullptr && brick->id != target.brick) targets.back()["hashes_as"] = target.brick.uuid();
   }
   return {{"epoch", layout.epoch()}, {"rule", static_cast<uint32_t>(layout.rule())}, {"targets", std::move(targets)}};
 }
@@ -288,9 +330,14 @@ std::string VolumeMap::to_json() const {
                    {"options", json::object()}};
   for (const Id& ancestor : ancestors) document["ancestors"].push_back(ancestor.uuid());
   for (const BrickEntry& brick : bricks) document["bricks"].push_back(brick_to_json(brick));
-  for (const Layout& layout : layouts) document["layouts"].push_back(layout_to_json(layout));
+  for (const Layout& layout : layouts) document["layouts"].push_back(layout_to_json(layout, *this));
   for (const auto& [key, value] : options) document["options"][key] = value;
   if (!started) document["started"] = false;
+  if (task) {
+    document["format"] = kFormatWithRequires;
+    document["requires"] = json::array({kMoves});
+    document["task"] = task_to_json(*task);
+  }
   document["checksum"] = checksum_of(document);
   return document.dump(2, ' ', false, json::error_handler_t::replace) + '\n';
 }
