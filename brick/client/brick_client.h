@@ -90,6 +90,8 @@ struct Caller {
   bool takes_descriptor = false;
   // Of an open: it fails with ESTALE if the file has lost its last name.
   bool needs_name = false;
+  // A request that a mover holds up ends with wire::kHeld instead of waiting.
+  bool fails_if_held = false;
 };
 
 // Whether a signal is about to interrupt what the thread waits in. False also if that cannot be told: without /proc, or
@@ -130,6 +132,10 @@ struct Notifications {
   std::function<void(const wire::LockBody&)> lock_granted;
   // The same recall may come again over the next control connection.
   std::function<void(const wire::RecallBody&, std::string_view name, Acknowledge)> recall;
+  // A file that is open here has moved. The brick repeats this until it is closed there.
+  std::function<void(const wire::Link& copy)> moved;
+  // Whether a listing of the directory stands in the way of its change to this epoch.
+  std::function<bool(const wire::DirRef& next)> is_listing;
   // A control connection has been made. `recalls_names`: the brick has wire::kFeatureNameRecall.
   std::function<void(uint16_t ordinal, bool recalls_names)> connected;
   std::function<void(uint16_t ordinal)> map_changed;

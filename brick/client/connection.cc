@@ -144,7 +144,8 @@ Result<void> Connection::shake_hands(const BrickAddress& address, const ClientOp
   hello.session = session;
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
-  hello.features = wire::kFeatureDirectories | wire::kFeatureNameRecall | (local_ ? wire::kFeatureDescriptors : 0);
+  hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
+                   (local_ ? wire::kFeatureDescriptors : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
   if (!greeted) return fail(greeted.error());
   const auto challenge = greeted->body<wire::ChallengeBody>();

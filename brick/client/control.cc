@@ -345,10 +345,15 @@ void Control::deliver(const wire::Reply& message) {
   if (op == wire::Op::kNotifyRecall && notifications_.recall)
     if (const auto recall = message.body<wire::RecallBody>())
       return notifications_.recall(*recall, message.name, std::move(acknowledge));
+  if (op == wire::Op::kNotifyListing && notifications_.is_listing)
+    if (const auto dir = message.body<wire::DirRef>())
+      return acknowledge(notifications_.is_listing(*dir) ? dir->id : Id{});
   if (!is_new) {
     // Acted upon already. A lock that was granted then may have been given back, and taken again.
   } else if (op == wire::Op::kNotifyLock && notifications_.lock_granted) {
     if (const auto lock = message.body<wire::LockBody>()) notifications_.lock_granted(*lock);
+  } else if (op == wire::Op::kNotifyMoved && notifications_.moved) {
+    if (const auto copy = message.body<wire::Link>()) notifications_.moved(*copy);
   } else if (op == wire::Op::kNotifyMap && notifications_.map_changed) {
     notifications_.map_changed(address_.ordinal);
   }

@@ -78,12 +78,15 @@ constexpr auto kOps = std::to_array<OpInfo>({
     {Op::kVolumeLock, "volume_lock", kAgain},
     {Op::kTxnDecide, "txn_decide", kOnce},
     {Op::kTxnRefuse, "txn_refuse", kAgain},
+    {Op::kMover, "mover", kAgain},
     {Op::kNotifyRecall, "notify_recall", kAgain},
     {Op::kNotifyLock, "notify_lock", kAgain},
     {Op::kNotifyMap, "notify_map", kAgain},
+    {Op::kNotifyMoved, "notify_moved", kAgain},
+    {Op::kNotifyListing, "notify_listing", kAgain},
 });
 
-constexpr size_t kNumbers = static_cast<size_t>(Op::kNotifyMap) + 1;
+constexpr size_t kNumbers = static_cast<size_t>(Op::kNotifyListing) + 1;
 
 // Number of an operation to its place in kOps, plus one; 0: unknown.
 constexpr auto kPlaces = [] {

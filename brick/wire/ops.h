@@ -88,10 +88,14 @@ enum class Op : uint16_t {
   kVolumeLock = 105,  // VolumeLockBody; at the root's home: serializes renames of directories between parents
   kTxnDecide = 106,   // TxnRecord; name, name2: prepares and commits, or leaves nothing -> TxnRecord; name, name2
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one
+  kMover = 112,       // MoverBody; data: steps (steps.h) -> data: their results
+
   // Sent by a brick on a control connection, answered by kAck
-  kNotifyRecall = 128,  // RecallBody; name
-  kNotifyLock = 129,    // LockBody: a wait has ended; flags 0: the lock is held now, otherwise an errno (EDEADLK)
-  kNotifyMap = 130,     // none: the map is newer
+  kNotifyRecall = 128,   // RecallBody; name
+  kNotifyLock = 129,     // LockBody: a wait has ended; flags 0: the lock is held now, otherwise an errno (EDEADLK)
+  kNotifyMap = 130,      // none: the map is newer
+  kNotifyMoved = 131,    // Link: a file that the client has open is on another brick now
+  kNotifyListing = 132,  // DirRef with the next epoch: AckKeepBody says that the client still lists the directory
 };
 
 // The descriptor of an opened file comes along; the unix socket alone.
@@ -100,6 +104,8 @@ inline constexpr uint64_t kFeatureDirectories = 2;  // kRequestFlagBringsDirecto
 // Recalls carry the changed name and report a change of owner, and grants have a term of their own, shorter than the
 // session's lease.
 inline constexpr uint64_t kFeatureNameRecall = 4;
+// The client follows directories and files that movers change. A volume with a task admits no other client.
+inline constexpr uint64_t kFeatureMoves = 8;
 // The longest term of grants with that feature. A client that does not answer holds up a change for this long.
 inline constexpr uint32_t kGrantsMsMax = 4'500;
 
@@ -191,6 +197,7 @@ static_assert(sizeof(MkdirBody) == 248);
 inline constexpr uint32_t kUnlinkStub = 1;     // kUnlink: also a link stub (without it: kStub)
 inline constexpr uint32_t kUnlinkOffHash = 2;  // kUnlink: an object's own path, after the stub that led to it has gone
 inline constexpr uint32_t kParkLedTo = 1;      // kPark: something leads to the object, which waits for its place
+inline constexpr uint32_t kParkDropsStub = 2;  // kPark: the stub of a file is deleted instead
 struct UnlinkBody {
   DirRef dir;
   Id expected;     // none: whatever the name leads to. kOtherId if it is another

@@ -24,6 +24,7 @@ enum Status : int {
   kMapOld = 1016,       // the request's map is older than the brick's; data: the new map
   kOtherId = 1017,      // the name leads to another object than the request expects; body: EntryBody
   kUnsettled = 1018,    // nobody can tell whether the request was carried out: EIO
+  kHeld = 1019,         // a mover holds the object, and nothing was done: ask again; body: HeldBody
 };
 
 }  // namespace voldfs::wire

@@ -1,6 +1,8 @@
 #pragma once
 
 #include <cstdint>
+#include <algorithm>
+#include <utility>
 
 #include "brick/base/id.h"
 
@@ -171,6 +173,14 @@ struct DirRecord {
   BrickSet set;
 };
 static_assert(sizeof(DirRecord) == 208);
+
+// Generations up to this one are of a directory that has never had another home or backup.
+inline constexpr uint32_t kFirstGeneration = 1;
+
+// Orders the records of one directory, but for their epochs.
+inline std::pair<uint32_t, uint64_t> age_of_record(const DirRecord& record) {
+  return {std::max(record.home_generation, kFirstGeneration), record.change};
+}
 // The role of a copy that the brick is to have by the record; `is_way`: because something below it is to lie there.
 uint8_t role_of_copy(const DirRecord& record, uint16_t ordinal, bool is_way);
 
@@ -228,9 +238,11 @@ struct DirRef {
   Id id;
   uint64_t change;  // kDirBehind if the brick's is older and 0 is not given; 0: not known
   uint32_t epoch;   // kEpochOld if the brick's is newer
-  uint32_t reserved;
+  uint32_t flags;   // kDirRef*
 };
 static_assert(sizeof(DirRef) == 32);
+inline constexpr uint32_t kAnyEpoch = UINT32_MAX;  // for requests whose brick was not chosen by a layout
+inline constexpr uint32_t kDirRefListing = 1;      // kDirGet: a listing is about to begin
 
 struct Place {  // a name in a directory, on the brick that is its authority
   Id dir;
@@ -256,7 +268,7 @@ struct TxnRecord {
   TxnKind kind;
   TxnState state;
   uint16_t flags;
-  uint32_t reserved;
+  uint32_t epoch;       // of `to.dir`, by which `to.brick` was chosen; 0: at most 1
   uint64_t started_ms;  // the driver's CLOCK_REALTIME, for people
 };
 static_assert(sizeof(TxnRecord) == 320);
