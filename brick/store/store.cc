@@ -77,12 +77,14 @@ struct Store::Impl {
   std::atomic<bool> in_grace = false;
 
   std::atomic<uint32_t> min_free_percent{1};
+  std::atomic<bool> has_moves = false, is_leaving = false;
 
   // A new map is on the disk before anybody hears of it, which may take seconds: put_map() alone waits for that.
   std::mutex put_mutex;  // taken before map_mutex
   mutable std::mutex map_mutex;
   MapDocument map;      // read with either mutex held, changed with both
   void heed_options();  // of the map, as it is now
+  Result<void> lock_out_older_programs(const MapDocument& next);
 
   std::unique_ptr<Handles> handles;
   std::unique_ptr<Directories> directories;
@@ -126,6 +128,9 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
   if (auto done = probe_for_existing_brick(impl->dot.get(), options.path); !done) return explain(done.error());
   if (auto done = impl->load_secrets(key); !done) return explain(done.error());
   if (auto done = impl->load_map(); !done) return explain(done.error());
+  if (auto noted = impl->lock_out_older_programs(impl->map); !noted)
+    return explain(
+        impl->complaint("cannot write brick.json: " + std::generic_category().message(noted.error().code) + "."));
   impl->heed_options();
   impl->handles = std::make_unique<Handles>(impl->root.get(), key);
   impl->file_system_id = mounted_file_system_id(impl->root.get());
@@ -432,9 +437,12 @@ void Store::remove_unclaimed() {
   if (!impl_->in_grace && !impl_->unclean) impl_->open_files->end_grace(!impl_->owes_scrub);
 }
 
-Result<void> Store::check_room() {
+Result<void> Store::check_room(uint64_t bytes) {
+  if (impl_->is_leaving) return fail(ENOSPC);
   struct statvfs disk;
   if (fstatvfs(impl_->root.get(), &disk) != 0) return fail_errno();
+  if (bytes != 0 && bytes / disk.f_frsize >= disk.f_bavail) return fail(ENOSPC);
+  disk.f_bavail -= bytes / disk.f_frsize;
   return is_above_min_free(disk, impl_->min_free_percent) ? Result<void>() : fail(ENOSPC);
 }
 
@@ -453,7 +461,26 @@ std::map<std::string, std::string> Store::map_options() const {
   return impl_->map.options;
 }
 
+MapDocument::Moves Store::moves() const {
+  std::lock_guard lock(impl_->map_mutex);
+  return impl_->map.moves;
+}
+
+bool Store::has_moves() const { return impl_->has_moves.load(); }
+
+// An older voldbrick would serve what movers hold.
+Result<void> Store::Impl::lock_out_older_programs(const MapDocument& next) {
+  if (!next.moves.are_on || identity.has_moves) return {};
+  Identity raised = identity;
+  raised.has_moves = true;
+  const auto written = write_identity(dot.get(), raised);
+  if (written) identity.has_moves = true;
+  return written;
+}
+
 void Store::Impl::heed_options() {
+  has_moves = map.moves.are_on;
+  is_leaving = map.moves.leaving.has(identity.ordinal);
   uint32_t percent = options.min_free_percent;
   if (const auto set = map.options.find("brick.min-free"); set != map.options.end()) {
     const std::string& text = set->second;
@@ -477,6 +504,7 @@ Result<void> Store::put_map(std::string_view document) {
   }
   if (!impl_->map.is_growth_kept_by(*found)) return fail(ESTALE);
   RootScope scope;
+  if (auto noted = impl_->lock_out_older_programs(*found); !noted) return noted;
   if (auto written = write_small_file(impl_->dot.get(), "map.json", document, 0600); !written) return written;
   std::lock_guard lock(impl_->map_mutex);
   impl_->map = std::move(*found);

@@ -22,7 +22,8 @@ using nlohmann::json;
 
 constexpr char kFileName[] = "brick.json";
 constexpr uint32_t kFormat = 1;
-constexpr uint64_t kReadOnlyKnown = 0, kIncompatKnown = 0;  // features; none is defined yet
+constexpr uint64_t kIncompatMoves = 1;
+constexpr uint64_t kReadOnlyKnown = 0, kIncompatKnown = kIncompatMoves;
 
 // FS_IOC_GETFSUUID of linux/fs.h, since 6.9; Debian 12's headers do not have it.
 struct FileSystemUuid {
@@ -71,6 +72,7 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   identity.volume = *volume, identity.brick = *brick;
   identity.ordinal = file.at("ordinal").get<uint16_t>();
   identity.file_system = file.value("file_system", "");
+  identity.has_moves = (file.value("incompat", uint64_t{0}) & kIncompatMoves) != 0;
   return identity;
 }
 
@@ -97,7 +99,7 @@ Result<void> write_identity(int dot, const Identity& identity) {
   const json file = {{"format", kFormat},
                      {"compat", 0},
                      {"ro_compat", 0},
-                     {"incompat", 0},
+                     {"incompat", identity.has_moves ? kIncompatMoves : 0},
                      {"volume", identity.volume.uuid()},
                      {"brick", identity.brick.uuid()},
                      {"ordinal", identity.ordinal},

@@ -13,6 +13,7 @@ struct Identity {
   Id volume, brick;
   uint16_t ordinal = 0;
   std::string file_system;
+  bool has_moves = false;  // bit 1 of `incompat`
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

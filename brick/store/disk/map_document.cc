@@ -48,6 +48,19 @@ void read_layouts(const json& root, MapDocument& map) {
   if (map.first_bricks.empty()) throw BadField("the first layout has no brick");
 }
 
+MapDocument::Moves moves_of(const json& root) {
+  MapDocument::Moves moves;
+  if (!root.contains("requires")) return moves;
+  for (const json& feature : root.at("requires"))
+    if (feature != "moves") throw BadField("it requires a newer voldfs");
+  moves.are_on = true;
+  moves.are_running = root.at("task").value("running", true);
+  for (const json& layout : root.at("layouts")) moves.newest_epoch = layout.at("epoch").get<uint32_t>();
+  for (const json& entry : root.at("bricks"))
+    if (entry.value("state", "active") != "active") moves.leaving.add(brick_of(entry).ordinal);
+  return moves;
+}
+
 MapDocument document_of(const json& root) {
   MapDocument map;
   const json& volume = root.at("volume");
@@ -63,6 +76,7 @@ MapDocument document_of(const json& root) {
   for (const json& entry : root.at("bricks")) map.bricks.push_back(brick_of(entry));
   std::sort(map.bricks.begin(), map.bricks.end(), [](const auto& a, const auto& b) { return a.ordinal < b.ordinal; });
   read_layouts(root, map);
+  map.moves = moves_of(root);
   if (auto options = root.find("options"); options != root.end()) {
     for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
   }
@@ -87,6 +101,7 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
 }
 
 bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
+  if (moves.are_on && !later.moves.are_on) return false;
   if (layouts.empty()) return true;
   return std::ranges::find(later.layouts, layouts.back()) != later.layouts.end() &&
          std::ranges::all_of(bricks, [&](const Brick& each) { return later.brick(each.id) != nullptr; });

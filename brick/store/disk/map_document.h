@@ -8,11 +8,19 @@
 #include "brick/base/id.h"
 #include "brick/base/map_order.h"
 #include "brick/base/result.h"
+#include "brick/wire/types.h"
 
 namespace voldfs::store {
 
 // What a brick reads of the volume map, which it otherwise stores and passes on as it is.
 struct MapDocument {
+  // What follows from the volume's task (docs/design/rebalance.md).
+  struct Moves {
+    bool are_on = false;  // the volume has had a task
+    bool are_running = false;
+    uint32_t newest_epoch = 1;
+    wire::BrickSet leaving{};
+  };
   struct Brick {
     Id id;
     uint16_t ordinal = 0;
@@ -29,6 +37,7 @@ struct MapDocument {
   std::vector<std::string> layouts;  // as JSON, the newest last; empty while there is only one
   uint16_t root_home = 0;
   std::map<std::string, std::string> options;
+  Moves moves;
 
   static Explained<MapDocument> parse(std::string_view text);
   MapAge age() const { return {volume, incarnation, ancestors, version}; }

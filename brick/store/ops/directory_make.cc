@@ -20,6 +20,7 @@
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
 #include "brick/wire/status.h"
+#include "brick/store/ops/relayout.h"
 
 namespace voldfs::store {
 namespace {
@@ -116,12 +117,14 @@ Result<wire::EntryBody> made_before(Store& store, const Id& id) {
 Result<void> merge(const DirectoryPtr& dir, const wire::DirRecord& wanted) {
   auto updated = dir->update([&](wire::DirRecord& record) -> Result<void> {
     if (is_home(record)) return {};  // home knows best
-    const bool newer = wanted.change >= record.change;
+    const bool newer = wire::age_of_record(wanted) >= wire::age_of_record(record);
+    const uint32_t epoch = std::max(record.epoch, wanted.epoch);
     uint8_t role = record.role | (wanted.role & ~wire::kRoleHome);
     if (role & wire::kRoleMember) role &= static_cast<uint8_t>(~wire::kRoleSkeleton);
     const uint32_t subdirectories = record.subdirectories;
     const wire::BrickSet known = record.set;
     if (newer) record = wanted;
+    if (epoch > 1) record.epoch = epoch;  // a flip does not count as a change
     // Nobody leaves a set; and it may be a skeleton's record, which hears of renames and not of who has joined.
     std::ranges::transform(record.set.bits, known.bits, record.set.bits, std::bit_or<uint8_t>());
     record.role = role;
@@ -338,6 +341,28 @@ Result<void> catch_up(const Directory& dir, const wire::DirRecord& before, const
   return take_over(dir.fd(), attr, xattrs);
 }
 
+// The root of an added or replaced brick begins with what the map says. It may have missed flips and handovers, and
+// as a home on an empty disk everything else too.
+Result<void> catch_up_root(Store& store, const DirectoryPtr& root, const wire::MaterializeBody& body,
+                           std::span<const std::byte> xattrs) {
+  const wire::DirRecord& told = body.record;
+  if (store.has_moves() && told.epoch != 0 && wire::age_of_record(told) >= wire::age_of_record(root->record()))
+    if (auto set = set_record(store, {kRootId, told.epoch, told.home_generation, told.home, told.backup, 0}); !set)
+      return set;
+  const EntriesGuard entries{{root, true}};
+  const wire::DirRecord before = root->record();
+  if (!is_home(before) || !store.unclean() || before.change >= told.change) return {};
+  const RootScope scope;
+  if (auto caught = catch_up(*root, before, body, xattrs); !caught) return caught;
+  const auto updated = root->update([&](wire::DirRecord& record) -> Result<void> {
+    record.change = std::max(record.change, told.change);
+    record.times_change = told.times_change;
+    std::ranges::transform(record.set.bits, told.set.bits, record.set.bits, std::bit_or<uint8_t>());
+    return {};
+  });
+  return updated ? Result<void>() : fail(updated.error());
+}
+
 }  // namespace
 
 Result<wire::EntryBody> refresh_directory(Store& store, const wire::MaterializeBody& body, const std::string& name,
@@ -346,6 +371,8 @@ Result<wire::EntryBody> refresh_directory(Store& store, const wire::MaterializeB
   if (auto checked = root ? Result<void>() : check_record(body.record); !checked) return fail(checked.error());
   auto dir = store.directories().find(body.record.id);
   if (!dir) return fail(dir.error());
+  if (root)
+    if (auto caught = catch_up_root(store, *dir, body, xattrs); !caught) return fail(caught.error());
   if (is_home((*dir)->record())) return describe_directory(**dir);
   // First: a kill in between leaves a mere backup in the tree, and not one with names outside of it.
   const bool joins = is_mere_backup((*dir)->record()) && !is_mere_backup(body.record);

@@ -190,7 +190,8 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
     const Leaving had{dir->id(), {}, {}, name};  // drop_parked()
     if (auto set = set_xattr_at(dir->fd(), name.c_str(), kXattrName, encode_leaving(had)); !set) return set;
   }
-  if (is_one_too_many) {
+  const bool drops_stub = (body.flags & wire::kParkDropsStub) && !is_object(*entry) && !leads_to_directory;
+  if (is_one_too_many || drops_stub) {
     if (unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
   } else if (auto parked = park(store, dir->fd(), name, parked_name(*entry, dir->id(), name)); !parked) {
     return parked;

@@ -46,6 +46,10 @@ Result<Target> read_target(Store& store, const Directory& to, const TxnValue& tx
   if (target.entry.leaving && !own_mark) return fail(wire::kLeaving);
   if (target.entry.object.id != txn.record.replaced.object || is_unsettled(store, target.entry))
     return fail(wire::kOtherId);
+  // The same object, but it has moved to another brick, where the cleanup would not look for it.
+  const Id& brick = is_object(target.entry) ? store.identity().brick : target.entry.link.brick;
+  if (store.has_moves() && target.exists() && !target.entry.leaving && brick != txn.record.replaced.brick)
+    return fail(wire::kOtherId);
   // The same file, but it has been given the name once more, and the cleanup would take the former one away.
   const bool is_stub = target.exists() && !is_object(target.entry) && !is_directory(target.entry);
   if (is_stub && txn.record.kind == wire::TxnKind::kRename && target.entry.link.txn != txn.record.replaced.txn)

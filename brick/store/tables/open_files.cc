@@ -363,4 +363,15 @@ uint64_t OpenFiles::descriptors() const {
 
 uint64_t OpenFiles::nameless_count() const { return nameless_; }
 
+std::vector<uint64_t> OpenFiles::sessions_of(const Id& id) const {
+  std::vector<uint64_t> sessions;
+  const ObjectShard& objects = shard(id);
+  std::lock_guard lock(objects.mutex);
+  const auto at = objects.objects.find(id);
+  if (at == objects.objects.end()) return sessions;
+  for (const DescriptorUse& use : at->second.descriptors)
+    if (std::ranges::find(sessions, use.session) == sessions.end()) sessions.push_back(use.session);
+  return sessions;
+}
+
 }  // namespace voldfs::store

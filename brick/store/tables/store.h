@@ -14,6 +14,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
 #include "brick/wire/types.h"
+#include "brick/store/disk/map_document.h"
 
 // One brick's directory, as disk-format.md describes it. The operations on it are in files of their own
 // (names_*.cc, directory_*.cc, object_*.cc, txn_*.cc), as free functions that take a Store.
@@ -65,7 +66,8 @@ class Store {
   // By how much this file system's directory positions are shifted to fit into 53 bits (readdir.h).
   unsigned position_shift() const;
   // ENOSPC when the file system has less than min_free_percent left: no new files then.
-  Result<void> check_room();
+  // Also while the brick is leaving. `bytes`: that are about to be written.
+  Result<void> check_room(uint64_t bytes = 0);
   uint32_t min_free_percent() const;
   const Id& file_system_id() const;  // the same for all bricks that share a file system (boot.h)
   bool unclean() const;  // its host or disk went down while it served, and no scrub has been completed since
@@ -96,6 +98,8 @@ class Store {
   Result<void> put_map(std::string_view document);
   uint64_t map_version() const;
   std::map<std::string, std::string> map_options() const;
+  MapDocument::Moves moves() const;
+  bool has_moves() const;  // moves().are_on, without a lock
 
   // Protects the places of directories outside of the tree, which have no parent to lock. Hold it from looking at a
   // place until the directory is moved or removed. A leaf, but for the directory cache's own locks.
