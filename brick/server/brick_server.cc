@@ -23,6 +23,7 @@
 #include "brick/store/tables/lost_folders.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/entry/txn_log.h"
+#include "brick/server/ops/ops_mover.h"
 
 namespace voldfs::server {
 
@@ -97,6 +98,7 @@ struct BrickServer::Impl : LeaseTeller {
   bool make_room(Peer& peer);  // REQUIRES: lanes_mutex is held
   void housekeeping_loop();
   void housekeep();
+  void end_sessions_of_older_mounts();
   bool is_grace_over() const;
   void close_lanes(const std::function<void(Lane&)>& how);
 
@@ -141,6 +143,9 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
     return explain("The sessions of " + own.store.path + " cannot be read (error " +
                    std::to_string(loaded.error().code) + "): see .voldfs/sessions there.");
   }
+  if (auto loaded = load_movers(impl->state); !loaded)
+    return explain("The brick " + own.store.path +
+                   " cannot read .voldfs/mover: " + std::generic_category().message(loaded.error().code) + ".");
   impl->disk_monitor = std::make_unique<DiskMonitor>(own.store.path, impl->store->dot(), impl->reserve);
   impl->grace_end_ms = boottime_ms() + own.store.grace_ms;
   impl->grace_lasts = impl->store->in_grace() && !impl->sessions.all_reclaimed();
@@ -208,6 +213,7 @@ void BrickServer::scrubbed(bool is_whole) {
   if (store::DamageWatch* watch = impl_->store->directories().watch()) watch->scrubbed(is_whole);
 }
 void BrickServer::scrub_unfinished(std::vector<Id> unnamed) { impl_->store->scrub_unfinished(std::move(unnamed)); }
+uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 const std::vector<uint8_t>& BrickServer::secret() const { return impl_->store->secret(); }
 
@@ -339,8 +345,19 @@ bool BrickServer::Impl::is_grace_over() const {
   return is_quiet || now >= grace_end_ms + (kGracesMax - 1) * grace_ms;
 }
 
+// Their grants are still waited for, and the handshake refuses them from now on.
+void BrickServer::Impl::end_sessions_of_older_mounts() {
+  for (const auto& session : sessions.all()) {
+    if (session->follows_moves() || session->connections.load() == 0) continue;
+    spdlog::warn("session_too_old session={} peer={} reason=\"it cannot follow moved files\"", session->id(),
+                 session->peer());
+    sessions.end(session);
+  }
+}
+
 void BrickServer::Impl::housekeep() {
   metrics.sessions_expired.fetch_add(sessions.expire());
+  if (store->has_moves()) end_sessions_of_older_mounts();
   if (grace_lasts && is_grace_over()) {
     spdlog::info("grace_ended all_reclaimed={}", sessions.all_reclaimed());
     grace_lasts = false;

@@ -73,6 +73,7 @@ class BrickServer {
   void scrub_unfinished(std::vector<Id> unnamed);  // as Store's
 
   std::string map() const;
+  uint64_t map_version() const;
   const std::vector<uint8_t>& secret() const;
 
   std::string status() const;  // JSON, as kStatus answers

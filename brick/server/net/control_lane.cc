@@ -118,6 +118,8 @@ class ControlLane {
     }
     const auto ack = request.as<wire::AckKeepBody>();
     if (!ack || !session_->recalls_names()) return refuse();
+    if (session_->notifications().is_pending(ack->sequence, wire::Op::kNotifyListing))
+      server_.movers.listings.note_listed(ack->directory);
     // In this order, so that a change finds the recall or the hold.
     server_.leases.hold_names(session_->id(), ack->directory);
     session_->notifications().acknowledge(ack->sequence);

@@ -12,7 +12,8 @@ namespace {
 
 // Those that a connection from `peer` has.
 uint64_t features_of(const Peer& peer) {
-  return wire::kFeatureDirectories | wire::kFeatureNameRecall | (peer.trusted ? wire::kFeatureDescriptors : 0);
+  return wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
+         (peer.trusted ? wire::kFeatureDescriptors : 0);
 }
 
 }  // namespace
@@ -51,11 +52,14 @@ Result<void> Handshake::hello(const wire::RequestView& request, wire::ReplyBuild
   kind_ = hello->kind;
   wanted_session_ = hello->session;
   recalls_names_ = (hello->features & wire::kFeatureNameRecall) != 0;
+  follows_moves_ = (hello->features & wire::kFeatureMoves) != 0;
   // Who only asks may not know the volume's id yet.
   const bool any_volume = kind_ == ConnectionKind::kAsk && hello->volume.is_none();
   if (hello->volume != identity.volume && !any_volume) return fail(ENODEV);
   if (peer_.ask_only && kind_ != ConnectionKind::kAsk) return fail(EPERM);
   if (hello->version_min > wire::kVersion || hello->version_max < wire::kVersion) return fail(EPROTONOSUPPORT);
+  // It can still fetch the map, which tells it to update.
+  if (server_.store.has_moves() && !follows_moves_ && kind_ != ConnectionKind::kAsk) return fail(EPROTONOSUPPORT);
   if (hello->client.is_none() && kind_ != ConnectionKind::kAsk) return fail(EPROTO);
 
   std::memcpy(parts_.client_nonce.data(), hello->nonce, sizeof hello->nonce);
@@ -110,6 +114,7 @@ Result<void> Handshake::join(wire::WelcomeBody& welcome) {
   if (session_->connections.load() >= (is_extra ? kConnectionsAlways : kConnectionsPerSessionMax)) return fail(EUSERS);
   session_->touch();
   if (recalls_names_) session_->set_recalls_names();
+  if (follows_moves_) session_->set_follows_moves();
   if (kind_ == ConnectionKind::kControl) {
     session_->set_peer(peer_.name);
     session_->renew();

@@ -40,6 +40,7 @@ class Handshake {
   ServerState& server_;
   const Peer peer_;
   bool greeted_ = false, done_ = false;
+  bool follows_moves_ = false;
   bool recalls_names_ = false;  // wire::kFeatureNameRecall
   ConnectionKind kind_ = ConnectionKind::kAsk;
   uint64_t wanted_session_ = 0;

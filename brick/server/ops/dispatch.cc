@@ -14,13 +14,16 @@
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/wire/frame.h"
+#include "brick/server/ops/admission.h"
 
 namespace voldfs::server {
 
 namespace {
 
 // Answers that mean "not carried out, send it again": a slot must not remember them.
-bool to_be_sent_again(int status) { return status == wire::kGrace || status == wire::kSlotBusy; }
+bool to_be_sent_again(int status) {
+  return status == wire::kGrace || status == wire::kSlotBusy || status == wire::kHeld;
+}
 
 bool has_the_right_shape(const Operation& operation, const wire::RequestHeader& header) {
   const bool brings = header.flags & wire::kRequestFlagBringsDirectories;
@@ -87,9 +90,12 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     }
     if (session->ended()) return wire::kSessionGone;
   }
+  Admission admission(server, *session, request);
+  if (const int refusal = admission.check(reply); refusal != 0) return refusal;
   if (since == 0) since = server.leases.now();
   // No grant for a client that caches nothing (wire-protocol.md, "Handshake"), or that a restart would not wait for.
-  const bool may_keep = !wire::caches_nothing(session->client()) && !session->file().is_volatile();
+  const bool may_keep =
+      !wire::caches_nothing(session->client()) && !session->file().is_volatile() && admission.may_grant();
   const bool by_name = session->recalls_names();
   if (const auto held = held_before(request); held && may_keep)
     server.leases.grant(session->id(), server.leases.now(), {&*held, 1}, true, by_name);
@@ -99,6 +105,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   if (auto directories = moves_in(request); !directories.empty())
     move.emplace(server.leases, session->id(), std::move(directories));
   const int status = handle(server, session, operation, request, note, reply);
+  if (const int refusal = admission.finish(status, reply); refusal != 0) return refusal;
   if (changes) session->acted(request.header.slot);
   const bool pinned = status == 0 && hand_out(server, session, request, reply);
   // Before all have reclaimed, any file may be one that was handed out.
@@ -305,6 +312,7 @@ int check_and_run(ServerState& server, const std::shared_ptr<Session>& session, 
     return run(server, session, *operation, request, nowhere, payloads, reply);
   }
   if (request.header.session != session->id() || session->ended()) return wire::kSessionGone;
+  if (server.store.has_moves() && !session->follows_moves()) return wire::kSessionGone;
   if (request.header.slot >= session->slots()) return EPROTO;
   session->touch();
   if (request.header.flags & wire::kRequestFlagReclaim)

@@ -48,6 +48,9 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   if (!reclaimed && (has_privileges(file->fd.get(), request.op(), entry) || is_append_only(file->fd.get(), entry)))
     return false;
 
+  if (!reclaimed &&
+      (server.movers.logs.is_intact(file->id) || server.movers.holds.find(file->id, wire::HoldKind::kCopy)))
+    return false;  // it is being moved
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
   unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);

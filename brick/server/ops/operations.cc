@@ -11,6 +11,7 @@
 #include "brick/server/ops/ops_txn.h"
 #include "brick/server/ops/ops_xattr.h"
 #include "brick/wire/op_info.h"
+#include "brick/server/ops/ops_mover.h"
 
 namespace voldfs::server {
 
@@ -112,6 +113,8 @@ const std::vector<Operation>& table() {
       make(Op::kVolumeLock, op_volume_lock, kBody<wire::VolumeLockBody>, 0),
       make(Op::kTxnDecide, op_txn_decide, kBody<wire::TxnRecord>, kName | kName2 | kChanges),
       make(Op::kTxnRefuse, op_txn_refuse, kBody<wire::TxnRef>, 0),
+      // Movers
+      make(Op::kMover, op_mover, kBody<wire::MoverBody>, kData | kChanges),
   };
   return operations;
 }

@@ -22,7 +22,8 @@ Result<wire::LockBody> lock_body(Call& call) {
 }
 
 // Not once others were let in, be it before the brick restarted.
-bool may_reclaim(const Call& call) {
+bool may_reclaim(const Call& call, const Id& file) {
+  if (call.server != nullptr && call.server->movers.holds.find(file, wire::HoldKind::kCopy)) return true;
   return call.store.in_grace() && (call.server == nullptr || call.server->sessions.had_locks(call.client));
 }
 
@@ -43,7 +44,7 @@ Result<void> op_lock(Call& call) {
   const bool reclaim = (call.request.header.flags & wire::kRequestFlagReclaim) != 0;
   // What an earlier life of the brick has given out comes first.
   if (call.store.in_grace() && !reclaim && body->type != wire::LockType::kUnlock) return fail(wire::kGrace);
-  if (reclaim && !may_reclaim(call)) return fail(ENOLCK);
+  if (reclaim && !may_reclaim(call, body->object.id)) return fail(ENOLCK);
   if ((body->flags & wire::kLockTest) != 0) {
     call.reply.set_body(call.locks.test(*body));
     return {};

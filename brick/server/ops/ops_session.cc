@@ -68,7 +68,8 @@ json clients_of(const Sessions& sessions) {
                    {"bytes_in", session->bytes_in.load(std::memory_order_relaxed)},
                    {"bytes_out", session->bytes_out.load(std::memory_order_relaxed)},
                    {"lease_left_ms", session->lease_end() - now},
-                   {"reclaiming", session->to_reclaim()}});
+                   {"reclaiming", session->to_reclaim()},
+                   {"follows_moves", session->follows_moves()}});
   }
   return out;
 }
@@ -104,6 +105,9 @@ std::string status_document(ServerState& server) {
                 {"pinned", server.pins.pinned()}}},
               {"clients", clients_of(server.sessions)},
               {"operations", operations_of(metrics)}};
+  out["follows_moves"] = true;
+  if (json mover = json::parse(server.movers.report(), nullptr, false); mover.is_object())
+    out["mover"] = std::move(mover);
   struct statvfs space;
   if (::fstatvfs(server.store.root(), &space) == 0) {
     out["bytes_total"] = uint64_t{space.f_blocks} * space.f_frsize;

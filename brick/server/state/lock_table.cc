@@ -247,4 +247,28 @@ void LockTable::tell(const std::vector<Ended>& ended) {
   for (const Ended& wait : ended) wait_ended_(wait.session, wait.lock, wait.error);
 }
 
+void LockTable::send_waiters_back(const Id& id) {
+  std::vector<Ended> ended;
+  {
+    std::lock_guard lock(mutex_);
+    const auto file = files_.find(id);
+    if (file == files_.end()) return;
+    for (std::list<HeldLock>& waiting = file->second.waiting(); !waiting.empty();) {
+      ended.push_back({waiting.front().session, waiting.front().lock, wire::kGrace});
+      dequeue(file->second, waiting.begin());
+    }
+    forget_if_empty(file);
+  }
+  tell(ended);
+}
+
+void LockTable::drop_file(const Id& id) {
+  std::lock_guard lock(mutex_);
+  const auto file = files_.find(id);
+  if (file == files_.end()) return;
+  for (const HeldLock& held : file->second.held()) count(held.session, -1);
+  file->second.drop_held([](const HeldLock&) { return true; });
+  forget_if_empty(file);
+}
+
 }  // namespace voldfs::server

@@ -36,6 +36,10 @@ class LockTable {
   // Drops all locks that the owner holds on the file.
   void drop(const wire::LockBody& request);
   void drop_session(uint64_t session);
+  // Ends the waits for the file with wire::kGrace, after which their clients ask again.
+  void send_waiters_back(const Id& file);
+  // Drops all that is held of a file that has left the brick.
+  void drop_file(const Id& file);
 
   // The owners of the locks that this owner waits for: lets clients find cycles over several bricks.
   std::vector<wire::LockOwner> waits_of(const wire::LockOwner& owner) const;

@@ -122,4 +122,13 @@ size_t Notifications::waiting() const {
   return pending_.size();
 }
 
+bool Notifications::is_pending(uint64_t sequence, wire::Op op) const {
+  std::lock_guard lock(mutex_);
+  const auto found = find(sequence);
+  if (found == pending_.end()) return false;
+  wire::ReplyHeader header;
+  std::memcpy(&header, found->frame.data(), sizeof header);
+  return header.op == static_cast<uint16_t>(op);
+}
+
 }  // namespace voldfs::server

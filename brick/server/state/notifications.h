@@ -22,6 +22,7 @@ class Notifications {
   // Encodes and queues one; returns its number. 0: kNotificationsMax are waiting, the client does not listen.
   uint64_t push(wire::Op op, const void* body, size_t body_size, std::string_view name, uint64_t map_version);
   void acknowledge(uint64_t sequence);
+  bool is_pending(uint64_t sequence, wire::Op op) const;  // sent as `op`, and not acknowledged
   // Waits until the client has acknowledged the notification, or has connected anew: before that it drops all that a
   // recall could ask it to drop, except names. False: `deadline` (CLOCK_BOOTTIME, ms) or give_up() came first.
   bool await_acknowledged(uint64_t sequence, int64_t deadline);

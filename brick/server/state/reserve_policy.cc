@@ -83,6 +83,17 @@ bool may_run_again(wire::Op op) {
 
 }  // namespace
 
+Result<void> run_with_loan(Reserve& reserve, Reserve::Purpose purpose, const std::function<Result<void>()>& change) {
+  if (!reserve.is_supported()) return change();
+  Result<void> result = reserve.is_needed() ? fail(ENOSPC) : change();
+  for (unsigned failures = 0; failures <= Reserve::kFailuresMax && !result && result.error().code == ENOSPC;
+       ++failures) {
+    const Reserve::Loan loan(reserve, purpose, failures);
+    result = change();
+  }
+  return result;
+}
+
 Result<void> run_with_reserve(Reserve& reserve, const Operation& operation, Call& call) {
   const Allocates allocates = reserve.is_supported() ? what_it_allocates(call.request) : Allocates::kNothing;
   if (allocates == Allocates::kNothing) return operation.handler(call);
@@ -90,17 +101,17 @@ Result<void> run_with_reserve(Reserve& reserve, const Operation& operation, Call
     const auto no_loans = reserve.exclude_loans();
     return operation.handler(call);
   }
-  const auto run_with_loan = [&](unsigned failures) {
+  const auto run_on_loan = [&](unsigned failures) {
     const auto purpose = allocates == Allocates::kUpkeep ? Reserve::Purpose::kUpkeep : Reserve::Purpose::kNewName;
     const Reserve::Loan loan(reserve, purpose, failures);
     return operation.handler(call);
   };
   // The loan comes first where it can, because an operation takes several steps and should not fail between two.
-  auto result = allocates != Allocates::kRarely && reserve.is_needed() ? run_with_loan(0) : operation.handler(call);
+  auto result = allocates != Allocates::kRarely && reserve.is_needed() ? run_on_loan(0) : operation.handler(call);
   // The disk has filled up meanwhile, or the loan was too small.
   for (unsigned failures = 1; failures <= Reserve::kFailuresMax; ++failures) {
     if (result || result.error().code != ENOSPC || !may_run_again(operation.op)) break;
-    result = run_with_loan(failures);
+    result = run_on_loan(failures);
   }
   return result;
 }

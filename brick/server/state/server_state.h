@@ -15,6 +15,7 @@
 #include "brick/store/tables/pins.h"
 #include "brick/store/disk/reserve.h"
 #include "brick/store/tables/store.h"
+#include "brick/server/state/mover_state.h"
 
 namespace voldfs::server {
 
@@ -54,6 +55,8 @@ struct ServerState {
 
   std::mutex grace_mutex{};
   std::condition_variable grace_ended{};
+
+  MoverState movers{};
 };
 
 }  // namespace voldfs::server

@@ -1,0 +1,85 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <span>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "brick/base/unique_fd.h"
+#include "brick/server/state/change_logs.h"
+#include "brick/server/state/holds.h"
+
+namespace voldfs::server {
+
+// What one brick's mover has going on here.
+struct Claim {
+  std::atomic<uint64_t> session = 0;  // the only one whose steps are taken; 0: none
+
+  std::mutex running;  // held while its steps run, and guards all below. It comes before every other lock.
+  Id attempt;          // whose holds these are; none: there are no holds
+  std::vector<wire::HoldKey> keys;
+  bool has_seen_restart = false;   // the holds are of an earlier process, which may have been killed within a step
+  std::vector<unique_fd> dropped;  // large originals, whose blocks are freed after the release
+};
+
+// The directories of which no listing may begin, and whether a mount has said that it still lists them. Any thread.
+class PausedListings {
+ public:
+  void pause(std::span<const Id> dirs) {
+    const std::lock_guard lock(mutex_);
+    is_listed_.clear();
+    for (const Id& dir : dirs) is_listed_[dir] = false;
+  }
+  void note_listed(const Id& dir) {
+    const std::lock_guard lock(mutex_);
+    if (const auto found = is_listed_.find(dir); found != is_listed_.end()) found->second = true;
+  }
+  bool is_paused(const Id& dir) const {
+    const std::lock_guard lock(mutex_);
+    return is_listed_.contains(dir);
+  }
+  bool is_listed(const Id& dir) const {
+    const std::lock_guard lock(mutex_);
+    const auto found = is_listed_.find(dir);
+    return found != is_listed_.end() && found->second;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::unordered_map<Id, bool> is_listed_;  // guarded by mutex_
+};
+
+// What a brick keeps for the movers of its volume. Any thread.
+class MoverState {
+ public:
+  Holds holds;
+  ChangeLogs logs;
+  PausedListings listings;
+
+  // Valid for as long as this object.
+  Claim& claim(uint16_t coordinator) {
+    const std::lock_guard lock(mutex_);
+    return claims_[coordinator];
+  }
+
+  // The progress of this brick's own mover, as JSON; empty: there is none.
+  std::string report() const {
+    const std::lock_guard lock(mutex_);
+    return report_;
+  }
+  void set_report(std::string report) {
+    const std::lock_guard lock(mutex_);
+    report_ = std::move(report);
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::map<uint16_t, Claim> claims_;  // guarded by mutex_
+  std::string report_;                // guarded by mutex_
+};
+
+}  // namespace voldfs::server
