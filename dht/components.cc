@@ -10,6 +10,8 @@
 #include "dht/names/directory_attr.h"
 #include "dht/names/volume_remove.h"
 #include "dht/util/by_id.h"
+#include "dht/names/object_call.h"
+#include "dht/listing/dir_stream.h"
 
 namespace voldfs::dht {
 
@@ -19,7 +21,9 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
       directories(topology, nodes, coherence, rpc, backups,
                   [this](const NodePtr& dir, int64_t waited_ms, const Caller& caller) {
                     return end_abandoned_removal(names, dir, waited_ms, caller);
-                  }) {
+                  }),
+      opens(topology, rpc, releases, locks,
+            [this](const NodePtr& node, const Caller& caller) { return relocate(names, node, caller); }) {
   coherence.listen(cache);
   coherence.listen(look_ahead);
   topology.start(std::move(map), [this](SubvolumeId ordinal) {
@@ -27,12 +31,15 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
     coherence.subscribe(ordinal, notifications);
     notifications.lock_granted = [this, ordinal](const wire::LockBody& lock) { locks.notified(ordinal, lock); };
     notifications.reclaim = [this](SubvolumeId restarted, bool lost) { return opens.reclaim(restarted, lost); };
+    notifications.moved = [this](const wire::Link& copy) { opens.follow_later(copy); };
+    notifications.is_listing = [this](const wire::DirRef& next) { return stands_in_way_of_flip(names, next); };
     return notifications;
   });
 }
 
 // First the threads that send requests by themselves end. Then the subvolumes end, whose threads call the members.
 Components::~Components() {
+  opens.stop();
   locks.stop();
   look_ahead.stop();
   releases.stop();

@@ -33,7 +33,7 @@ struct Components {
   const Namespace names{topology,    nodes,  root,       coherence, cache,         rpc,           backups,
                         directories, router, look_ahead, releases,  finished_txns, directory_ids, settle_after_ms};
   LockWaits locks{topology, rpc};
-  OpenFileTable opens{rpc, releases, locks};
+  OpenFileTable opens;
   // Bytes of the pages that open directories keep for their next read. A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
 };

@@ -196,7 +196,9 @@ Result<std::shared_ptr<DirStream>> Volume::open_directory(const NodePtr& dir, co
   return std::make_shared<DirStream>(parts_->names, dir, parts_->kept_page_bytes, std::move(observer));
 }
 
-bool Volume::are_cookies_shared(const Node& dir) const { return are_names_at_authorities(parts_->names, dir); }
+bool Volume::are_cookies_shared(const Node& dir) const {
+  return are_names_at_authorities(parts_->names, dir) && !may_flip(parts_->names, dir);
+}
 
 Result<void> Volume::read_directory(DirStream& stream, uint64_t cookie, uint32_t attr_room, const Caller& caller,
                                     const std::function<bool(const ListedEntry&)>& take) {

@@ -21,21 +21,44 @@ Result<void> wait_grace(int& tries, const Caller& caller) {
 
 }  // namespace
 
+Result<wire::Reply> call_open(Rpc& rpc, OpenFile& file, const MakeFileRequest& make, const Caller& caller,
+                              std::span<std::byte> data_into, wire::Reply* refusal) {
+  wire::Reply own_refusal;
+  if (!refusal) refusal = &own_refusal;
+  for (;;) {
+    const OpenFile::Address at = file.address();
+    wire::Request request = make(at.object, at.open);
+    const auto op = static_cast<wire::Op>(request.header().op);
+    auto reply = rpc.call(at.brick, std::move(request), caller, refusal, data_into);
+    const int code = reply ? 0 : reply.error().code;
+    if (code == wire::kMoved) {
+      if (auto followed = file.follow(*refusal, caller); !followed) return fail(followed.error());
+      if (file.is_closed()) return fail(EBADF);
+      if (file.brick() == at.brick && op == wire::Op::kCopyRange) return fail(EXDEV);  // the other file has moved
+      continue;
+    }
+    const bool is_of_locks = op == wire::Op::kLock || op == wire::Op::kLockCancel || op == wire::Op::kLockDrop;
+    if (file.brick() == at.brick || !(is_of_locks || code == wire::kOpenUnknown || code == wire::kDirAbsent))
+      return reply;
+  }
+}
+
 Result<wire::Reply> call_file(Rpc& rpc, const OpenFilePtr& file, bool wrote, const MakeFileRequest& make,
                               const Caller& caller, std::span<std::byte> data_into, wire::Reply* refusal) {
   bool reopened = false;
   for (int grace = 0;;) {
-    const OpenFile::Address at = file->address();
-    auto reply = rpc.call(at.brick, make(at.object, at.open), caller, refusal, data_into);
+    auto reply = call_open(rpc, *file, make, caller, data_into, refusal);
     if (reply) {
-      file->durability().note(reply->header.verifier, wrote);
+      // A late reply of the brick that the file has left says nothing: the move has synced it.
+      if (reply->asked_brick == file->brick()) file->durability().note(reply->header.verifier, wrote);
       return reply;
     }
     if (reply.error().code == wire::kGrace) {
       if (const auto again = wait_grace(grace, caller); !again) return fail(again.error());
-    } else if (reply.error().code == wire::kOpenUnknown && !reopened) {
+    } else if ((reply.error().code == wire::kOpenUnknown || reply.error().code == wire::kDirAbsent) && !reopened) {
       reopened = true;
-      const auto open = file->reopen(caller);
+      auto open = file->reopen(caller);
+      if (!open && !open.error().is_errno()) open = file->find_again(caller);
       if (!open) return fail(open.error().is_errno() ? open.error() : Error(ESTALE));
     } else if (!reply.error().is_errno()) {
       return fail(reply.error().code == wire::kStaleHandle ? ESTALE : EIO);
@@ -50,6 +73,7 @@ Result<Entry> entry_of_node(const Namespace& ns, const NodePtr& node, const Resu
   if (!reply) return fail(reply.error());
   const auto body = reply->body<wire::EntryBody>();
   if (!body) return fail(body.error());
+  if (!node->is_directory()) brick = reply->asked_brick;  // whose handle it is, also if the file has just moved
   auto entry = ns.cache.entry_from(*body, nullptr, {}, brick, grant_of(*reply));
   if (entry && entry->node != node) return fail(ESTALE);
   if (entry && node->is_directory()) entry->attr_grants.clear();  // home's alone, not merged over the set

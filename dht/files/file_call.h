@@ -16,6 +16,11 @@ Result<wire::Reply> call_file(Rpc& rpc, const OpenFilePtr& file, bool wrote, con
                               const Caller& caller, std::span<std::byte> data_into = {},
                               wire::Reply* refusal = nullptr);
 
+// Sends one request through an open, to wherever the file is by then. If the file moves meanwhile, a request about
+// locks is sent to the new brick too, because the locks have gone there.
+Result<wire::Reply> call_open(Rpc& rpc, OpenFile& file, const MakeFileRequest& make, const Caller& caller,
+                              std::span<std::byte> data_into = {}, wire::Reply* refusal = nullptr);
+
 // The entry that a reply with an EntryBody describes, for a node that is known.
 Result<Entry> entry_of_node(const Namespace& ns, const NodePtr& node, const Result<wire::Reply>& reply, uint16_t brick);
 

@@ -6,7 +6,7 @@
 // Locks that go with an open file, or with the process that has it.
 namespace voldfs::dht {
 
-void LockWaits::drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller) {
+void LockWaits::drop(OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller) {
   const wire::LockBody lock = body(file, {kind, wire::LockType::kUnlock, owner, 0, INT64_MAX, caller.pid});
   {
     std::lock_guard guard(mutex_);
@@ -15,7 +15,7 @@ void LockWaits::drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, 
     if (!held_.taken_via(file.node()->id(), &file).empty()) file.node()->state().note_close();
     if (!had_locks) return;  // the usual close: nothing was locked, nobody is asked
   }
-  const auto told = rpc_.call(file.brick(), wire::Request(wire::Op::kLockDrop, lock), caller);
+  const auto told = call(file, wire::Op::kLockDrop, lock, caller);
   if (!told) tell_later(file.brick(), wire::Op::kLockDrop, lock);
 }
 
@@ -38,7 +38,7 @@ std::vector<wire::LockBody> as_brick_has_them(std::vector<wire::LockBody> locks)
 
 // Each by its ticket, and not all of its owner: the kernel may have given the owner's number to a later open of the
 // file, which has locks of its own.
-void LockWaits::drop_open(const OpenFile& file, const Caller& caller) {
+void LockWaits::drop_open(OpenFile& file, const Caller& caller) {
   std::vector<wire::LockBody> left;
   {
     std::lock_guard guard(mutex_);
@@ -51,14 +51,13 @@ void LockWaits::drop_open(const OpenFile& file, const Caller& caller) {
   }
   for (wire::LockBody& lock : left) {
     lock.flags = wire::kLockHeldToo;
-    const auto told = rpc_.call(file.brick(), wire::Request(wire::Op::kLockCancel, lock), caller);
+    const auto told = call(file, wire::Op::kLockCancel, lock, caller);
     lock.flags = 0;
     if (told) continue;
     // ENOENT: the brick has made it one with a lock of the next open, which overlaps it or borders on it.
     const bool is_away = told.error().code != ENOENT;
     for (const wire::LockBody& rest : not_taken_over(lock))
-      if (is_away || !rpc_.call(file.brick(), wire::Request(wire::Op::kLock, rest), caller))
-        tell_later(file.brick(), wire::Op::kLock, rest);
+      if (is_away || !call(file, wire::Op::kLock, rest, caller)) tell_later(file.brick(), wire::Op::kLock, rest);
   }
 }
 

@@ -85,7 +85,7 @@ void LockWaits::lock(const OpenFilePtr& file, const LockRequest& request, bool w
 // The answer may be that of a brick which has died since: when everything was taken again, this was not yet known to be
 // held, or waited for.
 bool LockWaits::is_overtaken(const Wait& wait) const {
-  const auto now = reclaims_.find(wait.file->brick());
+  const auto now = reclaims_.find(wait.brick);
   return now != reclaims_.end() && now->second != wait.reclaims && wait.lock.type != wire::LockType::kUnlock;
 }
 
@@ -132,6 +132,14 @@ void LockWaits::end(uint64_t ticket, int error) {
   granted(error);
 }
 
+Result<wire::Reply> LockWaits::call(OpenFile& file, wire::Op op, wire::LockBody lock, const Caller& caller) {
+  const auto make = [&](const wire::ObjectRef& object, uint32_t open) {
+    lock.object = object, lock.open = open;
+    return wire::Request(op, lock);
+  };
+  return call_open(rpc_, file, make, caller);
+}
+
 void LockWaits::send(uint64_t ticket) {
   OpenFilePtr file;
   wire::LockBody lock;
@@ -146,7 +154,8 @@ void LockWaits::send(uint64_t ticket) {
     interrupted = wait.cancelled;
     cancelled = *interrupted && wait.wait;
     wait.state = State::kSent;
-    wait.reclaims = reclaims_[wait.file->brick()];
+    wait.brick = wait.file->brick();
+    wait.reclaims = reclaims_[wait.brick];
     if (!cancelled) {
       const bool lets_go = wait.lock.type == wire::LockType::kUnlock || wait.lock.kind == wire::LockKind::kFlock;
       wait.is_unsure |= lets_go && !held_.held_in(wait.lock).empty();
@@ -163,10 +172,8 @@ void LockWaits::send(uint64_t ticket) {
   if (const auto told = tell_first(file->brick(), caller); !told) return answered(ticket, fail(told.error()));
   // What is sent again does not keep the one thread of later_ while the brick is in its grace period; what is asked
   // first and does not wait, may keep its worker.
-  const OpenFile::Address at = file->address();
-  const auto reply = (lock.flags & wire::kLockWait) || caller.only_if_up
-                         ? rpc_.call(at.brick, make(at.object, at.open), caller)
-                         : call_file(rpc_, file, false, make, caller);
+  const auto reply = (lock.flags & wire::kLockWait) || caller.only_if_up ? call_open(rpc_, *file, make, caller)
+                                                                         : call_file(rpc_, file, false, make, caller);
   {
     std::unique_lock guard(mutex_);
     const auto found = waits_.find(ticket);
@@ -232,6 +239,7 @@ void LockWaits::notified(uint16_t brick, const wire::LockBody& lock) {
     is_known = found != waits_.end() && found->second.state != State::kReserved;
     is_held = held_.covers(lock);
   }
+  if (is_known && lock.flags == wire::kGrace) return send_again(lock.ticket);  // the file is about to move
   if (is_known) return end(lock.ticket, static_cast<int>(lock.flags));
   // Given up while the brick could not be told, and granted after that: it goes back.
   if (lock.flags == 0 && !is_held) give_back(brick, lock);
@@ -262,7 +270,7 @@ void LockWaits::give_up(uint64_t ticket, int error) {
     queued = found->second.state == State::kQueued;
   }
   if (queued) {
-    const auto gone = rpc_.call(file->brick(), wire::Request(wire::Op::kLockCancel, lock), without_waiting());
+    const auto gone = call(*file, wire::Op::kLockCancel, lock, without_waiting());
     // The wait has ended by itself: the notification of how is on its way.
     if (!gone && gone.error().code == ENOENT) return;
     std::lock_guard guard(mutex_);
@@ -417,7 +425,9 @@ void LockWaits::end_cycle(uint64_t ticket) {
 
 // --- Restarts -----------------------------------------------------------------------------------------------
 
-bool LockWaits::reclaim(OpenFile& file, bool lost) {
+bool LockWaits::reclaim(OpenFile& file, bool lost) { return reclaim_at(file, file.address(), Caller{}, lost); }
+
+bool LockWaits::reclaim_at(OpenFile& file, const OpenFile::Address& at, const Caller& caller, bool lost) {
   std::vector<wire::LockBody> taken;
   std::vector<uint64_t> waiting;
   {
@@ -428,13 +438,12 @@ bool LockWaits::reclaim(OpenFile& file, bool lost) {
       if (wait.file.get() == &file && wait.state == State::kQueued) waiting.push_back(ticket);
   }
   for (wire::LockBody& lock : taken) {
-    const OpenFile::Address at = file.address();
     lock.object = at.object;
     lock.open = at.open;
     lock.flags = 0;
     wire::Request request(wire::Op::kLock, lock);
     request.header().flags |= wire::kRequestFlagReclaim;
-    if (const auto again = rpc_.call(at.brick, std::move(request), Caller{}); !again) {
+    if (const auto again = rpc_.call(at.brick, std::move(request), caller); !again) {
       if (again.error().code == EHOSTDOWN) return false;  // the waits too come when it is back
       spdlog::error("lock_not_reclaimed file={} start={} end={} status={} session_lost={}", file.node()->id().hex(),
                     lock.start, lock.end, again.error().code, lost);

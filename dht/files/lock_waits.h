@@ -40,12 +40,14 @@ class LockWaits {
             Granted granted);
   void cancel(uint64_t ticket);
   // Releases all locks of an owner on a file.
-  void drop(const OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller);
+  void drop(OpenFile& file, wire::LockKind kind, uint64_t owner, const Caller& caller);
   // Releases all locks that were taken through this open.
-  void drop_open(const OpenFile& file, const Caller& caller);
+  void drop_open(OpenFile& file, const Caller& caller);
   // After the brick has restarted: takes the locks of this open again, and repeats its waits. False: the brick went
   // down again before it had answered.
   bool reclaim(OpenFile& file, bool lost);
+  // The same at the brick to which the file is moving.
+  bool reclaim_at(OpenFile& file, const OpenFile::Address& at, const Caller& caller, bool lost = false);
 
   // A brick has granted a lock that was waited for.
   void notified(uint16_t brick, const wire::LockBody& lock);
@@ -63,12 +65,14 @@ class LockWaits {
     wire::LockBody lock{};
     Caller caller;
     Granted granted;
+    uint16_t brick = 0;                     // where the file was when it was sent
     uint64_t reclaims = 0;                  // reclaims_ of its brick when it was sent
     std::vector<HeldLocks::Held> given_up;  // by held_.give_up() for this request
     bool is_unsure = false;                 // the brick may have carried it out: make_sure() if it fails
     int refusals = 0;                       // is_left_over()
   };
 
+  Result<wire::Reply> call(OpenFile& file, wire::Op op, wire::LockBody lock, const Caller& caller);
   void send(uint64_t ticket);
   bool is_overtaken(const Wait& wait) const;  // REQUIRES: mutex_
   static bool is_left_over(Wait& wait);       // REQUIRES: mutex_

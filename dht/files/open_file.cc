@@ -11,6 +11,7 @@ namespace voldfs::dht {
 namespace {
 
 constexpr int kOnce = O_CREAT | O_EXCL | O_TRUNC;  // flags that act when a file is opened first
+constexpr uint32_t kNumberStride = 2'654'435'761;  // far from all numbers in use
 
 }  // namespace
 
@@ -32,7 +33,9 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       attr_at_open_(entry.attr),
       grant_at_open_(grant),
       losses_heard_(node->state().durability()->losses()),
-      durability_(node->state().durability()) {}
+      durability_(node->state().durability()) {
+  durability_->note_brick(brick);
+}
 
 OpenFile::~OpenFile() {
   close();
@@ -60,12 +63,11 @@ void OpenFile::renew() {
   lock_lost_ = false;
 }
 
-Result<void> OpenFile::reopen(const Caller& caller) {
+Result<uint32_t> OpenFile::reclaim_at(const Address& at, const Caller& caller) {
   Caller who = opener_;
   who.pid = caller.pid;
   who.interrupted = caller.interrupted, who.only_if_killed = caller.only_if_killed;
   who.only_if_up = caller.only_if_up, who.patience_ms = caller.patience_ms;
-  const Address at = address();
   wire::OpenBody body{};
   body.object = at.object;
   body.flags = flags_;
@@ -76,9 +78,34 @@ Result<void> OpenFile::reopen(const Caller& caller) {
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
+  durability_->note_brick(at.brick);
   durability_->note(reply->header.verifier, false);
-  location_.set({at.brick, entry->open});
-  return {};
+  return entry->open;
 }
+
+Result<void> OpenFile::reopen(const Caller& caller) {
+  const Address at = address();
+  return reclaim_at(at, caller).map([&](uint32_t open) { location_.set({at.brick, open}); });
+}
+
+Result<OpenFile::Address> OpenFile::open_copy(SubvolumeId brick, const wire::Handle& handle) {
+  Address copy{brick, {node_->id(), handle}, location_.get().open};
+  auto open = reclaim_at(copy, unless_down({}));
+  // The session has that number for another file there.
+  for (int tries = 0; tries < kRetriesMax && !open && open.error().code == wire::kOpenUnknown; ++tries) {
+    copy.open = copy.open * kNumberStride | 1;
+    open = reclaim_at(copy, unless_down({}));
+  }
+  if (!open) return fail(open.error());
+  copy.open = *open;
+  return copy;
+}
+
+Result<void> OpenFile::follow(const wire::Reply& refusal, const Caller& caller) {
+  const auto stub = refusal.body<wire::EntryBody>();
+  return stub ? table_.follow(stub->link, caller) : fail(stub.error());
+}
+
+Result<void> OpenFile::find_again(const Caller& caller) { return table_.find_again(*this, caller); }
 
 }  // namespace voldfs::dht

@@ -69,11 +69,19 @@ class OpenFile {
 
   // Opens the file again under its number, with the opener's rights, and waits for the brick as `caller` does.
   Result<void> reopen(const Caller& caller);
+  // Call after a refusal with kMoved: brings this mount's opens of the file to its new brick.
+  Result<void> follow(const wire::Reply& refusal, const Caller& caller);
+  Result<void> find_again(const Caller& caller);  // as in OpenFileTable
+  // The steps of that, for OpenFileTable. open_copy() can be repeated.
+  Result<Address> open_copy(SubvolumeId brick, const wire::Handle& handle);
+  void switch_to(const Address& copy) { location_.set({copy.brick, copy.open}); }
   // It is reclaimed no more. Call when the brick is told that the open has ended.
   void close();
   bool is_closed() const { return closed_; }
 
  private:
+  Result<uint32_t> reclaim_at(const Address& at, const Caller& caller);
+
   inline static std::atomic<uint64_t> last_id_ = 0;
   const uint64_t id_ = last_id_.fetch_add(1) + 1;
   OpenFileTable& table_;

@@ -2,6 +2,7 @@
 
 #include <utility>
 #include <vector>
+#include <spdlog/spdlog.h>
 
 namespace voldfs::dht {
 
@@ -26,14 +27,19 @@ void OpenFileTable::remove(const OpenFile& file) {
   files_.erase(&file);
 }
 
+// They may end with the result, so outside of the lock.
+std::vector<OpenFilePtr> OpenFileTable::all_files() {
+  std::vector<OpenFilePtr> files;
+  const std::lock_guard lock(mutex_);
+  files.reserve(files_.size());
+  for (const auto& [key, weak] : files_)
+    if (OpenFilePtr file = weak.lock()) files.push_back(std::move(file));
+  return files;
+}
+
 bool OpenFileTable::reclaim(SubvolumeId ordinal, bool lost) {
-  std::vector<OpenFilePtr> files;  // they may end here, so outside of the lock
-  {
-    const std::lock_guard lock(mutex_);
-    files.reserve(files_.size());
-    for (const auto& [key, weak] : files_)
-      if (OpenFilePtr file = weak.lock()) files.push_back(std::move(file));
-  }
+  ++reclaims_;
+  const std::vector<OpenFilePtr> files = all_files();
   if (lost) releases_.forget(ordinal);
   for (const OpenFilePtr& file : files) {
     if (file->brick() != ordinal || file->is_closed()) continue;
@@ -43,6 +49,69 @@ bool OpenFileTable::reclaim(SubvolumeId ordinal, bool lost) {
     if (!locks_.reclaim(*file, lost)) return false;
   }
   return true;
+}
+
+Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const wire::Handle& handle) {
+  const OpenFile::Address original = file.address();
+  // A restart of the new brick before the switch would lose what it has been given, and reclaim() would not know.
+  for (uint64_t reclaims = ~reclaims_.load(); std::exchange(reclaims, reclaims_.load()) != reclaims_.load();) {
+    const auto copy = file.open_copy(brick, handle);
+    if (!copy) return fail(copy.error());
+    if (!locks_.reclaim_at(file, *copy, unless_down({}))) return fail(EHOSTDOWN);
+    std::unique_lock lock(mutex_);
+    if (file.is_closed()) {  // its release has gone to the original
+      lock.unlock();
+      releases_.add(copy->brick, copy->open);
+      return {};
+    }
+    file.node()->set_location({brick, handle});
+    file.switch_to(*copy);
+  }
+  releases_.add(original.brick, original.open);
+  return {};
+}
+
+Result<void> OpenFileTable::follow_all(const Id& id, SubvolumeId brick, const wire::Handle& handle) {
+  const std::lock_guard following(following_);
+  for (const OpenFilePtr& file : all_files()) {
+    if (file->node()->id() != id || file->brick() == brick || file->is_closed()) continue;
+    if (auto followed = follow_one(*file, brick, handle); !followed) return followed;
+  }
+  releases_.tell_all();  // the file's other users wait for this
+  return {};
+}
+
+Result<void> OpenFileTable::follow(const wire::Link& copy, const Caller& caller) {
+  // This mount may not have heard of the new brick yet. A brick that does not tell is passed over.
+  for (const SubvolumeId ordinal : topology_.all_ordinals())
+    if (topology_.ordinal_of(copy.brick) == 0) static_cast<void>(topology_.fetch_map(ordinal));
+  const SubvolumeId brick = topology_.ordinal_of(copy.brick);
+  if (brick == 0) return fail(EIO);
+  for (;;) {
+    auto followed = follow_all(copy.object, brick, copy.handle);
+    if (followed || followed.error().code != EHOSTDOWN) return followed;
+    if (const auto back = rpc_.call(brick, wire::Request(wire::Op::kStatus), caller); !back) return fail(back.error());
+  }
+}
+
+void OpenFileTable::follow_later(const wire::Link& copy) {
+  if (const std::lock_guard lock(mutex_); !to_follow_.insert(copy.object).second) return later_.see_to_thread();
+  later_.run({}, [this, copy] {
+    Caller quick;
+    quick.only_if_up = true;
+    if (const auto followed = follow(copy, quick); !followed)
+      spdlog::debug("move_not_followed file={} error={}", copy.object.hex(), followed.error().code);
+    const std::lock_guard lock(mutex_);
+    to_follow_.erase(copy.object);
+  });
+}
+
+Result<void> OpenFileTable::find_again(OpenFile& file, const Caller& caller) {
+  if (!topology_.map()->task) return fail(ESTALE);
+  if (auto found = relocate_(file.node(), caller); !found) return found;
+  const Location location = file.node()->location();
+  if (location.brick == file.brick()) return file.reopen(caller);
+  return follow({topology_.brick_id(location.brick), file.node()->id(), {}, {}, {}, 0, 0, location.handle}, caller);
 }
 
 }  // namespace voldfs::dht

@@ -70,7 +70,7 @@ Result<void> sync_file(const Namespace& ns, const OpenFilePtr& file, bool data_o
                              wire::IoBody{object, open, data_only ? wire::kFsyncDataOnly : 0, 0, 0, 0});
       },
       file->while_locked(caller), {}, &refusal);
-  if (reply) file->durability().end_sync(begun, reply->header.verifier);
+  if (reply && reply->asked_brick == file->brick()) file->durability().end_sync(begun, reply->header.verifier);
   const auto safe = file->take_loss();
   if (!reply) {
     // By the brick's own word alone: one that is away has lost nothing yet, and tells by its verifier if it has.
@@ -144,7 +144,7 @@ Result<wire::WriteReply> copy_between(Rpc& rpc, const OpenFilePtr& from, uint64_
     return wire::Request(wire::Op::kCopyRange, body);
   };
   const auto reply = call_file(rpc, to, true, copy, to->while_locked(caller));
-  if (!reply) return fail(reply.error());
+  if (!reply) return fail(from->brick() != to->brick() ? Error(EXDEV) : reply.error());  // one may have moved meanwhile
   return reply->body<wire::WriteReply>();
 }
 

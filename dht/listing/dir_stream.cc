@@ -24,6 +24,9 @@ constexpr uint32_t kPageSize = 128u << 10;
 constexpr uint32_t kAttrPageMin = 1024;  // an entry of the longest name, whatever the reply has room for
 constexpr uint32_t kFirstPageMin = 4096;
 constexpr size_t kAheadMax = 1u << 20;  // bytes of first pages that may be at hand, or are asked for
+// For how long an idle listing keeps a mover from its directory. After that it may fail with ESTALE. One that the
+// kernel serves from its cache shows no reads, and may be a descriptor that is never read at all.
+constexpr int64_t kIdleListingMs = 3'600'000, kCachedListingMs = 300'000;
 
 uint64_t cookie_of(uint16_t ordinal, uint64_t position) {
   return static_cast<uint64_t>(ordinal) << kPositionBits | (position & kPositionMask);
@@ -52,6 +55,48 @@ bool are_names_at_authorities(const Namespace& ns, const Node& dir) {
   return dir.record().epoch != 0 && !ns.topology.is_any_unclean();
 }
 
+bool may_flip(const Namespace& ns, const Node& dir) {
+  const auto map = ns.topology.map();
+  return map->has_running_task() && std::max(dir.record().epoch, uint32_t{1}) < map->newest_layout().epoch();
+}
+
+bool stands_in_way_of_flip(const Namespace& ns, const wire::DirRef& next) {
+  // Without the task, new listings would not ask home.
+  const auto map = ns.topology.map();
+  if (!map->has_running_task() || map->layout(next.epoch) == nullptr) return true;
+  const NodePtr dir = ns.nodes.find(next.id);
+  return dir && dir->is_directory() && dir->directory().listings.any();
+}
+
+DirStream::DirStream(const Namespace& ns, const NodePtr& dir, std::shared_ptr<std::atomic<size_t>> all_kept_bytes,
+                     std::unique_ptr<ListingObserver> observer)
+    : ns_(ns), dir_(dir), observer_(std::move(observer)), all_kept_bytes_(std::move(all_kept_bytes)) {
+  if (observer_) dir_->directory().listings.note(this, boottime_ms() + kCachedListingMs);
+}
+
+DirStream::~DirStream() {
+  dir_->directory().listings.end(this);
+  *all_kept_bytes_ -= kept_bytes_;
+}
+
+// The listing counts as unfinished from before home is asked. So either home delays it, or the mover hears of it.
+Result<void> DirStream::await_consent(const Caller& caller) {
+  Caller asking = unless_down(caller);
+  asking.fails_if_held = true;
+  const wire::Request request(wire::Op::kDirGet, wire::DirBody{{dir_->id(), 0, wire::kAnyEpoch, wire::kDirRefListing}});
+  UnfinishedListings& listings = dir_->directory().listings;
+  for (int tries = 0; may_flip(ns_, *dir_); ++tries) {
+    wire::Reply refusal;
+    const auto reply = ns_.directories.follow_home(dir_->record().home, dir_->id(), request, asking, &refusal);
+    if (const auto home = reply ? reply->body<wire::EntryBody>() : fail(reply.error())) dir_->update_record(home->dir);
+    if (reply || reply.error().code != wire::kHeld) break;  // start() meets any other error again
+    listings.end(this);
+    if (auto waited = ns_.rpc.wait_for_mover(refusal, tries, caller); !waited) return waited;
+    listings.note(this, boottime_ms() + kIdleListingMs);
+  }
+  return {};
+}
+
 // The record is current while home's attributes are: another client that lets the set grow has them recalled.
 Result<void> DirStream::start(const Caller& caller) {
   auto record = known_attr(ns_.coherence.grants(), dir_, dir_->record().home)
@@ -59,6 +104,7 @@ Result<void> DirStream::start(const Caller& caller) {
                     : ns_.directories.fetch_record(dir_, caller);
   if (!record) return fail(record.error());
   record_ = *record;
+  record_.epoch = dir_->record().epoch;  // a backup may have an older one
   const auto has_layout = [this] { return ns_.topology.map()->layout(record_.epoch) != nullptr; };
   if (!has_layout() && (!ns_.topology.fetch_map(record_.home) || !has_layout()))
     return fail(EIO);  // no name would be shown
@@ -91,9 +137,15 @@ void DirStream::note_page(uint16_t ordinal, const Page& page) {
 
 Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take) {
   std::lock_guard lock(mutex_);
+  UnfinishedListings& listings = dir_->directory().listings;
+  listings.note(this, boottime_ms() + kIdleListingMs);
   const auto done = read_on(cookie, attr_room, caller, take);
   keep_pages();
-  return done;
+  if (done && has_shown_) return done;
+  listings.end(this);
+  if (done || done.error().code != wire::kEpochOld) return done;
+  // The position means nothing in the new layout. A listing from the start works.
+  return ns_.directories.fetch_record(dir_, caller).and_then([](const auto&) { return Result<void>(fail(ESTALE)); });
 }
 
 // Any user may open thousands of directories, and read a little of each.
@@ -119,6 +171,10 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
   };
   if (attr_room != 0) pages_.clear();
   else next_.reset();
+  if (cookie == 0)
+    if (auto allowed = await_consent(caller); !allowed) return allowed;
+  if (cookie > kDotDotCookie && order_.empty() && dir_->record().epoch > std::max(epoch_at_open_, uint32_t{1}))
+    return fail(wire::kEpochOld);
   if (cookie == 0 || order_.empty())
     if (auto started = start(caller); !started) return started;
   if (cookie < kDotDotCookie) {

@@ -17,6 +17,11 @@ namespace voldfs::dht {
 // Otherwise a name may be on any brick, and have come there without a recall.
 bool are_names_at_authorities(const Namespace& ns, const Node& dir);
 
+// Whether a mover may be changing the directory's layout. Then a listing begins only with home's consent.
+bool may_flip(const Namespace& ns, const Node& dir);
+// The answer to a mover that is about to give the directory this epoch.
+bool stands_in_way_of_flip(const Namespace& ns, const wire::DirRef& next);
+
 // A directory being read, brick after brick of its set; from each brick only the names that it is the authority of.
 // Positions are stateless ({ordinal 10 bits, the brick's position 53 bits}); what is kept here saves requests: the
 // pages at hand, where each brick's entries end and, of an adopted directory, the names that earlier bricks have had.
@@ -28,9 +33,8 @@ class DirStream {
  public:
   // `all_kept_bytes`: shared by the streams of a mount. `observer` may be null.
   DirStream(const Namespace& ns, const NodePtr& dir, std::shared_ptr<std::atomic<size_t>> all_kept_bytes,
-            std::unique_ptr<ListingObserver> observer)
-      : ns_(ns), dir_(dir), observer_(std::move(observer)), all_kept_bytes_(std::move(all_kept_bytes)) {}
-  ~DirStream() { *all_kept_bytes_ -= kept_bytes_; }
+            std::unique_ptr<ListingObserver> observer);
+  ~DirStream();
 
   // Of the pages that all streams of a mount keep between two reads. Beyond it a read asks for its page again.
   static constexpr size_t kKeptBytesMax = 16u << 20;
@@ -56,6 +60,7 @@ class DirStream {
 
   Result<void> read_on(uint64_t cookie, uint32_t attr_room, const Caller& caller, const Take& take);
   void keep_pages();
+  Result<void> await_consent(const Caller& caller);
   Result<void> start(const Caller& caller);
   Result<bool> take_dots(uint64_t& cookie, const Take& take) const;
   Result<Step> read_brick(size_t at, uint64_t position, uint32_t attr_room, const Caller& caller, const Take& take);
@@ -85,6 +90,7 @@ class DirStream {
   const NodePtr dir_;
   const std::unique_ptr<ListingObserver> observer_;
   const std::shared_ptr<std::atomic<size_t>> all_kept_bytes_;
+  const uint32_t epoch_at_open_ = dir_->record().epoch;
   std::mutex mutex_;
   wire::DirRecord record_{};        // guarded by mutex_, as all that follows
   std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started

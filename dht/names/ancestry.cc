@@ -44,7 +44,8 @@ Result<void> check_name_of(const Namespace& ns, const NodePtr& dir, const Node::
 
 // Where home lies. Without a name: outside of the tree.
 Result<Node::Name> place_of_home(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
-  const auto told = ns.rpc.call(dir->record().home, wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
+  const auto told = ns.directories.follow_home(dir->record().home, dir->id(),
+                                               wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
   if (!told) return fail(is_gone(told.error()) ? ESTALE : told.error().code);
   const auto home = told->body<wire::EntryBody>();
   if (!home) return fail(home.error());
@@ -94,14 +95,14 @@ Result<NodePtr> parent_of(const Namespace& ns, const NodePtr& dir, const Caller&
 
 TreeLock::~TreeLock() {
   // A lock that cannot be given back ends with its lease.
-  if (held_) (void)ns_.rpc.call(ns_.topology.map()->root_home, lock_request(false, id_), caller_);
+  if (held_) (void)ns_.directories.follow_home(ns_.root->record().home, kRootId, lock_request(false, id_), caller_);
 }
 
 Result<void> TreeLock::acquire() {
   Patience patience;
   for (;;) {
     asked_ms_ = boottime_ms();
-    auto reply = ns_.rpc.call(ns_.topology.map()->root_home, lock_request(true, id_), caller_);
+    auto reply = ns_.directories.follow_home(ns_.root->record().home, kRootId, lock_request(true, id_), caller_);
     if (reply) {
       held_ = true;
       return {};

@@ -11,9 +11,7 @@ namespace {
 Result<void> look_up_copies(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
   constexpr uint32_t kCopiesPageSize = 128u << 10;
   for (uint64_t position = 0;;) {
-    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0},
-                                 position,
-                                 kCopiesPageSize,
+    const wire::ReaddirBody body{by_id(dir->id()), position, kCopiesPageSize,
                                  wire::kReaddirCopies | wire::kReaddirKeepAtime};
     const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), unless_down(caller));
     if (!reply) return is_gone(reply.error()) || reply.error().code == EHOSTDOWN ? Result<void>{} : fail(reply.error());

@@ -12,12 +12,18 @@ Result<wire::Reply> call_object(const Namespace& ns, const NodePtr& node, const 
   for (int tries = 0; tries < kRetriesMax; ++tries) {
     const Location location = node->location();  // once, so that the handle is of this brick
     if (asked) *asked = location.brick;
-    auto reply = ns.rpc.call(location.brick, make({node->id(), location.handle}), caller, refusal, data_into);
+    wire::Request request = make({node->id(), location.handle});
+    const bool may_follow = node->is_directory() && data_into.empty();
+    auto reply = may_follow ? ns.directories.follow_home(location.brick, node->id(), request, caller, refusal)
+                            : ns.rpc.call(location.brick, std::move(request), caller, refusal, data_into);
+    if (asked && reply && may_follow) *asked = reply->asked_brick;
     if (reply) return reply;
     Result<void> mended;
     switch (reply.error().code) {
-      case wire::kStaleHandle:
       case wire::kDirAbsent:
+        if (node->location().brick != location.brick) break;  // follow_home() has found another
+        [[fallthrough]];
+      case wire::kStaleHandle:
       case wire::kStub: mended = relocate(ns, node, caller); break;
       case wire::kMoved: mended = follow_move(ns.topology, *node, *refusal); break;
       case wire::kDirBehind: mended = ns.directories.refresh(node, {location.brick}, caller); break;

@@ -8,6 +8,22 @@
 
 namespace voldfs::dht {
 
+namespace {
+
+// A volume that has never grown keeps its bytes.
+uint32_t recorded_epoch(uint32_t epoch) { return epoch > 1 ? epoch : 0; }
+
+// Whether the name that was marked leads to the brick that the record says. A mover may have changed that since the
+// look.
+bool leads_to_brick(const wire::Reply& marked, const Id& asked, const wire::Link& recorded) {
+  const auto entry = marked.body<wire::EntryBody>();
+  if (!entry || entry->link.txn == recorded.txn)
+    return true;  // the transaction's own mark, made by the same request before
+  return (entry->kind == wire::EntryKind::kObject ? asked : entry->link.brick) == recorded.brick;
+}
+
+}  // namespace
+
 wire::Link link_to(const Namespace& ns, const Resolved& found) {
   wire::Link link{};
   link.brick = ns.topology.brick_id(found.brick);
@@ -51,9 +67,15 @@ void Transaction::set_from(const NodePtr& from, std::string_view name) {
 void Transaction::set_replaced(const wire::Link& replaced) { txn_.record.replaced = replaced; }
 
 void Transaction::place() {
-  txn_.authority = ns_.topology.hashed(to_, txn_.new_name);
-  txn_.record.to = {to_->id(), ns_.topology.brick_id(txn_.authority)};
-  if (from_) txn_.record.from = {from_->id(), ns_.topology.brick_id(ns_.topology.hashed(from_, txn_.old_name))};
+  const wire::DirRecord to = to_->record();
+  to_epoch_ = to.epoch;
+  txn_.authority = ns_.topology.hashed(to, txn_.new_name);
+  txn_.record.to = {to.id, ns_.topology.brick_id(txn_.authority)};
+  txn_.record.epoch = recorded_epoch(to.epoch);
+  if (!from_) return;
+  const wire::DirRecord from = from_->record();
+  from_epoch_ = from.epoch;
+  txn_.record.from = {from.id, ns_.topology.brick_id(ns_.topology.hashed(from, txn_.old_name))};
 }
 
 Result<void> Transaction::prepare() {
@@ -63,18 +85,19 @@ Result<void> Transaction::prepare() {
       [&](const wire::DirRef&) {
         return wire::Request(wire::Op::kTxnPrepare, txn_.record, txn_.old_name, txn_.new_name);
       },
-      caller_);
+      caller_, nullptr, to_epoch_);
   if (!prepared) return fail(prepared.error());
   stage_ = Stage::kPrepared;
   return txn_.record.kind == wire::TxnKind::kExchange ? prepare_follower() : Result<void>{};
 }
 
 Result<void> Transaction::prepare_follower() {
-  const wire::TxnRecord other = mirrored(txn_.record);
+  wire::TxnRecord other = mirrored(txn_.record);
+  other.epoch = recorded_epoch(from_epoch_);
   auto prepared = ns_.router.call_dir(
       ns_.topology.ordinal_of(other.to.brick), from_, IfAbsent::kMaterialize,
       [&](const wire::DirRef&) { return wire::Request(wire::Op::kTxnPrepare, other, txn_.new_name, txn_.old_name); },
-      caller_);
+      caller_, nullptr, from_epoch_);
   return prepared ? Result<void>{} : fail(prepared.error());
 }
 
@@ -89,7 +112,7 @@ Result<void> Transaction::wait_for_other_mark(const wire::Reply& refusal) {
   return wait_for_name(ns_, *dir, refusal.name, patience, caller_);
 }
 
-Result<wire::Reply> Transaction::mark_name(uint16_t brick, const NodePtr& dir, std::string_view name,
+Result<wire::Reply> Transaction::mark_name(uint16_t brick, const NodePtr& dir, uint32_t epoch, std::string_view name,
                                            const Id& expected, wire::Reply* refusal) {
   return ns_.router.call_dir(
       brick, dir, IfAbsent::kNoEntry,
@@ -97,19 +120,20 @@ Result<wire::Reply> Transaction::mark_name(uint16_t brick, const NodePtr& dir, s
         return wire::Request(wire::Op::kTxnMark, wire::MarkBody{ref, txn_.record.txn, txn_.record.to.brick, expected},
                              name);
       },
-      caller_, refusal);
+      caller_, refusal, epoch);
 }
 
 Result<void> Transaction::mark() {
   if (txn_.authority == 0) place();
   const uint16_t brick = ns_.topology.ordinal_of(txn_.record.from.brick);
   wire::Reply refusal;
-  auto marked = mark_name(brick, from_, txn_.old_name, object(), &refusal);
+  auto marked = mark_name(brick, from_, from_epoch_, txn_.old_name, object(), &refusal);
   if (!marked && marked.error().code == EBUSY)
     if (auto waited = wait_for_other_mark(refusal); !waited) return waited;
   if (!marked) return fail(marked.error());
   stage_ = Stage::kPrepared;
-  if (!object().is_none()) return {};
+  if (!object().is_none())
+    return leads_to_brick(*marked, txn_.record.from.brick, txn_.record.object) ? Result<void>{} : fail(wire::kOtherId);
   const auto entry = marked->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   set_object(link_to(ns_, resolved_from(*entry, brick)));
@@ -117,8 +141,11 @@ Result<void> Transaction::mark() {
 }
 
 Result<void> Transaction::mark_new_name() {
-  const auto marked = mark_name(txn_.authority, to_, txn_.new_name, txn_.record.replaced.object, nullptr);
-  return marked ? Result<void>{} : fail(marked.error());
+  const auto marked = mark_name(txn_.authority, to_, to_epoch_, txn_.new_name, txn_.record.replaced.object, nullptr);
+  if (!marked) return fail(marked.error());
+  wire::Link replaced = txn_.record.replaced;
+  replaced.txn = txn_.record.txn;
+  return leads_to_brick(*marked, txn_.record.to.brick, replaced) ? Result<void>{} : fail(wire::kOtherId);
 }
 
 Result<void> Transaction::decide() {
@@ -128,7 +155,7 @@ Result<void> Transaction::decide() {
       [&](const wire::DirRef&) {
         return wire::Request(wire::Op::kTxnDecide, txn_.record, txn_.old_name, txn_.new_name);
       },
-      caller_);
+      caller_, nullptr, to_epoch_);
   if (decided) {
     stage_ = Stage::kCommitted;
     return {};

@@ -21,6 +21,7 @@ class Transaction {
 
   const Id& id() const { return txn_.record.txn; }
   uint16_t authority() const { return txn_.authority; }
+  uint32_t epoch() const { return to_epoch_; }  // of the new name's directory, after prepare()
   // kRename, kExchange: the old name.
   void set_from(const NodePtr& from, std::string_view name);
   // The object that the new name leads to now. Without this call, the name must be free at the commit.
@@ -48,8 +49,8 @@ class Transaction {
   void set_object(const wire::Link& object);
   void place();
   Result<void> prepare_follower();
-  Result<wire::Reply> mark_name(uint16_t brick, const NodePtr& dir, std::string_view name, const Id& expected,
-                                wire::Reply* refusal);
+  Result<wire::Reply> mark_name(uint16_t brick, const NodePtr& dir, uint32_t epoch, std::string_view name,
+                                const Id& expected, wire::Reply* refusal);
   Result<void> wait_for_other_mark(const wire::Reply& refusal);
 
   // kPrepared: something was prepared or marked; kAsked: the commit was sent, and its outcome is unknown.
@@ -59,6 +60,7 @@ class Transaction {
   const Caller& caller_;
   NodePtr from_, to_;
   Txn txn_;
+  uint32_t from_epoch_ = 0, to_epoch_ = 0;  // by which place() has chosen the authorities
   Stage stage_ = Stage::kNew;
 };
 

@@ -43,10 +43,10 @@ Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::strin
   Transaction txn(ns, wire::TxnKind::kPlace, dir, name, object, caller);
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
   wire::Reply refusal;
-  auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
+  auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal, txn.epoch());
   for (int tries = 0; !made && made.error().code == EEXIST && tries < kCreateTriesMax; ++tries) {
     if (auto free = make_way(ns, ordinal, dir, name, refusal, txn.id(), quick); !free) return fail(free.error());
-    made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal);
+    made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal, txn.epoch());
   }
   if (!made) return made;
   if (auto committed = txn.commit(); !committed) return fail(committed.error());
@@ -108,6 +108,7 @@ Result<Made> make_object(const Namespace& ns, const NodePtr& dir, std::string_vi
       return Made{std::move(*reply), *body, asked, std::move(*entry)};
     }
     switch (reply.error().code) {
+      case wire::kEpochOld:
       case EBUSY:
       case wire::kLeaving:
       case wire::kTxnDecided:
@@ -129,10 +130,10 @@ Result<wire::Reply> make_anywhere(const Namespace& ns, const NodePtr& dir, const
     asked = ordinal;
     auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick);
     if (made) return made;
-    if (made.error().code == wire::kEpochOld) break;
+
     if (made.error().code != ENOSPC && made.error().code != EHOSTDOWN) return made;
   }
-  // None will do, or the layout is another: the first choice, and waited for if that is how it is.
+  // None will do: the first choice, and waited for if that is how it is.
   return ns.router.call_name(dir, id.hex(), IfAbsent::kMaterialize, make, caller, &asked);
 }
 

@@ -42,10 +42,10 @@ Result<wire::Reply> link_across(const Namespace& ns, const NodePtr& node, const 
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
   const auto make = [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), txn.id()); };
   wire::Reply refusal;
-  auto linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
+  auto linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal, txn.epoch());
   for (int tries = 0; !linked && linked.error().code == EEXIST && tries < kLinkTriesMax; ++tries) {
     if (auto free = make_way(ns, place.brick, dir, name, refusal, txn.id(), caller); !free) return fail(free.error());
-    linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal);
+    linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal, txn.epoch());
   }
   if (!linked) return linked;
   if (auto committed = txn.commit(); !committed) return fail(committed.error());
@@ -69,7 +69,9 @@ Result<Entry> make_link(const Namespace& ns, const NodePtr& node, const NodePtr&
       if (taken) return fail(EEXIST);
       if (taken.error().code != ENOENT) return fail(taken.error());
     }
-    auto linked = here ? link_here(ns, node, dir, name, caller) : link_across(ns, node, dir, name, caller);
+    auto linked = ns.topology.is_gone(brick) ? fail(wire::kStaleHandle)
+                  : here                     ? link_here(ns, node, dir, name, caller)
+                                             : link_across(ns, node, dir, name, caller);
     if (linked) {
       auto body = linked->body<wire::EntryBody>();
       if (!body) return fail(body.error());
@@ -78,6 +80,7 @@ Result<Entry> make_link(const Namespace& ns, const NodePtr& node, const NodePtr&
       return entry;
     }
     switch (linked.error().code) {
+      case wire::kEpochOld:
       case EBUSY:
       case wire::kLeaving:
       case wire::kTxnDecided:

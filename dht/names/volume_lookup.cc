@@ -33,17 +33,22 @@ Result<Resolved> ask_backup(const Namespace& ns, const NodePtr& dir, std::string
   const auto map = ns.topology.map();
   const Layout* layout = map->layout(record.epoch);
   if (!layout) return fail(EHOSTDOWN);
-  const std::vector<uint16_t> rank = layout->rank(record.id, name, 2);
-  if (rank.size() < 2) return fail(EHOSTDOWN);
+  std::vector<uint16_t> others = layout->rank(record.id, name, 2);
+  if (others.empty()) return fail(EHOSTDOWN);
+  const uint16_t authority = others.front();
+  if (map->task) others = ns.topology.all_ordinals();  // a backup stays where it is when the ranks change
+  std::erase(others, authority);
   const wire::NameBody asked{{record.id, 0, record.epoch, 0}};
-  auto reply = ns.rpc.call(rank[1], wire::Request(wire::Op::kBackupGet, asked, name), caller);
-  if (!reply) return fail(EHOSTDOWN);
-  auto body = reply->body<wire::EntryBody>();
-  if (!body) return fail(body.error());
-  if (body->kind != wire::EntryKind::kObject || body->type != wire::ObjectType::kDirectory ||
-      !(body->dir.role & wire::kRoleBackup) || body->dir.home != rank[0])
-    return fail(EHOSTDOWN);  // whatever it is, it is not for this brick to say
-  return resolved_from(*body, rank[1]);
+  const auto make = [&](uint16_t) { return wire::Request(wire::Op::kBackupGet, asked, name); };
+  for (const Answer& answer : ns.rpc.ask(others, make, caller)) {
+    if (!answer.status) continue;
+    auto body = answer.reply.body<wire::EntryBody>();
+    if (!body) return fail(body.error());
+    if (body->kind == wire::EntryKind::kObject && body->type == wire::ObjectType::kDirectory &&
+        (body->dir.role & wire::kRoleBackup) && body->dir.home == authority)
+      return resolved_from(*body, answer.ordinal);
+  }
+  return fail(EHOSTDOWN);  // whatever it is, it is not for these bricks to say
 }
 
 // The same of a directory that was renamed: its home is not where its name belongs, and has it under that name too.
@@ -187,7 +192,7 @@ Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_vi
       if (txn && txn->overdue(ns))
         if (auto done = settle(ns, found->authority, found->pending, unless_down(caller)); done) continue;
     }
-    if (ns.topology.subvolume(found->brick)) return found;
+    if (ns.topology.subvolume(found->brick) || ns.topology.is_gone(found->brick)) return found;
     // One that has joined since: who leads to it knows the newer map.
     if (auto newer = ns.topology.fetch_map(found->authority); !newer) return fail(newer.error());
   }
@@ -211,7 +216,7 @@ Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, s
     const wire::ObjectBody body{name_is.object, 0, 0};
     auto reply = ns.rpc.call(name_is.brick, wire::Request(wire::Op::kGetattr, body), caller);
     if (reply) return answered(*reply);
-    if (reply.error().code != wire::kStaleHandle) return fail(reply.error());
+    if (reply.error().code != wire::kStaleHandle && reply.error().code != wire::kDirAbsent) return fail(reply.error());
   }
   auto reply = ns.router.call_dir(
       name_is.brick, dir, IfAbsent::kNoEntry, [&](const wire::DirRef& ref) { return ask_name(ref, name); }, caller);

@@ -37,14 +37,16 @@ Result<wire::DirRecord> plan(const Namespace& ns, const NodePtr& dir, std::strin
   const wire::DirRecord parent = dir->record();
   const Layout* layout = map->layout(parent.epoch);
   if (!layout) return fail(EIO);
-  const std::vector<uint16_t> rank = layout->rank(parent.id, name, ns.topology.dir_copies());
-  if (rank.empty()) return fail(EIO);
+  const uint16_t home = layout->place(parent.id, name);
+  if (home == 0) return fail(EIO);
   wire::DirRecord record{};
   record.id = id;
   record.parent = parent.id;
-  record.epoch = layout == &map->newest_layout() ? layout->epoch() : choose_epoch(ns, *map, *layout, caller);
-  record.home = rank[0];
-  record.backup = rank.size() > 1 ? rank[1] : uint16_t{0};
+  // During a task the movers would have to come back for any other.
+  const bool takes_newest = layout == &map->newest_layout() || map->has_running_task();
+  record.epoch = takes_newest ? map->newest_layout().epoch() : choose_epoch(ns, *map, *layout, caller);
+  record.home = home;
+  record.backup = ns.topology.choose_backup(*layout, parent.id, name, home);
   record.change = 1;
   record.home_generation = 1;
   record.role = wire::kRoleHome | wire::kRoleMember;
@@ -77,12 +79,13 @@ Result<Entry> make_directory(const Namespace& ns, const NodePtr& dir, std::strin
     }
     if (ns.topology.hashed(dir, name) == 0)  // an epoch that this map does not know
       if (auto newer = ns.topology.fetch_map(dir->record().home); !newer) return fail(newer.error());
+    const uint32_t epoch = dir->record().epoch;  // before home is chosen
     auto record = plan(ns, dir, name, ns.directory_ids.next(), caller);
     if (!record) return fail(record.error());
     const auto make = [&](const wire::DirRef& parent) {
       return wire::Request(wire::Op::kMkdir, wire::MkdirBody{parent, mode, 0, *record}, name);
     };
-    const auto home = ns.router.call_dir(record->home, dir, IfAbsent::kMaterialize, make, caller);
+    const auto home = ns.router.call_dir(record->home, dir, IfAbsent::kMaterialize, make, caller, nullptr, epoch);
     if (home) {
       auto body = home->body<wire::EntryBody>();
       if (!body) return fail(body.error());

@@ -54,7 +54,9 @@ Result<void> unlink_stubbed(const Namespace& ns, const NodePtr& dir, std::string
   }
   // After a power cut others, and the scrub, look for what has lost its name, and may take this for it.
   const bool may_be_led_to = there && (ns.topology.is_unclean(found.authority) || ns.topology.is_unclean(found.brick));
-  auto removed = remove_object(ns, found.brick, dir, name, found.object, gone->link.txn, caller);
+  // The file may have moved since it was looked at. A reply that a restart has rebuilt does not name the brick.
+  const uint16_t brick = gone->link.brick.is_none() ? found.brick : ns.topology.ordinal_of(gone->link.brick);
+  auto removed = remove_object(ns, brick, dir, name, found.object, gone->link.txn, caller);
   if (!removed) ns.coherence.side_effect(dir);
   // It is removed, whatever comes of this: a stub that stays is the scrub's, which has still to come.
   if (removed && may_be_led_to) static_cast<void>(take_back_if_gone(ns, dir, name, found.brick, there->object, caller));

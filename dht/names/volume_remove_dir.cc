@@ -58,10 +58,11 @@ Result<void> ask_members(const Namespace& ns, const wire::DirRecord& record, con
 Result<void> ask_home(const Namespace& ns, wire::RemovePhase phase, const wire::DirRecord& victim,
                       const NodePtr& parent, std::string_view name, const Id& txn, const Caller& caller,
                       uint32_t flags = 0) {
-  const wire::DirRef ref{parent->id(), 0, parent->record().epoch, 0};
-  const wire::Request request = removal_request(phase, ref, name, victim.id, txn, flags);
-  auto done = ns.rpc.call(victim.home, request, caller);
-  if (!done && done.error().code == wire::kDirAbsent && parent->record().home != victim.home) {
+  // Home itself knows whether the name is there, in any layout of the parent.
+  const wire::Request request = removal_request(phase, by_id(parent->id()), name, victim.id, txn, flags);
+  auto done = ns.directories.follow_home(victim.home, victim.id, request, caller);
+  if (!done && done.error().code == wire::kDirAbsent && parent->record().home != victim.home &&
+      !ns.topology.is_gone(victim.home)) {
     // A victim that was renamed lies on a brick that need not have its parent.
     if (auto made = ns.directories.make_skeleton(parent, victim.home, caller); !made) return made;
     done = ns.rpc.call(victim.home, request, caller);
@@ -209,8 +210,7 @@ Result<void> cancel_removal(const Namespace& ns, const Id& victim, const Id& txn
 Result<void> park_orphans(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
   uint64_t position = 0;
   for (;;) {
-    const wire::ReaddirBody body{
-        {dir->id(), 0, dir->record().epoch, 0}, position, kOrphanPageSize, wire::kReaddirKeepAtime};
+    const wire::ReaddirBody body{by_id(dir->id()), position, kOrphanPageSize, wire::kReaddirKeepAtime};
     auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
     if (!reply) return is_gone(reply.error()) ? Result<void>{} : fail(reply.error());
     auto page = reply->body<wire::ReaddirReply>();
@@ -240,10 +240,10 @@ Result<bool> look_unless_unknown(const Error& error) { return is_unknown(error) 
 Result<bool> remove_at_once(const Namespace& ns, const NodePtr& dir, std::string_view name, const Id& expected,
                             const Caller& caller) {
   if (dir->record().epoch == 0 || ns.topology.is_any_unclean()) return false;
+  const wire::DirRef parent{dir->id(), 0, dir->record().epoch, 0};  // before the brick is chosen
   const uint16_t ordinal = ns.topology.hashed(dir, name);
   if (ordinal == 0) return false;
   const Id txn = Id::random();
-  const wire::DirRef parent{dir->id(), 0, dir->record().epoch, 0};
   const auto asked = ns.rpc.call(
       ordinal, removal_request(wire::RemovePhase::kWhole, parent, name, expected, txn, wire::kNameIsHere), caller);
   if (!asked) return look_unless_unknown(asked.error());
@@ -323,7 +323,8 @@ Result<void> remove_directory(const Namespace& ns, const NodePtr& dir, std::stri
 Result<void> end_abandoned_removal(const Namespace& ns, const NodePtr& dir, int64_t waited_ms, const Caller& caller) {
   if (waited_ms < ns.settle_after_ms.load(std::memory_order_relaxed)) return fail(EBUSY);
   const wire::DirRecord record = dir->record();
-  const auto home = ns.rpc.call(record.home, wire::Request(wire::Op::kDirExport, by_id(record.id)), caller);
+  const auto home =
+      ns.directories.follow_home(record.home, record.id, wire::Request(wire::Op::kDirExport, by_id(record.id)), caller);
   if (!home) return is_gone(home.error()) ? Result<void>{} : fail(home.error());
   const auto parent = ns.directories.find(record.parent, caller);
   if (!parent) return fail(parent.error());

@@ -30,7 +30,10 @@ struct Rename {
   Resolved target{};
   bool has_target = false;
   Renamed* renamed = nullptr;
+  uint32_t from_epoch = 0, to_epoch = 0;
 
+  // Call before the authorities are chosen. A brick then refuses the request if either layout has changed.
+  void note_epochs() { from_epoch = from->record().epoch, to_epoch = to->record().epoch; }
   void note_done(const Id& moved, const Id& replaced) const {
     if (renamed) *renamed = {moved, exchange() ? replaced : Id{}};
   }
@@ -46,6 +49,7 @@ bool is_conflict(const Error& error) {
     case wire::kLeaving:
     case wire::kOtherId:
     case wire::kStub:
+    case wire::kEpochOld:
     case wire::kTxnDecided:
     case wire::kDirRemoved: return true;
     default: return false;
@@ -133,6 +137,8 @@ wire::Request rename_request(const Rename& rename, const wire::DirRef& from, con
   wire::RenameBody body{};
   body.from = from;
   body.to = dir_ref(rename.to);
+  body.from.epoch = rename.from_epoch;
+  body.to.epoch = rename.to_epoch;
   body.expected = expected;
   body.expected_target = expected_target;
   body.flags = rename.flags;
@@ -146,15 +152,15 @@ Result<wire::RenameReply> send_rename(const Rename& rename, uint16_t ordinal, co
     if (!rename.to->record().set.has(ordinal))  // as in call_dir()
       if (auto made = rename.ns.directories.materialize(rename.to, ordinal, rename.caller); !made)
         return fail(made.error());
+    wire::Reply refusal;
     auto reply = rename.ns.rpc.call(ordinal, rename_request(rename, dir_ref(rename.from), expected, expected_target),
-                                    rename.caller);
+                                    rename.caller, &refusal);
     if (reply) return reply->body<wire::RenameReply>();
     const int code = reply.error().code;
     if (code != wire::kDirAbsent && code != wire::kDirBehind && code != wire::kEpochOld) return fail(reply.error());
     for (const NodePtr& dir : {rename.from, rename.to}) {
       Result<void> mended;
-      if (code == wire::kEpochOld)
-        mended = rename.ns.directories.fetch_record(dir, rename.caller).map([](const wire::DirRecord&) {});
+      if (code == wire::kEpochOld) mended = rename.ns.directories.learn_epoch(dir, ordinal, refusal, rename.caller);
       else if (code == wire::kDirBehind) mended = rename.ns.directories.refresh(dir, {ordinal}, rename.caller);
       else if (dir->record().home == ordinal) continue;
       else mended = rename.ns.directories.materialize(dir, ordinal, rename.caller);
@@ -266,6 +272,7 @@ Result<void> confirm_look(const Rename& rename) {
 }
 
 Result<void> rename_once(Rename& rename, bool first) {
+  rename.note_epochs();
   if (auto known = look(rename, !first); !known) return known;
   const auto good = check(rename);
   const bool is_one_file = rename.source.object.id == rename.target.object.id;  // both names stay: rename(2)
@@ -309,8 +316,9 @@ Result<bool> rename_across_at_once(Rename& rename) {
 Result<bool> rename_at_once(Rename& rename) {
   if (!rename.expected.is_none() || !rename.expected_target.is_none()) return false;
   if (rename.exchange() || rename.from->record().epoch == 0 || rename.to->record().epoch == 0) return false;
+  rename.note_epochs();
   const uint16_t ordinal = rename.ns.topology.hashed(rename.from, rename.name);
-  if (ordinal == 0) return false;
+  if (ordinal == 0 || rename.ns.topology.is_gone(ordinal)) return false;
   if (ordinal != rename.ns.topology.hashed(rename.to, rename.to_name)) return rename_across_at_once(rename);
   auto reply = send_rename(rename, ordinal, {}, {});
   if (reply) {

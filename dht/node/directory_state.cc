@@ -102,4 +102,22 @@ std::vector<uint16_t> PostponedBricks::all() const {
   return bricks_;
 }
 
+void UnfinishedListings::note(const void* stream, int64_t until_ms) {
+  const std::lock_guard lock(mutex_);
+  for (auto& [known, until] : streams_)
+    if (known == stream) return void(until = until_ms);
+  streams_.emplace_back(stream, until_ms);
+}
+
+void UnfinishedListings::end(const void* stream) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(streams_, [&](const auto& each) { return each.first == stream; });
+}
+
+bool UnfinishedListings::any() const {
+  const int64_t now_ms = boottime_ms();
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(streams_, [&](const auto& each) { return each.second > now_ms; });
+}
+
 }  // namespace voldfs::dht

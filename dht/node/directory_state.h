@@ -99,6 +99,20 @@ class PostponedBricks {
   std::vector<uint16_t> bricks_;  // guarded by mutex_
 };
 
+// The listings that this mount is in the middle of. A mover waits for them before it changes the directory's layout,
+// because a position in a listing is valid in one layout only.
+class UnfinishedListings {
+ public:
+  // The stream counts until end(), or until `until_ms` (CLOCK_BOOTTIME) if it is not noted again.
+  void note(const void* stream, int64_t until_ms);
+  void end(const void* stream);
+  bool any() const;
+
+ private:
+  mutable SmallMutex mutex_;
+  std::vector<std::pair<const void*, int64_t>> streams_;  // guarded by mutex_
+};
+
 // By these LookAhead decides whether to fetch the directory.
 struct PrefetchCounters {
   std::atomic<uint16_t> lookups_asked = 0;  // lookups that cost a request since the last fetch
@@ -111,6 +125,7 @@ struct DirectoryState {
   SharedKnownNames names;
   OwnChanges changes;
   PostponedBricks postponed;
+  UnfinishedListings listings;
   PrefetchCounters prefetch;
 };
 

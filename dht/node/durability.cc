@@ -17,6 +17,12 @@ void Durability::note(uint64_t verifier, bool wrote) {
   verifier_ = verifier;
 }
 
+void Durability::note_brick(uint16_t brick) {
+  std::lock_guard lock(mutex_);
+  if (brick_ != brick) unsynced_ = false;
+  brick_ = brick;
+}
+
 uint64_t Durability::begin_sync() const {
   std::lock_guard lock(mutex_);
   return writes_;

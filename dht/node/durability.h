@@ -14,6 +14,8 @@ class Durability {
  public:
   // A write was answered, or (unsynced = false) any other reply with a verifier was seen.
   void note(uint64_t verifier, bool wrote);
+  // Call before note() with the brick that has answered. A move has synced all that was written on another.
+  void note_brick(uint16_t brick);
   // Around an fsync: what begin_sync() returned goes to end_sync() when the brick answered success.
   uint64_t begin_sync() const;
   void end_sync(uint64_t begun, uint64_t verifier);
@@ -26,6 +28,7 @@ class Durability {
   mutable std::mutex mutex_;
   uint64_t verifier_ = 0;  // guarded by mutex_: of the oldest write that is not synced
   uint64_t writes_ = 0;    // guarded by mutex_
+  uint16_t brick_ = 0;     // guarded by mutex_
   bool unsynced_ = false;  // guarded by mutex_
   uint32_t losses_ = 0;    // guarded by mutex_
 };

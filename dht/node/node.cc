@@ -113,14 +113,19 @@ wire::DirRecord Node::record() const {
 void Node::update_record(const wire::DirRecord& record) {
   std::lock_guard lock(mutex_);
   // A copy that has missed the growth of the set alone may be as new as home otherwise.
-  const auto age = [](const wire::DirRecord& r) {
-    return std::tuple(r.home_generation, r.change, r.role & wire::kRoleHome);
-  };
+  const auto age = [](const wire::DirRecord& r) { return std::pair(wire::age_of_record(r), r.role & wire::kRoleHome); };
   AsDirectory& directory = as_directory();
-  if (directory.record && age(record) < age(*directory.record)) return;
-  directory.record = record;
+  const uint32_t epoch = std::max(record.epoch, directory.record ? directory.record->epoch : 0);
+  if (!directory.record || age(record) >= age(*directory.record)) directory.record = record;
+  if (epoch > 1) directory.record->epoch = epoch;  // a flip does not count as a change
+  if (directory.record->home_generation > wire::kFirstGeneration) brick_ = directory.record->home;
   // Names may be on any brick again, and only home has been told so.
-  if (record.epoch == 0) directory.state.names.end();
+  if (directory.record->epoch == 0 && record.epoch == 0) directory.state.names.end();
+}
+
+void Node::raise_epoch(uint32_t epoch) {
+  std::lock_guard lock(mutex_);
+  if (auto& record = as_directory().record; record && epoch > 1) record->epoch = std::max(record->epoch, epoch);
 }
 
 bool Node::knows_newer(std::span<const Grant> grants) const {

@@ -61,6 +61,7 @@ class Node : public std::enable_shared_from_this<Node> {
   // Directories: the newest record that this mount has seen (by change counter; epoch and set included).
   wire::DirRecord record() const;
   void update_record(const wire::DirRecord& record);  // ignores an older one
+  void raise_epoch(uint32_t epoch);                   // to that of a brick which has refused an older one
 
   // Whether the object's name survives a power failure (dht/files/durable_names.h). `change`: the change counter of a
   // directory's record, whose set has to be durable too; 0 for other objects.

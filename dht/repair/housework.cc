@@ -58,7 +58,29 @@ Housework::Attendance Housework::attendance() {
   return present.size() == ns_.topology.all_ordinals().size() ? Attendance::kAll : Attendance::kAllButAway;
 }
 
-Result<void> Housework::refresh_root() { return ns_.directories.refresh(ns_.root, {own_}, caller_); }
+// From the newest copy, because this brick may take itself for the root's home.
+Result<void> Housework::refresh_root() {
+  std::vector<uint16_t> others = ns_.topology.all_ordinals();
+  std::erase(others, own_);
+  const auto make = [](uint16_t) { return wire::Request(wire::Op::kDirExport, by_id(kRootId)); };
+  const std::vector<Answer> answers = ns_.rpc.ask(others, make, unless_down(caller_));
+  const Answer* newest = nullptr;
+  wire::MaterializeBody body{};
+  for (const Answer& answer : answers) {
+    const auto copy = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
+    const auto age = [](const wire::DirRecord& r) {
+      return std::tuple(wire::age_of_record(r), r.epoch, r.role & wire::kRoleHome);
+    };
+    if (copy && (!newest || age(copy->dir) > age(body.record))) newest = &answer, body = {copy->dir, copy->attr};
+  }
+  if (others.empty()) return {};
+  if (!newest || (body.record.home != own_ && !(body.record.role & wire::kRoleHome))) return fail(EHOSTDOWN);
+  ns_.root->update_record(body.record);
+  body.record.role = wire::role_of_copy(body.record, own_, false);
+  body.record.subdirectories = body.record.grown = 0;
+  const wire::Request refresh(wire::Op::kDirRefresh, body, {}, {}, newest->reply.data);
+  return ns_.rpc.call(own_, refresh, caller_).map([](const wire::Reply&) {});
+}
 
 // --- Going through what a brick has -------------------------------------------------------------------------
 
@@ -104,7 +126,7 @@ Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const V
   uint64_t position = 0;
   for (;;) {
     if (auto go = pause(); !go) return go;
-    const wire::ReaddirBody body{{dir->id(), 0, dir->record().epoch, 0}, position, kListPageSize, 0};
+    const wire::ReaddirBody body{by_id(dir->id()), position, kListPageSize, 0};
     auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
     if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, dir->id()))) return {};
     if (!reply) return fail(reply.error());

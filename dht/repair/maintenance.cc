@@ -22,6 +22,8 @@ constexpr int kNiceness = 19;
 bool was_added(const std::string& map_text, uint16_t ordinal) {
   const auto map = VolumeMap::parse(map_text);
   if (!map) return false;  // mount() reports it
+  // Or it may be an empty disk in another's place.
+  if (const BrickEntry* own = map->brick(ordinal); map->task || (own && own->generation != 0)) return true;
   const std::vector<Target>& first = map->layouts.front().targets();
   return std::ranges::none_of(first, [&](const Target& target) { return target.ordinal == ordinal; });
 }

@@ -211,6 +211,11 @@ Result<void> Housework::mend_file_stub(const NodePtr& dir, std::string_view name
                found.object.id.hex(), code);
   const bool is_lost = !named && (is_gone(named.error()) || code == wire::kStaleHandle || code == ESTALE);
   if (is_lost && keeps_lost_names_ && found.brick == own_ && !(there && is_file(*there))) return {};
+  if (is_lost && ns_.topology.map()->task) {  // or a mover has just taken it elsewhere
+    const auto now = resolve(ns_, dir, name, caller_);
+    if (!now) return now.error().code == ENOENT ? Result<void>{} : fail(now.error());
+    if (now->brick != found.brick || now->authority != found.authority) return {};
+  }
   if (is_lost) return park_here(found.authority, dir, name, found.object.id, "no file of that name is where it leads");
   if (!named || found.brick != own_) return named ? Result<void>{} : fail(named.error());
   const auto still = leads_to(ns_, dir, name, found.object.id, caller_);

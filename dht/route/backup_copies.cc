@@ -256,6 +256,7 @@ bool BackupCopies::send(uint16_t backup, std::span<const std::byte> requests, st
   if (!statuses || statuses->size() != due.size()) return false;
   if (std::find(statuses->begin(), statuses->end(), uint32_t{wire::kGrace}) != statuses->end())
     return false;  // it has just started
+  if (std::ranges::find(*statuses, uint32_t{wire::kHeld}) != statuses->end()) return false;
   for (size_t i = 0; i < due.size(); ++i)
     if (const auto status = static_cast<int>((*statuses)[i]); status != 0 && !is_copy_gone(status))
       spdlog::warn("backup_copy_left brick={} dir={} made={} error={}", backup, due[i].dir.hex(),

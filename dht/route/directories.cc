@@ -5,6 +5,7 @@
 #include "dht/node/refs.h"
 #include "dht/route/lost_home.h"
 #include "dht/util/by_id.h"
+#include "dht/cache/merged_attr.h"
 
 namespace voldfs::dht {
 
@@ -71,6 +72,68 @@ Result<wire::DirRecord> Directories::fetch_record(const NodePtr& dir, const Call
 
 Result<wire::DirRecord> Directories::home_record(const NodePtr& dir, const Caller& caller) {
   return record_from(dir, call_home(*this, dir->record().home, dir->id(), record_request(dir->id()), caller));
+}
+
+bool Directories::is_record_current(const NodePtr& dir) const {
+  return known_attr(coherence_.grants(), dir, dir->record().home).has_value();
+}
+
+Result<void> Directories::learn_epoch(const NodePtr& dir, SubvolumeId ordinal, const wire::Reply& refusal,
+                                      const Caller& caller) {
+  if (refusal.header.map_version > topology.map()->version)
+    if (auto newer = topology.fetch_map(ordinal); !newer) return newer;
+  // Home may take the epoch a moment later than this member.
+  if (const auto told = refusal.body<wire::DirBody>(); told && told->dir.id == dir->id())
+    dir->raise_epoch(told->dir.epoch);
+  return fetch_record(dir, caller).map([](const wire::DirRecord&) {});
+}
+
+Result<SubvolumeId> Directories::search_new_home(SubvolumeId former, const Id& id, const Caller& caller) {
+  std::optional<wire::DirRecord> newest;
+  const auto make = [&id](SubvolumeId) { return record_request(id); };
+  const auto has_newer = [&](const std::vector<Answer>& answers) -> Result<bool> {
+    Result<bool> all = false;
+    for (const Answer& answer : answers) {
+      const auto copy = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
+      if (!copy && !lacks_directory(copy.error())) all = fail(copy.error());
+      if (copy && (!newest || wire::age_of_record(copy->dir) > wire::age_of_record(*newest))) newest = copy->dir;
+    }
+    return newest && newest->home != former ? true : all;
+  };
+  auto found = has_newer(rpc.ask(topology.all_ordinals(), make, unless_down(caller)));
+  if (!found && topology.is_gone(former)) found = has_newer(rpc.ask(topology.all_ordinals(), make, caller));
+  if (!found && topology.is_gone(former)) return fail(found.error());
+  if (!found || !*found) return 0;
+  if (const NodePtr node = nodes.find(id)) node->update_record(*newest);
+  return newest->home;
+}
+
+Result<wire::Reply> Directories::follow_home(SubvolumeId home, const Id& id, const wire::Request& request,
+                                             const Caller& caller, wire::Reply* refusal) {
+  wire::Reply own_refusal;
+  if (!refusal) refusal = &own_refusal;
+  uint32_t generation = wire::kFirstGeneration;
+  for (int tries = 0; tries < kRetriesMax; ++tries) {
+    auto reply = rpc.call(home, request, caller, refusal);
+    const int code = reply ? 0 : reply.error().code;
+    if (code == wire::kDirAbsent && topology.map()->task) {
+      const auto found = search_new_home(home, id, caller);
+      if (!found) return fail(found.error());
+      if (*found == 0) return reply;
+      home = *found;
+      continue;
+    }
+    const auto told = reply                  ? reply->body<wire::EntryBody>()
+                      : code == wire::kMoved ? refusal->body<wire::EntryBody>()
+                                             : fail(code);
+    if (!told || told->dir.id != id || told->dir.home == home) return reply;
+    // While a handover is applied, the former home and the new one may each name the other for reads.
+    if (reply && told->dir.home_generation <= generation) return reply;
+    if (const NodePtr node = nodes.find(id)) node->update_record(told->dir);
+    generation = told->dir.home_generation;
+    home = told->dir.home;
+  }
+  return fail(EIO);
 }
 
 std::vector<SubvolumeId> Directories::holders_of(const wire::DirRecord& record, const Caller& caller) {

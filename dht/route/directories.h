@@ -33,6 +33,15 @@ class Directories {
   Result<wire::DirRecord> fetch_record(const NodePtr& dir, const Caller& caller);
   // The same from home alone, for decisions that an outdated record would make wrong.
   Result<wire::DirRecord> home_record(const NodePtr& dir, const Caller& caller);
+  // Whether home's grant on the node's record holds.
+  bool is_record_current(const NodePtr& dir) const;
+  // Call after a refusal with kEpochOld. Takes the brick's map, and the epoch if the refusal is about this directory.
+  Result<void> learn_epoch(const NodePtr& dir, SubvolumeId ordinal, const wire::Reply& refusal, const Caller& caller);
+  // Sends a request to the directory's home, and follows if a mover has given it another. `home`: as far as is known.
+  Result<wire::Reply> follow_home(SubvolumeId home, const Id& id, const wire::Request& request, const Caller& caller,
+                                  wire::Reply* refusal = nullptr);
+  // The home that the newest of all bricks' records names, if that is not `former`. 0: there is none.
+  Result<SubvolumeId> search_new_home(SubvolumeId former, const Id& id, const Caller& caller);
   // Every brick that may hold names of the directory, home first. Normally that is its set. An unclean home may know
   // too small a set; then it is all present bricks, and those without the directory answer kDirAbsent.
   std::vector<SubvolumeId> holders_of(const wire::DirRecord& record, const Caller& caller);

@@ -108,7 +108,7 @@ Result<void> make_home_again(Directories& dirs, uint16_t home, const LostHome& l
 Result<wire::Reply> call_home(Directories& dirs, uint16_t home, const Id& id, const wire::Request& request,
                               const Caller& caller, const Node::Name& name) {
   static thread_local int nested = 0;
-  auto reply = dirs.rpc.call(home, request, caller);
+  auto reply = dirs.follow_home(home, id, request, caller);
   if (reply || reply.error().code != wire::kDirAbsent || !dirs.topology.is_unclean(home)) return reply;
   if (nested == kNestedMax) return fail(ELOOP);
   auto lost = find_lost_home(dirs, home, id, caller);

@@ -309,6 +309,9 @@ Result<void> Directories::move_directory(const Id& id, const NodePtr& to, std::s
                                          const Caller& caller) {
   auto dir = find(id, caller);
   if (!dir) return fail(dir.error());
+  // A former home would take the request for a copy's.
+  if (topology.map()->task && !is_record_current(*dir))
+    if (auto current = home_record(*dir, caller); !current) return fail(current.error());
   const wire::DirRecord before = (*dir)->record();
   // The old path may be a name of which home is the authority.
   auto entry = update_at(*this, before.home, {id, to->id(), txn, 0}, to, name, caller);
@@ -361,8 +364,11 @@ void Directories::move_copies(const wire::EntryBody& home, const NodePtr& to, st
 
 Result<void> Directories::park(uint16_t ordinal, const NodePtr& dir, std::string_view name, const wire::EntryBody& met,
                                const Caller& caller) {
-  spdlog::warn("parked brick={} dir={} name=\"{}\" reason=\"no name leads to it\"", ordinal, dir->id().hex(), name);
-  const wire::UnlinkBody body{by_id(dir->id()), met.object.id, 0, 0, met.link.txn};
+  // Flips leave stubs at former and future authorities. They say nothing that is worth keeping.
+  const bool is_shadow = met.kind == wire::EntryKind::kStub && topology.map()->task;
+  const wire::UnlinkBody body{by_id(dir->id()), met.object.id, is_shadow ? wire::kParkDropsStub : 0, 0, met.link.txn};
+  if (!is_shadow)
+    spdlog::warn("parked brick={} dir={} name=\"{}\" reason=\"no name leads to it\"", ordinal, dir->id().hex(), name);
   auto reply = rpc.call(ordinal, wire::Request(wire::Op::kPark, body, name), caller);
   if (!reply && reply.error().code != ENOENT) return fail(reply.error());
   return {};

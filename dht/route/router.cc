@@ -20,21 +20,49 @@ auto Router::join_if_it_lives(const Join& join, const NodePtr& dir, Patience& pa
 Result<wire::Reply> Router::call_name(const NodePtr& dir, std::string_view name, IfAbsent absent,
                                       const MakeDirRequest& make, const Caller& caller, SubvolumeId* asked,
                                       wire::Reply* refusal) {
+  wire::Reply own_refusal;
+  if (!refusal) refusal = &own_refusal;
   for (int tries = 0; tries < kRetriesMax; ++tries) {
-    const SubvolumeId ordinal = topology_.hashed(dir, name);
+    const wire::DirRecord record = dir->record();
+    const SubvolumeId ordinal = topology_.hashed(record, name);
     if (ordinal == 0) {  // an epoch that this map does not know
-      if (auto newer = topology_.fetch_map(dir->record().home); !newer) return fail(newer.error());
+      if (auto newer = topology_.fetch_map(record.home); !newer) return fail(newer.error());
       continue;
     }
     if (asked) *asked = ordinal;
-    auto reply = call_dir(ordinal, dir, absent, make, caller, refusal);
-    if (reply || reply.error().code != wire::kEpochOld) return reply;
+    auto reply = call_dir(ordinal, dir, absent, make, caller, refusal, record.epoch);
+    if (!reply && reply.error().code == wire::kEpochOld) continue;
+    // A brick that is not a member does not hear of a flip.
+    const wire::ReplyHeader& header = (reply ? *reply : *refusal).header;
+    const bool has_only_looked =
+        reply ? header.op == static_cast<uint16_t>(wire::Op::kLookup) : reply.error().code == ENOENT;
+    if (!has_only_looked || (record.set.has(ordinal) && header.status != wire::kDirAbsent)) return reply;
+    const auto flipped = has_flipped(dir, record.epoch, header.map_version, caller);
+    if (!flipped) return fail(flipped.error());
+    if (!*flipped) return reply;
   }
   return fail(EIO);
 }
 
+// `map_version`: of the brick that has answered. Home recalls its grant before any name changes in a new layout.
+Result<bool> Router::has_flipped(const NodePtr& dir, uint32_t epoch, uint64_t map_version, const Caller& caller) {
+  const auto map = topology_.map();
+  const bool may_have = map_version > map->version || (map->task && epoch < map->newest_layout().epoch());
+  if (may_have && !directories_.is_record_current(dir))
+    if (auto record = directories_.fetch_record(dir, caller); !record) return fail(record.error());
+  return dir->record().epoch > std::max(epoch, uint32_t{1});
+}
+
 Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, IfAbsent absent,
-                                     const MakeDirRequest& make, const Caller& caller, wire::Reply* refusal) {
+                                     const MakeDirRequest& make, const Caller& caller, wire::Reply* refusal,
+                                     uint32_t epoch) {
+  if (topology_.is_gone(ordinal) && epoch != wire::kAnyEpoch)  // so the directory has flipped
+    return directories_.fetch_record(dir, caller).and_then([](const auto&) {
+      return Result<wire::Reply>(fail(wire::kEpochOld));
+    });
+  if (topology_.is_gone(ordinal)) return fail(absent == IfAbsent::kNoEntry ? ENOENT : int{wire::kStaleHandle});
+  wire::Reply own_refusal;
+  if (!refusal) refusal = &own_refusal;
   const auto join = [&] { return directories_.join(dir, ordinal, caller); };
   const auto materialize = [&] { return directories_.materialize(dir, ordinal, caller); };
   Patience patience;
@@ -49,6 +77,7 @@ Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, If
       ++tries;
     }
     wire::DirRef ref = dir_ref(dir);
+    ref.epoch = epoch;
     if (absent == IfAbsent::kNoEntry) ref.change = 0;  // it does not depend on the copy's attributes
     wire::Request request = make(ref);
     if (!brought.empty()) request.bring(brought);
@@ -79,7 +108,8 @@ Result<wire::Reply> Router::call_dir(SubvolumeId ordinal, const NodePtr& dir, If
         if (auto lives = directories_.revive(dir, ordinal, patience, caller); !lives) return fail(lives.error());
         break;
       case wire::kEpochOld:
-        if (auto record = directories_.fetch_record(dir, caller); !record) return fail(record.error());
+        if (auto learned = directories_.learn_epoch(dir, ordinal, *refusal, caller); !learned)
+          return fail(learned.error());
         return reply;
       default: return reply;
     }

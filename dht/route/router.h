@@ -25,11 +25,13 @@ class Router {
   // To the name's authority. `asked` gets the brick that has answered.
   Result<wire::Reply> call_name(const NodePtr& dir, std::string_view name, IfAbsent absent, const MakeDirRequest& make,
                                 const Caller& caller, SubvolumeId* asked = nullptr, wire::Reply* refusal = nullptr);
-  // To a given brick. kEpochOld is returned, after the node has got the newer record.
+  // To a given brick. `epoch`: the directory's, read before the brick was chosen by it. If that is no longer the
+  // directory's epoch, kEpochOld is returned, after the node has got the newer one.
   Result<wire::Reply> call_dir(SubvolumeId ordinal, const NodePtr& dir, IfAbsent absent, const MakeDirRequest& make,
-                               const Caller& caller, wire::Reply* refusal = nullptr);
+                               const Caller& caller, wire::Reply* refusal = nullptr, uint32_t epoch = wire::kAnyEpoch);
 
  private:
+  Result<bool> has_flipped(const NodePtr& dir, uint32_t epoch, uint64_t map_version, const Caller& caller);
   template <class Join>
   auto join_if_it_lives(const Join& join, const NodePtr& dir, Patience& patience, const Caller& caller)
       -> decltype(join());

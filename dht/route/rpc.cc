@@ -2,10 +2,39 @@
 
 #include <algorithm>
 #include <utility>
+#include <thread>
+#include <cstring>
 
 #include "dht/util/by_id.h"
+#include "brick/wire/steps.h"
 
 namespace voldfs::dht {
+
+namespace {
+
+constexpr int kHeldTriesPerCheck = 64;  // about a second
+constexpr int kHeldDelayShiftMax = 4;   // 16 ms
+
+// Sets never shrink on the bricks.
+void leave_out_gone(const Topology& topology, wire::Reply& reply) {
+  const size_t size = reply.header.body_size;
+  if (size != sizeof(wire::EntryBody) && size != sizeof(wire::RenameReply)) return;
+  for (size_t at = 0; at < size; at += sizeof(wire::EntryBody)) {
+    wire::EntryBody entry;
+    std::memcpy(&entry, reply.body_buffer() + at, sizeof entry);
+    if (entry.type != wire::ObjectType::kDirectory) continue;
+    topology.leave_out_gone(entry.dir.set);
+    std::memcpy(reply.body_buffer() + at, &entry, sizeof entry);
+  }
+}
+
+tl::unexpected<Error> refuse_for_gone(wire::Reply& refusal) {
+  refusal.header = {};
+  refusal.header.status = wire::kDirAbsent;
+  return fail(wire::kDirAbsent);
+}
+
+}  // namespace
 
 BeforeRequest& BeforeRequest::operator=(Hook hook) {
   const std::lock_guard lock(mutex_);
@@ -30,32 +59,58 @@ Result<void> Rpc::prepare(SubvolumeId ordinal, wire::Request& request) {
   return {};
 }
 
-void Rpc::note_reply(SubvolumeId ordinal, const wire::Reply& reply, const Caller& caller) {
+void Rpc::note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   topology_.note_unclean(ordinal, reply.header.flags & wire::kReplyFlagUnclean);
+  if (topology_.has_gone_bricks()) leave_out_gone(topology_, reply);
   coherence_.replied(reply, caller.pid);
+}
+
+Result<wire::Reply> Rpc::call_once(Subvolume& subvolume, SubvolumeId ordinal, wire::Request& request,
+                                   const Caller& caller, wire::Reply& refusal, std::span<std::byte> data_into) {
+  if (auto go = prepare(ordinal, request); !go) return fail(go.error());
+  const Grants::Asking asking = coherence_.grants().ask(ordinal);
+  ++rounds_waited;
+  auto reply = subvolume.call(request, caller, &refusal, data_into);
+  wire::Reply& answer = reply ? *reply : refusal;
+  asking.note(answer);
+  note_reply(ordinal, answer, caller);
+  if (reply || reply.error().code != wire::kHeld) coherence_.exchanged(request, answer, caller.pid);
+  topology_.pass_on_map(ordinal, answer);
+  return reply;
 }
 
 Result<wire::Reply> Rpc::call(SubvolumeId ordinal, wire::Request request, const Caller& caller, wire::Reply* refusal,
                               std::span<std::byte> data_into) {
   Subvolume* subvolume = topology_.discover(ordinal);
-  if (!subvolume) return fail(EIO);
   wire::Reply own_refusal;
   if (!refusal) refusal = &own_refusal;
-  for (int tries = 0; tries < kRetriesMax; ++tries) {
-    if (auto go = prepare(ordinal, request); !go) return fail(go.error());
-    const Grants::Asking asking = coherence_.grants().ask(ordinal);
-    ++rounds_waited;
-    auto reply = subvolume->call(request, caller, refusal, data_into);
-    wire::Reply& answer = reply ? *reply : *refusal;
-    asking.note(answer);
-    note_reply(ordinal, answer, caller);
-    coherence_.exchanged(request, answer, caller.pid);
-    topology_.pass_on_map(ordinal, answer);
-    if (reply || reply.error().code != wire::kMapOld) return reply;
-    if (auto newer = topology_.fetch_map(ordinal); !newer) return fail(newer.error());
+  for (int tries = 0, held = 0; tries < kRetriesMax;) {
+    if (topology_.is_gone(ordinal)) return refuse_for_gone(*refusal);
+    if (!subvolume) return fail(EIO);
+    auto reply = call_once(*subvolume, ordinal, request, caller, *refusal, data_into);
+    if (reply) return reply;
+    if (reply.error().code == wire::kHeld && !caller.fails_if_held) {
+      if (auto waited = wait_for_mover(*refusal, held++, caller); !waited) return fail(waited.error());
+      *refusal = {};
+    } else if (reply.error().code == wire::kMapOld) {
+      if (auto newer = topology_.fetch_map(ordinal); !newer) return fail(newer.error());
+      ++tries;
+    } else if (!topology_.is_gone(ordinal)) {
+      return reply;
+    }
   }
   return fail(EIO);
+}
+
+Result<void> Rpc::wait_for_mover(const wire::Reply& refusal, int tries, const Caller& caller) {
+  const auto held = refusal.body<wire::HeldBody>();
+  if (!held) return fail(held.error());
+  if (caller.gives_up()) return fail(EINTR);
+  std::this_thread::sleep_for(std::chrono::milliseconds(1 << std::min(tries, kHeldDelayShiftMax)));
+  if (tries % kHeldTriesPerCheck != kHeldTriesPerCheck - 1) return {};
+  const auto there = call(held->coordinator, wire::Request(wire::Op::kStatus), caller);
+  return there || !there.error().is_errno() ? Result<void>() : fail(there.error());
 }
 
 std::vector<Answer> Rpc::ask(std::vector<SubvolumeId> ordinals, const MakeBrickRequest& make, const Caller& caller) {
@@ -70,6 +125,7 @@ std::vector<Answer> Rpc::ask(std::vector<SubvolumeId> ordinals, const MakeBrickR
     answers[i].ordinal = ordinals[i];
     Subvolume* subvolume = topology_.subvolume(ordinals[i]);
     wire::Request request = make(ordinals[i]);
+    if (topology_.is_gone(ordinals[i])) continue;
     if (auto go = prepare(ordinals[i], request); !subvolume || !go) {
       answers[i].status = fail(subvolume ? go.error() : Error(EIO));
       continue;
@@ -89,7 +145,9 @@ std::vector<Answer> Rpc::ask(std::vector<SubvolumeId> ordinals, const MakeBrickR
 
   for (const Answer& answer : answers) topology_.pass_on_map(answer.ordinal, answer.reply);
   for (Answer& answer : answers) {  // one by one, because it is rare
-    if (answer.status || answer.status.error().code != wire::kMapOld) continue;
+    const int code = answer.status ? 0 : answer.status.error().code;
+    const bool waits = code == wire::kHeld && !caller.fails_if_held;
+    if (code != wire::kMapOld && !waits && !topology_.is_gone(answer.ordinal)) continue;
     auto again = call(answer.ordinal, make(answer.ordinal), caller, &answer.reply);
     if (again) answer.reply = std::move(*again);
     answer.status = again ? Result<void>{} : fail(again.error());

@@ -43,6 +43,7 @@ class Rpc {
  public:
   Rpc(Topology& topology, Coherence& coherence) : topology_(topology), coherence_(coherence) {}
 
+  // A request that a mover holds up is repeated, and a brick that is gone answers kDirAbsent.
   // Sends one request and waits for its reply. The last two arguments are as in Subvolume::call().
   Result<wire::Reply> call(SubvolumeId ordinal, wire::Request request, const Caller& caller,
                            wire::Reply* refusal = nullptr, std::span<std::byte> data_into = {});
@@ -52,11 +53,16 @@ class Rpc {
   // All subvolumes that are not away, for searches that must ask every one. Blocks until each answers or is away.
   std::vector<SubvolumeId> present_ordinals(const Caller& caller);
 
+  // Pauses after the `tries`th refusal with kHeld. A mover that is down is waited for like its brick.
+  Result<void> wait_for_mover(const wire::Reply& refusal, int tries, const Caller& caller);
+
   BeforeRequest before_request;
 
  private:
+  Result<wire::Reply> call_once(Subvolume& subvolume, SubvolumeId ordinal, wire::Request& request, const Caller& caller,
+                                wire::Reply& refusal, std::span<std::byte> data_into);
   Result<void> prepare(SubvolumeId ordinal, wire::Request& request);
-  void note_reply(SubvolumeId ordinal, const wire::Reply& reply, const Caller& caller);
+  void note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller);
 
   Topology& topology_;
   Coherence& coherence_;

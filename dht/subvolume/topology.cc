@@ -84,6 +84,17 @@ SubvolumeId Topology::hashed(const wire::DirRecord& dir, std::string_view name) 
   return layout ? layout->place(dir.id, name) : SubvolumeId{0};
 }
 
+SubvolumeId Topology::choose_backup(const Layout& layout, const Id& parent, std::string_view name,
+                                    SubvolumeId home) const {
+  if (dir_copies() < 2) return 0;
+  const auto current = map();
+  for (const SubvolumeId ordinal : layout.rank(parent, name, current->task ? layout.targets().size() : 2)) {
+    const BrickEntry* brick = current->brick(ordinal);
+    if (ordinal != home && (!current->task || (brick && brick->state == BrickState::kActive))) return ordinal;
+  }
+  return 0;
+}
+
 SubvolumeId Topology::ordinal_of(const Id& brick) const {
   const auto current = map();
   const BrickEntry* entry = current->brick(brick);
@@ -112,10 +123,16 @@ Subvolume* Topology::subvolume(SubvolumeId ordinal) const {
 }
 
 Subvolume* Topology::discover(SubvolumeId ordinal) {
-  if (Subvolume* known = subvolume(ordinal); known || ordinal == 0) return known;
+  if (Subvolume* known = subvolume(ordinal); known || ordinal == 0 || is_gone(ordinal)) return known;
   for (const SubvolumeId other : all_ordinals())
     if (Subvolume* found = fetch_map(other) ? subvolume(ordinal) : nullptr) return found;
   return nullptr;
+}
+
+void Topology::leave_out_gone(wire::BrickSet& set) const {
+  const auto current = map();
+  for (const BrickEntry& brick : current->bricks)
+    if (brick.state == BrickState::kGone) set.remove(brick.ordinal);
 }
 
 bool Topology::is_up(SubvolumeId ordinal) const {
@@ -214,7 +231,12 @@ client::Notifications Topology::notifications(SubvolumeId ordinal) {
 
 void Topology::apply(const VolumeMap& map) {
   for (const BrickEntry& brick : map.bricks) {
-    if (brick.state == BrickState::kGone) continue;
+    if (brick.state == BrickState::kGone) {
+      gone_[brick.ordinal] = true;
+      has_gone_bricks_ = true;
+      note_unclean(brick.ordinal, false);
+      continue;
+    }
     if (const auto known = subvolumes_.find(brick.ordinal); known != subvolumes_.end())
       known->second->reconfigure(brick);
     else
@@ -222,7 +244,8 @@ void Topology::apply(const VolumeMap& map) {
   }
   const client::OnBrickDown how = on_down_of(map, options_);
   const uint32_t timeout_ms = down_timeout_ms_of(map, options_);
-  for (const auto& [ordinal, each] : subvolumes_) each->set_on_down(how, timeout_ms);
+  for (const auto& [ordinal, each] : subvolumes_)
+    each->set_on_down(is_gone(ordinal) ? client::OnBrickDown::kStopped : how, timeout_ms);
 }
 
 }  // namespace voldfs::dht

@@ -37,6 +37,8 @@ class Topology {
   // The authority of a name in the directory's epoch. 0: this map does not know the epoch.
   SubvolumeId hashed(const wire::DirRecord& dir, std::string_view name) const;
   SubvolumeId hashed(const NodePtr& dir, std::string_view name) const { return hashed(dir->record(), name); }
+  // For a directory of this name: the best brick in rank that is not its home and is not leaving. 0: none.
+  SubvolumeId choose_backup(const Layout& layout, const Id& parent, std::string_view name, SubvolumeId home) const;
   SubvolumeId ordinal_of(const Id& brick) const;  // 0: the map has no such brick
   Id brick_id(SubvolumeId ordinal) const;         // none: the map has no such brick
   std::vector<SubvolumeId> all_ordinals() const;  // of those that are not gone, ascending
@@ -46,6 +48,11 @@ class Topology {
   // As subvolume(), for an ordinal that another brick has named. Fetches newer maps if this one does not have it.
   Subvolume* discover(SubvolumeId ordinal);
 
+  // It has been removed from the volume, and holds nothing any more.
+  bool is_gone(SubvolumeId ordinal) const { return ordinal < gone_.size() && gone_[ordinal].load(); }
+  // Takes such bricks out of a directory's set.
+  void leave_out_gone(wire::BrickSet& set) const;
+  bool has_gone_bricks() const { return has_gone_bricks_.load(); }
   bool is_up(SubvolumeId ordinal) const;
   // It has been down for away_after_ms, and searches no longer wait for it.
   bool is_away(SubvolumeId ordinal) const;
@@ -76,7 +83,8 @@ class Topology {
   const std::shared_ptr<const client::ClientOptions> client_options_;
   Subscribe subscribe_;  // constant after start()
   std::atomic<bool> connects_eagerly_ = false;
-  std::array<std::atomic<bool>, wire::kOrdinalMax + 1> unclean_{};
+  std::array<std::atomic<bool>, wire::kOrdinalMax + 1> unclean_{}, gone_{};
+  std::atomic<bool> has_gone_bricks_ = false;
 
   mutable std::mutex mutex_;  // guards the next four; never held across a request
   std::shared_ptr<const VolumeMap> map_;
