@@ -1,0 +1,73 @@
+#include "dht/rebalance/departure.h"
+
+#include <nlohmann/json.hpp>
+
+#include "dht/rebalance/brick_walk.h"
+#include "dht/rebalance/directory_copies.h"
+#include "dht/util/retry.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr size_t kTimesTogether = 1'024;
+
+// A copy has the home that it was last told of, which is the present one for a member.
+Result<void> pass_on_times(TaskRun& run, bool& is_still_home) {
+  StepPlan plan;
+  size_t count = 0;
+  Result<void> all;
+  const auto send = [&] { return run.coordinator.run(std::exchange(plan, {})).and_then([&] { return all; }); };
+  const auto walked = each_own_directory(run, {}, [&](const Id& id) -> Result<void> {
+    wire::EntryBody copy{};
+    if (const auto dir = own_directory(run, id, copy); !dir)
+      return dir.error().code == ENOENT ? Result<void>() : fail(dir.error());
+    is_still_home |= (copy.dir.role & wire::kRoleHome) != 0;
+    if (!(copy.dir.role & wire::kRoleMember) || !copy.dir.set.has(run.own) || run.ns.topology.is_gone(copy.dir.home))
+      return {};
+
+    const wire::DirAfter times{id, copy.attr, 0, copy.dir.times_change};
+    plan.add(copy.dir.home, wire::Step::kTakeTimes, {wire::bytes_of(times)}, [&all](const StepPlan::Outcome& taken) {
+      if (!taken && !is_gone(taken.error())) all = fail(taken.error());
+    });
+    return ++count % kTimesTogether == 0 ? send() : Result<void>();
+  });
+  if (auto sent = walked.and_then(send); !sent) return sent;
+  Coordinator::Keys nothing;  // a hold syncs its brick
+  for (const SubvolumeId brick : all_bricks(run)) nothing[brick] = {};
+  return run.coordinator.hold(nothing);
+}
+
+}  // namespace
+
+Result<bool> have_others_flipped(TaskRun& run) {
+  const auto make = [](SubvolumeId) { return wire::Request(wire::Op::kStatus); };
+  for (const Answer& answer : run.ns.rpc.ask(run.ns.topology.all_ordinals(), make, run.caller)) {
+    if (answer.ordinal == run.own) continue;
+    if (!answer.status) return false;
+    const auto* text = reinterpret_cast<const char*>(answer.reply.data.data());
+    const auto status = nlohmann::json::parse(text, text + answer.reply.data.size(), nullptr, false);
+    if (!status.is_object()) return fail(EPROTO);
+    const Progress progress = Progress::parse(status.value("mover", nlohmann::json::object()).dump());
+    if (progress.task != run.task.id || !progress.layouts_done) return false;
+  }
+  return true;
+}
+
+Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
+  Result<void> listed;
+  bool is_needed = false;
+  StepPlan plan;
+  plan.add(run.own, wire::Step::kLeftovers, [&](const StepPlan::Outcome& sentences) {
+    if (!sentences) return void(listed = fail(sentences.error()));
+    for (const std::string_view sentence : wire::split_texts(*sentences))
+      waiting.add({}, std::string(sentence)), is_needed = true;
+  });
+  if (auto done = run.coordinator.run(plan).and_then([&] { return listed; }); !done) return fail(done.error());
+  if (is_needed) return false;
+  if (auto done = run.coordinator.attempt_on(all_bricks(run), [&] { return pass_on_times(run, is_needed); }); !done)
+    return fail(done.error());
+  if (is_needed) waiting.add({}, "The brick is still the home of a directory.");
+  return !is_needed;
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,15 @@
+#pragma once
+
+#include "dht/rebalance/task_run.h"
+
+// The last steps of a brick that is leaving.
+namespace voldfs::dht {
+
+// Whether every other brick's mover has flipped all its directories. From then on no name can come to this brick.
+Result<bool> have_others_flipped(TaskRun& run);
+
+// Gives the homes of the brick's directories the times that they have here, and checks that nothing else would go with
+// the brick. Returns whether that is so; otherwise `waiting` says what is left.
+Result<bool> depart(TaskRun& run, Progress::Waiting& waiting);
+
+}  // namespace voldfs::dht

@@ -1,0 +1,16 @@
+#pragma once
+
+#include "dht/rebalance/task_run.h"
+
+namespace voldfs::dht {
+
+// Walks the directories whose home is the mover's brick once. Flips those that have an older layout, or hands over
+// those that need it. What has to wait is noted in `waiting`.
+enum class DirectoryWork : uint8_t { kFlip, kHandover };
+struct DirectoryPass {
+  uint64_t found = 0;  // that needed the work
+  uint64_t left = 0;   // that still do
+};
+Result<DirectoryPass> pass_over_directories(TaskRun& run, DirectoryWork work, Progress::Waiting& waiting);
+
+}  // namespace voldfs::dht

@@ -1,0 +1,211 @@
+#include "dht/rebalance/file_pass.h"
+
+#include <fmt/format.h>
+
+#include <system_error>
+
+#include "dht/rebalance/brick_walk.h"
+#include "dht/rebalance/destination.h"
+#include "dht/util/retry.h"
+
+namespace voldfs::dht {
+namespace {
+
+// A batch shares its syncs, but each of its files pauses for all.
+constexpr size_t kNamesTogether = 256;
+constexpr uint64_t kFileBytesTogether = 256u << 20;
+constexpr uint32_t kLinksMax = 8'000;  // of a file whose holds fit into one step
+
+bool is_listed_file(const DirentView& entry) {
+  return entry.header.kind == wire::EntryKind::kObject && entry.header.type != wire::ObjectType::kDirectory;
+}
+
+uint64_t occupied_bytes(const wire::Attr& attr) { return std::min(attr.size, attr.blocks * 512); }
+
+}  // namespace
+
+Result<void> survey_files(TaskRun& run) {
+  uint64_t files = 0, bytes = 0;
+  const auto surveyed = each_own_directory(run, {}, [&](const Id& dir) {
+    auto read = each_page(run, run.own, dir, WithAttributes::kYes, [&](std::span<const DirentView> page, bool) {
+      for (const DirentView& entry : page) {
+        if (!is_listed_file(entry) || destinations(*run.map, run.own, dir, entry.name).empty()) continue;
+        ++files;
+        bytes += occupied_bytes(entry.attr) / std::max(entry.attr.nlink, uint32_t{1});
+      }
+      return Result<void>();
+    });
+    return read || !is_unreadable(read.error()) ? read : Result<void>();  // FilePass reports it
+  });
+  if (!surveyed) return surveyed;
+  run.progress.files_due = run.progress.files + files;
+  run.progress.bytes_due = run.progress.bytes + bytes;
+  run.progress.is_surveyed = true;
+  return {};
+}
+
+bool FilePass::has_work_behind() const {
+  return needs_whole_walk_ || !again_.empty() || !batches_.empty() || !links_.incomplete().empty() || links_.ceiling();
+}
+
+void FilePass::look_again(const Id& dir) {
+  has_found_any_ = true;
+  if (again_.size() < kAgainMax) again_.insert(dir);
+  else needs_whole_walk_ = true;
+}
+
+void FilePass::postpone(const MovingFile& file, std::string reason) {
+  for (const MovingFile::Name& name : file.names) look_again(name.dir->id());
+  run_.note(waiting_, file.names.front().dir->id(), file.names.front().name, std::move(reason));
+}
+
+Result<void> FilePass::visit(const Id& id) {
+  wire::EntryBody copy{};
+  const auto dir = own_directory(run_, id, copy);
+  if (dir && !(copy.dir.role & (wire::kRoleHome | wire::kRoleMember))) return {};
+  if (dir && copy.dir.epoch != run_.layout.epoch()) {
+    // The copy of a removed directory is never flipped. It has nothing to move either.
+    bool is_empty = true;
+    const auto read =
+        each_page(run_, run_.own, id, WithAttributes::kNo, [&](std::span<const DirentView> page, bool is_last) {
+          is_empty = std::ranges::all_of(
+              page, [](const DirentView& entry) { return entry.header.type == wire::ObjectType::kDirectory; });
+          return is_empty || is_last ? Result<void>() : fail(ENOTEMPTY);
+        });
+    if (!read && read.error().code != ENOTEMPTY) return read;
+    if (!is_empty) ++unflipped_, look_again(id);
+    return {};
+  }
+  const auto read = !dir ? fail(dir.error())
+                         : each_page(run_, run_.own, id, WithAttributes::kYes,
+                                     [&](std::span<const DirentView> page, bool) { return visit_page(*dir, page); });
+  if (read || read.error().code == ENOENT) return {};
+  if (!is_unreadable(read.error())) return read;
+  look_again(id);
+  run_.note(waiting_, id, {}, "The brick cannot read it.");
+  return {};
+}
+
+Result<void> FilePass::visit_page(const NodePtr& dir, std::span<const DirentView> page) {
+  StepPlan sweeps;
+  for (const DirentView& entry : page) {
+    ++run_.progress.scanned;
+    if (entry.header.type == wire::ObjectType::kDirectory) continue;
+    const bool is_at_authority = run_.layout.place(dir->id(), entry.name) == run_.own;
+    if (!is_listed_file(entry)) {
+      if (is_at_authority) continue;
+      const wire::DirRef ref{dir->id(), 0, run_.layout.epoch(), 0};
+      sweeps.add(run_.own, wire::Step::kShadowSweep, {wire::bytes_of(ref), entry.name},
+                 [&](const StepPlan::Outcome& swept) {
+                   if (!swept && !is_gone(swept.error()) && swept.error().code != EEXIST) look_again(dir->id());
+                 });
+      continue;
+    }
+    if (run_.task.kind == TaskKind::kFixLayout || (is_at_authority && entry.attr.nlink <= 1)) continue;
+    MovingFile file{{entry.header.id, entry.handle}, {{dir, std::string(entry.name)}}, occupied_bytes(entry.attr)};
+    if (!entry.header.with_attr) note_failure(file, Error(entry.header.id.is_none() ? ENOLINK : EBUSY));
+    else if (entry.attr.nlink > kLinksMax) note_failure(file, Error(EMLINK));
+    else if (entry.attr.nlink <= 1) choose_destination(std::move(file));
+    else if (auto whole = links_.add(std::move(file), entry.attr.nlink)) choose_destination(std::move(*whole));
+    if (auto moved = flush(true); !moved) return moved;
+  }
+  return run_.coordinator.run(sweeps);
+}
+
+void FilePass::choose_destination(MovingFile file) {
+  std::vector<SubvolumeId> bricks;
+  for (const MovingFile::Name& name : file.names) {
+    if (run_.layout.place(name.dir->id(), name.name) == run_.own) return;
+    if (bricks.empty()) bricks = destinations(*run_.map, run_.own, name.dir->id(), name.name);
+  }
+  if (!bricks.empty()) enqueue(std::move(file), std::move(bricks));
+}
+
+void FilePass::enqueue(MovingFile file, std::vector<SubvolumeId> bricks) {
+  has_found_any_ = true;
+  Batch& batch = batches_[bricks.front()];
+  bricks.erase(bricks.begin());
+  batch.bytes += file.bytes;
+  batch.names += file.names.size();
+  batch.files.push_back(std::move(file));
+  batch.fallbacks.push_back(std::move(bricks));
+}
+
+Result<void> FilePass::flush(bool only_full) {
+  const auto is_due = [only_full](const auto& each) {
+    return !only_full || each.second.names >= kNamesTogether || each.second.bytes >= kFileBytesTogether;
+  };
+  for (auto due = std::ranges::find_if(batches_, is_due); due != batches_.end();
+       due = std::ranges::find_if(batches_, is_due)) {
+    auto taken = batches_.extract(due);
+    if (auto moved = move_batch(taken.key(), std::move(taken.mapped())).and_then([&] { return run_.checkpoint(); });
+        !moved)
+      return moved;
+  }
+  return {};
+}
+
+Result<void> FilePass::move_batch(SubvolumeId target, Batch batch) {
+  auto results = move_files(run_, target, batch.files);
+  if (!results) {
+    const Error error = results.error();
+    const std::string reason = run_.explain(error);
+    if (error.code == ECANCELED) return fail(error);
+    // What was committed is completed at once, because clients wait for it.
+    if (auto recovered = run_.coordinator.recover(); !recovered) return recovered;
+    // A full brick may have room for the records of fewer files.
+    if (error.code == ENOSPC && batch.files.size() > 1) {
+      for (size_t i = 0; i < batch.files.size(); ++i)
+        if (auto moved = move_batch(target, {{std::move(batch.files[i])}, {std::move(batch.fallbacks[i])}}); !moved)
+          return moved;
+      return {};
+    }
+    for (const MovingFile& file : batch.files) postpone(file, reason);
+    return {};
+  }
+  for (size_t i = 0; i < batch.files.size(); ++i) {
+    const Result<void>& result = (*results)[i];
+    const bool is_full = !result && (result.error().code == ENOSPC || result.error().code == EDQUOT);
+    if (result) ++run_.progress.files, run_.progress.bytes += batch.files[i].bytes;
+    else if (is_full && !batch.fallbacks[i].empty()) enqueue(std::move(batch.files[i]), std::move(batch.fallbacks[i]));
+    else note_failure(batch.files[i], result.error());
+  }
+  return {};
+}
+
+// A leaving brick gives up no file. Otherwise a file may stay, because it is still found behind its stub.
+void FilePass::note_failure(const MovingFile& file, const Error& error) {
+  const bool must_move = run_.is_leaving(run_.own);
+  switch (error.code) {
+    case ETXTBSY:
+      return postpone(file, "A process on the brick's host has it open or mapped. It moves after the last close.");
+    case EBUSY:
+    case EHOSTDOWN: return postpone(file, "It or one of its names is being changed.");
+    case ENOLINK: return must_move ? postpone(file, "No name leads to it. If that lasts, run voldcheck.") : void();
+    case ENOSPC:
+    case EDQUOT: return must_move ? postpone(file, "No other brick has room for it.") : void(++run_.progress.skipped);
+    default: break;
+  }
+  std::string reason = error.code == EBADMSG
+                           ? "Its copy differs from it. Check the disks of both bricks."
+                           : fmt::format("It cannot be moved: {}.", std::generic_category().message(error.code));
+  if (must_move) return postpone(file, std::move(reason));
+  run_.note(run_.progress.failed, file.names.front().dir->id(), file.names.front().name, std::move(reason));
+}
+
+Result<void> FilePass::finish() {
+  if (auto moved = flush(false); !moved) return moved;
+  for (const auto& [id, file] : links_.incomplete()) {
+    if (unflipped_ != 0) {  // its other names may be there
+      for (const MovingFile::Name& name : file.names) look_again(name.dir->id());
+    } else if (run_.is_leaving(run_.own)) {
+      needs_whole_walk_ = true;
+      postpone(file, "Not all of its hard links have been found.");
+    }
+  }
+  has_found_any_ |= links_.ceiling().has_value();
+  if (unflipped_ != 0) waiting_.add({}, fmt::format("Directories that wait for their new layout: {}.", unflipped_));
+  return {};
+}
+
+}  // namespace voldfs::dht

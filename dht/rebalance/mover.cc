@@ -1,0 +1,87 @@
+#include "dht/rebalance/mover.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include "dht/rebalance/rebalancer.h"
+#include "dht/volume.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr std::chrono::milliseconds kMapPoll{100};
+// The pause before a pass that has to wait for something doubles up to these.
+constexpr std::chrono::milliseconds kFirstPause{50}, kRecoveryPauseMax{1'000}, kPauseMax{10'000};
+constexpr uint32_t kMoverMountWaitMs = 3'000;
+
+}  // namespace
+
+Mover::Mover(Brick brick, client::ClientOptions client)
+    : brick_(std::move(brick)), client_(std::move(client)), thread_([this] { run(); }) {}
+
+Mover::~Mover() {
+  ask_to_stop();
+  thread_.join();
+}
+
+void Mover::ask_to_stop() {
+  const std::lock_guard lock(mutex_);
+  stop_ = true;
+  changed_.notify_all();
+}
+
+bool Mover::sleep(std::chrono::milliseconds duration, uint64_t map_version) {
+  const auto until = std::chrono::steady_clock::now() + duration;
+  std::unique_lock lock(mutex_);
+  while (!stop_ && brick_.map_version() == map_version) {
+    const auto now = std::chrono::steady_clock::now();
+    if (now >= until) return true;
+    changed_.wait_until(lock, std::min(until, now + kMapPoll));
+  }
+  return false;
+}
+
+// A disk that another has replaced must not act in its name.
+bool Mover::has_part_in(const VolumeMap& map) const {
+  const BrickEntry* own = map.brick(brick_.ordinal);
+  return map.task && own != nullptr && own->state != BrickState::kGone && own->generation <= brick_.generation;
+}
+
+void Mover::run() {
+  ::pthread_setname_np(::pthread_self(), "mover");
+  while (!stop_) {
+    const uint64_t version = brick_.map_version();
+    auto map = VolumeMap::parse(brick_.map());
+    if (!map) spdlog::debug("mover_waits reason=\"{}\"", map.error());  // the maintenance reports it
+    const bool is_done = !map || !has_part_in(*map) || work(std::move(*map));
+    while (sleep(kRecoveryPauseMax, version) && is_done) {
+    }
+  }
+}
+
+bool Mover::work(VolumeMap map) {
+  VolumeOptions options;
+  options.client = client_;
+  options.client.client = wire::client_without_cache();  // so nobody waits for it when this process has died
+  options.on_brick_down = client::OnBrickDown::kError;
+  const auto volume = Volume::open(std::move(map), brick_.secret, std::move(options), kMoverMountWaitMs);
+  if (!volume) {
+    spdlog::info("mover_waits reason=\"{}\"", volume.error());
+    return false;
+  }
+  Components& components = (*volume)->components();
+  Rebalancer rebalancer(components, brick_.ordinal, stop_);
+  for (std::chrono::milliseconds pause = kFirstPause; !stop_;) {
+    const uint64_t version = brick_.map_version();
+    if (version != components.topology.map()->version && !components.topology.fetch_map(brick_.ordinal)) return false;
+    if (!has_part_in(*components.topology.map())) return true;
+    const Rebalancer::Next next = rebalancer.pass();
+    if (next == Rebalancer::Next::kNothing) return true;
+    pause = std::min(pause, next == Rebalancer::Next::kSoon ? kRecoveryPauseMax : kPauseMax);
+    const bool has_waited_in_vain = next != Rebalancer::Next::kAtOnce && sleep(pause, version);
+    pause = has_waited_in_vain ? 2 * pause : kFirstPause;
+  }
+  return false;
+}
+
+}  // namespace voldfs::dht

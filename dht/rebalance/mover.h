@@ -1,0 +1,54 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "brick/client/brick_client.h"
+#include "dht/map/volume_map.h"
+#include "dht/node/location.h"
+
+namespace voldfs::dht {
+
+// The thread that does one brick's part of the volume's task, as a client beside it (docs/design/rebalance.md). It
+// mounts the volume only while there is work. Made and stopped by one thread.
+class Mover {
+ public:
+  struct Brick {
+    SubvolumeId ordinal = 0;
+    uint32_t generation = 0;  // of its disk
+    std::function<uint64_t()> map_version;
+    std::function<std::string()> map;  // the newest that the brick has met
+    std::vector<uint8_t> secret;
+  };
+
+  Mover(Brick brick, client::ClientOptions client);
+  ~Mover();
+  Mover(const Mover&) = delete;
+  Mover& operator=(const Mover&) = delete;
+
+  // Has the thread begin nothing new. Returns at once.
+  void ask_to_stop();
+
+ private:
+  void run();
+  // False: it is to stop, or the brick has another map than this.
+  bool sleep(std::chrono::milliseconds duration, uint64_t map_version);
+  bool has_part_in(const VolumeMap& map) const;
+  // Returns whether nothing is left to do for this map.
+  bool work(VolumeMap map);
+
+  const Brick brick_;
+  const client::ClientOptions client_;
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::atomic<bool> stop_ = false;
+  std::thread thread_;
+};
+
+}  // namespace voldfs::dht
