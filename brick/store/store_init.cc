@@ -248,7 +248,7 @@ Explained<void> Store::init(const StoreOptions& options) {
                    " already: choose another one, or empty it, .voldfs included, if nobody wants its files.");
   }
   return write_all(root.get(), dot.get(), options, *map,
-                   {map->volume, brick->id, brick->ordinal, file_system_of(root.get())});
+                   {map->volume, brick->id, brick->ordinal, file_system_of(root.get()), brick->generation});
 }
 
 }  // namespace voldfs::store

@@ -72,6 +72,7 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   identity.volume = *volume, identity.brick = *brick;
   identity.ordinal = file.at("ordinal").get<uint16_t>();
   identity.file_system = file.value("file_system", "");
+  identity.generation = file.value("generation", 0U);
   identity.has_moves = (file.value("incompat", uint64_t{0}) & kIncompatMoves) != 0;
   return identity;
 }
@@ -96,15 +97,16 @@ Explained<std::optional<Identity>> read_identity(int dot, const std::string& pat
 }
 
 Result<void> write_identity(int dot, const Identity& identity) {
-  const json file = {{"format", kFormat},
-                     {"compat", 0},
-                     {"ro_compat", 0},
-                     {"incompat", identity.has_moves ? kIncompatMoves : 0},
-                     {"volume", identity.volume.uuid()},
-                     {"brick", identity.brick.uuid()},
-                     {"ordinal", identity.ordinal},
-                     {"file_system", identity.file_system},
-                     {"created", static_cast<int64_t>(time(nullptr))}};
+  json file = {{"format", kFormat},
+               {"compat", 0},
+               {"ro_compat", 0},
+               {"incompat", identity.has_moves ? kIncompatMoves : 0},
+               {"volume", identity.volume.uuid()},
+               {"brick", identity.brick.uuid()},
+               {"ordinal", identity.ordinal},
+               {"file_system", identity.file_system},
+               {"created", static_cast<int64_t>(time(nullptr))}};
+  if (identity.generation != 0) file["generation"] = identity.generation;
   return write_small_file(dot, kFileName, file.dump(2) + "\n", 0600);
 }
 

@@ -13,7 +13,8 @@ struct Identity {
   Id volume, brick;
   uint16_t ordinal = 0;
   std::string file_system;
-  bool has_moves = false;  // bit 1 of `incompat`
+  uint32_t generation = 0;  // the brick's in the map, when this directory was made
+  bool has_moves = false;   // bit 1 of `incompat`
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

@@ -31,6 +31,7 @@ MapDocument::Brick brick_of(const json& entry) {
   if (ordinal == 0 || ordinal > wire::kOrdinalMax) throw BadField("an ordinal is not within 1 to 1023");
   brick.ordinal = static_cast<uint16_t>(ordinal);
   brick.path = entry.value("path", "");
+  brick.generation = entry.value("generation", 0U);
   return brick;
 }
 

@@ -25,6 +25,7 @@ struct MapDocument {
     Id id;
     uint16_t ordinal = 0;
     std::string path;
+    uint32_t generation = 0;
   };
   std::string text;
   Id volume;
