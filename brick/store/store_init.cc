@@ -132,7 +132,8 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
   if (auto done = write_root(root, dot, options, map, identity); !done) {
     return explain(sentence(options.path, "attributes of its root", done.error().code));
   }
-  if (auto done = options.is_lost ? write_lost_state(dot) : Result<void>{}; !done)
+  const bool is_lost = options.is_lost || identity.generation != 0;  // a stand-in begins as a lost disk does
+  if (auto done = is_lost ? write_lost_state(dot) : Result<void>{}; !done)
     return explain(sentence(options.path, "state", done.error().code));
   if (auto done = sync_names(root); !done) return explain(sentence(options.path, "syncfs", done.error().code));
   // Last: only now it is a brick.
