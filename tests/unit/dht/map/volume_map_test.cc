@@ -67,6 +67,59 @@ TEST(VolumeMap_Json, WrittenAndRead_SameMap) {
   EXPECT_EQ(read->options.at("min-free"), "1%");
 }
 
+// The last brick has replaced the first, and hashes with its id.
+VolumeMap sample_with_task() {
+  VolumeMap map = sample();
+  map.layouts.emplace_back(4, HashRule::kXxh3Rendezvous1, std::vector<Target>{{5, map.bricks[0].id, 7}});
+  map.task = Task{map.incarnation, TaskKind::kRemoveBrick, 3, true, false};
+  return map;
+}
+
+TEST(VolumeMap_Json, Task_MakesFormat2_AndIsKept) {
+  EXPECT_EQ(json::parse(sample().to_json()).at("format"), 1);
+  const VolumeMap map = sample_with_task();
+  const json document = json::parse(map.to_json());
+  EXPECT_EQ(document.at("format"), 2);
+  EXPECT_EQ(document.at("requires"), json::array({"moves"}));
+  EXPECT_EQ(document.at("task"), json({{"id", map.incarnation.uuid()},
+                                       {"kind", "remove-brick"},
+                                       {"base_epoch", 3},
+                                       {"force", true},
+                                       {"running", false}}));
+  const auto read = VolumeMap::parse(map.to_json());
+  ASSERT_TRUE(read) << read.error();
+  EXPECT_EQ(read->task, map.task);
+  EXPECT_FALSE(read->has_running_task());
+  EXPECT_EQ(read->newest_layout().targets()[0].brick, map.bricks[0].id);
+  EXPECT_EQ(read->layouts[1].targets()[2].brick, map.bricks[2].id);
+  EXPECT_EQ(read->to_json(), map.to_json());
+}
+
+TEST(VolumeMap_Json, Generation_WithoutTask_StaysFormat1) {
+  VolumeMap map = sample();
+  map.bricks[0].generation = 2;
+  const json document = json::parse(map.to_json());
+  EXPECT_EQ(document.at("format"), 1);
+  EXPECT_FALSE(document.at("bricks").at(1).contains("generation"));
+  EXPECT_EQ(VolumeMap::parse(map.to_json()).value().bricks[0].generation, 2U);
+}
+
+TEST(VolumeMap_Json, Format2_UnknownFeatureOrBadTask_Refused) {
+  const auto error_of = [](const std::string& text) {
+    const auto read = VolumeMap::parse(text);
+    return read ? "" : read.error();
+  };
+  VolumeMap map = sample_with_task();
+  json document = json::parse(map.to_json());
+  document["requires"].push_back("replicas");
+  EXPECT_NE(error_of(document.dump()).find("\"replicas\", which this program does not know. Update"),
+            std::string::npos);
+  map.task->base_epoch = 2;
+  EXPECT_NE(error_of(map.to_json()).find("base_epoch"), std::string::npos);
+  map.task = Task{};
+  EXPECT_NE(error_of(map.to_json()).find("all zero"), std::string::npos);
+}
+
 TEST(VolumeMap_Json, Stopped_IsKept) {
   VolumeMap map = sample();
   EXPECT_TRUE(VolumeMap::parse(map.to_json())->started);
@@ -111,7 +164,7 @@ TEST(VolumeMap_Json, NotAMap_Refused) {
 }
 
 TEST(VolumeMap_Json, NewerFormat_RefusedWithAdvice) {
-  EXPECT_NE(refusal([](json& d) { d["format"] = 2; }).find("Update"), std::string::npos);
+  EXPECT_NE(refusal([](json& d) { d["format"] = 3; }).find("Update"), std::string::npos);
 }
 
 TEST(VolumeMap_Json, Edited_RefusedByChecksum) {
