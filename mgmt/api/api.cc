@@ -51,6 +51,7 @@ const std::vector<Api::Route>& Api::routes() {
       {"GET", "/v1/volume-names", kRead, call<&Api::state_, &StateHandler::get_volume_names>},
       {"GET", "/v1/volumes/{name}", kRead, call<&Api::state_, &StateHandler::get_volume>},
       {"GET", "/v1/volumes/{name}/map", kRead, call<&Api::state_, &StateHandler::get_map>},
+      {"GET", "/v1/volumes/{name}/task", kRead, call<&Api::status_, &StatusHandler::get_task>},
       {"GET", "/v1/options", kRead, call<&Api::state_, &StateHandler::get_options>},
       {"GET", "/v1/events", kRead, call<&Api::events_, &EventHandler::get_events>},
       {"GET", "/v1/clients", kRead, call<&Api::status_, &StatusHandler::get_clients>},

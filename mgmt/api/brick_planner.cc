@@ -11,8 +11,11 @@
 #include "brick/base/user_text.h"
 #include "dht/map/map_file.h"
 #include "mgmt/host/brick_path.h"
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/brick_room.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
+#include "mgmt/host/task_status.h"
 #include "mgmt/state/added_weight.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/secret.h"
@@ -24,44 +27,8 @@ namespace {
 constexpr int kValidateTimeoutMs = 3000;
 constexpr size_t kSocketPathMax = 108;  // sun_path, unix(7)
 
-// Turns HOST:/PATH of each into {id, peer, path}.
-Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
-  Json bricks = Json::array();
-  for (const Json& text : texts) {
-    const auto spec = parse_brick(text.get<std::string>());
-    if (!spec) return explain(spec.error());
-    if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
-    const Peer* peer = state.peer_named(spec->host);
-    if (!peer) peer = state.peer_named(canonical_host(spec->host));
-    if (!peer) {
-      std::string names;
-      for (const auto& [id, each] : state.peers) names += (names.empty() ? "" : ", ") + each.name;
-      return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
-                     ". To take it in: voldctl peer probe " + spec->host + ".");
-    }
-    bricks.push_back({{"id", Id::random().uuid()}, {"peer", peer->id.uuid()}, {"path", spec->path}});
-  }
-  return bricks;
-}
-
-// Returns the volume as the command would leave it. A dry run reports errors in the command itself before any node is
-// asked. The state machine checks it again.
-Explained<VolumePtr> dry_run(ClusterState trial, const Json& command) {
-  if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
-  if (auto within = check_limits(trial, command); !within) return explain(within.error());
-  return trial.volume(command.at("volume").get<std::string>());
-}
-
-// The fields that the commands which add a layout have in common.
-Json growth_command(const ClusterState& state, const Volume& volume, const Json& request) {
-  Json voters = Json::array();
-  for (const auto& [id, peer] : state.peers) voters.push_back(peer.voter);
-  return {{"id", request.at("id")},
-          {"op", request.at("op")},
-          {"volume", volume.map.name},
-          {"volume_id", request.value("volume_id", volume.map.volume.uuid())},
-          {"voters", std::move(voters)}};
-}
+// The status of the bricks, if it decides whether the volume's task is over.
+Json ask_if_busy(const Volume& volume) { return volume.map.has_running_task() ? ask_volume(volume) : Json::object(); }
 
 // What to ask each node that holds a brick of `volume`, by peer. `before`: the volume without the new bricks, or null.
 std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, bool force) {
@@ -69,8 +36,10 @@ std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, b
   if (before) blank["beside"] = Json::array();
   std::map<Id, Json> questions;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (is_gone(brick)) continue;
+    const dht::BrickEntry* former = before ? before->map.brick(brick.id) : nullptr;
     Json& question = questions.try_emplace(volume.owners.at(brick.id), blank).first->second;
-    if (before && before->owners.contains(brick.id))
+    if (former && former->generation == brick.generation)
       question["beside"].push_back({{"path", brick.path}, {"made", before->ready.contains(brick.id)}});
     else question["bricks"].push_back({{"path", brick.path}, {"port", brick.port}});
   }
@@ -143,6 +112,52 @@ std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
 
 }  // namespace
 
+Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
+  Json bricks = Json::array();
+  for (const Json& text : texts) {
+    const auto spec = parse_brick(text.get<std::string>());
+    if (!spec) return explain(spec.error());
+    if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
+    const Peer* peer = state.peer_named(spec->host);
+    if (!peer) peer = state.peer_named(canonical_host(spec->host));
+    if (!peer) {
+      std::string names;
+      for (const auto& [id, each] : state.peers) names += (names.empty() ? "" : ", ") + each.name;
+      return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
+                     ". To take it in: voldctl peer probe " + spec->host + ".");
+    }
+    bricks.push_back({{"id", Id::random().uuid()}, {"peer", peer->id.uuid()}, {"path", spec->path}});
+  }
+  return bricks;
+}
+
+Explained<VolumePtr> dry_run(ClusterState trial, const Json& command) {
+  if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
+  if (auto within = check_limits(trial, command); !within) return explain(within.error());
+  return trial.volume(command.at("volume").get<std::string>());
+}
+
+Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text) {
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (!is_gone(brick) && names_brick(text, brick.node, brick.host, brick.path)) return &brick;
+  }
+  return explain("Volume " + volume.map.name + " has no brick " + quote_for_message(text) +
+                 ". Those that it has: voldctl volume info " + volume.map.name + ".");
+}
+
+Json ask_volume(const Volume& volume) { return ask_by_id(contacts_of(volume), kValidateTimeoutMs); }
+
+Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const Json& live) {
+  Json command = {{"id", request.at("id")},
+                  {"op", request.at("op")},
+                  {"volume", volume.map.name},
+                  {"volume_id", request.value("volume_id", volume.map.volume.uuid())},
+                  {"voters", state.voter_numbers()}};
+  if (volume.map.has_running_task() && TaskStatus::of(volume.map, volume.task_notes, live).is_complete())
+    command["completed"] = volume.map.task->id.uuid();
+  return command;
+}
+
 Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   const auto state = node_.state();
   if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
@@ -173,25 +188,19 @@ Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
   if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
   const VolumePtr before = state->volume(request.at("volume").get<std::string>());
   if (!before) return explain(no_volume(request.at("volume").get<std::string>()));
-  Json planned = growth_command(*state, *before, request);
+  Json planned = growth_command(*state, *before, request, ask_if_busy(*before));
   auto bricks = plan_bricks(*state, request.at("bricks"));
   if (!bricks) return bricks;
   planned["bricks"] = std::move(*bricks);
   const auto volume = dry_run(*state, planned);
   if (!volume) return explain(volume.error());
   if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
-  const Answers answers = ask_nodes(*state, questions_about(**volume, before.get(), request.value("force", false)));
-  if (const auto taken = take_answers(*state, answers, planned); !taken) return explain(taken.error());
-  for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
-    if (answer && answer->value("epoch", 0u) > before->map.newest_layout().epoch())
-      return explain(
-          "Nothing was changed: a brick on " + state->peer(id)->name + " knows of bricks or weights of volume " +
-          before->map.name +
-          " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
-  }
+  const auto answers = validate(*state, *before, **volume, request.value("force", false), planned);
+  if (!answers) return explain(answers.error());
   std::map<Id, uint64_t> sizes;  // by brick
   for (const dht::BrickEntry& brick : (*volume)->map.bricks) {
-    const auto& answer = answers.at((*volume)->owners.at(brick.id));
+    if (is_gone(brick)) continue;
+    const auto& answer = answers->at((*volume)->owners.at(brick.id));
     if (answer && answer->contains("sizes")) sizes[brick.id] = answer->at("sizes").value(brick.path, uint64_t{0});
   }
   for (size_t i = 0; i < planned.at("bricks").size(); ++i) {
@@ -208,19 +217,33 @@ Explained<Json> BrickPlanner::plan_weights(const Json& request) const {
   if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
   Json weights = Json::object();
   for (const auto& [text, weight] : request.at("weights").items()) {
-    const auto brick = std::ranges::find_if(volume->map.bricks, [&text = text](const dht::BrickEntry& each) {
-      return names_brick(text, each.node, each.host, each.path);
-    });
-    if (brick == volume->map.bricks.end())
-      return explain("Volume " + volume->map.name + " has no brick " + quote_for_message(text) +
-                     ". Those that it has: voldctl volume info " + volume->map.name + ".");
-    if (!weights.emplace(brick->id.uuid(), weight).second) return explain("Brick " + text + " was named twice.");
+    const auto brick = brick_named(*volume, text);
+    if (!brick) return explain(brick.error());
+    if (!weights.emplace((*brick)->id.uuid(), weight).second) return explain("Brick " + text + " was named twice.");
   }
-  Json planned = growth_command(*state, *volume, request);
+  Json planned = growth_command(*state, *volume, request, ask_if_busy(*volume));
   planned["weights"] = std::move(weights);
-  if (const auto tried = dry_run(*state, planned); !tried) return explain(tried.error());
+  const auto after = dry_run(*state, planned);
+  if (!after) return explain(after.error());
   if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
+  if (const auto valid = validate(*state, *volume, **after, false, planned); !valid) return explain(valid.error());
   return planned;
+}
+
+Explained<BrickPlanner::Answers> BrickPlanner::validate(const ClusterState& state, const Volume& before,
+                                                        const Volume& after, bool force, Json& command) const {
+  Answers answers = ask_nodes(state, questions_about(after, &before, force));
+  if (command.contains("bricks")) {
+    if (const auto taken = take_answers(state, answers, command); !taken) return explain(taken.error());
+  }
+  for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
+    if (answer && answer->value("epoch", 0U) > before.map.newest_layout().epoch())
+      return explain(
+          "Nothing was changed: a brick on " + state.peer(id)->name + " knows of bricks or weights of volume " +
+          before.map.name +
+          " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
+  }
+  return answers;
 }
 
 // Once the log has such a command, no older node is admitted. From then on a peer may be down.
@@ -229,8 +252,8 @@ Explained<void> BrickPlanner::check_peers_know_growth(const ClusterState& state)
       state.commands_format < kFormatOfGrowth ? node_.peers().find_older_than(kFormatOfGrowth) : "";
   if (older.empty()) return {};
   return explain("Nothing was changed: peer " + older +
-                 " runs an older voldmgmt, or does not answer. All peers must confirm that they can change the bricks "
-                 "of a volume. Update voldmgmt there, or start it.");
+                 " runs an older voldmgmt, or does not answer. All peers must confirm that they know this change. "
+                 "Update voldmgmt there, or start it.");
 }
 
 // In parallel.
@@ -249,6 +272,7 @@ BrickPlanner::Answers BrickPlanner::ask_nodes(const ClusterState& state, const s
 }
 
 Json BrickPlanner::validate_here(const Json& request) const {
+  if (request.contains("measure")) return measure_bricks(request.at("measure"));
   std::vector<std::string> paths;
   std::vector<uint16_t> ports;
   for (const Json& brick : request.at("bricks")) {
@@ -284,7 +308,7 @@ std::vector<uint16_t> BrickPlanner::busy_ports(const std::vector<uint16_t>& want
   const auto state = node_.state();
   for (const auto& [name, volume] : state->volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) == node_.identity().node) busy.erase(brick.port);
+      if (volume->is_held_by(brick, node_.identity().node)) busy.erase(brick.port);
     }
   }
   return {busy.begin(), busy.end()};

@@ -7,12 +7,27 @@
 
 namespace voldfs::mgmt {
 
+// Turns HOST:/PATH of each new brick into {id, peer, path}.
+Explained<Json> plan_bricks(const ClusterState& state, const Json& texts);
+// The brick of the volume that HOST:/PATH names.
+Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text);
+// The status of the volume's bricks, by id.
+Json ask_volume(const Volume& volume);
+// The fields that the commands of kFormatOfGrowth have in common. `live` is from ask_volume(). It tells whether a
+// running task is complete.
+Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const Json& live);
+// Returns the volume as the command would leave it. A dry run reports errors in the command itself before any node is
+// asked. The state machine checks it again.
+Explained<VolumePtr> dry_run(ClusterState trial, const Json& command);
+
 // Prepares commands that create or weight bricks. The state machine is deterministic, so the ids, the secret and all
 // facts about the nodes' disks and ports are gathered here and put into the command. It changes nothing.
 //
 // Any thread; it has no state of its own.
 class BrickPlanner {
  public:
+  using Answers = std::map<Id, Explained<Json>>;  // by peer
+
   explicit BrickPlanner(const Node& node) : node_(node) {}
 
   // Turns a user's volume-create, whose bricks are HOST:/PATH, into the command of the state machine.
@@ -21,14 +36,17 @@ class BrickPlanner {
   Explained<Json> plan_added_bricks(const Json& request) const;
   Explained<Json> plan_weights(const Json& request) const;
   // This node's part of a plan. `request` is {force, bricks: [{path, port}], beside?: [{path, made}]}. With `beside`,
-  // the bricks are added to a volume that has those on this node.
+  // the bricks are added to a volume that has those on this node. Or it is {measure}, for measure_bricks().
   Json validate_here(const Json& request) const;
 
- private:
-  using Answers = std::map<Id, Explained<Json>>;  // by peer
-
+  // Lets the nodes check a command that turns `before` into `after`. Adds what they say of its new directories to it.
+  Explained<Answers> validate(const ClusterState& state, const Volume& before, const Volume& after, bool force,
+                              Json& command) const;
   Explained<void> check_peers_know_growth(const ClusterState& state) const;
+  // Runs validate_here() on each peer that has a question.
   Answers ask_nodes(const ClusterState& state, const std::map<Id, Json>& questions) const;
+
+ private:
   std::vector<uint16_t> busy_ports(const std::vector<uint16_t>& wanted) const;
 
   const Node& node_;

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "mgmt/api/replies.h"
+#include "mgmt/api/task_planner.h"
 #include "mgmt/member/backup.h"
 #include "mgmt/state/options.h"
 #include "mgmt/util/fault_point.h"
@@ -22,11 +23,19 @@ CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
       {"volume-create", &CommandHandler::create_volume},
       {"volume-add-brick", &CommandHandler::add_bricks},
       {"volume-set-weight", &CommandHandler::set_weights},
+      {"volume-rebalance-start", &CommandHandler::change_task},
+      {"volume-rebalance-stop", &CommandHandler::change_task},
+      {"volume-remove-brick-start", &CommandHandler::change_task},
+      {"volume-remove-brick-force", &CommandHandler::change_task},
+      {"volume-remove-brick-stop", &CommandHandler::change_task},
+      {"volume-remove-brick-commit", &CommandHandler::change_task},
+      {"volume-replace-brick-start", &CommandHandler::change_task},
+      {"volume-replace-brick-force", &CommandHandler::change_task},
       {"volume-start", &CommandHandler::commit},
       {"volume-stop", &CommandHandler::commit},
       {"volume-delete", &CommandHandler::commit},
       {"volume-set", &CommandHandler::set_options},
-      {"volume-reset", &CommandHandler::commit},
+      {"volume-reset", &CommandHandler::commit_options},
       {"volume-rename", &CommandHandler::commit},
       {"peer-remove", &CommandHandler::commit},
       {"peer-set-address", &CommandHandler::set_peer_address},
@@ -100,13 +109,33 @@ Json CommandHandler::set_weights(const Json& command) {
   return planned ? node_.commit(*planned) : refused_command(planned.error());
 }
 
+Json CommandHandler::change_task(const Json& command) {
+  const auto planned = TaskPlanner(node_, planner_).plan(command);
+  return planned ? node_.commit(*planned) : refused_command(planned.error());
+}
+
 // Bricks and mounts read only the plain spelling of a value.
 Json CommandHandler::set_options(const Json& command) {
-  if (!command.contains("options")) return commit(command);
+  if (!command.contains("options")) return commit_options(command);
   Json plain = command;
   for (const auto& [key, value] : command.at("options").items())
     plain["options"][key] = plain_option_value(key, value.get<std::string>());
-  return commit(plain);
+  return commit_options(plain);
+}
+
+// An older voldmgmt would refuse a newer option, and have another state than its peers from then on.
+Json CommandHandler::commit_options(const Json& command) {
+  bool is_newer = false;
+  const Json options = command.value("options", Json::object());
+  for (const auto& [key, value] : options.items()) is_newer = is_newer || is_growth_option(key);
+  for (const Json& key : command.value("keys", Json::array()))
+    is_newer = is_newer || is_growth_option(key.get<std::string>());
+  if (!is_newer) return commit(command);
+  const auto state = node_.state();
+  if (const auto known = planner_.check_peers_know_growth(*state); !known) return refused_command(known.error());
+  Json confirmed = command;
+  confirmed["voters"] = state->voter_numbers();
+  return commit(confirmed);
 }
 
 // The administrator moves the peer next, and a node that has not heard of the new address then cannot find it. With two

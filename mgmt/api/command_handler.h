@@ -34,7 +34,9 @@ class CommandHandler {
   Json create_volume(const Json& command);
   Json add_bricks(const Json& command);
   Json set_weights(const Json& command);
+  Json change_task(const Json& command);
   Json set_options(const Json& command);
+  Json commit_options(const Json& command);
   Json set_peer_address(const Json& command);
 
   Node& node_;

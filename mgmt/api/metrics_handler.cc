@@ -1,5 +1,6 @@
 #include "mgmt/api/metrics_handler.h"
 
+#include "mgmt/api/task_metrics.h"
 #include "mgmt/host/distinct_series.h"
 #include "mgmt/host/metrics.h"
 
@@ -37,6 +38,7 @@ HttpReply MetricsHandler::get_metrics(const ApiRequest&) const {
   gauge("voldfs_mgmt_bricks", "Bricks of this node.", bricks.size());
   gauge("voldfs_mgmt_bricks_online", "Bricks of this node that are being served.", online);
   gauge("voldfs_mgmt_bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
+  text += task_metrics(*state, bricks);
   std::vector<std::string> texts = local_metrics(kMetricsTimeoutMs);
   texts.insert(texts.begin(), text);
   return {200, merge_expositions(with_distinct_series(std::move(texts))), "text/plain; version=0.0.4"};

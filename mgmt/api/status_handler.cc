@@ -9,7 +9,9 @@
 #include "mgmt/host/brick_link.h"
 #include "mgmt/host/brick_pids.h"
 #include "mgmt/host/brick_questions.h"
+#include "mgmt/host/task_status.h"
 #include "mgmt/util/fault_point.h"
+#include "mgmt/util/refusals.h"
 
 namespace voldfs::mgmt {
 
@@ -26,7 +28,7 @@ constexpr size_t kBricksPrintedPerMs = 35, kPrintingMaxMs = 350;
 // The part of the second that the client needs to parse and print the status of all volumes.
 int printing_ms(const ClusterState& state, const std::optional<std::string>& volume) {
   size_t bricks = 0;
-  for (const auto& [name, each] : state.volumes) bricks += volume ? 0 : each->map.bricks.size();
+  for (const auto& [name, each] : state.volumes) bricks += volume ? 0 : each->owners.size();
   return static_cast<int>(std::min(bricks / kBricksPrintedPerMs, kPrintingMaxMs));
 }
 
@@ -67,6 +69,15 @@ HttpReply StatusHandler::get_clients(const ApiRequest& request) const {
   return json_reply({{"known", known_field(node_)}, {"bricks", ask_by_id(contacts_of(*state, volume), kAskClientsMs)}});
 }
 
+HttpReply StatusHandler::get_task(const ApiRequest& request) const {
+  const VolumePtr volume = node_.state()->volume(request.name);
+  if (!volume) return error_reply(404, no_volume(request.name));
+  if (!volume->map.task) return error_reply(404, "Volume " + request.name + " has never had a task.");
+  const Json bricks = ask_by_id(contacts_of(*volume), kAskClientsMs);
+  return json_reply(
+      {{"known", known_field(node_)}, {"task", TaskStatus::of(volume->map, volume->task_notes, bricks).to_json()}});
+}
+
 HttpReply StatusHandler::get_local_bricks(const ApiRequest& request) const {
   return json_reply({{"bricks", local_bricks(request.query("volume"))}});
 }
@@ -81,7 +92,7 @@ Json StatusHandler::local_bricks(const VolumeFilter& only) const {
   for (const auto& [name, volume] : state->volumes) {
     if (only && *only != name) continue;
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
+      if (!volume->is_held_by(brick, me)) continue;
       silent.push_back({volume->map.volume, volume->secret, brick});
       if (volume->map.started) started.push_back(silent.back());
       Json& entry = bricks[brick.id.uuid()] = {{"online", false}};

@@ -23,6 +23,7 @@ class StatusHandler {
 
   HttpReply get_status(const ApiRequest& request);
   HttpReply get_clients(const ApiRequest& request) const;
+  HttpReply get_task(const ApiRequest& request) const;
   HttpReply get_local_bricks(const ApiRequest& request) const;
 
   // Returns the status of this node's bricks, by id. It also reports what is known of a brick that does not answer.

@@ -117,8 +117,10 @@ void Reconciler::pass() {
   const bool all = begun >= all_next_ms_;
   Volumes volumes = all ? state->volumes : changed_volumes(*state);
   if (!is_current_) std::erase_if(volumes, [&](const auto& entry) { return is_outdated(entry.second->map); });
-  const bool gone =
-      std::any_of(seen_.begin(), seen_.end(), [&](const auto& entry) { return !state->volumes.contains(entry.first); });
+  const bool gone = std::ranges::any_of(seen_, [&](const auto& entry) {
+    const VolumePtr now = state->volume(entry.first);
+    return !now || (now != entry.second && now->owners != entry.second->owners);
+  });
   unsettled_.clear();
   write_state(*state);
   if (all) write_state_copy(*state);
@@ -157,7 +159,7 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   std::vector<std::string> paths;
   for (const auto& [name, volume] : volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
+      if (!volume->is_held_by(brick, me)) continue;
       own.push_back({*volume, brick});
       paths.push_back(brick.path);
     }
@@ -229,8 +231,10 @@ void Reconciler::write_maps(const Volumes& volumes) {
   }
 }
 
-std::string Reconciler::prepared_path(const Id& brick) const {
-  return node_.options().conf_dir + "/bricks/" + brick.uuid() + ".prepared";
+// A stand-in must not find the note of the brick that it replaces.
+std::string Reconciler::prepared_path(const dht::BrickEntry& brick) const {
+  const std::string generation = brick.generation == 0 ? "" : "-" + std::to_string(brick.generation);
+  return node_.options().conf_dir + "/bricks/" + brick.id.uuid() + ".prepared" + generation;
 }
 
 std::string Reconciler::conf_path(const Id& brick) const {
@@ -254,7 +258,7 @@ void Reconciler::note_disks(const OwnBricks& bricks) {
     if (volume.ready.contains(brick.id)) continue;
     if (!is_current_ && !is_brick(brick.path)) continue;
     std::string disk = node_.take_disk(brick.id);
-    const std::string note = prepared_path(brick.id);
+    const std::string note = prepared_path(brick);
     if (::access(note.c_str(), F_OK) == 0) continue;
     if (disk.empty()) disk = mount_point_of(brick.path);
     if (const auto noted = files_.write_once(note, disk + "\n", 0644); !noted)
@@ -283,9 +287,13 @@ void Reconciler::run_brick(const Volume& volume, const dht::BrickEntry& brick) {
     bring_down(volume, brick);
   }
   // The brick has been made, whether it runs or not. Without a majority: said again in the next pass.
-  if (volume.ready.contains(brick.id)) ::unlink(prepared_path(brick.id).c_str());
-  else if (is_brick(brick.path) && node_.knowledge().led)
-    node_.commit(new_command("brick-ready", {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}}));
+  if (volume.ready.contains(brick.id)) {
+    ::unlink(prepared_path(brick).c_str());
+  } else if (is_brick(brick.path) && node_.knowledge().led) {
+    Json made = {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}};
+    if (brick.generation != 0) made["generation"] = brick.generation;
+    node_.commit(new_command("brick-ready", std::move(made)));
+  }
   if (!trouble.empty() || stopping_since_ms_.contains(brick.id)) unsettled_.insert(volume.map.name);
   note_trouble(brick, trouble);
 }
@@ -307,6 +315,7 @@ std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& br
            " has a line break, so the brick cannot be started. Make the volume again with another path.";
   const bool ready = volume.ready.contains(brick.id);
   if (!ready) {
+    if (!end_predecessor(brick)) return "";  // the next pass goes on
     if (std::string trouble = prepare(brick); !trouble.empty()) return trouble;
   }
   struct stat st {};
@@ -324,11 +333,24 @@ std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& br
   return "";
 }
 
+// A stand-in has the id, and so the unit, of the lost brick. That unit may still be waiting for the lost disk, with the
+// old flags. Returns true when it has ended.
+bool Reconciler::end_predecessor(const dht::BrickEntry& brick) {
+  if (brick.generation == 0) return true;
+  uint32_t& cleared = cleared_generations_[brick.id];
+  if (cleared == brick.generation) return true;
+  if (!locks_.process_of_brick(brick.path) &&
+      !supervisor_.bring_down(brick.id, std::nullopt, brick.path, /*for_good=*/true))
+    return false;
+  cleared = brick.generation;
+  return true;
+}
+
 // The directory of a brick that is not known to have been made yet. It is made at most once, on the disk that was there
 // when the volume was made, and noted before anything is put into it: later a missing one is an unmounted disk, which
 // is said and not papered over; nor is what lies under the mount point then taken for it.
 std::string Reconciler::prepare(const dht::BrickEntry& brick) {
-  const std::string note = prepared_path(brick.id);
+  const std::string note = prepared_path(brick);
   const auto noted = read_file(note);
   if (!noted) return "Could not read " + note + ": " + std::strerror(noted.error().code) + ".";
   const bool is_made = !noted->starts_with('/');  // else it is the mount point that is noted
@@ -383,7 +405,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
   std::set<std::string> served;  // by one of these, even where a stray was before
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
+      if (!volume->is_held_by(brick, me)) continue;
       bricks.insert(brick.id);
       served.insert(brick.path);
     }

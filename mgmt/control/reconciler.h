@@ -59,13 +59,14 @@ class Reconciler {
   void run_brick(const Volume& volume, const dht::BrickEntry& brick);
   void note_trouble(const dht::BrickEntry& brick, const std::string& trouble);
   std::string bring_up(const Volume& volume, const dht::BrickEntry& brick);
+  bool end_predecessor(const dht::BrickEntry& brick);
   std::string prepare(const dht::BrickEntry& brick);
   void bring_down(const Volume& volume, const dht::BrickEntry& brick);
   std::string conf_text(const Volume& volume, const dht::BrickEntry& brick) const;
   void tell_bricks(const OwnBricks& bricks);
   void remove_strays(const ClusterState& state);
   std::string conf_path(const Id& brick) const;
-  std::string prepared_path(const Id& brick) const;
+  std::string prepared_path(const dht::BrickEntry& brick) const;
 
   Node& node_;
   Supervisor supervisor_;                         // the thread's
@@ -74,6 +75,7 @@ class Reconciler {
   DerivedFiles files_;                            // the thread's
   MapPusher pusher_;                              // the thread's
   std::map<Id, int64_t> stopping_since_ms_;       // the thread's
+  std::map<Id, uint32_t> cleared_generations_;    // the thread's: stand-ins whose predecessors have ended
   Volumes seen_;                                  // the thread's, of the last pass
   std::set<std::string, std::less<>> unsettled_;  // the thread's: volumes that the last pass has not brought to an end
   int64_t all_next_ms_ = 0,

@@ -43,6 +43,7 @@ void Watch::run() {
     look_at_bricks(*state);
     look_at_majority();
     look_at_place(*state);
+    if (node_.leading()) tasks_.look(*state);
     if (!node_.leading()) {
       silent_.clear();
     } else if (boottime_ms() >= peers_next_ms_) {
@@ -60,12 +61,12 @@ void Watch::look_at_bricks(const ClusterState& state) {
   std::vector<std::string> paths;
   for (const auto& [name, volume] : state.volumes)
     for (const dht::BrickEntry& brick : volume->map.bricks)
-      if (volume->owners.at(brick.id) == me) paths.push_back(brick.path);
+      if (volume->is_held_by(brick, me)) paths.push_back(brick.path);
   const std::set<std::string> hung = find_hung(paths);
   std::map<Id, Brick> now;
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) != me) continue;
+      if (!volume->is_held_by(brick, me)) continue;
       const auto known = bricks_.find(brick.id);
       if (known == bricks_.end() && !volume->map.started) continue;  // nobody waits for it
       if (hung.contains(brick.path)) {                               // a look at it would block this thread

@@ -8,12 +8,13 @@
 #include "brick/base/disk_health.h"
 #include "mgmt/control/events.h"
 #include "mgmt/control/reconciler.h"
+#include "mgmt/control/task_watch.h"
 
 namespace voldfs::mgmt {
 
 // Looks once a second at what no command tells of, and makes events of it: bricks of this node that came or went,
-// their disks' health, the majority lost or back, peers that fell silent (the leader's word). The leader gives the place
-// of a voter that stays silent to a stand-by.
+// their disks' health, the majority lost or back, peers that fell silent (the leader's word). The leader gives the
+// place of a voter that stays silent to a stand-by, and runs the TaskWatch.
 class Watch {
  public:
   Watch(Node& node, Reconciler& reconciler, Events& events);
@@ -45,6 +46,7 @@ class Watch {
   bool elsewhere_ = false;        // the cluster looks for this node where it does not listen
   std::map<Id, Silence> silent_;  // as the leader sees it
   int64_t peers_next_ms_ = 0;
+  TaskWatch tasks_{node_, events_};
 
   std::mutex mutex_;
   std::condition_variable wake_;  // with mutex_

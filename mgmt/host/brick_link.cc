@@ -59,7 +59,10 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms) {
                                                         {"bytes_available", "free_bytes"},
                                                         {"inodes_total", "total_inodes"},
                                                         {"inodes_free", "free_inodes"},
-                                                        {"clients", "clients"}};
+                                                        {"clients", "clients"},
+                                                        {"unclean", "unclean"},
+                                                        {"follows_moves", "follows_moves"},
+                                                        {"mover", "mover"}};
   for (const auto& [theirs, ours] : fields) {
     if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
   }

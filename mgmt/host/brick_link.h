@@ -27,6 +27,7 @@ std::string endpoint_of(const dht::BrickEntry& brick);
 nlohmann::json disk_status(const std::string& brick_path, DiskHealth health);
 
 // {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]}
+// with unclean, follows_moves and mover if the brick reports them, and
 // with the fields of disk_status(), or {online: false} of a brick that is down, or {online: false, unsure: true} where
 // nobody can say: its host does not answer, or the brick has not in time, which is for all of them together.
 // kAskedAtOnce are asked at once; in the order of `bricks`.

@@ -7,9 +7,17 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
   for (const auto& [name, volume] : state.volumes) {
     if ((!wanted.empty() && wanted != "all" && wanted != name) || !volume->map.started) continue;
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!peers || peers->contains(volume->owners.at(brick.id)))
+      if (!is_gone(brick) && (!peers || peers->contains(volume->owners.at(brick.id))))
         contacts.push_back({volume->map.volume, volume->secret, brick});
     }
+  }
+  return contacts;
+}
+
+std::vector<BrickContact> contacts_of(const Volume& volume) {
+  std::vector<BrickContact> contacts;
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (volume.map.started && !is_gone(brick)) contacts.push_back({volume.map.volume, volume.secret, brick});
   }
   return contacts;
 }

@@ -17,10 +17,12 @@
 #include "brick/client/connection.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/files.h"
+#include "mgmt/host/brick_link.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
 #include "mgmt/util/secret.h"
 #include "mgmt/host/supervisor.h"
+#include "mgmt/host/task_status.h"
 
 namespace voldfs::mgmt {
 
@@ -60,6 +62,7 @@ class Examination {
   void examine_process(const Volume& volume, const dht::BrickEntry& brick, const std::string& name);
   void examine_port(const dht::BrickEntry& brick, const std::string& name, bool served);
   void examine_map(const VolumePtr& volume, const dht::BrickEntry& brick, const std::string& name);
+  void examine_task(const Volume& volume, const dht::BrickEntry& brick, const std::string& name);
 
   const ClusterState& state_;
   const ExamineOptions& options_;
@@ -141,6 +144,30 @@ void Examination::examine_brick(const VolumePtr& volume, const dht::BrickEntry& 
   if (!examine_directory(*volume, brick, name)) return;
   examine_process(*volume, brick, name);
   examine_map(volume, brick, name);
+  examine_task(*volume, brick, name);
+}
+
+void Examination::examine_task(const Volume& volume, const dht::BrickEntry& brick, const std::string& name) {
+  if (!volume.map.has_running_task()) return;
+  const std::string status = "voldctl volume rebalance " + volume.map.name + " status";
+  const std::string commit =
+      "voldctl volume remove-brick " + volume.map.name + " " + leaving_names(volume.map) + " commit";
+  if (is_leaving(brick))
+    say("warning", "bricks", name + ": it is leaving the volume, and takes no new files.",
+        volume.task_notes.auto_commit ? "It goes by itself when it is empty: " + status
+                                      : "When `" + status + "` says completed: " + commit);
+  if (!volume.map.started) return;
+  const Json live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).front();
+  const MoverStatus mover = MoverStatus::of(brick, live, volume.map.task->id);
+  const std::string task = std::string("the task ") + to_string(volume.map.task->kind);
+  if (mover.state == TaskState::kNotStarted)
+    say("warning", "bricks", name + ": it has not begun " + task + ".",
+        "It begins within seconds. If this stays, look at the brick's log.");
+  if (mover.state == TaskState::kInProgress && !mover.waiting.empty())
+    say("warning", "bricks",
+        name + ": " + task + " is held up (" + std::to_string(mover.waiting_count) +
+            " waiting). First: " + describe(mover.waiting.front()),
+        "This names all that waits, and why: " + status);
 }
 
 // False: there is nothing more to look at.

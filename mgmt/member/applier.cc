@@ -29,8 +29,7 @@ void Applier::apply(uint64_t, std::string_view text) {
   fault_point(local_.is_current() ? "apply.begin" : "replay.begin");
   const Json result = machine_.apply(command);
   has_cluster_ = !machine_.cluster.is_none();
-  if (result.value("ok", false) && (command.at("op") == "volume-create" || command.at("op") == "volume-add-brick"))
-    record_disks(command);
+  if (result.value("ok", false) && places_bricks(command)) record_disks(command);
   if (!local_.is_current()) return;
   publish(machine_.version != version);
   fault_point("apply.published");

@@ -11,6 +11,7 @@
 #include "dht/map/map_file.h"
 #include "mgmt/util/files.h"
 #include "mgmt/member/identity.h"
+#include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
 
@@ -47,7 +48,7 @@ Explained<Id> peer_of(ClusterState& state, const dht::BrickEntry& brick) {
   return peer.id;
 }
 
-// The peer that holds a brick which the backup's `volume` does not have yet.
+// The peer that holds a brick which the backup's `volume` does not have yet, or has at another place.
 Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::VolumeMap& grown,
                        const dht::BrickEntry& brick, const ClusterState& known) {
   if (const Peer* present = known.cluster == backup.cluster ? known.peer_named(brick.node) : nullptr) {
@@ -55,7 +56,9 @@ Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::Vo
     return present->id;
   }
   for (const dht::BrickEntry& other : grown.bricks) {  // the node may have had another name then
-    if (other.node == brick.node && volume.owners.contains(other.id)) return volume.owners.at(other.id);
+    const dht::BrickEntry* then = volume.map.brick(other.id);
+    if (other.node == brick.node && volume.owners.contains(other.id) && then->generation == other.generation)
+      return volume.owners.at(other.id);
   }
   return peer_of(backup, brick);
 }
@@ -64,7 +67,7 @@ Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::Vo
 Explained<void> check_port(const ClusterState& backup, const std::string& volume, const dht::BrickEntry& added) {
   for (const auto& [name, other] : backup.volumes) {
     for (const dht::BrickEntry& brick : other->map.bricks) {
-      if (brick.host != added.host || brick.port != added.port) continue;
+      if (name == volume || is_gone(brick) || brick.host != added.host || brick.port != added.port) continue;
       return explain(
           "Nothing was changed: since the backup, volume " + volume + " has got the brick " + added.node + ":" +
           added.path + ", with the port that volume " + name +
@@ -74,12 +77,47 @@ Explained<void> check_port(const ClusterState& backup, const std::string& volume
   return {};
 }
 
-// Notes the brick's map in `grown`, by volume, if it has more layouts than the first and than the one that is there.
+// Whether `found` knows of later bricks, layouts or tasks than `kept`. Versions rise across incarnations too.
+bool is_further(const dht::VolumeMap& found, const dht::VolumeMap& kept) {
+  const uint32_t epoch = found.newest_layout().epoch(), kept_epoch = kept.newest_layout().epoch();
+  if (epoch != kept_epoch) return epoch > kept_epoch;
+  if (found.task.has_value() != kept.task.has_value()) return found.task.has_value();
+  return needs_growth_format(found) && found.version > kept.version;
+}
+
+// Notes the brick's map in `grown`, by volume, if the volume has changed since its creation, and further than in the
+// map that is there.
 void note_growth(const std::string& brick, Json& grown) {
   const auto map = dht::read_map_file(brick + "/.voldfs/map.json");
-  if (!map || map->layouts.size() < 2) return;
+  if (!map || (map->layouts.size() < 2 && !needs_growth_format(*map))) return;
   Json& noted = grown[map->volume.uuid()];
-  if (noted.is_null() || noted.at("layouts").size() < map->layouts.size()) noted = Json::parse(map->to_json());
+  const auto before = dht::VolumeMap::parse(noted.dump());
+  if (!before || is_further(*map, *before)) noted = Json::parse(map->to_json());
+}
+
+// Gives `volume` a brick of `grown`. `original` is the volume of the backup, and `present` that of the cluster, or
+// null.
+Explained<void> keep_brick(ClusterState& backup, const Volume& original, Volume& volume, const dht::VolumeMap& grown,
+                           const dht::BrickEntry& brick, const ClusterState& known, const Volume* present) {
+  const dht::BrickEntry* then = original.map.brick(brick.id);
+  const bool has_place = then && then->generation >= brick.generation;
+  dht::BrickEntry& entry = volume.map.bricks.emplace_back(has_place ? *then : brick);
+  entry.weight = brick.weight;
+  entry.state = brick.state;
+  if (is_gone(brick)) {
+    volume.owners.erase(brick.id);
+    volume.ready.erase(brick.id);
+    return {};
+  }
+  if (has_place) return {};
+  if (auto free = check_port(backup, original.map.name, brick); !free) return free;
+  const auto owner = owner_of(backup, original, grown, brick, known);
+  if (!owner) return explain("Volume " + original.map.name + ": " + owner.error());
+  volume.owners[brick.id] = *owner;
+  // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
+  if (present && present->map.brick(brick.id) && !present->ready.contains(brick.id)) volume.ready.erase(brick.id);
+  else volume.ready.insert(brick.id);
+  return {};
 }
 
 }  // namespace
@@ -124,11 +162,13 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
   for (auto& [name, volume] : state.volumes) {
     auto whole = std::make_shared<Volume>(*volume);
     for (const dht::BrickEntry& brick : whole->map.bricks) {
+      if (is_gone(brick)) continue;
       const auto owner = peer_of(state, brick);
       if (!owner) return explain("Volume " + name + ": " + owner.error());
       whole->owners[brick.id] = *owner;
       whole->ready.insert(brick.id);  // a directory that is missing is an unmounted disk
     }
+    move_root_home(*whole);
     volume = std::move(whole);
   }
   return state;
@@ -150,27 +190,23 @@ Json look_for_bricks(const Json& bricks) {
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known) {
   const auto is_it = [&](const auto& entry) { return entry.second->map.volume == grown.volume; };
   const auto kept = std::ranges::find_if(backup.volumes, is_it);
-  if (kept == backup.volumes.end() || kept->second->map.newest_layout().epoch() >= grown.newest_layout().epoch())
-    return {};
-  const auto present = std::ranges::find_if(known.volumes, is_it);
-  const bool is_present = present != known.volumes.end();
-  auto volume = std::make_shared<Volume>(*kept->second);
+  if (kept == backup.volumes.end() || !is_further(grown, kept->second->map)) return {};
+  const auto found = std::ranges::find_if(known.volumes, is_it);
+  const Volume* present = found != known.volumes.end() ? found->second.get() : nullptr;
+  const Volume& original = *kept->second;
+  if (!std::ranges::all_of(original.map.bricks, [&](const dht::BrickEntry& each) { return grown.brick(each.id); }))
+    return explain("Nothing was changed: volume " + kept->first + " has other bricks than in the backup.");
+  auto volume = std::make_shared<Volume>(original);
+  volume->map.bricks.clear();
   for (const dht::BrickEntry& brick : grown.bricks) {
-    const auto there = std::ranges::find(volume->map.bricks, brick.id, &dht::BrickEntry::id);
-    if (there != volume->map.bricks.end()) {
-      there->weight = brick.weight;
-      continue;
-    }
-    if (auto free = check_port(backup, kept->first, brick); !free) return free;
-    const auto owner = owner_of(backup, *volume, grown, brick, known);
-    if (!owner) return explain("Volume " + kept->first + ": " + owner.error());
-    volume->owners[brick.id] = *owner;
-    volume->map.bricks.push_back(brick);
-    // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
-    const bool is_unmade =
-        is_present && present->second->map.brick(brick.id) && !present->second->ready.contains(brick.id);
-    if (!is_unmade) volume->ready.insert(brick.id);
+    if (auto done = keep_brick(backup, original, *volume, grown, brick, known, present); !done) return done;
   }
+  if (grown.task && grown.task != original.map.task) {
+    volume->map.task = grown.task;
+    volume->task_notes = present && present->map.task == grown.task ? present->task_notes : TaskNotes{};
+  }
+  volume->map.root_home = grown.root_home;
+  move_root_home(*volume);
   volume->map.layouts = grown.layouts;
   volume->map.version = std::max(volume->map.version, grown.version);
   if (const auto read = dht::VolumeMap::parse(volume->map.to_json()); !read)

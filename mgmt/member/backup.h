@@ -21,11 +21,12 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
 
 // What has become of bricks of this machine that a backup knows, [{path, brick, made}]: {taken: [PATH], missing:
 // [PATH], grown: {VOLUME_ID: MAP}}. These are the directories that are another brick's by now, those that are not there
-// though they were made, and the maps with several layouts that the bricks have.
+// though they were made, and the maps of the bricks that have several layouts, a task or a stand-in.
 Json look_for_bricks(const Json& bricks);
 
-// Gives the backup's volume the bricks and layouts that it has gained since, as `grown` has them. Without them, the
-// directories that were made since could not be read. `known`: the present state, whose peers and volumes come first.
+// Gives the backup's volume the bricks, layouts and task that `grown` has, if those are later. Without them, the
+// directories that were made since and the files that have moved could not be read.
+// `known`: the present state, whose peers and volumes come first.
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known);
 
 }  // namespace voldfs::mgmt

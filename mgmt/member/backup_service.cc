@@ -1,11 +1,13 @@
 #include "mgmt/member/backup_service.h"
 
+#include <algorithm>
 #include <future>
 #include <map>
 #include <set>
 
 #include "brick/base/host.h"
 #include "mgmt/member/backup.h"
+#include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
 
@@ -23,6 +25,20 @@ Explained<void> keep_growth_of_bricks(ClusterState& backup, const Json& found, c
     if (auto kept = keep_growth(backup, *map, known); !kept) return kept;
   }
   return {};
+}
+
+// Whether the brick that was `asked` for at `path` is still there in `backup`. The other bricks may have told since
+// that it was removed or replaced.
+bool is_still_used(const ClusterState& backup, const Json& asked, const Json& path) {
+  for (const Json& each : asked) {
+    if (each.at("path") != path) continue;
+    const Id id = Id::parse(each.at("brick").get<std::string>()).value_or(Id{});
+    for (const auto& [name, volume] : backup.volumes) {
+      const dht::BrickEntry* brick = volume->map.brick(id);
+      if (brick && !is_gone(*brick) && brick->generation == each.at("generation")) return true;
+    }
+  }
+  return false;
 }
 
 }  // namespace
@@ -54,6 +70,14 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     }
     const auto missing = compare_with_bricks(*backup);
     if (!missing) return explain(missing.error());
+    const bool is_newer =
+        std::ranges::any_of(backup->volumes, [](const auto& entry) { return needs_growth_format(entry.second->map); });
+    const std::string older =
+        is_newer && known->commands_format < kFormatOfGrowth ? peers_.find_older_than(kFormatOfGrowth) : "";
+    if (!older.empty())
+      return explain(
+          "Nothing was changed: a volume of the backup has been rebalanced or has a replaced brick, and peer " + older +
+          " runs an older voldmgmt, or does not answer. Update voldmgmt there, or start it.");
     auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
     if (result && !missing->empty()) (*result)["away"] = *missing;
     return result;
@@ -78,11 +102,14 @@ Explained<Json> BackupService::compare_with_bricks(ClusterState& backup) const {
   std::map<const Peer*, Json> bricks;
   for (const auto& [name, volume] : backup.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
+      if (is_gone(brick)) continue;
       const Peer* holder = known->peer(volume->owners.at(brick.id));
       if (!holder) holder = known->peer_named(brick.node);  // a backup made from bricks has peer ids of its own
       if (holder)
-        bricks[holder].push_back(
-            {{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", volume->ready.contains(brick.id)}});
+        bricks[holder].push_back({{"path", brick.path},
+                                  {"brick", brick.id.uuid()},
+                                  {"generation", brick.generation},
+                                  {"made", volume->ready.contains(brick.id)}});
     }
   }
   std::map<const Peer*, std::future<Explained<Json>>> answers;
@@ -93,16 +120,23 @@ Explained<Json> BackupService::compare_with_bricks(ClusterState& backup) const {
           return peers_.call(*holder, "POST", "/v1/local/validate", {{"returning", its_bricks}}, kFindBricksTimeoutMs);
         });
   }
-  Json missing = Json::array();
-  std::string taken;
+  std::map<const Peer*, Json> found;
   for (auto& [holder, future] : answers) {
-    const auto answer = future.get();
+    auto answer = future.get();
     if (!answer) continue;
     if (auto kept = keep_growth_of_bricks(backup, *answer, *known); !kept) return explain(kept.error());
-    for (const Json& path : answer->value("missing", Json::array()))
-      missing.push_back(holder->name + ":" + path.get<std::string>());
-    for (const Json& path : answer->value("taken", Json::array()))
-      taken += (taken.empty() ? "" : ", ") + holder->name + ":" + path.get<std::string>();
+    found[holder] = std::move(*answer);
+  }
+  Json missing = Json::array();
+  std::string taken;
+  for (const auto& [holder, answer] : found) {
+    for (const Json& path : answer.value("missing", Json::array())) {
+      if (is_still_used(backup, bricks[holder], path)) missing.push_back(holder->name + ":" + path.get<std::string>());
+    }
+    for (const Json& path : answer.value("taken", Json::array())) {
+      if (is_still_used(backup, bricks[holder], path))
+        taken += (taken.empty() ? "" : ", ") + holder->name + ":" + path.get<std::string>();
+    }
   }
   if (taken.empty()) return missing;
   return explain("Nothing was changed: these directories are bricks of the backup, and other ones by now: " + taken +
@@ -169,7 +203,7 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, const std::strin
   Json own_bricks = Json::array();
   for (const auto& [name, volume] : backup.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->owners.at(brick.id) == self->id)
+      if (volume->is_held_by(brick, self->id))
         own_bricks.push_back({{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", false}});
     }
   }

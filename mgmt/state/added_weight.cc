@@ -8,7 +8,7 @@ namespace voldfs::mgmt {
 uint32_t added_weight(const dht::VolumeMap& map, const std::map<Id, uint64_t>& sizes, uint64_t size) {
   double all_weights = 0, count = 0, measured_weights = 0, measured_bytes = 0;
   for (const dht::BrickEntry& brick : map.bricks) {
-    if (brick.weight == 0) continue;
+    if (brick.weight == 0 || brick.state != dht::BrickState::kActive) continue;
     all_weights += brick.weight;
     ++count;
     const auto known = sizes.find(brick.id);

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "brick/base/json_input.h"
+#include "mgmt/state/volume_edits.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -31,6 +32,14 @@ const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std
     {"volume-create", Commands::volume_create},
     {"volume-add-brick", Commands::volume_add_brick},
     {"volume-set-weight", Commands::volume_set_weight},
+    {"volume-rebalance-start", TaskCommands::rebalance_start},
+    {"volume-rebalance-stop", TaskCommands::rebalance_stop},
+    {"volume-remove-brick-start", TaskCommands::remove_brick_start},
+    {"volume-remove-brick-force", TaskCommands::remove_brick_force},
+    {"volume-remove-brick-stop", TaskCommands::remove_brick_stop},
+    {"volume-remove-brick-commit", TaskCommands::remove_brick_commit},
+    {"volume-replace-brick-start", TaskCommands::replace_brick_start},
+    {"volume-replace-brick-force", TaskCommands::replace_brick_force},
     {"volume-start", Commands::volume_start},
     {"volume-stop", Commands::volume_stop},
     {"volume-delete", Commands::volume_delete},
@@ -109,7 +118,7 @@ Explained<void> check_ports(const ClusterState& state, const Peer& moved) {
   std::map<uint16_t, std::string_view> taken;
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (brick.host != moved.address) continue;
+      if (brick.host != moved.address || is_gone(brick)) continue;
       const auto [other, is_first] = taken.try_emplace(brick.port, name);
       if (!is_first)
         return explain("On " + moved.address + ", bricks of the volumes " + std::string(other->second) + " and " +
@@ -168,7 +177,8 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
     const Peer* moved = after.peer_named((peer.is_object() ? peer.at("id") : peer).get<std::string>());
     return moved ? check_ports(after, *moved) : Explained<void>();
   }
-  const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight";
+  const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight" || op == "volume-remove-brick-start" ||
+                           op == "volume-remove-brick-force" || op == "volume-replace-brick-start";
   if (op != "volume-create" && op != "volume-set" && !adds_layout) return {};
   const VolumePtr volume = after.volume(text(command, "volume"));
   if (!volume) return {};  // the command was done long ago, and is only tried again
@@ -243,6 +253,10 @@ Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& comma
   if (!state.cluster.is_none() && replaced->cluster != state.cluster)
     return explain("This is the state of another cluster (" + replaced->cluster.uuid() + ").");
   replaced->commands_format = state.commands_format;  // it describes this log, and not the one of a backup
+  for (const auto& [name, volume] : replaced->volumes) {
+    if (needs_growth_format(volume->map))
+      replaced->commands_format = std::max(replaced->commands_format, kFormatOfGrowth);
+  }
   // What was refused once is refused for ever.
   replaced->retired.insert(state.retired.begin(), state.retired.end());
   for (const Json& entry : command.value("peers", Json::array())) {
@@ -312,7 +326,7 @@ Explained<Json> Commands::peer_remove(ClusterState& state, const Json& command) 
       if (owner == *id)
         return explain("Peer " + peer.name + " holds a brick of volume " + name +
                        ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +
-                       peer.name + ". Otherwise delete the volume first.");
+                       peer.name + ". Otherwise remove the brick, or delete the volume first.");
     }
   }
   if (peer.role == PeerRole::kVoter && voters(state) == 1)

@@ -41,4 +41,16 @@ struct Commands {
   static Explained<Json> brick_ready(ClusterState& state, const Json& command);
 };
 
+// The commands that rebalance a volume, or remove or replace its bricks (task_commands.cc). Commands::run() calls them.
+struct TaskCommands {
+  static Explained<Json> rebalance_start(ClusterState& state, const Json& command);
+  static Explained<Json> rebalance_stop(ClusterState& state, const Json& command);
+  static Explained<Json> remove_brick_start(ClusterState& state, const Json& command);
+  static Explained<Json> remove_brick_force(ClusterState& state, const Json& command);
+  static Explained<Json> remove_brick_stop(ClusterState& state, const Json& command);
+  static Explained<Json> remove_brick_commit(ClusterState& state, const Json& command);
+  static Explained<Json> replace_brick_start(ClusterState& state, const Json& command);
+  static Explained<Json> replace_brick_force(ClusterState& state, const Json& command);
+};
+
 }  // namespace voldfs::mgmt

@@ -21,6 +21,20 @@ bool valid_name(std::string_view name) {
   });
 }
 
+std::string leaving_names(const dht::VolumeMap& map) {
+  std::string names;
+  for (const dht::BrickEntry& brick : map.bricks) {
+    if (is_leaving(brick)) names += (names.empty() ? "" : " ") + name_of(brick);
+  }
+  return names;
+}
+
+const char* to_string(dht::TaskKind kind) {
+  return kind == dht::TaskKind::kFixLayout   ? "fix-layout"
+         : kind == dht::TaskKind::kRebalance ? "rebalance"
+                                             : "remove-brick";
+}
+
 Json ClusterState::apply(const Json& command) {
   // A refusal may cut a user's text inside a character. Results are part of the state, which must be written as JSON.
   const auto refused = [](std::string_view sentence) {
@@ -73,6 +87,13 @@ const Peer* ClusterState::peer_named(std::string_view text) const {
 VolumePtr ClusterState::volume(std::string_view name) const {
   const auto found = volumes.find(name);
   return found == volumes.end() ? nullptr : found->second;
+}
+
+std::vector<uint64_t> ClusterState::voter_numbers() const {
+  std::vector<uint64_t> numbers;
+  numbers.reserve(peers.size());
+  for (const auto& [id, peer] : peers) numbers.push_back(peer.voter);
+  return numbers;
 }
 
 Json peer_to_json(const Peer& peer) {
@@ -137,12 +158,15 @@ static Json volume_to_json(const Volume& volume) {
   for (const auto& [brick, peer] : volume.owners) owners[brick.uuid()] = peer.uuid();
   Json ready = Json::array();
   for (const Id& brick : volume.ready) ready.push_back(brick.uuid());
-  return {{"map", Json::parse(volume.map.to_json())},
-          {"started", volume.map.started},
-          {"secret", volume.secret},
-          {"owners", std::move(owners)},
-          {"ready", std::move(ready)},
-          {"created", volume.created}};
+  Json json = {{"map", Json::parse(volume.map.to_json())},
+               {"started", volume.map.started},
+               {"secret", volume.secret},
+               {"owners", std::move(owners)},
+               {"ready", std::move(ready)},
+               {"created", volume.created}};
+  if (volume.task_notes.completed) json["task_completed"] = true;
+  if (volume.task_notes.auto_commit) json["task_auto_commit"] = true;
+  return json;
 }
 
 static Explained<VolumePtr> volume_from_json(const Json& json) {
@@ -164,6 +188,7 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
     volume->ready.insert(*id);
   }
   volume->created = json.at("created").get<int64_t>();
+  volume->task_notes = {json.value("task_completed", false), json.value("task_auto_commit", false)};
   return VolumePtr(std::move(volume));
 }
 

@@ -10,6 +10,7 @@
 #include <set>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "brick/base/id.h"
 #include "brick/base/ports.h"
@@ -60,14 +61,35 @@ class KeptText {
   mutable std::string text_;  // guarded by mutex_
 };
 
+inline bool is_gone(const dht::BrickEntry& brick) { return brick.state == dht::BrickState::kGone; }
+inline bool is_leaving(const dht::BrickEntry& brick) { return brick.state == dht::BrickState::kLeaving; }
+inline std::string name_of(const dht::BrickEntry& brick) { return brick.node + ":" + brick.path; }
+// The names of the leaving bricks, with spaces between.
+std::string leaving_names(const dht::VolumeMap& map);
+
+// "fix-layout", "rebalance" or "remove-brick".
+const char* to_string(dht::TaskKind kind);
+
+// What management knows of a volume's task, and the bricks need not.
+struct TaskNotes {
+  bool completed = false;    // it does not run any more, and all movers had completed it
+  bool auto_commit = false;  // a removal that the leader commits when it is complete
+};
+
 // Immutable once it is in a state: shared by copies of it, with its text.
 struct Volume {
   dht::VolumeMap map;       // map.started: its bricks are to be served
   std::string secret;       // 64 hexadecimal digits
-  std::map<Id, Id> owners;  // brick: peer
+  std::map<Id, Id> owners;  // brick: peer; a gone brick has none
   std::set<Id> ready;       // bricks whose directory has been made
   int64_t created = 0;      // seconds since 1970, of the proposer's clock
-  KeptText text;            // its JSON, compact
+  TaskNotes task_notes;
+  KeptText text;  // its JSON, compact
+
+  bool is_held_by(const dht::BrickEntry& brick, const Id& peer) const {
+    const auto owner = owners.find(brick.id);
+    return owner != owners.end() && owner->second == peer;
+  }
 };
 using VolumePtr = std::shared_ptr<const Volume>;
 
@@ -87,7 +109,7 @@ inline constexpr uint32_t kStateFormat = 1;
 // Counted up when a command gets a form that earlier programs refuse. Nodes tell each other theirs, for one that is not
 // updated yet would refuse it alone, and have another state than the others from then on.
 inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several volumes
-inline constexpr uint32_t kFormatOfGrowth = 3;   // volume-add-brick, volume-set-weight
+inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weights, tasks, cluster.rebal-throttle
 inline constexpr uint32_t kCommandsFormat = kFormatOfGrowth;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
@@ -114,6 +136,7 @@ class ClusterState {
   const Peer* peer_of_voter(uint64_t voter) const;
   const Peer* peer_named(std::string_view name_or_address) const;
   VolumePtr volume(std::string_view name) const;
+  std::vector<uint64_t> voter_numbers() const;  // of all peers
 
   Id cluster;
   Id incarnation, parent_incarnation;

@@ -30,11 +30,19 @@ constexpr EventKind kKinds[] = {
     {"volume-rename", "volume.renamed"},
     {"volume-add-brick", "volume.bricks-added"},
     {"volume-set-weight", "volume.weights-set"},
+    {"volume-rebalance-start", "volume.task-started"},
+    {"volume-remove-brick-start", "volume.task-started"},
+    {"volume-remove-brick-force", "volume.task-started"},
+    {"volume-replace-brick-start", "volume.task-started"},
+    {"volume-rebalance-stop", "volume.task-stopped"},
+    {"volume-remove-brick-stop", "volume.task-stopped"},
+    {"volume-remove-brick-commit", "volume.bricks-removed"},
+    {"volume-replace-brick-force", "volume.brick-replaced"},
 };
 
-// Adds the bricks that the command has added or weighted, as HOST:/PATH.
+// Adds the bricks that the command has placed or weighted, as HOST:/PATH.
 void add_bricks(const ClusterState& before, const Json& command, Json& data) {
-  if (command.at("op") == "volume-add-brick") {
+  if (places_bricks(command) && command.at("op") != "volume-create") {
     for (const Json& brick : command.at("bricks")) {
       const std::string id = brick.at("peer");
       const Peer* peer = before.peer_named(id);
@@ -53,6 +61,12 @@ void add_bricks(const ClusterState& before, const Json& command, Json& data) {
 
 }  // namespace
 
+bool places_bricks(const Json& command) {
+  constexpr const char* kOps[] = {"volume-create", "volume-add-brick", "volume-remove-brick-force",
+                                  "volume-replace-brick-start", "volume-replace-brick-force"};
+  return std::ranges::any_of(kOps, [&](const char* op) { return command.at("op") == op; });
+}
+
 Json event_of(const ClusterState& before, const Json& command, const Json& result) {
   if (!command.is_object() || !result.value("ok", false) || result.value("already", false)) return nullptr;
   const std::string op = command.value("op", "");
@@ -65,6 +79,9 @@ Json event_of(const ClusterState& before, const Json& command, const Json& resul
     if (command.contains(key)) data[key] = command.at(key);
   }
   add_bricks(before, command, data);
+  for (const char* key : {"task", "kind", "leaving", "lost"}) {
+    if (result.contains(key)) data[key] = result.at(key);
+  }
   if (const auto volumes = command.find("volumes"); volumes != command.end()) {
     for (const auto& [name, volume] : volumes->items()) data["volumes"].push_back(name);
   }

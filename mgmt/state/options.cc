@@ -26,6 +26,8 @@ constexpr OptionInfo kOptions[] = {
     {"client.on-brick-down", OptionType::kChoice, "wait", 0, 0, "wait|error",
      "What an operation does that needs a brick that is down: wait for it, or fail with EIO at once. Other bricks' files are not concerned. "
      "A mount's own on-brick-down= wins."},
+    {"cluster.rebal-throttle", OptionType::kChoice, "normal", 0, 0, "lazy|normal|aggressive",
+     "How much of its time a brick spends on a rebalance or a removal: 10, 50 or 100 percent."},
     {"volume.dir-copies", OptionType::kInteger, "2", 1, 2, "",
      "On how many bricks the record of a directory is kept that is made from now on. With 1, a lost brick cuts off paths through it."},
 };
@@ -112,6 +114,8 @@ const OptionInfo* find_option(std::string_view key) {
 }
 
 bool known_option(std::string_view key) { return is_user_key(key) || find_option(key); }
+
+bool is_growth_option(std::string_view key) { return key == "cluster.rebal-throttle"; }
 
 Explained<std::string> check_option(std::string_view key, std::string_view value) {
   if (value.size() > kOptionValueMax)

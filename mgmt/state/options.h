@@ -24,6 +24,8 @@ std::span<const OptionInfo> option_table();
 const OptionInfo* find_option(std::string_view key);
 // In the table, or one of the user's own ("user.*"), which voldfs keeps and shows and does not read.
 bool known_option(std::string_view key);
+// Whether the option has come with kFormatOfGrowth, so that an older voldmgmt refuses it.
+bool is_growth_option(std::string_view key);
 // The value as it is stored ("yes" becomes "on"), or a sentence: no such option (with the nearest key), out of range.
 Explained<std::string> check_option(std::string_view key, std::string_view value);
 // The spelling of a value that bricks and mounts read: "5.0" becomes "5", and "DEBUG" becomes "debug". Any other value

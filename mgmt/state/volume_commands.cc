@@ -1,10 +1,10 @@
 #include <algorithm>
-#include <bitset>
 #include <utility>
 
+#include "mgmt/state/brick_places.h"
 #include "mgmt/state/cluster_commands.h"
 #include "mgmt/state/options.h"
-#include "mgmt/util/refusals.h"
+#include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
 
@@ -13,128 +13,6 @@ namespace {
 std::string text_field(const Json& command, const char* key) { return command.at(key).get<std::string>(); }
 
 bool flag(const Json& command, const char* key) { return command.value(key, false); }
-
-Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command) {
-  const std::string name = text_field(command, "volume");
-  VolumePtr volume = state.volume(name);
-  if (!volume) return explain(no_volume(name));
-  return volume;
-}
-
-// Whether one path is the other or lies in it. Both absolute and without "." or ".." (mgmt/host/brick_path.h).
-bool nested(std::string_view a, std::string_view b) {
-  const auto inside = [](std::string_view outer, std::string_view inner) {
-    return inner.starts_with(outer) &&
-           (inner.size() == outer.size() || outer.ends_with('/') || inner[outer.size()] == '/');
-  };
-  return inside(a, b) || inside(b, a);
-}
-
-// What the bricks of all volumes take of their peers: directories and ports. One walk over them for all bricks of a new
-// volume; there may be tens of thousands, and every node does this for every new volume: nothing is copied. What is
-// noted outlives it. `busy`, {PEER: [PORT]}: what something else has there.
-class Taken {
- public:
-  Taken(const ClusterState& state, const Json& busy) {
-    for (const auto& [peer, ports] : busy.items()) {
-      for (const Json& port : ports) of_[Id::parse(peer).value_or(Id{})].ports.set(port.get<uint16_t>());
-    }
-    for (const auto& [name, volume] : state.volumes) {
-      for (const dht::BrickEntry& brick : volume->map.bricks)
-        note(volume->owners.at(brick.id), brick.host, brick.port, {brick.path, name, false});
-    }
-  }
-
-  struct Place {
-    std::string_view path, volume;
-    bool is_new = true;  // it is one of this command's
-  };
-  void note(const Id& peer, std::string_view host, uint16_t port, Place place) {
-    OfPeer& its = of_[peer];
-    its.places.push_back(place);
-    its.ports.set(port);
-    at_[host].set(port);
-  }
-
-  // Of a new brick.
-  Explained<void> check_path(const Peer& peer, const std::string& path) const {
-    const auto found = of_.find(peer.id);
-    if (found == of_.end()) return {};
-    for (const Place& other : found->second.places) {
-      if (!nested(other.path, path)) continue;
-      if (other.path == path && other.is_new) return explain("Brick " + peer.name + ":" + path + " was named twice.");
-      if (other.path == path)
-        return explain("Brick " + peer.name + ":" + path + " is already part of volume " + std::string(other.volume) +
-                       ": choose another directory.");
-      return explain("Brick " + peer.name + ":" + path + " and brick " + peer.name + ":" + std::string(other.path) +
-                     " of volume " + std::string(other.volume) + " lie in each other: choose a directory beside it.");
-    }
-    return {};
-  }
-
-  // The lowest free port of the peer: the same on every node, and kept for the brick's life. `wanted`, if that is free.
-  Explained<uint16_t> free_port(const Peer& peer, uint16_t wanted = 0) const {
-    // Nodes on one machine (different peers, one address) share its ports.
-    const auto own = of_.find(peer.id);
-    const auto there = at_.find(peer.address);
-    const auto used = [&](uint16_t port) {
-      return port == peer.api_port || port == peer.raft_port || (own != of_.end() && own->second.ports.test(port)) ||
-             (there != at_.end() && there->second.test(port));
-    };
-    if (wanted != 0 && !used(wanted)) return wanted;
-    for (size_t i = 0; i < kPortsPerPeer && peer.brick_port_first + i <= 65535; ++i) {
-      const auto port = static_cast<uint16_t>(peer.brick_port_first + i);
-      if (!used(port)) return port;
-    }
-    return explain("Peer " + peer.name +
-                   " has no port left for another brick. Start voldmgmt there with another --brick_port_first.");
-  }
-
- private:
-  using Ports = std::bitset<65536>;
-  struct OfPeer {
-    std::vector<Place> places;
-    Ports ports;
-  };
-  std::map<Id, OfPeer> of_;
-  std::map<std::string_view, Ports> at_;
-};
-
-Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const Json& json) {
-  const auto id = Id::parse(text_field(json, "id"));
-  const auto owner = Id::parse(text_field(json, "peer"));
-  if (!id || id->is_none() || !owner) return explain("A brick has an id and a peer.");
-  if (volume.map.brick(*id)) return explain("A brick id was given twice.");
-  const Peer* peer = state.peer(*owner);
-  if (!peer) return explain("Peer " + owner->uuid() + " is not in this cluster.");
-  if (peer->witness)
-    return explain("Peer " + peer->name + " is a witness and holds no bricks: name a directory of another peer.");
-  dht::BrickEntry brick;
-  brick.id = *id;
-  brick.ordinal = static_cast<uint16_t>(volume.map.bricks.empty() ? 1 : volume.map.bricks.back().ordinal + 1);
-  brick.node = peer->name;
-  brick.host = peer->address;
-  brick.path = text_field(json, "path");
-  brick.unix_socket = json.value("unix_socket", "");
-  brick.weight = json.value("weight", 100u);
-  if (brick.path.size() < 2 || brick.path[0] != '/' || brick.path.size() > 1024)
-    return explain("A brick's path is absolute, as in HOST:/data/brick1.");
-  if (auto free = taken.check_path(*peer, brick.path); !free) return free;
-  const auto port = taken.free_port(*peer);
-  if (!port) return explain(port.error());
-  brick.port = *port;
-  taken.note(*owner, peer->address, brick.port, {json.at("path").get_ref<const std::string&>(), volume.map.name});
-  volume.owners[brick.id] = *owner;
-  volume.map.bricks.push_back(std::move(brick));
-  return {};
-}
-
-// Replaces the volume by a changed copy whose map has a new version.
-void publish(ClusterState& state, Volume volume) {
-  ++volume.map.version;
-  const std::string name = volume.map.name;
-  state.volumes[name] = std::make_shared<const Volume>(std::move(volume));
-}
 
 Explained<void> check_name(const std::string& name) {
   if (valid_name(name) && name.front() != '_') return {};
@@ -197,46 +75,27 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
 
 namespace {
 
-// The volume of a command that adds a layout: {volume, volume_id, voters}. `voters` have confirmed that they know the
-// command. A node that has joined since may not know it.
-Explained<Volume> volume_to_grow(const ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  if (text_field(command, "volume_id") != (*volume)->map.volume.uuid())
-    return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
-  const auto voters = command.at("voters").get<std::set<uint64_t>>();
-  for (const auto& [id, peer] : state.peers) {
-    if (state.commands_format < kFormatOfGrowth && !state.retired.contains(peer.voter) && !voters.contains(peer.voter))
-      return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
-  }
-  return **volume;
-}
-
-// Publishes the volume with a new layout, of its bricks' present weights.
 Explained<Json> add_layout(ClusterState& state, Volume volume) {
-  dht::VolumeMap& map = volume.map;
-  if (map.layouts.size() >= kLayoutsPerVolumeMax)
-    return explain("Volume " + map.name + " has " + std::to_string(kLayoutsPerVolumeMax) +
-                   " layouts, which is the most: its bricks and weights cannot be changed again.");
-  std::vector<dht::Target> targets;
-  for (const dht::BrickEntry& brick : map.bricks) {
-    if (brick.state == dht::BrickState::kActive) targets.push_back({brick.ordinal, brick.id, brick.weight});
-  }
-  if (std::ranges::all_of(targets, [](const dht::Target& target) { return target.weight == 0; }))
-    return explain("At least one brick of volume " + map.name + " must have a weight above 0.");
-  const uint32_t epoch = map.newest_layout().epoch() + 1;
-  map.layouts.emplace_back(epoch, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
-  state.commands_format = std::max(state.commands_format, kFormatOfGrowth);
+  if (auto appended = append_layout(volume.map); !appended) return explain(appended.error());
+  const uint32_t epoch = volume.map.newest_layout().epoch();
   publish(state, std::move(volume));
   return Json{{"epoch", epoch}};
 }
 
+// An earlier release has refused such an option, also in log entries that are replayed here. They have no "voters".
+Explained<void> check_option_format(ClusterState& state, const Json& command, const std::string& key) {
+  if (!is_growth_option(key)) return {};
+  if (command.contains("voters")) return require_growth_format(state, command);
+  return explain("There is no option " + key + ". `voldctl volume set help` lists them.");
+}
+
 }  // namespace
 
-// {volume, volume_id, voters, bricks, busy?}: `bricks` and `busy` as in volume-create.
+// {volume, volume_id, voters, completed?, bricks, busy?}: `bricks` and `busy` as in volume-create.
 Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& command) {
-  auto volume = volume_to_grow(state, command);
+  auto volume = volume_to_change(state, command);
   if (!volume) return explain(volume.error());
+  if (auto idle = require_no_task(*volume, command); !idle) return explain(idle.error());
   const Json& bricks = command.at("bricks");
   if (!bricks.is_array() || bricks.empty()) return explain("No brick was given.");
   if (volume->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
@@ -248,24 +107,23 @@ Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& comm
   return add_layout(state, std::move(*volume));
 }
 
-// {volume, volume_id, voters, weights: {BRICK_ID: WEIGHT}}: all of them or none.
+// {volume, volume_id, voters, completed?, weights: {BRICK_ID: WEIGHT}}: all of them or none.
 Explained<Json> Commands::volume_set_weight(ClusterState& state, const Json& command) {
-  auto volume = volume_to_grow(state, command);
+  auto volume = volume_to_change(state, command);
   if (!volume) return explain(volume.error());
+  if (auto idle = require_no_task(*volume, command); !idle) return explain(idle.error());
   const Json& weights = command.at("weights");
   if (!weights.is_object() || weights.empty()) return explain("No weight was given.");
   bool already = true;
   for (const auto& [id, weight] : weights.items()) {
     const auto brick = std::ranges::find(volume->map.bricks, Id::parse(id).value_or(Id{}), &dht::BrickEntry::id);
-    if (brick == volume->map.bricks.end()) return explain("Volume " + volume->map.name + " has no such brick.");
+    if (brick == volume->map.bricks.end() || is_gone(*brick))
+      return explain("Volume " + volume->map.name + " has no such brick.");
     if (!weight.is_number_integer() || weight < 0 || weight > UINT32_MAX)
       return explain("A weight is a whole number from 0 to " + std::to_string(UINT32_MAX) + ".");
     already = std::exchange(brick->weight, weight.get<uint32_t>()) == weight.get<uint32_t>() && already;
   }
-  if (!already) return add_layout(state, std::move(*volume));
-  state.commands_format =
-      std::max(state.commands_format, kFormatOfGrowth);  // an older node would refuse this entry too
-  return done(true);
+  return already ? done(true) : add_layout(state, std::move(*volume));
 }
 
 namespace {
@@ -293,7 +151,9 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
   volume.created = command.at("created").get<int64_t>();
   Taken taken(state, Json::object());
+  if (needs_growth_format(volume.map)) state.commands_format = std::max(state.commands_format, kFormatOfGrowth);
   for (dht::BrickEntry& brick : volume.map.bricks) {
+    if (is_gone(brick)) continue;
     const Peer* peer = state.peer_named(brick.node);
     if (!peer)
       return explain("Volume " + name + " has a brick on " + brick.node +
@@ -312,6 +172,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   if (ancestors.size() > dht::kIncarnationsKept) ancestors.resize(dht::kIncarnationsKept);
   volume.map.parent_incarnation = std::exchange(volume.map.incarnation, *incarnation);
   volume.map.started = false;
+  move_root_home(volume);
   publish(state, std::move(volume));
   return Json::object();
 }
@@ -372,7 +233,7 @@ Explained<Json> Commands::volume_delete(ClusterState& state, const Json& command
   return Json::object();
 }
 
-// {volume, options: {KEY: VALUE}}: all of them or none.
+// {volume, voters?, options: {KEY: VALUE}}: all of them or none.
 Explained<Json> Commands::volume_set(ClusterState& state, const Json& command) {
   const auto volume = volume_at(state, command);
   if (!volume) return explain(volume.error());
@@ -380,6 +241,7 @@ Explained<Json> Commands::volume_set(ClusterState& state, const Json& command) {
   const Json& options = command.at("options");
   if (!options.is_object() || options.empty()) return explain("No option was given.");
   for (const auto& [key, value] : options.items()) {
+    if (auto known = check_option_format(state, command, key); !known) return explain(known.error());
     auto canonical = check_option(key, value.get<std::string>());
     if (!canonical) return explain(canonical.error());
     changed.map.options[key] = *canonical;
@@ -389,7 +251,7 @@ Explained<Json> Commands::volume_set(ClusterState& state, const Json& command) {
   return done(already);
 }
 
-// {volume, keys: [KEY]}: empty: all of them.
+// {volume, voters?, keys: [KEY]}: empty: all of them.
 Explained<Json> Commands::volume_reset(ClusterState& state, const Json& command) {
   const auto volume = volume_at(state, command);
   if (!volume) return explain(volume.error());
@@ -399,6 +261,7 @@ Explained<Json> Commands::volume_reset(ClusterState& state, const Json& command)
   for (const Json& key : keys) {
     const auto name = key.get<std::string>();
     if (!known_option(name)) return explain(check_option(name, "").error());
+    if (auto known = check_option_format(state, command, name); !known) return explain(known.error());
     changed.map.options.erase(name);
   }
   const bool already = changed.map.options == (*volume)->map.options;
@@ -421,17 +284,20 @@ Explained<Json> Commands::volume_rename(ClusterState& state, const Json& command
   return Json::object();
 }
 
-// {volume_id, brick}: its node has made the brick's directory; from now on a directory that is missing is an
-// unmounted disk, and is never made again.
+// {volume_id, brick, generation?}: its node has made the brick's directory; from now on a directory that is missing is
+// an unmounted disk, and is never made again.
 Explained<Json> Commands::brick_ready(ClusterState& state, const Json& command) {
   const auto id = Id::parse(text_field(command, "volume_id"));
   const auto brick = Id::parse(text_field(command, "brick"));
   for (auto& [name, volume] : state.volumes) {
     if (!id || volume->map.volume != *id) continue;
-    if (!brick || !volume->map.brick(*brick)) return explain("Volume " + name + " has no such brick.");
+    const dht::BrickEntry* entry = brick ? volume->map.brick(*brick) : nullptr;
+    if (!entry || is_gone(*entry) || entry->generation != command.value("generation", 0U))
+      return explain("Volume " + name + " has no such brick.");
     if (volume->ready.contains(*brick)) return Json{{"already", true}};
     auto changed = std::make_shared<Volume>(*volume);
     changed->ready.insert(*brick);
+    if (move_root_home(*changed)) ++changed->map.version;
     volume = std::move(changed);
     return Json::object();
   }

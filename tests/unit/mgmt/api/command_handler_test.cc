@@ -45,6 +45,30 @@ TEST_F(CommandHandlerTest, VolumeSet_StoresThePlainSpelling) {
   EXPECT_EQ(volume->map.options.at("user.note"), "7.0");
 }
 
+TEST_F(CommandHandlerTest, Throttle_CanBeSetAndReset) {
+  const Json set =
+      post(new_command("volume-set", {{"volume", "vol"}, {"options", {{"cluster.rebal-throttle", "Lazy"}}}}));
+  ASSERT_TRUE(set.value("ok", false)) << set;
+  EXPECT_EQ(node_->state()->volume("vol")->map.options.at("cluster.rebal-throttle"), "lazy");
+  const Json reset = post(new_command("volume-reset", {{"volume", "vol"}, {"keys", {"cluster.rebal-throttle"}}}));
+  ASSERT_TRUE(reset.value("ok", false)) << reset;
+  EXPECT_TRUE(node_->state()->volume("vol")->map.options.empty());
+}
+
+TEST_F(CommandHandlerTest, Tasks_OfAStoppedVolume_AreRefusedWithASentence) {
+  const auto error_of = [this](const std::string& op, const Json& bricks) {
+    return post(new_command("volume-" + op, {{"volume", "vol"}, {"bricks", bricks}, {"to", "node:/new"}}))
+        .value("error", "");
+  };
+  for (const char* op : {"rebalance-start", "remove-brick-start", "remove-brick-commit", "remove-brick-stop",
+                         "replace-brick-start", "replace-brick-force"})
+    EXPECT_NE(error_of(op, {"node:/brick"}).find("not started"), std::string::npos) << op;
+  EXPECT_NE(error_of("remove-brick-force", {"node:/brick"}).find("last brick"), std::string::npos);
+  EXPECT_NE(error_of("remove-brick-start", {"node:/other"}).find("has no brick"), std::string::npos);
+  EXPECT_NE(error_of("replace-brick-force", Json::array()).find("replaced by one"), std::string::npos);
+  EXPECT_FALSE(node_->state()->volume("vol")->map.task);
+}
+
 TEST_F(CommandHandlerTest, CommandOfNodes_IsRefused) {
   EXPECT_EQ(post(new_command("cluster-replace")).value("error", ""), "There is no command \"cluster-replace\".");
 }

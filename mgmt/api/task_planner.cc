@@ -1,0 +1,200 @@
+#include "mgmt/api/task_planner.h"
+
+#include <algorithm>
+#include <charconv>
+
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/brick_room.h"
+#include "mgmt/host/task_status.h"
+#include "mgmt/state/options.h"
+#include "mgmt/util/refusals.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr int kAskOwnerMs = 2000;
+
+bool answers(const Json& live, const dht::BrickEntry& brick) {
+  return live.value(brick.id.uuid(), Json::object()).value("online", false);
+}
+
+// Fails unless the bricks of the volume, but for `lost`, are up and have a mover.
+Explained<void> check_movers(const Volume& volume, const Json& live, const std::vector<const dht::BrickEntry*>& lost) {
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (is_gone(brick) || std::ranges::find(lost, &brick) != lost.end()) continue;
+    if (!answers(live, brick))
+      return explain("Nothing was changed: brick " + name_of(brick) + " does not answer. Bring it up. If its disk is " +
+                     "lost: voldctl volume replace-brick " + volume.map.name + " " + name_of(brick) +
+                     " HOST:/PATH commit force.");
+    if (live.at(brick.id.uuid()).value("follows_moves", Json()) != true)
+      return explain("Nothing was changed: brick " + name_of(brick) +
+                     " runs an older voldbrick, which cannot move files. Update voldfs there, and restart the brick.");
+  }
+  return {};
+}
+
+unsigned min_free_of(const dht::VolumeMap& map) {
+  const auto set = map.options.find("brick.min-free");
+  const std::string text = set != map.options.end() ? set->second : find_option("brick.min-free")->default_value;
+  unsigned percent = 0;
+  std::from_chars(text.data(), text.data() + text.size(), percent);  // check_option() has passed it
+  return percent;
+}
+
+// The stand-in for `lost`, in a directory beside the brick `host`.
+Json stand_in_beside(const Volume& volume, const dht::BrickEntry& host, const dht::BrickEntry& lost) {
+  const std::string suffix = ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.generation + 1);
+  return {{"id", lost.id.uuid()},
+          {"generation", lost.generation},
+          {"peer", volume.owners.at(host.id).uuid()},
+          {"path", host.path + suffix}};
+}
+
+// The field "to" of a request, as the bricks of a command.
+Explained<Json> successor_of(const ClusterState& state, const Json& request) {
+  if (request.at("bricks").size() != 1) return explain("One brick is replaced by one.");
+  return plan_bricks(state, Json::array({request.at("to")}));
+}
+
+}  // namespace
+
+Explained<Json> TaskPlanner::plan(const Json& request) const {
+  const auto state = node_.state();
+  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
+  const VolumePtr volume = state->volume(request.at("volume").get<std::string>());
+  if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
+  const std::string op = request.at("op");
+  Draft draft{*state, *volume, request, ask_volume(*volume), {}, {}};
+  draft.command = growth_command(*state, *volume, request, draft.live);
+  if (op.ends_with("-start") || op.ends_with("-force")) draft.command["task"] = Id::random().uuid();
+  if (op == "volume-rebalance-start") {
+    draft.command["fix_layout"] = request.value("fix_layout", false);
+    draft.command["force"] = request.value("force", false);
+  } else if (op != "volume-rebalance-stop") {
+    draft.command["leaving"] = Json::array();
+    for (const Json& text : request.at("bricks")) {
+      const auto brick = brick_named(*volume, text.get<std::string>());
+      if (!brick) return explain(brick.error());
+      draft.named.push_back(*brick);
+      draft.command["leaving"].push_back((*brick)->id.uuid());
+    }
+  }
+  if (const auto known = bricks_.check_peers_know_growth(*state); !known) return explain(known.error());
+
+  Explained<void> planned;
+  if (op.ends_with("-start")) planned = plan_start(draft);
+  if (op == "volume-remove-brick-force") planned = plan_forced_removal(draft);
+  if (op == "volume-replace-brick-force") planned = plan_forced_replacement(draft);
+  if (!planned) return explain(planned.error());
+  const bool is_early = op == "volume-remove-brick-commit" && !draft.command.contains("completed");
+  if (is_early && volume->map.started && volume->map.task && std::ranges::any_of(volume->map.bricks, is_leaving))
+    return explain("Nothing was changed: the removal is not complete." +
+                   TaskStatus::of(volume->map, volume->task_notes, draft.live).what_is_left());
+  if (const auto tried = dry_run(*state, draft.command); !tried) return explain(tried.error());
+  return draft.command;
+}
+
+Explained<void> TaskPlanner::plan_start(Draft& draft) const {
+  if (draft.request.at("op") == "volume-replace-brick-start") {
+    auto successor = successor_of(draft.state, draft.request);
+    if (!successor) return explain(successor.error());
+    draft.command["bricks"] = std::move(*successor);
+    draft.command["auto_commit"] = draft.request.value("auto_commit", false);
+  }
+  const auto after = dry_run(draft.state, draft.command);
+  if (!after) return explain(after.error());
+  if (auto able = check_movers(draft.volume, draft.live, {}); !able) return able;
+  const bool force = draft.request.value("force", false);
+  if (auto valid = bricks_.validate(draft.state, draft.volume, **after, force, draft.command); !valid)
+    return explain(valid.error());
+  return draft.named.empty() ? Explained<void>() : check_room(draft, **after);
+}
+
+// The stand-ins hold only directories and stubs. They go beside the first brick that has a place for them.
+Explained<void> TaskPlanner::plan_forced_removal(Draft& draft) const {
+  const Volume& volume = draft.volume;
+  const std::string instead = "To move its files to the other bricks, say `start` in the place of `force`.";
+  if (auto dead = check_dead(draft, instead); !dead) return dead;
+  std::string refusal = "The last brick of volume " + volume.map.name + " cannot be removed. Delete the volume.";
+  for (const dht::BrickEntry& host : volume.map.bricks) {
+    if (host.state != dht::BrickState::kActive || std::ranges::find(draft.named, &host) != draft.named.end()) continue;
+    Json command = draft.command;
+    command["bricks"] = Json::array();
+    for (const dht::BrickEntry* lost : draft.named) command["bricks"].push_back(stand_in_beside(volume, host, *lost));
+    const auto after = dry_run(draft.state, command);
+    if (!after) return explain(after.error());
+    if (auto able = check_movers(volume, draft.live, draft.named); !able) return able;
+    const auto valid = bricks_.validate(draft.state, volume, **after, /*force=*/true, command);
+    if (valid) {
+      draft.command = std::move(command);
+      return {};
+    }
+    refusal = "No node has a place for the empty stand-in. " + valid.error();
+  }
+  return explain(refusal);
+}
+
+Explained<void> TaskPlanner::plan_forced_replacement(Draft& draft) const {
+  auto stand_in = successor_of(draft.state, draft.request);
+  if (!stand_in) return explain(stand_in.error());
+  const dht::BrickEntry& lost = *draft.named.front();
+  stand_in->front().update({{"id", lost.id.uuid()}, {"generation", lost.generation}});
+  draft.command["bricks"] = std::move(*stand_in);
+  draft.command.erase("leaving");
+  const auto after = dry_run(draft.state, draft.command);
+  if (!after) return explain(after.error());
+  if (auto dead = check_dead(draft, "Its files can be moved: say `start`."); !dead) return dead;
+  const auto valid =
+      bricks_.validate(draft.state, draft.volume, **after, draft.request.value("force", false), draft.command);
+  return valid ? Explained<void>() : explain(valid.error());
+}
+
+// A brick that cannot be reached from here may still serve others, so its own node is asked too.
+Explained<void> TaskPlanner::check_dead(const Draft& draft, const std::string& instead) const {
+  if (!draft.volume.map.started) return {};  // the state machine refuses that
+  for (const dht::BrickEntry* brick : draft.named) {
+    if (answers(draft.live, *brick))
+      return explain("Nothing was changed: brick " + name_of(*brick) +
+                     " is up, and `force` gives up the files of a dead one. " + instead);
+    const Peer* owner = draft.state.peer(draft.volume.owners.at(brick->id));
+    const auto said =
+        node_.peers().call(*owner, "GET", "/v1/local/bricks?volume=" + draft.volume.map.name, nullptr, kAskOwnerMs);
+    const Json entry = said ? said->value("bricks", Json::object()).value(brick->id.uuid(), Json()) : Json();
+    if (entry.contains("pid"))
+      return explain("Nothing was changed: process " + entry.at("pid").dump() + " on " + owner->name +
+                     " still serves brick " + name_of(*brick) +
+                     ", and does not answer here. If the brick is lost, unmount its disk and end that process first.");
+  }
+  return {};
+}
+
+// A node that does not answer is represented by the status of its bricks, each as if it had a disk of its own.
+Explained<void> TaskPlanner::check_room(const Draft& draft, const Volume& after) const {
+  const auto counts = [](const dht::BrickEntry& brick) {
+    return is_leaving(brick) || (!is_gone(brick) && brick.weight != 0);
+  };
+  std::map<Id, Json> questions;
+  for (const dht::BrickEntry& brick : after.map.bricks) {
+    if (counts(brick))
+      questions[after.owners.at(brick.id)]["measure"].push_back({{"path", brick.path}, {"leaving", is_leaving(brick)}});
+  }
+  const BrickPlanner::Answers answered = bricks_.ask_nodes(draft.state, questions);
+  std::vector<BrickRoom> rooms;
+  for (const dht::BrickEntry& brick : after.map.bricks) {
+    if (!counts(brick)) continue;
+    const auto& answer = answered.at(after.owners.at(brick.id));
+    if (answer && answer->contains(brick.path)) {
+      const Json& disk = answer->at(brick.path);
+      rooms.push_back({brick.host + " " + disk.at("device").dump(), is_leaving(brick), disk.at("total").get<uint64_t>(),
+                       disk.at("free").get<uint64_t>(), disk.at("used").get<uint64_t>()});
+      continue;
+    }
+    const Json live = draft.live.value(brick.id.uuid(), Json::object());
+    const auto total = live.value("total_bytes", uint64_t{0}), free = live.value("free_bytes", uint64_t{0});
+    rooms.push_back({brick.id.uuid(), is_leaving(brick), total, free, total - std::min(total, free)});
+  }
+  return check_room_to_leave(rooms, min_free_of(after.map));
+}
+
+}  // namespace voldfs::mgmt

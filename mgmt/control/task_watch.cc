@@ -1,0 +1,60 @@
+#include "mgmt/control/task_watch.h"
+
+#include <spdlog/spdlog.h>
+
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/task_status.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr uint32_t kAskMoversMs = 700;  // all together; the watch has other things to look at
+
+}  // namespace
+
+void TaskWatch::look(const ClusterState& state) {
+  std::set<Id> running;
+  std::vector<VolumePtr> watched;
+  std::vector<BrickContact> contacts;
+  for (const auto& [name, volume] : state.volumes) {
+    if (!volume->map.has_running_task()) continue;
+    running.insert(volume->map.task->id);
+    if (reported_.contains(volume->map.task->id) && !volume->task_notes.auto_commit) continue;
+    watched.push_back(volume);
+    for (BrickContact& contact : contacts_of(*volume)) contacts.push_back(std::move(contact));
+  }
+  std::erase_if(reported_, [&](const Id& task) { return !running.contains(task); });
+  const Json bricks = ask_by_id(contacts, kAskMoversMs);
+  for (const VolumePtr& volume : watched) {
+    const TaskStatus status = TaskStatus::of(volume->map, volume->task_notes, bricks);
+    if (!status.is_complete()) continue;
+    if (reported_.insert(status.task.id).second) {
+      const Json task = status.to_json();
+      events_.seen("volume.task-completed", {{"volume", volume->map.name},
+                                             {"task", task.at("id")},
+                                             {"kind", task.at("kind")},
+                                             {"files", task.at("files")},
+                                             {"bytes", task.at("bytes")}});
+    }
+    if (volume->task_notes.auto_commit) commit_removal(state, *volume);
+  }
+}
+
+// A failure is tried again at the next look.
+void TaskWatch::commit_removal(const ClusterState& state, const Volume& volume) {
+  Json leaving = Json::array();
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (is_leaving(brick)) leaving.push_back(brick.id.uuid());
+  }
+  const Json done =
+      node_.commit_here(new_command("volume-remove-brick-commit", {{"volume", volume.map.name},
+                                                                   {"volume_id", volume.map.volume.uuid()},
+                                                                   {"voters", state.voter_numbers()},
+                                                                   {"leaving", std::move(leaving)},
+                                                                   {"completed", volume.map.task->id.uuid()}}));
+  if (!done.value("ok", false))
+    spdlog::warn("removal_not_committed volume={} reason=\"{}\"", volume.map.name, done.value("error", ""));
+}
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,94 @@
+#include "mgmt/host/brick_room.h"
+
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <map>
+
+#include "brick/base/clock.h"
+#include "mgmt/host/brick_path.h"
+#include "mgmt/host/hung_disks.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr int64_t kMeasureMs = 1000;
+constexpr uint64_t kStatBlockBytes = 512;
+
+struct Usage {
+  uint64_t bytes = 0;
+  bool is_whole = true;
+};
+
+// Sums up the files below a brick's root, without its `.voldfs`, until `until_ms`.
+Usage usage_of(const std::string& brick, int64_t until_ms) {
+  namespace fs = std::filesystem;
+  Usage usage;
+  std::error_code error;
+  for (fs::recursive_directory_iterator at(brick, error); !error && at != fs::end(at); at.increment(error)) {
+    if (boottime_ms() > until_ms) return {usage.bytes, false};
+    if (at.depth() == 0 && at->path().filename() == ".voldfs") at.disable_recursion_pending();
+    struct stat st {};
+    if (::lstat(at->path().c_str(), &st) == 0 && S_ISREG(st.st_mode))
+      usage.bytes += static_cast<uint64_t>(st.st_blocks) * kStatBlockBytes / std::max<uint64_t>(st.st_nlink, 1);
+  }
+  return usage;  // after an error, as when a directory has just been removed, it is a lower bound
+}
+
+// Whether the brick is the mount point of a disk, or the only directory in it.
+bool has_own_disk(const std::string& brick, const std::string& mount_point) {
+  if (brick == mount_point) return true;
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(mount_point, error); !error && at != end(at); at.increment(error)) {
+    if (at->path() != brick && at->path().filename() != "lost+found") return false;
+  }
+  return !error;
+}
+
+std::string mebibytes_text(uint64_t bytes) { return std::to_string(bytes >> 20U) + " MiB"; }
+
+}  // namespace
+
+nlohmann::json measure_bricks(const nlohmann::json& bricks) {
+  std::vector<std::string> paths;
+  for (const nlohmann::json& brick : bricks) paths.push_back(brick.at("path"));
+  const std::set<std::string> hung = find_hung(paths);
+  const int64_t until_ms = boottime_ms() + kMeasureMs;
+  nlohmann::json measured = nlohmann::json::object();
+  for (const nlohmann::json& brick : bricks) {
+    const std::string path = brick.at("path");
+    if (hung.contains(path)) continue;
+    const std::string mount_point = mount_point_of(path);
+    struct stat st {};
+    struct statvfs space {};
+    if (::stat(mount_point.c_str(), &st) != 0 || ::statvfs(mount_point.c_str(), &space) != 0) continue;
+    Usage usage = brick.at("leaving").get<bool>() ? usage_of(path, until_ms) : Usage{};
+    if (!usage.is_whole && has_own_disk(path, mount_point))
+      usage.bytes = uint64_t{space.f_blocks - space.f_bfree} * space.f_frsize;
+    measured[path] = {{"device", uint64_t{st.st_dev}},
+                      {"total", uint64_t{space.f_blocks} * space.f_frsize},
+                      {"free", uint64_t{space.f_bavail} * space.f_frsize},
+                      {"used", usage.bytes}};
+  }
+  return measured;
+}
+
+Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsigned min_free_percent) {
+  std::map<std::string, uint64_t> room_by_disk;
+  for (const BrickRoom& brick : bricks) {
+    const uint64_t kept_free = brick.total / 100 * min_free_percent;
+    if (!brick.leaving) room_by_disk[brick.disk] = brick.free - std::min(brick.free, kept_free);
+  }
+  uint64_t needed = 0, room = 0;
+  for (const BrickRoom& brick : bricks) needed += brick.leaving && !room_by_disk.contains(brick.disk) ? brick.used : 0;
+  for (const auto& [disk, bytes] : room_by_disk) room += bytes;
+  if (needed <= room) return {};
+  return explain("Nothing was changed: there is too little room. " + mebibytes_text(needed) +
+                 " must move, and the other bricks have " + mebibytes_text(room) +
+                 " free above brick.min-free. Add a brick, or remove files first.");
+}
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,117 @@
+#include "mgmt/state/volume_edits.h"
+
+#include <algorithm>
+#include <set>
+
+#include "mgmt/util/refusals.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+// The id with which the brick hashes in the newest layout that has it.
+Id hash_id_of(const dht::VolumeMap& map, uint16_t ordinal) {
+  for (size_t i = map.layouts.size(); i-- > 0;) {
+    const std::vector<dht::Target>& targets = map.layouts[i].targets();
+    const auto target = std::ranges::find(targets, ordinal, &dht::Target::ordinal);
+    if (target != targets.end()) return target->brick;
+  }
+  return map.brick(ordinal)->id;
+}
+
+}  // namespace
+
+Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command) {
+  const std::string name = command.at("volume").get<std::string>();
+  VolumePtr volume = state.volume(name);
+  if (!volume) return explain(no_volume(name));
+  return volume;
+}
+
+void publish(ClusterState& state, Volume volume) {
+  ++volume.map.version;
+  const std::string name = volume.map.name;
+  state.volumes[name] = std::make_shared<const Volume>(std::move(volume));
+}
+
+Explained<void> require_growth_format(ClusterState& state, const Json& command) {
+  const auto voters = command.at("voters").get<std::set<uint64_t>>();
+  if (state.commands_format >= kFormatOfGrowth) return {};
+  for (const auto& [id, peer] : state.peers) {
+    if (!state.retired.contains(peer.voter) && !voters.contains(peer.voter))
+      return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
+  }
+  state.commands_format = kFormatOfGrowth;
+  return {};
+}
+
+bool needs_growth_format(const dht::VolumeMap& map) {
+  return map.task || std::ranges::any_of(map.bricks, [](const dht::BrickEntry& each) { return each.generation != 0; });
+}
+
+Explained<Volume> volume_to_change(ClusterState& state, const Json& command) {
+  const auto volume = volume_at(state, command);
+  if (!volume) return explain(volume.error());
+  if (command.at("volume_id") != (*volume)->map.volume.uuid())
+    return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
+  if (auto known = require_growth_format(state, command); !known) return explain(known.error());
+  return **volume;
+}
+
+void end_task(Volume& volume, bool completed) {
+  dht::Task& task = *volume.map.task;
+  task.running = false;
+  if (completed && task.kind != dht::TaskKind::kFixLayout) task.base_epoch = volume.map.newest_layout().epoch();
+  volume.task_notes = {.completed = completed};
+}
+
+bool reports_completion(const Volume& volume, const Json& command) {
+  return volume.map.task && command.value("completed", "") == volume.map.task->id.uuid();
+}
+
+Explained<void> require_no_task(Volume& volume, const Json& command) {
+  if (!volume.map.has_running_task()) return {};
+  const std::string& name = volume.map.name;
+  if (volume.map.task->kind == dht::TaskKind::kRemoveBrick)
+    return explain("Bricks are leaving volume " + name + ". Commit or stop that first: voldctl volume remove-brick " +
+                   name + " " + leaving_names(volume.map) + " commit|stop.");
+  if (!reports_completion(volume, command))
+    return explain("A rebalance of volume " + name + " is in progress. Wait for it, or stop it: voldctl volume " +
+                   "rebalance " + name + " stop.");
+  end_task(volume, true);
+  return {};
+}
+
+Explained<void> append_layout(dht::VolumeMap& map, const std::map<uint16_t, uint16_t>& successors) {
+  // The last one is kept for stopping a removal.
+  const bool has_leaving = std::ranges::any_of(map.bricks, is_leaving);
+  if (map.layouts.size() + (has_leaving ? 1 : 0) >= kLayoutsPerVolumeMax)
+    return explain("Volume " + map.name + " has " + std::to_string(map.layouts.size()) +
+                   " layouts, which is the most: its bricks and weights cannot be changed again.");
+  std::vector<dht::Target> targets;
+  std::set<Id> in_use;
+  for (const dht::BrickEntry& brick : map.bricks) {
+    if (brick.state != dht::BrickState::kActive) continue;
+    const auto replaced = successors.find(brick.ordinal);
+    const Id id = hash_id_of(map, replaced == successors.end() ? brick.ordinal : replaced->second);
+    // After a replacement was stopped, the older brick has its id back.
+    targets.push_back({brick.ordinal, in_use.insert(id).second ? id : brick.id, brick.weight});
+  }
+  if (std::ranges::all_of(targets, [](const dht::Target& target) { return target.weight == 0; }))
+    return explain("At least one brick that stays in volume " + map.name + " must have a weight above 0.");
+  map.layouts.emplace_back(map.newest_layout().epoch() + 1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
+  return {};
+}
+
+bool move_root_home(Volume& volume) {
+  const dht::BrickEntry& home = *volume.map.brick(volume.map.root_home);
+  if (!is_leaving(home) || !volume.ready.contains(home.id)) return false;
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (brick.state != dht::BrickState::kActive || brick.weight == 0 || !volume.ready.contains(brick.id)) continue;
+    volume.map.root_home = brick.ordinal;
+    return true;
+  }
+  return false;
+}
+
+}  // namespace voldfs::mgmt

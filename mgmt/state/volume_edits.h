@@ -1,0 +1,43 @@
+#pragma once
+
+#include <map>
+
+#include "mgmt/state/cluster_state.h"
+
+// The steps that several commands on volumes share.
+namespace voldfs::mgmt {
+
+// The volume that the field "volume" names.
+Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command);
+
+// Replaces the volume by a changed copy whose map has a new version.
+void publish(ClusterState& state, Volume volume);
+
+// For a command of kFormatOfGrowth. Its "voters" have confirmed that they know the format; this fails if another node
+// has joined since. From now on no older node is admitted.
+Explained<void> require_growth_format(ClusterState& state, const Json& command);
+
+// Whether a voldmgmt from before kFormatOfGrowth would refuse the map, or drop a part of it.
+bool needs_growth_format(const dht::VolumeMap& map);
+
+// A copy of the volume of a command of kFormatOfGrowth: {volume, volume_id, voters}.
+Explained<Volume> volume_to_change(ClusterState& state, const Json& command);
+
+// Ends the running task. `completed`: the movers of all bricks have reported it complete.
+void end_task(Volume& volume, bool completed);
+
+// Whether the command's field "completed" names the volume's task.
+bool reports_completion(const Volume& volume, const Json& command);
+
+// Fails while a task runs. But it ends a rebalance if the command reports its completion.
+Explained<void> require_no_task(Volume& volume, const Json& command);
+
+// Appends a layout of the active bricks with their present weights. A brick keeps the id that it hashes with.
+// `successors` maps the ordinal of a new brick to that of the brick whose id it takes.
+Explained<void> append_layout(dht::VolumeMap& map, const std::map<uint16_t, uint16_t>& successors = {});
+
+// If the root's home is leaving, names a brick that stays. Both bricks must have been made: a new brick takes itself
+// for the root's home if the map says so. Returns whether the map has changed.
+bool move_root_home(Volume& volume);
+
+}  // namespace voldfs::mgmt
