@@ -15,16 +15,6 @@ class GlusterWordsTest : public MgmtNodes {
   static bool has(const std::string& text, const std::string& part) { return text.find(part) != std::string::npos; }
 };
 
-TEST_F(GlusterWordsTest, Files_CannotBeMovedYet_IsAClearRefusal) {
-  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
-  create_volume("vol");
-  for (const char* verb : {"remove-brick", "replace-brick", "rebalance"}) {
-    const Output output = ctl(nodes_[0], {"volume", verb, "vol", "x:/y"});
-    EXPECT_EQ(output.code, 1);
-    EXPECT_TRUE(has(output.err, "nothing was changed") && has(output.err, verb)) << output.err;
-  }
-}
-
 TEST_F(GlusterWordsTest, VerbsThatAreNotNeeded_SayWhatIsInTheirPlace) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
   for (const char* verb : {"profile", "top", "statedump", "heal", "sync", "clear-locks", "quota"}) {

@@ -1,72 +1,23 @@
 #include <algorithm>
 #include <charconv>
-#include <chrono>
 #include <map>
 #include <memory>
-#include <mutex>
-#include <thread>
 #include <utility>
 
-#include "brick/base/clock.h"
 #include "brick/base/user_text.h"
 #include "dht/map/volume_map.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/state/options.h"
-#include "mgmt/util/refusals.h"
-#include "tools/ctl/brick_spec.h"
 #include "tools/ctl/cluster/change.h"
-#include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/task_text.h"
+#include "tools/ctl/cluster/task_verbs.h"
+#include "tools/ctl/cluster/volume_change.h"
 #include "tools/ctl/cluster/volume_text.h"
-#include "tools/ctl/progress.h"
 
 // voldctl volume: verbs, order of arguments and output are those of `gluster volume`.
 namespace voldfs::ctl {
 namespace {
-
-using Arguments = std::vector<std::string>;
-
-constexpr int64_t kBricksTimeoutMs = 15'000;
-constexpr int64_t kTroubleTimeoutMs = 3'000;  // with bricks that something is in the way of, which a person must mend
-constexpr std::chrono::milliseconds kBricksPoll{100};
-
-bool take_last(Arguments& arguments, const std::string& word) {
-  if (arguments.empty() || arguments.back() != word) return false;
-  arguments.pop_back();
-  return true;
-}
-
-// "volume start: vol: success", or why not.
-Explained<Report> changed(const std::string& verb, const std::string& name, const Explained<Json>& result,
-                          const std::string& more = "") {
-  if (!result) return explain("volume " + verb + ": " + name + ": failed: " + result.error());
-  return Report{"volume " + verb + ": " + name + ": " + success_text(*result) + more + "\n",
-                {{"volume", name}, {"result", *result}}};
-}
-
-// Each HOST, whatever this machine calls it, by the name that the cluster has for it. The daemon refuses the others.
-void name_peers(const Place& place, Arguments& bricks) {
-  const auto reading = read_cluster(place, false, "");
-  if (!reading || reading->from_files) return;
-  for (std::string& brick : bricks) {
-    const size_t colon = brick.find(":/");
-    if (colon == std::string::npos) continue;
-    const Json* const peer = peer_of(place, *reading, parse_host(brick.substr(0, colon), 0).host);
-    if (peer) brick.replace(0, colon, peer->at("name").get<std::string>());
-  }
-}
-
-// Refuses gluster's words for the other kinds of volumes.
-Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words) {
-  for (const char* kind : {"replica", "arbiter", "thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
-    if (std::find(words.begin(), words.end(), kind) != words.end())
-      return explain(
-          "volume " + verb + ": " + name +
-          ": failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which each file is on one brick. There is no `" +
-          kind + "`.");
-  }
-  return {};
-}
 
 Explained<Report> create(const Place& place, const std::string& name, Arguments bricks) {
   const bool force = take_last(bricks, "force");
@@ -78,66 +29,6 @@ Explained<Report> create(const Place& place, const std::string& name, Arguments 
   return changed("create", name,
                  change_cluster(place, "volume-create", {{"volume", name}, {"bricks", bricks}, {"force", force}}),
                  ": please start the volume to access data");
-}
-
-// Until the volume's bricks are there (or gone). They come when they can: what is missing at the deadline is said, as
-// [{brick, trouble}], and is no failure of the change, which has happened. Bricks before the ordinal `first` are not
-// waited for.
-Json await_bricks(const Place& place, const std::string& verb, const std::string& name, bool online, size_t first = 0) {
-  std::mutex mutex;
-  std::string waiting_for;  // guarded by mutex
-  const Progress progress(place.quiet(), [&] {
-    const std::lock_guard lock(mutex);
-    return waiting_for;
-  });
-  const int64_t begun = boottime_ms();
-  for (;; std::this_thread::sleep_for(kBricksPoll)) {
-    Json missing = Json::array();
-    std::string names;
-    size_t settled = 0;
-    bool hopeless = true;  // each of them has no process, and a reason for it
-    const auto reading = read_cluster(place, true, name);
-    if (!reading || !reading->state["volumes"].contains(name)) {
-      // The daemon of a busy machine may not have answered in time, nor written the volume into its files.
-      const bool is_late = (!reading || reading->from_files) && daemon_runs(place);
-      if (is_late && boottime_ms() < begun + kBricksTimeoutMs) continue;
-      if (is_late) missing.push_back({{"brick", name}, {"trouble", "voldmgmt does not answer"}});
-      return missing;
-    }
-    for (const Json& brick : reading->state["volumes"][name].at("map").at("bricks")) {
-      const Json live = reading->status.at("bricks").value(brick.at("id").get<std::string>(), Json());
-      const bool unsure = is_unsure(live), answers = !unsure && live.value("online", false);
-      const bool is_gone = !unsure && !answers;
-      if (brick.at("ordinal") < first || (online ? answers : is_gone)) {
-        ++settled;
-        continue;
-      }
-      const std::string spec = brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
-      names += (names.empty() ? "" : ", ") + spec;
-      const bool troubled = live.is_object() && live.contains("trouble");
-      missing.push_back({{"brick", spec}, {"trouble", troubled ? live.at("trouble") : Json("")}});
-      // Or it is to end on a host that does not answer.
-      hopeless &= (troubled || (unsure && !online)) && !(live.is_object() && live.contains("pid"));
-    }
-    if (missing.empty() || boottime_ms() > begun + (hopeless ? kTroubleTimeoutMs : kBricksTimeoutMs)) return missing;
-    const size_t all = reading->state["volumes"][name].at("map").at("bricks").size();
-    const std::lock_guard lock(mutex);
-    waiting_for = "volume " + verb + ": " + name + ": " + std::to_string(settled) + " of " + std::to_string(all) +
-                  (online ? " bricks are up" : " bricks are down") + ", waiting for " + names;
-  }
-}
-
-// Adds what await_bricks() has returned.
-Report with_pending(Report report, const Json& pending, bool online) {
-  report.json["pending"] = pending;
-  if (pending.empty()) return report;
-  report.exit_code = kExitPartial;
-  report.note = online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:";
-  for (const Json& each : pending) {
-    const std::string trouble = each.at("trouble");
-    report.note += "\n  " + each.at("brick").get<std::string>() + (trouble.empty() ? "" : ": " + trouble);
-  }
-  return report;
 }
 
 // `volume start` and `volume stop`.
@@ -152,13 +43,8 @@ Explained<Report> serve(const Place& place, const std::string& name, Arguments r
   return with_pending(std::move(*report), await_bricks(place, verb, name, online), online);
 }
 
-// A change that an older voldmgmt does not know.
 Explained<Report> grow(const Place& place, const std::string& verb, const std::string& name, Json fields) {
-  fields["volume"] = name;
-  auto result = change_cluster(place, "volume-" + verb, std::move(fields));
-  if (!result && result.error().starts_with("There is no command"))
-    result = explain("Nothing was changed: voldmgmt is older than this voldctl. Update it on all peers first.");
-  return changed(verb, name, result);
+  return changed(verb, name, change_volume(place, verb, name, std::move(fields)));
 }
 
 Explained<Report> add_bricks(const Place& place, const std::string& name, Arguments bricks) {
@@ -236,26 +122,6 @@ Explained<Report> rename(const Place& place, const std::string& name, const std:
   return changed("rename", name, change_cluster(place, "volume-rename", {{"volume", name}, {"to", to}}));
 }
 
-// All volumes, or this one, out of the reading: of thousands every copy takes its time.
-Explained<Json> take_volumes(Reading& reading, const std::string& name) {
-  Json& volumes = reading.state.at("volumes");
-  if (name.empty() || name == "all") return std::move(volumes);
-  if (!volumes.contains(name) && reading.from_maps)
-    return explain(reading.trouble + ", and no map of a volume " + name +
-                   " is left on this node. Start voldmgmt, or ask another node.");
-  if (!volumes.contains(name) && !reading.quorum)
-    return explain("Volume " + name + " does not exist, as far as is known here. " + reading.note());
-  if (!volumes.contains(name)) return explain(mgmt::no_volume(name));
-  return Json{{name, std::move(volumes.at(name))}};
-}
-
-// The same for a verb that takes exactly one volume.
-Explained<Json> take_one_volume(Reading& reading, const std::string& name) {
-  if (name.empty() || name == "all")
-    return explain("Name one volume, not " + quote_for_message(name) + ". `voldctl volume list` lists them.");
-  return take_volumes(reading, name);
-}
-
 // Of a volume's name on the command line: all volumes, or this one.
 std::optional<std::string> only(const std::string& name) {
   return name.empty() || name == "all" ? std::nullopt : std::optional(name);
@@ -292,7 +158,8 @@ bool is_kind_of_status(const std::string& word) { return word == "detail" || wor
 Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick) {
   Json kept = Json::array();
   for (const Json& each : volumes.at(name).at("map").at("bricks")) {
-    if (mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path"))) kept.push_back(each);
+    if (!is_gone(each) && mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path")))
+      kept.push_back(each);
   }
   if (kept.empty())
     return explain("Volume " + name + " has no brick " + brick + ". Those that it has: voldctl volume info " + name +
@@ -320,21 +187,26 @@ Explained<Report> status(const Place& place, Arguments words) {
   Report report = report_of(*reading, "", Json::object());  // while the volumes are in it
   auto volumes = take_volumes(*reading, name);
   if (!volumes) return explain(volumes.error());
+  const Json& bricks = reading->status.at("bricks");
+  std::map<std::string, std::optional<mgmt::TaskStatus>> task_by_volume;  // while the maps are whole
+  for (const auto& [each, volume] : volumes->items()) task_by_volume[each] = task_of(volume, bricks);
   if (!brick.empty())
     if (auto kept = keep_brick(*volumes, name, brick); !kept) return explain(kept.error());
-  const Json& bricks = reading->status.at("bricks");
   std::string& text = report.text;
   Json shown = Json::object(), tasks = Json::object();
   for (const auto& [name, volume] : volumes->items()) {
+    const std::optional<mgmt::TaskStatus>& task = task_by_volume.at(name);
+    const std::string summary = task ? task_summary_text(*task) : "";
     if (kind == "tasks") {
-      text += volume_tasks_text(name);
+      text += volume_tasks_text(name, summary);
     } else if (!volume.value("started", false)) {
       text += "Volume " + name + " is not started\n \n";
     } else {
       text += kind == "clients" ? volume_clients_text(name, volume, bricks)
-                                : volume_status_text(name, volume, bricks, kind == "detail");
+                                : volume_status_text(name, volume, bricks, kind == "detail", summary);
     }
     tasks[name] = Json::array();
+    if (task) tasks[name].push_back(task->to_json());
     for (const Json& brick : volume.at("map").at("bricks")) {
       const std::string id = brick.at("id");
       if (bricks.contains(id)) shown[id] = bricks.at(id);
@@ -377,14 +249,6 @@ Explained<Report> log_rotate(const Place& place, Arguments words) {
     report.exit_code = kExitPartial;
   }
   return report;
-}
-
-// What moves files between bricks: its place is kept, so that a script gets a clear refusal and not a usage error.
-Explained<Report> not_yet(const std::string& verb) {
-  return explain("volume " + verb +
-                 ": failed: nothing was changed. This version of voldfs cannot move files between bricks yet. "
-                 "An added brick gets files without that: those of new directories, and those that find a brick full. "
-                 "For a disk that is lost: voldbrick(8), A LOST DISK.");
 }
 
 // What administrators of GlusterFS look for and will not find: where it is, or why it is not needed.
@@ -499,12 +363,18 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
        [](const Place& p, const Words& w) { return log_rotate(p, w.rest); });
   verb("add-brick", "NAME HOST:/PATH... [force]: add bricks to a volume", "!", "", "BRICK",
        [](const Place& p, const Words& w) { return add_bricks(p, w.name, w.rest); });
-  verb("set-weight", "NAME HOST:/PATH WEIGHT...: set the bricks' shares of new directories", "!", "", "ARGUMENTS",
+  verb("set-weight", "NAME HOST:/PATH WEIGHT...: set the bricks' shares of the files", "!", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return set_weights(p, w.name, w.rest); });
-  for (const char* later : {"remove-brick", "replace-brick", "rebalance"}) {
-    verb(later, "Not implemented", "", "", "ARGUMENTS",
-         [name = std::string(later)](const Place&, const Words&) { return not_yet(name); });
-  }
+  const auto task_verb = [&](const char* name, const char* help, auto action) {
+    const auto watch = std::make_shared<bool>(false);
+    verb(name, help, "!", "", "ARGUMENTS",
+         [watch, action](const Place& p, const Words& w) { return action(p, w.name, w.rest, *watch); });
+    volume->get_subcommand(name)->add_flag("--watch", *watch, "With status: wait until the task has ended");
+  };
+  task_verb("rebalance", "NAME [fix-layout] start [force]|stop|status: spread the files over all bricks", rebalance);
+  task_verb("remove-brick", "NAME HOST:/PATH... start|status|stop|commit|force: empty and remove bricks",
+            remove_bricks);
+  task_verb("replace-brick", "NAME OLD NEW commit force|start|status|stop|commit: replace a brick", replace_brick);
   for (const Elsewhere& elsewhere : kElsewhere) {
     verb(elsewhere.verb, "Not in voldfs", "", "", "ARGUMENTS", [elsewhere](const Place&, const Words&) {
       return Explained<Report>(explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + "."));

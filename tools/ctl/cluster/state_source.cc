@@ -102,6 +102,7 @@ Json ask_all(const Json& document, const Wanted& wanted) {
     if (!volume.at("started").get<bool>()) continue;
     const Json& map = volume.at("map");
     for (const Json& brick : map.at("bricks")) {
+      if (is_gone(brick)) continue;
       mgmt::BrickContact& contact = contacts.emplace_back();
       contact.volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
       contact.secret = volume.at("secret").get<std::string>();
@@ -131,6 +132,7 @@ Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std
     reading.state["volumes"][name] = {{"map", Json::parse(volume.map.to_json())}, {"started", volume.map.started}};
     if (wanted.secrets) reading.state["volumes"][name]["secret"] = volume.secret;
     for (const dht::BrickEntry& brick : volume.map.bricks) {
+      if (mgmt::is_gone(brick)) continue;
       nodes.insert(brick.node);
       if (volume.map.started) contacts.push_back({volume.map.volume, volume.secret, brick});
     }
@@ -253,6 +255,7 @@ std::vector<std::string> Reading::unsure_bricks() const {
   for (const auto& [name, volume] : volumes.items()) {
     if (!volume.value("started", false)) continue;
     for (const Json& brick : volume.at("map").at("bricks")) {
+      if (is_gone(brick)) continue;
       const auto live = bricks.find(brick.at("id").get_ref<const std::string&>());
       if (live == bricks.end() || is_unsure(*live))
         names.push_back(brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>());

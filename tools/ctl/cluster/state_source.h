@@ -73,6 +73,9 @@ struct Reading {
   Json about() const;                              // the same for programs
 };
 
+// Whether this entry of a map's "bricks" has been removed from its volume.
+inline bool is_gone(const Json& brick) { return brick.value("state", "") == "gone"; }
+
 // Whether nobody can say if the brick is up. `live`: of the brick, from Reading::status; null: it has nothing.
 bool is_unsure(const Json& live);
 

@@ -78,39 +78,47 @@ std::string status_word(const Json& volume) {
 
 std::string volume_info_text(const std::string& name, const Json& volume) {
   const Json& map = volume.at("map");
-  const Json& bricks = map.at("bricks");
+  std::vector<std::string> bricks;
+  for (const Json& brick : map.at("bricks")) {
+    if (!is_gone(brick))
+      bricks.push_back(brick_name(brick) + (brick.value("state", "") == "leaving" ? " (leaving)" : ""));
+  }
   std::string text = " \nVolume Name: " + name +
                      "\nType: Distribute\nVolume ID: " + map.at("volume").at("id").get<std::string>() +
                      "\nStatus: " + status_word(volume) + "\nNumber of Bricks: " + std::to_string(bricks.size()) +
                      "\nTransport-type: tcp\nBricks:\n";
   size_t n = 0;
-  for (const Json& brick : bricks) text += "Brick" + std::to_string(++n) + ": " + brick_name(brick) + "\n";
+  for (const std::string& brick : bricks) text += "Brick" + std::to_string(++n) + ": " + brick + "\n";
   const Json options = map.value("options", Json::object());
   if (!options.empty()) text += "Options Reconfigured:\n";
   for (const auto& [key, value] : options.items()) text += key + ": " + value.get<std::string>() + "\n";
   return text;
 }
 
-std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail) {
+std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail,
+                               const std::string& task) {
   std::string text = "Status of volume: " + name + "\n";
   if (!detail) text += "Voldfs process                               TCP Port  Online  Pid\n";
   if (!detail) text += kLine;
   for (const Json& brick : volume.at("map").at("bricks")) {
+    if (is_gone(brick)) continue;
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
     text += detail ? kLine + brick_detail(brick, live) : brick_row(brick, live);
     if (live.is_object() && live.contains("trouble")) text += "  ! " + live.at("trouble").get<std::string>() + "\n";
   }
-  if (!detail) text += " \n" + volume_tasks_text(name);
+  if (!detail) text += " \n" + volume_tasks_text(name, task);
   return text;
 }
 
-std::string volume_tasks_text(const std::string& name) {
-  return "Task Status of Volume " + name + "\n" + kLine + "There are no active volume tasks\n \n";
+std::string volume_tasks_text(const std::string& name, const std::string& task) {
+  return "Task Status of Volume " + name + "\n" + kLine + (task.empty() ? "There are no active volume tasks\n" : task) +
+         " \n";
 }
 
 std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks) {
   std::string text = "Client connections for volume " + name + "\n";
   for (const Json& brick : volume.at("map").at("bricks")) {
+    if (is_gone(brick)) continue;
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
     text += std::string(kLine) + "Brick : " + brick_name(brick) + "\n";
     if (!live.is_object() || !live.contains("clients")) {

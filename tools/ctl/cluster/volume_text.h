@@ -9,9 +9,11 @@ namespace voldfs::ctl {
 
 std::string volume_info_text(const std::string& name, const Json& volume);
 // `bricks`: what is known of each now, by its id.
-std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail);
+// `task`: from task_summary_text(); empty if there is none.
+std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail,
+                               const std::string& task = "");
 std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks);
-std::string volume_tasks_text(const std::string& name);
+std::string volume_tasks_text(const std::string& name, const std::string& task);
 std::string option_help_text();
 
 }  // namespace voldfs::ctl

@@ -1,0 +1,18 @@
+#pragma once
+
+#include <string>
+
+#include "tools/ctl/cluster/volume_change.h"
+
+// voldctl volume rebalance, remove-brick and replace-brick. `words` follow the volume's name. `watch`: --watch.
+namespace voldfs::ctl {
+
+Explained<Report> rebalance(const Place& place, const std::string& name, Arguments words, bool watch);
+Explained<Report> remove_bricks(const Place& place, const std::string& name, Arguments words, bool watch);
+Explained<Report> replace_brick(const Place& place, const std::string& name, Arguments words, bool watch);
+
+// What the first task of a volume does to older programs, with the mounts that it would lock out. Empty: the volume
+// has had a task. `volume` is from Reading::state, and `bricks` from Reading::status.
+std::string lockout_warning(const Json& volume, const Json& bricks);
+
+}  // namespace voldfs::ctl

@@ -1,0 +1,40 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "tools/ctl/cluster/state_source.h"
+
+// The steps that the verbs of `voldctl volume` share.
+namespace voldfs::ctl {
+
+using Arguments = std::vector<std::string>;
+
+// Removes the last argument if it is `word`.
+bool take_last(Arguments& arguments, const std::string& word);
+// Refuses gluster's words for the other kinds of volumes.
+Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words);
+// Replaces each HOST, whatever this machine calls it, by the name that the cluster has for it. The daemon refuses the
+// others.
+void name_peers(const Place& place, Arguments& bricks);
+
+// Takes all volumes, or this one, out of the reading. With thousands, every copy takes its time.
+Explained<Json> take_volumes(Reading& reading, const std::string& name);
+// The same for a verb that takes exactly one volume.
+Explained<Json> take_one_volume(Reading& reading, const std::string& name);
+
+// Gives the command "volume-" + `op`, which an older voldmgmt may not know.
+Explained<Json> change_volume(const Place& place, const std::string& op, const std::string& name, Json fields);
+// "volume start: vol: success", or why not.
+Explained<Report> changed(const std::string& verb, const std::string& name, const Explained<Json>& result,
+                          const std::string& more = "");
+
+// Waits until the volume's bricks with the ordinals `first` to `last` are up, or down. Returns those that are missing
+// at the deadline, as [{brick, trouble}]. They are no failure of the change, which has happened.
+Json await_bricks(const Place& place, const std::string& verb, const std::string& name, bool online, size_t first = 0,
+                  size_t last = SIZE_MAX);
+// Adds what await_bricks() has returned.
+Report with_pending(Report report, const Json& pending, bool online);
+
+}  // namespace voldfs::ctl
