@@ -120,6 +120,11 @@ TEST_F(MgmtApiTest, Answers_AreAsDescribed) {
         command("volume-set", {{"volume", "vol"}, {"options", {{"no-such", "z"}}}}));
   check("POST", "/v1/commands", "/v1/commands", command("cluster-replace", {{"state", Json::object()}}));  // nodes' own
   check("POST", "/v1/commands", "/v1/commands", Json::array());
+  check("GET", "/v1/volumes/{name}/task", "/v1/volumes/vol/task");  // it has had none
+  check("POST", "/v1/commands", "/v1/commands", command("volume-rebalance-start", {{"volume", "vol"}}));
+  EXPECT_EQ(call(nodes_[0], "GET", "/v1/volumes/vol/task").status, 200);
+  check("GET", "/v1/volumes/{name}/task", "/v1/volumes/vol/task");
+  check("GET", "/v1/status", "/v1/status");
   check("POST", "/v1/peers/probe", "/v1/peers/probe", {{"address", nodes_[1].address}, {"port", nodes_[1].api_port}});
   check("POST", "/v1/peers/probe", "/v1/peers/probe", {{"address", nodes_[1].address}, {"port", 1}});
   check("POST", "/v1/peers/recover", "/v1/peers/recover", {{"lost", {nodes_[1].address}}});  // refused: it is there
