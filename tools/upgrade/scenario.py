@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from upgrade import checks, coherence, growth, interfaces, tree
+from upgrade import checks, coherence, growth, interfaces, rebalance, tree
 from upgrade.builds import Build
 from upgrade.checks import Failed, eventually, expect
 from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
@@ -62,6 +62,7 @@ class Scenario:
         self.restore_in_running_cluster()
         self.update_mounts()
         self.restore_deleted_volume()
+        self.move_files()
         self.finish()
 
     def set_up_release(self) -> None:
@@ -143,6 +144,8 @@ class Scenario:
             growth.check_files(self.cluster, old=self.mounts[0], new=self.mounts[-1])
             self.verify_tree()
             notes.append(f"{self.workload.checkpoint()} rounds")
+        with self.step("a rebalance is refused while a brick is old"):
+            rebalance.expect_refusal(self.cluster)
         with self.step("an old voldmgmt cannot join any more"):
             growth.expect_old_node_refused(self.cluster, self.work, self.old)
 
@@ -221,6 +224,21 @@ class Scenario:
             self.cluster.expect_options(OPTIONS)
             for mount in self.mounts:
                 mount.mount(self.new)
+            self.verify_files()
+
+    def move_files(self) -> None:
+        """Comes last, because no old program can read the volume's map afterwards."""
+        mount = self.mounts[1]
+        with self.step("the grown volume is rebalanced, which locks out an old mount") as notes:
+            mount.unmount()
+            mount.mount(self.old)
+            notes.append(f"{rebalance.rebalance(self.cluster, mount)} files moved")
+            rebalance.expect_locked_out(mount, self.old, self.new)
+            self.verify_files()
+        with self.step("the old backup is restored, and the volume keeps its task"):
+            self.cluster.first.ctl("restore", self.backup)
+            self.cluster.expect_options(OPTIONS)
+            expect("the map's format", self.cluster.first.volumes()[VOLUME]["map"]["format"], 2)
             self.verify_files()
 
     def finish(self) -> None:
