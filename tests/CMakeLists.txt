@@ -155,6 +155,8 @@ foreach(what rows threads ratios given profile killed)
 endforeach()
 set_tests_properties(bench.rows bench.ratios PROPERTIES LABELS bench)
 set_tests_properties(bench.rows PROPERTIES COST 100)  # starts first; at the end it would run alone for a minute
+add_test(NAME bench.rebalance COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_bench_rebalance.py)
+set_tests_properties(bench.rebalance PROPERTIES LABELS unit TIMEOUT 120)
 if(TARGET voldfs_mgmt)
   add_test(NAME manual COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_manual.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)

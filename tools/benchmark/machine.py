@@ -73,12 +73,12 @@ def attach_loop(image_fd):
     raise Failed(f"no loop device could be had: {reason}")
 
 
-def fresh_ext4(root_fd, directory):
+def fresh_ext4(root_fd, directory, gib=IMAGE_GIB):
     """Mounts a new file system, of an image without a name in the directory `root_fd`."""
     os.mkdir(directory)
     image = os.open(".", os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600, dir_fd=root_fd)
     try:
-        os.truncate(image, IMAGE_GIB << 30)
+        os.truncate(image, gib << 30)
         device, path = attach_loop(image)
         try:
             run("mkfs.ext4", "-q", "-F", "-I", "512", "-E", "lazy_itable_init=0,lazy_journal_init=0", path)
