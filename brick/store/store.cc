@@ -128,6 +128,12 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
   if (auto done = probe_for_existing_brick(impl->dot.get(), options.path); !done) return explain(done.error());
   if (auto done = impl->load_secrets(key); !done) return explain(done.error());
   if (auto done = impl->load_map(); !done) return explain(done.error());
+  if (const auto* entry = impl->map.brick(impl->identity.brick);
+      entry != nullptr && entry->generation > impl->identity.generation) {
+    return explain(impl->complaint(
+        "was given up with `force`, and the volume has gone on without its files. Copy what you need from it into a "
+        "mount, then empty it."));
+  }
   if (auto noted = impl->lock_out_older_programs(impl->map); !noted)
     return explain(
         impl->complaint("cannot write brick.json: " + std::generic_category().message(noted.error().code) + "."));

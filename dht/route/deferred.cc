@@ -1,5 +1,4 @@
 #include "dht/route/deferred.h"
-#include "brick/wire/frame.h"
 
 #include "brick/wire/frame.h"
 

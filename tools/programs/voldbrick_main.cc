@@ -24,6 +24,7 @@
 #include "brick/base/user_text.h"
 #include "brick/server/brick_server.h"
 #include "dht/repair/maintenance.h"
+#include "dht/rebalance/mover.h"
 
 DEFINE_string(path, "", "Directory of the brick");
 DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");
@@ -158,6 +159,14 @@ voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server
   return brick;
 }
 
+voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {
+  return {.ordinal = server.identity().ordinal,
+          .generation = server.identity().generation,
+          .map_version = [&server] { return server.map_version(); },
+          .map = [&server] { return server.map(); },
+          .secret = server.secret()};
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -214,10 +223,14 @@ int main(int argc, char** argv) {
   ::sd_notify(0, "READY=1\nSTATUS=Serves its brick.");
   std::optional<voldfs::dht::Maintenance> maintenance;
   if (FLAGS_maintenance) maintenance.emplace(looked_after(**server), voldfs::dht::Maintenance::Options{});
+  std::optional<voldfs::dht::Mover> mover;
+  if (FLAGS_maintenance) mover.emplace(moved_from(**server), voldfs::client::ClientOptions{});
   wait_for_end(ends);
   ::sd_notify(0, "STOPPING=1");
+  if (mover) mover->ask_to_stop();
   if (maintenance) maintenance->ask_to_stop();
   (*server)->stop();
+  mover.reset();
   maintenance.reset();  // before what it asks
   return 0;
 }

@@ -103,6 +103,11 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
 
 bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
   if (moves.are_on && !later.moves.are_on) return false;
+  const auto has_lost_generation = [&](const Brick& each) {
+    const Brick* same = later.brick(each.id);
+    return same != nullptr && same->generation < each.generation;
+  };
+  if (std::ranges::any_of(bricks, has_lost_generation)) return false;
   if (layouts.empty()) return true;
   return std::ranges::find(later.layouts, layouts.back()) != later.layouts.end() &&
          std::ranges::all_of(bricks, [&](const Brick& each) { return later.brick(each.id) != nullptr; });
