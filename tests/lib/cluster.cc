@@ -84,14 +84,27 @@ uint16_t Cluster::add_brick() {
   targets.push_back(enlist_brick());
   map_.layouts.emplace_back(newest.epoch() + 1, newest.rule(), std::move(targets));
   ++map_.version;
-  const std::string text = map_.to_json();
-  write_file(map_file(), text);
+  write_file(map_file(), map_.to_json());
   start(count(), true);
+  tell_map();
+  return count();
+}
+
+void Cluster::change_map(const std::function<void(dht::VolumeMap&)>& change) {
+  change(map_);
+  ++map_.version;
+  write_file(map_file(), map_.to_json());
+  tell_map();
+}
+
+void Cluster::tell_map() {
+  const std::string text = map_.to_json();
   client::ClientOptions options;
   options.client = Id::random();
   options.volume = map_.volume;
   options.secret = secret_;
   for (const dht::BrickEntry& brick : map_.bricks) {
+    if (!serves(brick.ordinal)) continue;
     client::BrickAddress address;
     address.brick = brick.id;
     address.ordinal = brick.ordinal;
@@ -100,7 +113,6 @@ uint16_t Cluster::add_brick() {
     if (!client::ask(address, options, wire::Op::kMapPut, std::as_bytes(std::span(text))))
       abort_test("a brick does not take the new map");
   }
-  return count();
 }
 
 void Cluster::start_all() {
@@ -133,6 +145,16 @@ std::unique_ptr<dht::Volume> Cluster::mount(client::OnBrickDown on_down, uint32_
   options.client.down_timeout_ms = down_timeout_ms;
   options.client.use_unix_sockets = false;
   options.make_node = fuse::make_kernel_inode;  // so that a test can add the kernel as a cache
+  auto volume = dht::Volume::open(map_, secret_, std::move(options), kMountWaitMs);
+  if (!volume) abort_test(volume.error());
+  return std::move(*volume);
+}
+
+std::unique_ptr<dht::Volume> Cluster::mount_for_mover() {
+  dht::VolumeOptions options;
+  options.client.client = wire::client_without_cache();
+  options.client.use_unix_sockets = false;
+  options.on_brick_down = client::OnBrickDown::kError;
   auto volume = dht::Volume::open(map_, secret_, std::move(options), kMountWaitMs);
   if (!volume) abort_test(volume.error());
   return std::move(*volume);
@@ -179,9 +201,9 @@ void Cluster::delay_operation(uint16_t ordinal, wire::Op op, uint32_t delay_ms) 
 
 std::string Cluster::check() {
   std::vector<std::string> arguments{"--map=" + map_file().string()};
-  for (Brick& brick : bricks_) {
-    brick.server.reset();
-    arguments.push_back(brick.path);
+  for (const dht::BrickEntry& brick : map_.bricks) {
+    stop(brick.ordinal);
+    if (brick.state != dht::BrickState::kGone) arguments.push_back(brick.path);
   }
   const std::filesystem::path log = directory_ / "voldcheck.log";
   Process voldcheck("voldcheck", arguments, log);

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 #include <vector>
+#include <functional>
 
 #include "brick/server/brick_server.h"
 #include "dht/volume.h"
@@ -41,11 +42,14 @@ class Cluster {
   // A client of its own: another mount.
   std::unique_ptr<dht::Volume> mount();
   std::unique_ptr<dht::Volume> mount(client::OnBrickDown on_down, uint32_t down_timeout_ms);
+  // As a brick's mover has it: without a cache, and it waits for no brick.
+  std::unique_ptr<dht::Volume> mount_for_mover();
   const dht::VolumeMap& map() const { return map_; }
 
   // Bricks are named by ordinal, 1 to count().
   uint16_t count() const { return static_cast<uint16_t>(bricks_.size()); }
   server::BrickServer& brick(uint16_t ordinal);
+  bool serves(uint16_t ordinal) const { return bricks_.at(ordinal - 1).server != nullptr; }
   std::filesystem::path brick_path(uint16_t ordinal) const;
   void stop(uint16_t ordinal);
   void kill(uint16_t ordinal);
@@ -57,6 +61,8 @@ class Cluster {
   void lose_disk(uint16_t ordinal);
   // Adds a brick, over which new directories are laid out too. Bricks and mounts hear of it. Returns its ordinal.
   uint16_t add_brick();
+  // Makes the next version of the map. The bricks that serve hear of it, and tell their mounts.
+  void change_map(const std::function<void(dht::VolumeMap&)>& change);
   const std::vector<uint8_t>& secret() const { return secret_; }
   // With Options::adopt: called once the test has put its files into the bricks' directories.
   void start_all();
@@ -78,6 +84,7 @@ class Cluster {
     std::unique_ptr<server::BrickServer> server;
   };
   void start(uint16_t ordinal, bool init, bool is_lost = false);
+  void tell_map();
   dht::Target enlist_brick();  // in the map, without a layout
   std::filesystem::path map_file() const { return directory_ / "map.json"; }
 

@@ -1,0 +1,125 @@
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <memory>
+#include <string>
+#include <thread>
+#include <tuple>
+
+#include "dht/repair/housework.h"
+#include "tests/cluster/moving_volume.h"
+#include "tests/lib/eventually.h"
+#include "tests/lib/seed.h"
+
+// The root's home leaves a small volume, which takes flips, moves and handovers. Something dies before one of the
+// movers' requests, and new movers finish the task. Nothing may have changed for a mount, and voldcheck finds nothing.
+namespace voldfs::test {
+namespace {
+
+enum class MoverFault : uint8_t {
+  kMoversDie,
+  kAskedBrickDies,    // and the movers go on
+  kEverythingDies,    // all bricks and movers
+  kAskedHostReboots,  // the brick is unclean afterwards
+};
+
+class InterruptedRemoval : public MovingVolume {
+ public:
+  explicit InterruptedRemoval(MoverFault fault) : MovingVolume(3), fault_(fault) {}
+
+  // Returns whether the movers have sent so many requests.
+  bool play(uint64_t at) {
+    fill(1, 3);
+    const Snapshot before = snapshot_of(volume());
+    const dht::NodePtr node = volume().lookup(mount->root, "linked", kRoot).value().node;
+    const dht::OpenFilePtr file = volume().open(node, O_RDONLY, kRoot).value();
+    start_removal(cluster, 1);
+    const bool is_reached = run_until(at);
+    if (fault_ == MoverFault::kAskedHostReboots) scrub_where_needed();
+    EXPECT_EQ(SteppedMovers(cluster).finish(), "");
+    if (testing::Test::HasFailure()) return false;
+    commit_removal(cluster, 1);
+    std::byte first{};
+    EXPECT_EQ(code(volume().read(file, 0, {&first, 1}, kRoot)), 0);
+    volume().release(file, kRoot);
+    expect_as(before);
+    expect_sound_bricks();
+    return is_reached;
+  }
+
+ private:
+  bool run_until(uint64_t at) {
+    uint64_t requests = 0;
+    SteppedMovers movers(cluster);
+    const bool do_movers_die = fault_ == MoverFault::kMoversDie || fault_ == MoverFault::kEverythingDies;
+    for (auto& [ordinal, mover] : movers.each) {
+      mover.components().rpc.before_request = [&, own = std::this_thread::get_id()](uint16_t brick,
+                                                                                    const wire::Request&) {
+        if (std::this_thread::get_id() != own) return Result<void>();
+        if (requests++ == at) strike(brick);
+        return do_movers_die && requests > at ? fail(EIO) : Result<void>();
+      };
+    }
+    EXPECT_TRUE(eventually([&] { return movers.pass() || requests > at; }));
+    for (auto& [ordinal, mover] : movers.each) mover.components().rpc.before_request = nullptr;
+    return requests > at;
+  }
+
+  void strike(uint16_t asked) {
+    if (fault_ == MoverFault::kAskedHostReboots) return cluster.reboot_host(asked);
+    for (uint16_t brick = 1; brick <= cluster.count(); ++brick) {
+      if (fault_ != MoverFault::kEverythingDies && (fault_ != MoverFault::kAskedBrickDies || brick != asked)) continue;
+      cluster.kill(brick);
+      cluster.restart(brick);
+    }
+  }
+
+  // The scrub waits for what movers hold, so they run beside it.
+  void scrub_where_needed() {
+    const std::atomic<bool> stop = false;
+    std::atomic<bool> is_scrubbed = false;
+    SteppedMovers movers(cluster);
+    const std::jthread moving([&] { EXPECT_TRUE(eventually([&] { return movers.pass() || is_scrubbed; })); });
+    const auto scrubber = cluster.mount();
+    for (uint16_t brick = 1; brick <= cluster.count(); ++brick) {
+      if (!cluster.brick(brick).chores(0).unclean) continue;
+      EXPECT_TRUE(
+          eventually([&] { return dht::Housework(scrubber->components().names, brick, stop).scrub() == true; }));
+      cluster.brick(brick).scrubbed();
+    }
+    is_scrubbed = true;
+  }
+
+  const MoverFault fault_;
+};
+
+void play_mover_points(MoverFault fault, uint64_t first, uint64_t stride) {
+  for (uint64_t at = first; !testing::Test::HasFailure(); at += stride) {
+    SCOPED_TRACE(fmt::format("before request {}", at));
+    if (!InterruptedRemoval(fault).play(at)) break;
+  }
+}
+
+std::string name_of_mover_fault(const testing::TestParamInfo<MoverFault>& info) {
+  constexpr const char* kWords[] = {"MoversDie", "AskedBrickDies", "EverythingDies", "AskedHostReboots"};
+  return kWords[static_cast<size_t>(info.param)];
+}
+
+class MoverPointsFault : public testing::TestWithParam<MoverFault> {};
+class MoverPointsFaultSlow : public MoverPointsFault {};
+
+TEST_P(MoverPointsFault, AtSomeRequests_NothingIsLost) {
+  const uint64_t stride = environment("VOLDFS_STRIDE", 37);
+  play_mover_points(GetParam(), begin_with_seed() % stride, stride);
+}
+
+TEST_P(MoverPointsFaultSlow, AtEachRequest_NothingIsLost) { play_mover_points(GetParam(), 0, 1); }
+
+const auto kMoverFaults = testing::Values(MoverFault::kMoversDie, MoverFault::kAskedBrickDies,
+                                          MoverFault::kEverythingDies, MoverFault::kAskedHostReboots);
+INSTANTIATE_TEST_SUITE_P(All, MoverPointsFault, kMoverFaults, name_of_mover_fault);
+INSTANTIATE_TEST_SUITE_P(All, MoverPointsFaultSlow, kMoverFaults, name_of_mover_fault);
+
+}  // namespace
+}  // namespace voldfs::test
