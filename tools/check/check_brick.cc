@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <climits>
 #include <map>
 
@@ -84,13 +85,14 @@ class BrickCheck {
     }
     if (role(wire::kRoleHome) != (record.home == own))
       error("record", path, "its record names another home than its role");
-    if (role(wire::kRoleBackup) != (record.backup == own)) {
+    if (!has_fitting_backup_role(scan_, directory)) {
       error("record", path, "its record names another backup than its role");
     }
     if (role(wire::kRoleHome) && role(wire::kRoleMember) != record.set.has(own)) {
       error("set", path, "its set and its role do not agree on whether this brick is a member");
     }
-    if (role(wire::kRoleHome) && directory.entry && record.parent != directory.entry->dir->id) {
+    if (role(wire::kRoleHome) && directory.entry && record.parent != directory.entry->dir->id &&
+        !is_held(directory.id)) {
       error("record", path, "is at home, and lies in another directory than its record says");
     }
     if (directory.path_in_dot.starts_with("backup/") && record.role != wire::kRoleBackup)
@@ -102,9 +104,13 @@ class BrickCheck {
     if (record.state != wire::DirState::kLive) {
       find(Severity::kPending, "state", path, "is being removed or moved, transaction " + record.txn.hex());
     }
-    if (scan_.map && record.epoch > scan_.map->newest_layout().epoch()) {
-      error("record", path, "its epoch " + std::to_string(record.epoch) + " is newer than the map");
-    }
+  }
+
+  // A handover gives the new home its record before its path.
+  bool is_held(const Id& dir) const {
+    return std::ranges::any_of(scan_.holds, [&dir](const store::HoldRecord& record) {
+      return std::ranges::find(record.keys, dir, &wire::HoldKey::id) != record.keys.end();
+    });
   }
 
   void entry(const ScannedEntry& entry) {
@@ -250,6 +256,11 @@ std::vector<IndexEntry> compare_index(const BrickScan& scan) {
     all.push_back(std::move(entry));
   }
   return all;
+}
+
+bool has_fitting_backup_role(const BrickScan& scan, const ScannedDirectory& directory) {
+  const bool is_backup = directory.record->backup == scan.identity.ordinal;
+  return directory.has_role(wire::kRoleBackup) ? is_backup || scan.identity.has_moves : !is_backup;
 }
 
 Findings check_brick(const BrickScan& scan) { return BrickCheck(scan).run(); }

@@ -8,6 +8,10 @@ namespace voldfs::check {
 // in `.voldfs`.
 Findings check_brick(const BrickScan& scan);
 
+// Whether role and record agree on the backup. A handover may leave the role to a brick that is not the backup.
+// REQUIRES: the directory has a record.
+bool has_fitting_backup_role(const BrickScan& scan, const ScannedDirectory& directory);
+
 // What the index says of each directory, and what it should say; used by repair too.
 struct IndexEntry {
   Id id;

@@ -1,10 +1,14 @@
 #include "tools/check/check_volume.h"
 
 #include <algorithm>
+#include <iterator>
 #include <map>
 #include <unordered_set>
 
+#include "tools/check/attempts.h"
+#include "tools/check/check_brick.h"
 #include "tools/check/names.h"
+#include "tools/check/roster.h"
 
 namespace voldfs::check {
 
@@ -12,22 +16,19 @@ namespace {
 
 using wire::ObjectType;
 
-// The authority of a name; 0: any brick may have it (epoch 0), or the directory is not understood.
-uint16_t authority_of(const ScannedDirectory& dir, const std::string& name, const dht::VolumeMap& map) {
-  if (!dir.record || dir.record->epoch == 0) return 0;
-  const dht::Layout* layout = map.layout(dir.record->epoch);
-  return layout ? layout->place(dir.id, name) : 0;
-}
-
 class VolumeCheck {
  public:
   VolumeCheck(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map)
-      : map_(map), names_(scans, map) {
-    for (const auto& scan : scans) by_ordinal_[scan->identity.ordinal] = scan.get();
-    for (const auto& scan : scans) index_stubs(*scan);
-    for (const auto& scan : scans) in_transactions_.insert(scan->in_transactions.begin(), scan->in_transactions.end());
-    const bool owes_scrub = std::ranges::any_of(scans, [](const auto& scan) { return scan->owes_scrub; });
-    unless_lost_ = owes_scrub ? Severity::kPending : Severity::kError;
+      : map_(map),
+        names_(scans, map),
+        by_ordinal_(bricks_in_service(scans, map)),
+        attempts_(by_ordinal_),
+        found_(report_retired(scans, map)) {
+    for (const auto& [ordinal, scan] : by_ordinal_) {
+      index_stubs(*scan);
+      in_transactions_.insert(scan->in_transactions.begin(), scan->in_transactions.end());
+      if (scan->owes_scrub) unless_lost_ = Severity::kPending;
+    }
   }
 
   Findings run() {
@@ -57,7 +58,7 @@ class VolumeCheck {
   void index_stubs(const BrickScan& scan) {
     for (const auto& directory : scan.directories) {
       for (const auto& entry : directory->entries) {
-        if (entry->stub) stubs_[entry->stub->object].push_back(entry.get());
+        if (entry->stub && !placement_.is_shadow(scan, *entry)) stubs_[entry->stub->object].push_back(entry.get());
       }
     }
   }
@@ -70,18 +71,32 @@ class VolumeCheck {
       find(scan, Severity::kError, "volume", "/", "is no brick of the map");
     } else if (entry->ordinal != scan.identity.ordinal) {
       find(scan, Severity::kError, "volume", "/", "has another ordinal than in the map");
+    } else if (entry->generation < scan.identity.generation) {
+      find(scan, Severity::kError, "volume", "/", "has taken the place of a lost disk, and the map is older than that");
+    } else if (scan.identity.has_moves && !map_.task) {
+      // The brick writes its identity before the map.
+      find(scan, scan.map && scan.map->task ? Severity::kError : Severity::kPending, "volume", "/",
+           "has been given a task to rebalance, and the map is older than that");
     }
   }
 
   void directory(const BrickScan& scan, const ScannedDirectory& directory) {
     if (!directory.record) return;
+    if (directory.record->epoch > map_.newest_layout().epoch()) {
+      find(scan, Severity::kError, "record", directory.path(),
+           "its epoch " + std::to_string(directory.record->epoch) + " is newer than the map");
+    }
+    shadows(scan, directory);
+    if (attempts_.holds(directory.id)) return;
+    missed_change(scan, directory);
     if (directory.has_role(wire::kRoleHome)) {
       home(scan, directory);
     } else {
       copy(scan, directory);
     }
     if (!scan.whole) return;  // a subdirectory that cannot be read counts all the same
-    const uint32_t counted = count_subdirectories(scan, directory, map_);
+    if (attempts_.holds_names_of(directory.id)) return;
+    const uint32_t counted = count_subdirectories(scan, directory, placement_);
     if (counted != directory.record->subdirectories) {
       find(scan, Severity::kError, "subdirectories", directory.path(),
            "counts " + std::to_string(directory.record->subdirectories) + " subdirectories and has " +
@@ -89,9 +104,42 @@ class VolumeCheck {
     }
   }
 
+  void shadows(const BrickScan& scan, const ScannedDirectory& directory) {
+    const auto count =
+        std::ranges::count_if(directory.entries, [&](const auto& entry) { return placement_.is_shadow(scan, *entry); });
+    if (count != 0)
+      find(scan, Severity::kNote, "shadow", directory.path(),
+           "has link stubs of another layout, which no mount sees: " + std::to_string(count));
+  }
+
+  // A flip or a handover ends only when it has reached every member and the backup.
+  void missed_change(const BrickScan& scan, const ScannedDirectory& copy) {
+    if (!must_be_current(copy, scan.identity.ordinal)) return;
+    const wire::DirRecord& record = *copy.record;
+    const wire::DirRecord current = placement_.current(record);
+    const Severity severity = copy.has_role(wire::kRoleMember) ? unless_lost_ : Severity::kPending;
+    if (current.epoch != record.epoch)
+      find(scan, severity, "epoch", copy.path(),
+           "has epoch " + std::to_string(record.epoch) + ", and on another brick " + std::to_string(current.epoch));
+    if (wire::age_of_record(current) != wire::age_of_record(record))
+      find(scan, severity, "generation", copy.path(), "has missed a change of the directory's home or backup");
+  }
+
+  void gone_bricks(const BrickScan& scan, const ScannedDirectory& home) {
+    if (is_gone_brick(map_, placement_.current(*home.record).backup))
+      find(scan, Severity::kNote, "backup", home.path(), "has no backup: that brick has been removed");
+    const dht::Layout* layout = placement_.layout_of(*home.record);
+    const auto is_missed = [this](const dht::Target& target) {
+      return target.weight != 0 && is_gone_brick(map_, target.ordinal);
+    };
+    if (layout && std::ranges::any_of(layout->targets(), is_missed))
+      find(scan, Severity::kError, "layout", home.path(), "places names on a brick that has been removed");
+  }
+
   // Home's record names the bricks that may hold names of the directory, and its backup.
   void home(const BrickScan& scan, const ScannedDirectory& home) {
     const wire::DirRecord& record = *home.record;
+    gone_bricks(scan, home);
     for (const auto& [ordinal, other] : by_ordinal_) {
       if (other == &scan) continue;
       const ScannedDirectory* copy = other->directory(home.id);
@@ -107,17 +155,20 @@ class VolumeCheck {
 
   void copy(const BrickScan& scan, const ScannedDirectory& copy) {
     const wire::DirRecord& record = *copy.record;
-    const BrickScan* at_home = brick(record.home);
-    if (!at_home) return;
-    const ScannedDirectory* home = at_home->directory(copy.id);
+    const uint16_t own = scan.identity.ordinal, home_ordinal = placement_.current(record).home;
+    const BrickScan* at_home = brick(home_ordinal);
+    if (!placement_.is_known(copy.id) || (!at_home && !is_gone_brick(map_, home_ordinal))) return;
+    const ScannedDirectory* home = at_home ? at_home->directory(copy.id) : nullptr;
     const std::string path = copy.path();
     if (!home || !home->has_role(wire::kRoleHome)) {
-      const bool gone = !copy.has_role(wire::kRoleMember);
-      return find(scan, gone ? Severity::kPending : Severity::kError, "no-home", path,
-                  "is a copy of a directory that its home " + at_home->path + " does not have");
+      // Nobody tells a former backup of a removal.
+      const bool is_former_backup = record.role == wire::kRoleBackup && record.backup != own;
+      const Severity left_over = is_former_backup ? Severity::kNote : Severity::kPending;
+      return find(scan, copy.has_role(wire::kRoleMember) ? Severity::kError : left_over, "no-home", path,
+                  at_home ? "is a copy of a directory that its home " + at_home->path + " does not have"
+                          : "is a copy of a directory whose home has been removed from the volume");
     }
     if (!home->record) return;
-    const uint16_t own = scan.identity.ordinal;
     // A brick that has joined the volume has the root from the start; home hears of it with the first name there.
     if (copy.has_role(wire::kRoleMember) && copy.id != kRootId && !home->record->set.has(own)) {
       find(scan, Severity::kError, "set", path, "is a member here, and not in the set at home");
@@ -128,23 +179,28 @@ class VolumeCheck {
     if (record.change > home->record->change || is_newer_epoch) {
       find(scan, Severity::kError, "change", path, "has a newer record than its home");
     }
-    if (copy.has_role(wire::kRoleBackup) && record.change != 0 && record.change < home->record->change) {
+    if (is_backup(scan, copy, *home) && record.change != 0 && record.change < home->record->change) {
       find(scan, Severity::kPending, "backup", path, "is the backup, and behind its home");
     }
     attributes(scan, copy, *home);
+  }
+
+  bool is_backup(const BrickScan& scan, const ScannedDirectory& copy, const ScannedDirectory& home) const {
+    return copy.has_role(wire::kRoleBackup) && (!map_.task || home.record->backup == scan.identity.ordinal);
   }
 
   // A copy that is behind has what home had; a root that no mount has met yet, what its directory was made with.
   void attributes(const BrickScan& scan, const ScannedDirectory& copy, const ScannedDirectory& home) {
     const uint64_t change = copy.record->change;
     const bool is_member = copy.has_role(wire::kRoleMember) && home.record->set.has(scan.identity.ordinal);
-    const bool counts = (copy.has_role(wire::kRoleBackup) || is_member) && !copy.has_role(wire::kRoleFound);
+    const bool counts = (is_backup(scan, copy, home) || is_member) && !copy.has_role(wire::kRoleFound);
     if (!counts || copy.attributes == home.attributes || (change != 0 && change != home.record->change)) return;
     find(scan, change == 0 ? Severity::kPending : unless_lost_, "attributes", copy.path(),
          "has not the mode, owner and attributes that the directory has at home, " + home.path());
   }
 
   void entry(const BrickScan& scan, const ScannedEntry& entry) {
+    if (is_held(entry) || placement_.is_shadow(scan, entry)) return;
     if (entry.stub) return stub(scan, entry);
     if (entry.is_stub()) return;
     if (is_hidden(entry))
@@ -156,6 +212,13 @@ class VolumeCheck {
       return;
     }
     off_hash(scan, entry);
+  }
+
+  // A flip has prepared the names of files, and changes those of subdirectories only after its commit.
+  bool is_held(const ScannedEntry& entry) const {
+    const bool is_directory = entry.directory || (entry.stub && entry.stub->type == ObjectType::kDirectory);
+    return attempts_.holds(entry.stub ? entry.stub->object : entry.id.value_or(Id{})) ||
+           (is_directory && attempts_.holds(entry.dir->id));
   }
 
   // disk-format.md, rule 4.
@@ -174,7 +237,7 @@ class VolumeCheck {
 
   // An entry that is not on its authority is there because a stub at the authority leads to it.
   void off_hash(const BrickScan& scan, const ScannedEntry& entry) {
-    const uint16_t authority = authority_of(*entry.dir, entry.name, map_);
+    const uint16_t authority = placement_.authority_of(*entry.dir, entry.name);
     if (authority == scan.identity.ordinal) return on_hash(scan, entry);
     if (authority == 0) return;
     const BrickScan* at = brick(authority);
@@ -194,13 +257,15 @@ class VolumeCheck {
   void stub(const BrickScan& scan, const ScannedEntry& entry) {
     const wire::Link& link = *entry.stub;
     const std::string path = entry.path();
-    const uint16_t authority = authority_of(*entry.dir, entry.name, map_);
+    const uint16_t authority = placement_.authority_of(*entry.dir, entry.name);
     if (authority != 0 && authority != scan.identity.ordinal) {
       find(scan, Severity::kError, "stub-misplaced", path,
            "is a link stub on a brick that is not its name's authority");
     }
     const auto* target = map_.brick(link.brick);
     if (!target) return find(scan, Severity::kError, "stub-dangling", path, "leads to a brick that is not in the map");
+    if (target->state == dht::BrickState::kGone && link.state != wire::LinkState::kPending)
+      return find(scan, Severity::kError, "stub-dangling", path, "leads to a brick that has been removed");
     const BrickScan* at = brick(target->ordinal);
     if (!at) return;
     const bool is_directory = link.type == ObjectType::kDirectory;
@@ -252,6 +317,7 @@ class VolumeCheck {
       return !is_changing && names_.find(*entry->dir, entry->name) == entry;
     };
     for (const auto& [id, stubs] : stubs_) {
+      if (attempts_.holds(id)) continue;
       for (const auto& [ordinal, scan] : by_ordinal_) {
         const auto links = scan->links(id);
         const auto names = std::ranges::count_if(stubs, is_name) + std::ranges::count_if(links, is_name);
@@ -276,13 +342,17 @@ class VolumeCheck {
   }
   void claim(std::map<Id, const BrickScan*>& owners, const Id& id, const BrickScan& scan, const std::string& path) {
     auto [at, first] = owners.try_emplace(id, &scan);
-    if (!first && at->second != &scan)  // else a hard link
-      find(scan, Severity::kError, "id-twice", path, "is on " + at->second->path + " too, with the same id");
+    if (first || at->second == &scan || attempts_.holds(id)) return;  // the second: a hard link
+    // An empty disk takes itself for the root's home if the map says so.
+    find(scan, id == kRootId && map_.task ? unless_lost_ : Severity::kError, "id-twice", path,
+         "is on " + at->second->path + " too, with the same id");
   }
 
   const dht::VolumeMap& map_;
   const Names names_;
-  std::map<uint16_t, const BrickScan*> by_ordinal_;
+  const Placement& placement_ = names_.placement();
+  const BricksByOrdinal by_ordinal_;
+  const Attempts attempts_;
   std::unordered_map<Id, std::vector<const ScannedEntry*>> stubs_;  // by the object that they lead to
   Severity unless_lost_ = Severity::kError;                         // of what a scrub may mend
   std::unordered_set<Id> in_transactions_;
@@ -291,7 +361,7 @@ class VolumeCheck {
 
 }  // namespace
 
-uint32_t count_subdirectories(const BrickScan& scan, const ScannedDirectory& directory, const dht::VolumeMap& map) {
+uint32_t count_subdirectories(const BrickScan& scan, const ScannedDirectory& directory, const Placement& placement) {
   uint32_t count = 0;
   for (const auto& entry : directory.entries) {
     // As the brick counts, but for one that is about to say so of the name that it leaves.
@@ -302,7 +372,7 @@ uint32_t count_subdirectories(const BrickScan& scan, const ScannedDirectory& dir
     const bool leads =
         entry->stub ? entry->stub->type == ObjectType::kDirectory : entry->directory && is_home(*entry->directory);
     if (!leads) continue;
-    const uint16_t authority = authority_of(directory, entry->name, map);
+    const uint16_t authority = placement.authority_of(directory, entry->name);
     if (authority == 0 || authority == scan.identity.ordinal) ++count;
   }
   return count;
@@ -310,6 +380,14 @@ uint32_t count_subdirectories(const BrickScan& scan, const ScannedDirectory& dir
 
 Findings check_volume(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map) {
   return VolumeCheck(scans, map).run();
+}
+
+Findings check_all(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map) {
+  Findings findings;
+  for (const auto& scan : scans)
+    if (!is_retired(*scan, map)) std::ranges::move(check_brick(*scan), std::back_inserter(findings));
+  std::ranges::move(check_volume(scans, map), std::back_inserter(findings));
+  return findings;
 }
 
 }  // namespace voldfs::check

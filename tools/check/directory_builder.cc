@@ -66,7 +66,8 @@ Result<void> write_record(int directory, const wire::DirRecord& record) {
 
 std::optional<DirectoryBuilder::Source> DirectoryBuilder::source_of(const Id& id) const {
   const auto rank = [](const ScannedDirectory* copy) {
-    return std::pair(copy->has_role(wire::kRoleHome) && !copy->has_role(wire::kRoleFound), copy->record->change);
+    return std::pair(copy->has_role(wire::kRoleHome) && !copy->has_role(wire::kRoleFound),
+                     wire::age_of_record(*copy->record));
   };
   Source source;
   const ScannedDirectory* named = nullptr;
@@ -79,6 +80,7 @@ std::optional<DirectoryBuilder::Source> DirectoryBuilder::source_of(const Id& id
     if (source.copy == nullptr || rank(source.copy) < rank(copy)) source = {scan, copy, *copy->record, {}};
   }
   if (source.copy == nullptr) return std::nullopt;
+  source.record = pass_.placement().current(source.record);
   source.record.set.add(source.record.home);
   for (const uint16_t ordinal : members) source.record.set.add(ordinal);
   const auto& stubs = pass_.stubs_of(id);

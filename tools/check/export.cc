@@ -11,13 +11,16 @@
 #include <iterator>
 #include <map>
 #include <optional>
+#include <set>
 #include <string_view>
 #include <unordered_map>
 
 #include "brick/base/listing.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/disk/xattr.h"
+#include "tools/check/attempts.h"
 #include "tools/check/names.h"
+#include "tools/check/roster.h"
 
 namespace voldfs::check {
 
@@ -76,21 +79,25 @@ bool is_file(const ScannedEntry& entry) { return !entry.directory && !entry.is_s
 class Export {
  public:
   Export(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map, int target)
-      : shown_(scans, map), root_(target) {
-    for (const auto& scan : scans) scans_.push_back(scan.get());
+      : map_(map), shown_(scans, map), attempts_(bricks_in_service(scans, map)), root_(target) {
+    // The files of a retired directory may have been changed or removed since, so they are not mixed with the volume's.
+    const bool are_all_retired = bricks_in_service(scans, map).empty();
+    if (!are_all_retired) found_ = report_retired(scans, map);
+    for (const auto& scan : scans)
+      if (are_all_retired || !is_retired(*scan, map)) scans_.push_back(scan.get());
     std::sort(scans_.begin(), scans_.end(),
               [](const auto* a, const auto* b) { return a->identity.ordinal < b->identity.ordinal; });
   }
 
   Findings run() {
     for (const BrickScan* scan : scans_) {
-      const auto is_error = [](const Finding& finding) { return finding.severity == Severity::kError; };
-      std::copy_if(scan->findings.begin(), scan->findings.end(), std::back_inserter(found_), is_error);
+      const auto matters = [](const Finding& finding) { return finding.severity != Severity::kNote; };
+      std::copy_if(scan->findings.begin(), scan->findings.end(), std::back_inserter(found_), matters);
       note_parked(*scan);
     }
     for (const bool leaving : {false, true})
       for (const BrickScan* scan : scans_)
-        for (const auto& dir : scan->directories) note_names(*dir, leaving);
+        for (const auto& dir : scan->directories) note_names(*scan, *dir, leaving);
     for (const BrickScan* scan : scans_)
       for (const auto& dir : scan->directories) directory(*scan, *dir);
     // A directory of any brick has its path, then what its name leads to.
@@ -143,9 +150,9 @@ class Export {
 
   // The names in it that lead to directories, and to files that are parked. What is about to lose its name counts where
   // nothing else has it.
-  void note_names(const ScannedDirectory& dir, bool leaving) {
+  void note_names(const BrickScan& scan, const ScannedDirectory& dir, bool leaving) {
     for (const auto& entry : dir.entries) {
-      if ((entry->leaving != nullptr) != leaving) continue;
+      if ((entry->leaving != nullptr) != leaving || shown_.placement().is_shadow(scan, *entry)) continue;
       const ScannedDirectory* const there = entry->directory;
       const auto parked = entry->stub ? parked_names_.find(entry->stub->object) : parked_names_.end();
       if (parked != parked_names_.end()) parked->second = {{dir.id, entry->name}, true};
@@ -176,8 +183,10 @@ class Export {
   // that is not among the bricks, no copy counts as one.
   bool is_remnant(const ScannedDirectory& dir) const {
     const bool is_copy = dir.record && !dir.has_role(wire::kRoleHome) && dir.id != kRootId;
-    const auto is_home = [&](const BrickScan* scan) { return scan->identity.ordinal == dir.record->home; };
-    return is_copy && std::any_of(scans_.begin(), scans_.end(), is_home) && !directory_names_.contains(dir.id) &&
+    if (!is_copy || !shown_.placement().is_known(dir.id)) return false;
+    const uint16_t home = shown_.placement().current(*dir.record).home;
+    const auto is_home = [home](const BrickScan* scan) { return scan->identity.ordinal == home; };
+    return (is_gone_brick(map_, home) || std::ranges::any_of(scans_, is_home)) && !directory_names_.contains(dir.id) &&
            std::none_of(dir.entries.begin(), dir.entries.end(), [](const auto& entry) { return is_file(*entry); });
   }
 
@@ -201,9 +210,38 @@ class Export {
     if (!source || !target) return complain(*scan, dir->path(), source ? target.error() : source.error());
     for (const auto& entry : dir->entries) {
       if (!is_file(*entry) || shown_.lead_to(*entry) != shown) continue;
-      if (auto done = file(*scan, *entry, source->get(), {target->get(), part.path, entry->name}); !done)
-        complain(*scan, entry->path(), done.error());
+      const Target to{target->get(), part.path, entry->name};
+      const bool is_moving = entry->id && attempts_.holds(*entry->id);
+      const auto done =
+          is_moving ? moving_file(*scan, *entry, source->get(), to) : file(*scan, *entry, source->get(), to);
+      if (!done) complain(*scan, entry->path(), done.error());
     }
+  }
+
+  // A file in a move may be on two bricks. Each of its names is exported once. After the commit, mounts write to the
+  // copy, even before that has its paths.
+  Result<void> moving_file(const BrickScan& scan, const ScannedEntry& entry, int from, const Target& to) {
+    const Id& id = *entry.id;
+    if (!moving_paths_.emplace(id, to.path + "/" + to.name).second) return {};
+    const BrickScan* const target = attempts_.target_of(id);
+    if (const ScannedEntry* const installed = target ? target->object(id) : nullptr) {
+      const auto dir = open_below(target->root.get(), installed->dir->path(), false);
+      return dir ? file(*target, *installed, dir->get(), to) : fail(dir.error());
+    }
+    if (!target || !attempts_.is_committed(id)) return file(scan, entry, from, to);
+    ScannedDirectory staging;
+    staging.path_in_dot = "mover/" + std::to_string(scan.identity.ordinal);
+    ScannedEntry staged;
+    staged.dir = &staging, staged.name = store::staged_name(id, 0);
+    staged.mode = entry.mode, staged.nlink = entry.nlink;
+    const auto dir = open_below(target->root.get(), staging.path(), false);
+    struct stat attr;
+    if (!dir || ::fstatat(dir->get(), staged.name.c_str(), &attr, AT_SYMLINK_NOFOLLOW) != 0) {
+      complain(*target, staged.path(), dir ? Error(errno) : dir.error());
+      return file(scan, entry, from, to);
+    }
+    staged.inode = attr.st_ino;
+    return file(*target, staged, dir->get(), to);
   }
 
   void parked_files(const BrickScan& scan) {
@@ -305,7 +343,9 @@ class Export {
     }
   }
 
+  const dht::VolumeMap& map_;
   const Names shown_;
+  const Attempts attempts_;
   const int root_;  // of the copy
   std::vector<const BrickScan*> scans_;
   std::unordered_map<Id, Name, IdHash> directory_names_;                // of directories
@@ -314,6 +354,7 @@ class Export {
   std::vector<Part> parts_;                                             // every brick's, of every directory
   std::map<std::string, Source> directories_;                           // by path, parents first
   std::map<std::pair<const BrickScan*, uint64_t>, std::string> links_;  // first copied path of an inode
+  std::set<std::pair<Id, std::string>> moving_paths_;                   // of held files, in the copy
   Findings found_;
 };
 

@@ -2,9 +2,8 @@
 
 namespace voldfs::check {
 
-Names::Names(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map) : map_(map) {
-  for (const auto& scan : scans) by_ordinal_[scan->identity.ordinal] = scan.get();
-}
+Names::Names(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map)
+    : by_ordinal_(bricks_in_service(scans, map)), placement_(by_ordinal_, map) {}
 
 const ScannedEntry* Names::find_on(uint16_t ordinal, const Id& dir, const std::string& name) const {
   const auto scan = by_ordinal_.find(ordinal);
@@ -17,7 +16,7 @@ const ScannedEntry* Names::find_on(uint16_t ordinal, const Id& dir, const std::s
 }
 
 const ScannedEntry* Names::find(const ScannedDirectory& dir, const std::string& name) const {
-  const dht::Layout* const layout = dir.record ? map_.layout(dir.record->epoch) : nullptr;
+  const dht::Layout* const layout = dir.record ? placement_.layout_of(*dir.record) : nullptr;
   if (!layout) return nullptr;
   const ScannedEntry* entry = find_on(layout->place(dir.id, name), dir.id, name);
   if (dir.record->epoch != 0) return entry;

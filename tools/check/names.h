@@ -1,10 +1,11 @@
 #pragma once
 
-#include <map>
 #include <memory>
 #include <string>
 #include <vector>
 
+#include "tools/check/placement.h"
+#include "tools/check/roster.h"
 #include "tools/check/scan.h"
 
 namespace voldfs::check {
@@ -15,6 +16,8 @@ class Names {
  public:
   Names(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map);
 
+  const Placement& placement() const { return placement_; }
+
   // The authority's entry; where that has none, in a directory of epoch 0, the first brick's. Null: no brick's.
   const ScannedEntry* find(const ScannedDirectory& dir, const std::string& name) const;
   // Whether the entry is what its name leads to.
@@ -23,8 +26,8 @@ class Names {
  private:
   const ScannedEntry* find_on(uint16_t ordinal, const Id& dir, const std::string& name) const;
 
-  const dht::VolumeMap& map_;
-  std::map<uint16_t, const BrickScan*> by_ordinal_;
+  const BricksByOrdinal by_ordinal_;
+  const Placement placement_;
 };
 
 }  // namespace voldfs::check

@@ -5,7 +5,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <iterator>
 #include <set>
 #include <tuple>
 #include <utility>
@@ -16,6 +15,7 @@
 #include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/repair_pass.h"
+#include "tools/check/roster.h"
 
 namespace voldfs::check {
 
@@ -45,13 +45,18 @@ Result<void> write_counter(const BrickScan& scan, const ScannedDirectory& direct
   return store::set_xattr(fd->get(), store::kXattrDir, store::encode_directory(record));
 }
 
-void repair_index_and_counters(RepairPass& pass) {
-  for (const auto& [ordinal, scan] : pass.bricks()) {
+void repair_index(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks())
     for (const IndexEntry& entry : compare_index(*scan)) pass.note(*scan, "/.voldfs/index", write_index(*scan, entry));
+}
+
+void repair_index_and_counters(RepairPass& pass) {
+  repair_index(pass);
+  for (const auto& [ordinal, scan] : pass.bricks()) {
     if (!scan->whole) continue;  // a subdirectory that cannot be read counts all the same
     for (const auto& directory : scan->directories) {
       if (!directory->record) continue;
-      const uint32_t count = count_subdirectories(*scan, *directory, pass.map());
+      const uint32_t count = count_subdirectories(*scan, *directory, pass.placement());
       if (count != directory->record->subdirectories)
         pass.note(*scan, directory->path(), write_counter(*scan, *directory, count));
     }
@@ -75,15 +80,18 @@ class Repair {
   }
   // Whether what is not in the scans is surely not on the bricks, and the map is theirs. A root may lack its id.
   bool may_conclude() const {
-    return std::ranges::all_of(scans(), [this](const auto& scan) {
+    return std::ranges::all_of(bricks_in_service(scans(), map_), [this](const auto& brick) {
+      const BrickScan* scan = brick.second;
       const dht::BrickEntry* entry = map_.brick(scan->identity.brick);
       const Id& root = scan->root_directory().id;
       return scan->whole && scan->identity.volume == map_.volume && entry && entry->ordinal == scan->identity.ordinal &&
+             entry->generation == scan->identity.generation && (map_.task || !scan->identity.has_moves) &&
              (!scan->map || scan->map->version <= map_.version) && (root == kRootId || root.is_none());
     });
   }
   bool has_root_ids() const {
-    return std::ranges::all_of(scans(), [](const auto& scan) { return scan->root_directory().id == kRootId; });
+    return std::ranges::all_of(bricks_in_service(scans(), map_),
+                               [](const auto& brick) { return brick.second->root_directory().id == kRootId; });
   }
   // Runs each step that concludes from what is missing once. True: one has changed something, or has tried to.
   bool run_round() {
@@ -92,8 +100,8 @@ class Repair {
     bool has_changed = false;
     for (const auto step : {repair_directory_ids, repair_file_ids, repair_records})
       has_changed |= may_conclude() && run(step);
-    for (const auto step : {repair_copied_files, repair_own_files, repair_homes, repair_stubs, repair_home_paths,
-                            repair_orphans, repair_copy_paths, repair_copies})
+    for (const auto step : {repair_copied_files, repair_shadows, repair_own_files, repair_homes, repair_stubs,
+                            repair_home_paths, repair_orphans, repair_copy_paths, repair_copies})
       has_changed |= may_conclude() && has_root_ids() && run(step);
     return has_changed;
   }
@@ -101,12 +109,22 @@ class Repair {
   void request_scrubs() {
     RepairPass pass(scans(), map_, failures_);
     if (pass.has_all_bricks()) return;
-    for (const auto& scan : scans())
+    for (const auto& [ordinal, scan] : pass.bricks())
       pass.note(*scan, "/.voldfs/changed", store::DamageWatch::request_scrub(scan->dot.get()));
+  }
+  // A leaving brick that has reported itself empty may have got a name or a home back. Its mover must look again.
+  void forget_departures() {
+    RepairPass pass(scans(), map_, failures_);
+    for (const auto& [ordinal, scan] : pass.bricks()) {
+      const dht::BrickEntry* entry = map_.brick(scan->identity.brick);
+      if (!entry || entry->state != dht::BrickState::kLeaving) continue;
+      if (::unlinkat(scan->dot.get(), "mover/report.json", 0) != 0 && errno != ENOENT)
+        pass.note(*scan, "/.voldfs/mover/report.json", fail_errno());
+    }
   }
   void sync() {
     RepairPass pass(scans(), map_, failures_);
-    for (const auto& scan : scans()) pass.note(*scan, "/", store::sync_names(scan->root.get()));
+    for (const auto& [ordinal, scan] : pass.bricks()) pass.note(*scan, "/", store::sync_names(scan->root.get()));
   }
   const Scans& scans() const { return latest_.empty() ? first_ : latest_; }
   bool has_changed() const { return !latest_.empty() || is_stopped_; }
@@ -136,8 +154,7 @@ class Repair {
 
 // Marks the findings that are gone, and adds those that are new.
 void compare_findings(const Repair& repair, const dht::VolumeMap& map, Findings& findings) {
-  Findings left = check_volume(repair.scans(), map);
-  for (const auto& scan : repair.scans()) std::ranges::move(check_brick(*scan), std::back_inserter(left));
+  Findings left = check_all(repair.scans(), map);
   left.insert(left.end(), repair.failures().begin(), repair.failures().end());
   const auto key = [](const Finding& finding) {
     return std::tuple(finding.severity, finding.kind, finding.brick, finding.path);
@@ -152,20 +169,46 @@ void compare_findings(const Repair& repair, const dht::VolumeMap& map, Findings&
     if (before.insert(key(finding)).second) findings.push_back(std::move(finding));
 }
 
-}  // namespace
+// Null: no attempt of a mover holds anything.
+const BrickScan* find_held_brick(const Scans& scans, const dht::VolumeMap& map) {
+  for (const auto& [ordinal, scan] : bricks_in_service(scans, map))
+    if (!scan->holds.empty()) return scan;
+  return nullptr;
+}
 
-void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
+// What a brick needs in order to start. The steps of a journal rely on everything else being as it was.
+void repair_outside_of_tree(Repair& repair) {
+  if (repair.may_conclude() && repair.has_root_ids()) repair.run(repair_dot_files);
+  repair.run(repair_index);
+}
+
+void repair_everything(Repair& repair) {
   // A directory gets its record, a file in it its id, an orphan makes way, gets its stub, and a backup hears of that.
   constexpr int kRoundsMax = 8;
-  Repair repair(scans, map);
   if (!repair.may_conclude()) repair.run(repair_file_ids);
   for (int round = 0; round < kRoundsMax; ++round)
     if (!repair.run_round()) break;
   repair.run(repair_index_and_counters);
-  if (!repair.has_changed()) return;
-  repair.request_scrubs();
-  repair.sync();
-  compare_findings(repair, map, findings);
+}
+
+}  // namespace
+
+void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
+  Repair repair(scans, map);
+  const BrickScan* const held = find_held_brick(scans, map);
+  if (held) repair_outside_of_tree(repair);
+  else repair_everything(repair);
+  if (repair.has_changed()) {
+    repair.request_scrubs();
+    repair.forget_departures();
+    repair.sync();
+    compare_findings(repair, map, findings);
+  }
+  if (held)
+    findings.push_back({Severity::kPending, "repair", held->path, "/",
+                        "takes part in an attempt of a mover, so no file or directory is repaired. Start the volume, "
+                        "let the mover end the attempt, and repair again",
+                        false});
 }
 
 }  // namespace voldfs::check

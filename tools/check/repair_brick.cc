@@ -118,12 +118,16 @@ void repair_attributes(RepairPass& pass, const BrickScan& scan, const ScannedEnt
 
 }  // namespace
 
+void repair_dot_files(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks()) repair_dot(pass, *scan);
+}
+
 void repair_own_files(RepairPass& pass) {
   // Without a transaction on any brick, a mark that cannot be read belongs to none.
   const auto has_none = [](const auto& brick) { return brick.second->transactions.empty(); };
   const bool are_marks_void = pass.has_all_bricks() && std::ranges::all_of(pass.bricks(), has_none);
+  repair_dot_files(pass);
   for (const auto& [ordinal, scan] : pass.bricks()) {
-    repair_dot(pass, *scan);
     for (const auto& directory : scan->directories) {
       const bool needs_ids = directory->record && directory->record->epoch != 0;
       for (const auto& entry : directory->entries) repair_attributes(pass, *scan, *entry, needs_ids, are_marks_void);

@@ -21,8 +21,14 @@ Result<void> remove_tombstone(const BrickScan& scan, const Id& id) {
 // The brick that should be the home of this copy and does not have it. Null: there is none, or it is not named.
 const BrickScan* missing_home(const RepairPass& pass, const ScannedDirectory& copy) {
   if (!copy.record || copy.has_role(wire::kRoleHome) || pass.is_in_flight(copy.id)) return nullptr;
-  const BrickScan* home = pass.brick(copy.record->home);
+  const BrickScan* home = pass.home_of(*copy.record);
   return home != nullptr && home->directory(copy.id) == nullptr ? home : nullptr;
+}
+
+// Whether the copy has missed a removal, and the directory's last home has left the volume since.
+bool has_outlived_its_home(const RepairPass& pass, const ScannedDirectory& copy) {
+  return copy.record && !copy.has_role(wire::kRoleMember) && pass.has_all_bricks() && pass.stubs_of(copy.id).empty() &&
+         is_gone_brick(pass.map(), pass.placement().current(*copy.record).home);
 }
 
 // Whether the directory lives on. An empty backup or skeleton may have missed its removal.
@@ -131,7 +137,7 @@ std::optional<DirectoryBuilder::Source> place_of_home(const RepairPass& pass, co
 // parked only where its present name hashes to this brick, because a listing could show that name.
 std::optional<DirectoryBuilder::Source> place_of_copy(const RepairPass& pass, const BrickScan& scan,
                                                       const ScannedDirectory& copy) {
-  const BrickScan* at_home = pass.brick(copy.record->home);
+  const BrickScan* at_home = pass.home_of(*copy.record);
   const ScannedDirectory* home = at_home != nullptr ? at_home->directory(copy.id) : nullptr;
   if (home == nullptr || !is_settled_home(*home) || home->entry == nullptr || copy.entry->is_stub() ||
       home->entry->dir->id != home->record->parent)
@@ -191,8 +197,9 @@ void repair_copies(RepairPass& pass) {
   for (const auto& [ordinal, scan] : pass.bricks()) {
     for (auto each = scan->directories.rbegin(); each != scan->directories.rend(); ++each) {  // before its parent
       const auto& directory = *each;
-      if (const BrickScan* home = missing_home(pass, *directory)) {
-        if (is_worth_a_home(pass, *directory, *home)) continue;  // which could not be made
+      const BrickScan* home = missing_home(pass, *directory);
+      if (home != nullptr || has_outlived_its_home(pass, *directory)) {
+        if (home != nullptr && is_worth_a_home(pass, *directory, *home)) continue;  // which could not be made
         const auto removed = remove_empty_directory(*scan, *directory);
         if (removed || removed.error().code != ENOTEMPTY) pass.note(*scan, directory->path(), removed);
       } else if (is_settled_home(*directory) && !pass.is_in_flight(directory->id)) {

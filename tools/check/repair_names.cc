@@ -79,7 +79,8 @@ void repair_stub(RepairPass& pass, DirectoryBuilder& builder, const BrickScan& s
   const auto remove = [&] { pass.note(scan, stub.path(), remove_stub(scan, stub)); };
   const uint16_t authority = pass.hashed(*stub.dir->record, stub.name);
   if (authority != 0 && authority != scan.identity.ordinal && stub.dir->record->epoch != 0) return remove();
-  if (pass.map().brick(stub.stub->brick) == nullptr && pass.has_all_bricks()) return remove();
+  const dht::BrickEntry* target = pass.map().brick(stub.stub->brick);
+  if ((target == nullptr || target->state == dht::BrickState::kGone) && pass.has_all_bricks()) return remove();
   const BrickScan* there = pass.brick(stub.stub->brick);
   if (there == nullptr) return;
   if (stub.stub->type == wire::ObjectType::kDirectory) {
@@ -191,13 +192,27 @@ void repair_orphan(RepairPass& pass, DirectoryBuilder& builder, const BrickScan&
 
 }  // namespace
 
+// They may be in the way of other repairs, and the next flip makes those again that it needs. Only home confirms that
+// the epoch is right. A stub with data in it is parked by a later step.
+void repair_shadows(RepairPass& pass) {
+  for (const auto& [ordinal, scan] : pass.bricks()) {
+    for (const auto& directory : scan->directories) {
+      if (!directory->record || pass.home_of(*directory->record) == nullptr) continue;
+      for (const auto& entry : directory->entries)
+        if (entry->size == 0 && pass.placement().is_shadow(*scan, *entry))
+          pass.note(*scan, entry->path(), remove_stub(*scan, *entry));
+    }
+  }
+}
+
 void repair_stubs(RepairPass& pass) {
   DirectoryBuilder builder(pass);
   std::unordered_set<Id> taken_from_outside;
   for (const auto& [ordinal, scan] : pass.bricks())
     for (const auto& directory : scan->directories)
       for (const auto& entry : directory->entries)
-        if (directory->record && entry->stub && !pass.is_in_flight(entry->stub->object))
+        if (directory->record && entry->stub && !pass.is_in_flight(entry->stub->object) &&
+            !pass.placement().is_shadow(*scan, *entry))
           repair_stub(pass, builder, *scan, *entry, taken_from_outside);
 }
 

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <unistd.h>
 
-#include <algorithm>
 #include <system_error>
 
 #include "brick/store/disk/handle.h"
@@ -12,13 +11,13 @@ namespace voldfs::check {
 
 RepairPass::RepairPass(const std::vector<std::unique_ptr<BrickScan>>& scans, const dht::VolumeMap& map,
                        Findings& failures)
-    : map_(map), names_(scans, map), failures_(failures) {
-  for (const auto& scan : scans) {
-    bricks_[scan->identity.ordinal] = scan.get();
+    : map_(map), names_(scans, map), failures_(failures), bricks_(bricks_in_service(scans, map)) {
+  for (const auto& [ordinal, scan] : bricks_) {
     in_flight_.insert(scan->in_transactions.begin(), scan->in_transactions.end());
     for (const auto& directory : scan->directories) {
       if (directory->record && directory->record->state != wire::DirState::kLive) in_flight_.insert(directory->id);
       for (const auto& entry : directory->entries) {
+        if (placement().is_shadow(*scan, *entry)) continue;
         if (entry->stub) stubs_[entry->stub->object].push_back(entry.get());
         const bool is_leaving =
             entry->leaving && entry->leaving->parent == directory->id && entry->leaving->name == entry->name;
@@ -38,15 +37,8 @@ const BrickScan* RepairPass::brick(const Id& id) const {
   return entry == nullptr ? nullptr : brick(entry->ordinal);
 }
 
-bool RepairPass::has_all_bricks() const {
-  return std::ranges::all_of(map_.bricks, [this](const dht::BrickEntry& entry) {
-    return entry.state == dht::BrickState::kGone || bricks_.contains(entry.ordinal);
-  });
-}
-
-uint16_t RepairPass::hashed(const wire::DirRecord& dir, const std::string& name) const {
-  const dht::Layout* layout = map_.layout(dir.epoch);
-  return layout == nullptr ? uint16_t{0} : layout->place(dir.id, name);
+const BrickScan* RepairPass::home_of(const wire::DirRecord& dir) const {
+  return placement().is_known(dir.id) ? brick(placement().current(dir).home) : nullptr;
 }
 
 const std::vector<const ScannedEntry*>& RepairPass::stubs_of(const Id& object) const {

@@ -3,7 +3,6 @@
 #include <sys/stat.h>
 
 #include <array>
-#include <map>
 #include <memory>
 #include <string>
 #include <unordered_map>
@@ -11,6 +10,8 @@
 #include <vector>
 
 #include "tools/check/names.h"
+#include "tools/check/placement.h"
+#include "tools/check/roster.h"
 #include "tools/check/scan.h"
 
 namespace voldfs::check {
@@ -24,13 +25,16 @@ class RepairPass {
 
   const dht::VolumeMap& map() const { return map_; }
   const Names& names() const { return names_; }
-  const std::map<uint16_t, const BrickScan*>& bricks() const { return bricks_; }  // by ordinal
-  const BrickScan* brick(uint16_t ordinal) const;                                 // null: it is not named
+  const Placement& placement() const { return names_.placement(); }
+  const BricksByOrdinal& bricks() const { return bricks_; }  // without the retired ones
+  const BrickScan* brick(uint16_t ordinal) const;            // null: it is not named
   const BrickScan* brick(const Id& id) const;
-  bool has_all_bricks() const;
-  // The brick that a name hashes to. 0: the map does not have the layout.
-  uint16_t hashed(const wire::DirRecord& dir, const std::string& name) const;
-  const std::vector<const ScannedEntry*>& stubs_of(const Id& object) const;
+  bool has_all_bricks() const { return are_all_named(bricks_, map_); }
+  // The directory's present home. Null: it is not named, or the named bricks do not tell which it is.
+  const BrickScan* home_of(const wire::DirRecord& dir) const;
+  // The brick that a name hashes to. 0: the layout is not known.
+  uint16_t hashed(const wire::DirRecord& dir, const std::string& name) const { return placement().hashed(dir, name); }
+  const std::vector<const ScannedEntry*>& stubs_of(const Id& object) const;  // without shadows
   // Whether the object takes part in an operation that was cut. The bricks finish that when they serve.
   bool is_in_flight(const Id& object) const { return in_flight_.contains(object); }
 
@@ -42,7 +46,7 @@ class RepairPass {
   const dht::VolumeMap& map_;
   const Names names_;
   Findings& failures_;
-  std::map<uint16_t, const BrickScan*> bricks_;
+  const BricksByOrdinal bricks_;
   std::unordered_map<Id, std::vector<const ScannedEntry*>> stubs_;  // by the object that they lead to
   std::unordered_set<Id> in_flight_;
   bool has_changed_ = false;
@@ -80,7 +84,9 @@ void repair_directory_ids(RepairPass& pass);  // repair_ids.cc: directories of o
 void repair_file_ids(RepairPass& pass);       // repair_ids.cc: files of one brick that share an id
 void repair_records(RepairPass& pass);        // repair_records.cc: directories without id or record; roles
 void repair_copied_files(RepairPass& pass);   // repair_ids.cc: files of several bricks that share an id
-void repair_own_files(RepairPass& pass);      // repair_brick.cc: key, secret and map; ids; damaged stubs and marks
+void repair_shadows(RepairPass& pass);        // repair_names.cc: stubs that flips have left
+void repair_dot_files(RepairPass& pass);      // repair_brick.cc: key, secret, map and the folders of .voldfs
+void repair_own_files(RepairPass& pass);      // repair_brick.cc: the same, and ids, damaged stubs and marks
 void repair_homes(RepairPass& pass);          // repair_directories.cc: homes that are gone
 void repair_stubs(RepairPass& pass);          // repair_names.cc: stubs whose object is gone, or lacks the name
 void repair_home_paths(RepairPass& pass);     // repair_directories.cc: homes that were moved by hand

@@ -6,7 +6,9 @@
 #include <utility>
 
 #include "brick/store/disk/xattr.h"
+#include "tools/check/check_brick.h"
 #include "tools/check/directory_builder.h"
+#include "tools/check/placement.h"
 
 // Repairs of directories that lack their id or record, or whose role contradicts their record. Such a directory was
 // made, copied or restored by hand. It becomes the brick's part of the directory that the other bricks have under its
@@ -22,9 +24,10 @@ bool is_sound(const ScannedDirectory& directory) {
 
 bool lies_among_backups(const ScannedDirectory& directory) { return directory.path_in_dot.starts_with("backup/"); }
 
-bool has_fitting_role(const ScannedDirectory& directory, uint16_t ordinal) {
+bool has_fitting_role(const BrickScan& scan, const ScannedDirectory& directory) {
+  const uint16_t ordinal = scan.identity.ordinal;
   const wire::DirRecord& record = *directory.record;
-  if ((record.backup == ordinal) != directory.has_role(wire::kRoleBackup)) return false;
+  if (!has_fitting_backup_role(scan, directory)) return false;
   if (lies_among_backups(directory)) return record.role == wire::kRoleBackup;
   const int role = record.role & ~wire::kRoleBackup;
   if (record.home == ordinal) return (role & ~wire::kRoleOffHash) == kHomeRole && record.set.has(ordinal);
@@ -49,7 +52,11 @@ class RecordRepair {
   void repair(const BrickScan& scan, const ScannedDirectory& directory) {
     if (pass_.is_in_flight(directory.id)) return;
     if (is_sound(directory)) {
-      if (!has_fitting_role(directory, scan.identity.ordinal)) give(scan, directory, *directory.record);
+      const wire::DirRecord& own = *directory.record;
+      const wire::DirRecord current = pass_.placement().current(own);
+      const bool is_behind = must_be_current(directory, scan.identity.ordinal) &&
+                             (current.epoch != own.epoch || wire::age_of_record(current) != wire::age_of_record(own));
+      if (is_behind || !has_fitting_role(scan, directory)) give(scan, directory, current);
     } else if (lies_among_backups(directory)) {
       // A backup is made again from its home. Without CAP_SYS_ADMIN no directory shows an id, not even the root.
       if (directory.entries.empty() && scan.root_directory().id == kRootId)
@@ -114,7 +121,7 @@ class RecordRepair {
 
   // Whether a copy that lies under a name has missed no rename: its home is gone, or lies there too.
   bool is_under_its_name(const ScannedDirectory& copy, const Id& parent, const std::string& name) const {
-    const BrickScan* at_home = pass_.brick(copy.record->home);
+    const BrickScan* at_home = pass_.home_of(*copy.record);
     if (at_home == nullptr || copy.record->parent != parent) return false;
     const ScannedDirectory* home = at_home->directory(copy.id);
     return home == nullptr || (home->entry != nullptr && home->entry->dir->id == parent && home->entry->name == name);

@@ -16,6 +16,7 @@
 #include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
+#include "tools/check/attempts.h"
 
 namespace voldfs::check {
 
@@ -353,6 +354,7 @@ Explained<std::unique_ptr<BrickScan>> read_brick(const std::string& path, bool i
   std::stable_sort(scan->objects.begin(), scan->objects.end(),
                    [](const auto* a, const auto* b) { return *a->id < *b->id; });
   read_folders(*scan);
+  scan_attempts(*scan);
   return scan;
 }
 

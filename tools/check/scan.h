@@ -15,6 +15,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/record.h"
+#include "brick/store/entry/mover_files.h"
 #include "brick/wire/types.h"
 #include "dht/map/volume_map.h"
 #include "tools/check/finding.h"
@@ -75,6 +76,9 @@ struct BrickScan {
   ScannedDirectory parked;  // .voldfs/parked, and of what is in it the files alone; it is in none of the lists
   std::vector<Id> tombs, open, transactions;  // tombs: sorted
   std::vector<Id> in_transactions;            // the objects that those move, link or replace
+  std::vector<store::HoldRecord> holds;       // of movers' attempts
+  Id committed_attempt;                       // that of the journal; none: there is no journal
+  std::vector<Id> committed_moves;            // the files that it moves
   Findings findings;        // of the scan itself: what could not be read
   bool whole = true;        // everything could be read: what is not here is not on the brick
   bool owes_scrub = false;  // its host went down while it served, and no scrub has mended it since

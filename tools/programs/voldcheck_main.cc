@@ -6,7 +6,6 @@
 #include "brick/base/command_line.h"
 #include "brick/base/descriptors.h"
 #include "dht/map/map_file.h"
-#include "tools/check/check_brick.h"
 #include "tools/check/check_volume.h"
 #include "tools/check/export.h"
 #include "tools/check/repair.h"
@@ -41,13 +40,7 @@ Explained<dht::VolumeMap> find_map(const Scans& scans) {
 }
 
 Findings check(const Scans& scans, const dht::VolumeMap& map) {
-  Findings findings;
-  for (const auto& scan : scans) {
-    Findings of_brick = check_brick(*scan);
-    findings.insert(findings.end(), of_brick.begin(), of_brick.end());
-  }
-  Findings of_volume = check_volume(scans, map);
-  findings.insert(findings.end(), of_volume.begin(), of_volume.end());
+  Findings findings = check_all(scans, map);
   if (FLAGS_repair) repair(scans, map, findings);
   return findings;
 }

@@ -96,9 +96,11 @@ Result<void> write_holds(const Store& store, const HoldRecord& record) {
   return fd ? sync_newest(fd->get()) : fail(fd.error());
 }
 
-Result<std::vector<HoldRecord>> read_holds(const Store& store) {
+Result<std::vector<HoldRecord>> read_holds(const Store& store) { return read_holds(store.dot()); }
+
+Result<std::vector<HoldRecord>> read_holds(int dot) {
   std::vector<HoldRecord> records;
-  const auto folder = open_subfolder(store.dot(), kMoverFolder);
+  const auto folder = open_subfolder(dot, kMoverFolder);
   if (!folder) return folder.error().code == ENOENT ? Result<std::vector<HoldRecord>>(records) : fail(folder.error());
   const auto names = names_in(folder->get());
   if (!names) return fail(names.error());

@@ -23,6 +23,7 @@ struct HoldRecord {
 Result<void> write_holds(const Store& store, const HoldRecord& record);
 // A record that was never completed is left out.
 Result<std::vector<HoldRecord>> read_holds(const Store& store);
+Result<std::vector<HoldRecord>> read_holds(int dot);  // of a brick that is not served, from its `.voldfs`
 // Makes all earlier changes of names and attributes durable. REQUIRES: the coordinator has a record.
 Result<void> sync_under_holds(const Store& store, uint16_t coordinator);
 // Removes the coordinator's record. From then on a restart does not bring the holds back.

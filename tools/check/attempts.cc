@@ -1,0 +1,131 @@
+#include "tools/check/attempts.h"
+
+#include <fcntl.h>
+#include <sys/types.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <cstddef>
+#include <optional>
+#include <span>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "brick/base/id.h"
+#include "brick/base/listing.h"
+#include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
+#include "brick/store/entry/mover_files.h"
+#include "brick/wire/steps.h"
+#include "brick/wire/types.h"
+#include "dht/rebalance/journal.h"
+#include "tools/check/finding.h"
+#include "tools/check/roster.h"
+#include "tools/check/scan.h"
+
+namespace voldfs::check {
+namespace {
+
+void note_unread_mover_file(BrickScan& scan, const std::string& path, const Error& error) {
+  if (error.code != ENOENT)
+    scan.find_unreadable("/.voldfs/" + path, "cannot be read: " + std::generic_category().message(error.code));
+}
+
+// A journal may be larger than store::read_small_file() allows.
+Result<std::vector<std::byte>> read_whole_journal(int dot) {
+  const unique_fd fd(::openat(dot, "mover/journal", O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
+  if (!fd) return fail_errno();
+  std::vector<std::byte> bytes;
+  std::vector<std::byte> piece(wire::kCopyChunk);
+  for (;;) {
+    const ssize_t size = ::read(fd.get(), piece.data(), piece.size());
+    if (size < 0) return fail_errno();
+    if (size == 0) return bytes;
+    wire::append_bytes(bytes, std::span(piece).first(static_cast<size_t>(size)));
+  }
+}
+
+void add_handed_over_files(std::span<const std::byte> steps, std::vector<Id>& files) {
+  while (auto step = wire::take_step(steps)) {
+    if (step->step != wire::Step::kHandOver) continue;
+    if (const auto link = wire::take_value<wire::Link>(step->body)) files.push_back(link->object);
+  }
+}
+
+void scan_journal(BrickScan& scan) {
+  const auto bytes = read_whole_journal(scan.dot.get());
+  if (!bytes) {
+    note_unread_mover_file(scan, "mover/journal", bytes.error());
+    return;
+  }
+  const std::optional<dht::Journal> journal = dht::Journal::decode(*bytes);
+  if (!journal) return;
+  scan.committed_attempt = journal->attempt;
+  for (const dht::Journal::Phase& phase : journal->phases)
+    for (const auto& [brick, steps] : phase) add_handed_over_files(steps, scan.committed_moves);
+  scan.find(
+      Severity::kPending, "mover", "/.voldfs/mover/journal",
+      "has the remaining steps of attempt " + journal->attempt.hex() + ". The mover completes it when the bricks run");
+}
+
+void scan_holds(BrickScan& scan) {
+  auto holds = store::read_holds(scan.dot.get());
+  if (!holds) {
+    note_unread_mover_file(scan, "mover", holds.error());
+    return;
+  }
+  scan.holds = std::move(*holds);
+  for (const store::HoldRecord& record : scan.holds) {
+    const std::string mover = std::to_string(record.coordinator);
+    scan.find(Severity::kPending, "mover", "/.voldfs/mover/holds." + mover,
+              "belongs to attempt " + record.attempt.hex() + ". The mover of brick " + mover +
+                  " ends it when the bricks run");
+  }
+}
+
+void scan_staging(BrickScan& scan, const std::string& mover) {
+  const std::string path = "mover/" + mover;
+  const auto copies = names_in(scan.dot.get(), path.c_str());
+  if (!copies) note_unread_mover_file(scan, path, copies.error());
+  else if (!copies->empty())
+    scan.find(Severity::kPending, "mover", "/.voldfs/" + path,
+              "has copies of files. The mover of brick " + mover + " installs or removes them when the bricks run");
+}
+
+}  // namespace
+
+void scan_attempts(BrickScan& scan) {
+  const auto names = names_in(scan.dot.get(), "mover");
+  if (!names) {
+    note_unread_mover_file(scan, "mover", names.error());
+    return;
+  }
+  scan_journal(scan);
+  scan_holds(scan);
+  for (const std::string& name : *names)
+    if (name.find_first_not_of("0123456789") == std::string::npos) scan_staging(scan, name);
+}
+
+Attempts::Attempts(const BricksByOrdinal& bricks) {
+  for (const auto& [ordinal, scan] : bricks) {
+    for (const store::HoldRecord& record : scan->holds) {
+      for (const wire::HoldKey& key : record.keys) {
+        if (key.kind == wire::HoldKind::kParent) parents_.insert(key.id);
+        else if (key.kind != wire::HoldKind::kName) objects_.insert(key.id);
+        if (key.kind == wire::HoldKind::kCopy) targets_[key.id] = scan;
+      }
+      // After a power failure, a journal may be that of an earlier attempt.
+      if (record.attempt == scan->committed_attempt)
+        committed_.insert(scan->committed_moves.begin(), scan->committed_moves.end());
+    }
+  }
+}
+
+const BrickScan* Attempts::target_of(const Id& file) const {
+  const auto found = targets_.find(file);
+  return found == targets_.end() ? nullptr : found->second;
+}
+
+}  // namespace voldfs::check
