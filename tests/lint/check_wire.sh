@@ -8,7 +8,7 @@
 awk -F ' *[|] *' '
 	function check(condition) { printf "static_assert(%s, \"docs/reference/wire-protocol.md:%d\");\n", condition, NR; rows++ }
 	BEGIN {
-		print "#include <cstddef>\n#include \"brick/wire/ops.h\"\n#include \"brick/wire/status.h\"\nusing namespace voldfs;\nusing namespace voldfs::wire;"
+		print "#include <cstddef>\n#include \"brick/wire/ops.h\"\n#include \"brick/wire/status.h\"\n#include \"brick/wire/steps.h\"\nusing namespace voldfs;\nusing namespace voldfs::wire;"
 		split("u8 u16 u32 u64 i32 i64", integers, " ")
 		for (i in integers) {
 			bits = substr(integers[i], 2)
@@ -20,6 +20,8 @@ awk -F ' *[|] *' '
 	$2 !~ /^[0-9]+$/ { next }
 	section == "## Status" || section == "## Flags" { check($3 " == " $2) }
 	section == "## Operations" { check("static_cast<int>(Op::" $3 ") == " $2) }
+	section == "## Movers" { check("static_cast<int>(Step::" $3 ") == " $2) }
+	section == "## Holds" { check("static_cast<int>(HoldKind::" $3 ") == " $2) }
 	section == "## Structures" {
 		field = structure "::" $5
 		check("offsetof(" structure ", " $5 ") == " $2)

@@ -8,6 +8,7 @@
 #include "brick/wire/frame.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/proof.h"
+#include "brick/wire/steps.h"
 
 namespace voldfs::wire {
 namespace {
@@ -120,6 +121,39 @@ TEST(WireGolden, Proof_Bytes) {
   EXPECT_EQ("d95a9132fe41c9e6677da262870b5de05236fb5f26b1bc12071071c78bb4ed5f", hex(client.data(), client.size()));
   EXPECT_TRUE(same_proof(brick, brick));
   EXPECT_FALSE(same_proof(brick, client));
+}
+
+TEST(WireGolden, MoverBodies_Bytes) {
+  const auto hex_of = [](const auto& body) { return hex(&body, sizeof body); };
+  const std::string root = "00000000000000000000000000000001";
+  EXPECT_EQ(root + "0201000000000000", hex_of(MoverBody{kRootId, 0x0102, {}}));
+  EXPECT_EQ("0300000000000000", hex_of(HeldBody{3, {}}));
+  EXPECT_EQ("fb03000005000000", hex_of(StepResult{kHeld, 5}));
+  EXPECT_EQ(root + "0400000000000000", hex_of(HoldKey{kRootId, HoldKind::kSource}));
+  EXPECT_EQ(root + "02000000030000000400050000000000", hex_of(RecordStep{kRootId, 2, 3, 4, 5, 0}));
+  EXPECT_EQ(root + "0000000000000000ffffffff01000000", hex_of(DirRef{kRootId, 0, kAnyEpoch, kDirRefListing}));
+}
+
+// Journals on disk hold steps in this form.
+TEST(WireGolden, Step_Bytes) {
+  std::vector<std::byte> list;
+  const std::array<std::byte, 2> data{std::byte{0xd1}, std::byte{0xd2}};
+  append_step(list, Step::kNameGet, std::as_bytes(std::span(kRootId.bytes)), "name", data);
+  EXPECT_EQ(
+      "1000"
+      "10"
+      "04"
+      "02000000"
+      "00000000000000000000000000000001"
+      "6e616d65"
+      "d1d2",
+      hex(list.data(), list.size()));
+}
+
+// Records of holds on disk have this id.
+TEST(WireGolden, NameHoldId_Bytes) {
+  const Id id = name_hold_id(kRootId, "name");
+  EXPECT_EQ("4a8ee7337321c5a2b7708b5ed1a6335c", hex(&id, sizeof id));
 }
 
 TEST(CheckHeader, EachLimit_IsRefused) {
