@@ -169,7 +169,7 @@ struct InstallStep {
   ObjectRef file;
   Id dir;
   uint32_t link;   // which of the copy's links, from 0
-  uint32_t flags;  // of FS_IOC_SETFLAGS, with the last link
+  uint32_t flags;  // of FS_IOC_SETFLAGS, once all links are installed
 };
 static_assert(sizeof(InstallStep) == 88);
 

@@ -11,6 +11,16 @@ namespace voldfs::dht {
 
 namespace {
 
+// An idle mount does not know that a directory has flipped.
+bool may_be_authority(const Topology& topology, const NodePtr& dir, std::string_view name, SubvolumeId ordinal) {
+  const auto map = topology.map();
+  return topology.hashed(dir, name) == ordinal || (map->task && dir->record().epoch < map->newest_layout().epoch());
+}
+
+}  // namespace
+
+namespace {
+
 using Origin = Change::Origin;
 
 bool is_answered(const wire::Reply& reply) { return reply.header.magic == wire::kReplyMagic; }
@@ -91,7 +101,7 @@ void Coherence::recalled(SubvolumeId ordinal, const wire::RecallBody& recall, st
     if (recall.what & wire::kRecallEntries) what |= Change::kRights;
     if (recall.what & wire::kRecallOwner) what |= Change::kOwner;
     // Other bricks have files under the same name, but only the authority decides what it leads to.
-    if ((recall.what & wire::kRecallEntry) && node->is_directory() && topology_.hashed(node, name) == ordinal)
+    if ((recall.what & wire::kRecallEntry) && node->is_directory() && may_be_authority(topology_, node, name, ordinal))
       what |= Change::kName;
     heeded = publish({.origin = Origin::kRecall, .node = node, .what = what, .name = name, .reply = pending.get()});
   }

@@ -169,6 +169,10 @@ void LockWaits::send(uint64_t ticket) {
     lock.object = object, lock.open = open;
     return wire::Request(wire::Op::kLock, lock);
   };
+  // A brick locks an id without looking for the file, which may have moved while this mount had no session there.
+  if (file->is_refused() || topology_.is_gone(file->brick()))
+    if (const auto found = file->find_again(caller); !found && found.error().code != ESTALE)
+      return answered(ticket, fail(found.error()));
   if (const auto told = tell_first(file->brick(), caller); !told) return answered(ticket, fail(told.error()));
   // What is sent again does not keep the one thread of later_ while the brick is in its grace period; what is asked
   // first and does not wait, may keep its worker.

@@ -34,7 +34,7 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       grant_at_open_(grant),
       losses_heard_(node->state().durability()->losses()),
       durability_(node->state().durability()) {
-  durability_->note_brick(brick);
+  durability_->note_brick(brick, rpc.last_verifier(durability_->brick()));
 }
 
 OpenFile::~OpenFile() {
@@ -78,14 +78,16 @@ Result<uint32_t> OpenFile::reclaim_at(const Address& at, const Caller& caller) {
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
-  durability_->note_brick(at.brick);
+  durability_->note_brick(at.brick, rpc_.last_verifier(durability_->brick()));
   durability_->note(reply->header.verifier, false);
   return entry->open;
 }
 
 Result<void> OpenFile::reopen(const Caller& caller) {
   const Address at = address();
-  return reclaim_at(at, caller).map([&](uint32_t open) { location_.set({at.brick, open}); });
+  const auto open = reclaim_at(at, caller);
+  is_refused_ = !open && !open.error().is_errno();
+  return open.map([&](uint32_t number) { location_.set({at.brick, number}); });
 }
 
 Result<OpenFile::Address> OpenFile::open_copy(SubvolumeId brick, const wire::Handle& handle) {

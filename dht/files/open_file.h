@@ -74,7 +74,12 @@ class OpenFile {
   Result<void> find_again(const Caller& caller);  // as in OpenFileTable
   // The steps of that, for OpenFileTable. open_copy() can be repeated.
   Result<Address> open_copy(SubvolumeId brick, const wire::Handle& handle);
-  void switch_to(const Address& copy) { location_.set({copy.brick, copy.open}); }
+  void switch_to(const Address& copy) {
+    location_.set({copy.brick, copy.open});
+    is_refused_ = false;
+  }
+  // Its brick has refused the last reopen().
+  bool is_refused() const { return is_refused_; }
   // It is reclaimed no more. Call when the brick is told that the open has ended.
   void close();
   bool is_closed() const { return closed_; }
@@ -84,6 +89,7 @@ class OpenFile {
 
   inline static std::atomic<uint64_t> last_id_ = 0;
   const uint64_t id_ = last_id_.fetch_add(1) + 1;
+  std::atomic<bool> is_refused_ = false;
   OpenFileTable& table_;
   Rpc& rpc_;
   const NodePtr node_;

@@ -52,7 +52,6 @@ bool OpenFileTable::reclaim(SubvolumeId ordinal, bool lost) {
 }
 
 Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const wire::Handle& handle) {
-  const OpenFile::Address original = file.address();
   // A restart of the new brick before the switch would lose what it has been given, and reclaim() would not know.
   for (uint64_t reclaims = ~reclaims_.load(); std::exchange(reclaims, reclaims_.load()) != reclaims_.load();) {
     const auto copy = file.open_copy(brick, handle);
@@ -67,7 +66,6 @@ Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const 
     file.node()->set_location({brick, handle});
     file.switch_to(*copy);
   }
-  releases_.add(original.brick, original.open);
   return {};
 }
 
@@ -75,7 +73,10 @@ Result<void> OpenFileTable::follow_all(const Id& id, SubvolumeId brick, const wi
   const std::lock_guard following(following_);
   for (const OpenFilePtr& file : all_files()) {
     if (file->node()->id() != id || file->brick() == brick || file->is_closed()) continue;
-    if (auto followed = follow_one(*file, brick, handle); !followed) return followed;
+    const OpenFile::Address original = file->address();
+    const auto followed = follow_one(*file, brick, handle);
+    if (file->brick() == brick) releases_.add(original.brick, original.open);
+    if (!followed) return followed;
   }
   releases_.tell_all();  // the file's other users wait for this
   return {};

@@ -143,7 +143,9 @@ Result<void> DirStream::read(uint64_t cookie, uint32_t attr_room, const Caller& 
   keep_pages();
   if (done && has_shown_) return done;
   listings.end(this);
+  if (done) last_cookie_ = cookie;
   if (done || done.error().code != wire::kEpochOld) return done;
+  if (cookie == last_cookie_) return {};  // the listing was complete
   // The position means nothing in the new layout. A listing from the start works.
   return ns_.directories.fetch_record(dir_, caller).and_then([](const auto&) { return Result<void>(fail(ESTALE)); });
 }
@@ -173,10 +175,13 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
   else next_.reset();
   if (cookie == 0)
     if (auto allowed = await_consent(caller); !allowed) return allowed;
-  if (cookie > kDotDotCookie && order_.empty() && dir_->record().epoch > std::max(epoch_at_open_, uint32_t{1}))
-    return fail(wire::kEpochOld);
-  if (cookie == 0 || order_.empty())
+  if (cookie == 0 || order_.empty()) {
     if (auto started = start(caller); !started) return started;
+    if (cookie > kDotDotCookie && record_.epoch > std::max(epoch_at_open_, uint32_t{1})) {
+      order_.clear();
+      return fail(wire::kEpochOld);
+    }
+  }
   if (cookie < kDotDotCookie) {
     auto more = take_dots(cookie, take);
     if (!more) return fail(more.error());

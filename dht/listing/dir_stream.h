@@ -93,6 +93,7 @@ class DirStream {
   const uint32_t epoch_at_open_ = dir_->record().epoch;
   std::mutex mutex_;
   wire::DirRecord record_{};        // guarded by mutex_, as all that follows
+  std::optional<uint64_t> last_cookie_;  // behind which nothing was found
   std::vector<uint16_t> order_;     // bricks, in the order in which they are read; empty: not started
   std::map<uint16_t, Page> pages_;  // at most one a brick
   std::optional<NextPage> next_;

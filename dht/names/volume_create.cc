@@ -42,6 +42,7 @@ Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::strin
   quick.only_if_up = true;  // what was made and not heard of goes with the transaction
   Transaction txn(ns, wire::TxnKind::kPlace, dir, name, object, caller);
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
+  if (txn.authority() == ordinal) return fail(wire::kEpochOld);
   wire::Reply refusal;
   auto made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal, txn.epoch());
   for (int tries = 0; !made && made.error().code == EEXIST && tries < kCreateTriesMax; ++tries) {

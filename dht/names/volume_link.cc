@@ -17,11 +17,11 @@ wire::Request link_request(const wire::DirRef& dir, std::string_view name, const
 }
 
 // The name's authority is the object's brick: one request.
-Result<wire::Reply> link_here(const Namespace& ns, const NodePtr& node, const NodePtr& dir, std::string_view name,
-                              const Caller& caller) {
-  return ns.router.call_name(
-      dir, name, IfAbsent::kMaterialize,
-      [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), {}); }, caller);
+Result<wire::Reply> link_here(const Namespace& ns, const NodePtr& node, uint16_t brick, const NodePtr& dir,
+                              uint32_t epoch, std::string_view name, const Caller& caller) {
+  return ns.router.call_dir(
+      brick, dir, IfAbsent::kMaterialize,
+      [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), {}); }, caller, nullptr, epoch);
 }
 
 // The name's authority is another brick: a stub there, and the name on the object's brick, which is noted first so that
@@ -40,6 +40,7 @@ Result<wire::Reply> link_across(const Namespace& ns, const NodePtr& node, const 
   object.handle = place.handle;
   Transaction txn(ns, wire::TxnKind::kLink, dir, name, object, caller);
   if (auto prepared = txn.prepare(); !prepared) return fail(prepared.error());
+  if (txn.authority() == place.brick) return fail(wire::kEpochOld);  // the layout has changed, or the file has moved
   const auto make = [&](const wire::DirRef& ref) { return link_request(ref, name, object_ref(node), txn.id()); };
   wire::Reply refusal;
   auto linked = ns.router.call_dir(place.brick, dir, IfAbsent::kMaterialize, make, caller, &refusal, txn.epoch());
@@ -63,14 +64,15 @@ Result<Entry> make_link(const Namespace& ns, const NodePtr& node, const NodePtr&
   Patience patience;
   for (int tries = 0; tries < kLinkTriesMax;) {
     const uint16_t brick = node->location().brick;
-    const bool here = ns.topology.hashed(dir, name) == brick;
-    if (here && dir->record().epoch == 0) {  // it may be anybody's
+    const wire::DirRecord record = dir->record();
+    const bool here = ns.topology.hashed(record, name) == brick;
+    if (here && record.epoch == 0) {  // it may be anybody's
       auto taken = resolve(ns, dir, name, caller);
       if (taken) return fail(EEXIST);
       if (taken.error().code != ENOENT) return fail(taken.error());
     }
     auto linked = ns.topology.is_gone(brick) ? fail(wire::kStaleHandle)
-                  : here                     ? link_here(ns, node, dir, name, caller)
+                  : here                     ? link_here(ns, node, brick, dir, record.epoch, name, caller)
                                              : link_across(ns, node, dir, name, caller);
     if (linked) {
       auto body = linked->body<wire::EntryBody>();

@@ -306,6 +306,7 @@ Result<void> remove_directory(const Namespace& ns, const NodePtr& dir, std::stri
       case ENOENT:
         if (std::exchange(removed_by_other, found->object.id) == found->object.id) return fail(ENOENT);
         break;
+      case EISDIR:  // a mover has put the directory in the place of its stub
       case wire::kLeaving:
       case wire::kOtherId:
       case wire::kTxnDecided:

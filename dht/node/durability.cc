@@ -17,10 +17,17 @@ void Durability::note(uint64_t verifier, bool wrote) {
   verifier_ = verifier;
 }
 
-void Durability::note_brick(uint16_t brick) {
+void Durability::note_brick(uint16_t brick, uint64_t former_verifier) {
   std::lock_guard lock(mutex_);
-  if (brick_ != brick) unsynced_ = false;
+  if (brick_ == brick) return;
+  check(former_verifier);
+  unsynced_ = false;
   brick_ = brick;
+}
+
+uint16_t Durability::brick() const {
+  std::lock_guard lock(mutex_);
+  return brick_;
 }
 
 uint64_t Durability::begin_sync() const {

@@ -15,7 +15,9 @@ class Durability {
   // A write was answered, or (unsynced = false) any other reply with a verifier was seen.
   void note(uint64_t verifier, bool wrote);
   // Call before note() with the brick that has answered. A move has synced all that was written on another.
-  void note_brick(uint16_t brick);
+  // `former_verifier`: the newest that brick() has told.
+  void note_brick(uint16_t brick, uint64_t former_verifier);
+  uint16_t brick() const;
   // Around an fsync: what begin_sync() returned goes to end_sync() when the brick answered success.
   uint64_t begin_sync() const;
   void end_sync(uint64_t begun, uint64_t verifier);

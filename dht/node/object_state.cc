@@ -37,7 +37,9 @@ bool ObjectState::has_newer(std::span<const Grant> grants) const {
 
 // Replies overtake each other, so "none" may arrive after this mount's own change.
 bool ObjectState::is_newer_than_xattrs(const Grant& told) const {
-  return age(told) > age(in_use_ ? in_use_->xattrs_changed : Grant{});
+  const Grant changed = in_use_ ? in_use_->xattrs_changed : Grant{};
+  const bool has_moved = changed.brick != 0 && told.brick != changed.brick;
+  return has_moved || age(told) > age(changed);
 }
 
 void ObjectState::note_no_xattrs(const Grant& grant) {

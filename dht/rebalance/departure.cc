@@ -53,17 +53,21 @@ Result<bool> have_others_flipped(TaskRun& run) {
   return true;
 }
 
-Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
-  Result<void> listed;
-  bool is_needed = false;
+Result<bool> has_leftovers(TaskRun& run, Progress::Waiting& waiting) {
+  Result<bool> has_any = false;
   StepPlan plan;
   plan.add(run.own, wire::Step::kLeftovers, [&](const StepPlan::Outcome& sentences) {
-    if (!sentences) return void(listed = fail(sentences.error()));
-    for (const std::string_view sentence : wire::split_texts(*sentences))
-      waiting.add({}, std::string(sentence)), is_needed = true;
+    if (!sentences) return void(has_any = fail(sentences.error()));
+    for (const std::string_view sentence : wire::split_texts(*sentences)) waiting.add({}, std::string(sentence));
+    has_any = !sentences->empty();
   });
-  if (auto done = run.coordinator.run(plan).and_then([&] { return listed; }); !done) return fail(done.error());
-  if (is_needed) return false;
+  return run.coordinator.run(plan).and_then([&] { return has_any; });
+}
+
+Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
+  const auto has_any = has_leftovers(run, waiting);
+  if (!has_any || *has_any) return has_any.map([](bool) { return false; });
+  bool is_needed = false;
   if (auto done = run.coordinator.attempt_on(all_bricks(run), [&] { return pass_on_times(run, is_needed); }); !done)
     return fail(done.error());
   if (is_needed) waiting.add({}, "The brick is still the home of a directory.");

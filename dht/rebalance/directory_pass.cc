@@ -43,6 +43,11 @@ class DirectoryWalk {
       return ++pass_.left, Result<void>();  // noted by the other pass
     if (copy.dir.epoch == 0) return postpone(id, "It is still being adopted."), Result<void>();
     if (run_.map->layout(copy.dir.epoch) == nullptr) return postpone(id, "The map lacks its layout."), Result<void>();
+    if (copy.dir.state != wire::DirState::kLive) {  // its remover may have died
+      Patience patience;
+      if (!run_.ns.directories.revive(*dir, run_.own, patience, run_.caller))
+        return postpone(id, reason_of(Error(ENOENT))), Result<void>();
+    }
     const bool is_full = batch_.size() == kDirectoriesTogether || bytes_ + copy.attr.size > kDirectoryBytesTogether ||
                          subdirectories_ + copy.dir.subdirectories > kSubdirectoriesTogether;
     if (auto done = is_full ? flush() : Result<void>(); !done) return done;
@@ -81,6 +86,7 @@ class DirectoryWalk {
     switch (error.code) {
       case ETXTBSY: return "A process has not finished listing it.";
       case ENOENT: return "It is being removed.";
+      case EUCLEAN: return "Its copies disagree about its layout. Run voldcheck.";
       case ENOLINK: return "No name leads to it. Run voldcheck.";
       case EBUSY: return "It is being changed, or its parent still has an older layout.";
       default: return run_.explain(error);

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <system_error>
+#include <spdlog/spdlog.h>
 
 #include "dht/rebalance/brick_walk.h"
 #include "dht/rebalance/destination.h"
@@ -73,7 +74,14 @@ Result<void> FilePass::visit(const Id& id) {
           return is_empty || is_last ? Result<void>() : fail(ENOTEMPTY);
         });
     if (!read && read.error().code != ENOTEMPTY) return read;
-    if (!is_empty) ++unflipped_, look_again(id);
+    if (is_empty) return {};
+    ++unflipped_;
+    look_again(id);
+    // A member has missed its epoch if it was adopted, or if home has lost its disk during the flip.
+    const auto home = run_.ns.directories.home_record(*dir, run_.caller);
+    if (home && home->epoch > copy.dir.epoch)
+      if (const auto told = run_.ns.directories.refresh(*dir, {run_.own}, run_.caller); !told)
+        spdlog::debug("copy_not_refreshed dir={} error={}", id.hex(), told.error().code);
     return {};
   }
   const auto read = !dir ? fail(dir.error())
@@ -104,6 +112,7 @@ Result<void> FilePass::visit_page(const NodePtr& dir, std::span<const DirentView
     if (run_.task.kind == TaskKind::kFixLayout || (is_at_authority && entry.attr.nlink <= 1)) continue;
     MovingFile file{{entry.header.id, entry.handle}, {{dir, std::string(entry.name)}}, occupied_bytes(entry.attr)};
     if (!entry.header.with_attr) note_failure(file, Error(entry.header.id.is_none() ? ENOLINK : EBUSY));
+    else if (entry.attr.nlink > kLinksMax && !run_.is_leaving(run_.own)) ++run_.progress.skipped;
     else if (entry.attr.nlink > kLinksMax) note_failure(file, Error(EMLINK));
     else if (entry.attr.nlink <= 1) choose_destination(std::move(file));
     else if (auto whole = links_.add(std::move(file), entry.attr.nlink)) choose_destination(std::move(*whole));

@@ -88,8 +88,18 @@ class Flip {
 
   Result<void> watch() {
     StepPlan plan;
-    for (const SubvolumeId brick : bricks_)
-      for (const Flipping& each : all_) plan.add(brick, wire::Step::kWatch, {wire::bytes_of(each.dir->id())});
+    for (const SubvolumeId brick : bricks_) {
+      for (Flipping& each : all_) {
+        plan.add(brick, wire::Step::kWatch, {wire::bytes_of(each.dir->id())});
+        // A home that was rebuilt from an older copy would take that brick's names for leftovers.
+        plan.add(brick, wire::Step::kRecordGet, {wire::bytes_of(each.dir->id())},
+                 [&each](const StepPlan::Outcome& outcome) {
+                   const auto copy = value_of<wire::DirRecord>(outcome);
+                   if (copy && copy->epoch > each.epoch && (copy->role & wire::kRoleMember))
+                     each.result = fail(EUCLEAN);
+                 });
+      }
+    }
     return run_.coordinator.run(plan);
   }
 

@@ -1,4 +1,5 @@
 #include "dht/rebalance/hard_links.h"
+#include <algorithm>
 
 namespace voldfs::dht {
 
@@ -7,6 +8,10 @@ std::optional<MovingFile> HardLinks::add(MovingFile file, uint32_t links) {
   if (id < floor_ || (ceiling_ && id >= *ceiling_)) return std::nullopt;
   const auto [at, is_new] = files_.try_emplace(id, file);
   std::vector<MovingFile::Name>& names = at->second.names;
+  const auto is_same = [&file](const MovingFile::Name& known) {
+    return known.dir == file.names.front().dir && known.name == file.names.front().name;
+  };
+  if (!is_new && std::ranges::any_of(names, is_same)) return std::nullopt;  // renamed away and back during the walk
   if (!is_new) names.push_back(std::move(file.names.front()));
   ++names_;
   if (names.size() >= links) {

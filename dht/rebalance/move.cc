@@ -131,9 +131,13 @@ class Move {
     journal.add(1, run_.own, wire::Step::kHandOver, wire::bytes_of(link));
     for (uint32_t i = 0; i < file.names.size(); ++i) {
       const MovingFile::Name& name = file.names[i];
-      const wire::InstallStep install{copy.copy, name.dir->id(), i, i + 1 == file.names.size() ? copy.info.flags : 0};
+      wire::InstallStep install{copy.copy, name.dir->id(), i, file.names.size() == 1 ? copy.info.flags : 0};
       const wire::LinkStep stub{name.dir->id(), link};
       journal.add(2, target_, wire::Step::kInstall, wire::bytes_of(install), name.name);
+      if (i == 1) {  // an immutable file takes no further path, so its flags wait until it has them all
+        install.flags = copy.info.flags;
+        journal.add(3, target_, wire::Step::kInstall, wire::bytes_of(install), name.name);
+      }
       if (authority_of(name) != target_)
         journal.add(3, authority_of(name), wire::Step::kRepoint, wire::bytes_of(stub), name.name);
       journal.add(4, run_.own, wire::Step::kDrop, wire::bytes_of(stub), name.name);

@@ -62,6 +62,10 @@ Result<bool> Rebalancer::pass_over_files(Progress::Waiting& waiting) {
 Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
   TaskRun& run = *run_;
   const bool is_leaving = run.is_leaving(run.own);
+  if (volume_.topology.is_unclean(run.own)) {  // directories may still come back
+    waiting.add({}, "The brick is being scrubbed.");
+    return false;
+  }
   // Before this pass, which then meets all that can ever come to the brick.
   const auto is_closed = is_leaving ? have_others_flipped(run) : true;
   if (!is_closed) return is_closed;
@@ -73,6 +77,8 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
   }
   if (!run.progress.is_surveyed && run.task.kind != TaskKind::kFixLayout)
     if (auto surveyed = survey_files(run); !surveyed) return fail(surveyed.error());
+  if (Progress::Waiting before_walk; is_leaving)
+    if (const auto asked = has_leftovers(run, before_walk); !asked) return asked;
   const auto are_files_done = pass_over_files(waiting);
   if (!are_files_done) return are_files_done;
   const auto handovers = run.task.kind == TaskKind::kFixLayout

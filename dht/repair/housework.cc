@@ -184,7 +184,8 @@ Result<bool> Housework::is_orphan(const Orphan& orphan) {
     // remember that.
     const bool is_old = !is_new(*entry);
     if (is_old && entry->dir.role != wire::kRoleBackup) return false;
-    auto home = ns_.rpc.call(entry->dir.home, wire::Request(wire::Op::kDirGet, body), caller_);
+    auto home =
+        ns_.directories.follow_home(entry->dir.home, entry->dir.id, wire::Request(wire::Op::kDirGet, body), caller_);
     if (home || ns_.topology.is_unclean(entry->dir.home)) return false;
     return is_old ? home.error().code == wire::kDirRemoved : is_gone(home.error());
   }

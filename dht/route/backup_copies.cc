@@ -207,6 +207,11 @@ bool BackupCopies::tell(uint16_t backup, std::vector<Due>& incomplete) {
   quick.only_if_up = true;
   std::vector<Due> untold;
   bool is_more_due = false;
+  if (topology_.is_gone(backup)) {
+    take(backup, is_more_due);
+    end_packet(untold);
+    return is_more_due;
+  }
   // Before homes are asked for what cannot be told.
   bool is_told = topology_.is_up(backup) || rpc_.call(backup, wire::Request(wire::Op::kStatus), quick);
   if (is_told) {

@@ -40,7 +40,7 @@ ReleaseQueue::ReleaseQueue(Rpc& rpc)
 
 FinishQueue::FinishQueue(const Topology& topology, Rpc& rpc)
     : ToldLater({.together = 64, .waiting = 1024}, [&topology, &rpc](SubvolumeId brick, const std::vector<Id>& txns) {
-        return topology.is_up(brick) && send_finishes(rpc, brick, txns);
+        return topology.is_gone(brick) || (topology.is_up(brick) && send_finishes(rpc, brick, txns));
       }) {}
 
 }  // namespace voldfs::dht

@@ -69,17 +69,20 @@ Result<LostHome> find_lost_home(Directories& dirs, uint16_t home, const Id& id, 
   LostHome lost;
   lost.is_sure = others.size() + 1 == dirs.topology.all_ordinals().size();
   uint64_t named = 0;  // the age of the copy whose name it is
+  uint32_t epoch = 0;  // a flip neither counts as a change nor reaches skeletons
   Error why{ENOENT};
   for (const Answer& answer : dirs.rpc.ask(others, make, caller)) {
     const auto copy = answer.status ? answer.reply.body<wire::EntryBody>() : fail(answer.status.error());
     if (!copy && !is_gone(copy.error())) why = copy.error(), lost.is_sure = false;
+    if (copy) epoch = std::max(epoch, copy->dir.epoch);
     if (!copy || copy->dir.home != home) continue;
     if (!answer.reply.name.empty() && copy->dir.change >= named)
       lost.name = answer.reply.name, named = copy->dir.change;
-    if (copy->dir.change < lost.body.dir.change) continue;
+    if (wire::age_of_record(copy->dir) < wire::age_of_record(lost.body.dir)) continue;
     lost.body = *copy;
     lost.xattrs.assign(answer.reply.data.begin(), answer.reply.data.end());
   }
+  if (epoch > 1) lost.body.dir.epoch = epoch;
   return lost.body.dir.home != 0 ? Result<LostHome>(std::move(lost)) : fail(why);
 }
 

@@ -62,6 +62,8 @@ Result<void> Rpc::prepare(SubvolumeId ordinal, wire::Request& request) {
 void Rpc::note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   topology_.note_unclean(ordinal, reply.header.flags & wire::kReplyFlagUnclean);
+  if (const uint64_t verifier = reply.header.verifier; verifier != 0 && verifier != last_verifier(ordinal))
+    verifiers_.at(ordinal) = verifier;
   if (topology_.has_gone_bricks()) leave_out_gone(topology_, reply);
   coherence_.replied(reply, caller.pid);
 }

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <span>
 #include <vector>
+#include <array>
 
 #include "dht/cache/coherence.h"
 #include "dht/subvolume/topology.h"
@@ -56,6 +57,9 @@ class Rpc {
   // Pauses after the `tries`th refusal with kHeld. A mover that is down is waited for like its brick.
   Result<void> wait_for_mover(const wire::Reply& refusal, int tries, const Caller& caller);
 
+  // Of the newest reply that has had one; 0: none.
+  uint64_t last_verifier(SubvolumeId ordinal) const { return verifiers_.at(ordinal).load(); }
+
   BeforeRequest before_request;
 
  private:
@@ -64,6 +68,7 @@ class Rpc {
   Result<void> prepare(SubvolumeId ordinal, wire::Request& request);
   void note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller);
 
+  std::array<std::atomic<uint64_t>, wire::kOrdinalMax + 1> verifiers_{};
   Topology& topology_;
   Coherence& coherence_;
 };

@@ -7,11 +7,13 @@
 #include <filesystem>
 #include <random>
 #include <thread>
+#include <optional>
 
 #include "brick/wire/op_info.h"
 #include "dht/components.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/steps.h"
+#include "tests/lib/movers.h"
 
 // A few clients change a few names, and the test chooses in which order their requests reach the bricks: one client
 // runs at a time, and is stopped before some request while the others go on for long. Threads that are left to
@@ -28,19 +30,25 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr size_t kBricks = 3, kClients = 3, kCalls = 3, kFiles = 3, kNames = 3;
+constexpr size_t kMovers = kClients;  // they take their turns as one more client
 constexpr int kNothing = -1, kDirectory = kFiles;
 using Names = std::array<int, kNames>;  // the file that each leads to
 
 // Lets one of the clients' threads run at a time. Any thread.
 class Turns {
  public:
-  explicit Turns(uint64_t seed) : random_(seed) {
+  // `head_start`: so many requests of the movers come first. Without it there are no movers.
+  explicit Turns(uint64_t seed, std::optional<uint64_t> head_start)
+      : random_(seed), head_start_(head_start.value_or(0)) {
+    if (head_start) queue_.push_back(kMovers);
     for (size_t client = 0; client < kClients; ++client) queue_.push_back(client);
   }
   // Returns when it is the client's turn. Now and then it goes to the end of the queue first.
   void take(size_t client) {
     std::unique_lock lock(mutex_);
-    if (queue_.front() == client && random_() % mean_requests_ == 0) {
+    if (client == kMovers && head_start_ > 0) {
+      --head_start_;
+    } else if (queue_.front() == client && random_() % mean_requests_ == 0) {
       std::ranges::rotate(queue_, queue_.begin() + 1);
       if (queue_.size() > 2 && random_() % 2) std::swap(queue_[0], queue_[1]);
       changed_.notify_all();
@@ -57,6 +65,7 @@ class Turns {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::mt19937_64 random_;
+  uint64_t head_start_;
   const uint64_t mean_requests_ = 3 + random_() % 12;  // of a turn
   std::vector<size_t> queue_;
 };
@@ -116,17 +125,23 @@ class Interleavings : public testing::TestWithParam<bool> {
     for (auto& client : clients_) client = std::make_unique<TreeMount>(cluster_);
   }
 
-  void play(uint64_t seed) {
+  void play(uint64_t seed, bool with_movers = false) {
     std::mt19937_64 random(seed);
     const bool with_directories = random() % 2;
     const Names before = set_up(random, with_directories);
-    Turns turns(random());
+    std::optional<uint64_t> head_start;
+    if (with_movers) {
+      head_start = random() % 120;
+      start_reshuffle(cluster_, {1U << random() % 5, 1U << random() % 5, 1U << random() % 5});
+    }
+    Turns turns(random(), head_start);
     std::vector<Call> calls;
     while (calls.size() < kClients * kCalls) calls.push_back(Call::any(random, with_directories));
     // One that takes all others for dead, and ends their transactions.
     if (GetParam()) clients_.back()->volume->components().settle_after_ms = 0;
     {
       std::vector<std::jthread> threads;
+      if (with_movers) threads.emplace_back([&] { run_movers(turns); });
       for (size_t i = 0; i < kClients; ++i)
         threads.emplace_back([&, i] { run_client(i, turns, std::span(calls).subspan(i * kCalls, kCalls)); });
     }
@@ -202,6 +217,18 @@ class Interleavings : public testing::TestWithParam<bool> {
     turns.leave(client);
   }
 
+  void run_movers(Turns& turns) {
+    SteppedMovers movers(cluster_);
+    for (auto& [ordinal, mover] : movers.each) {
+      mover.components().rpc.before_request = [&, own = std::this_thread::get_id()](uint16_t, const wire::Request&) {
+        if (std::this_thread::get_id() == own) turns.take(kMovers);
+        return Result<void>();
+      };
+    }
+    EXPECT_EQ(movers.finish(), "");
+    turns.leave(kMovers);
+  }
+
   int make(TreeMount& mount, Call& call) {
     const std::string &name = names_[call.name], &to = names_[call.to];
     switch (call.kind) {
@@ -234,7 +261,8 @@ class Interleavings : public testing::TestWithParam<bool> {
 
   void expect_links(const Names& names) const {
     for (int number = 0; number < static_cast<int>(kFiles); ++number) {
-      const fs::path brick = cluster_.brick_path(file(number).brick), kept = brick / file(number).name;
+      const dht::NodePtr node = witness_.volume->lookup(witness_.root, file(number).name, kRoot).value().node;
+      const fs::path brick = cluster_.brick_path(node->location().brick), kept = brick / file(number).name;
       EXPECT_EQ(fs::hard_link_count(kept), 1u + std::ranges::count(names, number)) << kept;
       for (size_t i = 0; i < kNames; ++i) {
         std::error_code missing;
@@ -264,6 +292,12 @@ class Interleavings : public testing::TestWithParam<bool> {
 TEST_P(Interleavings, OfChangesOfNames_AreAsOneAfterTheOther) {
   const uint64_t first = environment("VOLDFS_FIRST_ROUND", 0), rounds = environment("VOLDFS_ROUNDS", 200);
   for (uint64_t round = 0; round < rounds && !HasFailure(); ++round) play(first + round);
+  if (!HasFailure()) check_bricks();
+}
+
+TEST_P(Interleavings, WithFlipsAndMoves_AreAsOneAfterTheOther) {
+  const uint64_t first = environment("VOLDFS_FIRST_ROUND", 0), rounds = environment("VOLDFS_ROUNDS", 25);
+  for (uint64_t round = 0; round < rounds && !HasFailure(); ++round) play(first + round, true);
   if (!HasFailure()) check_bricks();
 }
 

@@ -199,6 +199,8 @@ TEST_P(BrickRemoval, EachKindOfFile_KeepsAllThatItHas) {
   const dht::NodePtr dir = mount->directory(mount->root, name_on_leaving_brick("dir"));
   for (const dht::NodePtr& each : {make_file(mount->root, name_on_leaving_brick("acl"), "x"), dir, mount->root})
     ASSERT_EQ(code(volume().setxattr(each, "system.posix_acl_access", std::as_bytes(std::span(acl)), 0, kRoot)), 0);
+  for (const dht::NodePtr& each : {node, dir, mount->root})
+    ASSERT_EQ(code(volume().setxattr(each, "security.NTACL", std::as_bytes(std::span("acl", 3)), 0, kRoot)), 0);
   make_file(dir, cluster.name_at(GetParam(), dir), "has no ACL, though its directory gets a default");
   ASSERT_EQ(code(volume().setxattr(dir, "system.posix_acl_default", std::as_bytes(std::span(acl)), 0, kRoot)), 0);
   ASSERT_EQ(code(volume().mknod(mount->root, name_on_leaving_brick("fifo"), S_IFIFO | 0640, 0, kRoot)), 0);
@@ -208,6 +210,7 @@ TEST_P(BrickRemoval, EachKindOfFile_KeepsAllThatItHas) {
   for (int i = 0; i < 6; ++i)
     ASSERT_EQ(code(volume().link(linked, i % 2 ? dir : mount->root, std::to_string(i), kRoot)), 0);
   const dht::NodePtr immutable = make_file(mount->root, name_on_leaving_brick("immutable"), "stays so");
+  ASSERT_EQ(code(volume().link(immutable, dir, "immutable too", kRoot)), 0);
   ASSERT_EQ(code(volume().set_flags(immutable, volume().get_flags(immutable, kRoot).value() | FS_IMMUTABLE_FL, kRoot)),
             0);
   volume().components().finished_txns.tell_all();

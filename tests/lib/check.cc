@@ -19,10 +19,10 @@ std::string check_bricks(Cluster& cluster) {
     cluster.stop(ordinal);
     auto scan = check::scan_brick(cluster.brick_path(ordinal));
     if (!scan) return scan.error();
-    add(check::check_brick(**scan));
+
     scans.push_back(std::move(*scan));
   }
-  add(check::check_volume(scans, cluster.map()));
+  add(check::check_all(scans, cluster.map()));
   return wrong;
 }
 

@@ -34,7 +34,7 @@ Result<void> copy_attributes(int from, int to) {
   struct stat attr;
   if (::fstat(from, &attr) < 0) return fail_errno();
   if (::fchown(to, attr.st_uid, attr.st_gid) < 0) return fail_errno();
-  auto list = store::export_xattrs(from);
+  auto list = store::export_xattrs(from, true);
   if (!list) return fail(list.error());
   auto parsed = wire::parse_xattrs(*list);
   if (!parsed) return fail(parsed.error());

@@ -28,6 +28,10 @@ int refuse_as_held(uint16_t coordinator, wire::ReplyBuilder& reply) {
   return wire::kHeld;
 }
 
+bool gives_file_a_path(wire::Op op) {
+  return op == wire::Op::kSettle || op == wire::Op::kLink || op == wire::Op::kRename;
+}
+
 bool is_change(const wire::RequestView& request) {
   if (request.op() == wire::Op::kOpen) return bytes_changed_by(request, {}).size != 0;
   return find_operation(request.op())->changes;
@@ -40,11 +44,21 @@ Admission::Admission(ServerState& server, const Session& session, const wire::Re
       session_(session),
       request_(request),
       footprint_(Footprint::of(request)),
-      pass_(server.movers.holds, subjects_of(footprint_), request.op() == wire::Op::kTxnCommit) {}
+      pass_(server.movers.holds, subjects_of(footprint_), request.op() == wire::Op::kTxnCommit) {
+  if (gives_file_a_path(request.op())) ++server_.movers.new_paths.begun;
+}
+
+Admission::~Admission() {
+  if (gives_file_a_path(request_.op())) ++server_.movers.new_paths.ended;
+}
 
 int Admission::check(wire::ReplyBuilder& reply) {
-  // What is reclaimed was there before any hold.
-  if (!server_.store.has_moves() || (request_.header.flags & wire::kRequestFlagReclaim)) return 0;
+  if (!server_.store.has_moves()) return 0;
+  if (request_.header.flags & wire::kRequestFlagReclaim) {
+    // What is reclaimed was there before any hold. But the mover no longer waits for a mount that has lost its opens.
+    const auto hold = server_.movers.holds.find(footprint_.files[0], wire::HoldKind::kSource);
+    return hold && hold->copy && request_.op() == wire::Op::kOpen ? static_cast<int>(wire::kMoved) : 0;
+  }
   if (server_.movers.holds.any()) {
     find_name_of_commit();
     if (const int refusal = check_files(reply); refusal != 0) return refusal;
@@ -86,7 +100,9 @@ int Admission::check_files(wire::ReplyBuilder& reply) const {
   // Other mounts may still have to take their locks again.
   const auto lock = request_.op() == wire::Op::kLock ? request_.as<wire::LockBody>() : fail(EINVAL);
   const bool takes_lock = lock && lock->type != wire::LockType::kUnlock;
-  return takes_lock && holds.find(lock->object.id, wire::HoldKind::kCopy) ? static_cast<int>(wire::kGrace) : 0;
+  const auto arriving = takes_lock ? holds.find(lock->object.id, wire::HoldKind::kCopy) : std::nullopt;
+  if (!arriving) return 0;
+  return lock->flags & wire::kLockWait ? static_cast<int>(wire::kGrace) : refuse_as_held(arriving->coordinator, reply);
 }
 
 int Admission::check_changes(wire::ReplyBuilder& reply) const {

@@ -14,6 +14,9 @@ namespace voldfs::server {
 class Admission {
  public:
   Admission(ServerState& server, const Session& session, const wire::RequestView& request);
+  ~Admission();
+  Admission(const Admission&) = delete;
+  Admission& operator=(const Admission&) = delete;
 
   // Call before the handler. Returns the status of a refusal, or 0.
   int check(wire::ReplyBuilder& reply);

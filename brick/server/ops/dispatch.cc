@@ -109,7 +109,10 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   if (changes) session->acted(request.header.slot);
   const bool pinned = status == 0 && hand_out(server, session, request, reply);
   // Before all have reclaimed, any file may be one that was handed out.
-  const auto is_pinned = [&server](const Id& file) { return server.store.in_grace() || server.pins.is_pinned(file); };
+  const auto is_pinned = [&server](const Id& file) {
+    return server.store.in_grace() || server.pins.is_pinned(file) ||
+           server.movers.holds.find(file, wire::HoldKind::kSource);  // its copy may be written already
+  };
   auto told = told_by(request, reply, status, is_pinned);
   // Of a pinned file the client drops what it was granted before.
   reply.header.object_sequence = pinned ? server.leases.now() : since;
@@ -197,7 +200,7 @@ int run_batch(ServerState& server, const std::shared_ptr<Session>& session, cons
 // What the request has brought. The last directory is its own; those above it are only the way there, and stay as they
 // are where they are.
 int make_directories(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& whole,
-                     std::vector<Payload>& payloads, bool& is_new_here) {
+                     std::vector<Payload>& payloads, bool& is_new_here, wire::ReplyBuilder& reply) {
   const Batch batch(whole, payloads);
   if (!batch.requests()) return batch.requests().error().code;
   for (const wire::RequestView& request : *batch.requests()) {
@@ -206,7 +209,9 @@ int make_directories(ServerState& server, const std::shared_ptr<Session>& sessio
     const bool is_last = &request == &batch.requests()->back();
     if (!is_last && server.store.directories().find_in_tree(body->record.id)) continue;
     wire::ReplyBuilder made;
-    if (const int status = run_in_batch(server, session, request, made); status != 0) return status;
+    const int status = run_in_batch(server, session, request, made);
+    if (status == wire::kHeld) reply.body = made.body, reply.header.body_size = made.header.body_size;
+    if (status != 0) return status;
     if (made.withheld) return wire::kSlotBusy;  // the brick stops
     wire::EntryBody entry;
     std::memcpy(&entry, made.body.data(), sizeof entry);
@@ -223,7 +228,8 @@ int run_with_directories(ServerState& server, const std::shared_ptr<Session>& se
     return run(server, session, operation, request, note, payloads, reply);
   bool is_new_here = false;
   const uint64_t since = server.leases.now();
-  if (const int status = make_directories(server, session, request, payloads, is_new_here); status != 0) return status;
+  if (const int status = make_directories(server, session, request, payloads, is_new_here, reply); status != 0)
+    return status;
   session->acts(request.header.slot);
   wire::RequestView alone = request;
   alone.data = {};

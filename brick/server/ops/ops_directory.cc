@@ -32,7 +32,7 @@ Result<void> answer_export(Call& call, const Id& id, const Result<wire::EntryBod
   if (!entry) return fail(entry.error());
   auto dir = call.store.directories().find(id);
   if (!dir) return fail(dir.error());
-  auto xattrs = store::export_xattrs((*dir)->fd());
+  auto xattrs = store::export_xattrs((*dir)->fd(), call.store.has_moves());
   if (!xattrs) return fail(xattrs.error());
   // The name that it has here; a directory outside of the tree has none.
   const auto place = store::find_place(**dir);

@@ -1,6 +1,7 @@
 #include "brick/server/ops/ops_mover.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/server/ops/step_call.h"
@@ -30,6 +31,7 @@ Result<void> step_claim(StepCall& call) {
   for (const auto& session : call.server.sessions.all())
     if (!session->follows_moves() && !wire::caches_nothing(session->client())) return fail(EAGAIN);
   call.claim.session = call.session;
+  call.claim.awaits_mounts_since_ms.reset();
   end_preparations(call);
   return {};
 }
@@ -95,7 +97,7 @@ Result<void> step_release(StepCall& call) {
   if (auto cleaned = store::clean_up_attempt(server.store, call.mover.coordinator); !cleaned) return cleaned;
   call.claim.dropped.clear();
   // A kernel trusts a file's owner while it caches the name, and the target does not know who does.
-  return call.recall(files, kLeaseOwnerOfNames);
+  return call.recall(files, kLeaseAttr | kLeaseOwnerOfNames);
 }
 
 Result<void> step_journal_write(StepCall& call) {
@@ -126,6 +128,9 @@ Result<void> step_leftovers(StepCall& call) {
   const auto sentences = store::list_leftovers(call.server.store);
   if (!sentences) return fail(sentences.error());
   for (const std::string& sentence : *sentences) wire::append_text(call.output, sentence);
+  const auto& new_paths = call.server.movers.new_paths;
+  if (std::exchange(call.claim.new_paths_ended, new_paths.ended.load()) != new_paths.begun.load())
+    wire::append_text(call.output, "A file may have been renamed during the last search.");
   return {};
 }
 

@@ -8,9 +8,13 @@
 #include "brick/store/ops/file_transfer.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/pins.h"
+#include <spdlog/spdlog.h>
 
 namespace voldfs::server {
 namespace {
+
+// A mount that cannot reach the target for so long loses its session here, because all others wait for it.
+constexpr int64_t kFollowMs = 60'000;
 
 // ETXTBSY: it can change or be read without a request. REQUIRES: no request about the file runs.
 Result<void> check_only_served(ServerState& server, const wire::ObjectRef& file) {
@@ -99,13 +103,20 @@ Result<void> step_hash_data(StepCall& call) {
 Result<void> step_hand_over(StepCall& call) {
   ServerState& server = call.server;
   const auto copy = call.body<wire::Link>();
+  if (server.store.in_grace()) return fail(EAGAIN);  // mounts are still reclaiming their opens and locks
   server.movers.holds.set_copy(copy);
+  if (!server.movers.holds.drain({&copy.object, 1}, boottime_ms() + kDrainMs, server.stopping)) return fail(EAGAIN);
+  const int64_t since_ms = call.claim.awaits_mounts_since_ms.value_or(boottime_ms());
+  call.claim.awaits_mounts_since_ms = since_ms;
   const std::vector<uint64_t> holders = server.store.open_files().sessions_of(copy.object);
   for (const uint64_t id : holders) {
-    // One that does not take its notifications is not sent more and more.
     const auto session = server.sessions.find(id);
-    if (session && session->notifications().all_sent())
+    if (session && boottime_ms() - since_ms >= kFollowMs) {
+      spdlog::warn("session_ended session={} peer={} reason=\"it does not follow a moved file\"", id, session->peer());
+      server.sessions.end(session);
+    } else if (session && session->notifications().all_sent()) {  // one that takes none is not sent more and more
       server.notify(session, wire::Op::kNotifyMoved, &copy, sizeof copy);
+    }
   }
   return holders.empty() ? Result<void>() : fail(EAGAIN);
 }

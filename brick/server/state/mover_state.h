@@ -8,6 +8,7 @@
 #include <string>
 #include <unordered_map>
 #include <vector>
+#include <optional>
 
 #include "brick/base/unique_fd.h"
 #include "brick/server/state/change_logs.h"
@@ -24,6 +25,8 @@ struct Claim {
   std::vector<wire::HoldKey> keys;
   bool has_seen_restart = false;   // the holds are of an earlier process, which may have been killed within a step
   std::vector<unique_fd> dropped;  // large originals, whose blocks are freed after the release
+  std::optional<int64_t> awaits_mounts_since_ms;  // to follow the moved files, without a break
+  std::optional<uint64_t> new_paths_ended;        // at the last kLeftovers
 };
 
 // The directories of which no listing may begin, and whether a mount has said that it still lists them. Any thread.
@@ -59,6 +62,10 @@ class MoverState {
   Holds holds;
   ChangeLogs logs;
   PausedListings listings;
+  // Requests that rename or link a file on the disk. A walk of the brick can miss such a file.
+  struct {
+    std::atomic<uint64_t> begun = 0, ended = 0;
+  } new_paths;
 
   // Valid for as long as this object.
   Claim& claim(uint16_t coordinator) {

@@ -202,21 +202,24 @@ bool is_internal_xattr(std::string_view name) { return name.starts_with("trusted
 namespace {
 
 // What belongs to the file and not to the host it lies on, as a label of the local security module does.
-bool is_exported(std::string_view name) {
+bool is_exported(std::string_view name, bool with_security) {
   if (is_internal_xattr(name)) return false;
+  const bool is_label = name == "security.selinux" || name == "security.apparmor" || name == "security.ima" ||
+                        name == "security.evm" || name.starts_with("security.SMACK64");
+  if (with_security && name.starts_with("security.")) return !is_label;
   return name.starts_with("user.") || name.starts_with("trusted.") || name == "security.capability" ||
          name == "system.posix_acl_access" || name == "system.posix_acl_default";
 }
 
 template <class Each>
-Result<void> for_each_exported(int fd, Each each) {
+Result<void> for_each_exported(int fd, bool with_security, Each each) {
   auto names = list_xattrs(fd);
   if (!names) return fail(names.error());
   for (size_t at = 0; at < names->size();) {
     const char* const name = names->c_str() + at;
     const size_t size = std::char_traits<char>::length(name);
     at += size + 1;
-    if (!is_exported({name, size})) continue;
+    if (!is_exported({name, size}, with_security)) continue;
     if (auto done = each(name); !done) return done;
   }
   return {};
@@ -224,9 +227,9 @@ Result<void> for_each_exported(int fd, Each each) {
 
 }  // namespace
 
-Result<std::vector<std::byte>> export_xattrs(int fd) {
+Result<std::vector<std::byte>> export_xattrs(int fd, bool with_security) {
   std::vector<std::byte> list;
-  auto done = for_each_exported(fd, [&](const char* name) -> Result<void> {
+  auto done = for_each_exported(fd, with_security, [&](const char* name) -> Result<void> {
     auto value = read_xattr(fd, name);
     if (!value) return value.error().code == ENODATA ? Result<void>() : fail(value.error());  // removed meanwhile
     wire::append_xattr(list, name, *value);
@@ -236,8 +239,8 @@ Result<std::vector<std::byte>> export_xattrs(int fd) {
   return list;
 }
 
-Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted) {
-  auto removed = for_each_exported(fd, [&](const char* name) -> Result<void> {
+Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted, bool with_security) {
+  auto removed = for_each_exported(fd, with_security, [&](const char* name) -> Result<void> {
     const bool keep = std::any_of(wanted.begin(), wanted.end(), [&](const auto& x) { return x.name == name; });
     if (keep) return {};
     auto done = remove_xattr(fd, name);
@@ -245,7 +248,7 @@ Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted) {
   });
   if (!removed) return removed;
   for (const auto& attribute : wanted) {
-    if (!is_exported(attribute.name)) return fail(EPERM);
+    if (!is_exported(attribute.name, true)) return fail(EPERM);
     if (auto done = set_xattr(fd, std::string(attribute.name).c_str(), attribute.value); !done) return done;
   }
   return {};

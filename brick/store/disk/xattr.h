@@ -57,8 +57,9 @@ bool is_internal_xattr(std::string_view name);
 
 // A user's attributes of an object (ACLs and capabilities among them, voldfs's own not), in the form of
 // wire::append_xattr: what another brick needs to hold it. E2BIG: more than wire::kDataMax.
-Result<std::vector<std::byte>> export_xattrs(int fd);
-// Makes the user's attributes of an object exactly these.
-Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted);
+// `with_security`: all of `security.*` but the host's labels, which a brick without wire::kFeatureMoves refuses.
+Result<std::vector<std::byte>> export_xattrs(int fd, bool with_security = false);
+// Makes the user's attributes of an object exactly these. `with_security`: as they were exported.
+Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted, bool with_security = false);
 
 }  // namespace voldfs::store

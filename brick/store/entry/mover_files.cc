@@ -8,6 +8,7 @@
 #include <charconv>
 #include <linux/magic.h>
 #include <sys/vfs.h>
+#include <spdlog/spdlog.h>
 
 #include "brick/base/listing.h"
 #include "brick/store/disk/attr.h"
@@ -109,7 +110,10 @@ Result<std::vector<HoldRecord>> read_holds(int dot) {
     const auto text = read_small_file(folder->get(), name.c_str());
     if (!text) return fail(text.error());
     auto record = decode_holds(std::as_bytes(std::span(*text)));
-    if (!record) continue;
+    if (!record) {
+      spdlog::warn("holds_incomplete file={}", name);
+      continue;
+    }
     const auto number =
         std::from_chars(name.data() + kHoldsPrefix.size(), name.data() + name.size(), record->coordinator);
     if (number.ec == std::errc()) records.push_back(std::move(*record));

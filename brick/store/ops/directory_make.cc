@@ -346,7 +346,7 @@ Result<void> catch_up(const Directory& dir, const wire::DirRecord& before, const
 Result<void> catch_up_root(Store& store, const DirectoryPtr& root, const wire::MaterializeBody& body,
                            std::span<const std::byte> xattrs) {
   const wire::DirRecord& told = body.record;
-  if (store.has_moves() && told.epoch != 0 && wire::age_of_record(told) >= wire::age_of_record(root->record()))
+  if (store.has_moves() && told.epoch != 0)
     if (auto set = set_record(store, {kRootId, told.epoch, told.home_generation, told.home, told.backup, 0}); !set)
       return set;
   const EntriesGuard entries{{root, true}};
@@ -388,6 +388,10 @@ Result<wire::EntryBody> refresh_directory(Store& store, const wire::MaterializeB
     was_member = before.role & wire::kRoleMember;
     // Of an adopted root every brick has a record of its own, of the same age.
     is_behind = root ? before.change <= body.record.change : before.change < body.record.change;
+    // A copy from before the volume's first task lacks `security.*`, and may be about to become home.
+    if (!is_behind && store.has_moves() && before.change == body.record.change)
+      is_behind =
+          export_xattrs((*dir)->fd(), true).map([&](const auto& own) { return own.size() < xattrs.size(); }) == true;
     if (is_behind) {
       if (auto caught = catch_up(**dir, before, body, xattrs); !caught) return fail(caught.error());
     }

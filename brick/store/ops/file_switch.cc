@@ -97,7 +97,9 @@ Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const 
       if (auto flags = unprotect(fd.get()); !flags) return fail(flags.error());
     }
     large = hold_large(dir.fd(), name, *entry);
-    return ::unlinkat(dir.fd(), name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
+    if (::unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
+    // The descriptor keeps the inode, which its handle would still open.
+    return large && entry->attr.nlink == 1 ? remove_xattr(large.get(), kXattrId) : Result<void>();
   });
   if (!dropped) return fail(dropped.error());
   return large;

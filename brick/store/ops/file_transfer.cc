@@ -97,7 +97,7 @@ Result<std::vector<std::byte>> describe_for_move(Store& store, const wire::Objec
   if (!object) return fail(object.error());
   const auto attr = get_attr(object->fd());
   if (!attr) return fail(attr.error());
-  const auto xattrs = export_xattrs(object->fd());
+  const auto xattrs = export_xattrs(object->fd(), true);
   if (!xattrs) return fail(xattrs.error());
   const auto target = S_ISLNK(attr->mode) ? read_link(*object) : std::string();
   if (!target) return fail(target.error());
@@ -194,7 +194,7 @@ Result<void> seal_copy(Store& store, const wire::SealStep& step, std::span<const
   };
   if (auto done = set(wire::kSetUid | wire::kSetGid | (file->is_file() ? wire::kSetSize : 0)); !done) return done;
   const RootScope scope;
-  if (auto done = replace_xattrs(file->fd(), *list); !done) return done;
+  if (auto done = replace_xattrs(file->fd(), *list, true); !done) return done;
   return set(wire::kSetAtime | wire::kSetMtime | (S_ISLNK(step.attr.mode) ? 0 : wire::kSetMode));
 }
 
