@@ -132,11 +132,7 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
   if (auto done = write_root(root, dot, options, map, identity); !done) {
     return explain(sentence(options.path, "attributes of its root", done.error().code));
   }
-  // The newest time of all copies is the directory's, and adding a brick does not change the root.
-  const auto is_this = [&](const MapDocument::Brick& brick) { return brick.id == identity.brick; };
-  constexpr timespec kNever[2] = {};
-  if (std::ranges::none_of(map.first_bricks, is_this) && futimens(root, kNever) != 0)
-    return explain(sentence(options.path, "times of its root", errno));
+
   const bool is_lost = options.is_lost || identity.generation != 0;  // a stand-in begins as a lost disk does
   if (auto done = is_lost ? write_lost_state(dot) : Result<void>{}; !done)
     return explain(sentence(options.path, "state", done.error().code));
@@ -232,6 +228,11 @@ Explained<void> Store::init(const StoreOptions& options) {
   if (faccessat(root.get(), ".voldfs/brick.json", F_OK, 0) != 0) {
     if (const std::string use = former_use(options.path, mark); !use.empty())
       return explain("The directory " + options.path + " cannot become a brick: " + use);
+    // The newest time of all copies is the directory's, and adding a brick does not change the root.
+    const auto is_this = [&](const MapDocument::Brick& each) { return each.id == brick->id; };
+    constexpr timespec kNever[2] = {};
+    if (std::ranges::none_of(map->first_bricks, is_this) && futimens(root.get(), kNever) != 0)
+      return explain(sentence(options.path, "times of its root", errno));
   }
   std::optional<MtimeGuard> times;  // of a root that is adopted; one that is a brick already may be in use
   if (faccessat(root.get(), ".voldfs/brick.json", F_OK, 0) != 0) times.emplace(root.get());
