@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "tests/lib/managed_volume.h"
+#include "brick/base/brick_processes.h"
 
 namespace voldfs::test {
 namespace {
@@ -65,9 +66,13 @@ class RebalanceFault : public ManagedVolume {
     EXPECT_THAT(output.err, HasSubstr(sentence));
     EXPECT_EQ(map(), before);
   }
+  // Only a node with a brick tells the map, and the first may have none any more.
+  fs::path mount_by_either(const std::string& cache) {
+    return mount("vol", "backup-volfile-servers=" + nodes_[1].address, cache);
+  }
   void expect_tree() {
     EXPECT_EQ(tree(mnt_), tree_);
-    EXPECT_EQ(tree(mount("vol", "", "fresh")), tree_);
+    EXPECT_EQ(tree(mount_by_either("fresh")), tree_);
   }
   void expect_event(const std::string& type) const {
     EXPECT_TRUE(eventually([&] { return run(nodes_[0], {"events"}).find(type) != std::string::npos; })) << type;
@@ -78,7 +83,7 @@ class RebalanceFault : public ManagedVolume {
     const pid_t server = pid(node);
     fs::rename(brick(node, "vol"), away);
     EXPECT_TRUE(server != 0 && ::kill(server, SIGKILL) == 0);
-    EXPECT_TRUE(eventually([&] { return brick_pid(away) == 0; }));
+    EXPECT_TRUE(eventually([&] { return !process_of_brick(away); }));
     return away;
   }
   // A removed brick is stopped, and has no files. It is put where the fixture does not check it.
@@ -90,7 +95,7 @@ class RebalanceFault : public ManagedVolume {
   }
   // After the first brick was lost: the files of the second are whole, and the volume takes new ones.
   void expect_survivors(const std::string& kept) {
-    const fs::path fresh = mount("vol", "", "fresh");
+    const fs::path fresh = mount_by_either("fresh");
     EXPECT_EQ(in(fresh, "stat -c '%a %u %g' ."), "2750 12 34\n");
     EXPECT_EQ(in(fresh, "echo '" + kept + "' | cut -c35- | xargs md5sum"), kept);
     EXPECT_EQ(in(fresh, "mkdir a/new; for i in $(seq 20); do echo > a/new/$i; echo > new$i; done; ls a/new | wc -l"),
@@ -164,7 +169,7 @@ TEST_F(RebalanceFault, RemovedBrick_OfTheRootsHome_IsForgotten_AlsoAfterARestore
   run(nodes_[0], {"restore", backup});
   for (const char* key : {"format", "bricks", "layouts", "task", "root_home"}) EXPECT_EQ(map().at(key), before.at(key));
   volume("start", {"force"});
-  EXPECT_EQ(tree(mount("vol", "", "restored")), tree_);
+  EXPECT_EQ(tree(mount_by_either("restored")), tree_);
   run(nodes_[1], {"peer", "detach", nodes_[0].address});
 }
 
