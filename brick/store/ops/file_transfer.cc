@@ -204,7 +204,10 @@ Result<std::vector<uint64_t>> hash_blocks(Store& store, const wire::DataStep& st
   const auto file = open_for_range(store, step, O_RDONLY);
   if (!file) return fail(file.error());
   if (from_disk) {
-    if (::fdatasync(file->fd()) != 0) return fail_errno();
+    // The sync of the batch's holds makes the blocks durable, for all its files at once.
+    constexpr unsigned kWriteOut = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
+    if (::sync_file_range(file->fd(), static_cast<off_t>(offset), static_cast<off_t>(size), kWriteOut) != 0)
+      return fail_errno();
     if (const int error =
             ::posix_fadvise(file->fd(), static_cast<off_t>(offset), static_cast<off_t>(size), POSIX_FADV_DONTNEED))
       return fail(error);

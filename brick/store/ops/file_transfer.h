@@ -27,8 +27,8 @@ Result<void> clear_extent(Store& store, const wire::DataStep& step);
 // Sets size, owner, extended attributes, mode and times.
 Result<void> seal_copy(Store& store, const wire::SealStep& step, std::span<const std::byte> xattrs);
 
-// The XXH3_64 of each wire::kHashBlock without its trailing zeros; 0 for a block of zeros. `from_disk`: syncs the file
-// and drops the range from the page cache first.
+// The XXH3_64 of each wire::kHashBlock without its trailing zeros; 0 for a block of zeros. `from_disk`: writes the
+// range out and drops it from the page cache first.
 Result<std::vector<uint64_t>> hash_blocks(Store& store, const wire::DataStep& step, bool from_disk);
 
 }  // namespace voldfs::store
