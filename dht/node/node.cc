@@ -113,7 +113,9 @@ wire::DirRecord Node::record() const {
 void Node::update_record(const wire::DirRecord& record) {
   std::lock_guard lock(mutex_);
   // A copy that has missed the growth of the set alone may be as new as home otherwise.
-  const auto age = [](const wire::DirRecord& r) { return std::pair(wire::age_of_record(r), r.role & wire::kRoleHome); };
+  const auto age = [](const wire::DirRecord& r) {
+    return std::tuple(r.home_generation, r.change, r.role & wire::kRoleHome);
+  };
   AsDirectory& directory = as_directory();
   const uint32_t epoch = std::max(record.epoch, directory.record ? directory.record->epoch : 0);
   if (!directory.record || age(record) >= age(*directory.record)) directory.record = record;

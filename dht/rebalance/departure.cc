@@ -11,6 +11,29 @@ namespace {
 
 constexpr size_t kTimesTogether = 1'024;
 
+// Adoption can give a brick a further directory after its mover has completed. Returns whether the brick has none.
+Result<bool> has_only_flipped_homes(TaskRun& run, SubvolumeId brick) {
+  bool has_only = true;
+  for (wire::DirRef last{}; has_only;) {
+    const auto page = run.ns.rpc.call(brick, wire::Request(wire::Op::kDirList, last), run.caller);
+    const auto ids = page ? wire::parse_array<Id>(page->data) : fail(page.error());
+    if (!ids) return fail(ids.error());
+    if (ids->empty()) break;
+    StepPlan plan;
+    for (const Id& id : *ids) {
+      plan.add(brick, wire::Step::kRecordGet, {wire::bytes_of(id)}, [&](const StepPlan::Outcome& outcome) {
+        const auto record = value_of<wire::DirRecord>(outcome);
+        const bool is_home = record && (record->role & (wire::kRoleHome | wire::kRoleFound)) == wire::kRoleHome;
+        has_only &= !is_home || record->epoch >= run.layout.epoch();
+      });
+    }
+    if (auto read = run.coordinator.run(plan).and_then([&] { return run.checkpoint(); }); !read)
+      return fail(read.error());
+    last.id = ids->back();
+  }
+  return has_only;
+}
+
 // A copy has the home that it was last told of, which is the present one for a member.
 Result<void> pass_on_times(TaskRun& run, bool& is_still_home) {
   StepPlan plan;
@@ -68,10 +91,20 @@ Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
   const auto has_any = has_leftovers(run, waiting);
   if (!has_any || *has_any) return has_any.map([](bool) { return false; });
   bool is_needed = false;
-  if (auto done = run.coordinator.attempt_on(all_bricks(run), [&] { return pass_on_times(run, is_needed); }); !done)
-    return fail(done.error());
+  bool are_all_flipped = true;
+  const auto done = run.coordinator.attempt_on(all_bricks(run), [&]() -> Result<void> {
+    for (const SubvolumeId brick : all_bricks(run)) {
+      const auto is_flipped = has_only_flipped_homes(run, brick);
+      if (!is_flipped) return fail(is_flipped.error());
+      are_all_flipped &= *is_flipped;
+    }
+    return pass_on_times(run, is_needed);
+  });
+  if (!done) return fail(done.error());
   if (is_needed) waiting.add({}, "The brick is still the home of a directory.");
-  return !is_needed;
+  if (!are_all_flipped)
+    waiting.add({}, "A directory has an older layout. If that lasts, stop the removal and start it again.");
+  return !is_needed && are_all_flipped;
 }
 
 }  // namespace voldfs::dht

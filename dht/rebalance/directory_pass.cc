@@ -36,12 +36,17 @@ class DirectoryWalk {
     if (!dir && is_unreadable(dir.error())) return postpone(id, "The brick cannot read it."), Result<void>();
     if (!dir) return dir.error().code == ENOENT ? Result<void>() : fail(dir.error());
     if (!(copy.dir.role & wire::kRoleHome)) return {};
+    // Adoption has not joined it to the tree. Either its parent is still being adopted, or a file hides it.
+    if ((copy.dir.role & wire::kRoleFound) && !run_.is_leaving(run_.own)) return {};
     const bool is_flipped = copy.dir.epoch >= run_.layout.epoch();
+    if (work_ == DirectoryWork::kHandover && !is_flipped) ++pass_.unflipped;
     if (work_ == DirectoryWork::kFlip ? is_flipped : !needs_handover(run_, copy.dir)) return {};
     ++pass_.found;
     if (work_ == DirectoryWork::kHandover && !is_flipped)
       return ++pass_.left, Result<void>();  // noted by the other pass
-    if (copy.dir.epoch == 0) return postpone(id, "It is still being adopted."), Result<void>();
+    if (copy.dir.epoch == 0)
+      return postpone(id, "It is still being adopted, or a file of its name on another brick hides it."),
+             Result<void>();
     if (run_.map->layout(copy.dir.epoch) == nullptr) return postpone(id, "The map lacks its layout."), Result<void>();
     if (copy.dir.state != wire::DirState::kLive) {  // its remover may have died
       Patience patience;

@@ -64,6 +64,8 @@ Result<void> FilePass::visit(const Id& id) {
   wire::EntryBody copy{};
   const auto dir = own_directory(run_, id, copy);
   if (dir && !(copy.dir.role & (wire::kRoleHome | wire::kRoleMember))) return {};
+  const bool is_leaving = run_.is_leaving(run_.own);
+  if (dir && (copy.dir.role & wire::kRoleFound) && !is_leaving) return {};
   if (dir && copy.dir.epoch != run_.layout.epoch()) {
     // The copy of a removed directory is never flipped. It has nothing to move either.
     bool is_empty = true;
@@ -74,11 +76,13 @@ Result<void> FilePass::visit(const Id& id) {
           return is_empty || is_last ? Result<void>() : fail(ENOTEMPTY);
         });
     if (!read && read.error().code != ENOTEMPTY) return read;
-    if (is_empty) return {};
+    if (is_empty && !is_leaving) return {};
+    // Subdirectories that are not adopted yet may hold files.
+    const auto home = run_.ns.directories.home_record(*dir, run_.caller);
+    if (is_empty && !home && (home.error().code == ENOENT || is_gone(home.error()))) return {};
     ++unflipped_;
     look_again(id);
     // A member has missed its epoch if it was adopted, or if home has lost its disk during the flip.
-    const auto home = run_.ns.directories.home_record(*dir, run_.caller);
     if (home && home->epoch > copy.dir.epoch)
       if (const auto told = run_.ns.directories.refresh(*dir, {run_.own}, run_.caller); !told)
         spdlog::debug("copy_not_refreshed dir={} error={}", id.hex(), told.error().code);

@@ -86,6 +86,7 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
                              : pass_over_directories(run, DirectoryWork::kHandover, waiting);
   if (!handovers) return fail(handovers.error());
   has_progressed_ |= handovers->found != handovers->left;
+  if (handovers->unflipped != 0) run.progress.layouts_done = false;  // adoption has brought them
   if (!*is_closed) waiting.add({}, "Other bricks still have directories to change, or do not answer.");
   if (!run.progress.layouts_done || !*are_files_done || handovers->left != 0 || !*is_closed) return false;
   return is_leaving ? depart(run, waiting) : true;
@@ -102,6 +103,9 @@ Rebalancer::Next Rebalancer::pass() {
     return Next::kSoon;
   }
   Progress& progress = run_->progress;
+  // A brick whose removal was stopped takes files again. A map from a backup must not find it still empty.
+  if (!run_->task.running && progress.state == Progress::State::kCompleted)
+    progress.state = Progress::State::kInProgress;
   if (progress.state == Progress::State::kInProgress) {
     const auto moved_before = std::pair(progress.files, progress.directories);
     has_progressed_ = false;

@@ -326,7 +326,7 @@ Explained<Json> Commands::peer_remove(ClusterState& state, const Json& command) 
       if (owner == *id)
         return explain("Peer " + peer.name + " holds a brick of volume " + name +
                        ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +
-                       peer.name + ". Otherwise remove the brick, or delete the volume first.");
+                       peer.name + ". Otherwise delete the volume first.");
     }
   }
   if (peer.role == PeerRole::kVoter && voters(state) == 1)

@@ -19,14 +19,16 @@ namespace {
 
 enum class MoverFault : uint8_t {
   kMoversDie,
-  kAskedBrickDies,    // and the movers go on
-  kEverythingDies,    // all bricks and movers
-  kAskedHostReboots,  // the brick is unclean afterwards
+  kAskedBrickDies,       // and the movers go on
+  kEverythingDies,       // all bricks and movers
+  kAskedDiskLosesPower,  // and what it has not synced
+  kAllDisksLosePower,
 };
 
 class InterruptedRemoval : public MovingVolume {
  public:
-  explicit InterruptedRemoval(MoverFault fault) : MovingVolume(3), fault_(fault) {}
+  explicit InterruptedRemoval(MoverFault fault)
+      : MovingVolume(3, fault >= MoverFault::kAskedDiskLosesPower), fault_(fault) {}
 
   // Returns whether the movers have sent so many requests.
   bool play(uint64_t at) {
@@ -34,9 +36,10 @@ class InterruptedRemoval : public MovingVolume {
     const Snapshot before = snapshot_of(volume());
     const dht::NodePtr node = volume().lookup(mount->root, "linked", kRoot).value().node;
     const dht::OpenFilePtr file = volume().open(node, O_RDONLY, kRoot).value();
+    for (uint16_t brick = 1; disks && brick <= cluster.count(); ++brick) disks->sync(brick);
     start_removal(cluster, 1);
     const bool is_reached = run_until(at);
-    if (fault_ == MoverFault::kAskedHostReboots) scrub_where_needed();
+    if (disks) scrub_where_needed();
     EXPECT_EQ(SteppedMovers(cluster).finish(), "");
     if (testing::Test::HasFailure()) return false;
     commit_removal(cluster, 1);
@@ -52,7 +55,7 @@ class InterruptedRemoval : public MovingVolume {
   bool run_until(uint64_t at) {
     uint64_t requests = 0;
     SteppedMovers movers(cluster);
-    const bool do_movers_die = fault_ == MoverFault::kMoversDie || fault_ == MoverFault::kEverythingDies;
+    const bool do_movers_die = fault_ == MoverFault::kMoversDie || strikes_all();
     for (auto& [ordinal, mover] : movers.each) {
       mover.components().rpc.before_request = [&, own = std::this_thread::get_id()](uint16_t brick,
                                                                                     const wire::Request&) {
@@ -66,12 +69,13 @@ class InterruptedRemoval : public MovingVolume {
     return requests > at;
   }
 
+  bool strikes_all() const { return fault_ == MoverFault::kEverythingDies || fault_ == MoverFault::kAllDisksLosePower; }
+
   void strike(uint16_t asked) {
-    if (fault_ == MoverFault::kAskedHostReboots) return cluster.reboot_host(asked);
     for (uint16_t brick = 1; brick <= cluster.count(); ++brick) {
-      if (fault_ != MoverFault::kEverythingDies && (fault_ != MoverFault::kAskedBrickDies || brick != asked)) continue;
-      cluster.kill(brick);
-      cluster.restart(brick);
+      if (fault_ == MoverFault::kMoversDie || (!strikes_all() && brick != asked)) continue;
+      if (disks) disks->cut_power(brick);
+      else cluster.kill(brick), cluster.restart(brick);
     }
   }
 
@@ -102,7 +106,8 @@ void play_mover_points(MoverFault fault, uint64_t first, uint64_t stride) {
 }
 
 std::string name_of_mover_fault(const testing::TestParamInfo<MoverFault>& info) {
-  constexpr const char* kWords[] = {"MoversDie", "AskedBrickDies", "EverythingDies", "AskedHostReboots"};
+  constexpr const char* kWords[] = {"MoversDie", "AskedBrickDies", "EverythingDies", "AskedDiskLosesPower",
+                                    "AllDisksLosePower"};
   return kWords[static_cast<size_t>(info.param)];
 }
 
@@ -110,14 +115,15 @@ class MoverPointsFault : public testing::TestWithParam<MoverFault> {};
 class MoverPointsFaultSlow : public MoverPointsFault {};
 
 TEST_P(MoverPointsFault, AtSomeRequests_NothingIsLost) {
-  const uint64_t stride = environment("VOLDFS_STRIDE", 37);
+  const uint64_t stride = environment("VOLDFS_STRIDE", 61);
   play_mover_points(GetParam(), begin_with_seed() % stride, stride);
 }
 
 TEST_P(MoverPointsFaultSlow, AtEachRequest_NothingIsLost) { play_mover_points(GetParam(), 0, 1); }
 
-const auto kMoverFaults = testing::Values(MoverFault::kMoversDie, MoverFault::kAskedBrickDies,
-                                          MoverFault::kEverythingDies, MoverFault::kAskedHostReboots);
+const auto kMoverFaults =
+    testing::Values(MoverFault::kMoversDie, MoverFault::kAskedBrickDies, MoverFault::kEverythingDies,
+                    MoverFault::kAskedDiskLosesPower, MoverFault::kAllDisksLosePower);
 INSTANTIATE_TEST_SUITE_P(All, MoverPointsFault, kMoverFaults, name_of_mover_fault);
 INSTANTIATE_TEST_SUITE_P(All, MoverPointsFaultSlow, kMoverFaults, name_of_mover_fault);
 

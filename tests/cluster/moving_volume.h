@@ -14,13 +14,16 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/movers.h"
 #include "tests/lib/steps.h"
+#include "tests/cluster/loop_disks.h"
 
 namespace voldfs::test {
 
 // A volume with one mount, for tests of what movers do to it. Failures are gtest's.
 class MovingVolume {
  public:
-  explicit MovingVolume(size_t bricks) : cluster({.bricks = bricks}) {}
+  explicit MovingVolume(size_t bricks, bool has_own_disks = false)
+      : cluster({.bricks = bricks, .adopt = has_own_disks}),
+        disks(has_own_disks ? std::make_unique<LoopDisks>(cluster) : nullptr) {}
 
   dht::Volume& volume() const { return *mount->volume; }
 
@@ -79,6 +82,7 @@ class MovingVolume {
   }
 
   Cluster cluster;
+  const std::unique_ptr<LoopDisks> disks;
   std::unique_ptr<TreeMount> mount = std::make_unique<TreeMount>(cluster);
 };
 

@@ -10,9 +10,11 @@
 #include <span>
 #include <string>
 #include <vector>
+#include <atomic>
 
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
+#include "dht/repair/housework.h"
 
 // What a task does to a volume that nobody changes meanwhile.
 namespace voldfs::test {
@@ -281,6 +283,70 @@ TEST_F(LeavingBrick, NewNames_GoToOtherBricks) {
   commit_removal(cluster, 2);
   expect_as(before);
   expect_sound_bricks();
+}
+
+TEST(AdoptedBrick, Leaves_OnlyAfterAllItsFilesAreAdoptedAndMoved) {
+  Cluster cluster({.bricks = 3, .adopt = true});
+  for (uint16_t brick = 1; brick <= 3; ++brick) {
+    const std::filesystem::path deep = cluster.brick_path(brick) / "a/b/c/d";
+    std::filesystem::create_directories(deep);
+    std::ofstream(deep / std::to_string(brick)) << "data";
+  }
+  cluster.start_all();
+  start_removal(cluster, 2);
+  SteppedMovers movers(cluster);
+  const std::atomic<bool> stop = false;
+  const auto adopter = cluster.mount();
+  ASSERT_TRUE(eventually([&] {
+    movers.pass();
+    const bool is_empty = !std::filesystem::exists(cluster.brick_path(2) / "a/b/c/d/2");
+    EXPECT_TRUE(is_empty || report_of(cluster, 2)["state"] == "in progress");
+    for (uint16_t brick = 1; brick <= 3; ++brick)
+      EXPECT_EQ(code(dht::Housework(adopter->components().names, brick, stop).adopt()), 0);
+    if (report_of(cluster, 2)["state"] == "completed") return true;
+    start_task(cluster, dht::TaskKind::kRemoveBrick);  // for the movers that had completed
+    return movers.pass() || movers.pass() || movers.pass() || movers.pass();
+  })) << report_of(cluster, 2);
+  commit_removal(cluster, 2);
+  const Snapshot found = snapshot_of(*cluster.mount());
+  for (const char* path : {"./a/b/c/d/1", "./a/b/c/d/2", "./a/b/c/d/3"})
+    EXPECT_THAT(found, testing::Contains(testing::Pair(path, testing::HasSubstr("size 4 "))));
+}
+
+class FullBrick : public testing::Test, public MovingVolume {
+ protected:
+  FullBrick() : MovingVolume(3, true) { fill(2, 12); }
+
+  const dht::NodePtr large_ = make_file(mount->root, cluster.name_at(1, mount->root), std::string(900'000, 'x'));
+};
+
+TEST_F(FullBrick, Leaves_AndItsFilesPassOverAnotherFullOne) {
+  const Snapshot before = snapshot_of(volume());
+  disks->fill(1);
+  disks->fill(2);
+  start_removal(cluster, 1);
+  ASSERT_EQ(SteppedMovers(cluster).finish(), "");
+  commit_removal(cluster, 1);
+  expect_as(before);
+  disks->unfill(2);
+  expect_sound_bricks();
+}
+
+TEST_F(FullBrick, AllOthersAreFull_FilesWaitForRoom) {
+  const Snapshot before = snapshot_of(volume());
+  disks->fill(2);
+  disks->fill(3);
+  start_removal(cluster, 1);
+  SteppedMovers movers(cluster);
+  ASSERT_TRUE(eventually([&] {
+    return movers.pass() ||
+           report_of(cluster, 1)["waiting"].dump().find("No other brick has room") != std::string::npos;
+  })) << report_of(cluster, 1);
+  EXPECT_EQ(report_of(cluster, 1)["state"], "in progress");
+  expect_as(before);
+  disks->unfill(3);
+  ASSERT_EQ(movers.finish(), "");
+  expect_as(before);
 }
 
 }  // namespace

@@ -13,6 +13,7 @@
 
 #include <filesystem>
 #include <string>
+#include <fstream>
 
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/small_file.h"
@@ -85,6 +86,15 @@ bool syncs_all_names(int fd) {
 Result<void> sync_names(int fd) {
   if (syncs_all_names(fd) || syncfs(fd) == 0) return {};
   return fail_errno();
+}
+
+bool has_ordered_journal(int fd) {
+  struct statfs disk {};
+  if (::fstatfs(fd, &disk) != 0) return false;
+  if (disk.f_type != EXT4_SUPER_MAGIC) return disk.f_type == XFS_SUPER_MAGIC;
+  std::string task;
+  std::ifstream(sysfs_directory(fd) + "/journal_task") >> task;
+  return !task.empty() && task != "<none>";
 }
 
 }  // namespace voldfs::store

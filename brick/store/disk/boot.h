@@ -19,4 +19,7 @@ bool syncs_all_names(int fd);
 // Makes them durable before whatever is synced next.
 Result<void> sync_names(int fd);
 
+// Whether the file system commits its changes in order, so that the sync of one covers all before it.
+bool has_ordered_journal(int fd);
+
 }  // namespace voldfs::store

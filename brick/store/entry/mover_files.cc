@@ -6,8 +6,6 @@
 #include <xxhash.h>
 
 #include <charconv>
-#include <linux/magic.h>
-#include <sys/vfs.h>
 #include <spdlog/spdlog.h>
 
 #include "brick/base/listing.h"
@@ -17,6 +15,7 @@
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/wire/message.h"
+#include "brick/store/disk/boot.h"
 
 namespace voldfs::store {
 namespace {
@@ -58,12 +57,8 @@ Result<unique_fd> write_in_place(const Store& store, const char* name, std::span
   return fd;
 }
 
-// The journals of ext4 and XFS commit in order, so the sync of the newest change covers all before it.
 Result<void> sync_newest(int fd) {
-  struct statfs disk {};
-  if (::fstatfs(fd, &disk) != 0) return fail_errno();
-  const bool is_ordered = disk.f_type == EXT4_SUPER_MAGIC || disk.f_type == XFS_SUPER_MAGIC;
-  return (is_ordered ? ::fsync(fd) : ::syncfs(fd)) == 0 ? Result<void>() : fail_errno();
+  return (has_ordered_journal(fd) ? ::fsync(fd) : ::syncfs(fd)) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<HoldRecord> decode_holds(std::span<const std::byte> bytes) {

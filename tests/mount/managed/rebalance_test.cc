@@ -200,12 +200,14 @@ TEST_F(RebalanceFault, TooLittleRoom_IsRefused) {
 }
 
 TEST_F(RebalanceFault, ReplacedBrick_ThatIsUp_HandsOverItsFiles_AndGoesByItself) {
-  const std::string others = files_on(brick(1, "vol"));
+  // A file with several names goes to the brick of any one of them.
+  const std::string list = "find . -name .voldfs -prune -o -type f -size +0 -links 1 -print | sort";
+  const std::string others = in(brick(1, "vol"), list);
   volume("replace-brick", {old_brick(0), spec(nodes_[1], "new"), "commit", "force"});
   EXPECT_EQ(await_task().at("running"), false);
   expect_removed(brick(0, "vol"));
   EXPECT_NE(files_on(nodes_[1].brick("new")), "");
-  EXPECT_EQ(files_on(brick(1, "vol")), others);
+  EXPECT_EQ(in(brick(1, "vol"), list), others);
   expect_tree();
 }
 
