@@ -2,6 +2,7 @@
 
 #include "dht/names/volume_lookup.h"
 #include "dht/util/dirent_view.h"
+#include "dht/util/by_id.h"
 
 namespace voldfs::dht {
 

@@ -88,8 +88,9 @@ class Move {
           const auto entry = value_of<wire::EntryBody>(outcome);
           if (!entry) copy.result = fail(is_gone(entry.error()) ? ENOLINK : entry.error().code);
           else if (entry->leaving || entry->link.state == wire::LinkState::kPending) copy.result = fail(EBUSY);
-          else if (entry->kind != kind || entry->object.id != copy.original.id) copy.result = fail(ENOLINK);
-          else if (kind == wire::EntryKind::kStub && entry->link.brick != here) copy.result = fail(ENOLINK);
+          else if (entry->kind != kind || entry->object.id != copy.original.id ||
+                   (kind == wire::EntryKind::kStub && entry->link.brick != here))
+            copy.result = fail(ENOLINK);
         };
       };
       plan.add(run_.own, wire::Step::kNameGet, arguments, check(wire::EntryKind::kObject));

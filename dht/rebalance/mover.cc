@@ -5,6 +5,7 @@
 
 #include "dht/rebalance/rebalancer.h"
 #include "dht/volume.h"
+#include "dht/map/first_bricks.h"
 
 namespace voldfs::dht {
 namespace {
@@ -51,20 +52,22 @@ void Mover::run() {
   ::pthread_setname_np(::pthread_self(), "mover");
   while (!stop_) {
     const uint64_t version = brick_.map_version();
-    auto map = VolumeMap::parse(brick_.map());
-    if (!map) spdlog::debug("mover_waits reason=\"{}\"", map.error());  // the maintenance reports it
-    const bool is_done = !map || !has_part_in(*map) || work(std::move(*map));
+    const bool is_done = work(brick_.map());
     while (sleep(kRecoveryPauseMax, version) && is_done) {
     }
   }
 }
 
-bool Mover::work(VolumeMap map) {
+bool Mover::work(const std::string& map_json) {
+  if (has_only_first_bricks(map_json)) return true;
+  auto map = VolumeMap::parse(map_json);
+  if (!map) spdlog::debug("mover_waits reason=\"{}\"", map.error());  // the maintenance reports it
+  if (!map || !has_part_in(*map)) return true;
   VolumeOptions options;
   options.client = client_;
   options.client.client = wire::client_without_cache();  // so nobody waits for it when this process has died
   options.on_brick_down = client::OnBrickDown::kError;
-  const auto volume = Volume::open(std::move(map), brick_.secret, std::move(options), kMoverMountWaitMs);
+  const auto volume = Volume::open(std::move(*map), brick_.secret, std::move(options), kMoverMountWaitMs);
   if (!volume) {
     spdlog::info("mover_waits reason=\"{}\"", volume.error());
     return false;

@@ -41,7 +41,7 @@ class Mover {
   bool sleep(std::chrono::milliseconds duration, uint64_t map_version);
   bool has_part_in(const VolumeMap& map) const;
   // Returns whether nothing is left to do for this map.
-  bool work(VolumeMap map);
+  bool work(const std::string& map_json);
 
   const Brick brick_;
   const client::ClientOptions client_;

@@ -10,6 +10,7 @@
 #include <spdlog/spdlog.h>
 
 #include "dht/components.h"
+#include "dht/map/first_bricks.h"
 
 namespace voldfs::dht {
 
@@ -20,6 +21,7 @@ constexpr int kNiceness = 19;
 
 // Such a brick is not in the root's set until it gets a file there, so no mount tells it of the root's attributes.
 bool was_added(const std::string& map_text, uint16_t ordinal) {
+  if (has_only_first_bricks(map_text)) return false;
   const auto map = VolumeMap::parse(map_text);
   if (!map) return false;  // mount() reports it
   // Or it may be an empty disk in another's place.

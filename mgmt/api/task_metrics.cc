@@ -1,6 +1,7 @@
 #include "mgmt/api/task_metrics.h"
 
 #include <vector>
+#include <fmt/format.h>
 
 #include "mgmt/host/task_status.h"
 
@@ -53,8 +54,8 @@ std::string task_metrics(const ClusterState& state, const Json& bricks) {
   std::string text;
   for (const MoverGauge& gauge : kMoverGauges) {
     const std::string name = std::string("voldfs_mgmt_task_") + gauge.name;
-    text += "# HELP " + name + " " + gauge.help + "\n# TYPE " + name + " gauge\n";
-    for (const auto& [labels, mover] : movers) text += name + labels + " " + std::to_string(gauge.value(mover)) + "\n";
+    text += fmt::format("# HELP {0} {1}\n# TYPE {0} gauge\n", name, gauge.help);
+    for (const auto& [labels, mover] : movers) text += fmt::format("{}{} {}\n", name, labels, gauge.value(mover));
   }
   return text;
 }

@@ -174,7 +174,7 @@ Explained<Json> TaskCommands::remove_brick_force(ClusterState& state, const Json
   // Other leaving bricks were to wait for the user's commit.
   if (static_cast<size_t>(std::ranges::count_if(volume->map.bricks, is_leaving)) == leaving.size())
     volume->task_notes.auto_commit = true;
-  const auto lost = put_stand_ins(state, *volume, command);
+  auto lost = put_stand_ins(state, *volume, command);
   if (!lost) return lost;
   Json result = publish_task(state, std::move(*volume));
   result["lost"] = *lost;
@@ -242,7 +242,7 @@ Explained<Json> TaskCommands::replace_brick_start(ClusterState& state, const Jso
 Explained<Json> TaskCommands::replace_brick_force(ClusterState& state, const Json& command) {
   auto volume = started_volume(state, command);
   if (!volume) return explain(volume.error());
-  const auto lost = put_stand_ins(state, *volume, command);
+  auto lost = put_stand_ins(state, *volume, command);
   if (!lost) return lost;
   publish(state, std::move(*volume));
   return Json{{"lost", *lost}};

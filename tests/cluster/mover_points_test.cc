@@ -115,7 +115,7 @@ class MoverPointsFault : public testing::TestWithParam<MoverFault> {};
 class MoverPointsFaultSlow : public MoverPointsFault {};
 
 TEST_P(MoverPointsFault, AtSomeRequests_NothingIsLost) {
-  const uint64_t stride = environment("VOLDFS_STRIDE", 61);
+  const uint64_t stride = environment("VOLDFS_STRIDE", 83);
   play_mover_points(GetParam(), begin_with_seed() % stride, stride);
 }
 

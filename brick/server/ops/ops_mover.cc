@@ -136,7 +136,7 @@ Result<void> step_leftovers(StepCall& call) {
 
 Result<void> step_confirm(StepCall&) { return {}; }
 
-struct StepRow {
+struct StepRow {  // NOLINT(clang-analyzer-optin.performance.Padding): in the order of the table's columns
   wire::Step step;
   Result<void> (*handler)(StepCall&);
   size_t body_size;

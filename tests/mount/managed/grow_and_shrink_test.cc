@@ -15,6 +15,7 @@
 #include "tests/lib/eventually.h"
 #include "tests/lib/programs.h"
 #include "tests/lib/seed.h"
+#include "tests/lib/mount.h"
 
 // On the quick start's cluster a brick is added, the volume is rebalanced, and the first brick is removed. Meanwhile
 // workloads run in one mount, a second mount appends and reads, and bricks are killed.
@@ -108,6 +109,7 @@ class GrowAndShrinkFault : public testing::Test {
   }
 
   const std::string source_ = VOLDFS_SOURCE_DIR;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no test changes the environment
   const std::string root_ = std::string(std::getenv("VOLDFS_TEST_SANDBOX")) + "/q";
   std::mt19937_64 random_{begin_with_seed()};
   std::atomic<bool> is_over_ = false;

@@ -4,6 +4,7 @@
 #include <chrono>
 #include <mutex>
 #include <thread>
+#include <fmt/format.h>
 
 #include "brick/base/clock.h"
 #include "brick/base/user_text.h"
@@ -49,10 +50,10 @@ void name_peers(const Place& place, Arguments& bricks) {
 Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words) {
   for (const char* kind : {"replica", "arbiter", "thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
     if (std::find(words.begin(), words.end(), kind) != words.end())
-      return explain(
-          "volume " + verb + ": " + name +
-          ": failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which each file is on one brick. There is no `" +
-          kind + "`.");
+      return explain(fmt::format(
+          "volume {}: {}: failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which "
+          "each file is on one brick. There is no `{}`.",
+          verb, name, kind));
   }
   return {};
 }
@@ -116,8 +117,8 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
     if (missing.empty() || boottime_ms() > begun + (hopeless ? kTroubleTimeoutMs : kBricksTimeoutMs)) return missing;
     const size_t all = settled + missing.size();
     const std::lock_guard lock(mutex);
-    waiting_for = "volume " + verb + ": " + name + ": " + std::to_string(settled) + " of " + std::to_string(all) +
-                  (online ? " bricks are up" : " bricks are down") + ", waiting for " + names;
+    waiting_for = fmt::format("volume {}: {}: {} of {} bricks are {}, waiting for {}", verb, name, settled, all,
+                              online ? "up" : "down", names);
   }
 }
 
