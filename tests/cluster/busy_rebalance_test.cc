@@ -10,6 +10,7 @@
 #include <string>
 #include <thread>
 #include <vector>
+#include <utility>
 
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
@@ -35,6 +36,10 @@ class BusyMount {
     const Place place = any_place(), other = any_place();
     SCOPED_TRACE(fmt::format("{} in directory {}", place.second, place.first));
     if (!objects_.contains(place)) return make(place);
+    // A moved file is found by its last known name. If that has gone, the kernel gets ESTALE and looks the path up.
+    if (std::exchange(objects_[place]->has_lost_a_name, false)) {
+      ASSERT_EQ(code(volume().lookup(dir_of(place), place.second, kRoot)), 0);
+    }
     switch (random_() % 7) {
       case 0: return remove(place);
       case 1: return rename(place, other);
@@ -53,6 +58,7 @@ class BusyMount {
   struct Object {
     dht::NodePtr node;
     std::string content;  // of a directory: the name of its one file
+    bool has_lost_a_name = false;
   };
 
   dht::Volume& volume() const { return *mount_.volume; }
@@ -73,6 +79,7 @@ class BusyMount {
 
   void remove(const Place& place) {
     const std::shared_ptr<Object> object = objects_.extract(place).mapped();
+    object->has_lost_a_name = true;
     if (!object->node->is_directory()) {
       ASSERT_EQ(code(volume().unlink(dir_of(place), place.second, kRoot)), 0);
       return;
@@ -92,6 +99,7 @@ class BusyMount {
         0)
         << "taken " << is_taken << ", exchanges " << exchanges << ", directory "
         << objects_[from]->node->is_directory();
+    if (is_taken && !exchanges) objects_[to]->has_lost_a_name = true;
     std::swap(objects_[from], objects_[to]);
     if (!exchanges) objects_.erase(from);
   }
