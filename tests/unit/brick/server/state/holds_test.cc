@@ -4,6 +4,7 @@
 
 #include <array>
 #include <atomic>
+#include <memory>
 
 #include "brick/base/id.h"
 #include "brick/wire/steps.h"
@@ -11,8 +12,14 @@
 namespace voldfs::server {
 namespace {
 
-TEST(MoverHolds, Conflict_AddsNoKey) {
-  Holds holds;
+class MoverHolds : public testing::Test {
+ protected:
+  // The address sanitizer's stack frames are not aligned enough for it.
+  const std::unique_ptr<Holds> holds_ = std::make_unique<Holds>();
+};
+
+TEST_F(MoverHolds, Conflict_AddsNoKey) {
+  Holds& holds = *holds_;
   const wire::HoldKey taken{Id::random(), wire::HoldKind::kDirectory};
   const wire::HoldKey other{Id::random(), wire::HoldKind::kSource};
   ASSERT_TRUE(holds.add(1, std::array{taken}));
@@ -20,8 +27,8 @@ TEST(MoverHolds, Conflict_AddsNoKey) {
   EXPECT_FALSE(holds.find(other.id, other.kind));
 }
 
-TEST(MoverHolds, Parent_IsSharedUntilTheLastRelease) {
-  Holds holds;
+TEST_F(MoverHolds, Parent_IsSharedUntilTheLastRelease) {
+  Holds& holds = *holds_;
   const std::array keys{wire::HoldKey{Id::random(), wire::HoldKind::kParent}};
   ASSERT_TRUE(holds.add(1, keys));
   ASSERT_TRUE(holds.add(2, keys));
@@ -32,8 +39,8 @@ TEST(MoverHolds, Parent_IsSharedUntilTheLastRelease) {
   EXPECT_FALSE(holds.any());
 }
 
-TEST(MoverHolds, Drain_WaitsOnlyForRequestsAboutItsSubjects) {
-  Holds holds;
+TEST_F(MoverHolds, Drain_WaitsOnlyForRequestsAboutItsSubjects) {
+  Holds& holds = *holds_;
   const std::atomic<bool> stopping = false;
   const std::array busy{Id::random()};
   const std::array idle{Id::random()};
