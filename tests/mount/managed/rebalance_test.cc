@@ -200,8 +200,8 @@ TEST_F(RebalanceFault, TooLittleRoom_IsRefused) {
 }
 
 TEST_F(RebalanceFault, ReplacedBrick_ThatIsUp_HandsOverItsFiles_AndGoesByItself) {
-  // A file with several names goes to the brick of any one of them.
-  const std::string list = "find . -name .voldfs -prune -o -type f -size +0 -links 1 -print | sort";
+  // A renamed or linked file of the old brick may go to the other one, which has its name.
+  const std::string list = "find . -name .voldfs -prune -o -type f -name 'f*' -size +0 -links 1 -print | sort";
   const std::string others = in(brick(1, "vol"), list);
   volume("replace-brick", {old_brick(0), spec(nodes_[1], "new"), "commit", "force"});
   EXPECT_EQ(await_task().at("running"), false);
