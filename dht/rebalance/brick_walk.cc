@@ -16,17 +16,25 @@ Result<NodePtr> own_directory(TaskRun& run, const Id& id, wire::EntryBody& copy)
   return dir;
 }
 
-Result<void> each_own_directory(TaskRun& run, const Id& after, const std::function<Result<void>(const Id&)>& visit) {
+Result<void> each_directory_page(TaskRun& run, SubvolumeId brick, const Id& after,
+                                 const std::function<Result<void>(std::span<const Id>)>& visit) {
   for (wire::DirRef last{after, 0, 0, 0};;) {
-    const auto page = run.ns.rpc.call(run.own, wire::Request(wire::Op::kDirList, last), run.caller);
+    const auto page = run.ns.rpc.call(brick, wire::Request(wire::Op::kDirList, last), run.caller);
     const auto ids = page ? wire::parse_array<Id>(page->data) : fail(page.error());
     if (!ids) return fail(ids.error());
     if (ids->empty()) return {};
     if (ids->back() <= last.id) return fail(EPROTO);
-    for (const Id& id : *ids)
-      if (auto visited = run.checkpoint().and_then([&] { return visit(id); }); !visited) return visited;
+    if (auto visited = visit(*ids); !visited) return visited;
     last.id = ids->back();
   }
+}
+
+Result<void> each_own_directory(TaskRun& run, const Id& after, const std::function<Result<void>(const Id&)>& visit) {
+  return each_directory_page(run, run.own, after, [&](std::span<const Id> ids) -> Result<void> {
+    for (const Id& id : ids)
+      if (auto visited = run.checkpoint().and_then([&] { return visit(id); }); !visited) return visited;
+    return {};
+  });
 }
 
 Result<void> each_page(TaskRun& run, SubvolumeId brick, const Id& dir, WithAttributes attributes,

@@ -14,24 +14,18 @@ constexpr size_t kTimesTogether = 1'024;
 // Adoption can give a brick a further directory after its mover has completed. Returns whether the brick has none.
 Result<bool> has_only_flipped_homes(TaskRun& run, SubvolumeId brick) {
   bool has_only = true;
-  for (wire::DirRef last{}; has_only;) {
-    const auto page = run.ns.rpc.call(brick, wire::Request(wire::Op::kDirList, last), run.caller);
-    const auto ids = page ? wire::parse_array<Id>(page->data) : fail(page.error());
-    if (!ids) return fail(ids.error());
-    if (ids->empty()) break;
+  const auto walked = each_directory_page(run, brick, {}, [&](std::span<const Id> ids) {
     StepPlan plan;
-    for (const Id& id : *ids) {
+    for (const Id& id : ids) {
       plan.add(brick, wire::Step::kRecordGet, {wire::bytes_of(id)}, [&](const StepPlan::Outcome& outcome) {
         const auto record = value_of<wire::DirRecord>(outcome);
         const bool is_home = record && (record->role & (wire::kRoleHome | wire::kRoleFound)) == wire::kRoleHome;
         has_only &= !is_home || record->epoch >= run.layout.epoch();
       });
     }
-    if (auto read = run.coordinator.run(plan).and_then([&] { return run.checkpoint(); }); !read)
-      return fail(read.error());
-    last.id = ids->back();
-  }
-  return has_only;
+    return run.coordinator.run(plan).and_then([&] { return run.checkpoint(); });
+  });
+  return walked.map([&] { return has_only; });
 }
 
 // A copy has the home that it was last told of, which is the present one for a member.
