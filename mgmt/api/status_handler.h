@@ -28,6 +28,8 @@ class StatusHandler {
 
   // Returns the status of this node's bricks, by id. It also reports what is known of a brick that does not answer.
   Json local_bricks(const VolumeFilter& only) const;
+  // Returns {bricks, peers, missing} of the whole cluster.
+  Json cluster_status(const VolumeFilter& only) const;
 
  private:
   struct PeerStatus {
@@ -35,7 +37,6 @@ class StatusHandler {
     Json bricks;
   };
 
-  Json cluster_status(const VolumeFilter& only) const;
   PeerStatus peer_status(const ClusterState& state, const Peer& peer, const VolumeFilter& only) const;
 
   const Node& node_;

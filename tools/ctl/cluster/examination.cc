@@ -1,0 +1,53 @@
+#include "tools/ctl/cluster/examination.h"
+
+#include <cerrno>
+
+#include "mgmt/host/examine.h"
+
+namespace voldfs::ctl {
+namespace {
+
+constexpr int kDoctorTimeoutMs = 15'000;
+
+}  // namespace
+
+Explained<Json> examination(const Place& place) {
+  auto answer = get(place, "/v1/doctor", kDoctorTimeoutMs);
+  if (answer || place.remote) return answer;
+  // No daemon: what can be seen without one.
+  const KeptState kept = read_kept_state(place);
+  if (kept.error == EACCES) return answer;  // it takes root, and says so
+  // These need the other nodes, or a daemon that asks them.
+  Json findings = Json::array(), unexamined = {"peers", "clocks", "versions"};
+  const auto say = [&](Json found) {
+    found.emplace("node", "this node");
+    findings.push_back(std::move(found));
+  };
+  say(mgmt::finding("error", "state", daemon_trouble(place) + ".",
+                    daemon_runs(place)
+                        ? "Look into its log (journalctl -u voldmgmt), then: systemctl restart voldmgmt. "
+                          "Bricks and mounts go on meanwhile."
+                        : "systemctl start voldmgmt, and if it does not stay: journalctl -u voldmgmt"));
+  const bool nothing = kept.document.is_null();
+  if (kept.error != 0)
+    say(mgmt::finding("error", "state",
+                      "The state in " + place.state_dir + "/state.json " + kept.trouble() +
+                          (nothing ? ", so that nothing else can be examined."
+                                   : "; the rest is examined by its copy, " + kept.path + "."),
+                      "voldmgmt writes it again when it starts."));
+  if (nothing) {
+    for (const char* area : {"bricks", "ports", "attributes", "maps", "locks"}) unexamined.push_back(area);
+  } else if (const auto state = mgmt::ClusterState::from_json(kept.document.value("state", Json())); state) {
+    mgmt::ExamineOptions options;
+    options.state_dir = place.state_dir;
+    options.conf_dir = place.conf_dir;
+    options.node = Id::parse(kept.document.value("node", "")).value_or(Id{});
+    const Json found = mgmt::examine_node(*state, options);
+    for (const Json& each : found) say(each);
+  }
+  return Json{{"nodes", {{"this node", {{"version", VOLDFS_VERSION}}}}},
+              {"findings", std::move(findings)},
+              {"unexamined", std::move(unexamined)}};
+}
+
+}  // namespace voldfs::ctl
