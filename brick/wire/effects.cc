@@ -24,7 +24,8 @@ Id subject_of(const Exchange& exchange) {
   return exchange.request_body.size() >= sizeof(Id) ? Id::from_bytes(exchange.request_body.data()) : Id{};
 }
 
-Effect::Kind kind_of_setattr(const SetattrBody& body) {
+template <class Body>
+Effect::Kind kind_of_setattr(const Body& body) {
   // An id of -1 leaves the owner or the group as it is, as in chown(2).
   const bool sets_owner = ((body.valid & kSetUid) && body.attr.uid != UINT32_MAX) ||
                           ((body.valid & kSetGid) && body.attr.gid != UINT32_MAX);
@@ -135,8 +136,10 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
     case Op::kOpen:
       add(subject, body_from<OpenBody>(request).flags & O_TRUNC ? kAttributes : kAccessTime, kReported);
       break;
+    case Op::kAccess:
     case Op::kReadlink: add(subject, kAccessTime, kReported); break;
     case Op::kSetattr: add(subject, kind_of_setattr(body_from<SetattrBody>(request)), kReported); break;
+    case Op::kWriteBack: add(subject, kind_of_setattr(body_from<WriteBackBody>(request)), kReported); break;
     case Op::kFlagsSet: add(subject, kAttributes, kHidden); break;
     case Op::kWrite: add(subject, kAttributes, kReported); break;
     case Op::kCopyRange: add(body_from<CopyRangeBody>(request).to.id, kAttributes, kReported); break;

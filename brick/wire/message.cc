@@ -7,7 +7,7 @@ namespace {
 constexpr uint16_t kRequestFlags = kRequestFlagResend | kRequestFlagReclaim | kRequestFlagTakesDescriptor |
                                    kRequestFlagBringsDirectories | kRequestFlagUnfinished;
 constexpr uint16_t kReplyFlags = kReplyFlagReplayed | kReplyFlagDirectories | kReplyFlagDescriptor | kReplyFlagUnclean |
-                                 kReplyFlagNewHere | kReplyFlagRequests;
+                                 kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent;
 constexpr size_t kXattrPrefix = sizeof(uint16_t) + sizeof(uint32_t);
 
 template <class Header>

@@ -62,6 +62,8 @@ constexpr auto kOps = std::to_array<OpInfo>({
     {Op::kFlagsSet, "flags_set", kOnce},
     {Op::kGetattrMany, "getattr_many", kAgain},
     {Op::kSettle, "settle", kOnce},
+    {Op::kWriteBack, "write_back", kAgain},
+    {Op::kAccess, "access", kAgain},
     {Op::kLock, "lock", kAgain},
     {Op::kLockCancel, "lock_cancel", kOnce},
     {Op::kLockWaits, "lock_waits", kAgain},

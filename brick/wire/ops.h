@@ -70,6 +70,8 @@ enum class Op : uint16_t {
   kFlagsSet = 65,     // SetattrBody (flags in `attr_flags`)
   kGetattrMany = 66,  // data: ObjectRefs -> data: EntryBody each, attr.mode 0 where it is not here
   kSettle = 67,       // SettleBody; name, name2: brings a file to the path that its name has (cleanup)
+  kWriteBack = 68,    // WriteBackBody; data: its extents' bytes, in order -> none
+  kAccess = 69,       // AccessBody: the content that an open has brought was read -> none
   // Locks
   kLock = 80,  // LockBody -> LockBody: with EAGAIN or kLockTest the conflicting lock (type kUnlock: there is none)
   kLockCancel = 81,  // LockBody: gives up the wait `ticket`; ENOENT: it has ended, kNotifyLock tells how
@@ -330,6 +332,11 @@ struct SetattrBody {
 static_assert(sizeof(SetattrBody) == 184);
 // OpenBody::flags, beside O_*: ESTALE, and nothing is truncated, if the file has no name. An older brick ignores it.
 inline constexpr uint32_t kOpenIfNamed = 0x40000000;
+// Likewise. kCreate: asks for a write grant. kOpen with kRequestFlagReclaim: reclaims one.
+inline constexpr uint32_t kOpenGather = 0x20000000;
+// Likewise. kOpen: asks for the content, if the file has at most kOpenContentMax bytes (kReplyFlagContent).
+inline constexpr uint32_t kOpenWithContent = 0x10000000;
+inline constexpr uint32_t kOpenContentMax = 64U << 10;
 struct OpenBody {
   ObjectRef object;
   uint32_t flags;  // O_*, kOpenIfNamed; kKillPrivileges semantics follow from the caller's uid
@@ -348,6 +355,7 @@ inline constexpr uint32_t kIoDataSync = 2;        // kWrite: as with O_DSYNC
 inline constexpr uint32_t kIoSync = 4;            // kWrite: as with O_SYNC
 inline constexpr uint32_t kIoKillPrivileges = 8;  // kWrite: takes suid and sgid away
 inline constexpr uint32_t kIoDirect = 16;         // kRead, kWrite: as with O_DIRECT, but of any alignment
+inline constexpr uint32_t kIoGather = 32;         // kWrite: asks for a write grant; an older brick ignores it
 inline constexpr uint32_t kFsyncDataOnly = 1;     // kFsync: as fdatasync(2)
 struct IoBody {
   ObjectRef object;  // that `open` is of, if that is not 0; no id: whichever it is of
@@ -365,6 +373,28 @@ struct WriteReply {
   Attr attr;  // after it
 };
 static_assert(sizeof(WriteReply) == 112);
+// The most that one mount gathers, for which a brick keeps room.
+inline constexpr uint32_t kGatheredBytesMax = 256U << 20;
+inline constexpr uint32_t kWriteBackExtentsMax = 32;
+// What a mount has gathered under a write grant. The extents are written in order, and then the attributes are set.
+struct WriteBackBody {
+  ObjectRef object;
+  uint32_t open;
+  uint32_t valid;  // kSetMode, kSetUid, kSetGid, kSetAtime, kSetMtime
+  Attr attr;       // the fields that `valid` names
+  uint64_t offsets[kWriteBackExtentsMax];
+  uint32_t sizes[kWriteBackExtentsMax];  // 0: unused
+};
+static_assert(sizeof(WriteBackBody) == 552);
+inline constexpr uint32_t kSetWithData = kSetMode | kSetUid | kSetGid | kSetAtime | kSetMtime;
+// Sets the time of access as a read would, unless the file has changed since it had this ctime.
+struct AccessBody {
+  ObjectRef object;
+  int64_t ctime;
+  uint32_t ctime_ns;
+  uint32_t reserved;
+};
+static_assert(sizeof(AccessBody) == 80);
 struct FallocateBody {
   ObjectRef object;
   uint32_t open;
@@ -464,6 +494,8 @@ struct VolumeLockBody {
 static_assert(sizeof(VolumeLockBody) == 24);
 
 inline constexpr uint32_t kRecallAttr = 1, kRecallData = 2, kRecallEntry = 4, kRecallEntries = 8, kRecallOwner = 16;
+// Alone: the write grant. The acknowledgement says that nothing gathered is left.
+inline constexpr uint32_t kRecallWrites = 32;
 struct RecallBody {
   Id object;                 // a directory or a file
   uint64_t object_sequence;  // of the change: what was granted with a lower one is void

@@ -25,6 +25,7 @@ enum Status : int {
   kOtherId = 1017,      // the name leads to another object than the request expects; body: EntryBody
   kUnsettled = 1018,    // nobody can tell whether the request was carried out: EIO
   kHeld = 1019,         // a mover holds the object, and nothing was done: ask again; body: HeldBody
+  kGrantLost = 1025,    // the session has no write grant for the file, and nothing was written
 };
 
 }  // namespace voldfs::wire

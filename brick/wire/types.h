@@ -93,6 +93,8 @@ inline constexpr uint16_t kReplyFlagUnclean =
 // The last directory that the request has brought had no names here before.
 inline constexpr uint16_t kReplyFlagNewHere = 16;
 inline constexpr uint16_t kReplyFlagRequests = 32;  // the payload is requests, as in a batch
+inline constexpr uint16_t kReplyFlagWriteGrant = 64;  // the open may gather writes, or go on doing so
+inline constexpr uint16_t kReplyFlagContent = 128;    // the payload is all of the opened file
 
 // The kernel's file handle (name_to_handle_at) of an object, given out by the brick and sent back as a
 // hint. The MAC is over type, bytes and the object's id with a key that only the brick has.

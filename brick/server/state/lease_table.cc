@@ -46,6 +46,19 @@ bool LeaseTable::grant_one(uint64_t session, uint64_t since, const LeaseItem& it
   return add_hold(shard, session, {item.object, what}, by_name);
 }
 
+bool LeaseTable::is_exclusive(uint64_t session, uint64_t since, const Id& file) {
+  Shard& shard = shard_of(file);
+  std::lock_guard lock(shard.mutex);
+  const Change& change = change_of(shard, file);
+  if ((change.session == session ? change.newest_of_others : change.newest) > since) return false;
+  if (std::ranges::any_of(shard.recalls, [&](const RecallPtr& recall) { return recall->item.object == file; }))
+    return false;
+  const auto holds = shard.holds.find(file);
+  return holds == shard.holds.end() || std::ranges::none_of(holds->second, [&](const Hold& hold) {
+           return hold.session != session && (hold.what & kLeaseAttr);
+         });
+}
+
 // False: kLeasesMax are out.
 bool LeaseTable::add_hold(Shard& shard, uint64_t session, const LeaseItem& item, bool by_name) {
   auto& holds = shard.holds[item.object];
@@ -111,7 +124,7 @@ void LeaseTable::tell(Recall& recall) {
 // A session outlives its grants. One recall for all of them keeps its queue short, so that others' changes do not end
 // the session and its locks (kNotificationsMax).
 void LeaseTable::revoke_if_lapsed(uint64_t session) {
-  const uint64_t sequence = sequence_.fetch_add(1) + 1;
+  const uint64_t sequence = advance();
   teller_.tell(session, {Id{}, kLeaseAttr | kLeaseEntries}, sequence);
   // After that: a renewal from here on reaches the client after the recall.
   if (teller_.believes_until(session) <= boottime_ms()) forget_before(session, sequence);
@@ -276,7 +289,7 @@ void LeaseTable::sweep() {
     remove_if(shard, [&](const Hold& hold) { return teller_.believes_until(hold.session) == 0; });
   }
   // Grants have an age also where nothing changes.
-  const uint64_t number = sequence_.fetch_add(1) + 1;
+  const uint64_t number = advance();
   if (now >= aged_ms_ + lease_ms_) old_ = std::exchange(aging_, number), aged_ms_ = now;
   if (asked_back_.session != 0) take_what_was_asked_back();
   else if (size() >= kLeasesCrowded) make_room();

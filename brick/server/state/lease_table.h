@@ -75,6 +75,10 @@ class LeaseTable {
 
   // A reader's number, to be taken before it looks at anything.
   uint64_t now() const { return sequence_.load(std::memory_order_acquire); }
+  // The number for a recall that no change has caused.
+  uint64_t advance() { return sequence_.fetch_add(1) + 1; }
+  // Whether no other session has changed the file after `since`, or may have its attributes or pages cached.
+  bool is_exclusive(uint64_t session, uint64_t since, const Id& file);
   // Lets the session keep the items, which were read after `since`. Returns for how long at least, in ms; 0: it may
   // not, for one of them has changed or is being recalled from it, or kLeasesMax are out. `by_change`: they are in the
   // answer to a change of the session's own. Otherwise attributes that the session itself has changed meanwhile are

@@ -13,10 +13,10 @@
 namespace voldfs::server {
 namespace {
 
-bool is_recall_of_names(wire::Op op, const void* body, size_t body_size) {
+bool needs_answer(wire::Op op, const void* body, size_t body_size) {
   wire::RecallBody recall{};
   if (op == wire::Op::kNotifyRecall && body_size == sizeof recall) std::memcpy(&recall, body, sizeof recall);
-  return (recall.what & (wire::kRecallEntry | wire::kRecallOwner)) != 0;
+  return (recall.what & (wire::kRecallEntry | wire::kRecallOwner | wire::kRecallWrites)) != 0;
 }
 
 }  // namespace
@@ -40,7 +40,7 @@ uint64_t Notifications::push(wire::Op op, const void* body, size_t body_size, st
     header.sequence = ++last_sequence_;
     std::string frame(reinterpret_cast<const char*>(&header), sizeof header);
     frame.append(static_cast<const char*>(body), body_size).append(name);
-    pending_.push_back({header.sequence, token_, is_recall_of_names(op, body, body_size), std::move(frame)});
+    pending_.push_back({header.sequence, token_, needs_answer(op, body, body_size), std::move(frame)});
   }
   wake();
   return header.sequence;
@@ -65,7 +65,7 @@ bool Notifications::await_acknowledged(uint64_t sequence, int64_t deadline) {
   std::unique_lock lock(mutex_);
   const auto done = [&] {
     const auto found = find(sequence);
-    return found == pending_.end() || (found->token != token_ && !found->is_of_names);
+    return found == pending_.end() || (found->token != token_ && !found->needs_answer);
   };
   acknowledged_.wait_for(lock, std::chrono::milliseconds(deadline - boottime_ms()),
                          [&] { return given_up_ || done(); });

@@ -47,7 +47,7 @@ class Notifications {
   struct Pending {
     uint64_t sequence;
     uint64_t token;    // of the control connection at that time
-    bool is_of_names;  // a recall that a new control connection does not settle
+    bool needs_answer;  // a recall that a new control connection does not settle
     std::string frame;
   };
 

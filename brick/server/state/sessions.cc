@@ -89,6 +89,7 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
       // With the host's memory it may be lost that there are some.
       const bool is_known = header->boot == boot_ || !store.unclean();
       if (!header->lockless || !is_known) lock_holders_.insert(header->client);
+      if (header->write_grants && is_known) writers_[header->client] = header->boot == boot_ ? header->session : 0;
     }
     auto file = SlotFile::open(dot_, boot_, name);
     if (!file && (file.error().code == ESTALE || file.error().code == EPROTO)) {
@@ -240,6 +241,13 @@ bool Sessions::all_reclaimed() const {
   std::lock_guard lock(mutex_);
   return of_earlier_boot_.empty() &&
          std::none_of(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->to_reclaim(); });
+}
+
+bool Sessions::awaits_writer(const Id& but) const {
+  return std::ranges::any_of(writers_, [&](const auto& writer) {
+    const auto session = find(writer.second);
+    return writer.first != but && (!session || session->to_reclaim());
+  });
 }
 
 std::vector<std::shared_ptr<Session>> Sessions::all() const {

@@ -54,6 +54,10 @@ class Sessions {
   // Whether the client may have had locks when the brick's earlier life ended, so that it may reclaim them. Locks of a
   // session that had ended by then may have been given to another client since.
   bool had_locks(const Id& client) const { return lock_holders_.contains(client); }
+  // The same for write grants.
+  bool had_write_grants(const Id& client) const { return writers_.contains(client); }
+  // Whether such a client, other than this one, may still reclaim some. Meaningful during the grace period.
+  bool awaits_writer(const Id& but) const;
   // Whether all sessions of the earlier life have reclaimed or ended. Always false after a reboot of the host, which
   // has ended the sessions: whether their clients come back is not known before the grace period is over.
   bool all_reclaimed() const;
@@ -78,6 +82,7 @@ class Sessions {
   std::atomic<int64_t> looked_ms_{boottime_ms()};  // expire()
   std::vector<std::string> of_earlier_boot_;       // load() alone sets it
   std::set<Id> lock_holders_;                      // load() alone sets it
+  std::unordered_map<Id, uint64_t> writers_;       // load() alone sets it; their sessions, 0 for one of an earlier boot
   mutable std::mutex mutex_;
   std::unordered_map<uint64_t, std::shared_ptr<Session>> sessions_;  // guarded by mutex_
   std::vector<std::weak_ptr<Session>> ended_;  // guarded by mutex_: those that somebody still works for

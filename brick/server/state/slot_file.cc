@@ -22,7 +22,7 @@ size_t file_bytes(uint32_t slots) { return kSlotFileHeader + size_t{slots} * kSl
 
 void fill_header(void* memory, const Id& boot, uint64_t session, const Id& client, uint32_t slots) {
   auto* header = static_cast<SlotFileHeader*>(memory);
-  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1};
+  *header = {0, session, client, slots, kSlotBytes, 0, boot, 1, 0};
   // Last, so that a file that was cut before it is no session.
   std::atomic_ref(header->magic).store(kSlotFileMagic, std::memory_order_release);
 }
@@ -105,6 +105,11 @@ void SlotFile::note_locks() {
   std::atomic_ref(header_->lockless).store(0, std::memory_order_relaxed);
 }
 
+void SlotFile::set_write_grants(bool may_reclaim) {
+  const std::atomic_ref saved(header_->write_grants);
+  if (!frozen() && saved.load() != uint64_t{may_reclaim}) saved.store(may_reclaim);
+}
+
 SlotState SlotFile::state(uint32_t slot) const {
   const uint32_t state = std::atomic_ref(record(slot).state).load(std::memory_order_acquire);
   return state <= static_cast<uint32_t>(SlotState::kDone) ? static_cast<SlotState>(state) : SlotState::kEmpty;
@@ -145,7 +150,8 @@ void SlotFile::finish(uint32_t slot, const wire::ReplyBuilder& reply) {
   header.name_size = static_cast<uint16_t>(reply.name.size());
   header.name2_size = static_cast<uint16_t>(reply.name2.size());
   header.data_size = 0;
-  header.flags = static_cast<uint16_t>(header.flags & ~wire::kReplyFlagDirectories);
+  constexpr uint16_t kNotKept = wire::kReplyFlagDirectories | wire::kReplyFlagWriteGrant | wire::kReplyFlagContent;
+  header.flags = static_cast<uint16_t>(header.flags & ~kNotKept);
   put(&header, sizeof header);
   put(reply.body.data(), reply.header.body_size);
   put(reply.name.data(), reply.name.size());

@@ -28,8 +28,9 @@ struct SlotFileHeader {
   int64_t lease_end_ms;  // boottime_ms()
   Id boot;
   uint64_t lockless;  // 1: it was given no lock, and has none to reclaim; 0: it may have some, also in older files
+  uint64_t write_grants;  // 1: it has some, and its client knows of every one that it has lost
 };
-static_assert(sizeof(SlotFileHeader) == 72);
+static_assert(sizeof(SlotFileHeader) == 80);
 
 struct SlotRecord {
   uint64_t sequence;
@@ -63,6 +64,7 @@ class SlotFile {
   bool is_volatile() const { return is_volatile_; }
   void set_lease_end(int64_t boottime_ms);
   void note_locks();  // the session may have some from now on
+  void set_write_grants(bool may_reclaim);
   uint32_t slots() const { return header_->slots; }
 
   SlotState state(uint32_t slot) const;

@@ -1,0 +1,117 @@
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <unordered_map>
+#include <vector>
+
+#include "brick/server/state/session.h"
+
+namespace voldfs::server {
+
+// Which session may gather writes to which file (docs/design/write-behind.md).
+//
+// A grant to cache is recalled after a change, and ends with its term. A write grant is recalled before any access, and
+// outlasts its term until another session wants the file, because ending it may lose data.
+//
+// Any thread. mutex_ comes before the locks of LeaseTable, OpenFiles and Notifications.
+class WriteGrants {
+ public:
+  // Lives while a request reaches a file by its id. No other session gets a write grant meanwhile.
+  class Access;
+
+  // Gives the grant to one open of the session, if `is_exclusive` agrees. That is called under the lock.
+  bool grant(const std::shared_ptr<Session>& session, const Id& file, uint32_t open,
+             const std::function<bool()>& is_exclusive);
+  // Restores a grant of the brick's earlier life. False: the grace period is over, or another session has the grant.
+  bool reclaim(const std::shared_ptr<Session>& session, const Id& file, uint32_t open);
+  // Call before the first change after a start.
+  void end_grace(std::span<const std::shared_ptr<Session>> sessions);
+  void open_ended(uint64_t session, const Id& file, uint32_t open);
+
+  // Sends a recall, and returns its number. 0: the session does not listen. Called under the lock.
+  using Tell = std::function<uint64_t(Session& holder, const Id& file)>;
+  // Takes the files' grants from all sessions but `session`, and waits until their data is here or can never come.
+  // False: that has not happened by `deadline_ms` (CLOCK_BOOTTIME); call it again.
+  bool recall(uint64_t session, std::span<const Id> files, const Tell& tell, int64_t deadline_ms);
+
+  // A reader takes this number before it looks at files that it cannot name beforehand.
+  uint64_t now() const { return ended_.load(); }
+  // Whether any grant may have been out at some time since.
+  bool was_any_granted(uint64_t since) const { return size_.load() != 0 || ended_.load() != since; }
+  // The same for one file, and sessions other than this one.
+  bool was_granted(uint64_t session, const Id& file, uint64_t since) const;
+
+  bool is_holder(uint64_t session) const;
+  size_t holders() const;
+
+ private:
+  struct Grant {
+    std::shared_ptr<Session> session;
+    uint32_t open = 0;
+    bool is_recalled = false;
+    uint64_t recall = 0;   // the notification's number
+    int64_t heard_ms = 0;  // when the recall left, or data came last
+  };
+  struct Holder {
+    std::weak_ptr<Session> session;
+    size_t grants = 0;
+    std::vector<uint64_t> unanswered;  // recalls of grants that were revoked
+  };
+  // What is remembered of the ended grants of all files with one hash.
+  struct History {
+    uint64_t ended = 0;
+    Id contended;  // is not granted until then:
+    int64_t contended_until_ms = 0;
+  };
+  using Table = std::unordered_map<Id, Grant>;
+  static constexpr size_t kHistories = 512;
+
+  static size_t history_of(const Id& file) { return IdHash{}(file) % kHistories; }
+  // These REQUIRE mutex_.
+  bool add(const std::shared_ptr<Session>& session, const Id& file, uint32_t open);
+  void remove(Table::iterator grant);
+  void save_claim(Session& session);
+  bool is_written_back(uint64_t but_by, const Id& file) const;
+  bool end_if_due(Table::iterator grant);
+  bool await(std::unique_lock<std::mutex>& lock, uint64_t session, const Id& file, int64_t deadline_ms);
+
+  std::atomic<size_t> size_ = 0;
+  std::atomic<uint64_t> ended_ = 0;  // grants so far
+  mutable std::mutex mutex_;         // guards all below
+  std::condition_variable written_back_;
+  bool in_grace_ = true;
+  Table grants_;
+  std::unordered_map<uint64_t, Holder> holders_;
+  std::vector<const Access*> accesses_;  // two for each lane at most
+  std::array<History, kHistories> histories_{};
+};
+
+class [[nodiscard]] WriteGrants::Access {
+ public:
+  Access(WriteGrants& table, uint64_t session, const Id& file, bool writes_back);
+  ~Access();
+  Access(const Access&) = delete;
+  Access& operator=(const Access&) = delete;
+
+  // Of a write-back: the session has the grant, and other sessions wait for the end of this access.
+  bool may_write_back() const { return may_write_back_; }
+  // Another session has the grant, or is still writing back.
+  bool is_blocked() const { return is_blocked_; }
+
+ private:
+  friend class WriteGrants;
+
+  WriteGrants& table_;
+  const uint64_t session_;
+  const Id file_;
+  bool may_write_back_ = false, is_blocked_ = false;
+};
+
+}  // namespace voldfs::server

@@ -1,0 +1,41 @@
+#include "brick/store/disk/write_room.h"
+
+#include <linux/magic.h>
+#include <linux/quota.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <cerrno>
+#include <initializer_list>
+
+namespace voldfs::store {
+namespace {
+
+// quotactl_fd(2): ESRCH says that this kind is off, EINVAL that the file system lacks it, ENOSYS that it has no quotas.
+bool may_have_quota(int fd) {
+  for (const unsigned kind : {USRQUOTA, GRPQUOTA, PRJQUOTA}) {
+    if_dqinfo info{};
+    if (::syscall(SYS_quotactl_fd, fd, QCMD(unsigned{Q_GETINFO}, kind), 0, &info) == 0) return true;
+    if (errno != ESRCH && errno != EINVAL && errno != ENOSYS) return true;
+  }
+  return false;
+}
+
+bool may_limit_file_size() {
+  rlimit limit{};
+  return ::getrlimit(RLIMIT_FSIZE, &limit) != 0 || limit.rlim_cur != RLIM_INFINITY;
+}
+
+}  // namespace
+
+bool is_sure_to_take(int fd, uint64_t bytes, uint32_t min_free_percent) {
+  struct statfs disk {};
+  if (::fstatfs(fd, &disk) != 0 || disk.f_frsize <= 0) return false;
+  if (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC && disk.f_type != TMPFS_MAGIC) return false;
+  const uint64_t blocks = disk.f_blocks / 100 * min_free_percent + bytes / static_cast<uint64_t>(disk.f_frsize);
+  return disk.f_bavail > blocks && !may_have_quota(fd) && !may_limit_file_size();
+}
+
+}  // namespace voldfs::store
