@@ -162,6 +162,7 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)
   add_test(NAME field_notes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_field_notes.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(field_notes PROPERTIES LABELS mount.slow TIMEOUT 300)
+  include(gluster/tests.cmake OPTIONAL)
 endif()
 
 # What people do with a file system, on real processes, as far as it needs no further package; and again while the bricks are killed all

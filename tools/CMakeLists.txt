@@ -1,8 +1,9 @@
 # The verbs of the management plane; where that is left out (mgmt/CMakeLists.txt says why), voldctl is without them.
 if(NOT TARGET voldfs_mgmt)
-  set(ctl_left_out cluster)
+  set(ctl_left_out cluster dashboard gluster)
 endif()
-voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_server voldfs_dht CLI11::CLI11 PCH pch_light WITHOUT ${ctl_left_out})
+voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_server voldfs_dht CLI11::CLI11 pugixml::pugixml
+  PCH pch_light WITHOUT ${ctl_left_out})
 target_compile_definitions(voldfs_ctl PRIVATE VOLDFS_VERSION="${PROJECT_VERSION}")
 voldfs_compile_lightly(voldfs_ctl)
 if(TARGET voldfs_mgmt)
@@ -27,3 +28,5 @@ voldfs_unity(bench_driver)
 voldfs_use_pch(bench_driver pch_common)
 set_target_properties(bench_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 target_link_libraries(bench_driver PRIVATE voldfs_base gflags)
+
+include(ctl/gluster/gluster.cmake OPTIONAL)
