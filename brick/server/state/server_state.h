@@ -16,6 +16,7 @@
 #include "brick/store/disk/reserve.h"
 #include "brick/store/tables/store.h"
 #include "brick/server/state/mover_state.h"
+#include "brick/server/state/write_grants.h"
 
 namespace voldfs::server {
 
@@ -57,6 +58,7 @@ struct ServerState {
   std::condition_variable grace_ended{};
 
   MoverState movers{};
+  WriteGrants writes{};
 };
 
 }  // namespace voldfs::server
