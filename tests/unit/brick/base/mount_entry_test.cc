@@ -20,7 +20,7 @@ TEST(MountEntry, Find_OptionalFields_JoinsBothListsOfOptions) {
   EXPECT_EQ(described_mount(36), "xfs /dev/sda1 rw,noatime,inode64");
 }
 
-TEST(MountEntry, Find_ReadOnlySuperblock_IsReadOnly) { EXPECT_EQ(described_mount(3), "ext4 /dev/\\xff ro,relatime"); }
+TEST(MountEntry, Find_ReadOnlySuperblock_IsReadOnly) { EXPECT_EQ(described_mount(3), "ext4 /dev/\\xFF ro,relatime"); }
 
 TEST(MountEntry, Find_MissingOrCutLine_HasNoValue) {
   EXPECT_EQ(described_mount(35), "none");
