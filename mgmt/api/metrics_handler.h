@@ -2,21 +2,28 @@
 
 #include "mgmt/api/api_request.h"
 #include "mgmt/api/status_handler.h"
+#include "mgmt/control/events.h"
 #include "mgmt/member/node.h"
 
 namespace voldfs::mgmt {
 
-// Serves the metrics of this daemon, merged with those of the bricks and mounts on its host.
-// Any thread; it has no state of its own.
+// Serves the metrics of this daemon and its view of the cluster, merged with those of the bricks and mounts on its
+// host. A scrape waits no longer than a status does. Any thread; it has no state of its own.
 class MetricsHandler {
  public:
+  MetricsHandler(const Node& node, const StatusHandler& status, const Events& events)
+      : node_(node), status_(status), events_(&events) {}
   MetricsHandler(const Node& node, const StatusHandler& status) : node_(node), status_(status) {}
 
   HttpReply get_metrics(const ApiRequest& request) const;
 
  private:
+  // `bricks` is the status of this node's bricks, by id.
+  std::string node_metrics(const ClusterState& state, const Json& bricks) const;
+
   const Node& node_;
   const StatusHandler& status_;
+  const Events* events_ = nullptr;
 };
 
 }  // namespace voldfs::mgmt

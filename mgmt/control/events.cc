@@ -102,6 +102,11 @@ Json Events::after(const std::string& stream, uint64_t number, int wait_ms) {
   return {{"stream", stream_}, {"next", next}, {"missed", missed}, {"events", std::move(events)}};
 }
 
+std::map<std::string, uint64_t> Events::webhook_failures() const {
+  const std::lock_guard lock(mutex_);
+  return failures_;
+}
+
 void Events::send_loop() {
   for (;;) {
     Unsent unsent;
@@ -130,10 +135,20 @@ void Events::send(const Unsent& unsent) {
     }));
   }
   for (auto& each : told) each.wait();
-  std::erase_if(webhooks_, [&](const auto& webhook) { return !state->webhooks.contains(webhook.first); });
+  const auto is_removed = [&](const auto& webhook) { return !state->webhooks.contains(webhook.first); };
+  if (std::erase_if(webhooks_, is_removed) > 0) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(failures_, is_removed);
+  }
   if (!unsent.to_peers && !node_.leading()) return;
-  for (const std::string& url : state->webhooks)
-    webhooks_.try_emplace(url, url).first->second.post(unsent.event.value("type", ""), dump_json(unsent.event));
+  for (const std::string& url : state->webhooks) {
+    const auto count_failure = [this, url] {
+      const std::lock_guard lock(mutex_);
+      ++failures_[url];
+    };
+    WebhookSender& webhook = webhooks_.try_emplace(url, url, count_failure).first->second;
+    webhook.post(unsent.event.value("type", ""), dump_json(unsent.event));
+  }
 }
 
 }  // namespace voldfs::mgmt

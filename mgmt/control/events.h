@@ -39,6 +39,8 @@ class Events {
   // The events with a number above `after`, waiting for one up to `wait_ms`: {stream, next, missed, events: [...]}.
   // Numbers count within `stream`, which is new with every start of the daemon: with another stream, all that are kept.
   Json after(const std::string& stream, uint64_t number, int wait_ms);
+  // How many events this node has given up posting, by the webhook's URL.
+  std::map<std::string, uint64_t> webhook_failures() const;
   // Ends all waiting; no further event is sent.
   void stop();
 
@@ -53,7 +55,7 @@ class Events {
 
   Node& node_;
   const std::string stream_;
-  std::mutex mutex_;
+  mutable std::mutex mutex_;
   std::condition_variable added_, unsent_changed_;  // with mutex_
   std::deque<Json> kept_;                           // guarded by mutex_, oldest first
   uint64_t last_ = 0;                               // guarded by mutex_: number of the newest
@@ -61,6 +63,7 @@ class Events {
   uint64_t dropped_ = 0;                            // guarded by mutex_
   int followers_ = 0;                               // guarded by mutex_
   bool stopping_ = false;                           // guarded by mutex_
+  std::map<std::string, uint64_t> failures_;        // guarded by mutex_; by URL
   std::map<std::string, WebhookSender> webhooks_;   // by URL; only sender_ uses it
   std::thread sender_;
 };

@@ -17,7 +17,8 @@ constexpr std::chrono::milliseconds kWebhookRetryPause{500};
 
 }  // namespace
 
-WebhookSender::WebhookSender(std::string url) : url_(std::move(url)) {
+WebhookSender::WebhookSender(std::string url, std::function<void()> on_failure)
+    : url_(std::move(url)), on_failure_(std::move(on_failure)) {
   thread_ = std::thread([this] {
     while (const auto event = take_next()) deliver(*event);
   });
@@ -29,11 +30,13 @@ WebhookSender::~WebhookSender() {
 }
 
 void WebhookSender::post(std::string type, std::string body) {
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   queue_.push_back({std::move(type), std::move(body)});
   if (queue_.size() > kQueuedMax) {
     queue_.pop_front();
     ++dropped_;
+    lock.unlock();
+    on_failure_();
   }
   changed_.notify_one();
 }
@@ -62,6 +65,7 @@ void WebhookSender::deliver(const Queued& event) {
     if (tries == kWebhookTries) {
       spdlog::warn("webhook_not_posted url={} event={} reason=\"{}\"", without_password(url_), event.type,
                    posted.error());
+      on_failure_();
       return;
     }
     std::unique_lock lock(mutex_);

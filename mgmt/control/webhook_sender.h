@@ -3,6 +3,7 @@
 #include <condition_variable>
 #include <cstddef>
 #include <deque>
+#include <functional>
 #include <mutex>
 #include <optional>
 #include <string>
@@ -16,7 +17,8 @@ class WebhookSender {
  public:
   static constexpr size_t kQueuedMax = 1024;  // beyond this the oldest event is dropped and counted
 
-  explicit WebhookSender(std::string url);
+  // `on_failure` is called for each event that is given up or dropped, on any thread and without a lock.
+  WebhookSender(std::string url, std::function<void()> on_failure);
   ~WebhookSender();  // waits for the attempt that is under way
   WebhookSender(const WebhookSender&) = delete;
   WebhookSender& operator=(const WebhookSender&) = delete;
@@ -34,6 +36,7 @@ class WebhookSender {
   void deliver(const Queued& event);
 
   const std::string url_;
+  const std::function<void()> on_failure_;
   std::mutex mutex_;
   std::condition_variable changed_;  // with mutex_
   std::deque<Queued> queue_;         // guarded by mutex_

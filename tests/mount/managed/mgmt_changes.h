@@ -77,7 +77,7 @@ class MgmtChanges : public MgmtNodes {
     return reply ? reply->body : "";
   }
   static bool leads(const Node& node) {
-    return get(node, "/metrics").find("\nvoldfs_mgmt_leading 1") != std::string::npos;
+    return get(node, "/metrics?scope=node").find("\nvoldfs_mgmt_leading 1") != std::string::npos;
   }
   // The state as a node's daemon tells it, null while it has no majority; and what of it a command can have changed.
   static Json state_of(const Node& node) {
