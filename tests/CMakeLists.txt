@@ -165,6 +165,12 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(manual PROPERTIES LABELS unit TIMEOUT 60)
   add_test(NAME field_notes COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_field_notes.py ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(field_notes PROPERTIES LABELS mount.slow TIMEOUT 300)
+  foreach(what metrics prometheus)
+    add_test(NAME monitoring.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/monitoring/run ${CMAKE_BINARY_DIR} ${what})
+  endforeach()
+  set_tests_properties(monitoring.metrics PROPERTIES LABELS mount.managed.fault TIMEOUT 300)
+  set_tests_properties(monitoring.prometheus
+    PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
   include(gluster/tests.cmake OPTIONAL)
 endif()
 

@@ -12,6 +12,7 @@ install(FILES tools/packaging/logrotate DESTINATION /etc/logrotate.d RENAME vold
 install(FILES README.md tools/packaging/copyright tools/packaging/changelog DESTINATION ${CMAKE_INSTALL_DOCDIR})
 # The manual, in the same place relative to README.md as in the source.
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
+install(DIRECTORY tools/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/voldfs)
 file(GLOB manuals_8 CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tools/packaging/man/*.8)
 install(FILES ${manuals_8} DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES tools/completion/voldctl DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)

@@ -1,0 +1,104 @@
+# For `promtool test rules`: the alerts that wait for more than a minute fire, once, and not before their time.
+rule_files: [../../tools/monitoring/voldfs-alerts.yml]
+tests:
+  - name: A node that one peer cannot reach
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_peer_up{host="a",instance="1"}', values: 1+0x9}
+      - {series: 'voldfs_cluster_peer_up{host="a",instance="2"}', values: 0+0x9}
+      - {series: 'voldfs_cluster_peer_up{host="b",instance="1"}', values: 1+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, host) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsNodeUnreachable",host="a"}', value: 1}
+
+  - name: Little space, as two nodes report it
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_free_bytes{path="/a",instance="1"}', values: 9+0x9}
+      - {series: 'voldfs_cluster_brick_size_bytes{path="/a",instance="1"}', values: 100+0x9}
+      - {series: 'voldfs_cluster_brick_free_bytes{path="/a",instance="2"}', values: 8+0x9}
+      - {series: 'voldfs_cluster_brick_size_bytes{path="/a",instance="2"}', values: 100+0x9}
+      - {series: 'voldfs_cluster_brick_free_bytes{path="/b",instance="1"}', values: 11+0x9}
+      - {series: 'voldfs_cluster_brick_size_bytes{path="/b",instance="1"}', values: 100+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickSpaceLow",path="/a"}', value: 1}
+
+  - name: Few inodes, and a file system without a fixed number
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_free_inodes{path="/a"}', values: 9+0x9}
+      - {series: 'voldfs_cluster_brick_inodes{path="/a"}', values: 100+0x9}
+      - {series: 'voldfs_cluster_brick_free_inodes{path="/btrfs"}', values: 0+0x9}
+      - {series: 'voldfs_cluster_brick_inodes{path="/btrfs"}', values: 0+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickInodesLow",path="/a"}', value: 1}
+
+  - name: A brick that fills within a day, and one that takes weeks
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_free_bytes{path="/a"}', values: 30000-30x70}
+      - {series: 'voldfs_cluster_brick_size_bytes{path="/a"}', values: 100000+0x70}
+      - {series: 'voldfs_cluster_brick_free_bytes{path="/b"}', values: 30000-1x70}
+      - {series: 'voldfs_cluster_brick_size_bytes{path="/b"}', values: 100000+0x70}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 55m, exp_samples: []}
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickFillingUp",path="/a"}', value: 1}
+
+  - name: A reserve of space or of inodes in use
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_info{brick="a",path="/a"}', values: 1+0x9}
+      - {series: 'voldfs_brick_reserve_bytes{brick="a"}', values: 7+0x9}
+      - {series: 'voldfs_brick_reserve_target_bytes{brick="a"}', values: 8+0x9}
+      - {series: 'voldfs_cluster_brick_info{brick="b",path="/b"}', values: 1+0x9}
+      - {series: 'voldfs_brick_reserve_inodes{brick="b"}', values: 7+0x9}
+      - {series: 'voldfs_brick_reserve_target_inodes{brick="b"}', values: 8+0x9}
+      - {series: 'voldfs_cluster_brick_info{brick="c",path="/c"}', values: 1+0x9}
+      - {series: 'voldfs_brick_reserve_bytes{brick="c"}', values: 8+0x9}
+      - {series: 'voldfs_brick_reserve_target_bytes{brick="c"}', values: 8+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickFull",path="/a"}', value: 1}
+          - {labels: '{alertname="VoldfsBrickFull",path="/b"}', value: 1}
+
+  - name: Tasks that wait for an hour, and one that goes on
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_task_waiting_files{volume="a"}', values: 3+0x70}
+      - {series: 'voldfs_cluster_task_waiting_files{volume="b"}', values: 3+0x30 0+0x40}
+      - {series: 'voldfs_cluster_task_awaits_commit{volume="c"}', values: 1+0x70}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 55m, exp_samples: []}
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="VoldfsTaskBlocked",volume="a"}', value: 1}
+          - {labels: '{alertname="VoldfsRemovalNotCommitted",volume="c"}', value: 1}
+
+  - name: Every voldmgmt is dead
+    interval: 1m
+    input_series:
+      - {series: 'up{job="voldfs"}', values: 0+0x9}
+      - {series: 'up{job="other"}', values: 0+0x9}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing",severity="critical"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="VoldfsQuorumLost",job="voldfs"}', value: 1}

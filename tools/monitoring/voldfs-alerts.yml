@@ -1,0 +1,153 @@
+# Alert rules for Prometheus. docs/monitoring.md describes them.
+#
+# Every node reports the voldfs_cluster_ series of the whole cluster. The rules merge these views, so that a fault gives
+# one alert. The label "job" tells clusters apart.
+groups:
+  - name: voldfs-nodes
+    rules:
+      - alert: VoldfsScrapeFailed
+        expr: up{job=~"voldfs.*"} == 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus cannot scrape {{ $labels.instance }}.
+          description: Check that voldmgmt runs there, and that the token and the certificate are those of its cluster.
+
+      - alert: VoldfsNodeDown
+        expr: max by (job, host) (voldfs_cluster_peer_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Node {{ $labels.host }} does not answer.
+          description: Start the machine or its voldmgmt. Bricks that still run there go on serving.
+
+      - alert: VoldfsNodeUnreachable
+        expr: min by (job, host) (voldfs_cluster_peer_up) < max by (job, host) (voldfs_cluster_peer_up)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Node {{ $labels.host }} runs, but some of its peers cannot reach it.
+          description: Check the network and the firewalls. Run voldctl doctor on each node.
+
+      - alert: VoldfsQuorumLost
+        expr: max by (job) (voldfs_mgmt_quorum) == 0 or max by (job) (up{job=~"voldfs.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No node reports contact with a majority of the cluster.
+          description: The cluster cannot be changed. Bring the nodes back, or run voldctl peer recover.
+
+      - alert: VoldfsWebhookFailing
+        expr: sum by (job, webhook) (increase(voldfs_mgmt_webhook_failures_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Events could not be posted to {{ $labels.webhook }}.
+          description: The log of voldmgmt gives the reason. voldctl events still shows the events.
+
+  - name: voldfs-bricks
+    rules:
+      - alert: VoldfsBrickDown
+        expr: max by (job, volume, host, path) (voldfs_cluster_brick_up) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is down.
+          description: Its files cannot be used. voldctl volume status and the log of the brick give the reason.
+
+      - alert: VoldfsDiskFaulty
+        expr: max by (job, volume, host, path) (voldfs_cluster_brick_disk_faulty) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: The disk of brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is faulty.
+          description: It is read-only or has failed. Read the kernel's log, and repair or replace the file system.
+
+      - alert: VoldfsBrickSpaceLow
+        expr: |
+          max by (job, volume, host, path) (voldfs_cluster_brick_free_bytes / voldfs_cluster_brick_size_bytes) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} has
+            {{ $value | humanizePercentage }} of its space left.
+          description: A file grows only on its own brick. Remove files, or add a brick and rebalance.
+
+      - alert: VoldfsBrickInodesLow
+        expr: |
+          max by (job, volume, host, path) (voldfs_cluster_brick_free_inodes / (voldfs_cluster_brick_inodes > 0)) < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} has
+            {{ $value | humanizePercentage }} of its inodes left.
+          description: Remove files, or add a brick and rebalance.
+
+      - alert: VoldfsBrickFillingUp
+        expr: |
+          max by (job, volume, host, path) (
+            predict_linear(voldfs_cluster_brick_free_bytes[6h], 24 * 3600) < 0
+            and voldfs_cluster_brick_free_bytes / voldfs_cluster_brick_size_bytes < 0.4
+          )
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} will be full within a day.
+          description: voldctl top shows who writes. Remove files, or add a brick and rebalance.
+
+      - alert: VoldfsBrickFull
+        expr: |
+          max by (job, brick, volume, host, path) (voldfs_cluster_brick_info)
+          and on (job, brick) (
+            voldfs_brick_reserve_bytes < voldfs_brick_reserve_target_bytes
+            or voldfs_brick_reserve_inodes < voldfs_brick_reserve_target_inodes
+          )
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is full and uses its reserve.
+          description: When the reserve runs out, new names that hash to this brick fail. Remove files from it.
+
+  - name: voldfs-tasks
+    rules:
+      - alert: VoldfsTaskBlocked
+        expr: max by (job, volume) (voldfs_cluster_task_waiting_files) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: The task of volume {{ $labels.volume }} cannot move {{ $value }} files.
+          description: voldctl doctor names the files and the reasons.
+
+      - alert: VoldfsRemovalNotCommitted
+        expr: max by (job, volume) (voldfs_cluster_task_awaits_commit) == 1
+        for: 1h
+        labels: {severity: info}
+        annotations:
+          summary: The leaving bricks of volume {{ $labels.volume }} are empty.
+          description: Finish the removal with voldctl volume remove-brick ... commit.
+
+  - name: voldfs-clients
+    rules:
+      - alert: VoldfsMountDisconnected
+        expr: |
+          (voldfs_mount_brick_up == 0) * on (job, volume, ordinal) group_left (host, path)
+          topk by (job, volume, ordinal) (1, voldfs_cluster_brick_info)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The mount at {{ $labels.directory }} on {{ $labels.instance }} cannot reach brick
+            {{ $labels.host }}:{{ $labels.path }}.
+          description: If the brick is up, check the network and the mount's log.
+
+      - alert: VoldfsClientExpired
+        expr: |
+          max by (job, volume) (
+            voldfs_cluster_brick_info and on (job, brick) increase(voldfs_brick_sessions_expired_total[15m]) > 0
+          )
+        labels: {severity: info}
+        annotations:
+          summary: A client of volume {{ $labels.volume }} fell silent and has lost its locks.
+          description: It has crashed or was cut off. The bricks' logs name it.
