@@ -42,12 +42,12 @@ echo '#!/usr/bin/env sh' >tools/b
 echo '# shellcheck shell=bash' >tools/c
 echo '#!/usr/bin/env python3' >tools/d
 printf 'Text\n#!/bin/sh\n' >tools/e
-touch tools/f.py tools/g.sh
-expect "scripts" "shell tools/"{a,b,c} "python tools/"{d,f.py} "shell tools/g.sh"
+touch tools/f.py tools/g.sh tools/h.js
+expect "scripts" "shell tools/"{a,b,c} "python tools/"{d,f.py} "shell tools/g.sh" "javascript tools/h.js"
 
 [[ $(cd dht && ../tools/lint --list cache/old.cc) == "c dht/cache/old.cc" ]] || fail "a file that is given is not taken"
 expect_refusal "absent.cc is not a file" absent.cc
-expect_refusal "README.md is not C, C++, shell or Python" README.md
+expect_refusal "README.md is not C, C++, shell, Python or JavaScript" README.md
 touch ../outside.cc
 expect_refusal "../outside.cc is outside of" ../outside.cc
 
