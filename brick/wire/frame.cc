@@ -32,6 +32,12 @@ void Gather::advance(size_t sent) {
   parts[0].iov_len -= sent;
 }
 
+Gather gather(std::span<const std::byte> bytes) {
+  Gather out{};
+  out.add(bytes.data(), bytes.size());
+  return out;
+}
+
 Gather gather(const Request& request) {
   Gather out;
   out.add(&request.header(), sizeof(RequestHeader));

@@ -38,6 +38,7 @@ struct Gather {
   // Takes off what has been sent.
   void advance(size_t sent);
 };
+Gather gather(std::span<const std::byte> bytes);
 Gather gather(const Request& request);
 // Sets the header's sizes from the parts. `data` of the builder wins over `data_room`.
 Gather gather(ReplyBuilder& reply);

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <system_error>
+
+#include "brick/base/result.h"
+
+// The feature bits and statuses of encryption and access control. They occur only in a sealed handshake (proof.h).
+namespace voldfs::wire {
+
+inline constexpr uint64_t kFeatureTls = 16;
+// Set by the brick alone: the client has used the previous secret of a rotation.
+inline constexpr uint64_t kFeaturePreviousSecret = 32;
+
+inline constexpr int kAddressRefused = 1020;  // by auth.allow or auth.reject
+inline constexpr int kTlsRequired = 1021;     // and one end does not have it
+
+// Why a connection to a brick has failed, as a part of a sentence.
+inline std::string connect_error_text(Error error) {
+  if (error.code == kAddressRefused) return "the volume's option auth.allow or auth.reject refuses this host's address";
+  if (error.code == kTlsRequired) return "transport.encryption is required, and the brick is too old for it";
+  return error.is_errno() ? std::generic_category().message(error.code) : "refused";
+}
+
+}  // namespace voldfs::wire
