@@ -48,6 +48,8 @@ enum class OnBrickDown : uint8_t {
   kStopped,  // ENOTCONN at once: the volume is stopped, and nobody is to wait for its bricks
 };
 
+class SecretSource;  // secret_source.h
+
 struct ClientOptions {
   Id volume;
   Id client;  // random, of the mount's life
@@ -58,6 +60,12 @@ struct ClientOptions {
   uint32_t down_timeout_ms = 0;         // kWait: EIO after this long; 0: wait for ever
   uint32_t connect_timeout_ms = 3'000;  // of one attempt
   bool use_unix_sockets = true;
+  std::shared_ptr<SecretSource> secret_source{};  // takes the place of `secret`, and follows a rotation; may be null
+  bool offers_tls = true;                         // false: for tests that write to the socket themselves
+  // Whether to refuse a brick over TCP that is too old for TLS. Any thread; may be empty.
+  std::function<bool()> requires_tls{};
+  // This host's address in the map. It is used if a brick refuses the one that the kernel has chosen. May be empty.
+  std::string source_address{};
 };
 
 // Whose request it is; and how a wait for a brick that is down ends early.

@@ -5,6 +5,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <spdlog/spdlog.h>
 #include <sys/socket.h>
 #include <sys/time.h>
 #include <sys/un.h>
@@ -13,6 +14,8 @@
 #include <cstring>
 
 #include "brick/base/clock.h"
+#include "brick/client/secret_source.h"
+#include "brick/wire/access.h"
 #include "brick/wire/frame.h"
 #include "brick/wire/proof.h"
 
@@ -55,16 +58,28 @@ Result<unique_fd> connect_unix(const std::string& path, uint32_t timeout_ms) {
   return fd;
 }
 
-Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, uint32_t timeout_ms) {
+// Null: `host` is no address.
+std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> socket_address(const std::string& host, uint16_t port) {
   addrinfo hints{};
   hints.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
   hints.ai_socktype = SOCK_STREAM;
   addrinfo* list = nullptr;
-  if (::getaddrinfo(host.c_str(), std::to_string(port).c_str(), &hints, &list) != 0) return fail(EINVAL);
-  const std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> address(list, ::freeaddrinfo);
+  if (::getaddrinfo(host.c_str(), std::to_string(port).c_str(), &hints, &list) != 0) list = nullptr;
+  return {list, ::freeaddrinfo};
+}
+
+// `source`: the address to connect from; empty: the kernel chooses.
+Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, const std::string& source, uint32_t timeout_ms) {
+  const auto address = socket_address(host, port);
+  if (!address) return fail(EINVAL);
   unique_fd fd(::socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
   if (!fd) return fail_errno();
   set(fd.get(), IPPROTO_TCP, TCP_NODELAY, 1);
+  if (!source.empty()) {
+    const auto own = socket_address(source, 0);
+    if (!own) return fail(EINVAL);
+    if (::bind(fd.get(), own->ai_addr, own->ai_addrlen) != 0) return fail_errno();
+  }
   auto connected = connect_within(fd.get(), address->ai_addr, address->ai_addrlen, timeout_ms);
   if (!connected) return fail(connected.error());
   return fd;
@@ -76,26 +91,49 @@ int status_of(const wire::Reply& reply) { return static_cast<int>(reply.header.s
 
 Result<std::unique_ptr<Connection>> Connection::open(const BrickAddress& address, const ClientOptions& options,
                                                      ConnectionKind kind, uint64_t session) {
+  SecretSource* const source = options.secret_source.get();
+  if (source == nullptr) return open_with_secret({address, options, kind, session, options.secret});
+  std::vector<Secret> refused;
+  for (const bool is_second_look : {false, true}) {
+    if (is_second_look) source->refresh();
+    for (const Secret& secret : source->candidates()) {
+      if (std::ranges::find(refused, secret) != refused.end()) continue;
+      auto connection = open_with_secret({address, options, kind, session, secret});
+      if (connection && !(*connection)->has_previous_secret()) source->confirm(secret);
+      if (connection || connection.error().code != EACCES) return connection;
+      refused.push_back(secret);
+    }
+  }
+  return fail(EACCES);
+}
+
+Result<std::unique_ptr<Connection>> Connection::open_with_secret(const Attempt& attempt) {
+  const BrickAddress& address = attempt.address;
+  const ClientOptions& options = attempt.options;
   int64_t left_ms = options.connect_timeout_ms;
   if (options.use_unix_sockets && !address.unix_socket.empty() && ::access(address.unix_socket.c_str(), F_OK) == 0) {
     const int64_t until = boottime_ms() + left_ms;
-    auto local = open_one(address, options, kind, session, true, options.connect_timeout_ms);
+    auto socket = connect_unix(address.unix_socket, options.connect_timeout_ms);
+    auto local = open_one(attempt, std::move(socket), true, options.connect_timeout_ms);
     left_ms = until - boottime_ms();
     // The brick has spoken, or hangs; anything else may be another host's path, or the socket of a brick that has gone.
     if (local || local.error().code == wire::kSessionGone || address.port == 0 || left_ms <= 0) return local;
   }
-  return open_one(address, options, kind, session, false, static_cast<uint32_t>(left_ms));
+  const auto timeout_ms = static_cast<uint32_t>(left_ms);
+  const auto open_from = [&](const std::string& source) {
+    return open_one(attempt, connect_tcp(address.host, address.port, source, timeout_ms), false, timeout_ms);
+  };
+  auto remote = open_from({});
+  if (remote || remote.error().code != wire::kAddressRefused || options.source_address.empty()) return remote;
+  return open_from(options.source_address);
 }
 
-Result<std::unique_ptr<Connection>> Connection::open_one(const BrickAddress& address, const ClientOptions& options,
-                                                         ConnectionKind kind, uint64_t session, bool local,
+Result<std::unique_ptr<Connection>> Connection::open_one(const Attempt& attempt, Result<unique_fd> socket, bool local,
                                                          uint32_t timeout_ms) {
-  auto socket =
-      local ? connect_unix(address.unix_socket, timeout_ms) : connect_tcp(address.host, address.port, timeout_ms);
   if (!socket) return fail(socket.error());
   std::unique_ptr<Connection> connection(new Connection(std::move(*socket), local));
   connection->set_timeouts(timeout_ms);
-  if (auto hands = connection->shake_hands(address, options, kind, session); !hands) return fail(hands.error());
+  if (auto hands = connection->shake_hands(attempt); !hands) return fail(hands.error());
   connection->prepare_for_service();
   return connection;
 }
@@ -121,31 +159,30 @@ void Connection::prepare_for_service() {
 
 Result<wire::Reply> Connection::exchange(const wire::Request& request) {
   if (auto sent = send(request); !sent) return fail(sent.error());
+  return receive_success(request.header().op);
+}
+
+Result<wire::Reply> Connection::receive_success(uint16_t op) {
   wire::Reply reply;
   auto received = receive(reply, {});
   if (!received && received.error().code == EAGAIN) return fail(ETIMEDOUT);
   if (!received) return fail(received.error());
-  if (reply.header.op != request.header().op) return fail(EPROTO);
+  if (reply.header.op != op) return fail(EPROTO);
   if (status_of(reply) != 0) return fail(status_of(reply));
   return reply;
 }
 
-Result<void> Connection::shake_hands(const BrickAddress& address, const ClientOptions& options, ConnectionKind kind,
-                                     uint64_t session) {
-  wire::ProofParts parts;
-  parts.client_nonce = wire::random_nonce();
-  parts.volume = options.volume;
-  parts.client = options.client;
-
+Result<void> Connection::shake_hands(const Attempt& attempt) {
+  const auto& [address, options, kind, session, secret] = attempt;
   wire::HelloBody hello{};
   hello.volume = options.volume;
   hello.client = options.client;
-  std::memcpy(hello.nonce, parts.client_nonce.data(), sizeof hello.nonce);
+  std::memcpy(hello.nonce, wire::marked_nonce(secret).data(), sizeof hello.nonce);
   hello.session = session;
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
   hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
-                   (local_ ? wire::kFeatureDescriptors : 0);
+                   (local_ ? wire::kFeatureDescriptors : 0) | (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
   if (!greeted) return fail(greeted.error());
   const auto challenge = greeted->body<wire::ChallengeBody>();
@@ -156,19 +193,7 @@ Result<void> Connection::shake_hands(const BrickAddress& address, const ClientOp
   passes_descriptors_ = local_ && (challenge->features & wire::kFeatureDescriptors) != 0;
   takes_directories_ = (challenge->features & wire::kFeatureDirectories) != 0;
 
-  std::memcpy(parts.brick_nonce.data(), challenge->nonce, sizeof challenge->nonce);
-  parts.brick = challenge->brick;
-  wire::Proof given;
-  std::memcpy(given.data(), challenge->proof, given.size());
-  // Over the unix socket root talks to root, and a tool need not have the secret.
-  const bool check = !local_ || !options.secret.empty();
-  if (check && !wire::same_proof(given, wire::make_proof(options.secret, wire::Side::kBrick, parts)))
-    return fail(EACCES);
-
-  wire::AuthBody auth{};
-  const wire::Proof own = wire::make_proof(options.secret, wire::Side::kClient, parts);
-  std::memcpy(auth.proof, own.data(), own.size());
-  auto welcomed = exchange(wire::Request(wire::Op::kAuth, auth));
+  const auto welcomed = authenticate(attempt, hello, *challenge, greeted->data);
   if (!welcomed) return fail(welcomed.error());
   const auto welcome = welcomed->body<wire::WelcomeBody>();
   if (!welcome) return fail(welcome.error());
@@ -178,6 +203,49 @@ Result<void> Connection::shake_hands(const BrickAddress& address, const ClientOp
   }
   welcome_ = *welcome;
   return {};
+}
+
+// Checks the brick's proof and gives the client's. Returns the welcome.
+Result<wire::Reply> Connection::authenticate(const Attempt& attempt, const wire::HelloBody& hello,
+                                             const wire::ChallengeBody& challenge,
+                                             std::span<const std::byte> tls_flight) {
+  const Secret& secret = attempt.secret;
+  const wire::ProofParts parts{std::to_array(hello.nonce), std::to_array(challenge.nonce), hello.volume, hello.client,
+                               challenge.brick};
+  const wire::Proof given = std::to_array(challenge.proof);
+  const bool is_sealed = wire::same_proof(given, wire::make_sealed_proof(secret, hello, challenge));
+  // Over the unix socket root talks to root, and a tool need not have the secret.
+  if (!is_sealed && (!local_ || !secret.empty())) {
+    if (!wire::same_proof(given, wire::make_proof(secret, wire::Side::kBrick, parts))) return fail(EACCES);
+    if (!local_ && attempt.options.requires_tls && attempt.options.requires_tls()) return fail(wire::kTlsRequired);
+  }
+  has_previous_secret_ = is_sealed && (challenge.features & wire::kFeaturePreviousSecret) != 0;
+  if (is_sealed && (challenge.features & wire::kFeatureTls) != 0) {
+    const auto started = start_tls(wire::make_tls_key(secret, hello, challenge), tls_flight);
+    if (!started) return fail(started.error().code == EAGAIN ? Error(ETIMEDOUT) : started.error());
+    return receive_success(static_cast<uint16_t>(wire::Op::kAuth));
+  }
+  wire::AuthBody auth{};
+  const wire::Proof own = wire::make_proof(secret, wire::Side::kClient, parts);
+  std::memcpy(auth.proof, own.data(), own.size());
+  return exchange(wire::Request(wire::Op::kAuth, auth));
+}
+
+Result<void> Connection::start_tls(const wire::TlsKey& key, std::span<const std::byte> first_flight) {
+  auto started = wire::TlsSession::start(wire::Side::kClient, key);
+  if (!started) return fail(started.error());
+  tls_ = std::move(*started);
+  // Bytes that came in the clear behind the challenge must not pass for a reply that was encrypted.
+  if (received_ != 0 || first_flight.size() > tls_->input_room().size()) return fail(EPROTO);
+  std::ranges::copy(first_flight, tls_->input_room().begin());
+  tls_->received(first_flight.size());
+  for (;;) {
+    const auto is_done = tls_->shake_hands();
+    if (!is_done) return fail(is_done.error());
+    if (*is_done) return {};
+    if (auto sent = send_to_socket(wire::gather(tls_->take_output())); !sent) return sent;
+    if (auto received = receive_ciphertext(); !received) return received;
+  }
 }
 
 Result<wire::Reply> Connection::ask_within(const wire::Request& request, uint32_t milliseconds) {
@@ -194,6 +262,15 @@ Result<void> Connection::send(const wire::Request& request) {
   last_op_ = header.op;
   may_get_descriptor_ = passes_descriptors_ && (header.flags & wire::kRequestFlagTakesDescriptor) != 0;
   wire::Gather message = wire::gather(request);
+  if (!tls_) return send_to_socket(message);
+  while (message.bytes != 0) {
+    if (auto encrypted = tls_->encrypt(message); !encrypted) return encrypted;
+    if (auto sent = send_to_socket(wire::gather(tls_->take_output())); !sent) return sent;
+  }
+  return {};
+}
+
+Result<void> Connection::send_to_socket(wire::Gather message) {
   while (message.bytes != 0) {
     msghdr to{};
     to.msg_iov = message.parts.data();
@@ -208,7 +285,7 @@ Result<void> Connection::send(const wire::Request& request) {
 
 Result<void> Connection::receive(wire::Reply& reply, std::span<std::byte> data_into) {
   reply.data = {};
-  if (last_op_ == static_cast<uint16_t>(wire::Op::kRead) && !data_into.empty() && received_ == 0) {
+  if (last_op_ == static_cast<uint16_t>(wire::Op::kRead) && !data_into.empty() && received_ == 0 && !tls_) {
     const auto whole = receive_read(reply, data_into);
     if (!whole) return fail(whole.error());
     if (*whole) return {};
@@ -238,15 +315,49 @@ void Connection::await_answer() {
 Result<void> Connection::fill(size_t wanted) {
   if (received_ < wanted) await_answer();
   while (received_ < wanted) {
-    const auto room = std::span(input_).subspan(received_);
-    const ssize_t more =
-        may_get_descriptor_ ? receive_with_descriptor(room) : ::recv(socket_.get(), room.data(), room.size(), 0);
-    if (more < 0 && errno == EINTR) continue;
-    if (more < 0) return fail_errno();
-    if (more == 0) return fail(ECONNRESET);
-    received_ += static_cast<size_t>(more);
+    const auto more = receive_some(std::span(input_).subspan(received_), 0);
+    if (!more) return fail(more.error());
+    received_ += *more;
   }
   return {};
+}
+
+// At least one byte. `flags` of recv(2) are a hint.
+Result<size_t> Connection::receive_some(std::span<std::byte> into, int flags) {
+  if (tls_) return receive_decrypted(into);
+  for (;;) {
+    const ssize_t more = may_get_descriptor_ && flags == 0 ? receive_with_descriptor(into)
+                                                           : ::recv(socket_.get(), into.data(), into.size(), flags);
+    if (more > 0) return static_cast<size_t>(more);
+    if (more == 0) return fail(ECONNRESET);
+    if (errno != EINTR) return fail_errno();
+  }
+}
+
+Result<size_t> Connection::receive_decrypted(std::span<std::byte> into) {
+  for (;;) {
+    const auto plain = tls_->decrypt(into);
+    if (!plain) spdlog::warn("tls_record_refused ordinal={}", welcome_.ordinal);
+    if (!plain || *plain != 0) return plain;
+    if (auto received = receive_ciphertext(); !received) return fail(received.error());
+  }
+}
+
+Result<void> Connection::receive_ciphertext() {
+  const auto room = tls_->input_room();
+  const bool is_bounded = tls_->is_inside_record() && !has_timeouts_;
+  for (;;) {
+    const ssize_t more = ::recv(socket_.get(), room.data(), room.size(), is_bounded ? MSG_DONTWAIT : 0);
+    if (more > 0) {
+      tls_->received(static_cast<size_t>(more));
+      return {};
+    }
+    if (more == 0) return fail(ECONNRESET);
+    if (errno == EINTR) continue;
+    if (errno != EAGAIN || !is_bounded) return fail_errno();
+    pollfd rest{socket_.get(), POLLIN, 0};
+    if (::poll(&rest, 1, wire::kTlsRecordMs) == 0) return fail(ETIMEDOUT);
+  }
 }
 
 // A descriptor for which this process has no room is lost (MSG_CTRUNC): the open is then one without.
@@ -318,11 +429,9 @@ Result<void> Connection::receive_data(wire::Reply& reply, std::span<std::byte> d
 
 Result<void> Connection::receive_rest(std::span<std::byte> into) {
   while (!into.empty()) {
-    const ssize_t more = ::recv(socket_.get(), into.data(), into.size(), MSG_WAITALL);
-    if (more < 0 && errno == EINTR) continue;
-    if (more < 0) return fail_errno();
-    if (more == 0) return fail(ECONNRESET);
-    into = into.subspan(static_cast<size_t>(more));
+    const auto more = receive_some(into, MSG_WAITALL);
+    if (!more) return fail(more.error());
+    into = into.subspan(*more);
   }
   return {};
 }

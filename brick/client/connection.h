@@ -5,9 +5,11 @@
 #include <memory>
 #include <span>
 
+#include "brick/base/keyring.h"
 #include "brick/base/unique_fd.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/limits.h"
+#include "brick/wire/tls_session.h"
 
 namespace voldfs::client {
 
@@ -19,7 +21,8 @@ class Connection {
  public:
   // Over the unix socket if there is one and its brick is the right one, over TCP otherwise. `session` 0: a new one.
   // ETIMEDOUT, ECONNREFUSED and what else connect(2) says; EACCES: other secret; ENODEV: other volume; EXDEV: another
-  // brick lives there; EPROTONOSUPPORT: no common version; EUSERS: too many sessions or connections; kSessionGone.
+  // brick lives there; EPROTONOSUPPORT: no common version; EUSERS: too many sessions or connections; kSessionGone;
+  // kAddressRefused, kTlsRequired (wire/access.h); EBADMSG: the TLS handshake has failed.
   static Result<std::unique_ptr<Connection>> open(const BrickAddress& address, const ClientOptions& options,
                                                   ConnectionKind kind, uint64_t session);
 
@@ -27,12 +30,16 @@ class Connection {
   int fd() const { return socket_.get(); }
   bool passes_descriptors() const { return passes_descriptors_; }
   bool takes_directories() const { return takes_directories_; }  // wire::kRequestFlagBringsDirectories
-  bool has_input() const { return received_ != 0; }              // of a further message, besides what the socket holds
+  // Of a further message, besides what the socket holds.
+  bool has_input() const { return received_ != 0 || (tls_ && tls_->has_input()); }
+  bool is_encrypted() const { return tls_ != nullptr; }
+  bool has_previous_secret() const { return has_previous_secret_; }  // which will expire
 
   // Everything at once, in one system call where the socket takes it.
   Result<void> send(const wire::Request& request);
   // The next message; its payload goes into `data_into` if it fits there, else into Reply::owned_data. ECONNRESET: the
-  // brick has closed. EPROTO: what came is no reply. After an error the connection is of no use.
+  // brick has closed. EPROTO: what came is no reply. EBADMSG: it was changed on its way. After an error the connection
+  // is of no use.
   Result<void> receive(wire::Reply& reply, std::span<std::byte> data_into);
   // A small request and its answer, with status 0. ETIMEDOUT: none in time.
   Result<wire::Reply> ask_within(const wire::Request& request, uint32_t milliseconds);
@@ -42,15 +49,29 @@ class Connection {
   friend Result<std::vector<std::byte>> ask(const BrickAddress&, const ClientOptions&, wire::Op,
                                             std::span<const std::byte>);
   Connection(unique_fd socket, bool local) : socket_(std::move(socket)), local_(local) {}
-  static Result<std::unique_ptr<Connection>> open_one(const BrickAddress& address, const ClientOptions& options,
-                                                      ConnectionKind kind, uint64_t session, bool local,
+  struct Attempt {
+    const BrickAddress& address;
+    const ClientOptions& options;
+    ConnectionKind kind;
+    uint64_t session;
+    const Secret& secret;
+  };
+  static Result<std::unique_ptr<Connection>> open_with_secret(const Attempt& attempt);
+  static Result<std::unique_ptr<Connection>> open_one(const Attempt& attempt, Result<unique_fd> socket, bool local,
                                                       uint32_t timeout_ms);
-  Result<void> shake_hands(const BrickAddress& address, const ClientOptions& options, ConnectionKind kind,
-                           uint64_t session);
+  Result<void> shake_hands(const Attempt& attempt);
+  Result<wire::Reply> authenticate(const Attempt& attempt, const wire::HelloBody& hello,
+                                   const wire::ChallengeBody& challenge, std::span<const std::byte> tls_flight);
+  Result<void> start_tls(const wire::TlsKey& key, std::span<const std::byte> first_flight);
   Result<wire::Reply> exchange(const wire::Request& request);
+  Result<wire::Reply> receive_success(uint16_t op);
   void set_timeouts(uint32_t milliseconds);
   void prepare_for_service();
 
+  Result<void> send_to_socket(wire::Gather message);
+  Result<void> receive_ciphertext();
+  Result<size_t> receive_decrypted(std::span<std::byte> into);
+  Result<size_t> receive_some(std::span<std::byte> into, int flags);
   void await_answer();
   Result<void> fill(size_t wanted);
   ssize_t receive_with_descriptor(std::span<std::byte> into);
@@ -60,6 +81,8 @@ class Connection {
 
   const unique_fd socket_;
   const bool local_;  // the unix socket: root at both ends
+  std::unique_ptr<wire::TlsSession> tls_;  // null: in the clear
+  bool has_previous_secret_ = false;
   wire::WelcomeBody welcome_{};
   bool has_timeouts_ = true;  // of the socket's calls
   bool passes_descriptors_ = false, takes_directories_ = false;

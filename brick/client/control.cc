@@ -13,6 +13,8 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/client/secret_source.h"
+#include "brick/wire/access.h"
 
 namespace voldfs::client {
 
@@ -144,10 +146,11 @@ void Control::lose_connection() {
 }
 
 void Control::go_down(Error error) {
-  bool was_up;
+  bool was_up, is_news;
   {
     std::lock_guard lock(mutex_);
     was_up = state_ != State::kDown;
+    is_news = was_up || why_down_ != error;
     state_ = State::kDown;
     if (down_since_ms_ == 0) down_since_ms_ = boottime_ms();
     why_down_ = error;
@@ -155,6 +158,11 @@ void Control::go_down(Error error) {
   changed_.notify_all();
   if (was_up)
     spdlog::warn("brick_down brick={} ordinal={} error={}", address_.brick.hex(), address_.ordinal, error.code);
+  if (is_news && (error.code == EACCES || error.code == wire::kAddressRefused || error.code == wire::kTlsRequired)) {
+    spdlog::warn("access_refused brick={} ordinal={} reason=\"{}\"", address_.brick.hex(), address_.ordinal,
+                 error.code == EACCES ? "the brick has another secret; after a rotation, replace the secret's file"
+                                      : wire::connect_error_text(error));
+  }
 }
 
 // Makes the connection and finds out what has become of the session; reclaims if something was lost.
@@ -168,11 +176,14 @@ Result<void> Control::connect() {
   }
   if (std::exchange(may_have_cached_, false)) drop_cached();
   const int64_t asked_ms = boottime_ms();
+  if (options_.secret_source) first_secret_ = options_.secret_source->candidates().front();
   auto connection = Connection::open(where_.now(), options_, ConnectionKind::kControl, session);
   // EAGAIN says in standing() that nothing is known yet. Here it is a brick that cannot end our last session, because
   // its disk hangs: nobody is served by it.
   if (!connection) return fail(connection.error().code == EAGAIN ? Error(EBUSY) : connection.error());
   connection_ = std::move(*connection);
+  if (connection_->has_previous_secret())
+    spdlog::warn("secret_expires ordinal={} reason=\"the volume has a new secret\"", address_.ordinal);
   may_have_cached_ = true;
   const wire::WelcomeBody& welcome = connection_->welcome();
   connection_number_ = acks_->begin_connection();
@@ -276,6 +287,7 @@ void Control::serve() {
     const int64_t now = boottime_ms();
     if (now >= lease_end_ms_) drop_cached();
     if (now >= next_tick_ms) {
+      if (has_newer_secret()) return lose_connection();
       callbacks_.idle();
       next_tick_ms = boottime_ms() + kTickMs;  // behind it: what has come meanwhile is read first
     }
@@ -301,6 +313,15 @@ void Control::serve() {
     if (!take_message()) return lose_connection();
   }
   say_bye();
+}
+
+// During a rotation: whether there is a secret that this connection was not tried with.
+bool Control::has_newer_secret() {
+  SecretSource* const source = options_.secret_source.get();
+  if (source == nullptr || !connection_->has_previous_secret() || boottime_ms() < next_secret_look_ms_) return false;
+  next_secret_look_ms_ = boottime_ms() + kSecretLookMs;
+  source->refresh();
+  return source->candidates().front() != first_secret_;
 }
 
 // One message; a brick that stops in the middle of one is silent, and the receive ends with TCP's own timeouts.

@@ -69,6 +69,7 @@ class Control {
   Result<void> reclaim();
   void serve();
   Result<void> heartbeat();
+  bool has_newer_secret();
   bool take_message();
   void deliver(const wire::Reply& message);
   void send_acks();
@@ -113,6 +114,8 @@ class Control {
   int64_t next_heartbeat_ms_ = 0;
   int64_t lease_end_ms_ = INT64_MAX;  // of what may be cached; INT64_MAX: nothing
   int64_t names_end_ms_ = 0;          // the last lease_end_ms_ of a brick that recalls names
+  Secret first_secret_;               // that connection_ was tried with
+  int64_t next_secret_look_ms_ = 0;
   uint64_t sequence_ = 0;
   const std::shared_ptr<AckQueue> acks_ = std::make_shared<AckQueue>();
   uint64_t connection_number_ = 0;  // in acks_

@@ -20,6 +20,7 @@ inline constexpr unsigned kDownWaitsMax = 750;
 inline constexpr int64_t kTellFullMs = 60'000;  // between two warnings of that
 inline constexpr uint32_t kOvercommitMs = 20;   // wait for a connection, before one beyond the usual number is opened
 inline constexpr uint32_t kByeMs = 1'000;       // for the answer to kBye
+inline constexpr int64_t kSecretLookMs = 1'000;  // between two looks for a new secret, while the one in use expires
 inline constexpr uint32_t kHeartbeatsPerLease = 3;
 // Per term of short grants. With wire::kGrantsMsMax, 3.6 s of it are always left: a name's whole validity and margin.
 inline constexpr uint32_t kHeartbeatsPerGrant = 5;

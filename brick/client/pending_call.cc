@@ -6,6 +6,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/client/brick_client_impl.h"
+#include "brick/wire/access.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::client {
@@ -270,7 +271,10 @@ Result<void> PendingCall::State::await_better_times() {
   const OnBrickDown on_brick_down = brick.on_brick_down.load(std::memory_order_relaxed);
   const uint32_t timeout_ms = brick.down_timeout_ms.load(std::memory_order_relaxed);
   const bool is_patient = on_brick_down == OnBrickDown::kWait && brick.control.down_for_ms() < caller.patience_ms;
-  if (caller.only_if_up && is_away && !is_patient) return fail(EHOSTDOWN);
+  const bool is_refused = standing.error().code == wire::kAddressRefused;
+  if (caller.only_if_up && is_away && (!is_patient || is_refused)) return fail(EHOSTDOWN);
+  // Only EIO tells the caller that the outcome is unknown.
+  if (is_refused) return fail(maybe_done && !is_done_with(request) ? EIO : EACCES);
   if (on_brick_down == OnBrickDown::kStopped && is_away) return fail(ENOTCONN);
   if (on_brick_down == OnBrickDown::kError && is_away) return fail(EIO);
   if (timeout_ms != 0 && now - down_since_ms >= timeout_ms) return fail(EIO);

@@ -49,8 +49,9 @@ struct BrickServer::Impl : LeaseTeller {
         pins(store->handles(), [this](const Id& id) { leases.unpinned(id); }),
         reserve(store->dot()),
         payloads(kPayloadBuffers, kPayloadBuffersMax),
-        state{*store,  locks,    sessions, leases,          pins,          reserve,
-              metrics, payloads, faults,   random_number(), boottime_ms(), ::time(nullptr)} {}
+        access(*store, options.store.map_file),
+        state{*store,   locks,  sessions, leases,          pins,          reserve,        metrics,
+              payloads, faults, access,   random_number(), boottime_ms(), ::time(nullptr)} {}
 
   uint64_t tell(uint64_t session, const LeaseItem& item, uint64_t sequence) override {
     const auto found = sessions.find(session);
@@ -112,6 +113,7 @@ struct BrickServer::Impl : LeaseTeller {
   Metrics metrics;
   PayloadPool payloads;
   Faults faults;
+  AccessControl access;
   ServerState state;
   Listener listener;
   StreamFactory streams;
@@ -215,7 +217,7 @@ void BrickServer::scrubbed(bool is_whole) {
 void BrickServer::scrub_unfinished(std::vector<Id> unnamed) { impl_->store->scrub_unfinished(std::move(unnamed)); }
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
-const std::vector<uint8_t>& BrickServer::secret() const { return impl_->store->secret(); }
+Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 
 Faults& BrickServer::faults() { return impl_->faults; }
 std::string BrickServer::status() const { return status_document(impl_->state); }
@@ -376,10 +378,12 @@ void BrickServer::Impl::housekeep() {
     if (options.heed_options) options.heed_options(store->map_options());
   }
   payloads.trim();
+  access.refresh_keyring();
 
   std::lock_guard lock(lanes_mutex);
   for (const auto& lane : lanes) {
-    if (const uint64_t session = lane->session_id(); session != 0 && !sessions.find(session)) lane->cut();
+    const uint64_t session = lane->session_id();
+    if (session != 0 && (!sessions.find(session) || !lane->is_still_admitted())) lane->cut();
   }
   lanes.remove_if([](const auto& lane) { return lane->finished(); });
   metrics.connections.store(lanes.size());

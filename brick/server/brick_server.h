@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/keyring.h"
 #include "brick/base/result.h"
 #include "brick/server/state/faults.h"
 #include "brick/server/state/limits.h"
@@ -74,7 +75,7 @@ class BrickServer {
 
   std::string map() const;
   uint64_t map_version() const;
-  const std::vector<uint8_t>& secret() const;
+  Keyring keyring() const;
 
   std::string status() const;  // JSON, as kStatus answers
   std::string prometheus() const;

@@ -467,6 +467,11 @@ std::map<std::string, std::string> Store::map_options() const {
   return impl_->map.options;
 }
 
+MapDocument Store::map_document() const {
+  std::lock_guard lock(impl_->map_mutex);
+  return impl_->map;
+}
+
 MapDocument::Moves Store::moves() const {
   std::lock_guard lock(impl_->map_mutex);
   return impl_->map.moves;

@@ -44,10 +44,16 @@ Result<wire::Reply> call_if_up(Subvolume& subvolume, wire::Request request) {
   return subvolume.call(std::move(request), quick, nullptr, {});
 }
 
+std::shared_ptr<const client::ClientOptions> client_options_of(
+    client::ClientOptions options, const std::function<std::shared_ptr<const VolumeMap>()>& map) {
+  options.requires_tls = [map] { return option_of(*map(), "transport.encryption") == "required"; };
+  return std::make_shared<const client::ClientOptions>(std::move(options));
+}
+
 }  // namespace
 
 Topology::Topology(VolumeOptions options)
-    : options_(std::move(options)), client_options_(std::make_shared<const client::ClientOptions>(options_.client)) {}
+    : options_(std::move(options)), client_options_(client_options_of(options_.client, [this] { return map(); })) {}
 
 void Topology::start(VolumeMap map, Subscribe subscribe) {
   subscribe_ = std::move(subscribe);

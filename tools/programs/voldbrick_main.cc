@@ -22,6 +22,7 @@
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
 #include "brick/base/user_text.h"
+#include "brick/client/secret_source.h"
 #include "brick/server/brick_server.h"
 #include "dht/repair/maintenance.h"
 #include "dht/rebalance/mover.h"
@@ -141,6 +142,20 @@ void heed_log_level(const std::map<std::string, std::string>& options) {
   spdlog::info("log_level level={}", spdlog::level::to_string_view(level));
 }
 
+// The brick's own clients use its secrets. The previous one serves for a brick that has not heard of the rotation.
+class BrickSecrets final : public voldfs::client::SecretSource {
+ public:
+  explicit BrickSecrets(const voldfs::server::BrickServer& server) : server_(server) {}
+  std::vector<voldfs::Secret> candidates() const override {
+    const voldfs::Keyring keyring = server_.keyring();
+    if (keyring.previous.empty()) return {keyring.current};
+    return {keyring.current, keyring.previous};
+  }
+
+ private:
+  const voldfs::server::BrickServer& server_;
+};
+
 voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server) {
   constexpr uint32_t kOverdueMs = 10'000;
   voldfs::dht::Maintenance::Brick brick;
@@ -151,7 +166,7 @@ voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server
                                             chores.damaged};
   };
   brick.map = [&server] { return server.map(); };
-  brick.secret = server.secret();
+  brick.secret = server.keyring().current;
   brick.adopted_done = [&server] { server.adopted_done(); };
   brick.scrub_begins = [&server] { server.scrub_begins(); };
   brick.scrubbed = [&server](bool is_whole) { server.scrubbed(is_whole); };
@@ -164,7 +179,7 @@ voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {
           .generation = server.identity().generation,
           .map_version = [&server] { return server.map_version(); },
           .map = [&server] { return server.map(); },
-          .secret = server.secret()};
+          .secret = server.keyring().current};
 }
 
 }  // namespace
@@ -221,10 +236,13 @@ int main(int argc, char** argv) {
   std::printf("voldbrick: serving %s on %s:%u\n", FLAGS_path.c_str(), listen->host.c_str(), (*server)->port());
   std::fflush(stdout);
   ::sd_notify(0, "READY=1\nSTATUS=Serves its brick.");
+  voldfs::dht::Maintenance::Options internal;
+  internal.client.secret_source = std::make_shared<BrickSecrets>(**server);
+  internal.client.source_address = listen->host;
   std::optional<voldfs::dht::Maintenance> maintenance;
-  if (FLAGS_maintenance) maintenance.emplace(looked_after(**server), voldfs::dht::Maintenance::Options{});
+  if (FLAGS_maintenance) maintenance.emplace(looked_after(**server), internal);
   std::optional<voldfs::dht::Mover> mover;
-  if (FLAGS_maintenance) mover.emplace(moved_from(**server), voldfs::client::ClientOptions{});
+  if (FLAGS_maintenance) mover.emplace(moved_from(**server), internal.client);
   wait_for_end(ends);
   ::sd_notify(0, "STOPPING=1");
   if (mover) mover->ask_to_stop();

@@ -29,38 +29,67 @@ bool send_all(int socket, const void* data, size_t size) {
   return true;
 }
 
+// Does not wait; 0: nothing is there. ECONNRESET: the peer has closed.
+Result<size_t> receive_ready(int socket, std::span<std::byte> into) {
+  const ssize_t more = ::recv(socket, into.data(), into.size(), MSG_DONTWAIT);
+  if (more < 0 && (errno == EAGAIN || errno == EINTR)) return 0;
+  if (more <= 0) return more == 0 ? fail(ECONNRESET) : fail_errno();
+  return static_cast<size_t>(more);
+}
+
 class ControlLane {
  public:
-  ControlLane(ServerState& server, const std::shared_ptr<Session>& session, int socket, uint64_t token)
-      : server_(server), session_(session), socket_(socket), token_(token) {}
+  ControlLane(ServerState& server, const std::shared_ptr<Session>& session, int socket, wire::TlsSession* tls,
+              uint64_t token)
+      : server_(server), session_(session), socket_(socket), tls_(tls), token_(token) {}
 
   void serve() {
     const timeval timeout{kSendMs / 1000, 0};
     ::setsockopt(socket_, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout);
     while (!session_->ended() && session_->notifications().attached(token_) && !server_.killed.load()) {
       pollfd ready[2] = {{socket_, POLLIN, 0}, {session_->notifications().wake_fd(), POLLIN, 0}};
-      if (::poll(ready, 2, -1) < 0 && errno != EINTR) return;
+      const bool has_input = tls_ != nullptr && tls_->has_input();
+      if (::poll(ready, 2, has_input ? 0 : -1) < 0 && errno != EINTR) return;
       if ((ready[1].revents & POLLIN) != 0 && !send_notifications()) return;
-      if (ready[0].revents != 0 && !take_requests()) return;
+      if ((has_input || ready[0].revents != 0) && !take_requests()) return;
     }
     // A new control connection shares our wake_fd: it must not sleep through what we have just taken off it.
     session_->notifications().wake();
   }
 
  private:
+  bool send(const void* data, size_t size) {
+    if (tls_ == nullptr) return send_all(socket_, data, size);
+    for (wire::Gather rest = wire::gather(std::span(static_cast<const std::byte*>(data), size)); rest.bytes != 0;) {
+      if (!tls_->encrypt(rest)) return false;
+      const auto output = tls_->take_output();
+      if (!send_all(socket_, output.data(), output.size())) return false;
+    }
+    return true;
+  }
+
+  Result<size_t> receive(std::span<std::byte> into) {
+    if (tls_ == nullptr) return receive_ready(socket_, into);
+    if (!tls_->has_input()) {
+      const auto more = receive_ready(socket_, tls_->input_room());
+      if (!more) return more;
+      tls_->received(*more);
+    }
+    return tls_->decrypt(into);
+  }
+
   bool send_notifications() {
     for (const std::string& frame : session_->notifications().take(token_)) {
-      if (!send_all(socket_, frame.data(), frame.size())) return false;
+      if (!send(frame.data(), frame.size())) return false;
     }
     return true;
   }
 
   // Receives what is there and answers the whole requests in it.
   bool take_requests() {
-    const ssize_t more = ::recv(socket_, input_.data() + received_, input_.size() - received_, MSG_DONTWAIT);
-    if (more < 0) return errno == EAGAIN || errno == EINTR;
-    if (more == 0) return false;
-    received_ += static_cast<size_t>(more);
+    const auto more = receive(std::span(input_).subspan(received_));
+    if (!more) return more.error().code == EBADMSG ? refuse() : false;
+    received_ += *more;
     size_t used = 0;
     while (received_ - used >= sizeof(wire::RequestHeader)) {
       wire::RequestHeader header;
@@ -108,7 +137,7 @@ class ControlLane {
     std::array<std::byte, sizeof(wire::ReplyHeader) + sizeof(wire::HeartbeatBody)> out;
     std::memcpy(out.data(), &reply.header, sizeof reply.header);
     std::memcpy(out.data() + sizeof reply.header, reply.body.data(), reply.header.body_size);
-    return send_all(socket_, out.data(), sizeof reply.header + reply.header.body_size);
+    return send(out.data(), sizeof reply.header + reply.header.body_size);
   }
 
   bool take_ack(const wire::RequestView& request) {
@@ -135,6 +164,7 @@ class ControlLane {
   ServerState& server_;
   const std::shared_ptr<Session>& session_;
   const int socket_;
+  wire::TlsSession* const tls_;
   const uint64_t token_;
   std::array<std::byte, kLaneInput> input_;
   size_t received_ = 0;
@@ -142,8 +172,9 @@ class ControlLane {
 
 }  // namespace
 
-void serve_control(ServerState& server, const std::shared_ptr<Session>& session, int socket, uint64_t token) {
-  ControlLane(server, session, socket, token).serve();
+void serve_control(ServerState& server, const std::shared_ptr<Session>& session, int socket, wire::TlsSession* tls,
+                   uint64_t token) {
+  ControlLane(server, session, socket, tls, token).serve();
 }
 
 }  // namespace voldfs::server

@@ -5,6 +5,7 @@
 #include <cstring>
 
 #include "brick/server/state/limits.h"
+#include "brick/wire/access.h"
 
 namespace voldfs::server {
 
@@ -28,7 +29,16 @@ Result<void> check_hello(const wire::HelloBody& hello) {
 Result<void> Handshake::take(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   Result<void> result = fail(EPROTO);
   if (request.op() == wire::Op::kHello && !greeted_) result = hello(request, reply);
-  if (request.op() == wire::Op::kAuth && greeted_ && !done_) result = auth(request, reply);
+  if (request.op() == wire::Op::kAuth && greeted_ && !done_ && !info_.is_encrypted) result = auth(request, reply);
+  return conclude(request.op(), result);
+}
+
+Result<void> Handshake::take_tls_outcome(Result<void> outcome, wire::ReplyBuilder& reply) {
+  return conclude(wire::Op::kAuth, outcome ? admit(reply) : outcome);
+}
+
+// Logs a refusal, and gives it a status that the client knows.
+Result<void> Handshake::conclude(wire::Op op, Result<void> result) const {
   if (result) return result;
   // Whoever knocks without belonging here can have this line as often as they like: at most one a second in all.
   static std::atomic<int64_t> last_ms{0};
@@ -36,8 +46,10 @@ Result<void> Handshake::take(const wire::RequestView& request, wire::ReplyBuilde
   int64_t last = last_ms.load();
   if (now - last > 1000 && last_ms.compare_exchange_strong(last, now)) {
     spdlog::warn("handshake_refused peer={} operation={} error={} volume={} client={}", peer_.name,
-                 wire::op_name(request.op()), result.error().code, parts_.volume.hex(), parts_.client.hex());
+                 wire::op_name(op), result.error().code, parts_.volume.hex(), parts_.client.hex());
   }
+  if (!info_.is_sealed && result.error().code == wire::kAddressRefused) return fail(EACCES);
+  if (!info_.is_sealed && result.error().code == wire::kTlsRequired) return fail(EPROTONOSUPPORT);
   return result;
 }
 
@@ -64,27 +76,70 @@ Result<void> Handshake::hello(const wire::RequestView& request, wire::ReplyBuild
 
   std::memcpy(parts_.client_nonce.data(), hello->nonce, sizeof hello->nonce);
   parts_.brick_nonce = wire::random_nonce();
-  wire::ChallengeBody challenge{};
-  challenge.brick = identity.brick;
-  std::memcpy(challenge.nonce, parts_.brick_nonce.data(), sizeof challenge.nonce);
-  const wire::Proof proof = wire::make_proof(server_.store.secret(), wire::Side::kBrick, parts_);
-  std::memcpy(challenge.proof, proof.data(), proof.size());
-  challenge.features = hello->features & features_of(peer_);
-  challenge.version = wire::kVersion;
-  reply.set_body(challenge);
+  choose_terms(*hello);
   greeted_ = true;
+  return challenge(*hello, reply);
+}
+
+// Which secret the connection is to prove, and whether it is encrypted.
+void Handshake::choose_terms(const wire::HelloBody& hello) {
+  const auto marked_with = [this](const Secret& secret) { return wire::is_marked(parts_.client_nonce, secret); };
+  // voldmgmt uses a new secret as soon as it has written the keyring.
+  if (peer_.trusted && kind_ == ConnectionKind::kAsk && !marked_with(server_.access.policy()->keyring.current))
+    server_.access.refresh_keyring();
+  const auto policy = server_.access.policy();
+  const Keyring& keyring = policy->keyring;
+  const bool has_current = marked_with(keyring.current);
+  info_.is_sealed = has_current || marked_with(keyring.previous);
+  // An older client does not tell its secret. One that is running can only have the previous one.
+  info_.secret = has_current || keyring.previous.empty() ? keyring.current : keyring.previous;
+  info_.has_previous_secret = info_.secret != keyring.current;
+  if (kind_ == ConnectionKind::kAsk) info_.role = ConnectionInfo::Role::kMonitor;
+  else if (wire::caches_nothing(hello.client)) info_.role = ConnectionInfo::Role::kInternal;
+  info_.address = peer_.address;
+  info_.same_host = peer_.same_host;
+  info_.offers_tls = info_.is_sealed && (hello.features & wire::kFeatureTls) != 0;
+  info_.is_encrypted = policy->encrypts(info_);
+}
+
+Result<void> Handshake::challenge(const wire::HelloBody& hello, wire::ReplyBuilder& reply) {
+  wire::ChallengeBody body{};
+  body.brick = parts_.brick;
+  std::memcpy(body.nonce, parts_.brick_nonce.data(), sizeof body.nonce);
+  body.features = hello.features & features_of(peer_);
+  if (info_.is_encrypted) body.features |= wire::kFeatureTls;
+  if (info_.is_sealed && info_.has_previous_secret) body.features |= wire::kFeaturePreviousSecret;
+  body.version = wire::kVersion;
+  const wire::Proof proof = info_.is_sealed ? wire::make_sealed_proof(info_.secret, hello, body)
+                                            : wire::make_proof(info_.secret, wire::Side::kBrick, parts_);
+  std::memcpy(body.proof, proof.data(), proof.size());
+  reply.set_body(body);
+  if (!info_.is_encrypted) return {};
+
+  auto tls = wire::TlsSession::start(wire::Side::kBrick, wire::make_tls_key(info_.secret, hello, body));
+  if (!tls) return fail(tls.error());
+  if (const auto begun = (*tls)->shake_hands(); !begun) return fail(begun.error());
+  const auto flight = (*tls)->take_output();
+  reply.data.assign(flight.begin(), flight.end());
+  tls_ = std::move(*tls);
   return {};
 }
 
 Result<void> Handshake::auth(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   const auto auth = request.as<wire::AuthBody>();
   if (!auth) return fail(auth.error());
-  if (!peer_.trusted) {
-    wire::Proof given;
-    std::memcpy(given.data(), auth->proof, given.size());
-    const wire::Proof wanted = wire::make_proof(server_.store.secret(), wire::Side::kClient, parts_);
-    if (!wire::same_proof(given, wanted)) return fail(EACCES);
+  wire::Proof given;
+  std::memcpy(given.data(), auth->proof, given.size());
+  if (!wire::same_proof(given, wire::make_proof(info_.secret, wire::Side::kClient, parts_))) {
+    if (!peer_.trusted) return fail(EACCES);
+    info_.secret.clear();
+    info_.has_previous_secret = false;
   }
+  return admit(reply);
+}
+
+Result<void> Handshake::admit(wire::ReplyBuilder& reply) {
+  if (auto admitted = server_.access.policy()->admit(info_); !admitted) return admitted;
   wire::WelcomeBody welcome{};
   welcome.incarnation = server_.incarnation;
   welcome.ordinal = server_.store.identity().ordinal;
@@ -116,7 +171,7 @@ Result<void> Handshake::join(wire::WelcomeBody& welcome) {
   if (recalls_names_) session_->set_recalls_names();
   if (follows_moves_) session_->set_follows_moves();
   if (kind_ == ConnectionKind::kControl) {
-    session_->set_peer(peer_.name);
+    session_->set_peer(peer_.name, info_);
     session_->renew();
     // A client that comes back has dropped all but the names in its kernel. The brick may not know which those are.
     if (recalls_names_ && wanted_session_ != 0) server_.leases.hold_all_names(session_->id());

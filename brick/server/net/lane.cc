@@ -50,7 +50,8 @@ void* Lane::thread_main(void* lane) {
 }
 
 void Lane::serve() {
-  if (const auto stream = streams_.make(socket_.get()); shake_hands(*stream)) serve_requests(*stream);
+  serve_connection(*streams_.make(socket_.get()));
+  tls_.reset();
   payloads_.clear();
   if (session_) session_->connections.fetch_sub(1);
   session_.reset();
@@ -59,36 +60,84 @@ void Lane::serve() {
   finished_.store(true, std::memory_order_release);
 }
 
-bool Lane::shake_hands(Stream& stream) {
+void Lane::serve_connection(Stream& transport) {
   const int64_t deadline = deadline_in(kHandshakeMs);
   Handshake handshake(server_, peer_);
-  while (!handshake.done()) {
-    if (receive_header(stream, deadline) != Received::kRequest) return false;
-    // Nobody gets a buffer before it is known who asks.
-    if (header_.data_size != 0 || receive_front(stream, deadline) != Received::kRequest) return false;
-    wire::ReplyBuilder reply;
-    const auto taken = handshake.take(request_, reply);
-    if (!taken) server_.metrics.connections_refused.fetch_add(1);
-    complete_header(server_, request_, taken ? 0 : taken.error().code, reply);
-    drop_request();
-    if (taken && handshake.done() && handshake.session()) connection_ = handshake.session()->number_connection();
-    // Before the client hears that it is let in: what it is granted from then on must not be forgotten again.
-    if (taken && handshake.done() && handshake.kind() == ConnectionKind::kControl && handshake.session()) {
-      control_token_ = handshake.session()->notifications().attach(accepted_us_);
-      if (control_token_ == 0) return false;
-      server_.leases.forget(handshake.session()->id());  // a client drops everything before it connects for control
-    }
-    stream.begin_send(gather(reply), {});
-    if (!stream.finish_send(deadline) || !taken) return false;
+  if (!answer_handshake(transport, handshake, deadline)) return;
+  tls_ = handshake.take_tls();
+  if (tls_) {
+    TlsStream encrypted(transport, *tls_);
+    if (finish_tls_handshake(encrypted, handshake, deadline)) serve_admitted(encrypted, handshake);
+  } else if (answer_handshake(transport, handshake, deadline)) {
+    serve_admitted(transport, handshake);
   }
+}
+
+// kHello or kAuth.
+bool Lane::answer_handshake(Stream& stream, Handshake& handshake, int64_t deadline_us) {
+  if (receive_header(stream, deadline_us) != Received::kRequest) return false;
+  // Nobody gets a buffer before it is known who asks.
+  if (header_.data_size != 0 || receive_front(stream, deadline_us) != Received::kRequest) return false;
+  wire::ReplyBuilder reply;
+  const auto taken = handshake.take(request_, reply);
+  drop_request();
+  return send_handshake_reply(stream, handshake, taken, reply, deadline_us);
+}
+
+bool Lane::finish_tls_handshake(TlsStream& stream, Handshake& handshake, int64_t deadline_us) {
+  // Bytes that came in the clear behind kHello must not pass for a request that was encrypted.
+  const Result<void> proved = received_ == 0 ? stream.shake_hands(deadline_us) : fail(EPROTO);
+  wire::ReplyBuilder reply;
+  const auto taken = handshake.take_tls_outcome(proved, reply);
+  if (!proved) {
+    server_.metrics.connections_refused.fetch_add(1);
+    return false;
+  }
+  request_ = {};
+  request_.header.op = static_cast<uint16_t>(wire::Op::kAuth);
+  return send_handshake_reply(stream, handshake, taken, reply, deadline_us);
+}
+
+bool Lane::send_handshake_reply(Stream& stream, const Handshake& handshake, Result<void> outcome,
+                                wire::ReplyBuilder& reply, int64_t deadline_us) {
+  if (!outcome) server_.metrics.connections_refused.fetch_add(1);
+  complete_header(server_, request_, outcome ? 0 : outcome.error().code, reply);
+  if (handshake.done() && handshake.session()) connection_ = handshake.session()->number_connection();
+  // Before the client hears that it is let in: what it is granted from then on must not be forgotten again.
+  if (handshake.done() && handshake.kind() == ConnectionKind::kControl && handshake.session()) {
+    control_token_ = handshake.session()->notifications().attach(accepted_us_);
+    if (control_token_ == 0) return false;
+    server_.leases.forget(handshake.session()->id());  // a client drops everything before it connects for control
+  }
+  stream.begin_send(gather(reply), {});
+  return stream.finish_send(deadline_us) && outcome;
+}
+
+void Lane::serve_admitted(Stream& stream, const Handshake& handshake) {
+  info_ = handshake.info();
   session_ = handshake.session();
   if (session_) {
     session_->connections.fetch_add(1);
     session_id_.store(session_->id());
   }
   let_in_.store(true);
-  if (handshake.kind() != ConnectionKind::kControl) return true;
-  if (received_ == 0) serve_control(server_, session_, socket_.get(), control_token_);
+  if (handshake.kind() != ConnectionKind::kControl) serve_requests(stream);
+  else if (received_ == 0) serve_control(server_, session_, socket_.get(), tls_.get(), control_token_);
+}
+
+bool Lane::is_still_admitted() {
+  const uint64_t generation = server_.access.generation();
+  if (generation == admitted_generation_.load(std::memory_order_relaxed)) return true;
+  if (!server_.access.policy()->keeps(info_)) return false;
+  admitted_generation_.store(generation, std::memory_order_relaxed);
+  return true;
+}
+
+// False: the connection ends. The client's next handshake tells it the new terms, or the reason.
+bool Lane::may_run_request() {
+  if (!is_still_admitted()) return false;
+  if (request_.op() != wire::Op::kMapPut || server_.access.policy()->may_put_map(info_)) return true;
+  spdlog::warn("map_put_refused peer={} reason=\"its address is not admitted\"", peer_.name);
   return false;
 }
 
@@ -105,6 +154,7 @@ void Lane::serve_requests(Stream& stream) {
     if (peer_.same_host) cpu_.follow(is_one_of_many_transfers() ? 0 : header_.cpu);
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
+    if (!may_run_request()) return;
 
     reply.header = {};
     reply.name.clear();
@@ -132,21 +182,28 @@ void Lane::serve_requests(Stream& stream) {
   server_.metrics.protocol_errors.fetch_add(1);
 }
 
+// Finishes a receive. 0: the connection is closed or broken.
+size_t Lane::await_bytes(Stream& stream, int64_t deadline_us) {
+  const auto more = stream.finish_receive(deadline_us, send_deadline_us_);
+  if (!more && more.error().code == EBADMSG)
+    spdlog::warn("tls_record_refused peer={} session={}", peer_.name, session_id());
+  return more.value_or(0);
+}
+
 // Receives until input_ holds `wanted` bytes. False: closed or broken.
 bool Lane::fill(Stream& stream, size_t wanted, int64_t deadline_us) {
   while (received_ < wanted) {
     if (!stream.receiving()) stream.begin_receive(std::span(input_).subspan(received_));
-    const auto more = stream.finish_receive(deadline_us, send_deadline_us_);
-    if (!more || *more == 0) return false;
-    received_ += *more;
+    const size_t more = await_bytes(stream, deadline_us);
+    if (more == 0) return false;
+    received_ += more;
   }
   return true;
 }
 
 Lane::Received Lane::receive_header(Stream& stream, int64_t deadline_us) {
-  const bool began = received_ != 0;
   // Silence between requests is a client's right; a request that has begun has to end.
-  if (!fill(stream, 1, deadline_us)) return began ? Received::kBroken : Received::kClosed;
+  if (!fill(stream, 1, deadline_us)) return tls_ && tls_->is_inside_record() ? Received::kBroken : Received::kClosed;
   if (!fill(stream, sizeof header_, deadline_us != 0 ? deadline_us : deadline_in(kFrameMs))) return Received::kBroken;
   std::memcpy(&header_, input_.data(), sizeof header_);
   if (!wire::check_header(header_)) {
@@ -173,9 +230,9 @@ bool Lane::receive_data(Stream& stream, std::span<std::byte> into) {
   std::memcpy(into.data(), input_.data() + front, have);
   while (have < into.size()) {
     stream.begin_receive(into.subspan(have));
-    const auto more = stream.finish_receive(deadline_in(kFrameMs), send_deadline_us_);
-    if (!more || *more == 0) return false;
-    have += *more;
+    const size_t more = await_bytes(stream, deadline_in(kFrameMs));
+    if (more == 0) return false;
+    have += more;
   }
   request_.data = into;
   return true;

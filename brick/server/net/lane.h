@@ -11,6 +11,7 @@
 #include "brick/server/net/lane_cpu.h"
 #include "brick/server/state/limits.h"
 #include "brick/server/net/stream_factory.h"
+#include "brick/server/net/tls_stream.h"
 
 namespace voldfs::server {
 
@@ -37,7 +38,9 @@ class Lane {
     sent_away_.store(true);
     cut();
   }
-  uint64_t session_id() const { return session_id_.load(std::memory_order_relaxed); }  // 0: none
+  uint64_t session_id() const { return session_id_.load(std::memory_order_acquire); }  // 0: none
+  // Whether the brick's access policy lets the connection go on. REQUIRES: the lane's thread, or session_id() != 0
+  bool is_still_admitted();
   // Whether it is one for requests, and none has come since then (monotonic_us()) nor is under way.
   bool is_silent_since(int64_t then_us) const {
     return !sent_away_.load() && silent_since_us_.load(std::memory_order_relaxed) <= then_us;
@@ -47,13 +50,20 @@ class Lane {
   // Everything below belongs to the lane's thread.
   static void* thread_main(void* lane);
   void serve();
-  bool shake_hands(Stream& stream);
+  void serve_connection(Stream& transport);
+  bool answer_handshake(Stream& stream, Handshake& handshake, int64_t deadline_us);
+  bool finish_tls_handshake(TlsStream& stream, Handshake& handshake, int64_t deadline_us);
+  bool send_handshake_reply(Stream& stream, const Handshake& handshake, Result<void> outcome, wire::ReplyBuilder& reply,
+                            int64_t deadline_us);
+  void serve_admitted(Stream& stream, const Handshake& handshake);
   void serve_requests(Stream& stream);
+  bool may_run_request();
 
   enum class Received { kRequest, kClosed, kBroken };
   Received receive_header(Stream& stream, int64_t deadline_us);
   Received receive_front(Stream& stream, int64_t deadline_us);
   bool receive_data(Stream& stream, std::span<std::byte> into);
+  size_t await_bytes(Stream& stream, int64_t deadline_us);
   bool fill(Stream& stream, size_t wanted, int64_t deadline_us);
   void drop_request();
   size_t transfer_size() const;
@@ -75,6 +85,10 @@ class Lane {
   std::atomic<uint64_t> session_id_{0};
   std::atomic<int64_t> silent_since_us_{INT64_MAX};  // INT64_MAX: it is not
 
+  ConnectionInfo info_;                           // constant after the handshake
+  std::atomic<uint64_t> admitted_generation_{0};  // of the access policy that has last been asked
+
+  std::unique_ptr<wire::TlsSession> tls_;  // null: in the clear
   uint64_t control_token_ = 0;  // of Notifications::attach(), on a control connection
   std::shared_ptr<Session> session_;
   uint64_t connection_ = 0;  // its number in the session

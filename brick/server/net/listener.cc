@@ -180,6 +180,7 @@ bool Listener::accept_one(const Socket& socket, const std::function<void(Accepte
   if (socket.kind != Kind::kUnix) {
     prepare_tcp(fd.get());
     peer.name = peer_name(address, size);
+    peer.address = peer.name.substr(0, peer.name.rfind(':'));
     peer.same_host = is_same_host(fd.get(), address);
   } else {
     ucred who{};

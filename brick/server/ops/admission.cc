@@ -5,6 +5,7 @@
 #include <thread>
 
 #include "brick/server/ops/operations.h"
+#include "brick/server/ops/read_only.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/tables/directories.h"
@@ -53,6 +54,8 @@ Admission::~Admission() {
 }
 
 int Admission::check(wire::ReplyBuilder& reply) {
+  if (server_.access.is_read_only() && !wire::caches_nothing(session_.client()) && begins_change(request_))
+    return EROFS;
   if (!server_.store.has_moves()) return 0;
   if (request_.header.flags & wire::kRequestFlagReclaim) {
     // What is reclaimed was there before any hold. But the mover no longer waits for a mount that has lost its opens.

@@ -18,7 +18,7 @@ class Admission {
   Admission(const Admission&) = delete;
   Admission& operator=(const Admission&) = delete;
 
-  // Call before the handler. Returns the status of a refusal, or 0.
+  // Call before the handler. Returns the status of a refusal, or 0. EROFS: the volume is read-only.
   int check(wire::ReplyBuilder& reply);
   bool may_grant() const { return may_grant_; }
   // Call after the handler. Returns a status that replaces the handler's, or 0.

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/disk_health.h"
+#include "brick/base/mount_entry.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/tables/open_files.h"
 
@@ -55,6 +56,25 @@ json reserve_of(const store::Reserve& reserve) {
       {"bytes", held.bytes}, {"target_bytes", target.bytes}, {"inodes", held.inodes}, {"target_inodes", target.inodes}};
 }
 
+json transport_of(const Session& session) {
+  const auto known = session.control_connection();
+  const ConnectionInfo connection = known.value_or(ConnectionInfo());
+  const char* const transport = connection.is_unix() ? "unix" : connection.is_encrypted ? "tls" : "tcp";
+  return {{"address", connection.address},
+          {"transport", known ? transport : ""},
+          {"encrypted", connection.is_encrypted},
+          {"knows_tls", connection.is_sealed},
+          {"previous_secret", connection.has_previous_secret}};
+}
+
+json access_of(const AccessPolicy& policy) {
+  json out = {{"encryption", policy.encryption_name()},
+              {"read_only", policy.is_read_only},
+              {"secret_id", secret_id(policy.keyring.current)}};
+  if (!policy.keyring.previous.empty()) out["previous_secret_until"] = policy.keyring.previous_until_s;
+  return out;
+}
+
 json clients_of(const Sessions& sessions) {
   json out = json::array();
   const int64_t now = boottime_ms();
@@ -65,11 +85,14 @@ json clients_of(const Sessions& sessions) {
                    {"session", session->id()},
                    {"connections", session->connections.load()},
                    {"requests", session->requests.load(std::memory_order_relaxed)},
+                   {"microseconds", session->microseconds.load(std::memory_order_relaxed)},
                    {"bytes_in", session->bytes_in.load(std::memory_order_relaxed)},
                    {"bytes_out", session->bytes_out.load(std::memory_order_relaxed)},
                    {"lease_left_ms", session->lease_end() - now},
                    {"reclaiming", session->to_reclaim()},
+                   {"internal", wire::caches_nothing(session->client())},
                    {"follows_moves", session->follows_moves()}});
+    out.back().update(transport_of(*session));
   }
   return out;
 }
@@ -106,6 +129,7 @@ std::string status_document(ServerState& server) {
               {"clients", clients_of(server.sessions)},
               {"operations", operations_of(metrics)}};
   out["follows_moves"] = true;
+  out.update(access_of(*server.access.policy()));
   if (json mover = json::parse(server.movers.report(), nullptr, false); mover.is_object())
     out["mover"] = std::move(mover);
   struct statvfs space;
@@ -114,8 +138,11 @@ std::string status_document(ServerState& server) {
     out["bytes_available"] = uint64_t{space.f_bavail} * space.f_frsize;
     out["inodes_total"] = uint64_t{space.f_files};
     out["inodes_free"] = uint64_t{space.f_favail};
+    if (const auto mount = mount_entry_of(server.store.root()))
+      out["file_system"] = {
+          {"type", mount->type}, {"device", mount->device}, {"options", mount->options}, {"block_size", space.f_bsize}};
   }
-  return out.dump();
+  return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
 std::string prometheus_document(ServerState& server) {
@@ -181,7 +208,9 @@ Result<void> op_map_put(Call& call) {
   const uint64_t before = call.store.map_version();
   const std::string_view document(reinterpret_cast<const char*>(call.request.data.data()), call.request.data.size());
   if (auto put = call.store.put_map(document); !put) return put;
-  if (call.store.map_version() != before && call.server != nullptr) call.server->spread_map();
+  if (call.server == nullptr) return {};
+  call.server->access.refresh_options();
+  if (call.store.map_version() != before) call.server->spread_map();
   return {};
 }
 

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <string>
 
+#include "brick/server/state/access_control.h"
 #include "brick/server/state/faults.h"
 #include "brick/server/state/lease_table.h"
 #include "brick/server/state/lock_table.h"
@@ -31,6 +32,7 @@ struct ServerState {
   Metrics& metrics;
   PayloadPool& payloads;
   Faults& faults;
+  AccessControl& access;
   const uint64_t incarnation;       // random, of this life of the brick
   const int64_t started_ms;         // boottime_ms()
   const int64_t started_at;         // seconds since 1970

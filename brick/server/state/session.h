@@ -8,10 +8,12 @@
 #include <ctime>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 
 #include "brick/base/clock.h"
 #include "brick/base/id.h"
+#include "brick/server/state/access_policy.h"
 #include "brick/server/state/notifications.h"
 #include "brick/server/state/operation.h"
 #include "brick/server/state/slot_file.h"
@@ -85,13 +87,19 @@ class Session {
   Notifications& notifications() { return notifications_; }
 
   // Where its control connection came from last (ADDRESS:PORT, or pid:PID of the unix socket), for people.
-  void set_peer(const std::string& peer) {
+  void set_peer(const std::string& peer, const ConnectionInfo& connection) {
     const std::lock_guard lock(peer_mutex_);
     peer_ = peer;
+    control_connection_ = connection;
   }
   std::string peer() const {
     const std::lock_guard lock(peer_mutex_);
     return peer_;
+  }
+  // Null: it has had none in this life of the brick.
+  std::optional<ConnectionInfo> control_connection() const {
+    const std::lock_guard lock(peer_mutex_);
+    return control_connection_;
   }
   int64_t since() const { return since_; }  // seconds since 1970, of this life of the brick
 
@@ -125,7 +133,8 @@ class Session {
   Notifications notifications_;
   const int64_t since_ = ::time(nullptr);
   mutable std::mutex peer_mutex_;
-  std::string peer_;  // guarded by peer_mutex_
+  std::string peer_;                                  // guarded by peer_mutex_
+  std::optional<ConnectionInfo> control_connection_;  // guarded by peer_mutex_
 };
 
 // Notes an operation's intent in its slot; without a slot, nowhere.

@@ -32,6 +32,9 @@ MapDocument::Brick brick_of(const json& entry) {
   brick.ordinal = static_cast<uint16_t>(ordinal);
   brick.path = entry.value("path", "");
   brick.generation = entry.value("generation", 0U);
+  if (const auto host = entry.find("host"); host != entry.end() && host->is_string())
+    brick.host = host->get<std::string>();
+  brick.is_gone = entry.contains("state") && entry.at("state") == "gone";
   return brick;
 }
 

@@ -26,6 +26,8 @@ struct MapDocument {
     uint16_t ordinal = 0;
     std::string path;
     uint32_t generation = 0;
+    std::string host{};  // address literal
+    bool is_gone = false;
   };
   std::string text;
   Id volume;

@@ -55,7 +55,7 @@ class Store {
   Store& operator=(const Store&) = delete;
 
   const Identity& identity() const;
-  const std::vector<uint8_t>& secret() const;
+  const std::vector<uint8_t>& secret() const;  // as it was at the start
   int root() const;      // O_RDONLY descriptor of the brick's directory
   int dot() const;       // of .voldfs
   int tmp() const;       // of .voldfs/tmp
@@ -98,6 +98,7 @@ class Store {
   Result<void> put_map(std::string_view document);
   uint64_t map_version() const;
   std::map<std::string, std::string> map_options() const;
+  MapDocument map_document() const;
   MapDocument::Moves moves() const;
   bool has_moves() const;  // moves().are_on, without a lock
 

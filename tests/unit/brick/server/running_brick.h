@@ -76,6 +76,12 @@ class RunningBrick {
     out.secret.assign(32, 0xaa);
     return out;
   }
+  // For a test that writes frames to the socket itself.
+  client::ClientOptions options_without_tls() const {
+    client::ClientOptions out = client_options();
+    out.offers_tls = false;
+    return out;
+  }
   std::unique_ptr<client::BrickClient> connect(client::Notifications notifications = {},
                                                const std::function<void(client::ClientOptions&)>& change = {},
                                                bool unix_socket = false) {

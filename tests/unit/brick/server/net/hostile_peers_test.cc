@@ -81,7 +81,7 @@ class HostilePeers : public testing::TestWithParam<Backend> {
   uint64_t connections() const { return nlohmann::json::parse(brick_.server->status())["connections"]; }
 
   RunningBrick brick_{GetParam()};
-  const client::ClientOptions member_ = brick_.client_options();
+  const client::ClientOptions member_ = brick_.options_without_tls();
   const Id friend_id_ = Id::random();
   const std::unique_ptr<client::BrickClient> friend_ =
       brick_.connect({}, [this](client::ClientOptions& options) { options.client = friend_id_; });

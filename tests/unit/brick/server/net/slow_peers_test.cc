@@ -26,7 +26,7 @@ INSTANTIATE_TEST_SUITE_P(Streams, StalledPeersSlow, both_backends(), testing::Pr
 
 TEST_P(StalledPeersSlow, FrameThatDoesNotGoOn_IsHungUpOnInTime) {
   RunningBrick brick(120'000, GetParam());
-  const auto options = brick.client_options();
+  const auto options = brick.options_without_tls();
   const auto control = Connection::open(brick.address(), options, ConnectionKind::kControl, 0);
   ASSERT_TRUE(control);
   const auto data = pattern(wire::kDataMax);
@@ -46,7 +46,7 @@ TEST_P(StalledPeersSlow, FrameThatDoesNotGoOn_IsHungUpOnInTime) {
 
 // A client of its own, which sends and receives as it likes.
 struct Member {
-  explicit Member(const RunningBrick& brick) : options(brick.client_options()) {
+  explicit Member(const RunningBrick& brick) : options(brick.options_without_tls()) {
     control = open(brick, ConnectionKind::kControl, 0);
     if (control) connection = open(brick, ConnectionKind::kRequests, control->welcome().session);
   }

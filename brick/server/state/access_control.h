@@ -1,0 +1,43 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+
+#include "brick/server/state/access_policy.h"
+#include "brick/store/disk/keyring_files.h"
+#include "brick/store/tables/store.h"
+
+namespace voldfs::server {
+
+// Keeps the brick's AccessPolicy in step with its map and its keyring. Any thread.
+class AccessControl {
+ public:
+  // `map_file`: the one that the brick was started with; may be empty.
+  AccessControl(store::Store& store, const std::string& map_file);
+
+  std::shared_ptr<const AccessPolicy> policy() const;
+  // For each request, without a lock. The generation is above 0, and grows after each change of policy().
+  uint64_t generation() const { return generation_.load(); }
+  bool is_read_only() const { return is_read_only_.load(); }
+
+  // Call after the store has taken a map.
+  void refresh_options();
+  // Reads the keyring's file, and ends the previous secret when it is due. Blocks on the disk.
+  void refresh_keyring();
+
+ private:
+  void publish(AccessPolicy next);  // REQUIRES: refresh_mutex_
+
+  store::Store& store_;
+  std::mutex refresh_mutex_;                    // taken before mutex_ and the store's locks
+  store::KeyringFiles keyring_files_;           // guarded by refresh_mutex_
+  mutable std::mutex mutex_;                    // a leaf
+  std::shared_ptr<const AccessPolicy> policy_;  // read with either mutex held, changed with both
+  std::atomic<uint64_t> generation_{0};
+  std::atomic<bool> is_read_only_{false};
+};
+
+}  // namespace voldfs::server

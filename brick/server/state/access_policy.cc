@@ -1,0 +1,77 @@
+#include "brick/server/state/access_policy.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/wire/access.h"
+
+namespace voldfs::server {
+namespace {
+
+bool admits_address(const AccessPolicy& policy, const ConnectionInfo& connection, bool is_internal) {
+  if (connection.is_unix()) return true;
+  const auto lists = [&](const AddressList& list) { return list.contains(connection.address); };
+  const bool is_server = std::ranges::any_of(policy.servers, lists);
+  // A client says itself that it is internal, so that counts only on a server.
+  if (is_internal && (is_server || connection.same_host)) return true;
+  return !lists(policy.rejected) && (is_server || !policy.allowed || lists(*policy.allowed));
+}
+
+}  // namespace
+
+void AccessPolicy::apply(const store::MapDocument& map) {
+  const auto option = [&map](const char* key) {
+    const auto found = map.options.find(key);
+    return found == map.options.end() ? std::string() : found->second;
+  };
+  const std::string wanted = option("transport.encryption");
+  encryption = wanted == "off" ? Encryption::kOff : wanted == "required" ? Encryption::kRequired : Encryption::kOn;
+  is_read_only = option("features.read-only") == "on";
+
+  const auto allow = AddressList::parse(option("auth.allow")), reject = AddressList::parse(option("auth.reject"));
+  rejected = reject.value_or(AddressList());
+  if (allow && reject) {
+    allowed = allow->empty() ? std::nullopt : std::optional(*allow);
+  } else {
+    spdlog::error("only_servers_admitted option={} reason={}", allow ? "auth.reject" : "auth.allow",
+                  allow ? reject.error() : allow.error());
+    allowed = AddressList();
+  }
+  servers.clear();
+  for (const store::MapDocument::Brick& brick : map.bricks)
+    if (auto host = AddressList::parse(brick.host); host && !brick.is_gone) servers.push_back(std::move(*host));
+}
+
+const char* AccessPolicy::encryption_name() const {
+  return encryption == Encryption::kOff ? "off" : encryption == Encryption::kOn ? "on" : "required";
+}
+
+bool AccessPolicy::encrypts(const ConnectionInfo& connection) const {
+  return connection.offers_tls && !connection.is_unix() && encryption != Encryption::kOff;
+}
+
+Result<void> AccessPolicy::admit(const ConnectionInfo& connection) const {
+  const Secret& secret = connection.secret;
+  const bool is_known = secret.empty() ? connection.is_unix() : secret == keyring.current || secret == keyring.previous;
+  if (!is_known) return fail(EACCES);
+  if (encryption == Encryption::kRequired && !connection.is_encrypted && !connection.is_unix())
+    return fail(wire::kTlsRequired);
+  if (connection.role == ConnectionInfo::Role::kMonitor) return {};
+  if (!admits_address(*this, connection, connection.role == ConnectionInfo::Role::kInternal))
+    return fail(wire::kAddressRefused);
+  return {};
+}
+
+bool AccessPolicy::keeps(const ConnectionInfo& connection) const {
+  if (!admit(connection)) return false;
+  if (connection.role == ConnectionInfo::Role::kMonitor) return true;  // it asks once, and would not come again
+  const bool has_previous_secret = !connection.secret.empty() && connection.secret != keyring.current;
+  return connection.is_encrypted == encrypts(connection) && connection.has_previous_secret == has_previous_secret;
+}
+
+bool AccessPolicy::may_put_map(const ConnectionInfo& connection) const {
+  return admits_address(*this, connection, true);
+}
+
+}  // namespace voldfs::server

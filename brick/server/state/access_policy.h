@@ -1,0 +1,57 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "brick/base/address_list.h"
+#include "brick/base/keyring.h"
+#include "brick/store/disk/map_document.h"
+
+namespace voldfs::server {
+
+// What the handshake has found out about a connection.
+struct ConnectionInfo {
+  enum class Role : uint8_t {
+    kMount,
+    kInternal,  // a mover, a brick's maintenance, or a tool that changes the volume
+    kMonitor,   // it has no session
+  };
+  Role role = Role::kMount;
+  std::string address;  // empty: the unix socket
+  bool same_host = false;
+  Secret secret;  // that it has proved; empty: none, on the unix socket
+  bool has_previous_secret = false;
+  bool is_sealed = false;  // false: the client is older than TLS
+  bool offers_tls = false;
+  bool is_encrypted = false;
+
+  bool is_unix() const { return address.empty(); }
+};
+
+// Who may connect to a brick, and how: the volume's options and secrets at one time (docs/security.md). A value.
+struct AccessPolicy {
+  enum class Encryption : uint8_t { kOff, kOn, kRequired };
+
+  Keyring keyring;
+  Encryption encryption = Encryption::kOn;
+  bool is_read_only = false;
+  std::optional<AddressList> allowed;  // null: everybody
+  AddressList rejected;
+  std::vector<AddressList> servers;  // the hosts of the volume's bricks
+
+  // Sets all but the keyring. A list that cannot be understood is logged, and admits only the servers.
+  void apply(const store::MapDocument& map);
+  const char* encryption_name() const;
+
+  bool encrypts(const ConnectionInfo& connection) const;
+  // EACCES: its secret does not count any more. wire::kTlsRequired, wire::kAddressRefused.
+  Result<void> admit(const ConnectionInfo& connection) const;
+  // Whether a handshake would have the same outcome now. Otherwise the connection has to end.
+  bool keeps(const ConnectionInfo& connection) const;
+  // A monitor is admitted from any address. But a map of its own would lift the lists.
+  bool may_put_map(const ConnectionInfo& connection) const;
+};
+
+}  // namespace voldfs::server
