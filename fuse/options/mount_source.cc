@@ -16,6 +16,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/client/connection.h"
 #include "dht/map/map_file.h"
+#include "dht/map/secret_file.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/options/map_copies.h"
 #include "fuse/options/mount_paths.h"
@@ -94,11 +95,12 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
   const std::string cache = options.map_cache.empty() ? kCacheDirectory : options.map_cache;
   auto copy = find_map_copy(source.volume, servers, {cache, kNodeStateDirectory});
   const bool is_certain = copy && copy->is_certain;
-  auto secret = dht::read_secret(secret_of(source, options, is_certain && copy->is_of_node));
+  FoundVolume out;
+  out.secret_file = secret_of(source, options, is_certain && copy->is_of_node);
+  auto secret = dht::read_secret(out.secret_file);
   if (!secret) return explain(std::move(secret.error()));
   if (copies == Copies::kNot) copy.reset();
 
-  FoundVolume out;
   out.cached_map = cache + "/" + source.volume + ".json";
   // Of a volume that was stopped when the copy was made, somebody may know more.
   if (!copy || !is_certain || !copy->map.started) {
@@ -118,7 +120,10 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
     if (!copy->map.started)
       return explain("volume " + source.volume + " is stopped; on one of its nodes: voldctl volume start " +
                      source.volume);
-    if (copy->is_of_node) secret = dht::read_secret(secret_of(source, options, true));
+    if (copy->is_of_node) {
+      out.secret_file = secret_of(source, options, true);
+      secret = dht::read_secret(out.secret_file);
+    }
     if (!secret) return explain(std::move(secret.error()));
   }
   out.map = std::move(copy->map);
@@ -131,7 +136,8 @@ Explained<FoundVolume> find_mapped_volume(const MountSource& source, const Mount
   FoundVolume out;
   auto map = dht::read_map_file(source.map_file);
   if (!map) return explain(std::move(map.error()));
-  auto secret = dht::read_secret(secret_of(source, options, false));
+  out.secret_file = secret_of(source, options, false);
+  auto secret = dht::read_secret(out.secret_file);
   if (!secret) return explain(std::move(secret.error()));
   out.map = std::move(*map);
   out.secret = std::move(*secret);
@@ -184,6 +190,17 @@ Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions
       return explain("volume-name or volume-id says \"" + name + "\", but the source is volume " + found->map.name);
   }
   return found;
+}
+
+std::shared_ptr<client::SecretSource> follow_secret(const FoundVolume& found, const std::string& mount_point) {
+  const std::string inside = mount_point.ends_with('/') ? mount_point : mount_point + '/';
+  // A symbolic link anywhere in the path may lead there.
+  for (std::filesystem::path part = found.secret_file; part.has_relative_path(); part = part.parent_path()) {
+    std::error_code error;
+    const std::string real = std::filesystem::canonical(part, error).string() + '/';
+    if (error || real.starts_with(inside)) return nullptr;
+  }
+  return std::make_shared<dht::SecretFile>(found.secret_file, found.secret);
 }
 
 void save_map(const std::string& path, std::string_view json) {

@@ -1,9 +1,11 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/client/secret_source.h"
 #include "dht/map/volume_map.h"
 #include "fuse/options/mount_options.h"
 
@@ -23,6 +25,7 @@ struct MountSource {
 struct FoundVolume {
   dht::VolumeMap map;
   std::vector<uint8_t> secret;
+  std::string secret_file;
   std::string cached_map;  // where a newer map is to be kept; empty: nowhere
   bool from_copy = false;  // the map may be of a volume that has gone
 };
@@ -36,6 +39,10 @@ enum class Copies { kWelcome, kNot };
 // and otherwise /etc/voldfs/secrets/VOLUME. Copies::kNot: no copy will do, because one has turned out to be of no use.
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options,
                                    Copies copies = Copies::kWelcome);
+
+// Lets a mount at `mount_point` follow its secret's file through a rotation. Null if the mount hides that file: reading
+// it would wait for the mount itself.
+std::shared_ptr<client::SecretSource> follow_secret(const FoundVolume& found, const std::string& mount_point);
 
 // Keeps a newer map, by rename. A map that cannot be kept is a warning in the log.
 void save_map(const std::string& path, std::string_view json);

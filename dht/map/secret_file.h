@@ -1,0 +1,31 @@
+#pragma once
+
+#include <mutex>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "brick/client/secret_source.h"
+
+namespace voldfs::dht {
+
+// A mount's secret, which follows its file. A file that is missing, damaged or wrong does no harm: the secret in use is
+// kept until a brick has confirmed another. Then it is forgotten, so that its holders cannot pose as bricks. Any
+// thread.
+class SecretFile final : public client::SecretSource {
+ public:
+  SecretFile(std::string path, Secret in_use) : path_(std::move(path)), in_use_(std::move(in_use)) {}
+
+  std::vector<Secret> candidates() const override;
+  void refresh() override;
+  void confirm(const Secret& secret) override;
+
+ private:
+  const std::string path_;
+  mutable std::mutex mutex_;  // a leaf; guards the rest
+  Secret in_use_;
+  Secret in_file_;       // as last read; empty: not known
+  std::string problem_;  // the last one that was logged
+};
+
+}  // namespace voldfs::dht
