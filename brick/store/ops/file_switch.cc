@@ -96,10 +96,12 @@ Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const 
       if (!fd) return fail_errno();
       if (auto flags = unprotect(fd.get()); !flags) return fail(flags.error());
     }
+    const unique_fd inode(::openat(dir.fd(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    if (!inode) return fail_errno();
     large = hold_large(dir.fd(), name, *entry);
     if (::unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
-    // The descriptor keeps the inode, which its handle would still open.
-    return large && entry->attr.nlink == 1 ? remove_xattr(large.get(), kXattrId) : Result<void>();
+    // Its handle would still open the inode for as long as any process on this host has a descriptor of it.
+    return entry->attr.nlink == 1 ? remove_xattr(inode.get(), kXattrId) : Result<void>();
   });
   if (!dropped) return fail(dropped.error());
   return large;
