@@ -55,6 +55,16 @@ Result<void> check_same_project(int staging, int dir) {
   return (to.fsx_xflags & FS_XFLAG_PROJINHERIT) && to.fsx_projid != from.fsx_projid ? fail(EXDEV) : Result<void>();
 }
 
+// A new file gets these from its directory. The copy is to have only those of the original.
+Result<void> clear_inherited_flags(int fd) {
+  constexpr int kInherited = FS_NOATIME_FL | FS_NODUMP_FL | FS_SYNC_FL;
+  int flags = 0;
+  if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0)
+    return errno == ENOTTY || errno == EOPNOTSUPP ? Result<void>() : fail_errno();
+  int wanted = flags & ~kInherited;
+  return wanted == flags || ::ioctl(fd, FS_IOC_SETFLAGS, &wanted) == 0 ? Result<void>() : fail_errno();
+}
+
 // Returns a descriptor from which the links are made. A regular file inherits its directory's project.
 Result<unique_fd> make_staged_inode(int staging, int dir, const wire::StageStep& step, const std::string& target) {
   const std::string name = staged_name(step.file, 0);
@@ -62,6 +72,7 @@ Result<unique_fd> make_staged_inode(int staging, int dir, const wire::StageStep&
   if (S_ISREG(step.attr.mode)) {
     fd.reset(::openat(dir, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, S_IRUSR | S_IWUSR));
     if (!fd || ::linkat(fd.get(), "", staging, name.c_str(), AT_EMPTY_PATH) != 0) return fail_errno();
+    if (auto cleared = clear_inherited_flags(fd.get()); !cleared) return fail(cleared.error());
     return fd;
   }
   if (auto same = check_same_project(staging, dir); !same) return fail(same.error());
