@@ -77,6 +77,13 @@ Explained<Identity> identity_of(const json& file, const std::string& path) {
   return identity;
 }
 
+// A file that is written again keeps its date.
+int64_t creation_time(int dot) {
+  const json file = parse_json_or_null(read_small_file(dot, kFileName).value_or(""), kSmallJson);
+  const bool is_known = file.contains("created") && file["created"].is_number_integer();
+  return is_known ? file["created"].get<int64_t>() : static_cast<int64_t>(time(nullptr));
+}
+
 }  // namespace
 
 Explained<std::optional<Identity>> read_identity(int dot, const std::string& path) {
@@ -105,7 +112,7 @@ Result<void> write_identity(int dot, const Identity& identity) {
                {"brick", identity.brick.uuid()},
                {"ordinal", identity.ordinal},
                {"file_system", identity.file_system},
-               {"created", static_cast<int64_t>(time(nullptr))}};
+               {"created", creation_time(dot)}};
   if (identity.generation != 0) file["generation"] = identity.generation;
   return write_small_file(dot, kFileName, file.dump(2) + "\n", 0600);
 }

@@ -44,9 +44,9 @@ class StoreOfGrownVolume : public testing::Test {
     const auto store = Store::open(options_);
     return store ? std::string() : std::string(store.error());
   }
-  int incompat() const {
-    return nlohmann::json::parse(std::ifstream(options_.path + "/.voldfs/brick.json")).at("incompat").get<int>();
-  }
+  std::string identity_file() const { return options_.path + "/.voldfs/brick.json"; }
+  nlohmann::json identity() const { return nlohmann::json::parse(std::ifstream(identity_file())); }
+  int incompat() const { return identity().at("incompat").get<int>(); }
 
  private:
   ScratchDirectory scratch_;
@@ -54,7 +54,10 @@ class StoreOfGrownVolume : public testing::Test {
   nlohmann::json map_;
 };
 
-TEST_F(StoreOfGrownVolume, FirstTask_LocksOutOlderPrograms) {
+TEST_F(StoreOfGrownVolume, FirstTask_LocksOutOlderPrograms_AndKeepsTheDate) {
+  nlohmann::json old = identity();
+  old["created"] = 1234;
+  std::ofstream(identity_file()) << old;
   EXPECT_EQ("", open_with_next_map());
   EXPECT_EQ(0, incompat());
   map()["format"] = 2;
@@ -62,6 +65,7 @@ TEST_F(StoreOfGrownVolume, FirstTask_LocksOutOlderPrograms) {
   map()["task"]["running"] = true;
   EXPECT_EQ("", open_with_next_map());
   EXPECT_EQ(1, incompat());
+  EXPECT_EQ(1234, identity().at("created"));
   EXPECT_EQ("", open_with_next_map());
 }
 
