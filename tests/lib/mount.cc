@@ -31,8 +31,10 @@
 #include "brick/client/connection.h"
 #include "dht/map/secret.h"
 #include "dht/map/volume_map.h"
+#include "tests/lib/endless_rebalance.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/seed.h"
 #include "tests/lib/time_scale.h"
 
 namespace voldfs::test {
@@ -240,12 +242,15 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
   std::ofstream(map_file()) << map.to_json();
   if (auto made = dht::make_secret(map_file().string() + ".secret"); !made) give_up(made.error());
   for (size_t i = 0; i < options.bricks; i++) start_brick(i);
+  if (options.rebalances || environment("VOLDFS_TEST_REBALANCE", 0) != 0)
+    rebalance_ = std::make_unique<EndlessRebalance>(std::move(map), map_file());
 }
 
 MountedVolume::~MountedVolume() {
   if (connections_cut_ == 0u) ADD_FAILURE() << "connections were to be cut, and none was";
   for (Mount& mount : mounts_) end(mount);
   mounts_.clear();
+  stop_rebalance();
   if (!is_checked_ && !testing::Test::HasFailure() && check_bricks(client_was_killed_) != 0)
     ADD_FAILURE() << "the bricks are not as they should:\n" << logs();
   bricks_.clear();
@@ -290,7 +295,10 @@ void MountedVolume::cut_connections(size_t index) {
 
 void MountedVolume::kill_brick(size_t index) { bricks_[index].process->kill_hard(); }
 
+void MountedVolume::stop_rebalance() { rebalance_.reset(); }
+
 int MountedVolume::check_bricks(bool may_have_orphans) {
+  stop_rebalance();
   is_checked_ = true;
   std::vector<std::string> arguments{"--map=" + map_file().string()};
   for (size_t i = 0; i < bricks_.size(); i++) {

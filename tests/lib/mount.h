@@ -17,6 +17,8 @@
 
 namespace voldfs::test {
 
+class EndlessRebalance;
+
 // A process of the test's own: killed by its pid when this object goes, and by the kernel when the test dies. One
 // thread.
 class Process {
@@ -78,6 +80,8 @@ class MountedVolume {
     size_t brick_descriptors = 0;  // that a brick may have; 0: as many as the test
     // Puts into a brick's directory what it is to adopt.
     std::function<void(size_t index, const std::filesystem::path&)> fill{};
+    // Files and directories move between the bricks all the time. VOLDFS_TEST_REBALANCE=1 turns it on for every test.
+    bool rebalances = false;
   };
   explicit MountedVolume(size_t bricks = 2) : MountedVolume(Options{.bricks = bricks}) {}
   explicit MountedVolume(const Options& options);
@@ -94,6 +98,10 @@ class MountedVolume {
   Process& brick(size_t index) { return *bricks_[index].process; }
   void kill_brick(size_t index);
   void start_brick(size_t index);  // also after a kill
+  // REQUIRES: Options::rebalances.
+  const EndlessRebalance& rebalance() const { return *rebalance_; }
+  // Does nothing if none runs. check_bricks() calls it.
+  void stop_rebalance();
   // Kills all bricks and has voldcheck(8) look at them. Returns how many errors it finds, without orphans if there may
   // be some; -1: it does not end, or cannot look.
   int check_bricks(bool may_have_orphans = false);
@@ -132,6 +140,7 @@ class MountedVolume {
   std::optional<Spawner> spawner_;            // in the test's mount namespace; the bricks die with it
   std::vector<Brick> bricks_;
   std::vector<Mount> mounts_;
+  std::unique_ptr<EndlessRebalance> rebalance_;
   Id volume_;
   std::optional<size_t> connections_cut_;  // empty: nobody has tried
   bool is_checked_ = false;

@@ -100,6 +100,7 @@ class Stress : public testing::TestWithParam<Mounts> {
 
   void check_offline() {
     for (size_t i = 0; i < mounts_.size(); i++) volume_.unmount(i);
+    volume_.stop_rebalance();
     std::vector<std::string> arguments{"--map=" + volume_.map_file().string()};
     for (size_t i = 0; i < kBricks; i++) {
       EXPECT_EQ(volume_.brick(i).terminate(kStressWaitMs), 0);

@@ -1,0 +1,103 @@
+#include "tests/lib/endless_rebalance.h"
+
+#include <gtest/gtest.h>
+#include <signal.h>
+
+#include <algorithm>
+#include <chrono>
+#include <fstream>
+#include <iostream>
+#include <nlohmann/json.hpp>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "brick/client/connection.h"
+#include "tests/lib/eventually.h"
+
+namespace voldfs::test {
+namespace {
+
+constexpr std::chrono::milliseconds kMoverPoll{40};
+constexpr std::chrono::seconds kTaskTimeMax{2};  // a task never completes while a file is open by passthrough
+
+bool have_movers_ended(const std::vector<dht::Progress>& reports) {
+  return std::ranges::none_of(reports,
+                              [](const auto& each) { return each.state == dht::Progress::State::kInProgress; });
+}
+
+}  // namespace
+
+EndlessRebalance::EndlessRebalance(dht::VolumeMap map, std::filesystem::path map_file)
+    : map_file_(std::move(map_file)), map_(std::move(map)), told_versions_(map_.bricks.size()) {
+  client_.client = Id::random();
+  client_.volume = map_.volume;
+  client_.secret = dht::read_secret(map_file_.string() + ".secret").value();
+  map_.options["cluster.rebal-throttle"] = "aggressive";
+  begin_task();
+  thread_ = std::jthread([this](const std::stop_token& stop) { run(stop); });
+}
+
+EndlessRebalance::~EndlessRebalance() {
+  thread_.request_stop();
+  thread_.join();
+  map_.task->running = false;
+  ++map_.version;
+  EXPECT_TRUE(eventually([this] {
+    const std::vector<dht::Progress> reports = poll();
+    return reports.size() < map_.bricks.size() || have_movers_ended(reports);  // a batch waits for a dead brick
+  })) << "the movers do not stop";
+  std::ofstream(map_file_) << map_.to_json();
+  std::cout << "rebalanced: tasks=" << map_.layouts.size() - 1 << " flips=" << flips_ << " moves=" << moves_ << '\n';
+}
+
+void EndlessRebalance::run(const std::stop_token& stop) {
+  sigset_t all;
+  ::sigfillset(&all);
+  ::pthread_sigmask(SIG_BLOCK, &all, nullptr);  // the test's signals are for its own threads
+  for (;; begin_task()) {
+    const auto until = std::chrono::steady_clock::now() + kTaskTimeMax * time_scale();
+    std::vector<dht::Progress> reports;
+    do {
+      reports = poll();
+      // Later tasks take longer, so that the map has room for the layouts of the longest test.
+      std::this_thread::sleep_for(kMoverPoll + std::chrono::milliseconds(map_.layouts.size()));
+    } while (!stop.stop_requested() && !have_movers_ended(reports) && std::chrono::steady_clock::now() < until);
+    for (const dht::Progress& report : reports) moves_ += report.files, flips_ += report.directories;
+    if (stop.stop_requested()) return;
+  }
+}
+
+void EndlessRebalance::begin_task() {
+  const uint32_t epoch = map_.newest_layout().epoch() + 1;
+  std::vector<dht::Target> targets = map_.layouts.front().targets();
+  if (targets.size() > 1) targets[epoch % targets.size()].weight = 0;
+  map_.layouts.emplace_back(epoch, map_.newest_layout().rule(), std::move(targets));
+  map_.task = dht::Task{.id = Id::random(), .kind = dht::TaskKind::kRebalance, .force = true};
+  ++map_.version;
+}
+
+std::vector<dht::Progress> EndlessRebalance::poll() {
+  std::vector<dht::Progress> reports;
+  for (const dht::BrickEntry& brick : map_.bricks) {
+    client::BrickAddress address;
+    address.brick = brick.id;
+    address.ordinal = brick.ordinal;
+    address.host = brick.host;
+    address.port = brick.port;
+    if (uint64_t& told = told_versions_.at(brick.ordinal - 1U); told != map_.version) {
+      const std::string text = map_.to_json();
+      if (client::ask(address, client_, wire::Op::kMapPut, std::as_bytes(std::span(text)))) told = map_.version;
+    }
+    const auto status = client::ask(address, client_, wire::Op::kStatus);
+    if (!status) continue;
+    const auto* text = reinterpret_cast<const char*>(status->data());
+    nlohmann::json mover = nlohmann::json::parse(text, text + status->size())["mover"];
+    auto report = dht::Progress::parse(mover.dump());
+    if (mover["state"] == "stopped") report.state = dht::Progress::State::kStopped;  // parse() would resume it
+    reports.push_back(report.task == map_.task->id ? report : dht::Progress());
+  }
+  return reports;
+}
+
+}  // namespace voldfs::test
