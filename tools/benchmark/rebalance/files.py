@@ -45,9 +45,10 @@ class Tree(NamedTuple):
         return [f"d{n % self.directories}/f{n}" for n in range(self.files)]
 
     def chunks(self, path: str) -> Iterator[bytes]:
-        generator = random.Random(path)
-        for offset in range(0, self.file_bytes, MIB):
-            yield generator.randbytes(min(MIB, self.file_bytes - offset))
+        """Each is the one before, shifted by a byte. New random bytes would take longer than the disk."""
+        pool = random.Random(path).randbytes(min(MIB, self.file_bytes) + self.file_bytes // MIB)
+        for n, offset in enumerate(range(0, self.file_bytes, MIB)):
+            yield pool[n:n + min(MIB, self.file_bytes - offset)]
 
     def write(self, top: str) -> None:
         for n in range(self.directories):

@@ -110,6 +110,7 @@ def foreground(run: Run, tree: Tree) -> Figures:
         raise WrongResult("the workload has made no progress")
     figures = {"seconds": seconds, "memory_growth_mib": growth_mib(), "alone_per_s": alone, "beside_per_s": rate(),
                "kept_percent": 100 * rate() / alone}
+    print(f"foreground: {rate():.0f} of {alone:.0f} files/s are kept for {seconds:.1f} s", file=sys.stderr)
     run.check(tree)
     return figures
 
@@ -119,7 +120,8 @@ def pause(run: Run) -> Figures:
     os.mkdir(directory)
     names = [f"f{n}" for n in range(run.sizes.names)]
     for name in names:
-        create(f"{directory}/{name}")
+        os.mknod(f"{directory}/{name}")
+    print("pause: the names are made", file=sys.stderr)
     run.grow("normal")
     loop = Loop(lambda n: create(f"{directory}/p{n}"), CREATE_REST_S)
     with loop.running():
@@ -129,6 +131,7 @@ def pause(run: Run) -> Figures:
     with loop.running():
         figures["seconds"] = run.volume.rebalance("fix-layout")
     figures |= {"longest_ms": 1000 * loop.longest_s, "memory_growth_mib": growth_mib()}
+    print(f"pause: the layout is fixed after {figures['seconds']:.1f} s", file=sys.stderr)
     run.volume.remount()
     expect_names(os.listdir(directory), names + [f"p{n}" for n in range(loop.count)])
     for n in range(LATER_NAMES):
