@@ -23,14 +23,18 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
                     return end_abandoned_removal(names, dir, waited_ms, caller);
                   }),
       opens(topology, rpc, releases, locks,
-            [this](const NodePtr& node, const Caller& caller) { return relocate(names, node, caller); }) {
+            [this](const NodePtr& node, const Caller& caller) { return relocate(names, node, caller); }),
+      writes(topology, rpc, coherence, options) {
   coherence.listen(cache);
   coherence.listen(look_ahead);
+  coherence.listen(writes);
   topology.start(std::move(map), [this](SubvolumeId ordinal) {
     client::Notifications notifications;
     coherence.subscribe(ordinal, notifications);
     notifications.lock_granted = [this, ordinal](const wire::LockBody& lock) { locks.notified(ordinal, lock); };
-    notifications.reclaim = [this](SubvolumeId restarted, bool lost) { return opens.reclaim(restarted, lost); };
+    notifications.reclaim = [this](SubvolumeId restarted, bool lost) {
+      return opens.reclaim(restarted, lost) && writes.reclaim(restarted);
+    };
     notifications.moved = [this](const wire::Link& copy) { opens.follow_later(copy); };
     notifications.is_listing = [this](const wire::DirRef& next) { return stands_in_way_of_flip(names, next); };
     return notifications;
@@ -39,6 +43,9 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
 
 // First the threads that send requests by themselves end. Then the subvolumes end, whose threads call the members.
 Components::~Components() {
+  open_ahead.stop();
+  writes.stop();
+  contents.stop();
   opens.stop();
   locks.stop();
   look_ahead.stop();

@@ -3,7 +3,10 @@
 #include <atomic>
 #include <memory>
 
+#include "dht/files/content_cache.h"
+#include "dht/files/open_ahead.h"
 #include "dht/files/open_file_table.h"
+#include "dht/files/write_behind.h"
 #include "dht/names/namespace.h"
 
 namespace voldfs::dht {
@@ -34,6 +37,9 @@ struct Components {
                         directories, router, look_ahead, releases,  finished_txns, directory_ids, settle_after_ms};
   LockWaits locks{topology, rpc};
   OpenFileTable opens;
+  WriteBehind writes;
+  ContentCache contents{rpc, coherence.grants()};
+  OpenAhead open_ahead{names};
   // Bytes of the pages that open directories keep for their next read. A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
 };

@@ -1,5 +1,7 @@
 #include "dht/volume.h"
 
+#include <fcntl.h>
+
 #include <utility>
 
 #include "dht/components.h"
@@ -9,6 +11,26 @@
 #include "dht/names/name_ops.h"
 
 namespace voldfs::dht {
+namespace {
+
+// Gives the brick what this mount still holds back of a file: a read, and gathered writes.
+Result<void> bring_up_to_date(Components& parts, const Node& node, const Caller& caller) {
+  parts.contents.report_read(node);
+  return parts.writes.flush(node, caller);
+}
+
+// Whether attributes that were asked for at `since` may lack some of that.
+bool may_be_outdated(const Components& parts, const Node& node, uint64_t since) {
+  return parts.writes.may_lack_writes(node, since) || parts.contents.has_unreported_read(node);
+}
+
+// Runs a change of the node after all of that.
+auto in_order(Components& parts, const Node& node, const Caller& caller, const auto& change) {
+  parts.contents.report_read(node);
+  return parts.writes.bypass(node, caller, change);
+}
+
+}  // namespace
 
 Volume::Volume(std::unique_ptr<Components> components) : parts_(std::move(components)) {}
 Volume::~Volume() = default;
@@ -49,12 +71,20 @@ int64_t Volume::recall_term_ms(const NodePtr& dir, std::string_view name) const 
 }
 
 Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing) {
+  const uint64_t since = parts_->writes.now();
+  auto found = dht::lookup(parts_->names, dir, name, caller, missing);
+  if (!found || !may_be_outdated(*parts_, *found->node, since)) return found;
+  if (auto sent = bring_up_to_date(*parts_, *found->node, caller); !sent) return fail(sent.error());
   return dht::lookup(parts_->names, dir, name, caller, missing);
 }
 
 Result<Created> Volume::create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
                                const Caller& caller) {
-  return create_file(parts_->names, parts_->opens, dir, name, mode, flags, caller);
+  if ((flags & wire::kOpenGather) && !parts_->writes.is_on()) flags &= ~wire::kOpenGather;
+  const uint64_t since = parts_->writes.now();
+  auto made = create_file(parts_->names, parts_->opens, dir, name, mode, flags, caller);
+  if (made) parts_->writes.created(*made, since);
+  return made;
 }
 
 Result<Created> Volume::tmpfile(const NodePtr& dir, uint32_t mode, uint32_t flags, const Caller& caller) {
@@ -86,14 +116,19 @@ Result<void> Volume::rmdir(const NodePtr& dir, std::string_view name, const Call
 Result<void> Volume::rename(const NodePtr& from, std::string_view name, const NodePtr& to, std::string_view to_name,
                             uint32_t flags, const Caller& caller, const Id& expected, const Id& expected_target,
                             Renamed* renamed) {
+  // So that a crash of this client does not leave an incomplete file in the place of a whole one.
+  if (auto flushed = parts_->writes.flush(*from, name, caller); !flushed) return flushed;
   return rename_entry(parts_->names, from, name, to, to_name, flags, caller, expected, expected_target, renamed);
 }
 
 Result<Entry> Volume::link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller) {
-  return make_link(parts_->names, node, dir, name, caller);
+  return in_order(*parts_, *node, caller, [&] { return make_link(parts_->names, node, dir, name, caller); });
 }
 
 Result<Entry> Volume::getattr(const NodePtr& node, const OpenFilePtr& file, const Caller& caller) {
+  if (auto flushed = parts_->writes.flush(*node, caller); !flushed) return fail(flushed.error());
+  if (auto known = parts_->contents.attr(node)) return std::move(*known);
+  parts_->contents.report_read(*node);
   return get_attr(parts_->names, node, file, caller);
 }
 
@@ -105,7 +140,8 @@ bool Volume::has_name(const NodePtr& node) const {
 
 Result<Entry> Volume::setattr(const NodePtr& node, const OpenFilePtr& file, const wire::Attr& attr, uint32_t valid,
                               const Caller& caller) {
-  return set_attr(parts_->names, node, file, attr, valid, caller);
+  if (auto gathered = parts_->writes.set_attributes(node, attr, valid)) return std::move(*gathered);
+  return in_order(*parts_, *node, caller, [&] { return set_attr(parts_->names, node, file, attr, valid, caller); });
 }
 
 Result<std::string> Volume::readlink(const NodePtr& node, const Caller& caller) {
@@ -114,12 +150,14 @@ Result<std::string> Volume::readlink(const NodePtr& node, const Caller& caller) 
 
 Result<std::vector<std::byte>> Volume::getxattr(const NodePtr& node, std::string_view name, const Caller& caller,
                                                 bool* is_granted) {
+  if (name == "system.posix_acl_access")  // it shows the mode
+    if (auto flushed = parts_->writes.flush(*node, caller); !flushed) return fail(flushed.error());
   return get_xattr(parts_->names, node, name, caller, is_granted);
 }
 
 Result<void> Volume::setxattr(const NodePtr& node, std::string_view name, std::span<const std::byte> value,
                               uint32_t flags, const Caller& caller) {
-  return set_xattr(parts_->names, node, name, value, flags, caller);
+  return in_order(*parts_, *node, caller, [&] { return set_xattr(parts_->names, node, name, value, flags, caller); });
 }
 
 Result<std::vector<std::byte>> Volume::listxattr(const NodePtr& node, const Caller& caller) {
@@ -127,7 +165,7 @@ Result<std::vector<std::byte>> Volume::listxattr(const NodePtr& node, const Call
 }
 
 Result<void> Volume::removexattr(const NodePtr& node, std::string_view name, const Caller& caller) {
-  return remove_xattr(parts_->names, node, name, caller);
+  return in_order(*parts_, *node, caller, [&] { return remove_xattr(parts_->names, node, name, caller); });
 }
 
 Result<uint32_t> Volume::get_flags(const NodePtr& node, const Caller& caller) {
@@ -135,37 +173,60 @@ Result<uint32_t> Volume::get_flags(const NodePtr& node, const Caller& caller) {
 }
 
 Result<void> Volume::set_flags(const NodePtr& node, uint32_t flags, const Caller& caller) {
-  return set_inode_flags(parts_->names, node, flags, caller);
+  return in_order(*parts_, *node, caller, [&] { return set_inode_flags(parts_->names, node, flags, caller); });
 }
 
 Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Caller& caller) {
-  return open_file(parts_->names, parts_->opens, node, flags, caller);
+  const auto open = [&] {
+    return open_file(parts_->names, parts_->opens, parts_->open_ahead, parts_->contents, node, flags, caller);
+  };
+  // What is done through a descriptor does not come by here.
+  if ((flags & O_TRUNC) || caller.takes_descriptor) return parts_->writes.bypass(*node, caller, open);
+  return parts_->writes.flush(*node, caller).and_then(open);
 }
 
 Result<wire::StatfsReply> Volume::statfs(const Caller& caller) { return stat_volume(parts_->names, caller); }
 
-void Volume::release(const OpenFilePtr& file, const Caller& caller) { parts_->opens.release(file, caller); }
+void Volume::release(const OpenFilePtr& file, const Caller& caller) {
+  parts_->contents.drop(*file);
+  parts_->locks.drop_open(*file, caller);
+  parts_->writes.release(file, [&opens = parts_->opens, file] { opens.release(file); });
+}
 
-void Volume::tell_releases() { parts_->releases.tell_all(); }
+void Volume::tell_releases() {
+  parts_->open_ahead.release_all();
+  parts_->releases.tell_all();
+}
 
 void Volume::drop_locks_of_open(const OpenFilePtr& file, const Caller& caller) {
   parts_->locks.drop_open(*file, caller);
 }
 
-Result<void> Volume::flush(const OpenFilePtr& file) { return file->take_loss(); }
+Result<void> Volume::flush(const OpenFilePtr& file, const Caller& caller) {
+  parts_->contents.drop(*file);
+  return parts_->writes.close(file, caller).and_then([&] { return file->take_loss(); });
+}
+
+Result<void> Volume::write_back(const OpenFilePtr& file, const Caller& caller) {
+  return parts_->writes.flush(*file->node(), caller).and_then([&] { return file->check_written_back(); });
+}
+
+bool Volume::end_write_behind(int64_t wait_ms) { return parts_->writes.drain_all(wait_ms); }
 
 Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into, const Caller& caller,
                             uint32_t io_flags) {
+  if (auto flushed = parts_->writes.flush(*file->node(), caller); !flushed) return fail(flushed.error());
+  if (const auto size = io_flags == 0 ? parts_->contents.read(*file, offset, into) : std::nullopt) return *size;
   return read_file(parts_->rpc, file, offset, into, caller, io_flags);
 }
 
 Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                        uint32_t io_flags, const Caller& caller) {
-  return write_file(parts_->rpc, file, offset, data, io_flags, caller);
+  return parts_->writes.write(file, offset, data, io_flags, caller);
 }
 
 Result<void> Volume::fsync(const OpenFilePtr& file, bool data_only, const Caller& caller) {
-  return sync_file(parts_->names, file, data_only, caller);
+  return write_back(file, caller).and_then([&] { return sync_file(parts_->names, file, data_only, caller); });
 }
 
 Result<void> Volume::fsync_names(const OpenFilePtr& file, const Caller& caller) {
@@ -178,16 +239,20 @@ Result<void> Volume::fsync_directory(const NodePtr& dir, const Caller& caller) {
 
 Result<Entry> Volume::fallocate(const OpenFilePtr& file, uint32_t mode, uint64_t offset, uint64_t length,
                                 const Caller& caller) {
-  return allocate_file(parts_->names, file, mode, offset, length, caller);
+  return in_order(*parts_, *file->node(), caller,
+                  [&] { return allocate_file(parts_->names, file, mode, offset, length, caller); });
 }
 
 Result<uint64_t> Volume::lseek(const OpenFilePtr& file, uint64_t offset, uint32_t whence, const Caller& caller) {
+  if (auto flushed = parts_->writes.flush(*file->node(), caller); !flushed) return fail(flushed.error());
   return seek_file(parts_->rpc, file, offset, whence, caller);
 }
 
 Result<wire::WriteReply> Volume::copy_range(const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
                                             uint64_t offset_to, uint64_t size, const Caller& caller) {
-  return copy_between(parts_->rpc, from, offset_from, to, offset_to, size, caller);
+  if (auto flushed = parts_->writes.flush(*from->node(), caller); !flushed) return fail(flushed.error());
+  return in_order(*parts_, *to->node(), caller,
+                  [&] { return copy_between(parts_->rpc, from, offset_from, to, offset_to, size, caller); });
 }
 
 Result<std::shared_ptr<DirStream>> Volume::open_directory(const NodePtr& dir, const Caller&,
@@ -202,7 +267,17 @@ bool Volume::are_cookies_shared(const Node& dir) const {
 
 Result<void> Volume::read_directory(DirStream& stream, uint64_t cookie, uint32_t attr_room, const Caller& caller,
                                     const std::function<bool(const ListedEntry&)>& take) {
-  return stream.read(cookie, attr_room, caller, take);
+  const uint64_t since = parts_->writes.now();
+  std::vector<Scans::File> files;
+  auto done = stream.read(cookie, attr_room, caller, [&](const ListedEntry& listed) {
+    const bool is_outdated = listed.has_attr && may_be_outdated(*parts_, *listed.entry.node, since);
+    if (!(is_outdated ? take({listed.name, listed.cookie, listed.inode, listed.type, false, {}}) : take(listed)))
+      return false;
+    if (listed.type == wire::ObjectType::kFile) files.push_back({listed.name, listed.inode});
+    return true;
+  });
+  parts_->open_ahead.scans().listed(stream.directory()->id(), cookie == 0, std::move(files));
+  return done;
 }
 
 void Volume::lock(const OpenFilePtr& file, const LockRequest& request, bool wait, const Caller& caller, uint64_t ticket,

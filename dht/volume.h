@@ -87,6 +87,7 @@ class Volume {
   Result<void> removexattr(const NodePtr& node, std::string_view name, const Caller& caller);
   Result<uint32_t> get_flags(const NodePtr& node, const Caller& caller);  // FS_IOC_GETFLAGS
   Result<void> set_flags(const NodePtr& node, uint32_t flags, const Caller& caller);
+  // `flags` may have wire::kOpenWithContent, and those of create() wire::kOpenGather.
   Result<OpenFilePtr> open(const NodePtr& node, uint32_t flags, const Caller& caller);
   Result<wire::StatfsReply> statfs(const Caller& caller);  // summed; a file system shared by bricks counts once
 
@@ -94,10 +95,15 @@ class Volume {
   void release(const OpenFilePtr& file, const Caller& caller);
   void tell_releases();  // now; otherwise bricks hear of them a little late
   void drop_locks_of_open(const OpenFilePtr& file, const Caller& caller);  // a part of release()
-  // At each close(2): EIO when writes through this mount are known to be lost. No round trip.
-  Result<void> flush(const OpenFilePtr& file);
+  // At each close(2): waits for what the open has gathered. Fails if writes through this mount are known to be lost.
+  Result<void> flush(const OpenFilePtr& file, const Caller& caller = {});
+  // Before an unlock: waits for all that is gathered of the file, and reports the open's losses.
+  Result<void> write_back(const OpenFilePtr& file, const Caller& caller);
+  // Before the mount ends. False: gathered writes are left after `wait_ms`.
+  bool end_write_behind(int64_t wait_ms);
   Result<size_t> read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into, const Caller& caller,
                       uint32_t io_flags = 0);
+  // With wire::kIoGather it may return before the brick has the data, and flush() has to follow.
   Result<wire::WriteReply> write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                  uint32_t io_flags, const Caller& caller);
   Result<void> fsync(const OpenFilePtr& file, bool data_only, const Caller& caller);

@@ -38,6 +38,7 @@ struct Change {
   static constexpr uint32_t kName = 16;       // what `name` in the directory leads to
   static constexpr uint32_t kXattr = 32;      // the extended attribute `name`
   static constexpr uint32_t kMoved = 64;      // the directory's place, and so its ctime and perhaps ".."
+  static constexpr uint32_t kWriteGrant = 128;  // alone, of kRecall: the brick wants the gathered writes
 
   Origin origin = Origin::kOwn;
   const NodePtr& node;  // null: everything that the subvolume `when.brick` has granted

@@ -25,6 +25,12 @@ using Origin = Change::Origin;
 
 bool is_answered(const wire::Reply& reply) { return reply.header.magic == wire::kReplyMagic; }
 
+// Grants knows a file's write grant by an id of its own, because its recall leaves the cached pages valid.
+Id id_of_write_grant(Id file) {
+  file.bytes.front() ^= 1;
+  return file;
+}
+
 }  // namespace
 
 // Sends the acknowledgement when the publisher and each cache that has deferred it are done.
@@ -90,14 +96,15 @@ Result<void> Coherence::publish_loss(SubvolumeId ordinal) {
 // acknowledgement leaves.
 void Coherence::recalled(SubvolumeId ordinal, const wire::RecallBody& recall, std::string_view name,
                          client::Acknowledge acknowledge) {
-  grants_.recalled(ordinal, recall.object, recall.object_sequence);
+  const bool is_of_writes = recall.what & wire::kRecallWrites;
+  grants_.recalled(ordinal, is_of_writes ? id_of_write_grant(recall.object) : recall.object, recall.object_sequence);
   const auto pending = std::make_shared<PendingRecall>(recall.object, std::move(acknowledge));
   std::function<void()> done = pending->defer();
   Result<void> heeded;
   if (recall.object.is_none()) {
     heeded = publish_loss(ordinal);
   } else if (const NodePtr node = nodes_.find(recall.object)) {
-    uint32_t what = Change::kAttributes | Change::kGrant;
+    uint32_t what = is_of_writes ? Change::kWriteGrant : Change::kAttributes | Change::kGrant;
     if (recall.what & wire::kRecallEntries) what |= Change::kRights;
     if (recall.what & wire::kRecallOwner) what |= Change::kOwner;
     // Other bricks have files under the same name, but only the authority decides what it leads to.
@@ -182,6 +189,15 @@ void Coherence::handed_out(const wire::Reply& reply, const Id& file, uint32_t fl
   if ((flags & O_ACCMODE) != O_RDWR) return;
   grants_.recalled(reply.asked_brick, file, reply.header.object_sequence);
   if (const NodePtr node = nodes_.find(file)) announce({.node = node, .what = Change::kAttributes | Change::kGrant});
+}
+
+void Coherence::writes_lost(const NodePtr& file, SubvolumeId ordinal) {
+  grants_.dropped(ordinal);
+  announce({.origin = Origin::kRecall, .node = file, .what = Change::kAttributes | Change::kGrant | Change::kRights});
+}
+
+bool Coherence::may_gather(const Id& file, const Grant& grant) const {
+  return Grants::Delivery(grants_).seconds(id_of_write_grant(file), {&grant, 1}) > 0;
 }
 
 void Coherence::observed(SubvolumeId authority, uint64_t sequence, const Id& dir, std::string_view name,

@@ -41,6 +41,10 @@ class Coherence {
   void xattr_changed(const NodePtr& node, std::string_view name, const wire::Reply* reply);
   // The reply to an open with these flags has brought the file's descriptor.
   void handed_out(const wire::Reply& reply, const Id& file, uint32_t flags);
+  // Gathered writes will not reach the brick, so the caches must not show them any more.
+  void writes_lost(const NodePtr& file, SubvolumeId ordinal);
+  // Whether the write grant still holds.
+  bool may_gather(const Id& file, const Grant& grant) const;
 
   // Another mount has made the name lead to `object`, and the authority's recall may still be on its way. `sequence`:
   // of a reply that the authority has made since; 0: it does not answer. May block until the recall has arrived.

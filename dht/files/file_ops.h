@@ -5,6 +5,8 @@
 #include <string_view>
 #include <vector>
 
+#include "dht/files/content_cache.h"
+#include "dht/files/open_ahead.h"
 #include "dht/files/open_file_table.h"
 #include "dht/names/namespace.h"
 
@@ -16,8 +18,8 @@ Result<Created> create_file(const Namespace& ns, OpenFileTable& opens, const Nod
                             uint32_t mode, uint32_t flags, const Caller& caller);
 Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, uint32_t mode,
                                uint32_t flags, const Caller& caller);
-Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, const NodePtr& node, uint32_t flags,
-                              const Caller& caller);
+Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, OpenAhead& ahead, ContentCache& contents,
+                              const NodePtr& node, uint32_t flags, const Caller& caller);
 
 // volume_attr.cc
 Result<Entry> get_attr(const Namespace& ns, const NodePtr& node, const OpenFilePtr& file, const Caller& caller);
@@ -40,7 +42,7 @@ Result<void> remove_xattr(const Namespace& ns, const NodePtr& node, std::string_
 Result<size_t> read_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into,
                          const Caller& caller, uint32_t io_flags);
 Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
-                                    uint32_t io_flags, const Caller& caller);
+                                    uint32_t io_flags, const Caller& caller, Grant& write_grant);
 Result<uint64_t> seek_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, uint32_t whence, const Caller& caller);
 Result<wire::WriteReply> copy_between(Rpc& rpc, const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
                                       uint64_t offset_to, uint64_t size, const Caller& caller);

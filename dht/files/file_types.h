@@ -14,6 +14,7 @@ using OpenFilePtr = std::shared_ptr<OpenFile>;
 struct Created {
   Entry entry;
   OpenFilePtr file;
+  Grant write_grant{};
 };
 
 struct LockRequest {

@@ -10,7 +10,8 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr int kOnce = O_CREAT | O_EXCL | O_TRUNC;  // flags that act when a file is opened first
+// flags that act when a file is opened first
+constexpr int kOnce = O_CREAT | O_EXCL | O_TRUNC | wire::kOpenGather | wire::kOpenWithContent;
 constexpr uint32_t kNumberStride = 2'654'435'761;  // far from all numbers in use
 
 }  // namespace
@@ -55,6 +56,26 @@ Result<void> OpenFile::take_loss() {
   const uint32_t losses = durability_->losses();
   if (losses_heard_.exchange(losses) != losses) return fail(EIO);
   return {};
+}
+
+bool OpenFile::note_failed_write_back(Error error) {
+  if (int none = 0; !write_back_error_.compare_exchange_strong(none, error.code)) return false;
+  durability_->note_loss();
+  return true;
+}
+
+Result<void> OpenFile::check_written_back() const {
+  const int error = write_back_error_;
+  return error != 0 ? fail(error) : Result<void>();
+}
+
+Result<void> OpenFile::reclaim_write_grant() {
+  const Address at = address();
+  wire::Request request(wire::Op::kOpen, wire::OpenBody{at.object, flags_ | wire::kOpenGather, at.open});
+  request.header().flags |= wire::kRequestFlagReclaim;
+  const auto reply = rpc_.call(at.brick, std::move(request), opener_);
+  if (!reply) return fail(reply.error());
+  return write_grant_of(*reply).may_be_kept ? Result<void>() : fail(wire::kGrantLost);
 }
 
 void OpenFile::renew() {

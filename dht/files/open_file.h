@@ -55,6 +55,13 @@ class OpenFile {
   void set_sync_failed() { sync_failed_ = true; }
   bool sync_failed() const { return sync_failed_; }
 
+  // What was gathered through this open is lost. Each later write, fsync and close of it fails, and the file's other
+  // opens hear EIO once. False: that was known.
+  bool note_failed_write_back(Error error);
+  Result<void> check_written_back() const;
+  // After reopen(). kGrantLost: the brick refuses it.
+  Result<void> reclaim_write_grant();
+
   // A lock that was taken through this open has ended with its session, and another client may have had it since. As on
   // NFS (fcntl(2), "Record locking and NFS"), the process that believes it holds the lock gets EIO until it opens the
   // file again.
@@ -103,6 +110,7 @@ class OpenFile {
   std::atomic<bool> closed_ = false;
   std::atomic<bool> sync_failed_ = false;
   std::atomic<bool> lock_lost_ = false;
+  std::atomic<int> write_back_error_ = 0;
   std::atomic<uint32_t> losses_heard_;
   std::shared_ptr<Durability> durability_;  // until the end
 };

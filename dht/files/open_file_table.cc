@@ -15,8 +15,7 @@ OpenFilePtr OpenFileTable::add(const NodePtr& node, wire::Reply& reply, const wi
   return file;
 }
 
-void OpenFileTable::release(const OpenFilePtr& file, const Caller& caller) {
-  locks_.drop_open(*file, caller);
+void OpenFileTable::release(const OpenFilePtr& file) {
   file->close();
   const OpenFile::Address address = file->address();
   releases_.add(address.brick, address.open);

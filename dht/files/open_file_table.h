@@ -27,8 +27,8 @@ class OpenFileTable {
   // For an open that a brick has just answered. `entry`: the body of `reply`, whose descriptor is taken over.
   OpenFilePtr add(const NodePtr& node, wire::Reply& reply, const wire::EntryBody& entry, uint32_t flags,
                   const Caller& opener);
-  // Ends an open, with the locks that are left on it. The brick hears of it a little later.
-  void release(const OpenFilePtr& file, const Caller& caller);
+  // Ends an open. The brick hears of it a little later. REQUIRES: its locks are dropped.
+  void release(const OpenFilePtr& file);
   // The open is not to be reclaimed any more.
   void remove(const OpenFile& file);
 

@@ -33,7 +33,7 @@ Result<size_t> read_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std
 // A piece that fails after others were written is told by the number of those, as write(2) does; the caller
 // meets the error when it goes on.
 Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
-                                    uint32_t io_flags, const Caller& caller) {
+                                    uint32_t io_flags, const Caller& caller, Grant& write_grant) {
   if (file->sync_failed()) return fail(EIO);
   wire::WriteReply all{};
   all.offset = offset;
@@ -54,6 +54,7 @@ Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t 
     if (all.size == 0) all.offset = written->offset;
     all.size += written->size;
     all.attr = written->attr;
+    write_grant = write_grant_of(*reply);
     if (written->size < piece.size()) break;
   } while (all.size < data.size());
   return all;

@@ -40,7 +40,7 @@ Result<Created> create_file(const Namespace& ns, OpenFileTable& opens, const Nod
   if (reply.descriptor && body.existed) ns.coherence.handed_out(reply, entry.node->id(), flags);
   OpenFilePtr file = opens.add(entry.node, reply, body, flags, caller);
   if (!body.existed) entry.node->state().note_no_capability(grant_of(reply));
-  return Created{std::move(entry), std::move(file)};
+  return Created{std::move(entry), std::move(file), write_grant_of(reply)};
 }
 
 Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, uint32_t mode,
@@ -59,9 +59,9 @@ Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const 
   return Created{*entry, opens.add(entry->node, *reply, *body, flags, caller)};
 }
 
-Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, const NodePtr& node, uint32_t flags,
-                              const Caller& caller) {
-  if (node->is_directory()) return fail(EISDIR);
+namespace {
+
+Result<wire::Reply> ask_to_open(const Namespace& ns, const NodePtr& node, uint32_t flags, const Caller& caller) {
   wire::OpenBody body{};
   body.flags = caller.needs_name ? flags | wire::kOpenIfNamed : flags;
   const auto make = [&body](const wire::ObjectRef& object) {
@@ -77,11 +77,27 @@ Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, const N
   for (int tries = 0; tries < kRetriesMax && !reply && reply.error().code == wire::kUnsettled && !(flags & O_TRUNC);
        ++tries)
     reply = call_object(ns, node, make, caller);
+  return reply;
+}
+
+}  // namespace
+
+Result<OpenFilePtr> open_file(const Namespace& ns, OpenFileTable& opens, OpenAhead& ahead, ContentCache& contents,
+                              const NodePtr& node, uint32_t flags, const Caller& caller) {
+  if (node->is_directory()) return fail(EISDIR);
+  const bool has_room = contents.has_room();
+  if (!has_room) flags &= ~wire::kOpenWithContent;
+  auto at_hand = ahead.take(node, flags, caller);
+  const bool is_scanned = at_hand.has_value();
+  auto reply = is_scanned ? Result<wire::Reply>(std::move(*at_hand)) : ask_to_open(ns, node, flags, caller);
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
   if (reply->descriptor) ns.coherence.handed_out(*reply, node->id(), flags);
+  if ((flags & wire::kOpenWithContent) && (is_scanned || !reply->descriptor)) ahead.opened(*node, flags, caller);
   auto file = opens.add(node, *reply, *entry, flags, caller);
+  if (has_room && (reply->header.flags & wire::kReplyFlagContent))
+    contents.keep(*file, std::move(reply->owned_data), is_scanned);
   file->durability().note(reply->header.verifier, false);
   return file;
 }

@@ -39,6 +39,12 @@ Grant attr_grant_of(const wire::Reply& reply, const wire::Attr& attr) {
   return attr.flags & wire::kAttrPinned ? Grant{} : grant_of(reply);
 }
 
+Grant write_grant_of(const wire::Reply& reply) {
+  Grant grant = age_of(reply);
+  grant.may_be_kept = reply.header.flags & wire::kReplyFlagWriteGrant;
+  return grant;
+}
+
 void Grants::lease_renewed(uint16_t ordinal, int64_t until_ms) {
   std::unique_lock lock(mutex_);
   brick(ordinal).lease_end_ms = until_ms;

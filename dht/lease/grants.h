@@ -24,6 +24,8 @@ Grant age_of(const wire::Reply& reply);
 Grant grant_of(const wire::Reply& reply);
 // The same for a file's attributes in the reply; none if the file is pinned.
 Grant attr_grant_of(const wire::Reply& reply, const wire::Attr& attr);
+// The write grant that a reply carries, if any.
+Grant write_grant_of(const wire::Reply& reply);
 
 // Knows which of a mount's grants still hold: each does until its brick recalls it, or the session's lease there ends.
 // Recalls and replies travel on different connections, so a reply may arrive after the recall of what it says: its

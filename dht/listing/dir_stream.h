@@ -42,6 +42,7 @@ class DirStream {
   // As Volume::read_directory.
   Result<void> read(uint64_t cookie, uint32_t attr_room, const Caller& caller,
                     const std::function<bool(const ListedEntry&)>& take);
+  const NodePtr& directory() const { return dir_; }
 
  private:
   using Take = std::function<bool(const ListedEntry&)>;

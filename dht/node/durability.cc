@@ -42,6 +42,11 @@ void Durability::end_sync(uint64_t begun, uint64_t verifier) {
   if (writes_ == begun) unsynced_ = false;
 }
 
+void Durability::note_loss() {
+  std::lock_guard lock(mutex_);
+  losses_++;
+}
+
 uint32_t Durability::losses() const {
   std::lock_guard lock(mutex_);
   return losses_;

@@ -21,6 +21,7 @@ class Durability {
   // Around an fsync: what begin_sync() returned goes to end_sync() when the brick answered success.
   uint64_t begin_sync() const;
   void end_sync(uint64_t begun, uint64_t verifier);
+  void note_loss();  // of writes that have never reached the brick
   uint32_t losses() const;
   bool is_clean() const;  // all is synced, and nothing was ever lost
 

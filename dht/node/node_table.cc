@@ -50,12 +50,13 @@ bool NodeTable::count(const NodePtr& node, uint64_t n) {
 void NodeTable::forget(Node* node, uint64_t n) {
   Shard& shard = this->shard(node->id());
   NodePtr last;  // ends outside of the lock: a parent of it may be in the same shard
+  const bool is_removed = node->removed().has_value();
   std::lock_guard lock(shard.mutex);
   const bool was_counted = node->references_ > 0;
   node->references_ -= std::min(n, node->references_);
   if (node->references_ > 0) return;
   if (was_counted) counted_.fetch_sub(1);
-  forgotten_.fetch_add(1);
+  if (!is_removed) forgotten_.fetch_add(1);  // a removal counts as a change of its directory
   const auto found = shard.nodes.find(node->id());
   if (found == shard.nodes.end() || (found->second.held && found->second.held.get() != node)) return;
   last = std::move(found->second.held);

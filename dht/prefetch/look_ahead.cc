@@ -9,9 +9,12 @@ namespace voldfs::dht {
 
 bool LookAhead::is_worth_fetching(const NodePtr& dir, uint16_t ordinal) {
   const auto part = dir->directory().attrs.of(ordinal);
-  if (!part || part->attr.size > kPartBytesMax || dir->record().epoch == 0) return false;
+  if (!part || dir->record().epoch == 0) return false;
   if (part->attr.size <= kSmallBytes) return walks_.claim(dir->id(), ordinal);
-  if (fetches_ == 0 || dir->directory().prefetch.fetched_ahead) return false;  // the thread does it beside the process
+  // The thread does it beside the process. But its pages are of no use while the process changes names, as rm -r does.
+  const bool is_for_thread =
+      part->attr.size > kPartBytesMax || fetches_ == 0 || dir->directory().prefetch.fetched_ahead;
+  if (is_for_thread && !dir->directory().changes.has_unsynced(ordinal)) return false;
   const auto expected = entries_expected(dir);
   return expected && *expected <= kEntriesMax && walks_.claim(dir->id(), ordinal, *expected / kPartWorthIt);
 }

@@ -16,6 +16,8 @@ struct VolumeOptions {
   // Set for this mount alone. If empty, the volume's options count, then `client`.
   std::optional<client::OnBrickDown> on_brick_down;
   std::optional<uint32_t> down_timeout_ms;
+  std::optional<bool> write_behind;
+  uint32_t write_behind_bytes = 64U << 20;                  // of gathered data; wire::kGatheredBytesMax at most
   std::function<void(std::string_view map_json)> save_map;  // called with each newer map; may be empty
   std::function<void(const VolumeMap&)> heed_map;  // called with the first map and each newer one; may be empty
   SubvolumeFactory make_subvolume = make_brick_subvolume;

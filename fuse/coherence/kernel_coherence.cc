@@ -30,6 +30,7 @@ Result<void> KernelCoherence::changed_by_this_mount(const Change& change) {
 }
 
 Result<void> KernelCoherence::recalled(const Change& change) {
+  if (change.what == Change::kWriteGrant) return {};
   const dht::NodePtr& node = change.node;
   if (node->is_file()) {
     inode_of(*node).forget_data_stamp();

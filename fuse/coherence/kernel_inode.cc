@@ -114,6 +114,11 @@ SmallStamp KernelInode::exchange_data_stamp(const SmallStamp& stamp) {
   return std::exchange(data_stamp_, stamp);
 }
 
+bool KernelInode::has_data_stamp() const {
+  const std::lock_guard lock(content_mutex_);
+  return data_stamp_.is_known();
+}
+
 void KernelInode::use_listing(const std::function<void(KernelListing&)>& use) {
   const std::lock_guard lock(content_mutex_);
   if (!content_) content_ = std::make_unique<Content>();

@@ -61,6 +61,8 @@ class KernelInode final : public dht::Node {
   SmallStamp exchange_data_stamp(const SmallStamp& stamp);
   // The file has changed, so its next open cannot trust the stamp.
   void forget_data_stamp() { exchange_data_stamp({}); }
+  // It has been open, and has not changed since. So the kernel probably has its pages.
+  bool has_data_stamp() const;
 
   // Directories
 

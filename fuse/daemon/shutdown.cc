@@ -12,6 +12,11 @@
 
 namespace voldfs::fuse {
 
+void send_gathered_writes(const MountPoint& point, const Mount& mount) {
+  if (!mount.volume->end_write_behind(kUnmountWaitMs))
+    spdlog::warn("unmounted_with_writes_unsent directory={}", point.directory());
+}
+
 void shut_down(const MountPoint& point, const Mount& mount, const Session& session) {
   point.unmount_if_idle();
   if (!session.is_connected()) return;
@@ -23,6 +28,7 @@ void shut_down(const MountPoint& point, const Mount& mount, const Session& sessi
   });
   if (written.wait_until(deadline) != std::future_status::ready)
     spdlog::warn("unmounted_with_pages_unwritten directory={}", point.directory());
+  send_gathered_writes(point, mount);
   point.disconnect();
   if (!session.is_connected()) return;
   spdlog::warn("mount_ended_while_in_use directory={}", point.directory());

@@ -13,4 +13,7 @@ namespace voldfs::fuse {
 // Where the kernel offers no way to end the connection, this ends the process.
 void shut_down(const MountPoint& point, const Mount& mount, const Session& session);
 
+// Waits for the bricks to take them, for kUnmountWaitMs at most. Later writes go through.
+void send_gathered_writes(const MountPoint& point, const Mount& mount);
+
 }  // namespace voldfs::fuse

@@ -113,6 +113,8 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume 
   options.client.use_unix_sockets = job.options.unix_sockets;
   options.on_brick_down = job.options.on_brick_down;
   if (job.options.brick_timeout_s) options.down_timeout_ms = *job.options.brick_timeout_s * 1000;
+  options.write_behind = job.options.write_behind;
+  if (job.options.write_behind_mib) options.write_behind_bytes = *job.options.write_behind_mib << 20;
   if (!job.options.log_level) options.heed_map = heed_log_level;
   const std::string& name = job.source.volume;  // empty: a map file was named
   if (!found.cached_map.empty()) {
@@ -271,6 +273,7 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
   ready(faster);
   (*session)->wait_over();
   terminator.stop();
+  send_gathered_writes(*point, mount);
   if (!(*session)->wait(kUnmountWaitMs)) {
     // They wait for a brick that is down, or for a lock: nobody is left to hear the answer.
     spdlog::warn("mount_ended_with_requests directory={}", point->directory());

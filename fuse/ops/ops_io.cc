@@ -19,7 +19,7 @@ uint32_t io_flags(const fuse_file_info& info, const protocol::WriteIn& raw) {
   if (info.writepage) return 0;  // a page that a mapping changed: it has its place, and fsync follows by itself
   uint32_t flags = 0;
   if (info.flags & O_APPEND) flags |= wire::kIoAppend;
-  if (info.flags & O_DIRECT) flags |= wire::kIoDirect;
+  flags |= info.flags & O_DIRECT ? wire::kIoDirect : wire::kIoGather;
   if ((info.flags & O_SYNC) == O_SYNC) flags |= wire::kIoSync;
   else if (info.flags & O_DSYNC) flags |= wire::kIoDataSync;
   if (raw.write_flags & protocol::kWriteKillPrivileges) flags |= wire::kIoKillPrivileges;

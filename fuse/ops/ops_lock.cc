@@ -90,14 +90,16 @@ Result<void> take_lock(Request& request, const dht::OpenFilePtr& file, const dht
   }
   dht::Volume& volume = request.volume();
   dht::Caller caller = request.caller();
+  // The lock goes even if its writes have failed.
+  const auto written = lock.type == wire::LockType::kUnlock ? volume.write_back(file, caller) : Result<void>();
   caller.interrupted = nullptr;  // the request's flag does not outlive its worker's turn
   const uint64_t ticket = volume.next_ticket();
   bool interrupted = false;
   const Parked parked{
       mount, request.unique(), ticket, caller.pid, request.park(ticket, interrupted), ReplyChannel::current()};
-  volume.lock(file, lock, wait, caller, ticket, [parked, file, lock, waits](int error) {
+  volume.lock(file, lock, wait, caller, ticket, [parked, file, lock, waits, written](int error) {
     if (waits) --parked.mount.lock_waits;
-    answer(parked, file, lock, error);
+    answer(parked, file, lock, written ? error : written.error().code);
   });
   if (interrupted) volume.cancel_lock(ticket);
   return {};

@@ -1,6 +1,7 @@
 #include <fcntl.h>
 
 #include "dht/files/open_file.h"
+#include "fuse/coherence/kernel_inode.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
@@ -72,6 +73,17 @@ auto with_room(const Mount& mount, const Ask& ask) {
   return ask();
 }
 
+// The flags for the brick, with what is worth asking for.
+uint32_t flags_to_create(const Mount& mount, int flags) {
+  const bool writes_through = (flags & (O_DSYNC | O_DIRECT)) || mount.behaviour.sync_data;
+  return static_cast<uint32_t>(flags) | ((flags & O_ACCMODE) == O_RDONLY || writes_through ? 0 : wire::kOpenGather);
+}
+
+uint32_t flags_to_open(const dht::Node& node, int flags) {
+  const bool will_ask = (flags & (O_ACCMODE | O_TRUNC | O_DIRECT)) == O_RDONLY && !inode_of(node).has_data_stamp();
+  return static_cast<uint32_t>(flags) | (will_ask ? wire::kOpenWithContent : 0);
+}
+
 dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode) {
   dht::Caller caller = request.maker(dir, mode);
   const auto& backings = request.mount().backings;
@@ -86,7 +98,7 @@ Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& 
   dht::Volume& volume = request.volume();
   const dht::Caller caller = creator(request, dir, mode);
   for (int tries = 0; tries < kReplacedMax; ++tries) {
-    auto created = volume.create(dir, name, mode, static_cast<uint32_t>(flags), caller);
+    auto created = volume.create(dir, name, mode, flags_to_create(request.mount(), flags), caller);
     if (created || created.error().code != EEXIST || (flags & O_EXCL)) return created;
     auto found = volume.lookup(dir, name, caller);
     if (!found && found.error().code == ENOENT) continue;
@@ -128,7 +140,7 @@ Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   const bool writes = (info->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
   caller.needs_name = writes && request.mount().second_looks.must_have_name(caller.pid, *node);
   const auto file = with_room(request.mount(),
-                              [&] { return request.volume().open(node, static_cast<uint32_t>(info->flags), caller); });
+                              [&] { return request.volume().open(node, flags_to_open(*node, info->flags), caller); });
   if (!file && file.error().code == ESTALE && caller.needs_name)
     request.mount().second_looks.note_nameless(caller.pid, *node);
   if (!file) return fail(file.error());
@@ -152,13 +164,13 @@ Result<void> tmpfile(Request& request, fuse_ino_t parent, mode_t mode, fuse_file
   return reply_created(request, created, *info);
 }
 
-// A close(2), of one of perhaps several descriptors: POSIX locks of the process go, and what is known of lost
-// writes is told.
+// A close(2), of one of perhaps several descriptors: gathered writes leave, POSIX locks of the process go, and what is
+// known of lost writes is told.
 Result<void> flush(Request& request, fuse_ino_t, fuse_file_info* info) {
   const dht::OpenFilePtr file = open_file(info);
+  const auto safe = request.volume().flush(file, request.caller());
   request.volume().drop_locks(file, wire::LockKind::kPosix, info->lock_owner, request.caller());
-  if (const auto safe = request.volume().flush(file); !safe) return safe;
-  return request.reply_ok();
+  return safe ? request.reply_ok() : safe;
 }
 
 // The last descriptor has gone.

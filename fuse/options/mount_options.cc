@@ -150,6 +150,11 @@ const Option kOptions[] = {
      }},
     {"brick-timeout", true,
      [](MountOptions& o, const std::string& v) { return number<uint32_t>(v, 0, 86'400, o.brick_timeout_s.emplace()); }},
+    {"write-behind", true, [](MountOptions& o, const std::string& v) { return on_off(v, o.write_behind.emplace()); }},
+    {"write-behind-mib", true,
+     [](MountOptions& o, const std::string& v) {
+       return number<uint32_t>(v, 2, wire::kGatheredBytesMax >> 20, o.write_behind_mib.emplace());
+     }},
     {"connections", true,
      [](MountOptions& o, const std::string& v) { return number<uint32_t>(v, 1, wire::kSlotsMax, o.connections); }},
     {"secret", true, [](MountOptions& o, const std::string& v) { return o.secret = v, std::string(); }},

@@ -28,6 +28,8 @@ struct MountOptions {
   std::optional<std::string> log_level;  // of spdlog
   std::optional<client::OnBrickDown> on_brick_down;
   std::optional<uint32_t> brick_timeout_s;  // of a wait for a brick that is down; 0: without end
+  std::optional<bool> write_behind;
+  std::optional<uint32_t> write_behind_mib;
   bool unix_sockets = true;                 // of bricks on this host
   uint32_t connections = 16;                // to one brick
   std::string secret;                       // file; empty: see find_volume()

@@ -15,6 +15,7 @@
 #include "brick/store/tables/open_files.h"
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
+#include "brick/server/ops/write_gate.h"
 
 namespace voldfs::server {
 
@@ -71,25 +72,10 @@ int handle(ServerState& server, const std::shared_ptr<Session>& session, const O
 
 // With what others have to be told before the reply, and what the reply lets the client keep: nothing that somebody
 // else has changed `since` (LeaseTable::now()), 0: since the operation began.
-int run(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
-        const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads, wire::ReplyBuilder& reply,
-        uint64_t since = 0) {
-  if (!session) return handle(server, session, operation, request, note, reply);
+int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
+                  const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads,
+                  wire::ReplyBuilder& reply, uint64_t since) {
   const bool changes = operation.changes;
-  if (changes && (request.header.flags & wire::kRequestFlagReclaim) == 0) {
-    if (server.store.in_grace()) {
-      session->acted(request.header.slot);  // nothing has begun: a client that was cut off comes back meanwhile
-      // A payload is not held for so long: it comes again. Not at once, for those who reclaim need the same line.
-      if (!payloads.empty()) {
-        payloads.clear();
-        server.await_grace_end(kGraceAnswerMs);
-        return wire::kGrace;
-      }
-      if (!server.wait_out_grace()) return wire::kGrace;
-      session->acts(request.header.slot);
-    }
-    if (session->ended()) return wire::kSessionGone;
-  }
   Admission admission(server, *session, request);
   if (const int refusal = admission.check(reply); refusal != 0) return refusal;
   if (since == 0) since = server.leases.now();
@@ -138,14 +124,44 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
     reply.header.grant_ms = std::min(grant_ms, session->grants_ms());
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);
   }
+  if (status == 0 && may_keep) offer_write_grant(server, session, request, since, reply);
   return status;
+}
+
+// After all that has to come first: the reclaims after a start, and the writes that other clients have gathered.
+int run(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
+        const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads, wire::ReplyBuilder& reply,
+        uint64_t since = 0) {
+  if (!session) return handle(server, session, operation, request, note, reply);
+  // A file with a write grant is cached by nobody, so its data need not wait.
+  if (operation.changes && operation.op != wire::Op::kWriteBack &&
+      (request.header.flags & wire::kRequestFlagReclaim) == 0) {
+    if (server.store.in_grace()) {
+      session->acted(request.header.slot);  // nothing has begun: a client that was cut off comes back meanwhile
+      // A payload is not held for so long: it comes again. Not at once, for those who reclaim need the same line.
+      if (!payloads.empty()) {
+        payloads.clear();
+        server.await_grace_end(kGraceAnswerMs);
+        return wire::kGrace;
+      }
+      if (!server.wait_out_grace()) return wire::kGrace;
+      session->acts(request.header.slot);
+    }
+    if (session->ended()) return wire::kSessionGone;
+  }
+  WriteGate gate(server, *session, request);
+  for (;;) {
+    if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
+    const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
+    if (status != 0 || !gate.must_repeat(reply)) return status;
+  }
 }
 
 // Whether it may be sent in a batch: a second run does no harm, so that no slot has to remember it, and nor does one
 // after the session's end.
 bool may_be_batched(const wire::RequestView& request) {
   if (request.op() == wire::Op::kMaterialize || request.op() == wire::Op::kTxnFinish) return true;
-  if (request.op() != wire::Op::kRmdir) return false;
+  if (request.op() != wire::Op::kRmdir) return request.op() == wire::Op::kAccess;
   const auto body = request.as<wire::RmdirBody>();
   return body && body->phase == wire::RemovePhase::kMember;
 }

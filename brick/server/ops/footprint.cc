@@ -100,6 +100,7 @@ Footprint Footprint::of(const wire::RequestView& request) {
     case kReadlink:
     case kRead:
     case kWrite:
+    case kWriteBack:
     case kFsync:
     case kFallocate:
     case kLseek:
@@ -134,6 +135,7 @@ ChangedBytes bytes_changed_by(const wire::RequestView& request, const wire::Repl
       std::memcpy(&written, reply.body.data(), sizeof written);
       return {written.offset, written.size};
     }
+    case wire::Op::kWriteBack: return kAll;  // only while a mover that has just begun recalls the grant
     case wire::Op::kFallocate: {
       const auto body = front_of<wire::FallocateBody>(request);
       return {body.offset, body.length};

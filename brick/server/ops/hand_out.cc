@@ -77,6 +77,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
 }
 
 void take_back(ServerState& server, std::shared_ptr<store::OpenFile> closed, bool released) {
+  server.writes.open_ended(closed->session, closed->id, closed->number);
   if (!closed->handed_out.exchange(false)) return;
   const Id id = closed->id;
   const int flags = closed->flags;

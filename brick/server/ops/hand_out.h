@@ -13,7 +13,7 @@ namespace voldfs::server {
 bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
               wire::ReplyBuilder& reply);
 
-// An open has ended; `released`: its client has closed it.
+// An open has ended, and with it its write grant or its pin; `released`: its client has closed it.
 void take_back(ServerState& server, std::shared_ptr<store::OpenFile> closed, bool released);
 
 }  // namespace voldfs::server

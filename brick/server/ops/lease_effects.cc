@@ -165,6 +165,17 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
   return items.take();
 }
 
+std::vector<Id> files_found_by(const wire::RequestView& request, wire::ReplyBuilder& reply) {
+  std::vector<Id> files;
+  const std::function<bool(const Id&)> collect = [&files](const Id& file) { return files.push_back(file), false; };
+  Items unused;
+  const Telling telling{unused, collect};
+  if (request.op() == Op::kLookup) tell_object(reply.body.data(), reply.header.body_size, telling);
+  if (request.op() == Op::kReaddir) tell_page(request, reply, telling);
+  if (request.op() == Op::kGetattrMany) tell_many(reply, telling);
+  return files;
+}
+
 std::vector<LeaseItem> changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply) {
   using enum wire::Effect::Kind;
   static_assert(kLeaseOwner == kLeaseNoCapability);

@@ -39,4 +39,7 @@ std::vector<Id> moves_in(const wire::RequestView& request);
 // The object whose last name here a successful request has removed; none if there is no such. A file may still be open.
 Id unnamed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply);
 
+// The files whose attributes the reply shows, although the request's footprint does not name them.
+std::vector<Id> files_found_by(const wire::RequestView& request, wire::ReplyBuilder& reply);
+
 }  // namespace voldfs::server

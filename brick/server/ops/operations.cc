@@ -95,6 +95,8 @@ const std::vector<Operation>& table() {
       make(Op::kFlagsSet, op_flags_set, kBody<wire::SetattrBody>, kChanges),
       make(Op::kGetattrMany, op_getattr_many, kNoBody, kData | kReplyData),
       make(Op::kSettle, op_settle, kBody<wire::SettleBody>, kName | kName2 | kChanges),
+      make(Op::kWriteBack, op_write_back, kBody<wire::WriteBackBody>, kData | kChanges),
+      make(Op::kAccess, op_access, kBody<wire::AccessBody>, 0),
       // Locks
       make(Op::kLock, op_lock, kBody<wire::LockBody>, 0),
       make(Op::kLockCancel, op_lock_cancel, kBody<wire::LockBody>, 0),

@@ -5,11 +5,13 @@
 
 #include <algorithm>
 #include <cstring>
+#include <numeric>
 
 #include "brick/server/state/server_state.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
+#include "brick/store/ops/object_attr.h"
 #include "brick/store/tables/store.h"
 
 namespace voldfs::server {
@@ -92,6 +94,42 @@ Result<void> op_write(Call& call) {
   if (!written) return fail(written.error());
   if (!how.append) answer_written(call, *written);
   return {};
+}
+
+// The application has been told that all of it is written, so a short write goes on until it meets its error.
+Result<void> op_write_back(Call& call) {
+  const auto body = call.request.as<wire::WriteBackBody>();
+  if (!body) return fail(body.error());
+  std::span<const std::byte> rest = call.request.data;
+  if (std::accumulate(std::begin(body->sizes), std::end(body->sizes), uint64_t{0}) != rest.size()) return fail(EPROTO);
+  if (body->valid & ~wire::kSetWithData) return fail(EINVAL);
+  const auto file = find_file(call, body->object, body->open, O_RDWR);
+  if (!file) return fail(file.error());
+  const auto caller = store::Credentials::of(call.request.header);
+  for (size_t extent = 0; extent < wire::kWriteBackExtentsMax; ++extent) {
+    for (uint32_t done = 0; done < body->sizes[extent];) {
+      const auto written = store::write_file(call.store, *file, rest.first(body->sizes[extent] - done),
+                                             body->offsets[extent] + done, {}, caller, {});
+      if (!written || written->size == 0) return fail(written ? Error(EIO) : written.error());
+      done += written->size;
+      rest = rest.subspan(written->size);
+    }
+  }
+  if (body->valid == 0) return {};
+  const wire::SetattrBody change{body->object, body->open, body->valid, body->attr, 0, 0, 0};
+  return store::set_attr(call.store, *file, change, caller).map([](const store::Counted&) {});
+}
+
+// By a read, so that the file system's own rules for the time of access hold.
+Result<void> op_access(Call& call) {
+  const auto body = call.request.as<wire::AccessBody>();
+  if (!body) return fail(body.error());
+  const auto file = find_file(call, body->object, 0, O_RDONLY);
+  const auto attr = file ? store::attr_of(call.store, *file) : fail(file.error());
+  if (!attr) return fail(attr.error());
+  if (attr->ctime != body->ctime || attr->ctime_ns != body->ctime_ns) return {};
+  std::byte first{};
+  return store::read_file(*file, {&first, 1}, 0, false).map([](size_t) {});
 }
 
 Result<void> op_fsync(Call& call) {

@@ -7,6 +7,8 @@ namespace voldfs::server {
 
 Result<void> op_read(Call& call);
 Result<void> op_write(Call& call);
+Result<void> op_write_back(Call& call);
+Result<void> op_access(Call& call);
 Result<void> op_fsync(Call& call);
 Result<void> op_fallocate(Call& call);
 Result<void> op_lseek(Call& call);

@@ -10,6 +10,7 @@
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/state/session.h"
 #include "brick/store/entry/object.h"
+#include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/object_open.h"
@@ -32,6 +33,17 @@ wire::EntryBody entry_or_absent(Call& call, const wire::ObjectRef& ref) {
   wire::EntryBody absent{};
   absent.object = ref;
   return absent;
+}
+
+// After an error the client reads as usual, and meets it then.
+void add_content(Call& call, const wire::EntryBody& opened) {
+  const bool reads_itself = call.request.header.flags & wire::kRequestFlagTakesDescriptor;
+  if (reads_itself || opened.attr.size == 0 || opened.attr.size > wire::kOpenContentMax) return;
+  const auto file = store::find_file(call.store, call.session_id, opened.object, 0, O_RDONLY | O_NOATIME);
+  std::vector<std::byte> content(opened.attr.size);
+  if (!file || store::read_file(*file, content, 0, false) != content.size()) return;
+  call.reply.data = std::move(content);
+  call.reply.header.flags |= wire::kReplyFlagContent;
 }
 
 }  // namespace
@@ -119,6 +131,7 @@ Result<void> op_open(Call& call) {
   }
   entry->open = opened->number;
   call.reply.set_body(*entry);
+  if (body->flags & wire::kOpenWithContent) add_content(call, *entry);
   return {};
 }
 

@@ -2,6 +2,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/server/ops/step_call.h"
+#include "brick/server/ops/write_gate.h"
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/sessions.h"
 #include "brick/store/ops/file_switch.h"
@@ -45,6 +46,9 @@ Result<void> step_track(StepCall& call) {
                            .and_then([&] { return check_only_served(call.server, file); })
                            .and_then([&] { return movers.logs.start(call.mover.coordinator, file.id); });
   movers.holds.remove(call.mover.coordinator, {&key, 1});
+  // After that: a file that is tracked gets no new write grant.
+  const auto mover = call.server.sessions.find(call.session);
+  if (tracked && (!mover || recall_write_grants(call.server, *mover, {&file.id, 1}) != 0)) return fail(EINTR);
   return tracked;
 }
 

@@ -28,6 +28,7 @@ Allocates what_it_allocates(const wire::RequestView& request) {
     case Op::kSymlink:
     case Op::kTmpfile:
     case Op::kWrite:
+    case Op::kWriteBack:
     case Op::kFallocate:
     case Op::kCopyRange: return Allocates::kUserData;
     // A new file goes to a brick that has room for its attributes. A new directory cannot.

@@ -38,6 +38,7 @@ void ServerState::stop() {
 }
 
 void ServerState::end_grace() {
+  writes.end_grace(sessions.all());
   {
     std::lock_guard lock(grace_mutex);
     store.end_grace();

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "brick/wire/message.h"
+
+namespace voldfs::dht {
+
+// Copies the fields that `valid` (wire::kSetWithData) names.
+void copy_attributes(const wire::Attr& from, uint32_t valid, wire::Attr& to);
+
+// Gathered writes to one file, and the changes of attributes after them, as far as one request holds them. No I/O.
+class WriteBatch {
+ public:
+  // `storage`: memory to use again. Its content does not count.
+  explicit WriteBatch(std::vector<std::byte> storage = {});
+
+  // Whether the write fits behind what is here. A write is never split, so that a crash does not tear an append.
+  bool takes(uint64_t offset, size_t size) const;
+  bool is_empty() const { return data_.empty() && body_.valid == 0; }
+  bool is_full() const { return data_.size() == wire::kDataMax; }
+  size_t capacity() const { return data_.capacity(); }  // bytes
+  size_t capacity_with(size_t size) const;              // after a write of that size
+  // REQUIRES: takes().
+  void add(uint64_t offset, std::span<const std::byte> data, bool appends);
+  void set_attributes(const wire::Attr& attr, uint32_t valid);
+
+  // Whether it must not be sent before the brick has answered the earlier one.
+  bool must_follow(const WriteBatch& earlier) const;
+  // Borrows the data.
+  wire::Request request(const wire::ObjectRef& object, uint32_t open) const;
+  std::vector<std::byte> take_storage() { return std::move(data_); }
+
+ private:
+  uint64_t end_of(size_t extent) const { return body_.offsets[extent] + body_.sizes[extent]; }
+  bool continues_last(uint64_t offset) const { return extents_ != 0 && end_of(extents_ - 1) == offset; }
+
+  wire::WriteBackBody body_{};
+  size_t extents_ = 0;
+  bool has_appends_ = false;
+  std::vector<std::byte> data_;
+};
+
+}  // namespace voldfs::dht

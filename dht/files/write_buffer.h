@@ -1,0 +1,105 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "dht/files/open_file.h"
+#include "dht/files/write_batch.h"
+#include "dht/util/later_pool.h"
+
+namespace voldfs::dht {
+
+// What all write buffers of a mount share. It outlives them.
+struct WriteContext {
+  const Topology& topology;
+  Rpc& rpc;
+  Coherence& coherence;
+  // Called when the brick has answered a batch, before the batch leaves its buffer.
+  const std::function<void(const Id& file)> written;
+  std::atomic<int64_t> free_bytes;  // of the memory for gathered data
+  std::atomic<bool> is_stopping = false;
+  LaterPool senders{};
+};
+
+// What one open has gathered under one write grant: a queue of batches, of which several may be in flight. Once it
+// stops gathering it never begins again. Any thread; mutex_ comes before those of Grants, Topology and LaterPool.
+class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
+ public:
+  // A batch that is not full is sent by the first tick() at which it is this old.
+  static constexpr int64_t kGatherMs = 25;
+
+  // `attr`: the file's now. `is_new`: the open has created it, so no other mount knows its owner or mode.
+  WriteBuffer(WriteContext& context, OpenFilePtr file, const Grant& grant, const wire::Attr& attr, bool is_new);
+  ~WriteBuffer();
+
+  const OpenFilePtr& file() const { return file_; }
+
+  // These return nothing if the change has to be sent at once. write() blocks while the queue is full.
+  std::optional<Result<wire::WriteReply>> write(uint64_t offset, std::span<const std::byte> data, bool appends,
+                                                const Caller& caller);
+  std::optional<wire::Attr> set_attributes(const wire::Attr& attr, uint32_t valid);
+  void stop_gathering();
+
+  // Waits until all that is gathered has been written or lost; the open hears of a loss. An error says that the caller
+  // has given up waiting for a brick that is down. The data is still sent then.
+  Result<void> flush(const Caller& caller);
+  // Stops gathering, and calls `done` when nothing is left: at once, or from another thread.
+  void drain(std::function<void()> done);
+  // Sends what is due. False: it is empty, and gathers no more.
+  bool tick();
+  bool is_empty() const;
+
+  // After the brick's restart, on its control thread. False: it is down again.
+  bool reclaim();
+
+ private:
+  enum class Stage : uint8_t { kOpen, kSealed, kSent };
+  struct Queued {
+    WriteBatch batch;
+    uint64_t number = 0;
+    int64_t begun_ms = 0;
+    Stage stage = Stage::kOpen;
+  };
+  using Queue = std::list<Queued>;
+  using Lock = std::unique_lock<std::mutex>;
+
+  // These REQUIRE mutex_.
+  bool may_gather();
+  bool charge(size_t bytes);
+  Queued* open_batch();
+  void seal();
+  Queue::iterator claim_next();
+  void send_in_background();
+  void discard(Queue::iterator queued);
+  void drop_spares();
+  Result<void> await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done);
+
+  void send(Queue::iterator queued, bool only_if_up);
+  Result<wire::Reply> call(const WriteBatch& batch, bool only_if_up);
+  void report_loss(Error error);
+
+  WriteContext& context_;
+  const OpenFilePtr file_;
+  const Grant grant_;
+  const bool is_new_;
+  std::atomic<bool> is_lost_ = false;  // nothing is sent any more
+
+  mutable std::mutex mutex_;  // guards all below
+  std::condition_variable progress_;
+  bool gathers_ = true;
+  int64_t confirmed_ms_;  // when the brick last said that it has room
+  wire::Attr attr_;       // as they will be
+  Queue queue_;           // oldest first; only the last one can be open
+  uint64_t last_number_ = 0;
+  std::vector<std::vector<std::byte>> spares_;  // the storage of large batches, which is costly to get anew
+  size_t charged_bytes_ = 0;
+  std::vector<std::function<void()>> when_empty_;
+};
+
+}  // namespace voldfs::dht
