@@ -3,10 +3,10 @@
 #include <spdlog/spdlog.h>
 
 #include <chrono>
-#include <system_error>
 #include <thread>
 #include <utility>
 
+#include "brick/wire/access.h"
 #include "dht/names/directory_attr.h"
 #include "dht/names/volume_remove.h"
 #include "dht/util/by_id.h"
@@ -100,8 +100,9 @@ Explained<void> reach_root(const Namespace& ns, uint32_t wait_ms) {
         why = fmt::format("brick {} does not have the root directory", ordinal);
         continue;
       }
-      why = fmt::format("brick {} at {}: {}", ordinal, subvolume->endpoint(),
-                        up.error().is_errno() ? std::generic_category().message(up.error().code) : "refused");
+      why = fmt::format("brick {} at {}: {}", ordinal, subvolume->endpoint(), wire::connect_error_text(up.error()));
+      if (up.error().code == wire::kAddressRefused)
+        return explain(fmt::format("Volume {} cannot be mounted from here; {}.", map->name, why));
       const bool on_its_way = up.error().code == ETIMEDOUT && boottime_ms() < begin + kRootHomeMs;
       if (ordinal == map->root_home && on_its_way) break;
     }

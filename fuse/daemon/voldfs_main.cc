@@ -111,6 +111,7 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume 
   options.make_node = make_kernel_inode;
   options.client.connections_max = job.options.connections;
   options.client.use_unix_sockets = job.options.unix_sockets;
+  options.client.secret_source = follow_secret(found, job.directory);
   options.on_brick_down = job.options.on_brick_down;
   if (job.options.brick_timeout_s) options.down_timeout_ms = *job.options.brick_timeout_s * 1000;
   options.write_behind = job.options.write_behind;
