@@ -56,13 +56,6 @@ OpenSslPtr<X509> new_certificate(std::string_view serial, const std::string& sub
   return certificate;
 }
 
-void prepare(SSL_CTX* context) {
-  must(::SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) == 1);
-  // A session that goes on would not be checked against a secret that has changed.
-  ::SSL_CTX_set_session_cache_mode(context, SSL_SESS_CACHE_OFF);
-  must(::SSL_CTX_set_num_tickets(context, 0) == 1);
-}
-
 }  // namespace
 
 Tls::Tls(std::string_view secret, const std::string& name, const std::string& address) {
@@ -128,7 +121,7 @@ int Tls::show(SSL* ssl, void* argument) {
 }
 
 void Tls::connecting(SSL_CTX* context, Other& other, std::shared_ptr<const Tls> tls) {
-  prepare(context);
+  must(restrict_to_tls13(context));
   other.tls = std::move(tls);
   must(::SSL_CTX_use_certificate(context, other.tls->certificate_.get()) == 1 &&
        ::SSL_CTX_use_PrivateKey(context, other.tls->key_.get()) == 1);
@@ -137,7 +130,7 @@ void Tls::connecting(SSL_CTX* context, Other& other, std::shared_ptr<const Tls> 
 }
 
 void Tls::listening(SSL_CTX* context, const Current& current) {
-  prepare(context);
+  must(restrict_to_tls13(context));
   void* const argument = const_cast<Current*>(&current);  // read alone
   ::SSL_CTX_set_cert_cb(context, &Tls::show, argument);
   ::SSL_CTX_set_verify(context, SSL_VERIFY_PEER, nullptr);

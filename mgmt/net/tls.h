@@ -7,21 +7,14 @@
 #include <string>
 #include <string_view>
 
+#include "brick/base/openssl.h"
+
 // TLS 1.3 for all that crosses the network between nodes, and for who asks one over TCP. There is nothing to
 // administer: the key of the authority that signs certificates is made of the cluster's secret, so that every node has
 // the same authority without having been given it, and whoever shows a certificate of it has proved to know the secret.
 // A node's own key is made when its daemon starts, and is never written anywhere. Certificates do not expire, and no
 // clock is asked: those of nodes may be wrong. A new secret is a new authority.
 namespace voldfs::mgmt {
-
-struct FreeOpenSsl {
-  void operator()(SSL_CTX* context) const { ::SSL_CTX_free(context); }
-  void operator()(SSL* ssl) const { ::SSL_free(ssl); }
-  void operator()(X509* certificate) const { ::X509_free(certificate); }
-  void operator()(EVP_PKEY* key) const { ::EVP_PKEY_free(key); }
-};
-template <class T>
-using OpenSslPtr = std::unique_ptr<T, FreeOpenSsl>;
 
 // What one node shows, and what it takes from others. Immutable; any thread.
 class Tls {
