@@ -57,7 +57,8 @@ void Maintenance::run() {
   ::pthread_setname_np(::pthread_self(), "maintenance");
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNiceness);
   owes_root_ = was_added(brick_.map(), brick_.ordinal);
-  if (owes_root_) look();
+  root_owner_.heed(brick_.map());
+  if (owes_root_ || root_owner_.is_due()) look();
   while (sleep(options_.look_ms)) look();
   leave();
 }
@@ -65,9 +66,10 @@ void Maintenance::run() {
 void Maintenance::look() {
   const Clock::time_point now = Clock::now();
   const Chores chores = brick_.chores();
+  root_owner_.heed(brick_.map());
   const bool may_have_orphans = chores.clients_died != deaths_seen_ && now >= find_at_;
   const bool something = chores.unclean || owes_scrub_ || chores.adopted || is_adopting_ || chores.overdue ||
-                         may_have_orphans || !orphans_.empty() || owes_root_;
+                         may_have_orphans || !orphans_.empty() || owes_root_ || root_owner_.is_due();
   if (!something) {
     if (volume_ && now - idle_since_ >= std::chrono::milliseconds(options_.leave_ms)) leave();
     return;
@@ -120,6 +122,7 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
     owes_root_ = !refreshed;
     note(refreshed);
   }
+  if (root_owner_.is_due()) note(root_owner_.apply(*volume_));
   const Housework::Attendance attendance = housework.attendance();
   const bool is_complete = attendance == Housework::Attendance::kAll;
   if (chores.overdue) note(housework.settle());

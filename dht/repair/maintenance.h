@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "dht/repair/housework.h"
+#include "dht/repair/root_owner.h"
 #include "dht/volume.h"
 
 namespace voldfs::dht {
@@ -82,6 +83,7 @@ class Maintenance {
 
   // The thread's own.
   std::unique_ptr<Volume> volume_;
+  RootOwner root_owner_{brick_.ordinal};
   Clock::time_point idle_since_{}, not_before_{};
   Clock::time_point scrub_at_{};            // not before: after a failed one, users have the disks as long
   bool owes_scrub_ = false;                 // for the bricks that were away
