@@ -55,6 +55,7 @@ const std::vector<Api::Route>& Api::routes() {
       {"GET", "/v1/options", kRead, call<&Api::state_, &StateHandler::get_options>},
       {"GET", "/v1/events", kRead, call<&Api::events_, &EventHandler::get_events>},
       {"GET", "/v1/clients", kRead, call<&Api::status_, &StatusHandler::get_clients>},
+      {"GET", "/v1/counters", kRead, call<&Api::status_, &StatusHandler::get_counters>},
       {"GET", "/v1/doctor", kRead, call<&Api::doctor_, &DoctorHandler::get_doctor>},
       {"GET", "/v1/token", kAdmin, call<&Api::membership_, &MembershipHandler::get_token>},
       {"GET", "/v1/backup", kAdmin, call<&Api::membership_, &MembershipHandler::get_backup>},

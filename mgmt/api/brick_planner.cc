@@ -194,7 +194,7 @@ Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
   planned["bricks"] = std::move(*bricks);
   const auto volume = dry_run(*state, planned);
   if (!volume) return explain(volume.error());
-  if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
+  if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
   const auto answers = validate(*state, *before, **volume, request.value("force", false), planned);
   if (!answers) return explain(answers.error());
   std::map<Id, uint64_t> sizes;  // by brick
@@ -225,7 +225,7 @@ Explained<Json> BrickPlanner::plan_weights(const Json& request) const {
   planned["weights"] = std::move(weights);
   const auto after = dry_run(*state, planned);
   if (!after) return explain(after.error());
-  if (const auto known = check_peers_know_growth(*state); !known) return explain(known.error());
+  if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
   if (const auto valid = validate(*state, *volume, **after, false, planned); !valid) return explain(valid.error());
   return planned;
 }
@@ -247,9 +247,8 @@ Explained<BrickPlanner::Answers> BrickPlanner::validate(const ClusterState& stat
 }
 
 // Once the log has such a command, no older node is admitted. From then on a peer may be down.
-Explained<void> BrickPlanner::check_peers_know_growth(const ClusterState& state) const {
-  const std::string older =
-      state.commands_format < kFormatOfGrowth ? node_.peers().find_older_than(kFormatOfGrowth) : "";
+Explained<void> BrickPlanner::check_peers_know(const ClusterState& state, uint32_t format) const {
+  const std::string older = state.commands_format < format ? node_.peers().find_older_than(format) : "";
   if (older.empty()) return {};
   return explain("Nothing was changed: peer " + older +
                  " runs an older voldmgmt, or does not answer. All peers must confirm that they know this change. "

@@ -42,7 +42,8 @@ class BrickPlanner {
   // Lets the nodes check a command that turns `before` into `after`. Adds what they say of its new directories to it.
   Explained<Answers> validate(const ClusterState& state, const Volume& before, const Volume& after, bool force,
                               Json& command) const;
-  Explained<void> check_peers_know_growth(const ClusterState& state) const;
+  // Fails unless every peer knows this kCommandsFormat.
+  Explained<void> check_peers_know(const ClusterState& state, uint32_t format) const;
   // Runs validate_here() on each peer that has a question.
   Answers ask_nodes(const ClusterState& state, const std::map<Id, Json>& questions) const;
 

@@ -2,10 +2,11 @@
 
 #include <map>
 
+#include "mgmt/api/option_planner.h"
 #include "mgmt/api/replies.h"
+#include "mgmt/api/secret_planner.h"
 #include "mgmt/api/task_planner.h"
 #include "mgmt/member/backup.h"
-#include "mgmt/state/options.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -34,8 +35,10 @@ CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
       {"volume-start", &CommandHandler::commit},
       {"volume-stop", &CommandHandler::commit},
       {"volume-delete", &CommandHandler::commit},
-      {"volume-set", &CommandHandler::set_options},
-      {"volume-reset", &CommandHandler::commit_options},
+      {"volume-set", &CommandHandler::change_options},
+      {"volume-reset", &CommandHandler::change_options},
+      {"volume-rotate-secret", &CommandHandler::rotate_secret},
+      {"volume-rotate-secret-finish", &CommandHandler::rotate_secret},
       {"volume-rename", &CommandHandler::commit},
       {"peer-remove", &CommandHandler::commit},
       {"peer-set-address", &CommandHandler::set_peer_address},
@@ -114,28 +117,24 @@ Json CommandHandler::change_task(const Json& command) {
   return planned ? node_.commit(*planned) : refused_command(planned.error());
 }
 
-// Bricks and mounts read only the plain spelling of a value.
-Json CommandHandler::set_options(const Json& command) {
-  if (!command.contains("options")) return commit_options(command);
-  Json plain = command;
-  for (const auto& [key, value] : command.at("options").items())
-    plain["options"][key] = plain_option_value(key, value.get<std::string>());
-  return commit_options(plain);
+Json CommandHandler::change_options(const Json& command) {
+  auto plan = plan_options(*node_.state(), planner_, command);
+  return plan ? commit_with_notes(plan->command, std::move(plan->notes)) : refused_command(plan.error());
 }
 
-// An older voldmgmt would refuse a newer option, and have another state than its peers from then on.
-Json CommandHandler::commit_options(const Json& command) {
-  bool is_newer = false;
-  const Json options = command.value("options", Json::object());
-  for (const auto& [key, value] : options.items()) is_newer = is_newer || is_growth_option(key);
-  for (const Json& key : command.value("keys", Json::array()))
-    is_newer = is_newer || is_growth_option(key.get<std::string>());
-  if (!is_newer) return commit(command);
-  const auto state = node_.state();
-  if (const auto known = planner_.check_peers_know_growth(*state); !known) return refused_command(known.error());
-  Json confirmed = command;
-  confirmed["voters"] = state->voter_numbers();
-  return commit(confirmed);
+Json CommandHandler::rotate_secret(const Json& command) {
+  const auto planned = plan_secret_rotation(node_, planner_, command);
+  return planned ? commit_with_notes(*planned, {}) : refused_command(planned.error());
+}
+
+Json CommandHandler::commit_with_notes(const Json& command, std::vector<std::string> notes) {
+  ClusterState trial = *node_.state();
+  const uint32_t format = trial.commands_format;
+  trial.apply(command);
+  if (trial.commands_format > format) notes.emplace_back("From now on, an older voldmgmt cannot join this cluster.");
+  Json result = commit(command);
+  if (result.value("ok", false) && !notes.empty()) result["notes"] = std::move(notes);
+  return result;
 }
 
 // The administrator moves the peer next, and a node that has not heard of the new address then cannot find it. With two

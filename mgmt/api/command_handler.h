@@ -28,6 +28,7 @@ class CommandHandler {
   static Executor find_executor(std::string_view op);
   Json execute(const Json& command);
   Explained<void> check_limits_after(const Json& command) const;
+  Json commit_with_notes(const Json& command, std::vector<std::string> notes);
 
   // The executors.
   Json commit(const Json& command);
@@ -35,8 +36,8 @@ class CommandHandler {
   Json add_bricks(const Json& command);
   Json set_weights(const Json& command);
   Json change_task(const Json& command);
-  Json set_options(const Json& command);
-  Json commit_options(const Json& command);
+  Json change_options(const Json& command);
+  Json rotate_secret(const Json& command);
   Json set_peer_address(const Json& command);
 
   Node& node_;

@@ -8,6 +8,7 @@
 #include "brick/base/host.h"
 #include "mgmt/api/ask_peers.h"
 #include "mgmt/api/replies.h"
+#include "mgmt/host/access_status.h"
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/util/address.h"
@@ -139,8 +140,13 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
     }
     node.erase("findings");
   }
+  AccessReport access = examine_access(*state);
+  for (Json& each : access.findings) findings.push_back(std::move(each));
   for (Json& each : findings) each.emplace("node", node_.identity().name);
-  return json_reply({{"known", known_field(node_)}, {"nodes", std::move(nodes)}, {"findings", std::move(findings)}});
+  return json_reply({{"known", known_field(node_)},
+                     {"nodes", std::move(nodes)},
+                     {"findings", std::move(findings)},
+                     {"advice", std::move(access.advice)}});
 }
 
 HttpReply DoctorHandler::get_local_doctor(const ApiRequest&) const { return json_reply(local_report()); }

@@ -69,6 +69,16 @@ HttpReply StatusHandler::get_clients(const ApiRequest& request) const {
   return json_reply({{"known", known_field(node_)}, {"bricks", ask_by_id(contacts_of(*state, volume), kAskClientsMs)}});
 }
 
+HttpReply StatusHandler::get_counters(const ApiRequest& request) const {
+  const auto only = request.query("volume");
+  const auto state = node_.state();
+  const auto contacts =
+      only && !state->volume(*only) ? std::vector<BrickContact>() : contacts_of(*state, only.value_or("all"));
+  const Json bricks = ask_by_id(contacts, kBrickTimeoutMs - printing_ms(*state, only), BrickDetail::kCounters);
+  return {200, "{\"known\":" + known_field(node_).dump() + ",\"state\":" + state_field(request, *state) +
+                   ",\"bricks\":" + dump_json(bricks) + "}\n"};
+}
+
 HttpReply StatusHandler::get_task(const ApiRequest& request) const {
   const VolumePtr volume = node_.state()->volume(request.name);
   if (!volume) return error_reply(404, no_volume(request.name));

@@ -23,6 +23,7 @@ class StatusHandler {
 
   HttpReply get_status(const ApiRequest& request);
   HttpReply get_clients(const ApiRequest& request) const;
+  HttpReply get_counters(const ApiRequest& request) const;
   HttpReply get_task(const ApiRequest& request) const;
   HttpReply get_local_bricks(const ApiRequest& request) const;
 

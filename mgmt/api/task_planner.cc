@@ -80,7 +80,7 @@ Explained<Json> TaskPlanner::plan(const Json& request) const {
       draft.command["leaving"].push_back((*brick)->id.uuid());
     }
   }
-  if (const auto known = bricks_.check_peers_know_growth(*state); !known) return explain(known.error());
+  if (const auto known = bricks_.check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
 
   Explained<void> planned;
   if (op.ends_with("-start")) planned = plan_start(draft);

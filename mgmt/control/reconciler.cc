@@ -14,6 +14,8 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/flag_file.h"
+#include "brick/base/keyring.h"
+#include "brick/base/secret_text.h"
 #include "brick/base/unique_fd.h"
 #include "brick/base/user_text.h"
 #include "mgmt/host/brick_path.h"
@@ -56,6 +58,15 @@ Result<void> make_brick_directory(const std::string& path) {
   const unique_fd above(::open(fs::path(path).parent_path().c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!above || ::fsync(above.get()) != 0) return fail_errno();
   return {};
+}
+
+bool has_brick_on(const Volume& volume, const Id& peer) {
+  return std::ranges::any_of(volume.owners, [&](const auto& owner) { return owner.second == peer; });
+}
+
+std::string keyring_text(const Volume& volume) {
+  const auto bytes = [](const std::string& digits) { return parse_secret_text(digits, "").value_or(Secret()); };
+  return Keyring{bytes(volume.secret), bytes(volume.previous.secret), volume.previous.until}.text();
 }
 
 }  // namespace
@@ -223,8 +234,13 @@ void Reconciler::tell_first_port(const ClusterState& state) {
 
 void Reconciler::write_maps(const Volumes& volumes) {
   const std::string directory = node_.options().state_dir + "/maps/";
+  const Id me = node_.identity().node;
   for (const auto& [name, volume] : volumes) {
     const uint64_t source = map_fingerprint(volume->map);
+    // The bricks must know a new secret before this node's mounts show it.
+    if (has_brick_on(*volume, me))
+      files_.write(keyring_path(directory + name + ".json", volume->map.volume), source, 0600,
+                   [&volume = volume] { return keyring_text(*volume); });
     files_.write(directory + name + ".json.secret", source, 0600,
                  [&volume = volume] { return volume->secret + "\n"; });
     files_.write(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
@@ -401,17 +417,20 @@ void Reconciler::tell_bricks(const OwnBricks& bricks) {
 // own conf file tells where it is.
 void Reconciler::remove_strays(const ClusterState& state) {
   const Id me = node_.identity().node;
-  std::set<Id> bricks;
+  std::set<Id> bricks, keyrings;
   std::set<std::string> served;  // by one of these, even where a stray was before
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (!volume->is_held_by(brick, me)) continue;
       bricks.insert(brick.id);
+      keyrings.insert(volume->map.volume);
       served.insert(brick.path);
     }
   }
   std::error_code ignored;
   for (const auto& file : fs::directory_iterator(node_.options().state_dir + "/maps", ignored)) {
+    const bool is_keyring = file.path().extension() == ".keyring";
+    if (is_keyring && keyrings.contains(Id::parse(file.path().stem().string()).value_or(Id{}))) continue;
     std::string name = file.path().filename();
     for (const char* suffix : {".secret", ".json"}) {
       if (name.ends_with(suffix)) name.erase(name.size() - std::strlen(suffix));

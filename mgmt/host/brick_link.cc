@@ -41,7 +41,7 @@ client::ClientOptions options_of(const BrickContact& contact, uint32_t timeout_m
 // Whether the error tells that the brick is down: its host has answered, and nobody listens there, or another brick.
 bool says_down(int error) { return error == ECONNREFUSED || error == EXDEV || error == ENODEV; }
 
-json ask_one(const BrickContact& contact, int64_t timeout_ms) {
+json ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail) {
   const json unsure = {{"online", false}, {"unsure", true}};
   if (timeout_ms <= 0) return unsure;
   const auto answer =
@@ -62,10 +62,20 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms) {
                                                         {"clients", "clients"},
                                                         {"unclean", "unclean"},
                                                         {"follows_moves", "follows_moves"},
+                                                        {"encryption", "encryption"},
+                                                        {"read_only", "read_only"},
+                                                        {"secret_id", "secret_id"},
+                                                        {"previous_secret_until", "rotation_ends"},
+                                                        {"file_system", "file_system"},
                                                         {"mover", "mover"}};
   for (const auto& [theirs, ours] : fields) {
     if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
   }
+  for (const char* key : {"operations", "uptime_s", "open_files"}) {
+    if (detail == BrickDetail::kCounters && status.contains(key)) out[key] = status.at(key);
+  }
+  if (const auto found = status.find("descriptors"); found != status.end() && found->contains("pinned"))
+    out["pinned_files"] = found->at("pinned");
   if (const auto disk = status.find("disk"); disk != status.end() && disk->is_string())  // an older brick has none
     out.update(disk_status(contact.brick.path, parse_disk_health(disk->get<std::string>())));
   return out;
@@ -80,12 +90,13 @@ json disk_status(const std::string& brick_path, DiskHealth health) {
   return fields;
 }
 
-std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms) {
+std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms, BrickDetail detail) {
   std::vector<json> answers(bricks.size());
   std::atomic<size_t> next{0};
   const int64_t until = boottime_ms() + timeout_ms;
   const auto work = [&] {
-    for (size_t i; (i = next.fetch_add(1)) < bricks.size();) answers[i] = ask_one(bricks[i], until - boottime_ms());
+    for (size_t i; (i = next.fetch_add(1)) < bricks.size();)
+      answers[i] = ask_one(bricks[i], until - boottime_ms(), detail);
   };
   std::vector<std::future<void>> workers;
   for (size_t i = 1; i < std::min(bricks.size(), kAskedAtOnce); ++i)

@@ -26,12 +26,16 @@ std::string endpoint_of(const dht::BrickEntry& brick);
 // The fields of a brick's status that describe its disk: {disk}, and {trouble} if the disk has a fault.
 nlohmann::json disk_status(const std::string& brick_path, DiskHealth health);
 
+// kCounters adds operations, uptime_s and open_files to a status, which makes it several times as large.
+enum class BrickDetail { kStatus, kCounters };
+
 // {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]}
-// with unclean, follows_moves and mover if the brick reports them, and
+// with the other fields of the schema Brick in openapi.json if the brick reports them, and
 // with the fields of disk_status(), or {online: false} of a brick that is down, or {online: false, unsure: true} where
 // nobody can say: its host does not answer, or the brick has not in time, which is for all of them together.
 // kAskedAtOnce are asked at once; in the order of `bricks`.
-std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms);
+std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms,
+                                       BrickDetail detail = BrickDetail::kStatus);
 
 // Hands the brick a map, which it keeps if it is newer than its own, and tells its clients of.
 // ESTALE: its own is newer, or neither descends from the other.

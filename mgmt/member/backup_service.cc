@@ -41,6 +41,20 @@ bool is_still_used(const ClusterState& backup, const Json& asked, const Json& pa
   return false;
 }
 
+// An old backup must not bring back a secret that has been replaced. A deleted volume returns without a previous
+// secret, which an older peer would drop.
+void keep_secrets(ClusterState& backup, const ClusterState& known) {
+  std::map<Id, VolumePtr> present;
+  for (const auto& [name, volume] : known.volumes) present[volume->map.volume] = volume;
+  for (auto& [name, volume] : backup.volumes) {
+    const VolumePtr& now = present[volume->map.volume];
+    auto kept = std::make_shared<Volume>(*volume);
+    if (now) kept->secret = now->secret;
+    kept->previous = now ? now->previous : PreviousSecret{};
+    volume = std::move(kept);
+  }
+}
+
 }  // namespace
 
 Explained<Json> BackupService::backup() const {
@@ -153,6 +167,7 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
     for (const auto& [brick, owner] : volume->owners) holders.insert(owner);
   }
   ClusterState wanted = backup;
+  keep_secrets(wanted, *known);
   wanted.peers.clear();
   wanted.retired.insert(known->retired.begin(), known->retired.end());
   for (const auto& [id, peer] : backup.peers) {

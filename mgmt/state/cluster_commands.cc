@@ -43,8 +43,12 @@ const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std
     {"volume-start", Commands::volume_start},
     {"volume-stop", Commands::volume_stop},
     {"volume-delete", Commands::volume_delete},
-    {"volume-set", Commands::volume_set},
-    {"volume-reset", Commands::volume_reset},
+    {"volume-set", OptionCommands::volume_set},
+    {"volume-reset", OptionCommands::volume_reset},
+    {"options-set", OptionCommands::options_set},
+    {"options-reset", OptionCommands::options_reset},
+    {"volume-rotate-secret", SecretCommands::rotate},
+    {"volume-rotate-secret-finish", SecretCommands::finish},
     {"volume-rename", Commands::volume_rename},
     {"volume-return", Commands::volume_return},
     {"brick-ready", Commands::brick_ready},
@@ -143,7 +147,7 @@ Explained<void> check_format(const ClusterState& state, const Json& command, con
   if (state.commands_format == 0 || command.value("commands_format", 0u) >= state.commands_format) return {};
   return explain(
       "The node at " + peer.address +
-      " runs an older voldmgmt, which cannot follow a cluster whose volumes have grown. Update it there first.");
+      " runs an older voldmgmt, which cannot follow the changes that this cluster has had. Update it there first.");
 }
 
 // Of a command that gives a peer a new voter number: whether another has done so since it was made.
@@ -179,7 +183,7 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
   }
   const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight" || op == "volume-remove-brick-start" ||
                            op == "volume-remove-brick-force" || op == "volume-replace-brick-start";
-  if (op != "volume-create" && op != "volume-set" && !adds_layout) return {};
+  if (op != "volume-create" && op != "volume-set" && op != "options-set" && !adds_layout) return {};
   const VolumePtr volume = after.volume(text(command, "volume"));
   if (!volume) return {};  // the command was done long ago, and is only tried again
   if (adds_layout) {
@@ -256,6 +260,8 @@ Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& comma
   for (const auto& [name, volume] : replaced->volumes) {
     if (needs_growth_format(volume->map))
       replaced->commands_format = std::max(replaced->commands_format, kFormatOfGrowth);
+    if (!volume->previous.secret.empty())
+      replaced->commands_format = std::max(replaced->commands_format, kFormatOfAccess);
   }
   // What was refused once is refused for ever.
   replaced->retired.insert(state.retired.begin(), state.retired.end());

@@ -35,10 +35,24 @@ struct Commands {
   static Explained<Json> volume_start(ClusterState& state, const Json& command);
   static Explained<Json> volume_stop(ClusterState& state, const Json& command);
   static Explained<Json> volume_delete(ClusterState& state, const Json& command);
-  static Explained<Json> volume_set(ClusterState& state, const Json& command);
-  static Explained<Json> volume_reset(ClusterState& state, const Json& command);
   static Explained<Json> volume_rename(ClusterState& state, const Json& command);
   static Explained<Json> brick_ready(ClusterState& state, const Json& command);
+};
+
+// The commands that change a volume's options (option_commands.cc).
+struct OptionCommands {
+  // Every release knows these two. They check their keys and values, and take none from after kFormatOfGrowth.
+  static Explained<Json> volume_set(ClusterState& state, const Json& command);
+  static Explained<Json> volume_reset(ClusterState& state, const Json& command);
+  // These two take any key and value, because the proposer has checked them (option_input.h).
+  static Explained<Json> options_set(ClusterState& state, const Json& command);
+  static Explained<Json> options_reset(ClusterState& state, const Json& command);
+};
+
+// The commands that replace a volume's secret (secret_commands.cc).
+struct SecretCommands {
+  static Explained<Json> rotate(ClusterState& state, const Json& command);
+  static Explained<Json> finish(ClusterState& state, const Json& command);
 };
 
 // The commands that rebalance a volume, or remove or replace its bricks (task_commands.cc). Commands::run() calls them.

@@ -166,6 +166,10 @@ static Json volume_to_json(const Volume& volume) {
                {"created", volume.created}};
   if (volume.task_notes.completed) json["task_completed"] = true;
   if (volume.task_notes.auto_commit) json["task_auto_commit"] = true;
+  if (!volume.previous.secret.empty()) {
+    json["secret_before"] = volume.previous.secret;
+    json["rotation_ends"] = volume.previous.until;
+  }
   return json;
 }
 
@@ -189,6 +193,7 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
   }
   volume->created = json.at("created").get<int64_t>();
   volume->task_notes = {json.value("task_completed", false), json.value("task_auto_commit", false)};
+  volume->previous = {json.value("secret_before", ""), json.value("rotation_ends", int64_t{0})};
   return VolumePtr(std::move(volume));
 }
 
@@ -213,13 +218,11 @@ const std::string& text_of(const Volume& volume) {
   return volume.text.get([&] { return volume_to_json(volume).dump(); });
 }
 
-// Its keys are sorted, and inside a string a quote has a backslash before it: this is the secret, and nothing else is.
+// Its keys are sorted, so "secret" and "secret_before" stand between the map and "started". Inside a string a quote has
+// a backslash before it.
 std::string without_secret(std::string text) {
-  static constexpr char kKey[] = "\"secret\":\"";
-  const size_t at = text.rfind(kKey);
-  size_t end = at + sizeof kKey - 1;
-  while (text[end] != '"') end += text[end] == '\\' ? 2 : 1;
-  return text.erase(at, end + 2 - at);  // with the comma: a later key follows
+  const size_t at = text.rfind("\"secret\":\"");
+  return text.erase(at, text.rfind("\"started\":") - at);
 }
 
 constexpr size_t kRoomAround = 256;  // for what the text is put into

@@ -76,6 +76,12 @@ struct TaskNotes {
   bool auto_commit = false;  // a removal that the leader commits when it is complete
 };
 
+// The secret that the latest rotation has replaced. Bricks accept it until `until`, by their own clocks.
+struct PreviousSecret {
+  std::string secret;  // 64 hexadecimal digits; empty: there is none
+  int64_t until = 0;   // seconds since 1970
+};
+
 // Immutable once it is in a state: shared by copies of it, with its text.
 struct Volume {
   dht::VolumeMap map;       // map.started: its bricks are to be served
@@ -84,6 +90,7 @@ struct Volume {
   std::set<Id> ready;       // bricks whose directory has been made
   int64_t created = 0;      // seconds since 1970, of the proposer's clock
   TaskNotes task_notes;
+  PreviousSecret previous;
   KeptText text;  // its JSON, compact
 
   bool is_held_by(const dht::BrickEntry& brick, const Id& peer) const {
@@ -110,7 +117,8 @@ inline constexpr uint32_t kStateFormat = 1;
 // updated yet would refuse it alone, and have another state than the others from then on.
 inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several volumes
 inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weights, tasks, cluster.rebal-throttle
-inline constexpr uint32_t kCommandsFormat = kFormatOfGrowth;
+inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, rotation of secrets
+inline constexpr uint32_t kCommandsFormat = kFormatOfAccess;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

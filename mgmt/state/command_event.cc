@@ -27,6 +27,10 @@ constexpr EventKind kKinds[] = {
     {"volume-delete", "volume.deleted"},
     {"volume-set", "volume.options-set"},
     {"volume-reset", "volume.options-reset"},
+    {"options-set", "volume.options-set"},
+    {"options-reset", "volume.options-reset"},
+    {"volume-rotate-secret", "volume.secret-rotated"},
+    {"volume-rotate-secret-finish", "volume.rotation-finished"},
     {"volume-rename", "volume.renamed"},
     {"volume-add-brick", "volume.bricks-added"},
     {"volume-set-weight", "volume.weights-set"},
@@ -79,7 +83,7 @@ Json event_of(const ClusterState& before, const Json& command, const Json& resul
     if (command.contains(key)) data[key] = command.at(key);
   }
   add_bricks(before, command, data);
-  for (const char* key : {"task", "kind", "leaving", "lost"}) {
+  for (const char* key : {"task", "kind", "leaving", "lost", "rotation_ends"}) {
     if (result.contains(key)) data[key] = result.at(key);
   }
   if (const auto volumes = command.find("volumes"); volumes != command.end()) {

@@ -1,15 +1,23 @@
 #pragma once
 
+#include <cstdint>
+#include <map>
+#include <optional>
 #include <span>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "brick/base/result.h"
 
 // The options of a volume, as `voldctl volume set help` shows them.
 namespace voldfs::mgmt {
 
-enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice };
+using OptionValues = std::map<std::string, std::string>;
+
+inline constexpr const char* kEncryptionOption = "transport.encryption";
+
+enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice, kAddresses };
 
 struct OptionInfo {
   const char* key;
@@ -18,14 +26,25 @@ struct OptionInfo {
   double low, high;     // both inside; kChoice: unused
   const char* choices;  // kChoice: separated by '|'
   const char* meaning;
+  uint32_t format = 0;  // the kCommandsFormat that has brought it; 0: every release knows it
 };
 
 std::span<const OptionInfo> option_table();
 const OptionInfo* find_option(std::string_view key);
 // In the table, or one of the user's own ("user.*"), which voldfs keeps and shows and does not read.
 bool known_option(std::string_view key);
-// Whether the option has come with kFormatOfGrowth, so that an older voldmgmt refuses it.
-bool is_growth_option(std::string_view key);
+// The kCommandsFormat that a voldmgmt needs to store this key; 0: any.
+uint32_t format_of_option(std::string_view key);
+// The refusal of an unknown key, with the nearest one.
+std::string no_option(std::string_view key);
+// The stored value, or the default, or an empty string.
+std::string option_value(const OptionValues& options, const std::string& key);
+// Whether the option decides whom bricks admit, and to what.
+bool is_access_option(std::string_view key);
+// The keys whose values make bricks refuse clients or writes. A brick of an older release ignores them.
+std::vector<std::string> access_rules(const OptionValues& options);
+// Reads on, yes, true, enable, 1 and their opposites.
+std::optional<bool> parse_switch(std::string_view value);
 // The value as it is stored ("yes" becomes "on"), or a sentence: no such option (with the nearest key), out of range.
 Explained<std::string> check_option(std::string_view key, std::string_view value);
 // The spelling of a value that bricks and mounts read: "5.0" becomes "5", and "DEBUG" becomes "debug". Any other value

@@ -3,7 +3,6 @@
 
 #include "mgmt/state/brick_places.h"
 #include "mgmt/state/cluster_commands.h"
-#include "mgmt/state/options.h"
 #include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
@@ -80,13 +79,6 @@ Explained<Json> add_layout(ClusterState& state, Volume volume) {
   const uint32_t epoch = volume.map.newest_layout().epoch();
   publish(state, std::move(volume));
   return Json{{"epoch", epoch}};
-}
-
-// An earlier release has refused such an option, also in log entries that are replayed here. They have no "voters".
-Explained<void> check_option_format(ClusterState& state, const Json& command, const std::string& key) {
-  if (!is_growth_option(key)) return {};
-  if (command.contains("voters")) return require_growth_format(state, command);
-  return explain("There is no option " + key + ". `voldctl volume set help` lists them.");
 }
 
 }  // namespace
@@ -231,42 +223,6 @@ Explained<Json> Commands::volume_delete(ClusterState& state, const Json& command
     return explain("Volume " + name + " is started: stop it before deleting it (voldctl volume stop " + name + ").");
   state.volumes.erase(state.volumes.find(name));
   return Json::object();
-}
-
-// {volume, voters?, options: {KEY: VALUE}}: all of them or none.
-Explained<Json> Commands::volume_set(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  Volume changed = **volume;
-  const Json& options = command.at("options");
-  if (!options.is_object() || options.empty()) return explain("No option was given.");
-  for (const auto& [key, value] : options.items()) {
-    if (auto known = check_option_format(state, command, key); !known) return explain(known.error());
-    auto canonical = check_option(key, value.get<std::string>());
-    if (!canonical) return explain(canonical.error());
-    changed.map.options[key] = *canonical;
-  }
-  const bool already = changed.map.options == (*volume)->map.options;
-  publish(state, std::move(changed));
-  return done(already);
-}
-
-// {volume, voters?, keys: [KEY]}: empty: all of them.
-Explained<Json> Commands::volume_reset(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  Volume changed = **volume;
-  const Json& keys = command.at("keys");
-  if (keys.empty()) changed.map.options.clear();
-  for (const Json& key : keys) {
-    const auto name = key.get<std::string>();
-    if (!known_option(name)) return explain(check_option(name, "").error());
-    if (auto known = check_option_format(state, command, name); !known) return explain(known.error());
-    changed.map.options.erase(name);
-  }
-  const bool already = changed.map.options == (*volume)->map.options;
-  publish(state, std::move(changed));
-  return done(already);
 }
 
 // {volume, to}: mounts keep on, for they know the volume by its id.

@@ -34,14 +34,14 @@ void publish(ClusterState& state, Volume volume) {
   state.volumes[name] = std::make_shared<const Volume>(std::move(volume));
 }
 
-Explained<void> require_growth_format(ClusterState& state, const Json& command) {
+Explained<void> require_format(ClusterState& state, const Json& command, uint32_t format) {
   const auto voters = command.at("voters").get<std::set<uint64_t>>();
-  if (state.commands_format >= kFormatOfGrowth) return {};
+  if (state.commands_format >= format) return {};
   for (const auto& [id, peer] : state.peers) {
     if (!state.retired.contains(peer.voter) && !voters.contains(peer.voter))
       return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
   }
-  state.commands_format = kFormatOfGrowth;
+  state.commands_format = format;
   return {};
 }
 
@@ -49,12 +49,12 @@ bool needs_growth_format(const dht::VolumeMap& map) {
   return map.task || std::ranges::any_of(map.bricks, [](const dht::BrickEntry& each) { return each.generation != 0; });
 }
 
-Explained<Volume> volume_to_change(ClusterState& state, const Json& command) {
+Explained<Volume> volume_to_change(ClusterState& state, const Json& command, uint32_t format) {
   const auto volume = volume_at(state, command);
   if (!volume) return explain(volume.error());
   if (command.at("volume_id") != (*volume)->map.volume.uuid())
     return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
-  if (auto known = require_growth_format(state, command); !known) return explain(known.error());
+  if (auto known = require_format(state, command, format); !known) return explain(known.error());
   return **volume;
 }
 

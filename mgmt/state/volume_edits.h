@@ -13,15 +13,15 @@ Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command);
 // Replaces the volume by a changed copy whose map has a new version.
 void publish(ClusterState& state, Volume volume);
 
-// For a command of kFormatOfGrowth. Its "voters" have confirmed that they know the format; this fails if another node
+// For a command of this format. Its "voters" have confirmed that they know the format; this fails if another node
 // has joined since. From now on no older node is admitted.
-Explained<void> require_growth_format(ClusterState& state, const Json& command);
+Explained<void> require_format(ClusterState& state, const Json& command, uint32_t format);
 
 // Whether a voldmgmt from before kFormatOfGrowth would refuse the map, or drop a part of it.
 bool needs_growth_format(const dht::VolumeMap& map);
 
-// A copy of the volume of a command of kFormatOfGrowth: {volume, volume_id, voters}.
-Explained<Volume> volume_to_change(ClusterState& state, const Json& command);
+// A copy of the volume of a command of this format: {volume, volume_id, voters}.
+Explained<Volume> volume_to_change(ClusterState& state, const Json& command, uint32_t format = kFormatOfGrowth);
 
 // Ends the running task. `completed`: the movers of all bricks have reported it complete.
 void end_task(Volume& volume, bool completed);

@@ -96,7 +96,7 @@ TEST_F(MgmtApiTest, Answers_AreAsDescribed) {
        {"/healthz", "/metrics", "/v1/openapi.json", "/v1/state", "/v1/status", "/v1/peers", "/v1/volumes",
         "/v1/volume-names", "/v1/options", "/v1/events", "/v1/clients", "/v1/doctor", "/v1/token", "/v1/backup"})
     check("GET", path, path);
-  for (const char* path : {"/v1/state", "/v1/status"}) {
+  for (const char* path : {"/v1/state", "/v1/status", "/v1/counters"}) {
     for (const char* volume : {"vol", "nothing", ""}) {
       const std::string asked_for = std::string(path) + "?volume=" + volume;
       check("GET", path, asked_for);
@@ -120,10 +120,14 @@ TEST_F(MgmtApiTest, Answers_AreAsDescribed) {
         command("volume-set", {{"volume", "vol"}, {"options", {{"no-such", "z"}}}}));
   check("POST", "/v1/commands", "/v1/commands", command("cluster-replace", {{"state", Json::object()}}));  // nodes' own
   check("POST", "/v1/commands", "/v1/commands", Json::array());
+  check("POST", "/v1/commands", "/v1/commands",
+        command("volume-set", {{"volume", "vol"}, {"options", {{"group", "virt"}}}}));
   check("GET", "/v1/volumes/{name}/task", "/v1/volumes/vol/task");  // it has had none
   check("POST", "/v1/commands", "/v1/commands", command("volume-rebalance-start", {{"volume", "vol"}}));
   EXPECT_EQ(call(nodes_[0], "GET", "/v1/volumes/vol/task").status, 200);
   check("GET", "/v1/volumes/{name}/task", "/v1/volumes/vol/task");
+  check("GET", "/v1/status", "/v1/status");
+  check("POST", "/v1/commands", "/v1/commands", command("volume-rotate-secret", {{"volume", "vol"}}));
   check("GET", "/v1/status", "/v1/status");
   check("POST", "/v1/peers/probe", "/v1/peers/probe", {{"address", nodes_[1].address}, {"port", nodes_[1].api_port}});
   check("POST", "/v1/peers/probe", "/v1/peers/probe", {{"address", nodes_[1].address}, {"port", 1}});

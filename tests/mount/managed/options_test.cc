@@ -115,6 +115,22 @@ TEST_F(OptionsFault, VolumeDirCopies_IsHeededByMounts) {
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return !has_backup("one" + std::to_string(n++)); }));
 }
 
+TEST_F(OptionsFault, StorageOwner_BecomesTheOwnerOfTheRoot) {
+  const auto owner_becomes = [](const fs::path& root, uid_t uid, gid_t gid) {
+    return wait_until(kDeadlineMs, [&] {
+      struct stat st {};
+      return ::stat(root.c_str(), &st) == 0 && st.st_uid == uid && st.st_gid == gid;
+    });
+  };
+  ASSERT_TRUE(owner_becomes(mnt_, 0, 0));  // which the mount caches now
+  set("storage.owner-uid", "36");
+  create_volume("later");
+  run(nodes_[0], {"volume", "set", "later", "storage.owner-uid", "107", "storage.owner-gid", "4000000000"});
+  run(nodes_[0], {"volume", "start", "later"});
+  EXPECT_TRUE(owner_becomes(mount("later"), 107, 4'000'000'000));
+  for (const fs::path& root : {mnt_, brick(0, "vol"), brick(1, "vol")}) EXPECT_TRUE(owner_becomes(root, 36, 0)) << root;
+}
+
 TEST_F(OptionsFault, WithoutManagement_AnyBrickTells) {
   // A brick that has met a newer map hands it on at the next request, also when the client has slept through the news.
   const std::string before = read_text(top_ + "/cache/vol.json");

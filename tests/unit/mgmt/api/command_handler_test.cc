@@ -55,6 +55,30 @@ TEST_F(CommandHandlerTest, Throttle_CanBeSetAndReset) {
   EXPECT_TRUE(node_->state()->volume("vol")->map.options.empty());
 }
 
+TEST_F(CommandHandlerTest, VolumeSet_OnlyANewKey_LocksOlderNodesOutAndSaysSo) {
+  const auto set = [this](const char* key, const char* value) {
+    return post(new_command("volume-set", {{"volume", "vol"}, {"options", {{key, value}}}}));
+  };
+  EXPECT_EQ(set("MIN-FREE", "3").at("ok"), true);
+  EXPECT_EQ(set("auth.allow", "no address").at("ok"), false);
+  EXPECT_EQ(node_->state()->commands_format, 0U);
+  const std::string notes = set("server.ssl", "on").at("notes").dump();
+  EXPECT_NE(notes.find("locks out the programs of older releases"), std::string::npos);
+  EXPECT_NE(notes.find("an older voldmgmt cannot join"), std::string::npos);
+  EXPECT_EQ(node_->state()->commands_format, kFormatOfAccess);
+  EXPECT_EQ(post(new_command("volume-reset", {{"volume", "vol"}, {"keys", {"all"}}})).at("notes"),
+            Json::array({"This lifts the access rule transport.encryption required."}));
+  EXPECT_EQ(post(new_command("options-set")).at("error"), "There is no command \"options-set\".");
+}
+
+TEST_F(CommandHandlerTest, RotateSecret_Retried_RotatesOnce) {
+  for (const int64_t period_s : {int64_t{-1}, INT64_MAX})
+    EXPECT_EQ(post(new_command("volume-rotate-secret", {{"volume", "vol"}, {"period_s", period_s}})).at("ok"), false);
+  const Json command = new_command("volume-rotate-secret", {{"volume", "vol"}, {"force", true}});
+  EXPECT_EQ(post(command).at("secret_id"), post(command).at("secret_id"));
+  EXPECT_EQ(node_->state()->volume("vol")->previous.secret, std::string(64, 'a'));
+}
+
 TEST_F(CommandHandlerTest, Tasks_OfAStoppedVolume_AreRefusedWithASentence) {
   const auto error_of = [this](const std::string& op, const Json& bricks) {
     return post(new_command("volume-" + op, {{"volume", "vol"}, {"bricks", bricks}, {"to", "node:/new"}}))

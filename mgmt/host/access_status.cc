@@ -1,0 +1,113 @@
+#include "mgmt/host/access_status.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/examine.h"
+#include "mgmt/state/options.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr uint32_t kAskAccessMs = 2000;
+constexpr const char* kUpdateBrick = "Update voldfs there, and restart the brick.";
+
+std::set<std::string> hosts_of_mounts(const Json& bricks, bool (*is_wanted)(const Json& client)) {
+  std::set<std::string> hosts;
+  for (const Json& live : bricks) {
+    for (const Json& client : live.value("clients", Json::array())) {
+      if (client.value("internal", false) || !is_wanted(client)) continue;
+      const std::string address = client.value("address", ""), listen = live.value("listen", "");
+      hosts.insert(address.empty() ? listen.substr(0, listen.rfind(':')) : address);  // the unix socket has none
+    }
+  }
+  return hosts;
+}
+
+// A brick that is down or older, or a mount that has not come back after a restart, may hide a clear connection.
+bool all_know_tls(const Json& bricks) {
+  return std::ranges::all_of(bricks, [](const Json& live) {
+    return live.contains("encryption") &&
+           std::ranges::all_of(live.at("clients"), [](const Json& client) { return client.value("knows_tls", false); });
+  });
+}
+
+void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, const Json& live, Json& findings) {
+  const std::vector<std::string> rules = access_rules(map.options);
+  if (rules.empty()) return;
+  const std::string subject = fmt::format("Brick {} of volume {}", name_of(brick), map.name);
+  if (is_older_brick(live)) {
+    findings.push_back(finding(
+        "error", "versions",
+        fmt::format("{} runs an older voldbrick, which ignores {}.", subject, fmt::join(rules, ", ")), kUpdateBrick));
+  } else if (live.value("map_version", map.version) < map.version) {
+    findings.push_back(
+        finding("warning", "maps",
+                fmt::format("{} has an older map, and may not enforce {} yet.", subject, fmt::join(rules, ", ")),
+                "It gets the map from voldmgmt on " + brick.node + ". Start that, if it is down."));
+  }
+}
+
+void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, AccessReport& report) {
+  Json bricks = Json::array();
+  for (const dht::BrickEntry& brick : map.bricks) {
+    if (is_gone(brick)) continue;
+    bricks.push_back(all_bricks.value(brick.id.uuid(), Json::object()));
+    examine_rules(map, brick, bricks.back(), report.findings);
+  }
+  if (const auto hosts = mounts_with_previous_secret(bricks); !hosts.empty()) {
+    report.findings.push_back(finding(
+        "warning", "bricks",
+        fmt::format("Mounts of volume {} still use its previous secret, on {}.", map.name, fmt::join(hosts, ", ")),
+        fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} there, before the "
+                    "period ends.",
+                    map.name)));
+  }
+  if (option_value(map.options, kEncryptionOption) == "on" && all_know_tls(bricks)) {
+    report.advice.push_back(
+        {{"what", "Volume " + map.name + " admits older releases in clear text, and none is connected."},
+         {"mend", fmt::format("To lock them out: voldctl volume set {} {} required", map.name, kEncryptionOption)}});
+  }
+}
+
+}  // namespace
+
+bool is_older_brick(const Json& live) {
+  return live.is_object() && live.value("online", false) && !live.contains("encryption");
+}
+
+Explained<void> check_no_older_brick(const Volume& volume, const Json& bricks, const std::string& lack) {
+  for (const dht::BrickEntry& brick : volume.map.bricks) {
+    if (is_older_brick(bricks.value(brick.id.uuid(), Json())))
+      return explain(fmt::format("Nothing was changed: brick {} runs an older voldbrick, which {}. {}", name_of(brick),
+                                 lack, kUpdateBrick));
+  }
+  return {};
+}
+
+std::set<std::string> older_mounts(const Json& bricks) {
+  return hosts_of_mounts(bricks, [](const Json& client) {
+    return !client.value("transport", "").empty() && !client.value("knows_tls", false);
+  });
+}
+
+std::set<std::string> mounts_with_previous_secret(const Json& bricks) {
+  return hosts_of_mounts(bricks, [](const Json& client) { return client.value("previous_secret", false); });
+}
+
+AccessReport examine_access(const ClusterState& state) {
+  return examine_access(state, ask_by_id(contacts_of(state, "all"), kAskAccessMs));
+}
+
+AccessReport examine_access(const ClusterState& state, const Json& bricks) {
+  AccessReport report;
+  for (const auto& [name, volume] : state.volumes) {
+    if (volume->map.started) examine_volume_access(volume->map, bricks, report);
+  }
+  return report;
+}
+
+}  // namespace voldfs::mgmt

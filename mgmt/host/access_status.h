@@ -1,0 +1,31 @@
+#pragma once
+
+#include <set>
+#include <string>
+
+#include "mgmt/state/cluster_state.h"
+
+// Compares what a volume's options and secrets ask for with what its bricks report. `bricks` is their status by id, as
+// from ask_by_id(), and `live` is one entry of it. Any thread.
+namespace voldfs::mgmt {
+
+// Whether the brick runs a release without access rules, encryption, secret rotation and storage.owner-*.
+bool is_older_brick(const Json& live);
+// Fails if a brick of the volume is an older one. `lack` continues the words "an older voldbrick, which".
+Explained<void> check_no_older_brick(const Volume& volume, const Json& bricks, const std::string& lack);
+
+// The hosts of the mounts that run a release without TLS.
+std::set<std::string> older_mounts(const Json& bricks);
+// The hosts of the mounts that have not shown the current secret.
+std::set<std::string> mounts_with_previous_secret(const Json& bricks);
+
+struct AccessReport {
+  Json findings = Json::array();  // as from examine_node()
+  Json advice = Json::array();    // [{what, mend}]; these are no faults
+};
+
+// The doctor's view of all started volumes. The first form asks their bricks, which takes up to two seconds.
+AccessReport examine_access(const ClusterState& state);
+AccessReport examine_access(const ClusterState& state, const Json& bricks);
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,85 @@
+#include "mgmt/state/foreign_options.h"
+
+#include <fnmatch.h>
+
+#include <algorithm>
+#include <sstream>
+#include <string>
+
+#include "brick/base/edit_distance.h"
+#include "mgmt/state/cluster_state.h"
+#include "mgmt/state/option_aliases.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr const char* kAnyValue = nullptr;
+constexpr size_t kTypoDistanceMax = 2;
+
+constexpr ForeignOptions kForeign[] = {
+    {"server.root-squash server.all-squash server.anonuid server.anongid", "off",
+     "Whoever has the volume's secret is root on the volume. Give it only to machines that you trust, and export a "
+     "mount to the others by NFS, with root_squash."},
+    {"server.manage-gids", "off", "The client's kernel checks permissions. Give users their groups on the clients."},
+    {"features.quota* features.inode-quota features.limit-usage features.*soft-limit", "off",
+     "Set quotas on the bricks' file systems."},
+    {"features.worm* features.*retention*", "off", "Use features.read-only, or chattr +i on single files."},
+    {"features.shard*", "off", "Each file is whole on one brick. Make the bricks larger than the largest file."},
+    {"features.trash* features.uss features.*snapshot* features.barrier*", "off",
+     "There are no snapshots, and a removed file is gone. Make backups through a mount."},
+    {"features.bitrot features.scrub*", "off", "Put the bricks on storage that has checksums."},
+    {"changelog.* geo-replication.*", "off", "Copy the volume through a mount, with rsync."},
+    {"locks.mandatory-locking features.enforce-mandatory-lock", "off", "Locks are advisory. Let every program lock."},
+    {"cluster.nufa cluster.switch* cluster.extra-hash-regex", "off",
+     "Files are placed by their names. `voldctl volume set-weight` sets the bricks' shares."},
+    {"cluster.server-quorum-*", "none",
+     "Bricks keep serving without a majority of the nodes. Leave the option out: no file has a second copy."},
+    {"nfs.disable", "on", "Export a mount with the kernel's NFS server."},
+    {"nfs.* ganesha.enable", "off", "Export a mount with the kernel's NFS server."},
+    {"auth.ssl-allow ssl.*", "",
+     "The keys of TLS come from the volume's secret, and there are no certificates. Limit clients with auth.allow."},
+    {"storage.create-*mask storage.force-*-mode", "", "Use the umask, or default ACLs."},
+    {"config.transport", "tcp", "Use TCP, for example over IPoIB."},
+
+    {"group", kAnyValue, "Files are never sharded, and performance.write-behind stays as it is."},
+    {"cluster.min-free-inodes storage.reserve", kAnyValue, "brick.min-free counts for both space and inodes."},
+    {"diagnostics.latency-measurement diagnostics.count-fop-hits", kAnyValue, "Bricks always count."},
+    {"cluster.*heal* cluster.shd-* cluster.quorum-* cluster.eager-lock cluster.locking-scheme cluster.choose-local "
+     "cluster.read-hash-mode cluster.favorite-child-policy cluster.consistent-metadata disperse.*",
+     kAnyValue, "Each file has one copy."},
+    {"performance.* diagnostics.* *.event-threads config.*thread* *.keepalive* *.tcp-user-timeout "
+     "network.inode-lru-limit network.remote-dio network.frame-timeout network.tcp-window-size "
+     "server.outstanding-rpc-limit server.allow-insecure client.bind-insecure transport.address-family "
+     "transport.listen-backlog features.cache-invalidation* features.ctime cluster.lookup-* cluster.readdir-optimize "
+     "cluster.weighted-rebalance cluster.force-migration storage.fips-mode-rchecksum storage.build-pgfid "
+     "storage.batch-fsync-* storage.health-check-* storage.linux-*",
+     kAnyValue, ""},
+};
+
+bool matches_any(const char* patterns, const std::string& key) {
+  std::istringstream words(patterns);
+  for (std::string pattern; words >> pattern;) {
+    if (::fnmatch(pattern.c_str(), key.c_str(), 0) == 0) return true;
+  }
+  return false;
+}
+
+// A pattern must not swallow a misspelt key that has an effect.
+bool resembles_own_key(std::string_view key) {
+  const auto is_near = [&](const auto& own) { return edit_distance(key, own.key) <= kTypoDistanceMax; };
+  return std::ranges::any_of(option_table(), is_near) || std::ranges::any_of(option_aliases(), is_near);
+}
+
+}  // namespace
+
+std::span<const ForeignOptions> foreign_options() { return kForeign; }
+
+const ForeignOptions* find_foreign_option(std::string_view key) {
+  if (!valid_name(key) || known_option(key) || resembles_own_key(key)) return nullptr;
+  const auto* found = std::ranges::find_if(
+      kForeign, [&](const ForeignOptions& each) { return matches_any(each.patterns, std::string(key)); });
+  return found == std::end(kForeign) ? nullptr : found;
+}
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,114 @@
+#include "mgmt/state/option_input.h"
+
+#include <gmock/gmock.h>
+
+#include <sstream>
+
+#include "mgmt/state/foreign_options.h"
+#include "mgmt/state/option_aliases.h"
+#include "mgmt/util/files.h"
+
+namespace voldfs::mgmt {
+namespace {
+
+class OptionInputTest : public testing::Test {
+ protected:
+  // Returns the refusal, or the notes.
+  std::string set(const OptionValues& typed) {
+    const auto settings = resolve_options(typed);
+    if (!settings) return settings.error();
+    for (const auto& [key, value] : settings->values) store_option(stored_, key, value);
+    return settings->notes.empty() ? "" : settings->notes.front();
+  }
+  std::string set(const std::string& key, const std::string& value) { return set(OptionValues{{key, value}}); }
+
+  OptionValues stored_;
+};
+
+TEST_F(OptionInputTest, OwnOptions_AnySpelling_AreStoredPlain) {
+  EXPECT_EQ(set({{"write-behind", "Disable"},
+                 {"Features.Read-Only", "YES"},
+                 {"encryption", "False"},
+                 {"storage.owner-uid", "4294967294"},
+                 {"user.Note", "Text"}}),
+            "");
+  EXPECT_EQ(stored_, (OptionValues{{"performance.write-behind", "off"},
+                                   {"features.read-only", "on"},
+                                   {"transport.encryption", "off"},
+                                   {"storage.owner-uid", "4294967294"},
+                                   {"user.Note", "Text"}}));
+  EXPECT_THAT(access_rules(stored_), testing::ElementsAre("features.read-only"));
+}
+
+TEST_F(OptionInputTest, Alias_StaysAsTyped_WhileItIsTrue) {
+  EXPECT_EQ(set("diagnostics.brick-log-level", "WARNING"), "");
+  EXPECT_EQ(stored_, (OptionValues{{"brick.log-level", "warn"}, {"diagnostics.brick-log-level", "WARNING"}}));
+  set("brick.log-level", "debug");
+  EXPECT_EQ(stored_.size(), 1U);
+  EXPECT_EQ(value_in_effect(stored_, "diagnostics.brick-log-level"), "DEBUG");
+  erase_option(stored_, "diagnostics.brick-log-level");
+  EXPECT_THAT(stored_, testing::IsEmpty());
+}
+
+TEST_F(OptionInputTest, Ssl_TurnedOn_NeverWeakensEncryption) {
+  const auto after = [&](const char* key, const char* value) {
+    EXPECT_EQ(set(key, value), "");
+    return option_value(stored_, kEncryptionOption);
+  };
+  EXPECT_EQ(after("server.ssl", "on"), "required");
+  EXPECT_EQ(after("client.ssl", "on"), "required");
+  EXPECT_EQ(stored_.size(), 3U);
+  erase_option(stored_, "client.ssl");
+  EXPECT_EQ(option_value(stored_, kEncryptionOption), "required");
+  EXPECT_EQ(after("server.ssl", "off"), "on");
+  EXPECT_EQ(after("client.ssl", "off"), "off");
+  EXPECT_EQ(after("server.ssl", "off"), "off");
+  EXPECT_EQ(after("client.ssl", "on"), "on");
+}
+
+TEST_F(OptionInputTest, Tuning_AndWhatIsTrueHere_IsKeptWithANote) {
+  const OptionValues kept = {{"performance.cache-size", "256MB"},
+                             {"performance.write-behind-window-size", "4MB"},
+                             {"client.event-threads", "4"},
+                             {"group", "virt"},
+                             {"nfs.disable", "True"},
+                             {"server.root-squash", "disable"}};
+  for (const auto& [key, value] : kept) EXPECT_THAT(set(key, value), testing::HasSubstr("has no effect"));
+  EXPECT_EQ(stored_, kept);
+}
+
+TEST_F(OptionInputTest, BadInput_IsRefusedWithAWayOut) {
+  const std::vector<std::array<std::string, 3>> cases = {
+      {"server.root-squash", "on", "NFS"},
+      {"features.quota", "on", "bricks' file systems"},
+      {"nfs.disable", "off", "NFS server"},
+      {"auth.ssl-allow", "off", "auth.allow"},
+      {"performance.write-behnd", "off", "Did you mean performance.write-behind"},
+      {"diagnostics.brick-loglevel", "INFO", "no option"},
+      {"performance.x\ny", "1", "no option"},
+      {"performance.cache-size", "1\nStatus: Started", "one line"},
+      {"performance.cache-size", std::string(5000, '1'), "at most"},
+      {"log-level", "info", "brick.log-level or client.log-level"},
+      {"group", "mine", "metadata-cache"},
+      {"cluster.min-free-disk", "10GB", "no size"},
+      {"storage.owner-uid", "4294967295", "4294967294"},
+      {"auth.allow", "", "addresses"},
+      {"auth.reject", "10.0.0.0/33", "auth.reject"}};
+  for (const auto& [key, value, words] : cases) EXPECT_THAT(set(key, value), testing::HasSubstr(words));
+  for (const OptionValues& both : {OptionValues{{"client.ssl", "off"}, {"server.ssl", "on"}},
+                                   OptionValues{{"brick.min-free", "2"}, {"cluster.min-free-disk", "3%"}}})
+    EXPECT_THAT(set(both), testing::HasSubstr("contradicts"));
+  EXPECT_THAT(stored_, testing::IsEmpty());
+}
+
+TEST_F(OptionInputTest, Manual_ListsEveryKey) {
+  const std::string page = read_file(VOLDFS_SOURCE_DIR "/docs/options.md").value();
+  std::stringstream keys;
+  for (const OptionInfo& option : option_table()) keys << option.key << ' ';
+  for (const OptionAlias& alias : option_aliases()) keys << alias.key << ' ';
+  for (const ForeignOptions& foreign : foreign_options()) keys << foreign.patterns << ' ';
+  for (std::string key; keys >> key;) EXPECT_NE(page.find('`' + key + '`'), std::string::npos) << key;
+}
+
+}  // namespace
+}  // namespace voldfs::mgmt
