@@ -17,7 +17,7 @@ class GlusterWordsTest : public MgmtNodes {
 
 TEST_F(GlusterWordsTest, VerbsThatAreNotNeeded_SayWhatIsInTheirPlace) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
-  for (const char* verb : {"profile", "top", "statedump", "heal", "sync", "clear-locks", "quota"}) {
+  for (const char* verb : {"statedump", "heal", "sync", "clear-locks", "quota"}) {
     const Output output = ctl(nodes_[0], {"volume", verb, "vol", "info"});
     EXPECT_EQ(output.code, 1);
     EXPECT_TRUE(has(output.err, std::string("volume ") + verb + ": ")) << output.err;
@@ -55,6 +55,24 @@ TEST_F(GlusterWordsTest, Reset_Force_ResetsTheSame) {
   EXPECT_TRUE(has(run(nodes_[0], {"volume", "get", "vol", "all"}), "user.b"));
   run(nodes_[0], {"volume", "reset", "vol", "force"});
   EXPECT_FALSE(has(run(nodes_[0], {"volume", "get", "vol", "all"}), "user.b"));
+}
+
+TEST_F(GlusterWordsTest, Options_WorkOrAreKeptOrRefused) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  create_volume("vol");
+  const Node& node = nodes_[0];
+  const auto get = [&](const char* key) { return Json::parse(ctl(node, {"--json", "volume", "get", "vol", key}).out); };
+  const Output set = ctl(node, {"volume", "set", "vol", "cluster.min-free-disk", "10%", "cache-size", "1GB"});
+  EXPECT_EQ(set.code, 0);
+  EXPECT_TRUE(has(set.err, "performance.cache-size is kept, and has no effect")) << set;
+  EXPECT_TRUE(has(run(node, {"volume", "info"}), "cluster.min-free-disk: 10%\nperformance.cache-size: 1GB\n"));
+  EXPECT_EQ(get("brick.min-free").at("options").front(), "10");
+  EXPECT_EQ(get("all").at("without_effect"), Json::array({"performance.cache-size"}));
+  EXPECT_EQ(ctl(node, {"volume", "set", "vol", "user.a", "x", "server.root-squash", "on"}).code, 1);
+  EXPECT_TRUE(get("user.a").contains("error"));
+  run(node, {"volume", "reset", "vol", "all"});
+  EXPECT_FALSE(has(run(node, {"volume", "info"}), "Options"));
+  EXPECT_EQ(get("cluster.min-free-disk").at("options").front(), "1%");
 }
 
 }  // namespace

@@ -55,7 +55,8 @@ TEST_F(MgmtVerbsTest, Json_EveryRead_KeepsItsShape) {
   }
   EXPECT_EQ(keys(json_of(node, {"get-state"})), (Keys{"about", "state", "status"}));
   EXPECT_EQ(keys(json_of(node, {"webhook", "list"})), (Keys{"about", "webhooks"}));
-  EXPECT_EQ(keys(json_of(node, {"doctor"})), (Keys{"errors", "findings", "nodes", "unexamined", "warnings"}));
+  EXPECT_EQ(keys(json_of(node, {"doctor"})),
+            (Keys{"advice", "errors", "findings", "nodes", "unexamined", "warnings"}));
   EXPECT_EQ(keys(json_of(node, {"peer", "token"})), (Keys{"api_token", "authority", "token"}));
   EXPECT_EQ(keys(json_of(node, {"backup", top_ + "/b"})), (Keys{"file", "peers", "version", "volumes"}));
   EXPECT_EQ(keys(json_of(node, {"volume", "start", "nothing"}, 1)), (Keys{"error"}));

@@ -4,7 +4,7 @@
 
 namespace voldfs::ctl {
 
-// What `voldctl doctor` reports: {nodes, findings, unexamined?}. Without a daemon, only this node is examined.
+// What `voldctl doctor` reports: {nodes, findings, advice?, unexamined?}. Without a daemon, only this node is examined.
 Explained<Json> examination(const Place& place);
 
 }  // namespace voldfs::ctl

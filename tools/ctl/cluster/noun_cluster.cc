@@ -13,6 +13,7 @@
 #include "tools/ctl/cluster/backup_output.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/examination.h"
+#include "tools/ctl/cluster/live_top.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
@@ -194,6 +195,10 @@ Explained<Report> doctor(const Place& place) {
     const bool looked = std::find(unexamined.begin(), unexamined.end(), area) == unexamined.end();
     text += head + (!part.empty() ? "\n" + part : looked ? coloured("ok", Colour::kGood) + "\n" : "not examined\n");
   }
+  const Json advice = answer->value("advice", Json::array());
+  if (!advice.empty()) text += "advice\n";
+  for (const Json& each : advice)
+    text += "  " + each.at("what").get<std::string>() + "\n  -> " + each.at("mend").get<std::string>() + "\n";
   const size_t nodes = answer->at("nodes").size();
   text += "\n" +
           (errors + warnings == 0 ? "Nothing is wrong"
@@ -203,6 +208,7 @@ Explained<Report> doctor(const Place& place) {
   Report report{text,
                 {{"nodes", answer->at("nodes")},
                  {"findings", findings},
+                 {"advice", advice},
                  {"errors", errors},
                  {"warnings", warnings},
                  {"unexamined", unexamined}}};
@@ -217,6 +223,7 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
     std::string file, as, again, url;
     std::vector<std::string> bricks;
     bool follow = false;
+    TopOptions top;
   };
   const auto words = std::make_shared<Words>();
   const auto act = [&](CLI::App* verb, auto action) {
@@ -242,6 +249,12 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
   act(verb, [](const Place& p, const Words& w) { return events(p, w.follow); });
   act(app.add_subcommand("doctor", "Examine the cluster, and report faults with their remedies"),
       [](const Place& p, const Words&) { return doctor(p); });
+  verb = app.add_subcommand("top", "[NAME]: watch operations, throughput and latency by brick and client");
+  verb->add_option("NAME", words->top.volume, "The volume (default: all)")->type_name("");
+  verb->add_option("-d,--interval", words->top.interval_s, "Seconds between two views (default: 2)")
+      ->type_name("SECONDS");
+  verb->add_option("-n,--count", words->top.count, "End after this many views")->type_name("N");
+  act(verb, [](const Place& p, const Words& w) { return live_top(p, w.top); });
 
   CLI::App* hook = app.add_subcommand("webhook", "Manage the URLs that events are posted to");
   hook->require_subcommand(1);

@@ -6,9 +6,10 @@
 
 #include "brick/base/user_text.h"
 #include "dht/map/volume_map.h"
-#include "mgmt/host/brick_path.h"
-#include "mgmt/state/options.h"
 #include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/option_verbs.h"
+#include "tools/ctl/cluster/profile_verbs.h"
+#include "tools/ctl/cluster/secret_verbs.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/cluster/task_verbs.h"
@@ -95,29 +96,6 @@ Explained<Report> remove(const Place& place, const std::string& name) {
   return changed("delete", name, change_cluster(place, "volume-delete", std::move(fields)));
 }
 
-Explained<Report> set(const Place& place, Arguments arguments) {
-  if (arguments.size() == 1 && arguments[0] == "help") {
-    Json options = Json::array();
-    for (const mgmt::OptionInfo& option : mgmt::option_table())
-      options.push_back({{"key", option.key},
-                         {"default", option.default_value},
-                         {"range", mgmt::range_of(option)},
-                         {"meaning", option.meaning}});
-    return Report{option_help_text(), {{"options", std::move(options)}}};
-  }
-  if (arguments.size() < 3 || arguments.size() % 2 == 0)
-    return wrong_line("volume set: the arguments are NAME KEY VALUE [KEY VALUE]..., or help.");
-  Json options = Json::object();
-  for (size_t i = 1; i < arguments.size(); i += 2) options[arguments[i]] = arguments[i + 1];
-  return changed("set", arguments[0],
-                 change_cluster(place, "volume-set", {{"volume", arguments[0]}, {"options", std::move(options)}}));
-}
-
-Explained<Report> reset(const Place& place, const std::string& name, Arguments keys) {
-  if (!keys.empty() && keys.back() == "force") keys.pop_back();  // gluster's word for what is protected there
-  return changed("reset", name, change_cluster(place, "volume-reset", {{"volume", name}, {"keys", keys}}));
-}
-
 Explained<Report> rename(const Place& place, const std::string& name, const std::string& to) {
   return changed("rename", name, change_cluster(place, "volume-rename", {{"volume", name}, {"to", to}}));
 }
@@ -133,9 +111,15 @@ Explained<Report> info(const Place& place, const std::string& name) {
   auto volumes = take_volumes(*reading, name);
   if (!volumes) return explain(volumes.error());
   std::string text;
-  for (const auto& [each, volume] : volumes->items()) text += volume_info_text(each, volume);
+  Json options = Json::object();
+  for (const auto& [each, volume] : volumes->items()) {
+    text += volume_info_text(each, volume);
+    options.update(volume.at("map").value("options", Json::object()));
+  }
   if (text.empty()) text = "No volumes present\n";
-  return report_of(*reading, text, {{"volumes", std::move(*volumes)}});
+  Report report = report_of(*reading, text, {{"volumes", std::move(*volumes)}});
+  note_options_without_effect(options, report);
+  return report;
 }
 
 Explained<Report> list(const Place& place) {
@@ -153,20 +137,6 @@ Explained<Report> list(const Place& place) {
 
 // What follows [NAME|all].
 bool is_kind_of_status(const std::string& word) { return word == "detail" || word == "clients" || word == "tasks"; }
-
-// Leaves of a volume this brick alone: HOST is its node's name or address.
-Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick) {
-  Json kept = Json::array();
-  for (const Json& each : volumes.at(name).at("map").at("bricks")) {
-    if (!is_gone(each) && mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path")))
-      kept.push_back(each);
-  }
-  if (kept.empty())
-    return explain("Volume " + name + " has no brick " + brick + ". Those that it has: voldctl volume info " + name +
-                   ".");
-  volumes[name]["map"]["bricks"] = std::move(kept);
-  return {};
-}
 
 // One question: a second is all the time there is.
 Explained<Report> status(const Place& place, Arguments words) {
@@ -257,39 +227,12 @@ struct Elsewhere {
   const char* sentence;
 };
 constexpr Elsewhere kElsewhere[] = {
-    {"profile",
-     "operations, latencies and bytes of each brick and mount are counted always: see /metrics, voldmgmt(8)"},
-    {"top", "operations, latencies and bytes of each brick and mount are counted always: see /metrics, voldmgmt(8)"},
     {"statedump", "see `voldctl get-state`, `voldctl volume status NAME clients` and /metrics, voldmgmt(8)"},
     {"heal", "there is one copy of each file, and nothing to heal. voldcheck(8) examines a brick"},
     {"sync", "there is nothing to synchronize: all nodes have the same log, and a node that has lost it gets it back"},
     {"clear-locks", "locks end with the mount that holds them: see `voldctl volume status NAME clients`"},
     {"quota", "voldfs has no quotas of its own; those of the file systems below the bricks count"},
 };
-
-Explained<Report> get(const Place& place, const std::string& name, const std::string& key) {
-  auto reading = read_cluster(place, false, name);
-  if (!reading) return explain(reading.error());
-  const auto volumes = take_one_volume(*reading, name);
-  if (!volumes) return explain("volume get: " + volumes.error());
-  const Json set = volumes->at(name).at("map").value("options", Json::object());
-  Json options = Json::object();
-  for (const mgmt::OptionInfo& option : mgmt::option_table()) {
-    if (key == "all" || key == option.key) options[option.key] = set.value(option.key, option.default_value);
-  }
-  for (const auto& [each, value] : set.items()) {
-    if (key == "all" || key == each) options[each] = value;
-  }
-  if (options.empty())
-    return explain("volume get: there is no option " + key + "; `voldctl volume set help` lists them.");
-  std::string text = "Option                                   Value\n------                                   -----\n";
-  for (const auto& [each, value] : options.items()) {
-    std::string column = each;
-    column.resize(std::max<size_t>(41, column.size() + 1), ' ');
-    text += column + value.get<std::string>() + "\n";
-  }
-  return report_of(*reading, text, {{"options", std::move(options)}});
-}
 
 Explained<Report> map(const Place& place, const std::string& name) {
   auto reading = read_cluster(place, false, name);
@@ -349,11 +292,11 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   verb("rename", "NAME NEWNAME: rename a volume; its mounts keep working", "!", "NEWNAME", "",
        [](const Place& p, const Words& w) { return rename(p, w.name, w.word); });
   verb("set", "NAME KEY VALUE...: set options; `set help` lists them", "", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return set(p, w.rest); });
+       [](const Place& p, const Words& w) { return set_options(p, w.rest); });
   verb("get", "NAME KEY|all: print the options in effect", "!", "KEY", "",
-       [](const Place& p, const Words& w) { return get(p, w.name, w.word); });
-  verb("reset", "NAME [KEY...]: reset options to their defaults", "!", "", "KEY",
-       [](const Place& p, const Words& w) { return reset(p, w.name, w.rest); });
+       [](const Place& p, const Words& w) { return get_options(p, w.name, w.word); });
+  verb("reset", "NAME [KEY...|all]: reset options to their defaults", "!", "", "KEY",
+       [](const Place& p, const Words& w) { return reset_options(p, w.name, w.rest); });
   verb("info", "[NAME|all]: show the bricks and options of volumes", "?", "", "",
        [](const Place& p, const Words& w) { return info(p, w.name); });
   verb("list", "List all volumes", "", "", "", [](const Place& p, const Words&) { return list(p); });
@@ -375,6 +318,17 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   task_verb("remove-brick", "NAME HOST:/PATH... start|status|stop|commit|force: empty and remove bricks",
             remove_bricks);
   task_verb("replace-brick", "NAME OLD NEW commit force|start|status|stop|commit: replace a brick", replace_brick);
+  verb("profile", "NAME start|info|stop: show the calls and latencies of each brick", "!", "", "ARGUMENTS",
+       [](const Place& p, const Words& w) { return profile(p, w.name, w.rest); });
+  verb("top", "NAME open|read|write|opendir|readdir: rank the bricks and their clients", "!", "", "ARGUMENTS",
+       [](const Place& p, const Words& w) { return volume_top(p, w.name, w.rest); });
+  const auto period = std::make_shared<std::optional<std::string>>();
+  verb("rotate-secret", "NAME [force|status|finish]: replace the secret while the volume is in use", "!", "", "STEP",
+       [period](const Place& p, const Words& w) { return rotate_secret(p, w.name, w.rest, *period); });
+  volume->get_subcommand("rotate-secret")
+      ->add_option_function<std::string>("--period", [period](const std::string& text) { *period = text; },
+                                         "How long both secrets count, as in 30m or 7d (default: 24h)")
+      ->type_name("TIME");
   for (const Elsewhere& elsewhere : kElsewhere) {
     verb(elsewhere.verb, "Not in voldfs", "", "", "ARGUMENTS", [elsewhere](const Place&, const Words&) {
       return Explained<Report>(explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + "."));

@@ -86,6 +86,7 @@ struct Wanted {
   bool status = false, secrets = false;
   std::optional<std::string> volume = std::nullopt;  // as of read_cluster()
   int64_t until_ms = boottime_ms() + kAnswerMs;
+  mgmt::BrickDetail detail = mgmt::BrickDetail::kStatus;
 
   bool has(const std::string& name) const { return !volume || *volume == name; }
   // How long bricks may take to answer.
@@ -113,7 +114,7 @@ Json ask_all(const Json& document, const Wanted& wanted) {
       contact.brick.unix_socket = brick.at("unix").get<std::string>();
     }
   }
-  return mgmt::ask_by_id(contacts, wanted.bricks_ms());
+  return mgmt::ask_by_id(contacts, wanted.bricks_ms(), wanted.detail);
 }
 
 // What the maps of volumes tell that are left on this node.
@@ -138,8 +139,9 @@ Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std
     }
   }
   if (wanted.status)
-    reading.status = {
-        {"bricks", mgmt::ask_by_id(contacts, wanted.bricks_ms())}, {"peers", Json::object()}, {"missing", nodes}};
+    reading.status = {{"bricks", mgmt::ask_by_id(contacts, wanted.bricks_ms(), wanted.detail)},
+                      {"peers", Json::object()},
+                      {"missing", nodes}};
   return reading;
 }
 
@@ -174,6 +176,7 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
   reading.state.erase("remembered");
   for (auto& [name, volume] : reading.state["volumes"].items()) {
     if (!wanted.secrets) volume.erase("secret");
+    volume.erase("secret_before");
   }
   return reading;
 }
@@ -264,6 +267,13 @@ std::vector<std::string> Reading::unsure_bricks() const {
   return names;
 }
 
+const Json& Reading::live(const Json& brick) const {
+  static const Json unknown = {{"online", false}, {"unsure", true}};
+  const Json& bricks = status.at("bricks");
+  const auto found = bricks.find(brick.at("id").get_ref<const std::string&>());
+  return found == bricks.end() ? unknown : *found;
+}
+
 bool Reading::complete() const {
   return quorum && (status.is_null() || (status.value("missing", Json::array()).empty() && unsure_bricks().empty()));
 }
@@ -330,15 +340,26 @@ static Explained<Reading> ask_or_read(const Place& place, const std::string& pat
   return reading;
 }
 
+// What is no name of a volume asks for none.
+static std::string volume_query(const std::optional<std::string>& volume) {
+  return volume ? "?volume=" + (mgmt::valid_name(*volume) ? *volume : "") : "";
+}
+
 Explained<Reading> read_cluster(const Place& place, bool with_status, const std::optional<std::string>& volume) {
-  // What is no name of a volume asks for none.
-  const std::string only = volume ? "?volume=" + (mgmt::valid_name(*volume) ? *volume : "") : "";
-  return ask_or_read(place, (with_status ? "/v1/status" : "/v1/state") + only,
+  return ask_or_read(place, (with_status ? "/v1/status" : "/v1/state") + volume_query(volume),
                      {.status = with_status, .volume = volume, .until_ms = boottime_ms() + status_ms(place, volume)},
                      [&](Reading& reading, Json& json) {
                        reading.state = std::move(json.at("state"));
                        if (with_status) reading.status = std::move(json.at("status"));
                      });
+}
+
+Explained<Reading> read_counters(const Place& place, const std::optional<std::string>& volume) {
+  const Wanted wanted{.status = true, .volume = volume, .detail = mgmt::BrickDetail::kCounters};
+  return ask_or_read(place, "/v1/counters" + volume_query(volume), wanted, [](Reading& reading, Json& json) {
+    reading.state = std::move(json.at("state"));
+    reading.status = {{"bricks", std::move(json.at("bricks"))}, {"peers", Json::object()}, {"missing", Json::array()}};
+  });
 }
 
 Explained<Reading> read_volume_names(const Place& place) {

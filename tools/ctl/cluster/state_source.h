@@ -67,6 +67,8 @@ struct Reading {
   // Time since a majority was in contact; of files, since they were last changed, because nobody notes when they were
   // last known to be up to date. -1: not known
   int64_t age_ms = 0;
+  // The status of this entry of a map's "bricks". It has at least "online".
+  const Json& live(const Json& brick) const;
   bool complete() const;
   std::vector<std::string> unsure_bricks() const;  // of started volumes: nobody can say whether they are up
   std::string note() const;                        // for people, when it is not complete; else empty
@@ -76,6 +78,11 @@ struct Reading {
 // Whether this entry of a map's "bricks" has been removed from its volume.
 inline bool is_gone(const Json& brick) { return brick.value("state", "") == "gone"; }
 
+// HOST:/PATH of such an entry.
+inline std::string host_and_path(const Json& brick) {
+  return brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
+}
+
 // Whether nobody can say if the brick is up. `live`: of the brick, from Reading::status; null: it has nothing.
 bool is_unsure(const Json& live);
 
@@ -84,6 +91,9 @@ bool is_unsure(const Json& live);
 // less where there are thousands.
 Explained<Reading> read_cluster(const Place& place, bool with_status,
                                 const std::optional<std::string>& volume = std::nullopt);
+// The same with the status, in which each brick that answers also has its counters (mgmt::BrickDetail). The daemon asks
+// only the bricks, so the status says nothing of peers.
+Explained<Reading> read_counters(const Place& place, const std::optional<std::string>& volume = std::nullopt);
 // The volumes' names alone: in `state` each volume is null.
 Explained<Reading> read_volume_names(const Place& place);
 // All volumes, each with its "secret"; empty: it is not here.

@@ -8,6 +8,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/user_text.h"
+#include "mgmt/host/brick_path.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
 #include "tools/ctl/cluster/change.h"
@@ -29,11 +30,18 @@ bool take_last(Arguments& arguments, const std::string& word) {
   return true;
 }
 
+void add_note(Report& report, const std::string& sentence) {
+  if (!report.note.empty()) report.note += '\n';
+  report.note += sentence;
+}
+
 Explained<Report> changed(const std::string& verb, const std::string& name, const Explained<Json>& result,
                           const std::string& more) {
   if (!result) return explain("volume " + verb + ": " + name + ": failed: " + result.error());
-  return Report{"volume " + verb + ": " + name + ": " + success_text(*result) + more + "\n",
+  Report report{"volume " + verb + ": " + name + ": " + success_text(*result) + more + "\n",
                 {{"volume", name}, {"result", *result}}};
+  for (const Json& note : result->value("notes", Json::array())) add_note(report, note.get<std::string>());
+  return report;
 }
 
 void name_peers(const Place& place, Arguments& bricks) {
@@ -74,6 +82,19 @@ Explained<Json> take_one_volume(Reading& reading, const std::string& name) {
   if (name.empty() || name == "all")
     return explain("Name one volume, not " + quote_for_message(name) + ". `voldctl volume list` lists them.");
   return take_volumes(reading, name);
+}
+
+Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick) {
+  Json kept = Json::array();
+  for (const Json& each : volumes.at(name).at("map").at("bricks")) {
+    if (!is_gone(each) && mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path")))
+      kept.push_back(each);
+  }
+  if (kept.empty())
+    return explain("Volume " + name + " has no brick " + brick + ". Those that it has: voldctl volume info " + name +
+                   ".");
+  volumes[name]["map"]["bricks"] = std::move(kept);
+  return {};
 }
 
 Json await_bricks(const Place& place, const std::string& verb, const std::string& name, bool online, size_t first,
@@ -123,16 +144,19 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
 }
 
 Report with_pending(Report report, const Json& pending, bool online) {
+  add_pending(report, pending, online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:");
+  return report;
+}
+
+void add_pending(Report& report, const Json& pending, const std::string& heading) {
   report.json["pending"] = pending;
-  if (pending.empty()) return report;
+  if (pending.empty()) return;
   report.exit_code = kExitPartial;
-  if (!report.note.empty()) report.note += '\n';
-  report.note += online ? "these bricks are not up yet:" : "these bricks are not known to be down yet:";
+  add_note(report, heading);
   for (const Json& each : pending) {
     const std::string trouble = each.at("trouble");
     report.note += "\n  " + each.at("brick").get<std::string>() + (trouble.empty() ? "" : ": " + trouble);
   }
-  return report;
 }
 
 Explained<Json> change_volume(const Place& place, const std::string& op, const std::string& name, Json fields) {

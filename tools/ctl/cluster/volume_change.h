@@ -23,10 +23,15 @@ void name_peers(const Place& place, Arguments& bricks);
 Explained<Json> take_volumes(Reading& reading, const std::string& name);
 // The same for a verb that takes exactly one volume.
 Explained<Json> take_one_volume(Reading& reading, const std::string& name);
+// Removes all bricks but `brick` from the volume `name`. Its HOST is the node's name or address.
+Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick);
+
+// Adds a line to the report's note.
+void add_note(Report& report, const std::string& sentence);
 
 // Gives the command "volume-" + `op`, which an older voldmgmt may not know.
 Explained<Json> change_volume(const Place& place, const std::string& op, const std::string& name, Json fields);
-// "volume start: vol: success", or why not.
+// "volume start: vol: success", or why not. The result's "notes" become the note.
 Explained<Report> changed(const std::string& verb, const std::string& name, const Explained<Json>& result,
                           const std::string& more = "");
 
@@ -36,5 +41,7 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
                   size_t last = SIZE_MAX);
 // Adds what await_bricks() has returned.
 Report with_pending(Report report, const Json& pending, bool online);
+// The same for bricks that are late in another way, which `heading` names.
+void add_pending(Report& report, const Json& pending, const std::string& heading);
 
 }  // namespace voldfs::ctl

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cstdio>
 
+#include "mgmt/host/access_status.h"
 #include "mgmt/state/options.h"
 #include "tools/ctl/table.h"
 
@@ -12,10 +13,6 @@ namespace {
 
 constexpr size_t kNameColumn = 44;
 constexpr char kLine[] = "------------------------------------------------------------------------------\n";
-
-std::string brick_name(const Json& brick) {
-  return brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
-}
 
 std::string field(const char* name, const std::string& value) {
   std::string text = name;
@@ -30,7 +27,7 @@ std::string pid_of(const Json& live) {
 std::string online_word(const Json& live) { return is_unsure(live) ? "?" : live.value("online", false) ? "Y" : "N"; }
 
 std::string brick_row(const Json& brick, const Json& live) {
-  const std::string name = "Brick " + brick_name(brick);
+  const std::string name = "Brick " + host_and_path(brick);
   const std::string online = online_word(live);
   char port[32];
   std::snprintf(port, sizeof port, "%-9d ", brick.at("port").get<int>());
@@ -53,7 +50,7 @@ std::string brick_row(const Json& brick, const Json& live) {
 }
 
 std::string brick_detail(const Json& brick, const Json& live) {
-  std::string text = field("Brick", "Brick " + brick_name(brick));
+  std::string text = field("Brick", "Brick " + host_and_path(brick));
   text += field("TCP Port", std::to_string(brick.at("port").get<int>()));
   text += field("Online", online_word(live));
   text += field("Pid", pid_of(live));
@@ -74,6 +71,14 @@ std::string status_word(const Json& volume) {
   return volume.contains("ready") && volume.at("ready").empty() ? "Created" : "Stopped";
 }
 
+std::string ignored_rules_text(const Json& volume, const Json& live) {
+  std::string text;
+  if (!mgmt::is_older_brick(live)) return text;
+  for (const std::string& key : mgmt::access_rules(volume.at("map").value("options", mgmt::OptionValues())))
+    text += "  ! It runs an older voldbrick, which ignores " + key + ".\n";
+  return text;
+}
+
 }  // namespace
 
 std::string volume_info_text(const std::string& name, const Json& volume) {
@@ -81,7 +86,7 @@ std::string volume_info_text(const std::string& name, const Json& volume) {
   std::vector<std::string> bricks;
   for (const Json& brick : map.at("bricks")) {
     if (!is_gone(brick))
-      bricks.push_back(brick_name(brick) + (brick.value("state", "") == "leaving" ? " (leaving)" : ""));
+      bricks.push_back(host_and_path(brick) + (brick.value("state", "") == "leaving" ? " (leaving)" : ""));
   }
   std::string text = " \nVolume Name: " + name +
                      "\nType: Distribute\nVolume ID: " + map.at("volume").at("id").get<std::string>() +
@@ -105,6 +110,7 @@ std::string volume_status_text(const std::string& name, const Json& volume, cons
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
     text += detail ? kLine + brick_detail(brick, live) : brick_row(brick, live);
     if (live.is_object() && live.contains("trouble")) text += "  ! " + live.at("trouble").get<std::string>() + "\n";
+    text += ignored_rules_text(volume, live);
   }
   if (!detail) text += " \n" + volume_tasks_text(name, task);
   return text;
@@ -115,24 +121,29 @@ std::string volume_tasks_text(const std::string& name, const std::string& task) 
          " \n";
 }
 
+std::string encryption_word(const Json& client) {
+  const std::string transport = client.value("transport", "tcp");  // an older brick does not say
+  return transport == "tls" ? "yes" : transport == "unix" ? "local" : transport.empty() ? "?" : "no";
+}
+
 std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks) {
   std::string text = "Client connections for volume " + name + "\n";
   for (const Json& brick : volume.at("map").at("bricks")) {
     if (is_gone(brick)) continue;
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
-    text += std::string(kLine) + "Brick : " + brick_name(brick) + "\n";
+    text += std::string(kLine) + "Brick : " + host_and_path(brick) + "\n";
     if (!live.is_object() || !live.contains("clients")) {
       text += coloured("It does not answer.", Colour::kBad) + "\n";
       continue;
     }
     const Json& clients = live.at("clients");
     text += "Clients connected : " + std::to_string(clients.size()) + "\n";
-    Table table({"Hostname", "BytesRead", "BytesWritten", "Requests", "Since", "Client"});
+    Table table({"Hostname", "BytesRead", "BytesWritten", "Requests", "Since", "Client", "Encrypted"});
     for (const Json& client : clients) {
       table.add({client.value("host", "?"), std::to_string(client.value("bytes_out", uint64_t{0})),
                  std::to_string(client.value("bytes_in", uint64_t{0})),
                  std::to_string(client.value("requests", uint64_t{0})), time_text(client.value("since", int64_t{0})),
-                 client.value("client", "").substr(0, 8)});
+                 client.value("client", "").substr(0, 8), encryption_word(client)});
     }
     if (!clients.empty()) text += table.text();
   }

@@ -1,0 +1,141 @@
+#include "tools/ctl/cluster/option_verbs.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+#include "brick/base/user_text.h"
+#include "mgmt/host/access_status.h"
+#include "mgmt/state/foreign_options.h"
+#include "mgmt/state/option_aliases.h"
+#include "mgmt/state/option_input.h"
+#include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/enforcement.h"
+#include "tools/ctl/cluster/volume_text.h"
+
+namespace voldfs::ctl {
+namespace {
+
+Report option_help() {
+  Json options = Json::array();
+  for (const mgmt::OptionInfo& option : mgmt::option_table())
+    options.push_back({{"key", option.key},
+                       {"default", option.default_value},
+                       {"range", mgmt::range_of(option)},
+                       {"meaning", option.meaning}});
+  return {option_help_text(), {{"options", std::move(options)}}};
+}
+
+mgmt::OptionValues stored_options(const Explained<Reading>& reading, const std::string& name) {
+  if (!reading || !reading->state.at("volumes").contains(name)) return {};
+  return reading->state.at("volumes").at(name).at("map").value("options", mgmt::OptionValues());
+}
+
+// What the settings would store in a volume without options. Nothing if they are invalid, which the daemon reports.
+mgmt::OptionValues effect_of(const mgmt::OptionValues& typed) {
+  mgmt::OptionValues stored;
+  const mgmt::OptionSettings settings = mgmt::resolve_options(typed).value_or(mgmt::OptionSettings());
+  for (const auto& [key, value] : settings.values) mgmt::store_option(stored, key, value);
+  return stored;
+}
+
+bool concerns_access(const std::string& typed_key) {
+  const std::string key = mgmt::resolve_option_key(typed_key).value_or("");
+  const mgmt::OptionAlias* alias = mgmt::find_alias(key);
+  return mgmt::is_access_option(alias ? alias->option : key);
+}
+
+bool requires_encryption(const mgmt::OptionValues& options) {
+  return mgmt::option_value(options, mgmt::kEncryptionOption) == "required";
+}
+
+// The question before encryption is required. Empty if it is required already.
+std::string encryption_warning(const Place& place, const std::string& name) {
+  const auto reading = read_cluster(place, true, name);
+  if (requires_encryption(stored_options(reading, name))) return "";
+  std::string warning = "Required encryption locks out the mounts and other programs of older releases.";
+  const auto hosts = reading ? mgmt::older_mounts(reading->status.at("bricks")) : std::set<std::string>();
+  if (!hosts.empty()) warning += fmt::format(" Such mounts are connected from {}.", fmt::join(hosts, ", "));
+  return warning + " Do you want to continue?";
+}
+
+bool has_newest_map(const Json& volume, const Json& live) {
+  return live.at("map_version") >= volume.at("map").at("version");
+}
+
+void await_access_options(const Place& place, const std::string& name, Report& report) {
+  uint64_t writable = 0;
+  for (const Json& live : await_enforcement(place, name, has_newest_map, report)) {
+    if (live.value("read_only", false)) writable += live.value("pinned_files", uint64_t{0});
+  }
+  if (writable != 0)
+    add_note(report, fmt::format("Mounts on the bricks' hosts have files open for writing by passthrough ({}). "
+                                 "These stay writable until they are closed.",
+                                 writable));
+}
+
+}  // namespace
+
+Explained<Report> set_options(const Place& place, const Arguments& arguments) {
+  if (arguments.size() == 1 && arguments[0] == "help") return option_help();
+  if (arguments.size() < 3 || arguments.size() % 2 == 0)
+    return wrong_line("volume set: the arguments are NAME KEY VALUE [KEY VALUE]..., or help.");
+  const std::string& name = arguments[0];
+  mgmt::OptionValues options;
+  for (size_t i = 1; i < arguments.size(); i += 2) options[arguments[i]] = arguments[i + 1];
+  if (!place.script && requires_encryption(effect_of(options))) {
+    const std::string warning = encryption_warning(place, name);
+    if (!warning.empty() && !confirm(place, warning)) return declined("volume set");
+  }
+  auto report = changed("set", name, change_cluster(place, "volume-set", {{"volume", name}, {"options", options}}));
+  if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
+    await_access_options(place, name, *report);
+  return report;
+}
+
+Explained<Report> reset_options(const Place& place, const std::string& name, Arguments keys) {
+  take_last(keys, "force");  // gluster's word for what is protected there
+  if (keys.size() == 1 && ascii_lower(keys[0]) == "all") keys.clear();  // as an older voldmgmt takes it
+  const bool changes_access = keys.empty()
+                                  ? !mgmt::access_rules(stored_options(read_cluster(place, false, name), name)).empty()
+                                  : std::ranges::any_of(keys, concerns_access);
+  auto report = changed("reset", name, change_cluster(place, "volume-reset", {{"volume", name}, {"keys", keys}}));
+  if (report && changes_access) await_access_options(place, name, *report);
+  return report;
+}
+
+Explained<Report> get_options(const Place& place, const std::string& name, const std::string& key) {
+  auto reading = read_cluster(place, false, name);
+  if (!reading) return explain(reading.error());
+  const mgmt::OptionValues stored = stored_options(reading, name);
+  if (const auto volumes = take_one_volume(*reading, name); !volumes) return explain("volume get: " + volumes.error());
+  mgmt::OptionValues shown;
+  if (ascii_lower(key) == "all") {
+    shown = stored;
+    for (const mgmt::OptionInfo& option : mgmt::option_table()) shown.emplace(option.key, option.default_value);
+  } else {
+    const std::string resolved = mgmt::resolve_option_key(key).value_or(key);
+    const mgmt::ForeignOptions* foreign = mgmt::find_foreign_option(resolved);
+    const auto value = mgmt::value_in_effect(stored, resolved);
+    if (!value && !foreign)
+      return explain("volume get: there is no option " + key + "; `voldctl volume set help` lists them.");
+    shown[resolved] = value.value_or(foreign && foreign->true_value ? foreign->true_value : "");
+  }
+  std::string text = "Option                                   Value\n------                                   -----\n";
+  for (const auto& [each, value] : shown) text += fmt::format("{:<40} {}\n", each, value);
+  Report report = report_of(*reading, text, {{"options", shown}});
+  note_options_without_effect(shown, report);
+  return report;
+}
+
+void note_options_without_effect(const Json& options, Report& report) {
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : options.items()) {
+    if (mgmt::find_foreign_option(key)) keys.push_back(key);
+  }
+  if (keys.empty()) return;
+  add_note(report, fmt::format("These options have no effect in voldfs: {}.", fmt::join(keys, ", ")));
+  report.json["without_effect"] = std::move(keys);
+}
+
+}  // namespace voldfs::ctl

@@ -1,0 +1,121 @@
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+
+#include "tools/ctl/cluster/activity.h"
+#include "tools/ctl/cluster/counted_volume.h"
+#include "tools/ctl/cluster/profile_verbs.h"
+#include "tools/ctl/table.h"
+
+namespace voldfs::ctl {
+namespace {
+
+struct Ranking {
+  std::string_view word;
+  const char* operation;
+  const char* bricks_by;
+  const char* clients_by;
+};
+
+// Opening a directory asks no brick, so opendir shows the listings too.
+constexpr Ranking kRankings[] = {
+    {"open", "open", "calls", "requests"},
+    {"read", "read", "calls", "read_bytes"},
+    {"write", "write", "calls", "written_bytes"},
+    {"opendir", "readdir", "calls", "requests"},
+    {"readdir", "readdir", "calls", "requests"},
+    {"read-perf", "read", "bytes_per_s", "read_bytes"},
+    {"write-perf", "write", "bytes_per_s", "written_bytes"},
+};
+
+struct RankingRequest {
+  const Ranking* ranking = nullptr;
+  std::string brick;
+  size_t clients_max = 100;  // of each brick; 0: all
+};
+
+std::optional<RankingRequest> parse_ranking(const Arguments& words) {
+  if (words.size() % 2 == 0) return std::nullopt;
+  RankingRequest request;
+  request.ranking = std::ranges::find(kRankings, words[0], &Ranking::word);
+  if (request.ranking == std::end(kRankings)) return std::nullopt;
+  for (size_t i = 1; i < words.size(); i += 2) {
+    const std::string& value = words[i + 1];
+    if (words[i] == "brick") {
+      request.brick = value;
+      continue;
+    }
+    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), request.clients_max);
+    if (words[i] != "list-cnt" || error != std::errc() || *end != '\0') return std::nullopt;
+  }
+  return request;
+}
+
+void rank_by(const char* key, Json::array_t& rows) {
+  std::ranges::stable_sort(rows, std::greater(), [&](const Json& row) { return row.value(key, -1.0); });
+}
+
+Json ranked_brick(const CountedVolume::Brick& brick, const RankingRequest& request) {
+  Json row = brick.heading();
+  if (!brick.answers()) return row;
+  Json::array_t clients;
+  for (const Json& client : brick.live.at("clients")) {
+    const Work work = Work::of_client(client);
+    clients.push_back({{"client", client.at("client")},
+                       {"host", client.value("host", "")},
+                       {"requests", work.calls},
+                       {"read_bytes", work.read_bytes},
+                       {"written_bytes", work.written_bytes}});
+  }
+  rank_by(request.ranking->clients_by, clients);
+  if (request.clients_max != 0) clients.resize(std::min(clients.size(), request.clients_max));
+  const Work work = Work::of_operation(brick.live, request.ranking->operation);
+  const uint64_t bytes = work.read_bytes + work.written_bytes;
+  const double busy_s = static_cast<double>(work.microseconds) / 1e6;
+  row.update({{"calls", work.calls},
+              {"bytes", bytes},
+              {"average_us", work.average_us()},
+              {"bytes_per_s", busy_s > 0 ? static_cast<double>(bytes) / busy_s : 0.0},
+              {"open_files", brick.live.value("open_files", uint64_t{0})},
+              {"clients", std::move(clients)}});
+  return row;
+}
+
+std::string ranked_brick_text(const Json& row, const Ranking& ranking) {
+  std::string text = "Brick: " + row.at("brick").get<std::string>() + "\n";
+  if (!row.contains("calls")) return text + "It does not answer.\n\n";
+  text += fmt::format("{}: {} calls, {:.0f} us each, {} at {}/s; open files: {}\n", ranking.operation,
+                      row.at("calls").dump(), row.at("average_us").get<double>(), bytes_text(row.at("bytes")),
+                      bytes_text(row.at("bytes_per_s")), row.at("open_files").dump());
+  Table table({"Hostname", "Client", "Requests", "Read", "Written"});
+  for (const Json& client : row.at("clients")) {
+    table.add({client.at("host").get<std::string>(), client.at("client").get<std::string>().substr(0, 8),
+               client.at("requests").dump(), bytes_text(client.at("read_bytes")),
+               bytes_text(client.at("written_bytes"))});
+  }
+  return text + (row.at("clients").empty() ? "" : table.text()) + "\n";
+}
+
+}  // namespace
+
+Explained<Report> volume_top(const Place& place, const std::string& name, const Arguments& words) {
+  if (!words.empty() && words[0] == "clear")
+    return explain("volume top: the counters are never cleared. `voldctl top` shows the present rates.");
+  const auto request = parse_ranking(words);
+  if (!request)
+    return wrong_line(
+        "volume top: the arguments are NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] "
+        "[list-cnt N].");
+  auto volume = CountedVolume::read(place, name, request->brick);
+  if (!volume) return explain("volume top: " + volume.error());
+  Json::array_t rows;
+  for (const CountedVolume::Brick& brick : volume->bricks) rows.push_back(ranked_brick(brick, *request));
+  rank_by(request->ranking->bricks_by, rows);
+  Report& report = volume->report;
+  for (const Json& row : rows) report.text += ranked_brick_text(row, *request->ranking);
+  report.json.update({{"kind", words[0]}, {"bricks", std::move(rows)}});
+  return report;
+}
+
+}  // namespace voldfs::ctl
