@@ -82,7 +82,7 @@ Api::Api(Node& node, const Reconciler& reconciler, Events& events, std::string v
     : node_(node),
       state_(node),
       status_(node, reconciler),
-      metrics_(node, status_),
+      metrics_(node, status_, events),
       events_(events),
       doctor_(node, reconciler, std::move(version)),
       commands_(node),
