@@ -69,7 +69,7 @@ std::string MetricsHandler::node_metrics(const ClusterState& state, const Json& 
   gauge("voldfs_mgmt_bricks", "Bricks of this node.", bricks.size());
   gauge("voldfs_mgmt_bricks_online", "Bricks of this node that are being served.", online);
   gauge("voldfs_mgmt_bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
-  return text + task_metrics(state, bricks) + (events_ ? webhook_metrics(state, events_->webhook_failures()) : "");
+  return text + task_metrics(state, bricks) + webhook_metrics(state, events_.webhook_failures());
 }
 
 }  // namespace voldfs::mgmt

@@ -12,8 +12,7 @@ namespace voldfs::mgmt {
 class MetricsHandler {
  public:
   MetricsHandler(const Node& node, const StatusHandler& status, const Events& events)
-      : node_(node), status_(status), events_(&events) {}
-  MetricsHandler(const Node& node, const StatusHandler& status) : node_(node), status_(status) {}
+      : node_(node), status_(status), events_(events) {}
 
   HttpReply get_metrics(const ApiRequest& request) const;
 
@@ -23,7 +22,7 @@ class MetricsHandler {
 
   const Node& node_;
   const StatusHandler& status_;
-  const Events* events_ = nullptr;
+  const Events& events_;
 };
 
 }  // namespace voldfs::mgmt
