@@ -9,6 +9,7 @@ voldfs_compile_lightly(voldfs_ctl)
 if(TARGET voldfs_mgmt)
   target_link_libraries(voldfs_ctl PUBLIC voldfs_mgmt)
   target_compile_definitions(voldfs_ctl PRIVATE VOLDFS_HAVE_MGMT)
+  include(ctl/dashboard/dashboard.cmake)
 endif()
 voldfs_layer(voldfs_check DIRECTORY check voldfs_server voldfs_dht)
 

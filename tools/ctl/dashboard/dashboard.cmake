@@ -1,0 +1,23 @@
+# Compiles the files of page/, and Chart.js, into voldfs_ctl: this defines page_files() of page_files.h.
+file(GLOB page_files CONFIGURE_DEPENDS ${CMAKE_CURRENT_LIST_DIR}/page/*)
+list(FILTER page_files INCLUDE REGEX "\\.(html|css|js|svg)$")
+
+find_file(VOLDFS_CHART_JS chart.min.js PATH_SUFFIXES share/javascript/chart.js DOC "Chart.js 3, for the dashboard's plots")
+if(VOLDFS_CHART_JS)
+  list(APPEND page_files ${VOLDFS_CHART_JS})
+else()
+  message(WARNING "voldctl dashboard will have no plots: install libjs-chart.js, or set VOLDFS_CHART_JS to chart.min.js.")
+endif()
+
+set(VOLDFS_PAGE_FILES "")
+foreach(file ${page_files})
+  cmake_path(GET file FILENAME name)
+  if(file STREQUAL VOLDFS_CHART_JS)
+    set(name chart.min.js)
+  endif()
+  file(READ ${file} content)
+  string(APPEND VOLDFS_PAGE_FILES "{\"${name}\", R\"page_file(${content})page_file\"sv},\n")
+endforeach()
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${page_files})
+configure_file(${CMAKE_CURRENT_LIST_DIR}/page_files.cc.in ${CMAKE_BINARY_DIR}/generated/page_files.cc @ONLY)
+target_sources(voldfs_ctl PRIVATE ${CMAKE_BINARY_DIR}/generated/page_files.cc)

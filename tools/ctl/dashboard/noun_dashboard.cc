@@ -1,0 +1,36 @@
+#include "tools/ctl/dashboard/noun_dashboard.h"
+
+#include <iostream>
+
+#include "brick/base/json_input.h"
+#include "tools/ctl/dashboard/collector.h"
+#include "tools/ctl/dashboard/page_server.h"
+
+namespace voldfs::ctl {
+namespace {
+
+// Runs until a signal ends the process; there is nothing to save.
+Explained<Report> serve_dashboard(const Place& place, uint16_t port) {
+  if (const auto known = read_volume_names(place); !known) return explain("dashboard: failed: " + known.error());
+  PageServer server;
+  const auto url = server.bind(port);
+  if (!url) return explain("dashboard: failed: " + url.error());
+  std::cout << (place.json ? dump_json({{"url", *url}}) : "The dashboard is at " + *url + "\nCtrl-C ends it.") << '\n';
+  if (!std::cout.flush()) return explain("The output could not be written.");
+  const Collector collector(place);
+  server.run([&](const std::string& volume) { return dump_json(collector.status(volume)); });
+  return explain("dashboard: failed: No more connections can be accepted. Start it again.");
+}
+
+}  // namespace
+
+void add_dashboard_command(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
+  const auto port = std::make_shared<int>(0);
+  CLI::App* verb = app.add_subcommand("dashboard", "Serve a read-only status page on 127.0.0.1, and print its URL");
+  verb->add_option("--port", *port, "The port (default: a free one)")->type_name("PORT")->check(CLI::Range(0, 65535));
+  verb->callback([&chosen, place, port] {
+    chosen.action = [place, port] { return serve_dashboard(*place, static_cast<uint16_t>(*port)); };
+  });
+}
+
+}  // namespace voldfs::ctl

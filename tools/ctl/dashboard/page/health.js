@@ -1,0 +1,62 @@
+// Judges bricks, volumes and the cluster.
+import {counted} from './format.js';
+
+/** The share of space or inodes from which a brick is nearly full. The alert rules use the same. */
+export const NEARLY_FULL = 0.9;
+
+/** @param {Space} space */
+export const spaceUsed = (space) => space.total_bytes ? 1 - space.free_bytes / space.total_bytes : null;
+
+/** @param {Brick} brick */
+export const inodesUsed = (brick) => brick.total_inodes ? 1 - brick.free_inodes / brick.total_inodes : null;
+
+/** @param {Brick} brick */
+export const isOnline = (brick) => brick.state === 'up' || brick.state === 'faulty';
+
+/** @param {Brick} brick */
+export const isDown = (brick) => brick.state === 'down' || brick.state === 'unreachable';
+
+/** @param {Brick} brick */
+const isNearlyFull = (brick) => Math.max(spaceUsed(brick) || 0, inodesUsed(brick) || 0) > NEARLY_FULL;
+
+/** @type {(bricks: Brick[]) => Space} */
+export const spaceOf = (bricks) => ({
+  total_bytes: bricks.reduce((sum, brick) => sum + brick.total_bytes, 0),
+  free_bytes: bricks.reduce((sum, brick) => sum + brick.free_bytes, 0),
+});
+
+/** @type {(brick: Brick) => Verdict} */
+export function brickHealth(brick) {
+  if (brick.state === 'stopped') return {text: 'stopped', tone: 'idle'};
+  if (brick.state !== 'up') return {text: brick.state, tone: 'bad'};
+  if (brick.leaving) return {text: 'leaving', tone: 'accent'};
+  return isNearlyFull(brick) ? {text: 'nearly full', tone: 'warn'} : {text: 'up', tone: 'good'};
+}
+
+/** @type {(volume: Volume & {bricks: Brick[]}) => Verdict} */
+export function volumeHealth({started, bricks}) {
+  if (!started) return {text: 'stopped', tone: 'idle'};
+  if (bricks.every((brick) => brick.state === 'up')) return {text: 'up', tone: 'good'};
+  return {text: bricks.some(isOnline) ? 'degraded' : 'down', tone: 'bad'};
+}
+
+/**
+ * Returns what is wrong, or the one verdict "Healthy".
+ * @type {(overview: Overview, findings: Finding[]) => Verdict[]}
+ */
+export function clusterHealth({about, nodes, bricks}, findings) {
+  /** @type {Verdict[]} */
+  const faults = [];
+  /** @type {(those: unknown[], noun: string, state: string, tone: Tone) => void} */
+  const add = (those, noun, state, tone) => {
+    if (those.length > 0) faults.push({text: `${counted(those.length, noun)} ${state}`, tone});
+  };
+  add(nodes.filter((node) => node.state === 'down'), 'node', 'down', 'bad');
+  add(bricks.filter(isDown), 'brick', 'down', 'bad');
+  add(bricks.filter((brick) => brick.state === 'faulty'), 'disk', 'faulty', 'bad');
+  if (about.from_files) faults.push({text: 'No voldmgmt', tone: 'warn'});
+  else if (!about.quorum) faults.push({text: 'No quorum', tone: 'bad'});
+  add(bricks.filter(isNearlyFull), 'brick', 'nearly full', 'warn');
+  add(findings, 'finding', 'of doctor', findings.some((each) => each.severity === 'error') ? 'bad' : 'warn');
+  return faults.length > 0 ? faults : [{text: 'Healthy', tone: 'good'}];
+}

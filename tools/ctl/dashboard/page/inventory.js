@@ -1,0 +1,92 @@
+// The tables of volumes, bricks and clients.
+import {badge, bar, byId, element} from './dom.js';
+import * as format from './format.js';
+import {NEARLY_FULL, brickHealth, inodesUsed, isOnline, spaceOf, spaceUsed, volumeHealth} from './health.js';
+import {Table} from './table.js';
+
+const WORST_FIRST = ['bad', 'warn', 'accent', 'good', 'idle'];
+
+/** @type {<Row>(title: string, key: (row: Row) => Figure, text: (value: Figure) => string) => Column<Row>} */
+const numberColumn = (title, key, text) => ({title, style: 'number', key, cell: (row) => text(key(row))});
+
+/** @type {<Row>(judge: (row: Row) => Verdict) => Column<Row>} */
+const stateColumn = (judge) =>
+  ({title: 'State', style: '', key: (row) => WORST_FIRST.indexOf(judge(row).tone), cell: (row) => badge(judge(row))});
+
+/** @param {Figure} share */
+const usageBar = (share) => bar(share, (share || 0) > NEARLY_FULL ? 'warn' : 'accent');
+
+/** @type {Column<Space>[]} */
+const SPACE_COLUMNS = [
+  {title: 'Space used', style: 'number', key: spaceUsed, cell: (row) => usageBar(spaceUsed(row))},
+  numberColumn('Free', (row) => row.total_bytes ? row.free_bytes : null, format.bytes),
+  numberColumn('Size', (row) => row.total_bytes || null, format.bytes),
+];
+
+/** @type {Column<Rates>[]} */
+const RATE_COLUMNS = [
+  numberColumn('Operations', (row) => row.ops_per_s, format.perSecond),
+  numberColumn('Read', (row) => row.read_bytes_per_s, format.bytesPerSecond),
+  numberColumn('Written', (row) => row.written_bytes_per_s, format.bytesPerSecond),
+  numberColumn('Latency', (row) => row.latency_us, format.microseconds),
+];
+
+/** @type {Column<Volume & Space & {bricks: Brick[]}>[]} */
+const VOLUME_COLUMNS = [
+  {title: 'Volume', style: 'name', key: (volume) => volume.name},
+  stateColumn(volumeHealth),
+  {title: 'Bricks up', style: 'number', key: ({bricks}) => `${bricks.filter(isOnline).length} / ${bricks.length}`},
+  ...SPACE_COLUMNS,
+];
+
+/** @param {Brick} brick */
+const nameOf = (brick) => `${brick.host}:${brick.path}`;
+
+/** @param {Brick} brick */
+const nameAndTrouble = (brick) => element('div', nameOf(brick), element('div.muted', brick.trouble));
+
+/** @type {Column<Brick & Rates>[]} */
+const BRICK_COLUMNS = [
+  {title: 'Brick', style: 'name', key: nameOf, cell: nameAndTrouble},
+  stateColumn(brickHealth),
+  {title: 'Volume', style: 'name', key: (brick) => brick.volume},
+  ...SPACE_COLUMNS,
+  numberColumn('Inodes', inodesUsed, format.percent),
+  ...RATE_COLUMNS,
+];
+
+/** @type {Column<Client & Rates>[]} */
+const CLIENT_COLUMNS = [
+  {title: 'Host', style: 'name', key: (client) => client.host},
+  {title: 'Volume', style: 'name', key: (client) => client.volume},
+  {title: 'Client', style: '', key: (client) => client.id.slice(0, 8)},
+  {title: 'Encrypted', style: '', key: (client) => client.encryption},
+  ...RATE_COLUMNS,
+];
+
+const volumeTable = new Table(byId('volumes'), 'volume', VOLUME_COLUMNS);
+const brickTable = new Table(byId('bricks'), 'brick', BRICK_COLUMNS);
+const clientTable = new Table(byId('clients'), 'client', CLIENT_COLUMNS);
+
+/**
+ * @param {Overview} overview
+ * @param {Activity} activity
+ * @param {string} filter words that a brick's name, volume or state must contain
+ */
+export function showInventory({volumes, bricks, clients}, activity, filter) {
+  volumeTable.show(volumes.map((volume) => {
+    const own = bricks.filter((brick) => brick.volume === volume.name);
+    return {...volume, ...spaceOf(own), bricks: own};
+  }));
+
+  const words = filter.toLowerCase().split(' ');
+  const matching = bricks.filter((brick) => {
+    const text = `${nameOf(brick)} ${brick.volume} ${brickHealth(brick).text}`.toLowerCase();
+    return words.every((word) => text.includes(word));
+  });
+  const brickRates = new Map(activity.bricks.map((rates) => [rates.id, rates]));
+  brickTable.show(matching.map((brick) => ({...brickRates.get(brick.id), ...brick})));
+
+  const clientRates = new Map(activity.clients.map((rates) => [rates.client, rates]));
+  clientTable.show(clients.map((client) => ({...clientRates.get(client.id), ...client})));
+}

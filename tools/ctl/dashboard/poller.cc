@@ -1,0 +1,49 @@
+#include "tools/ctl/dashboard/poller.h"
+
+#include <utility>
+
+#include "brick/base/clock.h"
+#include "brick/base/json_input.h"
+
+namespace voldfs::ctl {
+namespace {
+
+Explained<nlohmann::json> poll_once(const Poller::Source& source) try {
+  return source();
+} catch (const std::exception& error) {
+  return explain("An answer or a file could not be used: " + cause_of(error) + ".");
+}
+
+}  // namespace
+
+Poller::Poller(std::chrono::milliseconds pause, Source source)
+    : pause_(pause), source_(std::move(source)), thread_([this](const std::stop_token& stop) { run(stop); }) {}
+
+nlohmann::json Poller::latest() const {
+  const std::lock_guard lock(mutex_);
+  nlohmann::json latest = {{"value", value_}, {"age_ms", nullptr}, {"error", error_}};
+  if (!value_.is_null()) latest["age_ms"] = boottime_ms() - value_ms_;
+  return latest;
+}
+
+void Poller::refresh() {
+  const std::lock_guard lock(mutex_);
+  is_due_ = true;
+  wake_.notify_one();
+}
+
+void Poller::run(const std::stop_token& stop) {
+  while (!stop.stop_requested()) {
+    auto result = poll_once(source_);
+    std::unique_lock lock(mutex_);
+    error_ = result ? "" : result.error();
+    if (result) {
+      value_ = std::move(*result);
+      value_ms_ = boottime_ms();
+    }
+    wake_.wait_for(lock, stop, pause_, [this] { return is_due_; });
+    is_due_ = false;
+  }
+}
+
+}  // namespace voldfs::ctl

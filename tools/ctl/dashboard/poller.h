@@ -1,0 +1,45 @@
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <mutex>
+#include <nlohmann/json.hpp>
+#include <string>
+#include <thread>
+
+#include "brick/base/result.h"
+
+namespace voldfs::ctl {
+
+// Calls a function again and again on a thread of its own, and keeps its last good result. So a source that hangs
+// delays neither the page nor another source, and more viewers put no more load on the cluster. Any thread.
+class Poller {
+ public:
+  using Source = std::function<Explained<nlohmann::json>()>;
+
+  // `pause` lies between the end of one call and the start of the next.
+  Poller(std::chrono::milliseconds pause, Source source);
+
+  // Returns {value, age_ms, error}. The first two are null until a call has succeeded. `error` is that of the last
+  // call.
+  nlohmann::json latest() const;
+  // Ends the present pause, or skips the next one.
+  void refresh();
+
+ private:
+  void run(const std::stop_token& stop);
+
+  const std::chrono::milliseconds pause_;
+  const Source source_;
+  mutable std::mutex mutex_;          // a leaf lock
+  std::condition_variable_any wake_;  // with mutex_
+  bool is_due_ = false;               // guarded by mutex_
+  nlohmann::json value_;              // guarded by mutex_
+  int64_t value_ms_ = 0;              // guarded by mutex_; CLOCK_BOOTTIME
+  std::string error_;                 // guarded by mutex_
+  std::jthread thread_;               // last: it uses the others
+};
+
+}  // namespace voldfs::ctl
