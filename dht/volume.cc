@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include <cstdio>
 #include <utility>
 
 #include "dht/components.h"
@@ -28,6 +29,11 @@ bool may_be_outdated(const Components& parts, const Node& node, uint64_t since) 
 auto in_order(Components& parts, const Node& node, const Caller& caller, const auto& change) {
   parts.contents.report_read(node);
   return parts.writes.bypass(node, caller, change);
+}
+
+// The same through an open, which changes nothing more once it has lost writes.
+auto in_order(Components& parts, const OpenFile& file, const Caller& caller, const auto& change) {
+  return in_order(parts, *file.node(), caller, [&] { return file.check_written_back().and_then(change); });
 }
 
 }  // namespace
@@ -118,6 +124,8 @@ Result<void> Volume::rename(const NodePtr& from, std::string_view name, const No
                             Renamed* renamed) {
   // So that a crash of this client does not leave an incomplete file in the place of a whole one.
   if (auto flushed = parts_->writes.flush(*from, name, caller); !flushed) return flushed;
+  if (flags & RENAME_EXCHANGE)
+    if (auto flushed = parts_->writes.flush(*to, to_name, caller); !flushed) return flushed;
   return rename_entry(parts_->names, from, name, to, to_name, flags, caller, expected, expected_target, renamed);
 }
 
@@ -239,7 +247,7 @@ Result<void> Volume::fsync_directory(const NodePtr& dir, const Caller& caller) {
 
 Result<Entry> Volume::fallocate(const OpenFilePtr& file, uint32_t mode, uint64_t offset, uint64_t length,
                                 const Caller& caller) {
-  return in_order(*parts_, *file->node(), caller,
+  return in_order(*parts_, *file, caller,
                   [&] { return allocate_file(parts_->names, file, mode, offset, length, caller); });
 }
 
@@ -251,7 +259,7 @@ Result<uint64_t> Volume::lseek(const OpenFilePtr& file, uint64_t offset, uint32_
 Result<wire::WriteReply> Volume::copy_range(const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
                                             uint64_t offset_to, uint64_t size, const Caller& caller) {
   if (auto flushed = parts_->writes.flush(*from->node(), caller); !flushed) return fail(flushed.error());
-  return in_order(*parts_, *to->node(), caller,
+  return in_order(*parts_, *to, caller,
                   [&] { return copy_between(parts_->rpc, from, offset_from, to, offset_to, size, caller); });
 }
 

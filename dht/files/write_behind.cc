@@ -111,6 +111,7 @@ Result<void> WriteBehind::flush(const Node& dir, std::string_view name, const Ca
     const Node::Name has = buffer->file()->node()->name();
     if (has.parent.get() != &dir || has.name != name) continue;
     if (auto flushed = buffer->flush(caller); !flushed) return flushed;
+    if (auto intact = buffer->file()->check_written_back(); !intact) return intact;
   }
   return {};
 }

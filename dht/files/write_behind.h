@@ -37,6 +37,7 @@ class WriteBehind final : public CacheListener {
 
   // As WriteBuffer::flush().
   Result<void> flush(const Node& node, const Caller& caller);
+  // The same by name, before a rename. It also fails if the data is lost.
   Result<void> flush(const Node& dir, std::string_view name, const Caller& caller);
   // Runs a change of the file after all that is gathered. Nothing is gathered meanwhile.
   template <class Act>

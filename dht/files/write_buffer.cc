@@ -186,8 +186,11 @@ Result<void> WriteBuffer::await(Lock& lock, const Caller& caller, const std::fun
   while (!progress_.wait_for(lock, std::chrono::milliseconds(client::kInterruptMs), is_done)) {
     context_.senders.see_to_threads(grant_.brick);
     if (context_.topology.is_up(grant_.brick)) continue;
-    if (caller.only_if_up) return fail(EHOSTDOWN);
-    if (caller.gives_up() || caller.is_being_killed()) return fail(EINTR);
+    // The request only waits for the brick, by the same rules and limits as any other.
+    lock.unlock();
+    const auto back = context_.rpc.call(grant_.brick, wire::Request(wire::Op::kStatfs), caller);
+    lock.lock();
+    if (!back && !is_done()) return fail(back.error());
   }
   return {};
 }

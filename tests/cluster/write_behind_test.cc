@@ -196,6 +196,14 @@ TEST_F(WriteBehind, OwnRename_WaitsForTheData) {
   EXPECT_EQ(behind_batch([&] { return code(writer_->rename(root, "file", root, "new", 0, kRoot)); }), 0);
 }
 
+TEST_F(WriteBehind, OwnRename_FailsIfTheDataIsLost) {
+  hold_back("gathered");
+  cluster_.fail_operation(1, wire::Op::kWriteBack, EIO);
+  const dht::NodePtr root = writer_->root();
+  EXPECT_EQ(behind_batch([&] { return code(writer_->rename(root, "file", root, "new", 0, kRoot)); }), EIO);
+  EXPECT_EQ(code(writer_->fallocate(file_, 0, 0, 1, kRoot)), EIO);
+}
+
 TEST_F(WriteBehind, FileThatIsOpenElsewhere_IsWrittenThrough) {
   const auto own = writer_->create(writer_->root(), "shared", 0600, O_RDWR | O_CREAT, kRoot).value().file;
   const auto theirs = other_->open(other_->lookup(other_->root(), "shared", kRoot).value().node, O_RDONLY, kRoot);

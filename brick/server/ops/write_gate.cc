@@ -137,7 +137,9 @@ void offer_write_grant(ServerState& server, const std::shared_ptr<Session>& sess
                        uint64_t since, wire::ReplyBuilder& reply) {
   bool is_granted = false;
   if (request.op() == wire::Op::kWriteBack) {
-    is_granted = has_room_for_gathered(server);
+    // A mount that had lost its session may have reclaimed a descriptor since.
+    is_granted = !server.pins.is_handed_out(Footprint::of(request).files[0]) && !server.access.is_read_only() &&
+                 has_room_for_gathered(server);
   } else if (const uint32_t open = open_to_grant(request, reply); open != 0) {
     const auto file = server.store.open_files().find(session->id(), open);
     if (!file) return;

@@ -33,8 +33,10 @@ WriteGrants::Access::~Access() {
   const std::lock_guard lock(table_.mutex_);
   std::erase(table_.accesses_, this);
   if (!may_write_back_) return;
-  if (const auto grant = table_.grants_.find(file_); grant != table_.grants_.end())
-    grant->second.heard_ms = boottime_ms();
+  if (const auto holder = table_.holders_.find(session_); holder != table_.holders_.end()) {
+    holder->second.wrote_ms = boottime_ms();
+    if (const auto session = holder->second.session.lock()) table_.save_claim(*session);  // it may have answered by now
+  }
   table_.written_back_.notify_all();
 }
 
@@ -122,7 +124,7 @@ bool WriteGrants::recall(uint64_t session, std::span<const Id> files, const Tell
     Grant& grant = found->second;
     grant.is_recalled = true;
     grant.recall = tell(*grant.session, file);
-    grant.heard_ms = boottime_ms();
+    grant.recalled_ms = boottime_ms();
   }
   return std::ranges::all_of(files, [&](const Id& file) { return await(lock, session, file, deadline_ms); });
 }
@@ -134,8 +136,8 @@ bool WriteGrants::end_if_due(Table::iterator found) {
   const int64_t now = boottime_ms();
   if (!holder.ended() && grant.recall == 0) return false;
   if (!holder.ended() && holder.notifications().is_pending(grant.recall, wire::Op::kNotifyRecall)) {
-    if (now < std::clamp(holder.grants_end(), grant.heard_ms + kWriteRecallMinMs, grant.heard_ms + kWriteRecallMaxMs))
-      return false;
+    const int64_t heard_ms = std::max(grant.recalled_ms, holders_.at(holder.id()).wrote_ms);
+    if (now < std::clamp(holder.grants_end(), heard_ms + kWriteRecallMinMs, heard_ms + kWriteRecallMaxMs)) return false;
     spdlog::warn("write_grant_revoked session={} peer={} file={}", holder.id(), holder.peer(), file.hex());
     std::erase_if(holders_, [](const auto& each) { return each.second.session.expired(); });
     holders_.at(holder.id()).unanswered.push_back(grant.recall);

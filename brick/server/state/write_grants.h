@@ -56,13 +56,14 @@ class WriteGrants {
     std::shared_ptr<Session> session;
     uint32_t open = 0;
     bool is_recalled = false;
-    uint64_t recall = 0;   // the notification's number
-    int64_t heard_ms = 0;  // when the recall left, or data came last
+    uint64_t recall = 0;  // the notification's number
+    int64_t recalled_ms = 0;
   };
   struct Holder {
     std::weak_ptr<Session> session;
     size_t grants = 0;
     std::vector<uint64_t> unanswered;  // recalls of grants that were revoked
+    int64_t wrote_ms = 0;              // to any file, because their batches share the way here
   };
   // What is remembered of the ended grants of all files with one hash.
   struct History {
