@@ -85,6 +85,15 @@ Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, const std:
   return fd;
 }
 
+// Returns what the session has no room for yet.
+std::span<const std::byte> give_input(wire::TlsSession& tls, std::span<const std::byte> ciphertext) {
+  const auto room = tls.input_room();
+  const size_t size = std::min(room.size(), ciphertext.size());
+  std::memcpy(room.data(), ciphertext.data(), size);
+  tls.received(size);
+  return ciphertext.subspan(size);
+}
+
 int status_of(const wire::Reply& reply) { return static_cast<int>(reply.header.status); }
 
 }  // namespace
@@ -236,15 +245,14 @@ Result<void> Connection::start_tls(const wire::TlsKey& key, std::span<const std:
   if (!started) return fail(started.error());
   tls_ = std::move(*started);
   // Bytes that came in the clear behind the challenge must not pass for a reply that was encrypted.
-  if (received_ != 0 || first_flight.size() > tls_->input_room().size()) return fail(EPROTO);
-  std::ranges::copy(first_flight, tls_->input_room().begin());
-  tls_->received(first_flight.size());
+  if (received_ != 0) return fail(EPROTO);
   for (;;) {
     const auto is_done = tls_->shake_hands();
     if (!is_done) return fail(is_done.error());
     if (*is_done) return {};
     if (auto sent = send_to_socket(wire::gather(tls_->take_output())); !sent) return sent;
-    if (auto received = receive_ciphertext(); !received) return received;
+    if (!first_flight.empty()) first_flight = give_input(*tls_, first_flight);
+    else if (auto received = receive_ciphertext(); !received) return received;
   }
 }
 

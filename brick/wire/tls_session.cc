@@ -5,10 +5,10 @@
 #include <sys/auxv.h>
 
 #include <algorithm>
-#include <array>
 #include <cstring>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "brick/base/openssl.h"
 
@@ -20,15 +20,17 @@ constexpr size_t kTlsRecordOverhead = 128;  // its header and tag, and a KeyUpda
 // Holds 128 KiB of payload with its header. A larger message leaves in pieces, so that the peer decrypts one while this
 // end encrypts the next, and all of them stay in the CPU's cache.
 constexpr size_t kTlsBuffer = 8 * kTlsRecord + 2048;
+constexpr size_t kTlsInputFirst = 512, kTlsInputGrowth = 8;
 constexpr std::string_view kPskIdentity = "voldfs";
 
 }  // namespace
 
-// The ciphertext of a session, which OpenSSL reads and writes through a BIO. Pages are used only once touched.
+// The ciphertext of a session, which OpenSSL reads and writes through a BIO. The buffers grow with the messages, for a
+// brick has thousands of connections and few of them carry data.
 struct Ciphertext {
   size_t input_begin = 0, input_end = 0, output_size = 0;
   bool is_inside_record = false;
-  std::array<std::byte, kTlsBuffer> input, output;
+  std::vector<std::byte> input = std::vector<std::byte>(kTlsInputFirst), output;
 };
 
 namespace {
@@ -50,7 +52,8 @@ int read_ciphertext(BIO* bio, char* into, size_t size, size_t* done) {
 int write_ciphertext(BIO* bio, const char* from, size_t size, size_t* done) {
   auto& text = *static_cast<Ciphertext*>(::BIO_get_data(bio));
   BIO_clear_retry_flags(bio);
-  if (size > text.output.size() - text.output_size) return 0;
+  if (size > kTlsBuffer - text.output_size) return 0;
+  text.output.resize(std::max(text.output.size(), text.output_size + size));
   std::memcpy(text.output.data() + text.output_size, from, size);
   text.output_size += * done = size;
   return 1;
@@ -110,6 +113,7 @@ SSL_CTX* make_psk_context() {
     return nullptr;
   // ChaCha20 is chosen if either end prefers it.
   ::SSL_CTX_set_options(context.get(), SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
+  ::SSL_CTX_set_mode(context.get(), SSL_MODE_RELEASE_BUFFERS);
   // These three undo what the host's openssl.cnf may have set.
   ::SSL_CTX_clear_options(context.get(), SSL_OP_ENABLE_MIDDLEBOX_COMPAT | SSL_OP_ALLOW_NO_DHE_KEX);
   ::SSL_CTX_set_block_padding(context.get(), 0);
@@ -120,15 +124,15 @@ SSL_CTX* make_psk_context() {
 }
 
 // The plaintext of the message's next record. Parts that share a record are joined in `room`.
-std::span<const std::byte> next_record(const Gather& message, std::span<std::byte> room) {
-  if (message.parts[0].iov_len >= room.size())
-    return {static_cast<const std::byte*>(message.parts[0].iov_base), room.size()};
-  for (size_t part = 0, filled = 0; filled < room.size(); ++part) {
-    const size_t size = std::min(message.parts[part].iov_len, room.size() - filled);
-    std::memcpy(room.data() + filled, message.parts[part].iov_base, size);
-    filled += size;
+std::span<const std::byte> next_record(const Gather& message, size_t size, std::vector<std::byte>& room) {
+  if (message.parts[0].iov_len >= size) return {static_cast<const std::byte*>(message.parts[0].iov_base), size};
+  room.resize(std::max(room.size(), size));
+  for (size_t part = 0, filled = 0; filled < size; ++part) {
+    const size_t taken = std::min(message.parts[part].iov_len, size - filled);
+    std::memcpy(room.data() + filled, message.parts[part].iov_base, taken);
+    filled += taken;
   }
-  return room;
+  return {room.data(), size};
 }
 
 }  // namespace
@@ -138,7 +142,7 @@ struct TlsSession::Impl {
   uint32_t records_per_key = 0;
   uint32_t records = 0;  // sent with the present key
   Ciphertext text;
-  std::array<std::byte, kTlsRecord> joined;
+  std::vector<std::byte> joined;
   OpenSslPtr<SSL> ssl;
 
   // After a call that has not succeeded: whether it only lacks input.
@@ -157,7 +161,7 @@ Result<std::unique_ptr<TlsSession>> TlsSession::start(Side side, const TlsKey& k
   static SSL_CTX* const context = make_psk_context();
   static const BIO_METHOD* const method = make_ciphertext_method();
 
-  auto impl = std::make_unique_for_overwrite<Impl>();
+  auto impl = std::make_unique<Impl>();
   impl->key = key;
   impl->records_per_key = records_per_key;
   if (context != nullptr && method != nullptr) impl->ssl.reset(::SSL_new(context));
@@ -190,7 +194,11 @@ Result<bool> TlsSession::shake_hands() {
   return true;
 }
 
-std::span<std::byte> TlsSession::input_room() { return impl_->text.input; }
+std::span<std::byte> TlsSession::input_room() {
+  std::vector<std::byte>& input = impl_->text.input;
+  if (impl_->text.input_end == input.size()) input.resize(std::min(input.size() * kTlsInputGrowth, kTlsBuffer));
+  return input;
+}
 
 void TlsSession::received(size_t size) {
   impl_->text.input_begin = 0;
@@ -225,7 +233,7 @@ Result<void> TlsSession::encrypt(Gather& message) {
     if (impl_->text.output_size + size + kTlsRecordOverhead > kTlsBuffer) break;
     impl_->records = (impl_->records + 1) % impl_->records_per_key;
     const bool has_key = impl_->records != 0 || ::SSL_key_update(ssl, SSL_KEY_UPDATE_NOT_REQUESTED) == 1;
-    const auto record = next_record(message, std::span(impl_->joined).first(size));
+    const auto record = next_record(message, size, impl_->joined);
     size_t written = 0;
     if (!has_key || ::SSL_write_ex(ssl, record.data(), record.size(), &written) != 1) {
       ::ERR_clear_error();
