@@ -105,10 +105,10 @@ Result<std::unique_ptr<Connection>> Connection::open(const BrickAddress& address
   std::vector<Secret> refused;
   for (const bool is_second_look : {false, true}) {
     if (is_second_look) source->refresh();
-    for (const Secret& secret : source->candidates()) {
+    for (const Secret& secret : source->candidates(address.brick)) {
       if (std::ranges::find(refused, secret) != refused.end()) continue;
       auto connection = open_with_secret({address, options, kind, session, secret});
-      if (connection && !(*connection)->has_previous_secret()) source->confirm(secret);
+      if (connection && !(*connection)->has_previous_secret()) source->confirm(address.brick, secret);
       if (connection || connection.error().code != EACCES) return connection;
       refused.push_back(secret);
     }
@@ -193,7 +193,8 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
                    (local_ ? wire::kFeatureDescriptors : 0) | (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
-  if (!greeted) return fail(greeted.error());
+  // Nothing is proved yet, and a status such as kSessionGone would make the client give up its locks.
+  if (!greeted) return fail(greeted.error().is_errno() ? greeted.error() : Error(EPROTO));
   const auto challenge = greeted->body<wire::ChallengeBody>();
   if (!challenge) return fail(challenge.error());
   if (!address.brick.is_none() && challenge->brick != address.brick) return fail(EXDEV);
@@ -211,6 +212,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
     return fail(EPROTO);
   }
   welcome_ = *welcome;
+  if (kind == ConnectionKind::kControl) record_wait_ms_ = wire::kTlsControlRecordMs;
   return {};
 }
 
@@ -364,7 +366,7 @@ Result<void> Connection::receive_ciphertext() {
     if (errno == EINTR) continue;
     if (errno != EAGAIN || !is_bounded) return fail_errno();
     pollfd rest{socket_.get(), POLLIN, 0};
-    if (::poll(&rest, 1, wire::kTlsRecordMs) == 0) return fail(ETIMEDOUT);
+    if (::poll(&rest, 1, record_wait_ms_) == 0) return fail(ETIMEDOUT);
   }
 }
 

@@ -82,6 +82,7 @@ class Connection {
   const unique_fd socket_;
   const bool local_;  // the unix socket: root at both ends
   std::unique_ptr<wire::TlsSession> tls_;  // null: in the clear
+  int record_wait_ms_ = wire::kTlsRecordMs;
   bool has_previous_secret_ = false;
   wire::WelcomeBody welcome_{};
   bool has_timeouts_ = true;  // of the socket's calls

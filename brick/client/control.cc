@@ -176,7 +176,7 @@ Result<void> Control::connect() {
   }
   if (std::exchange(may_have_cached_, false)) drop_cached();
   const int64_t asked_ms = boottime_ms();
-  if (options_.secret_source) first_secret_ = options_.secret_source->candidates().front();
+  if (options_.secret_source) first_secret_ = options_.secret_source->candidates(address_.brick).front();
   auto connection = Connection::open(where_.now(), options_, ConnectionKind::kControl, session);
   // EAGAIN says in standing() that nothing is known yet. Here it is a brick that cannot end our last session, because
   // its disk hangs: nobody is served by it.
@@ -321,7 +321,7 @@ bool Control::has_newer_secret() {
   if (source == nullptr || !connection_->has_previous_secret() || boottime_ms() < next_secret_look_ms_) return false;
   next_secret_look_ms_ = boottime_ms() + kSecretLookMs;
   source->refresh();
-  return source->candidates().front() != first_secret_;
+  return source->candidates(address_.brick).front() != first_secret_;
 }
 
 // One message; a brick that stops in the middle of one is silent, and the receive ends with TCP's own timeouts.

@@ -12,12 +12,12 @@ class SecretSource {
  public:
   virtual ~SecretSource() = default;
 
-  // The secrets to try, in this order; at least one. Does not block.
-  virtual std::vector<Secret> candidates() const = 0;
+  // The secrets to try at this brick, in this order; at least one. Does not block.
+  virtual std::vector<Secret> candidates(const Id& brick) const = 0;
   // A brick has refused a secret, or has said that it will expire: looks for a newer one.
   virtual void refresh() {}
   // A brick has taken this one as the volume's current secret.
-  virtual void confirm(const Secret& /*secret*/) {}
+  virtual void confirm(const Id& /*brick*/, const Secret& /*secret*/) {}
 };
 
 }  // namespace voldfs::client

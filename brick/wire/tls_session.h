@@ -13,6 +13,7 @@ namespace voldfs::wire {
 
 // How long the rest of a record is waited for. A changed length would otherwise leave both ends waiting.
 inline constexpr int kTlsRecordMs = 30'000;
+inline constexpr int kTlsControlRecordMs = 2'000;  // on a control connection, where a lease runs out meanwhile
 // Records after which a sender changes its key. AES-GCM allows 2^24.5 (RFC 8446, 5.5), and OpenSSL does not count.
 inline constexpr uint32_t kTlsRecordsPerKey = 1U << 23;
 

@@ -2,14 +2,22 @@
 
 #include <spdlog/spdlog.h>
 
+#include <algorithm>
+
 #include "dht/map/volume_map.h"
 
 namespace voldfs::dht {
 
-std::vector<Secret> SecretFile::candidates() const {
+std::vector<Secret> SecretFile::candidates(const Id& brick) const {
   const std::lock_guard lock(mutex_);
-  if (in_file_.empty() || in_file_ == in_use_) return {in_use_};
-  return {in_file_, in_use_};
+  std::vector<Secret> secrets;
+  const auto add = [&secrets](const Secret& secret) {
+    if (!secret.empty() && std::ranges::find(secrets, secret) == secrets.end()) secrets.push_back(secret);
+  };
+  add(in_file_);
+  add(in_use_);
+  if (const auto known = by_brick_.find(brick); known != by_brick_.end()) add(known->second);
+  return secrets;
 }
 
 void SecretFile::refresh() {
@@ -20,11 +28,13 @@ void SecretFile::refresh() {
   if (found) in_file_ = *found;
 }
 
-void SecretFile::confirm(const Secret& secret) {
+void SecretFile::confirm(const Id& brick, const Secret& secret) {
   const std::lock_guard lock(mutex_);
-  if (secret != in_file_ || secret == in_use_) return;
-  in_use_ = secret;
-  spdlog::info("secret_replaced file={} secret_id={}", path_, secret_id(secret));
+  if (secret == in_file_ && secret != in_use_) {
+    in_use_ = secret;
+    spdlog::info("secret_replaced file={} secret_id={}", path_, secret_id(secret));
+  }
+  if (secret == in_use_) by_brick_[brick] = secret;
 }
 
 }  // namespace voldfs::dht

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <mutex>
 #include <string>
 #include <utility>
@@ -9,23 +10,24 @@
 
 namespace voldfs::dht {
 
-// A mount's secret, which follows its file. A file that is missing, damaged or wrong does no harm: the secret in use is
-// kept until a brick has confirmed another. Then it is forgotten, so that its holders cannot pose as bricks. Any
+// A mount's secret, which follows its file. A file that is missing, damaged or wrong does no harm: a brick's secret is
+// kept until that brick has confirmed another. Then it is forgotten, so that its holders cannot pose as the brick. Any
 // thread.
 class SecretFile final : public client::SecretSource {
  public:
   SecretFile(std::string path, Secret in_use) : path_(std::move(path)), in_use_(std::move(in_use)) {}
 
-  std::vector<Secret> candidates() const override;
+  std::vector<Secret> candidates(const Id& brick) const override;
   void refresh() override;
-  void confirm(const Secret& secret) override;
+  void confirm(const Id& brick, const Secret& secret) override;
 
  private:
   const std::string path_;
-  mutable std::mutex mutex_;  // a leaf; guards the rest
-  Secret in_use_;
-  Secret in_file_;       // as last read; empty: not known
-  std::string problem_;  // the last one that was logged
+  mutable std::mutex mutex_;       // a leaf; guards the rest
+  Secret in_use_;                  // the newest that any brick has confirmed
+  std::map<Id, Secret> by_brick_;  // a brick may hear of a rotation late
+  Secret in_file_;                 // as last read; empty: not known
+  std::string problem_;            // the last one that was logged
 };
 
 }  // namespace voldfs::dht

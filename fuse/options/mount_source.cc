@@ -193,14 +193,19 @@ Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions
 }
 
 std::shared_ptr<client::SecretSource> follow_secret(const FoundVolume& found, const std::string& mount_point) {
+  // voldmgmt keeps a copy under the volume's id, which stays when the volume is renamed.
+  const auto by_id = std::filesystem::path(found.secret_file).replace_filename(found.map.volume.uuid() + ".secret");
+  const std::string file = dht::read_secret(by_id) == found.secret ? by_id.string() : found.secret_file;
   const std::string inside = mount_point.ends_with('/') ? mount_point : mount_point + '/';
   // A symbolic link anywhere in the path may lead there.
-  for (std::filesystem::path part = found.secret_file; part.has_relative_path(); part = part.parent_path()) {
+  for (std::filesystem::path part = file; part.has_relative_path(); part = part.parent_path()) {
     std::error_code error;
     const std::string real = std::filesystem::canonical(part, error).string() + '/';
-    if (error || real.starts_with(inside)) return nullptr;
+    if (!error && !real.starts_with(inside)) continue;
+    spdlog::warn("secret_not_followed file={} reason=\"it is out of reach; mount again after a rotation\"", file);
+    return nullptr;
   }
-  return std::make_shared<dht::SecretFile>(found.secret_file, found.secret);
+  return std::make_shared<dht::SecretFile>(file, found.secret);
 }
 
 void save_map(const std::string& path, std::string_view json) {

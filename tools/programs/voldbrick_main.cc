@@ -146,7 +146,7 @@ void heed_log_level(const std::map<std::string, std::string>& options) {
 class BrickSecrets final : public voldfs::client::SecretSource {
  public:
   explicit BrickSecrets(const voldfs::server::BrickServer& server) : server_(server) {}
-  std::vector<voldfs::Secret> candidates() const override {
+  std::vector<voldfs::Secret> candidates(const voldfs::Id& /*brick*/) const override {
     const voldfs::Keyring keyring = server_.keyring();
     if (keyring.previous.empty()) return {keyring.current};
     return {keyring.current, keyring.previous};

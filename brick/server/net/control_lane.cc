@@ -75,7 +75,11 @@ class ControlLane {
       if (!more) return more;
       tls_->received(*more);
     }
-    return tls_->decrypt(into);
+    const bool was_inside_record = tls_->is_inside_record();
+    const auto plain = tls_->decrypt(into);
+    // If a record's length was changed, it swallows the heartbeats that follow.
+    if (!was_inside_record || !plain || *plain != 0) record_began_ms_ = boottime_ms();
+    return boottime_ms() - record_began_ms_ > wire::kTlsControlRecordMs ? fail(EBADMSG) : plain;
   }
 
   bool send_notifications() {
@@ -168,6 +172,7 @@ class ControlLane {
   const uint64_t token_;
   std::array<std::byte, kLaneInput> input_;
   size_t received_ = 0;
+  int64_t record_began_ms_ = 0;
 };
 
 }  // namespace

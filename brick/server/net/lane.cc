@@ -133,14 +133,6 @@ bool Lane::is_still_admitted() {
   return true;
 }
 
-// False: the connection ends. The client's next handshake tells it the new terms, or the reason.
-bool Lane::may_run_request() {
-  if (!is_still_admitted()) return false;
-  if (request_.op() != wire::Op::kMapPut || server_.access.policy()->may_put_map(info_)) return true;
-  spdlog::warn("map_put_refused peer={} reason=\"its address is not admitted\"", peer_.name);
-  return false;
-}
-
 void Lane::serve_requests(Stream& stream) {
   wire::ReplyBuilder reply;  // outlives the sending of what it holds
   for (;;) {
@@ -154,14 +146,16 @@ void Lane::serve_requests(Stream& stream) {
     if (peer_.same_host) cpu_.follow(is_one_of_many_transfers() ? 0 : header_.cpu);
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
-    if (!may_run_request()) return;
+    if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
 
     reply.header = {};
     reply.name.clear();
     reply.name2.clear();
     reply.data.clear();
     reply.descriptor.reset();
-    {
+    if (request_.op() == wire::Op::kMapPut && !server_.access.policy()->may_put_map(info_)) {
+      complete_header(server_, request_, EPERM, reply);
+    } else {
       const store::DamageWatch::Request watched(may_change(operation));
       if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
     }

@@ -57,7 +57,6 @@ class Lane {
                             int64_t deadline_us);
   void serve_admitted(Stream& stream, const Handshake& handshake);
   void serve_requests(Stream& stream);
-  bool may_run_request();
 
   enum class Received { kRequest, kClosed, kBroken };
   Received receive_header(Stream& stream, int64_t deadline_us);

@@ -71,6 +71,8 @@ bool AccessPolicy::keeps(const ConnectionInfo& connection) const {
 }
 
 bool AccessPolicy::may_put_map(const ConnectionInfo& connection) const {
+  // A map of a high version would outlast the rotation.
+  if (!connection.is_unix() && connection.secret != keyring.current) return false;
   return admits_address(*this, connection, true);
 }
 

@@ -8,6 +8,8 @@ namespace {
 
 class Encryption : public testing::WithParamInterface<Backend>, public AccessFixture {
  protected:
+  static constexpr size_t kLengthAt = 3;  // in a record
+
   Encryption() : AccessFixture(GetParam()) {}
 
   client::BrickAddress relayed() const { return {brick_.brick, 1, "127.0.0.1", relay_.port(), ""}; }
@@ -102,13 +104,33 @@ TEST_P(Encryption, ChangedByte_InAnAppendAndARead_IsRepeatedUnnoticed) {
 }
 
 TEST_P(EncryptionSlow, RecordMadeLonger_EitherWay_EndsTheConnectionInTime) {
-  constexpr size_t kLengthAt = 3;
   for (const auto direction : {Relay::kToBrick, Relay::kToClient}) {
     const auto connection = open(Kind::kAsk).value();
     relay_.flip_once(direction, kLengthAt, 0x20);
     ASSERT_TRUE(connection->send(wire::Request(wire::Op::kMapGet)));
     wire::Reply reply;
     EXPECT_EQ(direction == Relay::kToBrick ? ECONNRESET : ETIMEDOUT, error_of(connection->receive(reply, {})));
+  }
+}
+
+TEST_P(EncryptionSlow, RecordMadeLonger_OnTheControlConnection_CostsNoSession) {
+  auto client = mount();
+  ASSERT_TRUE(client.connect(kSoonMs));
+  for (const auto direction : {Relay::kToBrick, Relay::kToClient}) {
+    const auto before = status()["clients"][0];
+    relay_.flip_once(direction, kLengthAt, 0x20);
+    ASSERT_TRUE(eventually([&] { return status()["clients"][0]["host"] != before["host"] && client.is_up(); }));
+    EXPECT_EQ(before["session"], status()["clients"][0]["session"]);
+  }
+}
+
+TEST_P(Encryption, Status_ChangedBeforeTheProof_IsNotBelieved) {
+  for (const int forged : {int{wire::kSessionGone}, wire::kAddressRefused}) {
+    relay_.set_edit([forged](Relay::Direction direction, size_t, std::string& piece) {
+      if (direction == Relay::kToClient)
+        std::memcpy(&piece[offsetof(wire::ReplyHeader, status)], &forged, sizeof forged);
+    });
+    EXPECT_EQ(EPROTO, error_of(open(Kind::kRequests)));
   }
 }
 

@@ -120,6 +120,10 @@ TEST_F(SecretRotation, Period_AdmitsBothAndItsEndCutsThePrevious) {
   EXPECT_EQ(0, greet_as_older_mount(raw_socket(), old_));
   EXPECT_EQ(true, status()["clients"][0]["previous_secret"]);
   EXPECT_EQ(secret_id(new_), status()["secret_id"]);
+  const std::string map = brick_.server->map();
+  const wire::Request put(wire::Op::kMapPut, std::as_bytes(std::span(map)));
+  EXPECT_EQ(0, error_of(stays->ask_within(put, kSoonMs)));
+  EXPECT_EQ(EPERM, error_of(goes->ask_within(put, kSoonMs)));
 
   give(Keyring{new_}.text());
   ASSERT_TRUE(eventually([&] { return !status().contains("previous_secret_until"); }));
