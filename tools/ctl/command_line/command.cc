@@ -1,13 +1,18 @@
 #include "tools/ctl/command.h"
 
+#include <filesystem>
 #include <iostream>
 
 #include "brick/base/json_input.h"
 #include "brick/base/user_text.h"
 #include "tools/ctl/command_line/literal_arguments.h"
+#include "tools/ctl/command_line/verb_path.h"
+#include "tools/ctl/xml.h"
 #ifdef VOLDFS_HAVE_MGMT
 #include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/gluster/program.h"
+#include "tools/ctl/gluster/queries.h"
 #endif
 
 namespace voldfs::ctl {
@@ -17,6 +22,31 @@ std::string dump(const nlohmann::json& json) {
   return json.dump(2, ' ', false, nlohmann::json::error_handler_t::replace) + '\n';
 }
 
+enum class Format { kText, kJson, kXml };
+
+Format format_of(const CLI::App& app, bool as_json) {
+  return as_json ? Format::kJson : app.count("--xml") > 0 ? Format::kXml : Format::kText;
+}
+
+// What a report puts on stdout.
+std::string output_of(const Report& report, Format format) {
+  if (format == Format::kText) return report.text;
+  if (format == Format::kJson) return dump(report.json);
+  const bool has_failed = report.exit_code == kExitFailed || report.exit_code == kExitUsage;
+  XmlElement root = has_failed ? cli_output(-1, report.exit_code, report.note) : cli_output();
+  append_json(root.open("result"), report.json);
+  return xml_document(root);
+}
+
+int print(const Explained<Report>& report, Format format) {
+  if (!report) return print(Report{"", {{"error", report.error()}}, report.error(), kExitFailed}, format);
+  if (!report->printed) std::cout << output_of(*report, format) << std::flush;
+  if (!report->note.empty()) std::cerr << "voldctl: " << report->note << '\n';
+  if (std::cout) return report->exit_code;
+  std::cerr << "voldctl: The output could not be written.\n";
+  return kExitFailed;
+}
+
 std::string verbs_of(const CLI::App& noun) {
   std::string names;
   for (const CLI::App* verb : noun.get_subcommands([](const CLI::App* any) { return !any->get_group().empty(); }))
@@ -24,36 +54,8 @@ std::string verbs_of(const CLI::App& noun) {
   return names;
 }
 
-// How far a line is understood.
-struct Understood {
-  const CLI::App* at = nullptr;  // the last noun or verb
-  std::string path = "voldctl";  // that leads there
-  std::string word;              // which is none that it knows; empty: there is nothing more
-};
-
-Understood understand(const CLI::App& app, int argc, const char* const* argv) {
-  Understood line;
-  line.at = &app;
-  for (int i = 1; i < argc && line.at->get_require_subcommand_min() > 0; ++i) {
-    const std::string word = argv[i];
-    if (word.starts_with("-")) {
-      const CLI::Option* option = app.get_option_no_throw(word);
-      i += option && option->get_items_expected_min() > 0;  // its value
-      continue;
-    }
-    const auto verbs = line.at->get_subcommands([&](const CLI::App* verb) { return verb->get_name() == word; });
-    if (verbs.empty()) {
-      line.word = word;
-      break;
-    }
-    line.at = verbs.front();
-    line.path += " " + word;
-  }
-  return line;
-}
-
 // What is wrong, and how it would be right.
-std::string sentence_of(const CLI::ParseError& error, const Understood& line, const CLI::App& app) {
+std::string sentence_of(const CLI::ParseError& error, const VerbPath& line, const CLI::App& app) {
   const std::string noun = line.at == &app ? "" : line.at->get_name();
   if (!line.word.empty())
     return "There is no " + (noun.empty() ? "\"" + line.word + "\"" : "`" + noun + " " + line.word + "`") +
@@ -66,30 +68,13 @@ std::string sentence_of(const CLI::ParseError& error, const Understood& line, co
   return without_markers(error.what()) + "\n" + help.substr(usage, help.find('\n', usage) - usage);
 }
 
-int answer(const CLI::ParseError& error, const CLI::App& app, int argc, const char* const* argv) {
+int answer(const CLI::ParseError& error, const CLI::App& app, const VerbPath& line) {
   if (error.get_exit_code() == 0) return app.exit(error);  // --help, --version
-  const Understood line = understand(app, argc, argv);
   if (line.word == "help") {  // as gluster has it
     std::cout << line.at->help(line.at == &app ? "" : "voldctl");
     return kExitDone;
   }
-  const std::string sentence = sentence_of(error, line, app);
-  if (app.count("--json") > 0) std::cout << dump({{"error", sentence}});
-  std::cerr << "voldctl: " << sentence << '\n';
-  return kExitUsage;
-}
-
-int print(const Explained<Report>& report, bool as_json) {
-  if (!report) {
-    if (as_json) std::cout << dump({{"error", report.error()}});
-    std::cerr << "voldctl: " << report.error() << '\n';
-    return kExitFailed;
-  }
-  if (!report->printed) std::cout << (as_json ? dump(report->json) : report->text) << std::flush;
-  if (!report->note.empty()) std::cerr << "voldctl: " << report->note << '\n';
-  if (std::cout) return report->exit_code;
-  std::cerr << "voldctl: The output could not be written.\n";
-  return kExitFailed;
+  return print(wrong_line(sentence_of(error, line, app)), format_of(app, app.count("--json") > 0));
 }
 
 #ifdef VOLDFS_HAVE_MGMT
@@ -99,17 +84,54 @@ Explained<Report> said_by(const std::string& host, Explained<Report> report) {
   if (!report->note.empty()) report->note = host + ": " + report->note;
   return report;
 }
+
+// The gluster::VerbRunner.
+Explained<Report> run_verb(const Place& place, Arguments words) {
+  CLI::App app;
+  app.require_subcommand(1);
+  Chosen chosen;
+  const auto shared = std::make_shared<Place>(place);
+  add_volume_commands(app, chosen, shared);
+  add_peer_commands(app, chosen, shared);
+  words.insert(words.begin(), "--");
+  try {
+    parse_literally(app, words);
+  } catch (const CLI::ParseError& error) {
+    return wrong_line(without_markers(error.what()));
+  }
+  return chosen.action();
+}
+
+Place place_from_environment() {
+  Place place;
+  const auto take = [](const char* variable, std::string& directory) {
+    if (const char* value = std::getenv(variable); value && *value) directory = value;
+  };
+  take("VOLDFS_RUN_DIR", place.run_dir);
+  take("VOLDFS_STATE_DIR", place.state_dir);
+  take("VOLDFS_CONF_DIR", place.conf_dir);
+  return place;
+}
+
+// Prints the answer to --xml where it is not made from the verb's JSON. Returns the exit code if it has done so.
+std::optional<int> print_special_xml(const CLI::App& app, const CLI::App& verb, const Place& place) {
+  const Arguments words = parsed_words(app);
+  if (words[0] == "events" || words[0] == "top" || words[0] == "dashboard")
+    return print(wrong_line("`" + words[0] + "` prints a stream, and has no --xml. Use --json."), Format::kXml);
+  const CLI::Option* watch = verb.get_option_no_throw("--watch");
+  if (!gluster::is_query(words) || (watch && *watch)) return std::nullopt;
+  return print(gluster::query_as_xml(words, place, run_verb), Format::kText);
+}
 #endif
 
-}  // namespace
-
-int run(int argc, const char* const* argv) {
+int run_voldctl(std::vector<std::string> words) {
   CLI::App app("Administers voldfs volumes. See voldctl(8).", "voldctl");
   app.fallthrough();  // --json may stand behind the verb
   app.require_subcommand(1);
   bool as_json = false;
   app.set_version_flag("--version", "voldctl " VOLDFS_VERSION);
   app.add_flag("--json", as_json, "Print JSON");
+  app.add_flag("--xml")->description("Print XML")->disable_flag_override()->excludes("--json");
   Chosen chosen;
   add_map_commands(app, chosen);
   const auto conf_dir = std::make_shared<std::string>("/etc/voldfs");
@@ -139,31 +161,48 @@ int run(int argc, const char* const* argv) {
   add_peer_commands(app, chosen, place);
   add_cluster_commands(app, chosen, place);
 #endif
+  const VerbPath line = follow_verbs(app, words);
   try {
-    parse_literally(app, argc, argv);
+    parse_literally(app, words);
   } catch (const CLI::ParseError& error) {
-    return answer(error, app, argc, argv);
+    return answer(error, app, line);
   }
+  const Format format = format_of(app, as_json);
   if (mode == "script") *script = true;
   *conf_dir = absolute_path(*conf_dir);
-  *quiet = *script || as_json;
+  *quiet = *script || format != Format::kText;
 #ifdef VOLDFS_HAVE_MGMT
   place->script = *script;
-  place->json = as_json;
+  place->json = format != Format::kText;
   place->conf_dir = *conf_dir;
   if (!remote_host.empty() && (app.got_subcommand("map") || app.got_subcommand("brick")))
-    return print(wrong_line("`map` and `brick` are of this machine alone, and ask no --remote-host."), as_json);
+    return print(wrong_line("`map` and `brick` are of this machine alone, and ask no --remote-host."), format);
   if (!remote_host.empty()) {
     const auto found = find_remote(*place, remote_host);
-    if (!found && !is_this_machine(remote_host)) return print(explain(found.error()), as_json);
+    if (!found && !is_this_machine(remote_host)) return print(explain(found.error()), format);
+  }
+  if (format == Format::kXml) {
+    if (const auto code = print_special_xml(app, *line.at, *place)) return *code;
   }
   if (place->remote) chosen.action = [=, action = std::move(chosen.action)] { return said_by(remote_host, action()); };
 #endif
   try {
-    return print(chosen.action(), as_json);
+    return print(chosen.action(), format);
   } catch (const std::exception& error) {  // what another program answered or wrote is not as it should be
-    return print(explain("An answer or a file could not be used: " + cause_of(error) + "."), as_json);
+    return print(explain("An answer or a file could not be used: " + cause_of(error) + "."), format);
   }
+}
+
+}  // namespace
+
+int run(int argc, const char* const* argv) {
+  if (argc < 1) return kExitUsage;
+  const std::vector<std::string> arguments(argv + 1, argv + argc);
+#ifdef VOLDFS_HAVE_MGMT
+  if (std::filesystem::path(argv[0]).filename() == "gluster")
+    return gluster::run_program(arguments, place_from_environment(), run_verb);
+#endif
+  return run_voldctl(arguments);
 }
 
 }  // namespace voldfs::ctl

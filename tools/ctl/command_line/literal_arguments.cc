@@ -24,12 +24,11 @@ void unmark_values(CLI::App& app) {
 
 }  // namespace
 
-void parse_literally(CLI::App& app, int argc, const char* const* argv) {
+void parse_literally(CLI::App& app, const std::vector<std::string>& arguments) {
   unmark_values(app);
   std::vector<std::string> words;
   bool options_ended = false;
-  for (int i = 1; i < argc; ++i) {
-    const std::string_view word = argv[i];
+  for (const std::string_view word : arguments) {
     const size_t equals = word.find('=');
     if (options_ended || !word.starts_with('-')) words.push_back(marked_if_special(word));
     else if (word == "--") options_ended = true;

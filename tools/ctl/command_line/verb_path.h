@@ -1,0 +1,22 @@
+#pragma once
+
+#include <CLI/CLI.hpp>
+#include <string>
+#include <vector>
+
+namespace voldfs::ctl {
+
+// How far the nouns and verbs of a command line are understood.
+struct VerbPath {
+  const CLI::App* at = nullptr;  // the last noun or verb
+  std::string path = "voldctl";  // that leads there
+  std::string word;              // the next one, which is unknown or ambiguous; empty: there is none
+};
+
+// Follows the noun and the verb in `words`, and writes out their abbreviations there.
+VerbPath follow_verbs(const CLI::App& app, std::vector<std::string>& words);
+
+// The noun, the verb and its arguments, without options. REQUIRES: `app` has parsed a command line.
+std::vector<std::string> parsed_words(const CLI::App& app);
+
+}  // namespace voldfs::ctl

@@ -1,0 +1,202 @@
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <set>
+
+#include "tools/ctl/gluster/handlers.h"
+#include "tools/ctl/gluster/volume_view.h"
+#include "tools/ctl/table.h"
+
+namespace voldfs::ctl::gluster {
+namespace {
+
+// GlusterFS's gf_cli_defrag_type.
+constexpr int kOpStart = 1, kOpStop = 2, kOpStatus = 3, kOpFixLayout = 4, kOpStartForce = 5;
+
+// The sum of some bricks' work. GlusterFS has a row for each node.
+struct TaskRow {
+  std::string name, peer_id;
+  uint64_t files = 0, bytes = 0, scanned = 0, failures = 0, skipped = 0, run_time_s = 0;
+  bool is_complete = true;
+  TaskPhase phase;
+
+  void add(const Json& brick) {
+    files += brick.at("files").get<uint64_t>();
+    bytes += brick.at("bytes").get<uint64_t>();
+    scanned += brick.at("scanned").get<uint64_t>();
+    failures += brick.at("failures").get<uint64_t>();
+    skipped += brick.at("skipped").get<uint64_t>();
+    run_time_s = std::max(run_time_s, brick.at("run_time_s").get<uint64_t>());
+    is_complete = is_complete && brick.at("state") == "completed" && !brick.value("unclean", false);
+  }
+};
+
+struct TaskTable {
+  std::string id;
+  bool fix_layout = false;
+  std::optional<uint64_t> seconds_left;
+  size_t node_count = 0;      // of the volume
+  std::vector<TaskRow> rows;  // with this node last; of a removal, the nodes that bricks leave
+  TaskRow total;
+};
+
+TaskTable make_task_table(const Json& task, const Reading& cluster) {
+  TaskTable table;
+  table.id = task.at("id");
+  table.fix_layout = task.at("kind") == "fix-layout";
+  if (task.at("seconds_left").is_number()) table.seconds_left = task.at("seconds_left").get<uint64_t>();
+  table.total.phase = task_phase(task.at("state"), table.fix_layout);
+  std::map<std::string, TaskRow> nodes;
+  std::set<std::string> leaving;
+  for (const Json& brick : task.at("bricks")) {
+    const std::string node = brick.at("node");
+    nodes[node].add(brick);
+    table.total.add(brick);
+    if (brick.value("leaving", false)) leaving.insert(node);
+  }
+  for (const Json& peer : cluster.state.value("peers", Json::array())) {
+    if (const auto node = nodes.find(peer.value("name", "")); node != nodes.end()) node->second.peer_id = peer.at("id");
+  }
+  table.node_count = nodes.size();
+  for (auto& [name, row] : nodes) {
+    if (!leaving.empty() && !leaving.contains(name)) continue;
+    row.name = !cluster.self.empty() && row.peer_id == cluster.self ? "localhost" : name;
+    // Tools commit a removal as soon as any row says "completed".
+    row.phase = row.is_complete && leaving.empty() ? task_phase("completed", table.fix_layout) : table.total.phase;
+    table.rows.push_back(row);
+  }
+  std::ranges::stable_partition(table.rows, [](const TaskRow& row) { return row.name != "localhost"; });
+  return table;
+}
+
+// Runs `status` or `stop`, which is the last argument. A stopped removal does not tell which bricks were leaving, so
+// the status is read first.
+Explained<TaskTable> read_or_stop_task(Context& context, const std::string& verb, const Arguments& arguments) {
+  const auto cluster = read_cluster(context.place, false, "");
+  if (!cluster) return explain(cluster.error());
+  Arguments query = arguments;
+  query.back() = "status";
+  auto status = context.run("volume", verb, query);
+  if (!status) return explain(status.error());
+  Json& task = status->at("task");
+  const bool is_running = task.value("running", false);
+  if (verb == "remove-brick" && !is_running)
+    return explain("remove-brick not started for volume " + arguments[0] + ".");
+  if (arguments.back() == "stop" && is_running) {
+    const auto stopped = context.run("volume", verb, arguments);
+    const bool has_just_ended = !stopped && stopped.error().starts_with("No rebalance of volume");
+    if (!stopped && !has_just_ended) return explain(stopped.error());
+    if (task.at("state") != "completed") task["state"] = "stopped";
+    task["seconds_left"] = nullptr;
+  }
+  return make_task_table(task, *cluster);
+}
+
+std::string clock_text(uint64_t seconds) {
+  return fmt::format("{:>8}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60);
+}
+
+std::string fix_layout_text(const TaskTable& table) {
+  static constexpr std::string_view kHead = "{:>35} {:>41} {:>27}\n";
+  std::string text = fmt::format(kHead, "Node", "status", "run time in h:m:s");
+  text += fmt::format(kHead, "---------", "-----------", "------------");
+  for (const TaskRow& row : table.rows)
+    text += fmt::format("{:>35} {:>50} {}\n", row.name, row.phase.text, clock_text(row.run_time_s));
+  return text;
+}
+
+std::string task_table_text(const TaskTable& table) {
+  if (table.fix_layout) return fix_layout_text(table);
+  static constexpr std::string_view kRow = "{:>40} {:>16} {:>13} {:>13} {:>13} {:>13} {:>20} {}\n";
+  const char* const rule = "-----------";
+  std::string text = fmt::format(kRow, "Node", "Rebalanced-files", "size", "scanned", "failures", "skipped", "status",
+                                 " run time in h:m:s");
+  text += fmt::format(kRow, "---------", rule, rule, rule, rule, rule, "------------", "    --------------");
+  for (const TaskRow& row : table.rows)
+    text += fmt::format(kRow, row.name, row.files, bytes_text(row.bytes), row.scanned, row.failures, row.skipped,
+                        row.phase.text, clock_text(row.run_time_s));
+  if (table.seconds_left)
+    text += "Estimated time left for rebalance to complete : " + clock_text(*table.seconds_left) + "\n";
+  return text;
+}
+
+void append_task_row(XmlElement& element, const TaskRow& row) {
+  element.add("files", row.files).add("size", row.bytes).add("lookups", row.scanned).add("failures", row.failures);
+  element.add("skipped", row.skipped).add("status", row.phase.code).add("statusStr", row.phase.text);
+  element.add("runtime", fmt::format("{}.00", row.run_time_s));
+}
+
+void append_task_table(XmlElement& element, const TaskTable& table) {
+  element.add("nodeCount", table.node_count);
+  for (const TaskRow& row : table.rows)
+    append_task_row(element.open("node").add("nodeName", row.name).add("id", row.peer_id), row);
+  append_task_row(element.open("aggregate"), table.total);
+}
+
+std::string stop_advice(const char* verb) {
+  return fmt::format(
+      " process may be in the middle of a file migration.\n"
+      "The process will be fully stopped once the migration of the file is complete.\n"
+      "Please check {} process for completion before doing any further brick related tasks on the volume.\n",
+      verb);
+}
+
+Explained<Answer> start_rebalance(Context& context, const Arguments& arguments) {
+  // GlusterFS asks nothing here, so scripts have no answer. They get voldctl's warning as a note.
+  if (::isatty(STDIN_FILENO) == 0) context.place.script = true;
+  const auto started = context.run("volume", "rebalance", arguments);
+  if (!started) return explain(started.error());
+  const std::string id = started->at("result").value("task", "");
+  Answer answer{
+      fmt::format("volume rebalance: {0}: success: Rebalance on {0} has been started successfully. "
+                  "Use rebalance status command to check status of the rebalance process.\nID: {1}\n",
+                  arguments[0], id)};
+  const int op = arguments[1] == "fix-layout" ? kOpFixLayout : arguments.back() == "force" ? kOpStartForce : kOpStart;
+  answer.xml.open("volRebalance").add("task-id", id).add("op", op);
+  return answer;
+}
+
+// `start`, `commit` and `force`.
+Explained<Answer> change_removal(Context& context, const Arguments& arguments) {
+  const auto done = context.run("volume", "remove-brick", arguments);
+  if (!done) return explain(done.error());
+  const std::string& action = arguments.back();
+  const std::string id = done->at("result").value("task", ""), title = action == "force" ? "commit force" : action;
+  Answer answer{"volume remove-brick " + title + ": success\n",
+                cli_output(0, 0, "Remove Brick " + title + " successful")};
+  XmlElement& element = answer.xml.open("volRemoveBrick");
+  if (action != "force") element.add("task-id", id);
+  if (action == "start") answer.text += "ID: " + id + "\n";
+  if (action == "commit")
+    answer.text +=
+        "Check the removed bricks to ensure all files are migrated.\nIf files with data are found on the brick path, "
+        "copy them via a gluster mount point before re-purposing the removed brick. \n";
+  return answer;
+}
+
+}  // namespace
+
+Explained<Answer> volume_rebalance(Context& context, const Arguments& arguments) {
+  const bool stops = arguments.back() == "stop";
+  if (!stops && arguments.back() != "status") return start_rebalance(context, arguments);
+  const auto table = read_or_stop_task(context, "rebalance", arguments);
+  if (!table) return explain(table.error());
+  Answer answer{fmt::format("{}volume rebalance: {}: success{}\n", task_table_text(*table), arguments[0],
+                            stops ? ": rebalance" + stop_advice("rebalance") : "")};
+  XmlElement& element = answer.xml.open("volRebalance").add("task-id", table->id);
+  append_task_table(element.add("op", stops ? kOpStop : kOpStatus), *table);
+  return answer;
+}
+
+Explained<Answer> remove_brick(Context& context, const Arguments& arguments) {
+  const bool stops = arguments.back() == "stop";
+  if (!stops && arguments.back() != "status") return change_removal(context, arguments);
+  const auto table = read_or_stop_task(context, "remove-brick", arguments);
+  if (!table) return explain(table.error());
+  Answer answer{task_table_text(*table) + (stops ? "'remove-brick'" + stop_advice("remove-brick") : "")};
+  append_task_table(answer.xml.open("volRemoveBrick").add("task-id", table->id), *table);
+  return answer;
+}
+
+}  // namespace voldfs::ctl::gluster

@@ -1,0 +1,83 @@
+#include <fmt/format.h>
+
+#include "tools/ctl/gluster/handlers.h"
+#include "tools/ctl/gluster/volume_view.h"
+
+namespace voldfs::ctl::gluster {
+namespace {
+
+struct VolumeState {
+  int code;
+  const char* text;
+};
+
+VolumeState state_of_volume(const Json& volume) {
+  if (volume.value("started", false)) return {1, "Started"};
+  // Its bricks are made at the first start.
+  if (volume.contains("ready") && volume.at("ready").empty()) return {0, "Created"};
+  return {2, "Stopped"};
+}
+
+std::string info_text(const std::string& name, const Json& volume) {
+  const std::vector<BrickView> bricks = brick_views(volume);
+  std::string text = fmt::format(
+      " \nVolume Name: {}\nType: Distribute\nVolume ID: {}\nStatus: {}\nSnapshot Count: 0\nNumber of Bricks: {}\n"
+      "Transport-type: tcp\nBricks:\n",
+      name, volume_id(volume), state_of_volume(volume).text, bricks.size());
+  for (size_t i = 0; i < bricks.size(); ++i) text += fmt::format("Brick{}: {}\n", i + 1, bricks[i].name());
+  text += "Options Reconfigured:\n";
+  for (const auto& [key, value] : reconfigured_options(volume)) text += fmt::format("{}: {}\n", key, value);
+  return text;
+}
+
+void append_info(XmlElement& element, const std::string& name, const Json& volume) {
+  const std::vector<BrickView> bricks = brick_views(volume);
+  const VolumeState state = state_of_volume(volume);
+  element.add("name", name).add("id", volume_id(volume)).add("status", state.code).add("statusStr", state.text);
+  element.add("snapshotCount", 0).add("brickCount", bricks.size()).add("distCount", bricks.size());
+  element.add("replicaCount", 1).add("arbiterCount", 0).add("disperseCount", 0).add("redundancyCount", 0);
+  element.add("type", 0).add("typeStr", "Distribute").add("transport", 0);
+  XmlElement& brick_list = element.open("bricks");
+  for (const BrickView& brick : bricks) {
+    XmlElement& entry = brick_list.open("brick");
+    entry.attributes.emplace_back("uuid", brick.peer_id);
+    entry.text = brick.name();
+    entry.add("name", brick.name()).add("hostUuid", brick.peer_id).add("isArbiter", 0);
+  }
+  const auto options = reconfigured_options(volume);
+  XmlElement& option_list = element.add("optCount", options.size()).open("options");
+  for (const auto& [key, value] : options) option_list.open("option").add("name", key).add("value", value);
+}
+
+}  // namespace
+
+Explained<Answer> volume_list(Context& context, const Arguments&) {
+  const auto result = context.run("volume", "list", {});
+  if (!result) return explain(result.error());
+  const auto names = result->at("volumes").get<Arguments>();
+  Answer answer;
+  XmlElement& list = answer.xml.open("volList").add("count", names.size());
+  for (const std::string& name : names) {
+    answer.text += name + "\n";
+    list.add("volume", name);
+  }
+  if (names.empty()) answer.error_text = "No volumes present in cluster\n";
+  return answer;
+}
+
+Explained<Answer> volume_info(Context& context, const Arguments& arguments) {
+  const auto result = context.run("volume", "info", arguments);
+  if (!result) return explain(result.error());
+  const Json& volumes = result->at("volumes");
+  Answer answer;
+  XmlElement& list = answer.xml.open("volInfo").open("volumes");
+  for (const auto& [name, volume] : volumes.items()) {
+    answer.text += info_text(name, volume);
+    append_info(list.open("volume"), name, volume);
+  }
+  list.add("count", volumes.size());
+  if (volumes.empty()) answer.error_text = "No volumes present\n";
+  return answer;
+}
+
+}  // namespace voldfs::ctl::gluster

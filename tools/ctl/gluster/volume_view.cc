@@ -1,0 +1,40 @@
+#include "tools/ctl/gluster/volume_view.h"
+
+#include "brick/base/id.h"
+#include "mgmt/state/option_aliases.h"
+
+namespace voldfs::ctl::gluster {
+
+std::string volume_id(const Json& volume) { return volume.at("map").at("volume").at("id"); }
+
+std::vector<BrickView> brick_views(const Json& volume) {
+  const Json owners = volume.value("owners", Json::object());
+  std::vector<BrickView> views;
+  for (const Json& brick : volume.at("map").at("bricks")) {
+    if (is_gone(brick)) continue;
+    const std::string id = brick.at("id");
+    views.push_back({id, brick.at("node"), brick.at("path"), owners.value(id, Id{}.uuid()), brick.at("port")});
+  }
+  return views;
+}
+
+std::map<std::string, std::string> reconfigured_options(const Json& volume) {
+  Json stored = volume.at("map").value("options", Json::object());
+  for (const mgmt::OptionAlias& alias : mgmt::option_aliases()) {
+    // The two aliases of the encryption each tell only a part of its value.
+    if (stored.contains(alias.key) && alias.option != std::string_view(mgmt::kEncryptionOption))
+      stored.erase(alias.option);
+  }
+  std::map<std::string, std::string> shown;
+  for (const auto& [key, value] : stored.items())
+    shown.emplace(std::string(key.starts_with("brick") ? kOwnKeyPrefix : "") + key, value.get<std::string>());
+  return shown;
+}
+
+TaskPhase task_phase(const std::string& state, bool fix_layout) {
+  constexpr int kStarted = 1, kStopped = 2, kComplete = 3, kFixLayoutOffset = 4;
+  const int code = state == "completed" ? kComplete : state == "stopped" ? kStopped : kStarted;
+  return fix_layout ? TaskPhase{code + kFixLayoutOffset, "fix-layout " + state} : TaskPhase{code, state};
+}
+
+}  // namespace voldfs::ctl::gluster
