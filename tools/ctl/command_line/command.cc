@@ -11,6 +11,7 @@
 #ifdef VOLDFS_HAVE_MGMT
 #include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/dashboard/noun_dashboard.h"
 #include "tools/ctl/gluster/program.h"
 #include "tools/ctl/gluster/queries.h"
 #endif
@@ -160,6 +161,7 @@ int run_voldctl(std::vector<std::string> words) {
   add_volume_commands(app, chosen, place);
   add_peer_commands(app, chosen, place);
   add_cluster_commands(app, chosen, place);
+  add_dashboard_command(app, chosen, place);
 #endif
   const VerbPath line = follow_verbs(app, words);
   try {
