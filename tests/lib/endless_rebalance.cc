@@ -19,7 +19,8 @@ namespace voldfs::test {
 namespace {
 
 constexpr std::chrono::milliseconds kMoverPoll{40};
-constexpr std::chrono::seconds kTaskTimeMax{2};  // a task never completes while a file is open by passthrough
+constexpr std::chrono::seconds kTaskTimeMax{2};       // a task never completes while a file is open by passthrough
+constexpr std::chrono::seconds kLastTaskTimeMax{90};  // it may wait for the session of a killed mount
 
 bool have_movers_ended(const std::vector<dht::Progress>& reports) {
   return std::ranges::none_of(reports,
@@ -41,12 +42,16 @@ EndlessRebalance::EndlessRebalance(dht::VolumeMap map, std::filesystem::path map
 EndlessRebalance::~EndlessRebalance() {
   thread_.request_stop();
   thread_.join();
-  map_.task->running = false;
+  map_.task = dht::Task{.id = Id::random(), .kind = dht::TaskKind::kFixLayout};
   ++map_.version;
-  EXPECT_TRUE(eventually([this] {
-    const std::vector<dht::Progress> reports = poll();
-    return reports.size() < map_.bricks.size() || have_movers_ended(reports);  // a batch waits for a dead brick
-  })) << "the movers do not stop";
+  std::vector<dht::Progress> reports;
+  const auto has_ended = [&] {
+    std::this_thread::sleep_for(kMoverPoll);
+    reports = poll();
+    return reports.size() < map_.bricks.size() || have_movers_ended(reports);  // a task waits for a dead brick
+  };
+  if (!eventually(has_ended, kLastTaskTimeMax))
+    for (const dht::Progress& report : reports) ADD_FAILURE() << "the last task does not end: " << report.to_json();
   std::ofstream(map_file_) << map_.to_json();
   std::cout << "rebalanced: tasks=" << map_.layouts.size() - 1 << " flips=" << flips_ << " moves=" << moves_ << '\n';
 }
@@ -92,9 +97,7 @@ std::vector<dht::Progress> EndlessRebalance::poll() {
     const auto status = client::ask(address, client_, wire::Op::kStatus);
     if (!status) continue;
     const auto* text = reinterpret_cast<const char*>(status->data());
-    nlohmann::json mover = nlohmann::json::parse(text, text + status->size())["mover"];
-    auto report = dht::Progress::parse(mover.dump());
-    if (mover["state"] == "stopped") report.state = dht::Progress::State::kStopped;  // parse() would resume it
+    const auto report = dht::Progress::parse(nlohmann::json::parse(text, text + status->size())["mover"].dump());
     reports.push_back(report.task == map_.task->id ? report : dht::Progress());
   }
   return reports;

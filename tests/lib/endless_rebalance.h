@@ -18,7 +18,7 @@ namespace voldfs::test {
 class EndlessRebalance {
  public:
   EndlessRebalance(dht::VolumeMap map, std::filesystem::path map_file);
-  // Stops the task, waits for the movers, and writes the last map to the file. Failures are gtest's.
+  // Waits for a last fix-layout, which removes obsolete stubs, and writes its map to the file. Failures are gtest's.
   ~EndlessRebalance();
   EndlessRebalance(const EndlessRebalance&) = delete;
   EndlessRebalance& operator=(const EndlessRebalance&) = delete;

@@ -35,7 +35,7 @@ std::vector<std::string> next_part(int fd) {
     if (entry->d_name[0] != '.') names.emplace_back(entry->d_name);
     at += entry->d_reclen;
   }
-  return names;
+  return names.empty() && size > 0 ? next_part(fd) : names;
 }
 
 class Listing : public testing::TestWithParam<const char*> {
