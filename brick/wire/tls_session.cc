@@ -111,6 +111,11 @@ SSL_CTX* make_psk_context() {
                                            : "TLS_CHACHA20_POLY1305_SHA256:TLS_AES_128_GCM_SHA256";
   if (!context || !restrict_to_tls13(context.get()) || ::SSL_CTX_set_ciphersuites(context.get(), suites) != 1)
     return nullptr;
+  // The hosts' own lists may have nothing in common, or begin with P-384, which takes ten times as long. A FIPS module
+  // may lack X25519.
+  if (SSL_CTX_set1_groups_list(context.get(), "X25519:P-256") != 1 &&
+      SSL_CTX_set1_groups_list(context.get(), "P-256") != 1)
+    return nullptr;
   // ChaCha20 is chosen if either end prefers it.
   ::SSL_CTX_set_options(context.get(), SSL_OP_CIPHER_SERVER_PREFERENCE | SSL_OP_PRIORITIZE_CHACHA);
   ::SSL_CTX_set_mode(context.get(), SSL_MODE_RELEASE_BUFFERS);
