@@ -364,7 +364,7 @@ TEST_F(LimitsFault, BrickStaysDown_CostsItsOwnFilesAlone) {
 }
 
 TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
-  MountedVolume volume(1);
+  MountedVolume volume({.bricks = 1, .brick_flags = {"--lease_ms=600000"}});  // these sessions send no heartbeats
   const pid_t brick = volume.brick(0).pid();
   const uint64_t idle = resident_kib(brick);
   RecordProperty("idle_kib", std::to_string(idle));
@@ -402,7 +402,7 @@ TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
   const uint64_t connected = resident_kib(brick);
   RecordProperty("connected_kib", std::to_string(connected));
   if (!kSanitized) {
-    EXPECT_LT(connected, 64 * kMib);
+    EXPECT_LT(connected, 88 * kMib);  // TLS takes about 24 KiB of each connection
   }
 }
 
