@@ -4,7 +4,7 @@ import re
 
 from browser import Browser
 from fixture import MARKUP, await_value, main
-from upgrade.checks import expect
+from upgrade.checks import expect, run
 
 BRICKS = 100
 
@@ -46,6 +46,14 @@ def theme_follows_the_system_and_the_button(_cluster, page):
     expect("dark after a click", is_dark(), False)
 
 
+def shared_disk_counts_once(_cluster, page):
+    places = [("a", "/dev/sda"), ("a", "/dev/sda"), ("b", "/dev/sda"), ("a", "tmpfs"), ("a", "tmpfs")]
+    bricks = [{"id": str(number), "host": host, "device": device, "total_bytes": 10, "free_bytes": 1}
+              for number, (host, device) in enumerate(places)]
+    space = page.evaluate("import(arguments[0]).then((m) => m.spaceOf(arguments[1]))", page.url + "health.js", bricks)
+    expect("the space", space, {"total_bytes": 40, "free_bytes": 4})
+
+
 def names_stay_text(cluster, page):
     cluster.change("volume", "set", "vol", "user.note", MARKUP)
     page.await_text("#bricks", MARKUP)
@@ -54,7 +62,11 @@ def names_stay_text(cluster, page):
 
 
 def hundred_bricks_fit_and_can_be_searched(cluster, page):
-    cluster.add_volume("big", *((cluster.nodes[n % 2], cluster.work / f"disk{n}") for n in range(BRICKS - 3)))
+    memory = cluster.work / "memory"  # where bricks set no reserve aside
+    run("mount", "--mkdir", "-t", "tmpfs", "tmpfs", memory)
+    bricks = [(cluster.nodes[number % 2], memory / f"disk{number}") for number in range(BRICKS - 3)]
+    for first in range(0, len(bricks), 20):
+        cluster.add_volume(f"big{first}", *bricks[first:first + 20])
     page.await_text("#summary", f"{BRICKS} / {BRICKS}")
     page.await_count(".square", BRICKS)
     page.await_count("#bricks tbody tr", BRICKS)
@@ -114,6 +126,7 @@ main(Page,
      healthy_cluster_has_plots_clients_and_events,
      task_shows_its_progress,
      theme_follows_the_system_and_the_button,
+     shared_disk_counts_once,
      names_stay_text,
      hundred_bricks_fit_and_can_be_searched,
      killed_node_comes_first,

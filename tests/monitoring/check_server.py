@@ -65,6 +65,16 @@ def healthy_cluster_is_shown_without_secrets(cluster, url):
     expect("secrets", [secret for secret in secrets if secret in json.dumps(status(url))], [])
 
 
+def slow_daemon_of_this_or_another_node_is_awaited(cluster, _url):
+    delay = cluster.faults / "slow/status.begin"
+    delay.parent.mkdir(parents=True, exist_ok=True)
+    delay.write_text("1000")
+    for process, url in (cluster.dashboard(), cluster.dashboard(f"--remote-host={cluster.second.address}")):
+        await_states(cluster, url, ["up"] * 3, ["up"] * 3)
+        process.terminate()
+    delay.unlink()
+
+
 def killed_node_is_shown_and_examined(cluster, url):
     cluster.kill(cluster.last)
     await_states(cluster, url, ["up", "up", "down"], ["up", "up", "down"])
@@ -90,5 +100,6 @@ main(start,
      page_has_all_its_files_in_the_program,
      wrong_start_is_refused,
      healthy_cluster_is_shown_without_secrets,
+     slow_daemon_of_this_or_another_node_is_awaited,
      killed_node_is_shown_and_examined,
      bricks_and_rates_need_no_voldmgmt)

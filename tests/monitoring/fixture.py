@@ -103,10 +103,11 @@ class Monitored(Cluster):
             done.set()
             thread.join()
 
-    def dashboard(self):
+    def dashboard(self, *options):
         """Starts voldctl dashboard on the first node. Returns the process and the URL."""
         places = [f"--{kind}-dir={self.first.directory / kind}" for kind in ("state", "conf", "run")]
-        process = subprocess.Popen([self.build.bin / "voldctl", *places, "dashboard", "--json"], stdout=subprocess.PIPE)
+        command = [self.build.bin / "voldctl", *places, "dashboard", "--json", *options]
+        process = subprocess.Popen(command, stdout=subprocess.PIPE)
         return process, json.loads(process.stdout.readline())["url"]
 
 

@@ -15,6 +15,19 @@ constexpr std::chrono::seconds kPollPause{2};
 constexpr std::chrono::seconds kDoctorPause{60};  // every node asks every other; a change of health cuts it short
 constexpr size_t kEventsShownMax = 100;
 
+// read_cluster() turns to the files within a second, because a person waits. Here that would show a busy daemon as
+// gone.
+Explained<Reading> read_status_patiently(const Place& place) {
+  auto answer = get(place, "/v1/status", kReadTimeoutMs);
+  if (!answer) return read_cluster(place, true);
+  Reading reading;
+  reading.quorum = answer->at("known").at("quorum");
+  reading.age_ms = answer->at("known").at("age_ms");
+  reading.state = std::move(answer->at("state"));
+  reading.status = std::move(answer->at("status"));
+  return reading;
+}
+
 }  // namespace
 
 Collector::Collector(Place place)
@@ -33,11 +46,12 @@ Json Collector::status(const std::string& volume) const {
 }
 
 Explained<Json> Collector::poll_overview() {
-  const auto reading = read_cluster(place_, true);
+  const auto reading = read_status_patiently(place_);
   if (!reading) return explain(reading.error());
   Json overview = overview_of(*reading);
   Json health = Json::array({reading->quorum, overview.at("nodes")});
   for (const Json& brick : overview.at("bricks")) health.push_back(brick.at("state"));
+  for (const Json& task : overview.at("tasks")) health.push_back(task.at("state"));
   if (!health_.is_null() && health != health_) doctor_.refresh();
   health_ = std::move(health);
   return overview;

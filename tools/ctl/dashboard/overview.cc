@@ -33,7 +33,7 @@ Json overview_of_nodes(const Reading& reading) {
 const char* brick_state_word(const Json& live, bool is_started) {
   if (!is_started) return "stopped";
   if (live.value("online", false)) return live.value("disk", "ok") == "ok" ? "up" : "faulty";
-  return live.empty() || is_unsure(live) ? "unreachable" : "down";
+  return live.empty() || is_unsure(live) ? "silent" : "down";
 }
 
 Json overview_of_brick(const std::string& volume, bool is_started, const Json& entry, const Json& live) {
@@ -43,7 +43,8 @@ Json overview_of_brick(const std::string& volume, bool is_started, const Json& e
                 {"path", entry.at("path")},
                 {"leaving", entry.value("state", "") == "leaving"},
                 {"state", brick_state_word(live, is_started)},
-                {"trouble", live.value("trouble", "")}};
+                {"trouble", live.value("trouble", "")},
+                {"device", live.value("file_system", Json::object()).value("device", "")}};
   for (const char* key : {"total_bytes", "free_bytes", "total_inodes", "free_inodes"})
     brick[key] = live.value(key, uint64_t{0});
   return brick;

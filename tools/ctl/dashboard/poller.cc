@@ -8,6 +8,8 @@
 namespace voldfs::ctl {
 namespace {
 
+constexpr int kRestPerCallTime = 2;
+
 Explained<nlohmann::json> poll_once(const Poller::Source& source) try {
   return source();
 } catch (const std::exception& error) {
@@ -34,14 +36,17 @@ void Poller::refresh() {
 
 void Poller::run(const std::stop_token& stop) {
   while (!stop.stop_requested()) {
+    const auto begun = std::chrono::steady_clock::now();
     auto result = poll_once(source_);
+    const auto ended = std::chrono::steady_clock::now();
     std::unique_lock lock(mutex_);
     error_ = result ? "" : result.error();
     if (result) {
       value_ = std::move(*result);
       value_ms_ = boottime_ms();
     }
-    wake_.wait_for(lock, stop, pause_, [this] { return is_due_; });
+    wake_.wait_for(lock, stop, kRestPerCallTime * (ended - begun), [] { return false; });
+    wake_.wait_until(lock, stop, ended + pause_, [this] { return is_due_; });
     is_due_ = false;
   }
 }

@@ -19,13 +19,14 @@ class Poller {
  public:
   using Source = std::function<Explained<nlohmann::json>()>;
 
-  // `pause` lies between the end of one call and the start of the next.
+  // `pause` lies between the end of one call and the start of the next. It grows with slow calls, which take at most a
+  // third of the time, so that an overloaded cluster is not kept busy.
   Poller(std::chrono::milliseconds pause, Source source);
 
   // Returns {value, age_ms, error}. The first two are null until a call has succeeded. `error` is that of the last
   // call.
   nlohmann::json latest() const;
-  // Ends the present pause, or skips the next one.
+  // Asks for another call as soon as that share allows.
   void refresh();
 
  private:

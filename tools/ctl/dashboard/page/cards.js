@@ -1,7 +1,7 @@
 // The summary's tiles, and the entries for nodes, tasks, findings and events.
 import {badge, bar, element} from './dom.js';
 import {bytes, compareNames, counted, percent, seconds} from './format.js';
-import {NEARLY_FULL, brickHealth, isDown, isOnline, spaceOf, spaceUsed} from './health.js';
+import {NEARLY_FULL, brickHealth, isMissing, isOnline, spaceOf, spaceUsed} from './health.js';
 
 /** @type {Record<Peer['state'] | Task['state'] | Finding['severity'], Tone>} */
 const TONES = {
@@ -9,6 +9,7 @@ const TONES = {
   'in progress': 'accent', 'completed': 'good', 'stopped': 'idle',
   'error': 'bad', 'warning': 'warn',
 };
+const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;  // events give the names too
 const BAD_EVENTS = ['brick.down', 'brick.disk-failed', 'peer.silent', 'quorum.lost'];
 const GOOD_EVENTS = ['brick.up', 'brick.disk-ok', 'peer.answers', 'quorum.regained', 'volume.task-completed'];
 
@@ -33,7 +34,7 @@ function nodesTile({about, nodes}) {
 export function summaryTiles(overview) {
   const {volumes, bricks, clients} = overview;
   const up = bricks.filter(isOnline).length;
-  const down = bricks.filter(isDown).length;
+  const down = bricks.filter(isMissing).length;
   const started = volumes.filter((volume) => volume.started);
   const used = new Set(clients.map((client) => client.volume));
   const space = spaceOf(bricks);
@@ -71,14 +72,14 @@ export const nodeCards = ({nodes, bricks}) => [...nodes]
 export function taskEntry(task) {
   const isDone = task.state === 'completed';
   const isActive = task.state === 'in progress';
-  const hasEstimate = task.bytes_left > 0 && task.bricks_down === 0;
-  const share = hasEstimate ? task.bytes / (task.bytes + task.bytes_left) : null;
+  const hasEstimate = (task.bytes_left > 0 || (isActive && task.bytes > 0)) && task.bricks_down === 0;
+  const share = hasEstimate ? Math.min(task.bytes / (task.bytes + task.bytes_left), 0.99) : null;
   return element('li',
     element('div.row', element('strong', `${task.volume}: ${task.kind}`), stateBadge(task.state)),
     bar(isDone ? 1 : share, TONES[task.state]),
     details(`${counted(task.files, 'file')} and ${bytes(task.bytes)} moved`,
       isActive && hasEstimate && `${bytes(task.bytes_left)} left`,
-      task.seconds_left !== null && `about ${seconds(task.seconds_left)} to go`,
+      Boolean(task.seconds_left) && `about ${seconds(task.seconds_left)} to go`,
       isActive && task.waiting > 0 && `${counted(task.waiting, 'file')} waiting`,
       task.failures > 0 && counted(task.failures, 'failure'),
       task.bricks_down > 0 && `no figures from ${counted(task.bricks_down, 'brick')}`,
@@ -95,7 +96,7 @@ export function eventEntry({time, node, type, data}) {
   let tone = GOOD_EVENTS.includes(type) ? 'good' : 'idle';
   if (BAD_EVENTS.includes(type) && !data.expected) tone = 'bad';
   const fields = Object.entries(data)
-    .filter(([key]) => key !== 'command' && key !== 'version')
+    .filter(([key, value]) => key !== 'version' && value !== false && !UUID.test(String(value)))
     .map(([key, value]) => `${key}: ${typeof value === 'string' ? value : JSON.stringify(value)}`);
   return element('li',
     element('div.row', badge({text: type, tone}), details(node, new Date(time).toLocaleString())), details(...fields));

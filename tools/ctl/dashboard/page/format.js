@@ -20,7 +20,7 @@ export const seconds = scaled(60, [' s', ' min', ' h']);
 export const percent = (share) => typeof share === 'number' ? `${Math.floor(share * 100)}%` : '–';
 
 /** @param {number} ageMs */
-export const ago = (ageMs) => `${seconds(Math.round(ageMs / 1000))} ago`;
+export const ago = (ageMs) => ageMs < 1000 ? 'just now' : `${seconds(Math.round(ageMs / 1000))} ago`;
 
 /** @type {(count: number, noun: string) => string} */
 export const counted = (count, noun) => `${count.toLocaleString('en')} ${noun}${count === 1 ? '' : 's'}`;

@@ -14,16 +14,25 @@ export const inodesUsed = (brick) => brick.total_inodes ? 1 - brick.free_inodes 
 export const isOnline = (brick) => brick.state === 'up' || brick.state === 'faulty';
 
 /** @param {Brick} brick */
-export const isDown = (brick) => brick.state === 'down' || brick.state === 'unreachable';
+export const isMissing = (brick) => brick.state === 'down' || brick.state === 'silent';
 
 /** @param {Brick} brick */
 const isNearlyFull = (brick) => Math.max(spaceUsed(brick) || 0, inodesUsed(brick) || 0) > NEARLY_FULL;
 
-/** @type {(bricks: Brick[]) => Space} */
-export const spaceOf = (bricks) => ({
-  total_bytes: bricks.reduce((sum, brick) => sum + brick.total_bytes, 0),
-  free_bytes: bricks.reduce((sum, brick) => sum + brick.free_bytes, 0),
-});
+/** @param {Brick} brick a device such as "tmpfs" names no single file system */
+const fileSystemOf = (brick) => brick.device.startsWith('/') ? `${brick.host}:${brick.device}` : brick.id;
+
+/**
+ * Counts each file system once. Bricks on one device with different sizes have quotas of their own.
+ * @type {(bricks: Brick[]) => Space}
+ */
+export function spaceOf(bricks) {
+  const distinct = [...new Map(bricks.map((brick) => [`${fileSystemOf(brick)} ${brick.total_bytes}`, brick])).values()];
+  return {
+    total_bytes: distinct.reduce((sum, brick) => sum + brick.total_bytes, 0),
+    free_bytes: distinct.reduce((sum, brick) => sum + brick.free_bytes, 0),
+  };
+}
 
 /** @type {(brick: Brick) => Verdict} */
 export function brickHealth(brick) {
@@ -52,11 +61,12 @@ export function clusterHealth({about, nodes, bricks}, findings) {
     if (those.length > 0) faults.push({text: `${counted(those.length, noun)} ${state}`, tone});
   };
   add(nodes.filter((node) => node.state === 'down'), 'node', 'down', 'bad');
-  add(bricks.filter(isDown), 'brick', 'down', 'bad');
+  add(bricks.filter((brick) => brick.state === 'down'), 'brick', 'down', 'bad');
+  add(bricks.filter((brick) => brick.state === 'silent'), 'brick', 'silent', 'bad');
   add(bricks.filter((brick) => brick.state === 'faulty'), 'disk', 'faulty', 'bad');
   if (about.from_files) faults.push({text: 'No voldmgmt', tone: 'warn'});
   else if (!about.quorum) faults.push({text: 'No quorum', tone: 'bad'});
   add(bricks.filter(isNearlyFull), 'brick', 'nearly full', 'warn');
-  add(findings, 'finding', 'of doctor', findings.some((each) => each.severity === 'error') ? 'bad' : 'warn');
+  add(findings, 'finding', 'by doctor', findings.some((each) => each.severity === 'error') ? 'bad' : 'warn');
   return faults.length > 0 ? faults : [{text: 'Healthy', tone: 'good'}];
 }

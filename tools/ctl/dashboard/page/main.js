@@ -7,7 +7,7 @@ import {showInventory} from './inventory.js';
 import {Plot} from './plot.js';
 
 const POLL_MS = 2000;
-const STALE_MS = 10000;  // older knowledge is greyed out
+const STALE_MS = 15000;  // older knowledge is greyed out
 
 const volumeChoice = /** @type {HTMLSelectElement} */ (byId('volume'));
 const brickFilter = /** @type {HTMLInputElement} */ (byId('filter'));

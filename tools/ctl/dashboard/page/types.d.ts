@@ -32,8 +32,8 @@ interface Space { total_bytes: number; free_bytes: number }
 
 interface Brick extends Space {
   id: string; volume: string; host: string; path: string;
-  state: 'up' | 'faulty' | 'down' | 'unreachable' | 'stopped';
-  leaving: boolean; trouble: string;
+  state: 'up' | 'faulty' | 'down' | 'silent' | 'stopped';
+  leaving: boolean; trouble: string; device: string;
   total_inodes: number; free_inodes: number;
 }
 
