@@ -99,7 +99,7 @@ function(by_dev_fuse target filter label timeout_s)
 endfunction()
 by_dev_fuse(mount_tests "-*Slow.*" mount.dev_fuse 180)
 by_dev_fuse(mount_tests "*Slow.*" mount.dev_fuse.slow 1800)
-include(rebalancing.cmake OPTIONAL)
+include(rebalancing.cmake)
 # Whole nodes, with daemons, bricks and mounts, each test in namespaces of its own.
 if(TARGET voldfs_mgmt)
   voldfs_tests(managed_tests mount.managed 180 ${CMAKE_CURRENT_SOURCE_DIR}/mount/managed/*_test.cc MAIN lib/sandbox_main.cc)

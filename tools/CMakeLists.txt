@@ -30,4 +30,4 @@ voldfs_use_pch(bench_driver pch_common)
 set_target_properties(bench_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 target_link_libraries(bench_driver PRIVATE voldfs_base gflags)
 
-include(ctl/gluster/gluster.cmake OPTIONAL)
+include(ctl/gluster/gluster.cmake)
