@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from upgrade import checks, coherence, growth, interfaces, rebalance, tree
+from upgrade import access, checks, coherence, growth, interfaces, rebalance, tree
 from upgrade.builds import Build
 from upgrade.checks import Failed, eventually, expect
 from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
@@ -62,6 +62,7 @@ class Scenario:
         self.restore_in_running_cluster()
         self.update_mounts()
         self.restore_deleted_volume()
+        self.restrict_access()
         self.move_files()
         self.finish()
 
@@ -154,6 +155,9 @@ class Scenario:
         with self.step(f"{stage}: all mounts show the tree, every acknowledged change and the locks") as notes:
             notes.append(f"{self.workload.checkpoint()} rounds")
             self.verify_tree()
+        if updated:
+            with self.step(f"{stage}: a connection is encrypted where both ends are new"):
+                access.expect_transports(self.cluster, updated)
         old_local, old_tcp, new_local, new_tcp = self.mounts
         one, other = ((old_local, new_tcp), (old_tcp, new_local))[updated % 2]
         with self.step(f"{stage}: {one.name} and {other.name} see each other's changes") as notes:
@@ -224,6 +228,19 @@ class Scenario:
             self.cluster.expect_options(OPTIONS)
             for mount in self.mounts:
                 mount.mount(self.new)
+            self.verify_files()
+
+    def restrict_access(self) -> None:
+        mount = self.mounts[1]
+        with self.step("an old mount obeys features.read-only, and is locked out while encryption is required"):
+            self.cluster.first.ctl("volume", "set", VOLUME, "client.on-brick-down", "error")
+            mount.unmount()
+            mount.mount(self.old)
+            access.check_options(self.cluster, old=mount, new=self.mounts[-1])
+        with self.step("the secret is rotated: new mounts follow, and an old one works until the period ends"):
+            access.rotate(self.cluster, old=mount)
+            mount.unmount()
+            mount.mount(self.new)
             self.verify_files()
 
     def move_files(self) -> None:
