@@ -1,5 +1,7 @@
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "mgmt/state/option_aliases.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
@@ -10,6 +12,17 @@ namespace {
 using ShownOptions = std::map<std::string, std::string>;
 
 constexpr const char* kNoClusterOptions = "voldfs has no options of the whole cluster. Name a volume.";
+
+// GlusterFS prints the defaults of these options without " (DEFAULT)".
+constexpr std::string_view kUnmarkedDefaults[] = {
+    "auth.allow",     "client.ssl",  "diagnostics.brick-log-level", "diagnostics.client-log-level",
+    "features.quota", "nfs.disable", "performance.write-behind",    "server.ssl"};
+
+std::string default_text(const std::string& key, const std::string& value) {
+  if (key == kCountsOption || key == kLatencyOption) return "off";
+  if (std::ranges::count(kUnmarkedDefaults, key) != 0) return value;
+  return (value.empty() ? "(null)" : value) + " (DEFAULT)";
+}
 
 std::string stored_key(const std::string& shown) {
   return shown.substr(shown.starts_with(kOwnKeyPrefix) ? kOwnKeyPrefix.size() : 0);
@@ -39,7 +52,7 @@ Explained<ShownOptions> volume_options(Context& context, const std::string& name
   }
   for (auto& [each, value] : options) {
     const mgmt::OptionAlias* const alias = mgmt::find_alias(each);
-    if (!stored.contains(alias ? alias->option : each)) value += value.empty() ? "(null) (DEFAULT)" : " (DEFAULT)";
+    if (!stored.contains(alias ? alias->option : each)) value = default_text(each, value);
   }
   return options;
 }

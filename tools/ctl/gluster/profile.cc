@@ -11,10 +11,6 @@
 namespace voldfs::ctl::gluster {
 namespace {
 
-// voldfs always counts. Exporters learn from these two options whether they may ask.
-constexpr const char* kCountsOption = "diagnostics.count-fop-hits";
-constexpr const char* kLatencyOption = "diagnostics.latency-measurement";
-
 constexpr std::pair<std::string_view, const char*> kRenamedFops[] = {
     {"copy_range", "COPY_FILE_RANGE"}, {"getattr", "STAT"}, {"lock", "LK"}, {"lseek", "SEEK"}};
 
@@ -99,7 +95,8 @@ Explained<Answer> volume_profile(Context& context, const Arguments& arguments) {
   const bool is_on = mgmt::parse_switch(ascii_lower(reconfigured_options(*volume)[kCountsOption])).value_or(false);
   if (is_on == starts)
     return explain(fmt::format("Profile on Volume {} is {} started", name, is_on ? "already" : "not"));
-  const auto result = context.run("volume", "profile", arguments);
+  const bool only_marks = action != "info" && arguments.size() == 2 && !volume->value("started", false);
+  const auto result = only_marks ? Explained<Json>() : context.run("volume", "profile", arguments);
   if (!result) return explain(result.error());
   Answer answer;
   XmlElement& element = open_profile(answer.xml, arguments);

@@ -85,8 +85,7 @@ Explained<TaskTable> read_or_stop_task(Context& context, const std::string& verb
     return explain("remove-brick not started for volume " + arguments[0] + ".");
   if (arguments.back() == "stop" && is_running) {
     const auto stopped = context.run("volume", verb, arguments);
-    const bool has_just_ended = !stopped && stopped.error().starts_with("No rebalance of volume");
-    if (!stopped && !has_just_ended) return explain(stopped.error());
+    if (!stopped) return explain(stopped.error());
     if (task.at("state") != "completed") task["state"] = "stopped";
     task["seconds_left"] = nullptr;
   }

@@ -51,6 +51,8 @@ Explained<Answer> change_state(Context& context, const std::string& verb, const 
 }  // namespace
 
 Explained<Answer> volume_create(Context& context, const Arguments& arguments) {
+  if (arguments.size() > 2 && arguments[1] == "transport" && arguments[2] != "tcp")
+    return explain("voldfs has only the transport tcp.");
   if (const auto placed = place_bricks(context, "create", arguments); !placed) return explain(placed.error());
   const std::string& name = arguments[0];
   Answer answer{fmt::format("volume create: {}: success: please start the volume to access data\n", name)};

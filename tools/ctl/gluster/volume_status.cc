@@ -1,7 +1,8 @@
 #include <fmt/format.h>
 
+#include <utility>
+
 #include "mgmt/host/task_status.h"
-#include "mgmt/util/refusals.h"
 #include "tools/ctl/abbreviation.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
@@ -163,14 +164,15 @@ void show_bricks(const std::string& name, const Json& status, const std::string&
 }  // namespace
 
 Explained<Answer> volume_status(Context& context, const Arguments& arguments) {
-  const auto query = parse_status_query(context, arguments);
+  auto query = parse_status_query(context, arguments);
   if (!query) return explain(query.error());
   Arguments selection{query->volume};
   if (!query->brick.empty()) selection.push_back(query->brick);
   const auto status = context.run("volume", "status", selection);
   if (!status) return explain(status.error());
   const Json& volumes = status->at("volumes");
-  if (query->volume != "all" && !volumes.contains(query->volume)) return explain(mgmt::no_volume(query->volume));
+  // voldctl has read `status detail` as `status all detail`.
+  if (query->volume != "all" && !volumes.contains(query->volume)) query->kind = std::exchange(query->volume, "all");
   Answer answer;
   XmlElement& list = answer.xml.open("volStatus").open("volumes");
   for (const auto& [name, volume] : volumes.items()) {

@@ -24,6 +24,10 @@ std::vector<BrickView> brick_views(const Json& volume);
 // Ansible takes each line of `volume info` that begins with "brick" for a brick, so such keys get this prefix.
 inline constexpr std::string_view kOwnKeyPrefix = "voldfs.";
 
+// voldfs always counts. Exporters learn from these two options whether they may ask for a profile.
+inline constexpr const char* kCountsOption = "diagnostics.count-fop-hits";
+inline constexpr const char* kLatencyOption = "diagnostics.latency-measurement";
+
 // The options that are set, each once, under the name that it was set by.
 std::map<std::string, std::string> reconfigured_options(const Json& volume);
 
