@@ -118,8 +118,8 @@ TEST_F(MoveSafety, HomeIsLostAfterARebalance_ItComesBackWithTheNewLayout) {
   ASSERT_TRUE(eventually([&] { return housework.scrub() == true; }));
   cluster.brick(1).scrubbed(true);
   const Snapshot after = snapshot_of(*cluster.mount());
-  for (const std::string& path : {"./" + in_root, "./" + top + "/" + in_dir})
-    EXPECT_THAT(after, testing::Contains(testing::Pair(path, before.at(path))));
+  const std::string paths[] = {"./" + in_root, "./" + top + "/" + in_dir};
+  for (const std::string& path : paths) EXPECT_THAT(after, testing::Contains(testing::Pair(path, before.at(path))));
 }
 
 TEST_F(MoveSafety, DirectoryHasFlagsThatNewFilesInherit_TheCopyHasOnlyItsOwn) {
