@@ -66,7 +66,8 @@ TaskTable make_task_table(const Json& task, const Reading& cluster) {
     row.phase = row.is_complete && leaving.empty() ? task_phase("completed", table.fix_layout) : table.total.phase;
     table.rows.push_back(row);
   }
-  std::ranges::stable_partition(table.rows, [](const TaskRow& row) { return row.name != "localhost"; });
+  std::stable_partition(table.rows.begin(), table.rows.end(),
+                        [](const TaskRow& row) { return row.name != "localhost"; });
   return table;
 }
 
