@@ -63,7 +63,8 @@ Json unreachable_bricks(const ClusterState& state, const Node& node) {
     if (!answer) return explain(answer.error());
     const Json served = answer->value("bricks", Json::object());
     const std::set<Id> self{peer.id};
-    for (const auto& [volume, secret, brick] : contacts_of(state, "all", &self)) {
+    for (const BrickContact& contact : contacts_of(state, "all", &self)) {
+      const dht::BrickEntry& brick = contact.brick;
       const auto entry = served.find(brick.id.uuid());
       if (entry != served.end() && entry->value("online", false) &&
           !can_connect(brick.host, brick.port, kPeerTimeoutMs))

@@ -241,8 +241,8 @@ void Reconciler::write_maps(const Volumes& volumes) {
     if (has_brick_on(*volume, me))
       files_.write(keyring_path(directory + name + ".json", volume->map.volume), source, 0600,
                    [&volume = volume] { return keyring_text(*volume); });
-    files_.write(directory + name + ".json.secret", source, 0600,
-                 [&volume = volume] { return volume->secret + "\n"; });
+    for (const std::string& stem : {volume->map.volume.uuid(), name + ".json"})
+      files_.write(directory + stem + ".secret", source, 0600, [&volume = volume] { return volume->secret + "\n"; });
     files_.write(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
   }
 }
@@ -417,21 +417,22 @@ void Reconciler::tell_bricks(const OwnBricks& bricks) {
 // own conf file tells where it is.
 void Reconciler::remove_strays(const ClusterState& state) {
   const Id me = node_.identity().node;
-  std::set<Id> bricks, keyrings;
+  std::set<Id> bricks;
+  std::set<std::string> files_by_id;
   std::set<std::string> served;  // by one of these, even where a stray was before
   for (const auto& [name, volume] : state.volumes) {
+    files_by_id.insert(volume->map.volume.uuid() + ".secret");
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (!volume->is_held_by(brick, me)) continue;
       bricks.insert(brick.id);
-      keyrings.insert(volume->map.volume);
+      files_by_id.insert(volume->map.volume.uuid() + ".keyring");
       served.insert(brick.path);
     }
   }
   std::error_code ignored;
   for (const auto& file : fs::directory_iterator(node_.options().state_dir + "/maps", ignored)) {
-    const bool is_keyring = file.path().extension() == ".keyring";
-    if (is_keyring && keyrings.contains(Id::parse(file.path().stem().string()).value_or(Id{}))) continue;
     std::string name = file.path().filename();
+    if (files_by_id.contains(name)) continue;
     for (const char* suffix : {".secret", ".json"}) {
       if (name.ends_with(suffix)) name.erase(name.size() - std::strlen(suffix));
     }

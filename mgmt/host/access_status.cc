@@ -43,10 +43,10 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
     findings.push_back(finding(
         "error", "versions",
         fmt::format("{} runs an older voldbrick, which ignores {}.", subject, fmt::join(rules, ", ")), kUpdateBrick));
-  } else if (live.value("map_version", map.version) < map.version) {
+  } else if (live.value("map_version", map.version) != map.version) {
     findings.push_back(
         finding("warning", "maps",
-                fmt::format("{} has an older map, and may not enforce {} yet.", subject, fmt::join(rules, ", ")),
+                fmt::format("{} has another map than this node, and may not enforce {}.", subject, fmt::join(rules, ", ")),
                 "It gets the map from voldmgmt on " + brick.node + ". Start that, if it is down."));
   }
 }
@@ -63,7 +63,7 @@ void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, Ac
         "warning", "bricks",
         fmt::format("Mounts of volume {} still use its previous secret, on {}.", map.name, fmt::join(hosts, ", ")),
         fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} there, before the "
-                    "period ends.",
+                    "period ends. A host with an older release needs the previous secret until then.",
                     map.name)));
   }
   if (option_value(map.options, kEncryptionOption) == "on" && all_know_tls(bricks)) {

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <atomic>
 #include <cerrno>
+#include <ctime>
 #include <future>
 
 #include "brick/base/clock.h"
@@ -44,8 +45,11 @@ bool says_down(int error) { return error == ECONNREFUSED || error == EXDEV || er
 json ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail) {
   const json unsure = {{"online", false}, {"unsure", true}};
   if (timeout_ms <= 0) return unsure;
+  const int64_t until = boottime_ms() + timeout_ms;
   const auto answer =
       client::ask(address_of(contact), options_of(contact, static_cast<uint32_t>(timeout_ms)), wire::Op::kStatus);
+  if (!answer && answer.error().code == EACCES && std::time(nullptr) < contact.previous_until)
+    return ask_one({contact.volume, contact.previous_secret, contact.brick}, until - boottime_ms(), detail);
   if (!answer) return says_down(answer.error().code) ? json{{"online", false}} : unsure;
   const auto* text = reinterpret_cast<const char*>(answer->data());
   const json status = parse_json_or_null({text, answer->size()}, kSmallJson);

@@ -18,6 +18,9 @@ struct BrickContact {
   Id volume;
   std::string secret;  // 64 hexadecimal digits
   dht::BrickEntry brick;
+  // Until that time, in seconds since 1970, a brick that has missed a rotation is asked for its status with this one.
+  std::string previous_secret{};
+  int64_t previous_until = 0;
 };
 
 // Where a brick is to listen, HOST:PORT.

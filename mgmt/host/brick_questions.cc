@@ -8,7 +8,7 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
     if ((!wanted.empty() && wanted != "all" && wanted != name) || !volume->map.started) continue;
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (!is_gone(brick) && (!peers || peers->contains(volume->owners.at(brick.id))))
-        contacts.push_back({volume->map.volume, volume->secret, brick});
+        contacts.push_back({volume->map.volume, volume->secret, brick, volume->previous.secret, volume->previous.until});
     }
   }
   return contacts;
@@ -17,7 +17,8 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
 std::vector<BrickContact> contacts_of(const Volume& volume) {
   std::vector<BrickContact> contacts;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (volume.map.started && !is_gone(brick)) contacts.push_back({volume.map.volume, volume.secret, brick});
+    if (volume.map.started && !is_gone(brick))
+      contacts.push_back({volume.map.volume, volume.secret, brick, volume.previous.secret, volume.previous.until});
   }
   return contacts;
 }

@@ -1,5 +1,7 @@
 #include "mgmt/member/backup.h"
 
+#include <sys/stat.h>
+
 #include <algorithm>
 #include <ctime>
 
@@ -183,8 +185,31 @@ Json look_for_bricks(const Json& bricks) {
     if (!text && brick.at("made").get<bool>()) found["missing"].push_back(path);
     if (identity.is_object() && identity.value("brick", Json()) != brick.at("brick")) found["taken"].push_back(path);
     else if (text) note_growth(path, found["grown"]);
+    const std::string secret_path = path + "/.voldfs/secret";
+    const auto secret = read_secret_text(secret_path);
+    struct stat st {};
+    if (secret && identity.contains("brick") && identity.at("brick") == brick.at("brick") &&
+        ::stat(secret_path.c_str(), &st) == 0)
+      found["secrets"][brick.at("brick").get<std::string>()] = {{"secret", secret_digits(*secret)},
+                                                                {"written", st.st_mtime}};
   }
   return found;
+}
+
+void keep_secrets_of_bricks(ClusterState& backup, int64_t made, const Json& secrets) {
+  for (auto& [name, volume] : backup.volumes) {
+    const Json* latest = nullptr;
+    for (const dht::BrickEntry& brick : volume->map.bricks) {
+      const auto found = secrets.find(brick.id.uuid());
+      if (found == secrets.end() || found->at("written") < made || found->at("secret") == volume->secret) continue;
+      if (!latest || found->at("written") > latest->at("written")) latest = &*found;
+    }
+    if (!latest || latest->at("secret") == volume->previous.secret) continue;
+    auto kept = std::make_shared<Volume>(*volume);
+    kept->secret = latest->at("secret").get<std::string>();
+    kept->previous = {};
+    volume = std::move(kept);
+  }
 }
 
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known) {

@@ -22,7 +22,12 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
 // What has become of bricks of this machine that a backup knows, [{path, brick, made}]: {taken: [PATH], missing:
 // [PATH], grown: {VOLUME_ID: MAP}}. These are the directories that are another brick's by now, those that are not there
 // though they were made, and the maps of the bricks that have several layouts, a task or a stand-in.
+// The field "secrets" has {BRICK_ID: {secret, written}}, with the time in seconds since 1970.
 Json look_for_bricks(const Json& bricks);
+
+// Gives each volume of a backup from the time `made` the latest secret that one of its bricks has got since. Otherwise
+// a restore would bring back a secret that has been replaced. `secrets` is from look_for_bricks().
+void keep_secrets_of_bricks(ClusterState& backup, int64_t made, const Json& secrets);
 
 // Gives the backup's volume the bricks, layouts and task that `grown` has, if those are later. Without them, the
 // directories that were made since and the files that have moved could not be read.

@@ -76,13 +76,14 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
   auto backup = ClusterState::from_json(document.at("state"));
   if (!backup) return explain(backup.error());
   const auto known = local_.state();
+  const int64_t made = document.value("made", int64_t{0});
   const bool is_same_cluster = backup->cluster == known->cluster;
   const bool is_in_use = known->peers.size() > 1 || !known->volumes.empty();
   if (is_same_cluster || (is_from_bricks(document) && is_in_use)) {
     for (const auto& [name, volume] : known->volumes) {
       if (auto kept = keep_growth(*backup, volume->map, *known); !kept) return explain(kept.error());
     }
-    const auto missing = compare_with_bricks(*backup);
+    const auto missing = compare_with_bricks(*backup, made);
     if (!missing) return explain(missing.error());
     const bool is_newer =
         std::ranges::any_of(backup->volumes, [](const auto& entry) { return needs_growth_format(entry.second->map); });
@@ -106,12 +107,12 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     return explain(
         "Other nodes know the cluster's state, and this node gets it back from them by itself. To go back to the backup "
         "all the same, run this there.");
-  return begin_anew(*backup, as, command_id);
+  return begin_anew(*backup, made, as, command_id);
 }
 
 // Asks the nodes for their bricks of the backup. Returns the missing ones as [HOST:/PATH]; their disks may be mounted
-// later. Fails if a directory belongs to another brick by now. Adds to `backup` the growth that the bricks know of.
-Explained<Json> BackupService::compare_with_bricks(ClusterState& backup) const {
+// later. Fails if a directory belongs to another brick by now. Adds to `backup` the bricks' growth and secrets.
+Explained<Json> BackupService::compare_with_bricks(ClusterState& backup, int64_t made) const {
   const auto known = local_.state();
   std::map<const Peer*, Json> bricks;
   for (const auto& [name, volume] : backup.volumes) {
@@ -135,12 +136,15 @@ Explained<Json> BackupService::compare_with_bricks(ClusterState& backup) const {
         });
   }
   std::map<const Peer*, Json> found;
+  Json secrets = Json::object();
   for (auto& [holder, future] : answers) {
     auto answer = future.get();
     if (!answer) continue;
     if (auto kept = keep_growth_of_bricks(backup, *answer, *known); !kept) return explain(kept.error());
+    secrets.update(answer->value("secrets", Json::object()));
     found[holder] = std::move(*answer);
   }
+  keep_secrets_of_bricks(backup, made, secrets);
   Json missing = Json::array();
   std::string taken;
   for (const auto& [holder, answer] : found) {
@@ -205,7 +209,7 @@ Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std
 }
 
 // Begins a new log whose first entry is the backup.
-Explained<Json> BackupService::begin_anew(ClusterState& backup, const std::string& as, const std::string& command_id) {
+Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, const std::string& as, const std::string& command_id) {
   const Identity me = local_.identity();
   const Peer* self = as.empty() ? backup.peer(me.node) : backup.peer_named(as);
   if (!self) self = backup.peer_named(as.empty() ? me.name : canonical_host(as));
@@ -222,7 +226,9 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, const std::strin
         own_bricks.push_back({{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", false}});
     }
   }
-  if (auto kept = keep_growth_of_bricks(backup, look_for_bricks(own_bricks), ClusterState()); !kept)
+  const Json found = look_for_bricks(own_bricks);
+  keep_secrets_of_bricks(backup, made, found.value("secrets", Json::object()));
+  if (auto kept = keep_growth_of_bricks(backup, found, ClusterState()); !kept)
     return explain(kept.error());
   {
     const auto held = lifecycle_.lock();

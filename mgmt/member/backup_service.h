@@ -28,10 +28,10 @@ class BackupService {
   Explained<Json> restore(const Json& document, const std::string& as, const std::string& command_id);
 
  private:
-  Explained<Json> compare_with_bricks(ClusterState& backup) const;
+  Explained<Json> compare_with_bricks(ClusterState& backup, int64_t made) const;
   Explained<Json> replace_state(const ClusterState& backup, const std::string& command_id) const;
   Explained<Json> add_volumes(const ClusterState& backup, const std::string& command_id) const;
-  Explained<Json> begin_anew(ClusterState& backup, const std::string& as, const std::string& command_id);
+  Explained<Json> begin_anew(ClusterState& backup, int64_t made, const std::string& as, const std::string& command_id);
 
   LocalState& local_;
   const LogHandle& log_;

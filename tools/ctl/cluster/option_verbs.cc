@@ -60,7 +60,7 @@ std::string encryption_warning(const Place& place, const std::string& name) {
 }
 
 bool has_newest_map(const Json& volume, const Json& live) {
-  return live.at("map_version") >= volume.at("map").at("version");
+  return live.at("map_version") == volume.at("map").at("version");
 }
 
 void await_access_options(const Place& place, const std::string& name, Report& report) {

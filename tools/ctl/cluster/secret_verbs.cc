@@ -5,6 +5,8 @@
 #include <charconv>
 #include <ctime>
 
+#include "brick/base/keyring.h"
+#include "brick/base/secret_text.h"
 #include "brick/base/user_text.h"
 #include "mgmt/host/access_status.h"
 #include "tools/ctl/cluster/change.h"
@@ -39,6 +41,9 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, Js
                       : "The previous secret counts no more.\n";
   report->text +=
       fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client.\n", name);
+  report->text +=
+      "On a client with an older release, do that only when the period has ended, and mount again.\n"
+      "Make a new backup: voldctl backup FILE\n";
   const auto has_secret = [&](const Json&, const Json& live) {
     return live.value("secret_id", Json()) == result.at("secret_id");
   };
@@ -46,6 +51,19 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, Js
     add_note(*report, fmt::format("Mounts of older releases must be mounted again when the period ends, on {}.",
                                   fmt::join(hosts, ", ")));
   return report;
+}
+
+// The bricks that may accept another secret than the volume's, as for add_pending().
+Json bricks_behind(const Reading& reading, const Json& volume, const std::string& secret) {
+  const std::string id = secret_id(parse_secret_text(secret, "").value_or(Secret()));
+  Json behind = Json::array();
+  for (const Json& brick : volume.at("map").at("bricks")) {
+    if (is_gone(brick) || !volume.value("started", false)) continue;
+    const Json& live = reading.live(brick);
+    if (is_unsure(live) || live.value("secret_id", id) != id)
+      behind.push_back({{"brick", host_and_path(brick)}, {"trouble", "it gets the secret from its own voldmgmt"}});
+  }
+  return behind;
 }
 
 Explained<Report> rotation_status(const Place& place, const std::string& name) {
@@ -61,6 +79,15 @@ Explained<Report> rotation_status(const Place& place, const std::string& name) {
   for (const Json& live : bricks) ends = std::max(ends, live.value("rotation_ends", int64_t{0}));
   const auto hosts = mgmt::mounts_with_previous_secret(bricks);
   report.json.update({{"rotation_ends", ends == 0 ? Json() : Json(ends)}, {"previous_secret_hosts", hosts}});
+  const auto secrets = read_secrets(place);
+  if (!secrets) return explain(secrets.error());
+  const std::string secret = secrets->state.at("volumes").value(name, Json::object()).value("secret", "");
+  const Json behind = bricks_behind(*reading, volumes->at(name), secret);
+  add_pending(report, behind, "these bricks are not known to have the current secret:");
+  if (!behind.empty()) {
+    report.text = "An earlier secret of volume " + name + " may still count.\n";
+    return report;
+  }
   if (ends == 0) {
     report.text = "Volume " + name + " has one secret.\n";
     return report;
@@ -78,6 +105,9 @@ Explained<Report> finish_rotation(const Place& place, const std::string& name) {
   const std::string warning =
       fmt::format("The mounts on {} are shut out until they have the new secret.", fmt::join(hosts, ", "));
   if (!hosts.empty() && !confirm(place, warning + " Do you want to continue?")) return declined("volume rotate-secret");
+  if (!status->json.at("pending").empty() &&
+      !confirm(place, "Some bricks may lack the new secret, and their mounts are not known. Do you want to continue?"))
+    return declined("volume rotate-secret");
   auto report = changed("rotate-secret", name, change_volume(place, "rotate-secret-finish", name, Json::object()));
   if (!report) return report;
   if (!hosts.empty()) add_note(*report, warning);

@@ -107,6 +107,8 @@ Json ask_all(const Json& document, const Wanted& wanted) {
       mgmt::BrickContact& contact = contacts.emplace_back();
       contact.volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
       contact.secret = volume.at("secret").get<std::string>();
+      contact.previous_secret = volume.value("secret_before", "");
+      contact.previous_until = volume.value("rotation_ends", int64_t{0});
       contact.brick.id = Id::parse(brick.at("id").get<std::string>()).value_or(Id{});
       contact.brick.ordinal = brick.at("ordinal");
       contact.brick.host = brick.at("host").get<std::string>();
