@@ -44,10 +44,10 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
         "error", "versions",
         fmt::format("{} runs an older voldbrick, which ignores {}.", subject, fmt::join(rules, ", ")), kUpdateBrick));
   } else if (live.value("map_version", map.version) != map.version) {
-    findings.push_back(
-        finding("warning", "maps",
-                fmt::format("{} has another map than this node, and may not enforce {}.", subject, fmt::join(rules, ", ")),
-                "It gets the map from voldmgmt on " + brick.node + ". Start that, if it is down."));
+    findings.push_back(finding(
+        "warning", "maps",
+        fmt::format("{} has another map than this node, and may not enforce {}.", subject, fmt::join(rules, ", ")),
+        "It gets the map from voldmgmt on " + brick.node + ". Start that, if it is down."));
   }
 }
 

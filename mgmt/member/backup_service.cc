@@ -209,7 +209,8 @@ Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std
 }
 
 // Begins a new log whose first entry is the backup.
-Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, const std::string& as, const std::string& command_id) {
+Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, const std::string& as,
+                                          const std::string& command_id) {
   const Identity me = local_.identity();
   const Peer* self = as.empty() ? backup.peer(me.node) : backup.peer_named(as);
   if (!self) self = backup.peer_named(as.empty() ? me.name : canonical_host(as));
@@ -228,8 +229,7 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, co
   }
   const Json found = look_for_bricks(own_bricks);
   keep_secrets_of_bricks(backup, made, found.value("secrets", Json::object()));
-  if (auto kept = keep_growth_of_bricks(backup, found, ClusterState()); !kept)
-    return explain(kept.error());
+  if (auto kept = keep_growth_of_bricks(backup, found, ClusterState()); !kept) return explain(kept.error());
   {
     const auto held = lifecycle_.lock();
     if (auto begun = lifecycle_.seed(held, backup, *self, command_id); !begun) return explain(begun.error());

@@ -13,7 +13,7 @@ namespace voldfs::mgmt {
 Explained<std::string> resolve_option_key(const std::string& typed);
 
 struct OptionSettings {
-  OptionValues values;            // for store_option()
+  OptionValues values;             // for store_option()
   std::vector<std::string> notes;  // for the user: which of them have no effect
 };
 

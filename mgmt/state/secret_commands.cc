@@ -14,8 +14,10 @@ Explained<Json> SecretCommands::rotate(ClusterState& state, const Json& command)
   if (!secret) return explain(secret.error());
   const int64_t now = command.at("now"), until = command.at("until");
   if (volume->previous.until > now && !command.at("force").get<bool>())
-    return explain("The secret has been rotated already, and the previous one still counts. End that period first: "
-                   "voldctl volume rotate-secret " + volume->map.name + " finish.");
+    return explain(
+        "The secret has been rotated already, and the previous one still counts. End that period first: "
+        "voldctl volume rotate-secret " +
+        volume->map.name + " finish.");
   volume->previous = until > now ? PreviousSecret{volume->secret, until} : PreviousSecret{};
   volume->secret = secret_digits(*secret);
   publish(state, std::move(*volume));

@@ -38,7 +38,9 @@ class ManagedAccessFault : public ManagedVolume {
     return eventually([&] { return create_error_on(0) == 0 && create_error_on(1) == 0; });
   }
   bool comes_to_say(const std::string& verb, const std::string& word, const std::string& text) {
-    return eventually([&] { return ctl(nodes_[0], {"volume", verb, "vol", word}).out.find(text) != std::string::npos; });
+    return eventually([&] {
+      return ctl(nodes_[0], {"volume", verb, "vol", word}).out.find(text) != std::string::npos;
+    });
   }
 
   std::vector<std::string> names_;  // one on each brick
@@ -69,7 +71,7 @@ TEST_F(ManagedAccessFault, Encryption_IsShownAdvisedAndRequired) {
   EXPECT_THAT(unasked.err, testing::HasSubstr("nothing was changed"));
   volume("set", {"server.ssl", "on"});
   EXPECT_TRUE(becomes_writable());
-  EXPECT_THAT(volume("status", {"clients"}), testing::Not(testing::HasSubstr(" no\n")));
+  EXPECT_TRUE(eventually([&] { return volume("status", {"clients"}).find(" no\n") == std::string::npos; }));
   EXPECT_EQ(Json::parse(ctl(nodes_[0], {"doctor", "--json"}).out).at("advice"), Json::array());
 }
 

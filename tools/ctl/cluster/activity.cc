@@ -80,7 +80,9 @@ Work& Work::operator+=(const Work& other) {
 }
 
 Work Work::since(const Work& before) const {
-  const auto grown = [&](uint64_t Work::*counter) { return this->*counter - std::min(this->*counter, before.*counter); };
+  const auto grown = [&](uint64_t Work::*counter) {
+    return this->*counter - std::min(this->*counter, before.*counter);
+  };
   return {grown(&Work::calls), grown(&Work::errors), grown(&Work::microseconds), grown(&Work::read_bytes),
           grown(&Work::written_bytes)};
 }
@@ -110,7 +112,8 @@ Json activity_between(const Reading& before, const Reading& after, double second
     for (const Json& brick : volume.at("map").at("bricks")) {
       if (is_gone(brick)) continue;
       const Json &was = before.live(brick), &now = after.live(brick);
-      Json row = {{"volume", name}, {"id", brick.at("id")}, {"brick", host_and_path(brick)}, {"online", now.at("online")}};
+      Json row = {
+          {"volume", name}, {"id", brick.at("id")}, {"brick", host_and_path(brick)}, {"online", now.at("online")}};
       if (is_same_process(was, now)) {
         row = with_rates(std::move(row), add_operations(was, now, operations), seconds);
         add_clients(name, was, now, clients);

@@ -94,7 +94,7 @@ Explained<Report> set_options(const Place& place, const Arguments& arguments) {
 }
 
 Explained<Report> reset_options(const Place& place, const std::string& name, Arguments keys) {
-  take_last(keys, "force");  // gluster's word for what is protected there
+  take_last(keys, "force");                                             // gluster's word for what is protected there
   if (keys.size() == 1 && ascii_lower(keys[0]) == "all") keys.clear();  // as an older voldmgmt takes it
   const bool changes_access = keys.empty()
                                   ? !mgmt::access_rules(stored_options(read_cluster(place, false, name), name)).empty()

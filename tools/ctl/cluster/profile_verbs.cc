@@ -19,10 +19,14 @@ struct ProfileMode {
 };
 
 constexpr ProfileMode kProfileModes[] = {
-    {"start", false, false, true},           {"stop", false, false, false},
-    {"info", true, true, true},              {"info peek", true, true, false},
-    {"info incremental", false, true, true}, {"info incremental peek", false, true, false},
-    {"info cumulative", true, false, false}, {"info clear", false, false, true},
+    {"start", false, false, true},
+    {"stop", false, false, false},
+    {"info", true, true, true},
+    {"info peek", true, true, false},
+    {"info incremental", false, true, true},
+    {"info incremental peek", false, true, false},
+    {"info cumulative", true, false, false},
+    {"info clear", false, false, true},
 };
 
 // The work of a brick since `mark`, which is an earlier status of it, or empty for its start. The operation that took
@@ -105,7 +109,8 @@ Explained<Report> profile(const Place& place, const std::string& name, const Arg
   const std::string line = fmt::format("{}", fmt::join(words, " "));
   const auto* mode = std::ranges::find(kProfileModes, line, &ProfileMode::words);
   if (mode == std::end(kProfileModes))
-    return wrong_line("volume profile: the arguments are NAME start|stop|info [peek|incremental [peek]|cumulative|clear].");
+    return wrong_line(
+        "volume profile: the arguments are NAME start|stop|info [peek|incremental [peek]|cumulative|clear].");
   auto volume = CountedVolume::read(place, name);
   if (!volume) return explain("volume profile: " + volume.error());
   Report& report = volume->report;
