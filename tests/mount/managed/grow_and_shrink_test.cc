@@ -6,6 +6,7 @@
 #include <cstdlib>
 #include <filesystem>
 #include <future>
+#include <iostream>
 #include <nlohmann/json.hpp>
 #include <random>
 #include <string>
@@ -57,7 +58,12 @@ class GrowAndShrinkFault : public testing::Test {
  private:
   static constexpr int kLogs = 12, kTaskMs = 150'000;
 
-  Output in_root(const std::string& line) const { return shell("cd " + root_ + "; . ./env; set -e; " + line); }
+  // Prints what takes long, because a test that runs out of time is killed without a word.
+  Output in_root(const std::string& line) const {
+    Output output = shell("cd " + root_ + "; . ./env; set -e; " + line);
+    if (output.took > std::chrono::seconds(5)) std::cout << output.took.count() << " ms: " << line << std::endl;
+    return output;
+  }
   std::string must(const std::string& line) const {
     const Output output = in_root(line);
     EXPECT_EQ(output.code, 0) << line << "\n" << output;
