@@ -43,7 +43,7 @@ std::string place_on_btrfs(const std::string& file, uint64_t inode) {
 
 }  // namespace
 
-// proc(5): "1: FLOCK  ADVISORY  WRITE 4711 08:02:12345 0 EOF", device in hexadecimal.
+// proc(5): "1: FLOCK  ADVISORY  WRITE 4711 08:02:12345 0 EOF", device in hexadecimal. A READ lock is voldcheck's.
 BrickProcesses BrickProcesses::look() {
   BrickProcesses locks;
   std::ifstream file("/proc/locks");
@@ -51,7 +51,7 @@ BrickProcesses BrickProcesses::look() {
     if (line.find("FLOCK") == std::string::npos || line.find("->") != std::string::npos) continue;
     char place[64];
     int pid = 0;
-    if (std::sscanf(line.c_str(), "%*[^:]: %*s %*s %*s %d %63s", &pid, place) == 2 && pid > 0)
+    if (std::sscanf(line.c_str(), "%*[^:]: %*s %*s WRITE %d %63s", &pid, place) == 2 && pid > 0)
       locks.holders_.emplace(place, pid);
   }
   return locks;

@@ -259,7 +259,10 @@ Explained<void> take_lock(BrickScan& scan) {
   if (!scan.lock && errno != ENOENT)
     return explain("Cannot tell whether " + scan.path + " is being served: .voldfs/lock: " + std::strerror(errno) +
                    ".");
-  if (scan.lock && ::flock(scan.lock.get(), LOCK_EX | LOCK_NB) < 0) {
+  // The lock is kept as a shared one, which still excludes servers and other checks. voldmgmt takes the holder of an
+  // exclusive one for the brick's server, and ends it if the volume is stopped.
+  const auto take = [&](int kind) { return ::flock(scan.lock.get(), kind | LOCK_NB) == 0; };
+  if (scan.lock && !(take(LOCK_EX) && take(LOCK_SH))) {
     return explain(scan.path + " is being served: stop its voldbrick first, the check is an offline one.");
   }
   return {};

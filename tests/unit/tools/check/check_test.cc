@@ -1,6 +1,7 @@
 #include <sys/file.h>
 #include <sys/xattr.h>
 
+#include "brick/base/brick_processes.h"
 #include "tests/unit/tools/check/checked_volume.h"
 #include "tools/check/repair.h"
 
@@ -27,6 +28,19 @@ TEST_F(CheckTest, ServedBrick_IsRefused) {
   unique_fd lock(::open((path(1) + "/.voldfs/lock").c_str(), O_RDWR | O_CREAT, 0600));
   ASSERT_EQ(0, ::flock(lock.get(), LOCK_EX));
   EXPECT_FALSE(scan_brick(path(1)).has_value());
+}
+
+// voldmgmt ends the servers of a stopped volume.
+TEST_F(CheckTest, RunningCheck_ExcludesOthers_AndIsNotTakenForTheServer) {
+  auto scan = scan_brick(path(1));
+  ASSERT_TRUE(scan.has_value());
+  EXPECT_EQ(std::nullopt, process_of_brick(path(1)));
+  EXPECT_FALSE(scan_brick(path(1)).has_value());
+  const unique_fd lock(::open((path(1) + "/.voldfs/lock").c_str(), O_RDWR));
+  EXPECT_NE(0, ::flock(lock.get(), LOCK_EX | LOCK_NB));
+  scan->reset();
+  ASSERT_EQ(0, ::flock(lock.get(), LOCK_EX | LOCK_NB));
+  EXPECT_EQ(::getpid(), process_of_brick(path(1)));
 }
 
 TEST_F(CheckTest, LockCannotBeOpened_IsRefused) {
