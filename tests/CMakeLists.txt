@@ -171,7 +171,7 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(monitoring.metrics monitoring.server PROPERTIES LABELS mount.managed.fault TIMEOUT 300)
   set_tests_properties(monitoring.prometheus monitoring.browser
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
-  include(gluster/tests.cmake OPTIONAL)
+  include(gluster/tests.cmake)
 endif()
 
 # What people do with a file system, on real processes, as far as it needs no further package; and again while the bricks are killed all

@@ -31,13 +31,13 @@ struct Change {
     kObserved,  // another mount has made it, and its recall has not arrived yet; a cache may block until it has
   };
   // The bits of `what`.
-  static constexpr uint32_t kAttributes = 1;  // with them a file's content, or a directory's listing
-  static constexpr uint32_t kGrant = 2;       // the grant has ended, and with it all that relies on it
-  static constexpr uint32_t kRights = 4;      // a file's mode, owner or ACL; a directory's too, or its names
-  static constexpr uint32_t kOwner = 8;       // the owner or the group
-  static constexpr uint32_t kName = 16;       // what `name` in the directory leads to
-  static constexpr uint32_t kXattr = 32;      // the extended attribute `name`
-  static constexpr uint32_t kMoved = 64;      // the directory's place, and so its ctime and perhaps ".."
+  static constexpr uint32_t kAttributes = 1;    // with them a file's content, or a directory's listing
+  static constexpr uint32_t kGrant = 2;         // the grant has ended, and with it all that relies on it
+  static constexpr uint32_t kRights = 4;        // a file's mode, owner or ACL; a directory's too, or its names
+  static constexpr uint32_t kOwner = 8;         // the owner or the group
+  static constexpr uint32_t kName = 16;         // what `name` in the directory leads to
+  static constexpr uint32_t kXattr = 32;        // the extended attribute `name`
+  static constexpr uint32_t kMoved = 64;        // the directory's place, and so its ctime and perhaps ".."
   static constexpr uint32_t kWriteGrant = 128;  // alone, of kRecall: the brick wants the gathered writes
 
   Origin origin = Origin::kOwn;
