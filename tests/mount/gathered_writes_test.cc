@@ -52,6 +52,15 @@ TEST_F(GatheredWrites, UnlockFsyncAndClose_WaitForTheBrick) {
   }
 }
 
+TEST_F(GatheredWrites, BricksCounters_ShowThemAsWrites_AndASmallFileAsRead) {
+  write_lines("", 0);
+  fd_.reset();
+  const unique_fd theirs(::open((volume_.mount(kTcp) / "log").c_str(), O_RDONLY | O_CLOEXEC));
+  const auto operations = volume_.brick_status(0).at("operations");
+  EXPECT_EQ(operations.at("write").at("bytes_in"), 2 * kLines);
+  EXPECT_EQ(operations.at("read").at("bytes_out"), 2 * kLines);
+}
+
 TEST_F(GatheredWrites, MountOptionOff_EachWriteIsOnTheBrick) {
   EXPECT_GE(write_lines(",write-behind=off", 0), kLines);
   EXPECT_EQ(lines_on_brick(), kLines);

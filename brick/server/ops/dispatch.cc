@@ -342,6 +342,16 @@ int check_and_run(ServerState& server, const std::shared_ptr<Session>& session, 
   return run_in_slot(server, session, *operation, request, connection, payloads, reply);
 }
 
+// Monitoring finds all data of files under "read" and "write", whichever request has carried it.
+void count_operation(Metrics& metrics, const wire::RequestView& request, const wire::ReplyBuilder& reply,
+                     int64_t duration_us) {
+  const uint32_t content = reply.header.flags & wire::kReplyFlagContent ? reply.header.data_size : 0;
+  if (content != 0) metrics.operation(wire::Op::kRead).add(0, duration_us, 0, content);
+  metrics.operation(request.op() == wire::Op::kWriteBack ? wire::Op::kWrite : request.op())
+      .add(static_cast<int>(reply.header.status), duration_us, request.header.data_size,
+           reply.header.data_size - content);
+}
+
 }  // namespace
 
 void complete_header(ServerState& server, const wire::RequestView& request, int status, wire::ReplyBuilder& reply) {
@@ -367,7 +377,7 @@ bool dispatch(ServerState& server, const std::shared_ptr<Session>& session, cons
   complete_header(server, request, status, reply);
   if (!reply.data.empty()) reply.header.data_size = static_cast<uint32_t>(reply.data.size());
   const int64_t duration_us = monotonic_us() - begin_us;
-  server.metrics.operation(request.op()).add(status, duration_us, request.header.data_size, reply.header.data_size);
+  count_operation(server.metrics, request, reply, duration_us);
   if (session) {
     session->requests.fetch_add(1, std::memory_order_relaxed);
     session->microseconds.fetch_add(static_cast<uint64_t>(duration_us), std::memory_order_relaxed);
