@@ -83,7 +83,8 @@ def check(host: Host) -> None:
 def main() -> None:
     root, package = map(Path, sys.argv[1:])
     work = Path(tempfile.mkdtemp(dir=root.parent))
-    compose = importlib.import_module("yaml").safe_load((SOURCE / "compose.yaml").read_text())  # PyYAML has no types
+    text = Path(__file__).with_name("compose.yaml").read_text()
+    compose = importlib.import_module("yaml").safe_load(text)  # PyYAML has no types
     try:
         check(Host(compose, build(SOURCE, root, package), work))
     except Failed as error:

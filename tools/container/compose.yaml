@@ -2,7 +2,7 @@
 name: voldfs
 
 x-common: &common
-  build: {context: ., target: runtime}
+  build: {context: ../.., target: runtime}
   restart: unless-stopped
   stop_grace_period: 1m
   cap_drop: [ALL]
