@@ -53,6 +53,7 @@ Json overview_of_brick(const std::string& volume, bool is_started, const Json& e
 // A client has a session with each brick. Its entry is from the first session that uses the network, if one does.
 void merge_sessions(const std::string& volume, const Json& sessions, std::map<std::string, Json>& clients) {
   for (const Json& session : sessions) {
+    if (session.value("internal", false)) continue;  // a brick's mover or maintenance
     Json& client = clients[session.at("client").get<std::string>()];
     if (!client.is_null() && client.at("encryption") != "local") continue;
     client = {{"id", session.at("client")},
