@@ -1,11 +1,13 @@
 #include "tools/ctl/cluster/option_verbs.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 
 #include "brick/base/user_text.h"
 #include "mgmt/host/access_status.h"
+#include "mgmt/state/cluster_state.h"
 #include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/option_input.h"
@@ -59,6 +61,15 @@ std::string encryption_warning(const Place& place, const std::string& name) {
   return warning + " Do you want to continue?";
 }
 
+// The first use of a newer option raises the format of the cluster's log.
+bool locks_out_older_nodes(const Place& place, const std::string& name, const mgmt::OptionValues& options) {
+  uint32_t format = 0;
+  for (const auto& [key, value] : effect_of(options)) format = std::max(format, mgmt::format_of_option(key));
+  if (format < mgmt::kFormatOfAccess) return false;
+  const auto reading = read_cluster(place, false, name);
+  return reading && reading->state.value("commands_format", uint32_t{0}) < format;
+}
+
 bool has_newest_map(const Json& volume, const Json& live) {
   return live.at("map_version") == volume.at("map").at("version");
 }
@@ -87,6 +98,9 @@ Explained<Report> set_options(const Place& place, const Arguments& arguments) {
     const std::string warning = encryption_warning(place, name);
     if (!warning.empty() && !confirm(place, warning)) return declined("volume set");
   }
+  if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
+      !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
+    return declined("volume set");
   auto report = changed("set", name, change_cluster(place, "volume-set", {{"volume", name}, {"options", options}}));
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
     await_access_options(place, name, *report);
