@@ -47,6 +47,7 @@ def check_odd_input(node):
     root = xml(node, r"gluster --xml volume info $'{0}\x01\xff\xef\xbf\xbf'")
     assert root.findtext("opErrstr") == r"Volume {0}\x01\xFF\xEF\xBF\xBF does not exist"
     says(node, "gluster volume stop vol", 1, "--mode=script")
+    says(node, r"printf 'volume stop vol\nvolume list\n' | gluster", 1, "--mode=script")
     says(node, "gluster volume list >/dev/full", 1, "could not be written")
 
 

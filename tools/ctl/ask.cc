@@ -1,3 +1,5 @@
+#include <unistd.h>
+
 #include <iostream>
 
 #include "brick/base/user_text.h"
@@ -10,7 +12,10 @@ bool ask(const std::string& question) {
   std::string answer;
   if (!std::getline(std::cin, answer)) std::cerr << '\n';  // the input has ended without a newline
   answer = ascii_lower(trim_blanks(answer));
-  return answer == "y" || answer == "yes";
+  const bool agrees = answer == "y" || answer == "yes";
+  // In a script that line was the next command, so the script cannot go on.
+  if (!agrees && answer != "n" && answer != "no" && ::isatty(STDIN_FILENO) == 0) std::cin.setstate(std::ios::failbit);
+  return agrees;
 }
 
 }  // namespace voldfs::ctl

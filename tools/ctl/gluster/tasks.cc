@@ -142,9 +142,20 @@ std::string stop_advice(const char* verb) {
       verb);
 }
 
+bool has_mount_too_old_for_moves(const Place& place, const std::string& volume) {
+  const auto reading = read_cluster(place, true, volume);
+  if (!reading) return false;  // the verb reports that
+  for (const Json& brick : reading->status.value("bricks", Json::object()))
+    for (const Json& client : brick.value("clients", Json::array()))
+      if (client.value("follows_moves", Json()) != true) return true;
+  return false;
+}
+
 Explained<Answer> start_rebalance(Context& context, const Arguments& arguments) {
-  // GlusterFS asks nothing here, so scripts have no answer. They get voldctl's warning as a note.
-  if (::isatty(STDIN_FILENO) == 0) context.place.script = true;
+  // GlusterFS asks nothing here, so scripts have no answer. They get voldctl's warning as a note,
+  // unless a mount would be locked out.
+  if (::isatty(STDIN_FILENO) == 0 && !has_mount_too_old_for_moves(context.place, arguments[0]))
+    context.place.script = true;
   const auto started = context.run("volume", "rebalance", arguments);
   if (!started) return explain(started.error());
   const std::string id = started->at("result").value("task", "");
