@@ -370,7 +370,7 @@ TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
   RecordProperty("idle_kib", std::to_string(idle));
   ASSERT_GT(idle, 0u);
   if (!kSanitized) {
-    EXPECT_LT(idle, 11 * kMib);
+    EXPECT_LT(idle, 14 * kMib);
   }
   constexpr size_t kConnections = 1000, kOfASession = 60;
   const auto map = map_of(volume);

@@ -103,8 +103,9 @@ TEST_F(MgmtNetwork, Listener_SeesNoSecretOfWhateverIsDone) {
 
   const std::string& seen = listener.seen();
   EXPECT_GT(seen.size(), 100'000u);
-  // It does see what is not hidden.
-  EXPECT_NE(seen.find("written"), std::string::npos);
+  // It does see what is not hidden: the greeting before TLS.
+  EXPECT_NE(seen.find("VLDQ"), std::string::npos);
+  EXPECT_EQ(seen.find("written"), std::string::npos);
   const std::string own(64, 'a');
   for (const std::string& each : {own, token, secret, tokens.at("api_token").get<std::string>()}) {
     EXPECT_EQ(seen.find(each), std::string::npos) << each;
