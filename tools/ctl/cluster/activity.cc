@@ -23,8 +23,8 @@ Json with_rates(Json row, const Work& work, double seconds) {
 // Sums work by a key. The first row that is given for a key describes it.
 class WorkSums {
  public:
-  void add(const std::string& key, Json row, const Work& work) {
-    sums_.try_emplace(key, std::move(row), Work{}).first->second.second += work;
+  void add(const std::string& key, const Json& row, const Work& work) {
+    sums_.try_emplace(key, row, Work{}).first->second.second += work;
   }
 
   Json busiest_first(double seconds) const {
