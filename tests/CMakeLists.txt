@@ -13,7 +13,7 @@ add_compile_options(${VOLDFS_OUTLINE_CHECKS})
 voldfs_pch(pch_tests <random> <nlohmann/json.hpp> <gmock/gmock.h> <gtest/gtest.h>)
 target_link_libraries(pch_tests PRIVATE GTest::gmock)
 
-set(layers voldfs_server voldfs_fuse voldfs_ctl voldfs_check)
+set(layers voldfs_replica voldfs_fuse voldfs_ctl voldfs_check)
 if(TARGET voldfs_mgmt)
   list(APPEND layers voldfs_mgmt)
 endif()
@@ -111,11 +111,12 @@ endif()
 
 # The unit tests of one layer, linked with that layer and what finds them a port and a directory, for a quick loop at work:
 # not built by default, `ninja unit_tests_wire && tests/unit_tests_wire`.
-foreach(layer brick/base brick/wire brick/client brick/store brick/server dht fuse mgmt tools/ctl tools/check)
+foreach(layer brick/base brick/wire brick/client brick/store brick/server brick/replica dht fuse mgmt tools/ctl tools/check)
   get_filename_component(short ${layer} NAME)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${layer}/*_test.cc)
   if(sources AND TARGET voldfs_${short})
-    add_executable(unit_tests_${short} EXCLUDE_FROM_ALL ${sources} lib/loopback.cc lib/private_directory.cc lib/turned_clock.cc)
+    add_executable(unit_tests_${short} EXCLUDE_FROM_ALL ${sources} lib/loopback.cc lib/private_directory.cc lib/seed.cc
+      lib/turned_clock.cc)
     voldfs_unity(unit_tests_${short} ALONE lib/turned_clock.cc)
     voldfs_use_pch(unit_tests_${short} pch_tests)
     target_link_libraries(unit_tests_${short} PRIVATE voldfs_${short} GTest::gmock GTest::gtest_main)

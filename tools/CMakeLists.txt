@@ -2,7 +2,7 @@
 if(NOT TARGET voldfs_mgmt)
   set(ctl_left_out cluster dashboard gluster)
 endif()
-voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_server voldfs_dht CLI11::CLI11 pugixml::pugixml
+voldfs_layer(voldfs_ctl DIRECTORY ctl voldfs_replica voldfs_dht CLI11::CLI11 pugixml::pugixml
   PCH pch_light WITHOUT ${ctl_left_out})
 target_compile_definitions(voldfs_ctl PRIVATE VOLDFS_VERSION="${PROJECT_VERSION}")
 voldfs_compile_lightly(voldfs_ctl)
@@ -11,9 +11,9 @@ if(TARGET voldfs_mgmt)
   target_compile_definitions(voldfs_ctl PRIVATE VOLDFS_HAVE_MGMT)
   include(ctl/dashboard/dashboard.cmake)
 endif()
-voldfs_layer(voldfs_check DIRECTORY check voldfs_server voldfs_dht)
+voldfs_layer(voldfs_check DIRECTORY check voldfs_replica voldfs_dht)
 
-voldfs_executable(voldbrick programs/voldbrick_main.cc voldfs_server voldfs_dht gflags PkgConfig::SYSTEMD)
+voldfs_executable(voldbrick programs/voldbrick_main.cc voldfs_replica voldfs_dht gflags PkgConfig::SYSTEMD)
 voldfs_executable(mount.voldfs programs/mount_voldfs_main.cc DESTINATION ${VOLDFS_MOUNT_HELPER_DIR} voldfs_dht)
 # By this name mount(8) calls it to remount, for the kernel shows the type as fuse.voldfs.
 file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/bin)

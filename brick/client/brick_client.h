@@ -15,6 +15,15 @@
 
 namespace voldfs::client {
 
+// Where one replica of a replicated brick listens.
+struct ReplicaAddress {
+  Id id;  // as in the map
+  std::string host;
+  uint16_t port = 0;
+  std::string unix_socket;
+  bool is_witness = false;
+};
+
 // Where a brick is and how to be let in.
 struct BrickAddress {
   Id brick;
@@ -22,6 +31,8 @@ struct BrickAddress {
   std::string host;  // address literal
   uint16_t port = 0;
   std::string unix_socket;  // path; tried first when it exists on this host; empty: none
+  // If there are any, they count instead of the three fields above. In the order of preference.
+  std::vector<ReplicaAddress> replicas{};
 };
 
 // A BrickAddress that can be changed while others read it. Any thread.

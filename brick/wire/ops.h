@@ -20,6 +20,9 @@ enum class Op : uint16_t {
   kStatus = 7,     // -> data: JSON for people and monitoring
   kAck = 8,        // AckBody or AckKeepBody; control connection: a notification has been acted upon
   kBatch = 9,      // data: requests (message.h, append_request()) -> data: u32 each, its status
+  // Any replica of a set answers these, without a session (view.h).
+  kViewGet = 10,         // none -> ViewBody
+  kReplicaCommand = 11,  // data: JSON -> data: JSON
   // Names. DirRef is the parent.
   kLookup = 16,   // NameBody; name -> EntryBody
   kCreate = 17,   // CreateBody; name -> EntryBody with attr, open number
@@ -116,6 +119,7 @@ enum class ConnectionKind : uint8_t {
   kRequests = 1,
   kControl = 2,  // heartbeats and notifications of a session
   kAsk = 3,      // the map or the status alone, without a session
+  kPeer = 4,     // from another replica of the same set
 };
 struct HelloBody {
   Id volume;

@@ -26,6 +26,7 @@ enum Status : int {
   kUnsettled = 1018,    // nobody can tell whether the request was carried out: EIO
   kHeld = 1019,         // a mover holds the object, and nothing was done: ask again; body: HeldBody
   kGrantLost = 1025,    // the session has no write grant for the file, and nothing was written
+  kNotPrimary = 1026,   // this replica does not serve the brick now; body: ViewBody
 };
 
 }  // namespace voldfs::wire

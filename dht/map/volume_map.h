@@ -9,6 +9,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/map_order.h"
+#include "brick/base/replica_entry.h"
 #include "brick/base/result.h"
 #include "dht/map/layout.h"
 
@@ -27,6 +28,8 @@ struct BrickEntry {
   uint32_t weight = 100;
   BrickState state = BrickState::kActive;
   uint32_t generation = 0;  // how often an empty disk has taken this brick's place
+  // Of a replicated brick, in the order of preference. The brick's own node, address and path are those of the first.
+  std::vector<ReplicaEntry> replicas{};
 };
 
 enum class TaskKind : uint8_t { kFixLayout, kRebalance, kRemoveBrick };

@@ -15,6 +15,8 @@ struct Identity {
   std::string file_system;
   uint32_t generation = 0;  // the brick's in the map, when this directory was made
   bool has_moves = false;   // bit 1 of `incompat`
+  Id replica{};             // its voter id (brick/base/replica_entry.h); none: the brick is not replicated
+  bool is_witness = false;
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

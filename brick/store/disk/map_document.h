@@ -7,6 +7,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/map_order.h"
+#include "brick/base/replica_entry.h"
 #include "brick/base/result.h"
 #include "brick/wire/types.h"
 
@@ -28,6 +29,7 @@ struct MapDocument {
     uint32_t generation = 0;
     std::string host{};  // address literal
     bool is_gone = false;
+    std::vector<ReplicaEntry> replicas{};
   };
   std::string text;
   Id volume;

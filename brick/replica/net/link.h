@@ -1,0 +1,45 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <initializer_list>
+#include <memory>
+#include <span>
+
+#include "brick/base/id.h"
+#include "brick/base/result.h"
+
+namespace voldfs::replica {
+
+// What a link is for. Each kind numbers its own message types.
+enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4 };
+
+inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
+
+struct Message {
+  uint16_t type = 0;
+  std::span<const std::byte> payload;  // not aligned; valid until the next receive()
+};
+
+// An authenticated connection between two replicas of a set, which carries messages in both directions. One thread at a
+// time; wake() and shut_down() are for any thread. After an error other than EAGAIN it is of no use.
+class Link {
+ public:
+  virtual ~Link() = default;
+
+  virtual const Id& peer() const = 0;  // its voter id
+  // Sends the parts as one message. ETIMEDOUT: the peer has taken nothing for 30 s.
+  virtual Result<void> send(uint16_t type, std::initializer_list<std::span<const std::byte>> parts) = 0;
+  // EAGAIN: no whole message has come within `timeout_ms` (0: do not wait), or wake() was called. A part is kept.
+  virtual Result<Message> receive(int64_t timeout_ms) = 0;
+  // Ends the present wait of receive(), or the next one.
+  virtual void wake() = 0;
+  // Makes every call fail, also one that waits.
+  virtual void shut_down() = 0;
+};
+
+// Connects to a replica of the set, named by its voter id or its id in the map. Gives up within a second or two.
+using Dialer = std::function<Result<std::unique_ptr<Link>>(const Id& replica, LinkKind kind)>;
+
+}  // namespace voldfs::replica

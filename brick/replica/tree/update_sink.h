@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <span>
+
+#include "brick/base/result.h"
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+inline constexpr size_t kUpdateMax = size_t{320} << 10;  // encoded, with its data; a larger write is split
+
+enum class SyncScope : uint8_t { kData = 1, kInode = 2, kFileSystem = 3 };  // fdatasync, fsync, syncfs
+
+// Takes the changes of a primary's tree. A change is begin(), then the locks, the system call and append(), then the
+// release of the locks and end(). A thread has one change under way at most. Any thread.
+class UpdateSink {
+ public:
+  using Ticket = uint64_t;
+
+  virtual ~UpdateSink() = default;
+
+  // Waits until the dirty-region logs cover `items`, and until there is room for `data_bytes`. After an error nothing
+  // may be changed. Without items it cannot fail, and waits only for a checkpoint or the last round of a heal.
+  virtual Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) = 0;
+  // Gives an update its position. The update is `head` followed by `data`. It does not wait.
+  virtual void append(std::span<const Item> items, std::span<const std::byte> head,
+                      std::span<const std::byte> data) = 0;
+  virtual void end(Ticket ticket) = 0;
+
+  // Runs `local`, while the secondaries sync the same inode, and waits for all. Outside of any change. If `local`
+  // fails, the primary hands over where it can.
+  virtual Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) = 0;
+  // The disk itself has failed at `items`, in a change or a read, or a change was made that no update describes. The
+  // primary hands over where it can, and the items are healed.
+  virtual void disk_failed(Error error, std::span<const Item> items) = 0;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,28 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+namespace voldfs::server {
+
+// What the server of a primary needs of its replica set. Any thread.
+class ReplicaSet {
+ public:
+  struct Room {
+    uint64_t bytes = 0, bytes_free = 0, inodes = 0, inodes_free = 0;  // free: for users
+  };
+
+  virtual ~ReplicaSet() = default;
+
+  // Call after a reply is made and before it leaves. Waits until every replica that is in sync has applied all updates
+  // that have begun, and until is_serving(). False: this replica is primary no more, and the reply must not leave.
+  virtual bool await_commit() = 0;
+  // Whether the primary has its lease, and enough replicas are in sync.
+  virtual bool is_serving() const = 0;
+  // Of the fullest secondary that is in sync, for bytes and for inodes each. Nothing: there is none.
+  virtual std::optional<Room> least_room() const = 0;
+  // The scrub that the view has asked for is complete.
+  virtual void scrubbed() = 0;
+};
+
+}  // namespace voldfs::server
