@@ -1,0 +1,83 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "brick/base/id.h"
+#include "brick/base/result.h"
+#include "brick/replica/net/link.h"
+#include "brick/replica/view/position.h"
+#include "brick/replica/view/view.h"
+
+namespace voldfs::replica {
+
+struct VoterOptions {
+  int folder = -1;  // .voldfs/replica; borrowed
+  Id self;          // voter id
+  bool is_witness = false;
+  uint32_t election_timeout_ms = 2500;
+  Dialer dial;
+  // Called often, on the voter's threads and without its locks; must not block. kUnusable: do not stand for election.
+  std::function<TreeState()> tree_state;
+  // state() or promised() has changed, or a lease has ended or is back. Called on one of the voter's threads without
+  // its locks, perhaps before start() returns; must not block.
+  std::function<void()> changed;
+};
+
+struct VoterState {
+  std::optional<View> view;  // the newest that is stored here; a quorum may not have it
+  std::optional<View> led;   // we are primary: the newest view of our term that a quorum has stored
+  bool is_proposing = false;
+  int64_t elected_ms = 0;  // on the clock of brick/base/clock.h; no earlier primary has had a lease since
+  // The other replicas that have answered within the election timeout, voters or not, if they are blank or of our
+  // lineage and generation.
+  std::vector<Id> reachable;
+
+  friend bool operator==(const VoterState&, const VoterState&) = default;
+};
+
+// A replica's part in the view protocol (docs/design/views.md): runs the state machine with threads, a clock, the view
+// file and kVotes links. Any thread.
+class Voter {
+ public:
+  // Makes the view file, in place of any other. `is_first`: founds a set whose only voter is `self`.
+  static Result<void> create(int folder, const Id& self, bool is_first);
+  // Nothing: the replica is blank. EBADMSG: the file is damaged.
+  static Result<std::optional<View>> read_view(int folder);
+
+  static Explained<std::unique_ptr<Voter>> start(VoterOptions options);
+  ~Voter();
+  // Gives up the lease, and ends every serve().
+  void stop();
+
+  // Whom to talk to, in order of preference. May hold this replica.
+  void set_replicas(std::vector<Id> ids_in_map);
+  // Answers on an incoming kVotes link until it ends.
+  void serve(Link& link);
+
+  VoterState state() const;
+  // The highest term heard of. It rises before the promise leaves. Lock-free.
+  uint64_t promised() const;
+  // Whether we are the primary of `term`, and no other can have been elected. Lock-free.
+  bool has_lease(uint64_t term) const;
+
+  // Starts to store `next`, a copy of `led` with other in_sync, voters, min_in_sync or owes_scrub; it is done when `led`
+  // shows it and is_proposing is false. A change of voters runs both of its views. The primary must stay in in_sync and
+  // voters. False: `next` breaks that rule, another proposal is under way, or `led` is outdated.
+  bool propose(const View& next);
+  // Ends our term and lease at once, and lets `successor` stand without a wait. None: anybody may, this replica too.
+  void resign(const Id& successor);
+  // Makes this replica the only voter of a new generation. Returns once that is stored; `led` follows.
+  Explained<void> force_promote();
+
+ private:
+  class Impl;
+  explicit Voter(std::unique_ptr<Impl> impl);
+
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace voldfs::replica
