@@ -8,39 +8,18 @@
 
 #include <algorithm>
 #include <array>
-#include <atomic>
 #include <cstdio>
 
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/store/disk/xattrat.h"
 
 namespace voldfs::store {
 
 namespace {
 
-// System calls of kernel 6.13, the same numbers on every machine; struct of include/uapi/linux/xattr.h.
-constexpr long kSetxattrat = 463, kGetxattrat = 464, kListxattrat = 465, kRemovexattrat = 466;
-struct XattrArgs {
-  uint64_t value;
-  uint32_t size;
-  uint32_t flags;
-};
-static_assert(sizeof(XattrArgs) == 16);
-
 // Limits of Linux (include/uapi/linux/limits.h).
 constexpr size_t kValueMax = 65536, kListMax = 65536;
-
-std::atomic<bool> has_xattrat = true;  // until a kernel says ENOSYS
-
-// One of the *xattrat calls, or `otherwise` where the kernel has none of them.
-template <class Fallback, class... Args>
-ssize_t xattrat_or(Fallback otherwise, long number, Args... args) {
-  if (has_xattrat.load(std::memory_order_relaxed)) {
-    const ssize_t done = ::syscall(number, args...);
-    if (done >= 0 || errno != ENOSYS) return done;
-    has_xattrat.store(false, std::memory_order_relaxed);
-  }
-  return otherwise();
-}
 
 Result<size_t> size_or_errno(ssize_t done) {
   if (done < 0) return fail_errno();
@@ -133,30 +112,17 @@ Result<std::vector<std::byte>> read_xattr_at(int dir, const char* entry, const c
 }
 
 Result<void> set_xattr(int fd, const char* name, std::span<const std::byte> value, int flags) {
-  int done = ::fsetxattr(fd, name, value.data(), value.size(), flags);
-  if (done < 0 && errno == EBADF) {
-    done = ::setxattr(MagicLink(fd).c_str(), name, value.data(), value.size(), flags);
-  }
-  return done_or_errno(done);
+  return set_xattr_at(fd, "", name, value, flags);
 }
 
 Result<void> set_xattr_at(int dir, const char* entry, const char* name, std::span<const std::byte> value, int flags) {
-  const XattrArgs args{reinterpret_cast<uint64_t>(value.data()), static_cast<uint32_t>(value.size()),
-                       static_cast<uint32_t>(flags)};
-  return done_or_errno(
-      xattrat_or([&] { return ::lsetxattr(MagicLink(dir, entry).c_str(), name, value.data(), value.size(), flags); },
-                 kSetxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, name, &args, sizeof args));
+  return done_or_errno(disk().setxattrat(dir, entry, name, value, flags));
 }
 
-Result<void> remove_xattr(int fd, const char* name) {
-  int done = ::fremovexattr(fd, name);
-  if (done < 0 && errno == EBADF) done = ::removexattr(MagicLink(fd).c_str(), name);
-  return done_or_errno(done);
-}
+Result<void> remove_xattr(int fd, const char* name) { return remove_xattr_at(fd, "", name); }
 
 Result<void> remove_xattr_at(int dir, const char* entry, const char* name) {
-  return done_or_errno(xattrat_or([&] { return ::lremovexattr(MagicLink(dir, entry).c_str(), name); }, kRemovexattrat,
-                                  dir, entry, AT_SYMLINK_NOFOLLOW, name));
+  return done_or_errno(disk().removexattrat(dir, entry, name));
 }
 
 Result<std::string> list_xattrs(int fd) {

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <span>
+
+#include "brick/base/result.h"
+#include "brick/replica/tree/tree.h"
+#include "brick/replica/tree/update_sink.h"
+
+namespace voldfs::replica {
+
+class DescriptorCache;
+
+// Repeats a primary's updates on the tree of a secondary. It keeps some inodes open, so destroy it before anything else
+// changes the tree. One thread at a time.
+class Applier {
+ public:
+  explicit Applier(Tree& tree);
+  ~Applier();
+  Applier(const Applier&) = delete;
+  Applier& operator=(const Applier&) = delete;
+
+  // `update` need not be aligned. After any error its items have to be healed. EBADMSG: it is malformed. ESTALE: it
+  // names an unknown key. EUCLEAN: the outcome differs from the primary's.
+  Result<void> apply(std::span<const std::byte> update);
+
+ private:
+  Tree& tree_;
+  const std::unique_ptr<DescriptorCache> descriptors_;
+};
+
+// Succeeds if the inode is gone. Any thread.
+Result<void> sync_inode(Tree& tree, InodeKey inode, SyncScope scope);
+
+}  // namespace voldfs::replica

@@ -1,0 +1,21 @@
+#pragma once
+
+#include <cstddef>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "brick/base/result.h"
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+// Items follow each other without a count, so encoded lists can be concatenated.
+void encode_items(std::span<const Item> items, std::vector<std::byte>& append_to);
+// EBADMSG: the bytes are not a list of valid items.
+Result<std::vector<Item>> decode_items(std::span<const std::byte> bytes);
+
+// Whether `name` is one component of a path, other than "." and "..".
+bool is_entry_name(std::string_view name);
+
+}  // namespace voldfs::replica

@@ -1,0 +1,76 @@
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string_view>
+
+#include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+class KeyMap;
+class WriteBack;
+
+// The inodes of a brick that its replicas share, by their keys. See docs/reference/replica-updates.md. A descriptor
+// that is passed in may have O_PATH. Any thread.
+class Tree {
+ public:
+  // Makes `.voldfs/replica/` if it is absent, starts an empty index, and gives `root` and `dot` their fixed keys. Keys
+  // from an earlier set lose their meaning. The result is on the disk.
+  static Result<void> create(int root, int dot);
+  // The descriptors outlive the tree. Refuses a file-by-file copy of a replica.
+  static Explained<std::unique_ptr<Tree>> open(int root, int dot);
+  ~Tree();
+  Tree(const Tree&) = delete;
+  Tree& operator=(const Tree&) = delete;
+
+  int root() const { return root_; }
+  int dot() const { return dot_; }
+  int folder() const { return folder_.get(); }  // .voldfs/replica
+
+  // Whether the entry belongs to this replica alone.
+  static bool is_local(const InodeKey& dir, std::string_view name);
+
+  // `flags` are those of open(2). Only files and directories are opened with them, anything else with O_PATH. `type`:
+  // the expected S_IFMT bits, or 0. ESTALE: there is no such inode.
+  Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type = 0) const;
+  // Both restore the inode's record in the index if it was lost. ENODATA: the inode has no key, or one that was copied
+  // or is from an earlier set.
+  Result<InodeKey> key_of(int fd) const { return key_at(fd, ""); }
+  Result<InodeKey> key_at(int dir, const char* name) const;
+  // Gives the inode this key. Another inode that had the key loses it.
+  Result<void> enroll(int fd, const InodeKey& key);
+  // Call when the inode has lost its last link.
+  Result<void> forget(const InodeKey& key);
+
+  // From now on the tree makes keys. No other replica or process may ever do so in this term.
+  void begin_term(uint64_t term);
+  InodeKey next_key() const;
+  // As key_of() and key_at(), but an inode without a key gets the next one. ENODATA: no term has begun.
+  Result<InodeKey> ensure_key(int fd);
+  Result<InodeKey> ensure_key_at(int dir, const char* name);
+
+  // Counts bytes that were written to a file, so that their write-back starts early.
+  void note_written(const InodeKey& file, uint64_t bytes);
+  // How many of those wait to be handed to the disk. Never blocks.
+  uint64_t unwritten_bytes() const;
+
+ private:
+  Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys);
+  Result<InodeKey> take_key();
+
+  const int root_, dot_;
+  const unique_fd folder_;
+  const std::unique_ptr<KeyMap> keys_;
+  const std::unique_ptr<WriteBack> write_back_;
+
+  mutable std::mutex mutex_;  // a leaf
+  InodeKey next_key_;         // guarded by mutex_
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <sys/types.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <ctime>
+#include <functional>
+#include <span>
+
+#include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
+#include "brick/store/disk/inode_key.h"
+
+namespace voldfs::store {
+
+// Makes every change of a brick's tree: the users' files, and those of `.voldfs/` that replicas share. This class only
+// calls the kernel. At the primary of a replica set, a subclass also sends each outcome to the other replicas.
+//
+// A method with the name of a system call returns what that does, and sets errno. A path is relative to a directory's
+// descriptor, and its last component is never followed. Any thread.
+class Disk {
+ public:
+  // The disk of a brick without replicas, and of the files that each replica keeps for itself.
+  static Disk& plain();
+
+  Disk() = default;
+  virtual ~Disk() = default;
+  Disk(const Disk&) = delete;
+  Disk& operator=(const Disk&) = delete;
+
+  // For O_CREAT, O_TRUNC and O_TMPFILE. A file made with O_TMPFILE must be linked before it gets data.
+  virtual int openat(int dir, const char* path, int flags, mode_t mode);
+  virtual int mkdirat(int dir, const char* path, mode_t mode);
+  virtual int mknodat(int dir, const char* path, mode_t mode, dev_t device);
+  virtual int symlinkat(const char* target, int dir, const char* path);
+  virtual int linkat(int from_dir, const char* from, int to_dir, const char* to, int flags);
+  virtual int unlinkat(int dir, const char* path, int flags);
+  virtual int renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags);
+  int renameat(int from_dir, const char* from, int to_dir, const char* to) {
+    return renameat2(from_dir, from, to_dir, to, 0);
+  }
+
+  // In this group an empty path means `at` itself. All but set_flags() take an O_PATH descriptor too.
+  virtual int fchownat(int at, const char* path, uid_t uid, gid_t gid);
+  virtual int fchmod(int fd, mode_t mode);
+  virtual int utimensat(int at, const char* path, const timespec* times);
+  virtual int setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags);
+  virtual int removexattrat(int at, const char* path, const char* name);
+  virtual int set_flags(int fd, int flags);  // FS_IOC_SETFLAGS
+  int fchown(int fd, uid_t uid, gid_t gid) { return fchownat(fd, "", uid, gid); }
+  int futimens(int fd, const timespec* times) { return utimensat(fd, "", times); }
+
+  // Changes nothing, but a replica set has to learn of data that cannot be read.
+  virtual ssize_t pread(int fd, std::span<std::byte> out, off_t offset);
+  // `flags`: RWF_APPEND, RWF_SYNC and RWF_DSYNC of pwritev2(2).
+  virtual ssize_t pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags);
+  virtual ssize_t copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size);
+  virtual int ftruncate(int fd, off_t size);
+  virtual int truncate(int fd, off_t size);  // truncate(2) of the file, which need not be open for writing
+  virtual int fallocate(int fd, int mode, off_t offset, off_t size);
+  // Calls pwrite() until all of `data` is written.
+  Result<void> write_all(int fd, std::span<const std::byte> data, uint64_t offset);
+  // Runs `change`, which stores into `bytes`: the mapping of `file` at `offset`. See MappedWriter.
+  virtual void store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
+                            const std::function<void()>& change);
+
+  virtual int fsync(int fd);
+  virtual int fdatasync(int fd);
+  virtual int syncfs(int fd);
+  virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags);
+
+  // Only a replicated disk has keys.
+  virtual bool is_replicated() const;
+  // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.
+  virtual Result<InodeKey> key_at(int at, const char* path);
+  // `type`: the S_IFMT bits. ESTALE: no inode of that type has the key.
+  virtual Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags);
+};
+
+// The disk of the calling thread's innermost DiskScope, or else the plain one.
+Disk& disk();
+
+// Binds a disk to the calling thread. Scopes nest.
+class DiskScope {
+ public:
+  explicit DiskScope(Disk* disk);  // null: the plain one
+  ~DiskScope();
+  DiskScope(const DiskScope&) = delete;
+  DiskScope& operator=(const DiskScope&) = delete;
+
+ private:
+  Disk* const outer_;
+};
+
+}  // namespace voldfs::store
