@@ -1,0 +1,28 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+
+#include "brick/replica/view/position.h"
+
+namespace voldfs::replica {
+
+// What a heal or a verification needs of the primary's stream. All calls come from the thread that runs it.
+class HealHost {
+ public:
+  virtual ~HealHost() = default;
+
+  // A position by which all changes that were under way at the call are appended. Not called while frozen.
+  virtual Position settled_position() = 0;
+  // Waits for the changes under way, and blocks new ones until thaw(). Nothing: cancelled, and not frozen.
+  virtual std::optional<Position> freeze() = 0;
+  virtual void thaw() = 0;
+  // While frozen: the target is exactly at `position`, and needs the updates after it.
+  virtual void follow(Position position) = 0;
+  // Each level doubles the delay of a change, and 0 ends it.
+  virtual void slow_writers(uint32_t level) = 0;
+  // While frozen: waits until the replicas under verification have applied all updates. False: one has not.
+  virtual bool await_applied() = 0;
+};
+
+}  // namespace voldfs::replica

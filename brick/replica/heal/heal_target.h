@@ -1,0 +1,14 @@
+#pragma once
+
+#include "brick/base/result.h"
+#include "brick/replica/heal/heal_options.h"
+#include "brick/replica/log/journal.h"
+#include "brick/replica/net/link.h"
+
+namespace voldfs::replica {
+
+// The other end of heal(). Nothing else may change the tree meanwhile. The replica is kUnusable from before the first
+// change, and kExact after a success.
+Explained<void> be_healed(Tree& tree, Journal& journal, Link& link, const HealOptions& options = {});
+
+}  // namespace voldfs::replica

@@ -1,0 +1,124 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "brick/base/id.h"
+#include "brick/base/result.h"
+#include "brick/replica/log/history.h"
+#include "brick/replica/tree/item.h"
+#include "brick/replica/view/position.h"
+
+namespace voldfs::replica {
+
+class ChangeLog;
+class DirtyLog;
+class JournalFile;
+class Tree;
+
+// How far a full heal of this replica has come.
+struct Bookmark {
+  InodeKey cursor;     // the inodes before it were made equal
+  Position since;      // to the primary's, at some time between this position
+  Position until;      // and this one
+  uint64_t block = 0;  // what has changed here afterwards is in the change log from this block on
+};
+
+// A checkpoint that has begun. Only `position` is for callers.
+struct Checkpoint {
+  Position position;
+  InodeKey first_new;
+  History history;
+  uint64_t epoch = 0;
+  uint64_t breaks = 0;
+};
+
+// What a replica knows about its tree: its condition, the positions at which it has been, and what may have changed
+// since each of them (docs/design/heal.md). A change is cover(), the system call, and append(), and no checkpoint may
+// begin in between. Destroying a journal without close() has the effect of a kill. Any thread.
+class Journal {
+ public:
+  // The first replica of a set starts as kInexact, any other as kUnusable.
+  static Result<void> create(int folder, bool is_first);
+  // Recovers from an unclean stop. `host_boot` must change whenever unsynced changes may have been lost.
+  static Explained<std::unique_ptr<Journal>> open(Tree& tree, const Id& host_boot);
+  // The state that open() would find. Writes nothing.
+  static Explained<TreeState> peek(int folder, const Id& host_boot);
+  ~Journal();
+
+  TreeState state() const;  // never waits for the disk
+
+  // Whether the items may be changed before the next checkpoint begins. Never waits for the disk.
+  bool is_covered(std::span<const Item> items);
+  // Makes is_covered() true. Concurrent calls share a sync.
+  Result<void> cover(std::span<const Item> items);
+  // The items, and what a sequential writer will change next.
+  std::vector<Item> widen(std::span<const Item> items);
+  // For every position in order, also for one without items.
+  void append(Position position, std::span<const Item> items);
+
+  // This replica becomes primary, and its tree as it is defines `first`.
+  Result<void> begin_term(Position first);
+  // Follows append(position) while no change is under way. `next_key` is the primary's.
+  Checkpoint begin_checkpoint(Position position, InodeKey next_key);
+  // Syncs the file system. If that fails, the condition becomes kLostCache. One thread, in the order of their begin.
+  Result<void> complete_checkpoint(const Checkpoint& checkpoint);
+
+  // The tree may differ from its position, in `suspects` and in whatever has changed since the last checkpoint. This
+  // lasts until a heal or begin_term(). Syncs.
+  void invalidate(Condition at_best, std::span<const Item> suspects);
+  // Forgets all positions, so that a heal from or to this replica compares everything. Syncs.
+  void demand_full_heal();
+  // No replica will need what has changed before `position`.
+  void release_before(Position position);
+  // How many items were logged since `position`, with repeats. Reads a few blocks of the log.
+  uint64_t items_since(Position position) const;
+  // An orderly stop, while no change is under way. Syncs the file system.
+  Result<void> close();
+
+  // The rest is for heal.
+  History history() const;
+  std::optional<Bookmark> bookmark() const;
+  ChangeLog& changes() { return *changes_; }
+  // Whether the key was given after the last completed checkpoint.
+  bool is_new(const InodeKey& key) const;
+  // Makes the replica kUnusable, on the disk too.
+  Result<void> begin_heal();
+  // A checkpoint between two changes of a heal. It fills in the bookmark's `block`.
+  Result<void> checkpoint_heal(std::optional<Bookmark> bookmark);
+  // The tree is exactly at `position`. On the disk it stays kUnusable until a checkpoint completes.
+  void end_heal(Position position);
+
+ private:
+  Journal(Tree& tree, const Id& host_boot);
+
+  Result<void> recover();
+  Result<void> sync_tree();
+  // These require commit_mutex_.
+  void log_uncertain_regions();
+  void degrade(Condition at_best);
+  Result<void> commit(bool is_closed = false);
+
+  Tree& tree_;
+  const Id host_boot_;
+  std::unique_ptr<ChangeLog> changes_;
+  std::unique_ptr<DirtyLog> dirty_;
+
+  std::mutex commit_mutex_;  // held across syncs; before mutex_
+  std::unique_ptr<JournalFile> file_;
+
+  mutable std::mutex mutex_;  // guards the rest; never held across a system call
+  Condition condition_ = Condition::kUnusable;
+  bool is_heal_unsynced_ = false;
+  History history_;
+  History synced_history_;  // as of the last completed checkpoint
+  InodeKey first_new_;      // likewise
+  std::optional<Bookmark> bookmark_;
+  uint64_t breaks_ = 0;  // counts invalidations and heals, which void the checkpoints under way
+};
+
+}  // namespace voldfs::replica
