@@ -4,6 +4,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -13,9 +14,28 @@
 #include "brick/server/state/limits.h"
 #include "brick/store/tables/store.h"
 
+namespace voldfs::store {
+class Disk;
+}
+
 namespace voldfs::server {
 
+class AccessControl;
+class ReplicaSet;
+struct Incoming;
+
 struct BrickServerOptions {
+  // Of the primary of a replica set. What the pointers lead to outlives the server.
+  struct Primary {
+    std::shared_ptr<store::BrickDirectory> directory;
+    AccessControl* access = nullptr;
+    store::Disk* disk = nullptr;  // must take changes until the server is destroyed, also after a deposition
+    ReplicaSet* set = nullptr;
+    Id boot;                  // the view's
+    bool owes_scrub = false;  // likewise
+    int64_t elected_ms = 0;   // boottime_ms(), from when on no earlier primary has a lease
+  };
+
   store::StoreOptions store;
   std::string listen_address = "127.0.0.1";  // literal
   uint16_t port = 0;                         // 0: any; port() tells
@@ -27,6 +47,8 @@ struct BrickServerOptions {
   bool watches_damage = false;            // notice changes by other programs, and ask for a scrub then
   // The map's options, at the start and whenever they may have changed; may be empty. Housekeeping's thread.
   std::function<void(const std::map<std::string, std::string>&)> heed_options;
+  // With it the server does not listen, and leaves the keyring, heed_options and the metrics socket to its replica.
+  std::optional<Primary> primary{};
 };
 
 // A brick that serves: store, sessions, locks, listener and the lanes of its connections. Several may live in one
@@ -44,8 +66,13 @@ class BrickServer {
   const store::Identity& identity() const;
   size_t sessions() const;
 
+  // At a primary: serves a client that the gateway has authenticated. Does not wait. REQUIRES: not stopped
+  void take_connection(Incoming incoming);
+  // Counts one that the gateway has refused.
+  void count_refused_connection();
+
   // Closes the listener, lets running requests finish and be answered, and leaves the brick clean. Sessions stay in
-  // their files: clients find them again after the next start.
+  // their files: clients find them again after the next start. At a primary it waits for ReplicaSet::await_commit().
   void stop();
   // For tests: as kill -9. No reply leaves any more, no outcome is noted in a slot, nothing is flushed or marked clean.
   // (What a running operation still does to the disk, it does, noted as ever: it is as if the kill had come right

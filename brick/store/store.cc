@@ -387,7 +387,7 @@ int Store::backups() const { return impl_->backups.get(); }
 int Store::txn() const { return impl_->txn.get(); }
 unsigned Store::position_shift() const { return impl_->position_shift; }
 uint32_t Store::min_free_percent() const { return impl_->min_free_percent; }
-const Id& Store::file_system_id() const { return impl_->file_system_id; }
+Id Store::file_system_id() const { return impl_->file_system_id; }
 bool Store::unclean() const { return impl_->unclean; }
 const Id& Store::boot() const { return impl_->boot; }
 uint64_t Store::verifier() const { return impl_->verifier; }

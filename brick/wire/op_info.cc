@@ -19,6 +19,8 @@ constexpr auto kOps = std::to_array<OpInfo>({
     {Op::kStatus, "status", kAgain},
     {Op::kAck, "ack", kAgain},
     {Op::kBatch, "batch", kAgain},
+    {Op::kViewGet, "view_get", kAgain},
+    {Op::kReplicaCommand, "replica_command", kAgain},
     {Op::kLookup, "lookup", kAgain},
     {Op::kCreate, "create", kOnce},
     {Op::kMknod, "mknod", kOnce},

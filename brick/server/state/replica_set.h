@@ -1,16 +1,15 @@
 #pragma once
 
-#include <cstdint>
 #include <optional>
+
+#include "brick/store/disk/room.h"
 
 namespace voldfs::server {
 
 // What the server of a primary needs of its replica set. Any thread.
 class ReplicaSet {
  public:
-  struct Room {
-    uint64_t bytes = 0, bytes_free = 0, inodes = 0, inodes_free = 0;  // free: for users
-  };
+  using Room = store::Room;
 
   virtual ~ReplicaSet() = default;
 

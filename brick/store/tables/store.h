@@ -1,9 +1,11 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -15,11 +17,15 @@
 #include "brick/store/disk/identity.h"
 #include "brick/wire/types.h"
 #include "brick/store/disk/map_document.h"
+#include "brick/store/disk/room.h"
+#include "brick/store/disk/store_options.h"
 
 // One brick's directory, as disk-format.md describes it. The operations on it are in files of their own
 // (names_*.cc, directory_*.cc, object_*.cc, txn_*.cc), as free functions that take a Store.
 namespace voldfs::store {
 
+class BrickDirectory;  // brick_directory.h: lock, identity, secrets and map
+class NameSnapshots;   // name_snapshots.h: the order in which a replicated brick lists
 class Directories;  // directories.h: from id to open directory and record; index; cache
 class Handles;      // handle.h: file handles with their MAC; opening by handle
 class NameLocks;    // name_lock.h: striped locks of (directory, name) and of objects
@@ -28,17 +34,12 @@ class OpenFiles;    // open_files.h: opens of all sessions; who holds an id open
 class SettledTxns;  // settled_txns.h: repeated cleanups
 class VolumeLock;   // volume_lock.h: the lease that serializes renames of directories
 
-struct StoreOptions {
-  std::string path;      // of the brick's directory
-  bool init = false;     // make it a brick if it is none
-  std::string map_file;  // for init, and to learn of a newer map
-  Id brick;              // for init: which of the map's bricks this is; none: found by path in the map
-  bool is_lost = false;  // for init: the brick has served before, on a disk that is lost
-  // New files are refused (ENOSPC) below this much free space or inodes; the map's brick.min-free wins.
-  uint32_t min_free_percent = kDefaultMinFreePercent;
-  uint32_t grace_ms = 20'000;  // after a start, how long clients may reclaim
-  uint64_t opens_max = 0;      // files open at a time, of all clients; 0: what the process's limit has room for
-  Id boot;                     // of the host; none: what the kernel says. Tests reboot hosts by it
+// What the store of a primary takes from its replica.
+struct PrimaryStore {
+  std::shared_ptr<BrickDirectory> directory;
+  Id boot;                  // the view's
+  bool owes_scrub = false;  // likewise
+  std::function<std::optional<Room>()> least_room;  // of the secondaries that are in sync
 };
 
 // Lives as long as the process serves the brick. Any thread.
@@ -48,12 +49,16 @@ class Store {
   // not a directory, another volume's or brick's, read-only, full, no extended attributes or file handles.
   static Explained<void> init(const StoreOptions& options);
   // Locks and opens a brick; requests that an earlier run left undone are not looked at yet. Refuses as init does, and
-  // a brick that another process serves.
+  // a brick that another process serves, and one that is or is to be replicated.
   static Explained<std::unique_ptr<Store>> open(const StoreOptions& options);
+  // The same for a primary. Every thread that makes, uses or destroys it needs a DiskScope.
+  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options, PrimaryStore primary);
   ~Store();
   Store(const Store&) = delete;
   Store& operator=(const Store&) = delete;
 
+  BrickDirectory& directory() const;
+  bool is_replicated() const;
   const Identity& identity() const;
   const std::vector<uint8_t>& secret() const;  // as it was at the start
   int root() const;      // O_RDONLY descriptor of the brick's directory
@@ -68,8 +73,12 @@ class Store {
   // ENOSPC when the file system has less than min_free_percent left: no new files then.
   // Also while the brick is leaving. `bytes`: that are about to be written.
   Result<void> check_room(uint64_t bytes = 0);
+  // Whether that many bytes fit above min-free, whatever the inodes.
+  bool has_room_for_data(uint64_t bytes) const;
+  // Of a replicated brick, this and the checks above go by the fullest replica that is in sync.
+  Result<struct statvfs> space() const;
   uint32_t min_free_percent() const;
-  const Id& file_system_id() const;  // the same for all bricks that share a file system (boot.h)
+  Id file_system_id() const;  // the same for all bricks that share a file system (boot.h)
   bool unclean() const;  // its host or disk went down while it served, and no scrub has been completed since
   // A scrub begins; has ended. Not `is_whole`: a brick was away, and the scrub has to be repeated.
   void set_unclean();
@@ -113,6 +122,7 @@ class Store {
   VolumeLock& volume_lock();
   SettledTxns& settled_txns();
   NamingTxns& naming_txns();
+  NameSnapshots& name_snapshots();
 
  private:
   struct Impl;

@@ -1,0 +1,16 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+// The bounds of links and of the gateway.
+namespace voldfs::replica {
+
+inline constexpr int kLinkSendMs = 30'000;                  // that a peer takes nothing; then ETIMEDOUT
+inline constexpr size_t kLinkReadAhead = size_t{32} << 10;  // behind a message; only these bytes are ever moved
+inline constexpr uint32_t kLinkDialMs = 1'000;              // for each step of making a link; then ETIMEDOUT
+inline constexpr size_t kGatewayQueriesMax = 1024;  // connections without a session; beyond: the oldest is closed
+inline constexpr size_t kGatewayLinksMax = 256;     // the same for links
+inline constexpr int64_t kMapRelayMs = 500;         // between two attempts to pass a map on to a replica
+
+}  // namespace voldfs::replica

@@ -1,0 +1,78 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "brick/base/unique_fd.h"
+#include "brick/store/disk/identity.h"
+#include "brick/store/disk/map_document.h"
+#include "brick/store/disk/store_options.h"
+
+namespace voldfs::store {
+
+// A brick's directory, locked by this process, with the files that each replica has for itself: identity, secrets and
+// map. A replica keeps it in every role, while only a primary has a Store. Any thread.
+class BrickDirectory {
+ public:
+  // Refuses what is no brick (Store::init() makes one), a brick that another process has, and a copy of a replica.
+  static Explained<std::shared_ptr<BrickDirectory>> open(const StoreOptions& options);
+
+  const std::string& path() const { return options_.path; }
+  int root() const { return root_.get(); }  // O_RDONLY
+  int dot() const { return dot_.get(); }    // of .voldfs
+  const Identity& identity() const { return identity_; }
+  bool is_replica() const { return !identity_.replica.is_none(); }
+  // Writes brick.json. REQUIRES: no other thread uses the directory yet
+  Result<void> set_identity(const Identity& identity);
+  const std::vector<uint8_t>& secret() const { return secret_; }  // as it was at the start
+  const std::vector<uint8_t>& handle_key() const { return handle_key_; }
+
+  std::string map() const;  // the newest map document
+  MapDocument map_document() const;
+  uint64_t map_version() const;
+  std::map<std::string, std::string> map_options() const;
+  MapDocument::Moves moves() const;
+  std::vector<ReplicaEntry> replicas() const;  // of this brick; empty: the map does not replicate it
+  // Takes a map document if it is newer and of this volume (docs/design/placement.md). EINVAL, ESTALE. EOPNOTSUPP: it
+  // gives replicas to this brick, which is none; that takes a restart.
+  Result<void> put_map(std::string_view document);
+  // What follows from the map, without a lock.
+  bool has_moves() const { return has_moves_.load(); }
+  bool is_leaving() const { return is_leaving_.load(); }
+  uint32_t min_free_percent() const { return min_free_percent_.load(); }
+
+  // "The brick PATH ", followed by `sentence`.
+  std::string complaint(const std::string& sentence) const;
+  // The same for a failure, which ends with the error's text.
+  std::string complaint(const std::string& failure, Error error) const;
+
+ private:
+  explicit BrickDirectory(StoreOptions options) : options_(std::move(options)) {}
+
+  Explained<void> take_lock();
+  Explained<void> load_identity();
+  Explained<void> load_secrets();
+  Explained<void> load_map();
+  Result<void> lock_out_older_programs(const MapDocument& next);
+  void heed_options();
+
+  const StoreOptions options_;
+  unique_fd root_, dot_, lock_;
+  Identity identity_;
+  std::vector<uint8_t> secret_, handle_key_;
+
+  // A new map is on the disk before anybody hears of it, which may take seconds: put_map() alone waits for that.
+  std::mutex put_mutex_;  // taken before map_mutex_
+  mutable std::mutex map_mutex_;
+  MapDocument map_;  // read with either mutex held, changed with both
+  std::atomic<uint32_t> min_free_percent_{1};
+  std::atomic<bool> has_moves_{false}, is_leaving_{false};
+};
+
+}  // namespace voldfs::store
