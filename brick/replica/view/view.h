@@ -28,12 +28,13 @@ struct View {
   uint64_t term = 0;    // has at most one primary
   uint64_t number = 0;  // grows with every view, also across terms
   Id primary;
-  std::vector<Id> in_sync;  // holds the primary; the others need not be voters
+  std::vector<Id> in_sync;  // holds the primary; they need not be voters
   std::vector<Id> voters;
   std::vector<Id> old_voters;  // not empty while the voters change: a quorum then needs both lists
   uint32_t min_in_sync = 1;
   Id boot;  // stands in for the host's boot id
   bool owes_scrub = false;
+  Id founder;  // the first primary of this generation; tells two forced promotions apart
 
   uint32_t generation() const { return generation_of(term); }
   ViewStamp stamp() const { return {term, number}; }
@@ -44,6 +45,9 @@ struct View {
 
   friend bool operator==(const View&, const View&) = default;
 };
+
+// Whether the primary is in sync, there is a voter, and no list is too long or names a replica twice.
+bool is_well_formed(const View& view);
 
 // For logs.
 std::string to_string(const View& view);

@@ -20,7 +20,8 @@ struct VoterOptions {
   bool is_witness = false;
   uint32_t election_timeout_ms = 2500;
   Dialer dial;
-  // Called often, on the voter's threads and without its locks; must not block. kUnusable: do not stand for election.
+  // Called often, on the voter's threads and in serve() and force_promote(); must not block.
+  // kUnusable: do not stand for election.
   std::function<TreeState()> tree_state;
   // state() or promised() has changed, or a lease has ended or is back. Called on one of the voter's threads without
   // its locks, perhaps before start() returns; must not block.
@@ -35,6 +36,8 @@ struct VoterState {
   // The other replicas that have answered within the election timeout, voters or not, if they are blank or of our
   // lineage and generation.
   std::vector<Id> reachable;
+  bool can_store = true;       // false while writes of the view file fail or hang: no proposal ends
+  bool is_superseded = false;  // another replica was promoted by force; this one takes no part any more
 
   friend bool operator==(const VoterState&, const VoterState&) = default;
 };
@@ -59,18 +62,18 @@ class Voter {
   void serve(Link& link);
 
   VoterState state() const;
-  // The highest term heard of. It rises before the promise leaves. Lock-free.
+  // The highest term in the view file, so no restart lowers it. It rises before the promise leaves. Lock-free.
   uint64_t promised() const;
   // Whether we are the primary of `term`, and no other can have been elected. Lock-free.
   bool has_lease(uint64_t term) const;
 
-  // Starts to store `next`, a copy of `led` with other in_sync, voters, min_in_sync or owes_scrub; it is done when `led`
-  // shows it and is_proposing is false. A change of voters runs both of its views. The primary must stay in in_sync and
-  // voters. False: `next` breaks that rule, another proposal is under way, or `led` is outdated.
+  // Starts to store `next`, a copy of `led` with other in_sync, voters, min_in_sync or owes_scrub; it is done when
+  // `led` shows it and is_proposing is false. A change of voters runs both of its views. The primary must stay in sync.
+  // False: `next` is not well formed, another proposal is under way, or `led` is outdated.
   bool propose(const View& next);
   // Ends our term and lease at once, and lets `successor` stand without a wait. None: anybody may, this replica too.
   void resign(const Id& successor);
-  // Makes this replica the only voter of a new generation. Returns once that is stored; `led` follows.
+  // Makes this replica the only voter of a new generation. Returns once that is stored.
   Explained<void> force_promote();
 
  private:

@@ -1,0 +1,24 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "brick/base/result.h"
+#include "brick/replica/view/heartbeat.h"
+
+// The bytes are described in docs/design/views.md. Decoding fails with EBADMSG.
+namespace voldfs::replica::views {
+
+// Message types of a kVotes link. The side that has dialed sends the requests.
+inline constexpr uint16_t kRequestType = 1;
+inline constexpr uint16_t kReplyType = 2;
+
+std::vector<std::byte> encode_record(const VoteRecord& record);
+Result<VoteRecord> decode_record(std::span<const std::byte> bytes);
+
+std::vector<std::byte> encode_heartbeat(const Heartbeat& heartbeat);
+Result<Heartbeat> decode_heartbeat(std::span<const std::byte> bytes);
+
+}  // namespace voldfs::replica::views

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "brick/base/id.h"
+#include "brick/replica/net/link.h"
+#include "brick/replica/view/heartbeat.h"
+#include "brick/replica/view/limits.h"
+
+namespace voldfs::replica::views {
+
+// Carries heartbeats to and from the other replicas. Each link has its own thread, so that no peer waits for another,
+// and no queue: it sends the state of the moment. Any thread.
+class VoteLinks {
+ public:
+  // Called on the links' threads, without a lock.
+  struct Handlers {
+    std::function<Heartbeat(int64_t asked_ms)> heartbeat;
+    std::function<void(const Id&from, const Heartbeat&)> on_request, on_reply;
+  };
+
+  VoteLinks(Dialer dial, Timing timing, Handlers handlers);
+  ~VoteLinks() { stop(); }
+  // Ends all links, and waits for their threads.
+  void stop();
+
+  // Keeps a link to each of these. Does not wait.
+  void set_peers(const std::vector<Id>& peers);
+  // Answers the requests on `link` until it ends.
+  void serve(Link& link);
+  // Makes every link send a heartbeat. Does not wait.
+  void broadcast();
+
+ private:
+  // An incoming link, or one outgoing link after another.
+  struct Channel {
+    Id dialed;  // none: incoming
+    // These are guarded by mutex_.
+    Link* link = nullptr;
+    bool is_due = false;
+    bool is_closed = false;
+    bool has_ended = false;  // `thread` can be joined at once
+    std::thread thread;
+  };
+
+  void keep_dialing(Channel& channel);
+  void exchange(Channel& channel, Link& link);
+  bool take_due(Channel& channel);
+  static void close(Channel& channel);
+
+  const Dialer dial_;
+  const Timing timing_;
+  const Handlers handlers_;
+
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  std::list<Channel> outgoing_, incoming_;
+  bool is_stopped_ = false;
+};
+
+}  // namespace voldfs::replica::views
