@@ -1,0 +1,118 @@
+#include "brick/replica/tree/applier.h"
+
+#include <fcntl.h>
+
+#include "brick/replica/tree/descriptor_cache.h"
+#include "brick/replica/tree/encoding.h"
+#include "brick/replica/tree/system_call.h"
+#include "brick/replica/tree/update_codec.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
+
+namespace voldfs::replica {
+namespace {
+
+// With kCreate the inode inherits its ACL and flags from the directory, as it did on the primary.
+Result<void> apply_create(Tree& tree, DescriptorCache& descriptors, int dir, const TreeUpdate& update) {
+  const PostImage& inode = update.inodes[1];
+  const bool has_state = update.op == TreeUpdate::Op::kCreateWithState;
+  std::span<const std::byte> rest = update.data;
+  const auto state = has_state ? take_state(rest) : InodeState{inode.stat, 0, std::string(encoding::as_text(rest)), {}};
+  if (!state || (has_state && !rest.empty())) return fail(EBADMSG);
+  auto made = make_inode(dir, update.name.c_str(), inode.stat, state->target);
+  if (!made) return fail(made.error());
+  if (auto enrolled = tree.enroll(made->get(), inode.key); !enrolled) return enrolled;
+  const int fd = descriptors.put(inode.key, std::move(*made), S_ISREG(inode.stat.mode));
+  return has_state ? write_state(fd, *state) : Result<void>();
+}
+
+Result<void> apply_failed_call(int fd, const TreeUpdate& update) {
+  store::Disk& disk = store::Disk::plain();
+  const uint64_t size = update.inodes[0].stat.size;
+  const auto present = read_stat(fd);
+  if (!present) return fail(present.error());
+  if (present->size != size && disk.truncate(fd, static_cast<off_t>(size)) != 0) return fail_errno();
+  const bool has_capability = update.argument != 0;
+  if (has_capability || disk.removexattrat(fd, "", "security.capability") == 0 || errno == ENODATA) return {};
+  return fail_errno();
+}
+
+// Makes the update's system call. That has the same side effects as on the primary, such as the loss of capabilities.
+Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
+  using enum TreeUpdate::Op;
+  store::Disk& disk = store::Disk::plain();
+  const PostImage& first = update.inodes[0];
+  const bool writes = update.op == kWrite || update.op == kStore || update.op == kTruncate || update.op == kAllocate;
+  const auto fd = writes ? descriptors.get_writable(first.key) : descriptors.get(first.key);
+  // The primary may store into a mapping after it has removed the file.
+  if (!fd) return update.op == kStore && fd.error().code == ESTALE ? Result<void>() : fail(fd.error());
+  const auto second = update.op == kLink || update.op == kRename ? descriptors.get(update.inodes[1].key) : fd;
+  if (!second) return fail(second.error());
+  const char* const name = update.name.c_str();
+  const int argument = static_cast<int>(update.argument);
+  switch (update.op) {
+    case kCreate:
+    case kCreateWithState: return apply_create(tree, descriptors, *fd, update);
+    case kLink: return call_result(disk.linkat(*second, "", *fd, name, AT_EMPTY_PATH));
+    case kUnlink: return call_result(disk.unlinkat(*fd, name, argument));
+    case kRename: return call_result(disk.renameat2(*fd, name, *second, update.new_name.c_str(), update.argument));
+    case kSetStat: return {};
+    case kSetOwner:
+      return while_unprotected(*fd, [&] { return call_result(disk.fchown(*fd, first.stat.uid, first.stat.gid)); });
+    case kSetFlags: return write_flags(*fd, update.argument);
+    case kSetXattr: return call_result(disk.setxattrat(*fd, "", name, update.data, 0));
+    case kRemoveXattr: return call_result(disk.removexattrat(*fd, "", name));
+    case kWrite:
+      return disk.write_all(*fd, update.data, update.offset).map([&] { tree.note_written(first.key, update.size); });
+    case kStore: return disk.write_all(*fd, update.data, update.offset);
+    case kTruncate: return call_result(disk.ftruncate(*fd, static_cast<off_t>(first.stat.size)));
+    case kAllocate:
+      return call_result(
+          disk.fallocate(*fd, argument, static_cast<off_t>(update.offset), static_cast<off_t>(update.size)));
+    case kFailedCall: return while_unprotected(*fd, [&] { return apply_failed_call(*fd, update); });
+  }
+  return fail(EBADMSG);
+}
+
+// Sets what depends on the primary's clock and caller, and checks the rest.
+Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const PostImage& image, bool with_atime) {
+  if (image.stat.links == 0) {
+    descriptors.drop(image.key);
+    return tree.forget(image.key);
+  }
+  const auto fd = descriptors.get(image.key);
+  const auto present = fd.and_then(read_stat);
+  if (!present) return fail(present.error());
+  if (((present->mode ^ image.stat.mode) & S_IFMT) || present->size != image.stat.size ||
+      present->links != image.stat.links)
+    return fail(EUCLEAN);
+  const auto write = [&] { return write_stat(*fd, *present, image.stat, with_atime); };
+  const auto written = write();
+  return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
+}
+
+}  // namespace
+
+Applier::Applier(Tree& tree) : tree_(tree), descriptors_(std::make_unique<DescriptorCache>(tree)) {}
+Applier::~Applier() = default;
+
+Result<void> Applier::apply(std::span<const std::byte> update) {
+  using enum TreeUpdate::Op;
+  const auto decoded = decode_update(update);
+  if (!decoded) return fail(decoded.error());
+  const store::RootScope root;
+  if (auto repeated = repeat_call(tree_, *descriptors_, *decoded); !repeated || decoded->op == kStore) return repeated;
+  const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
+  for (const PostImage& image : decoded->inodes)
+    if (auto applied = apply_post_image(tree_, *descriptors_, image, with_atime); !applied) return applied;
+  return {};
+}
+
+Result<void> sync_inode(Tree& tree, InodeKey inode, SyncScope scope) {
+  if (scope == SyncScope::kFileSystem) return call_result(::syncfs(tree.root()));
+  const auto fd = tree.open_inode(inode, O_RDONLY);
+  if (!fd) return fd.error().code == ESTALE ? Result<void>() : fail(fd.error());
+  return call_result(scope == SyncScope::kData ? ::fdatasync(fd->get()) : ::fsync(fd->get()));
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <sys/types.h>
+
+#include <array>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+
+#include "brick/replica/tree/inode_index.h"
+#include "brick/replica/tree/limits.h"
+
+namespace voldfs::replica {
+
+inline constexpr char kXattrKey[] = "trusted.voldfs.k";
+
+// Translates between inodes and keys for a Tree, whose methods say more. An inode's extended attribute decides what its
+// key is, and the index only helps to find the inode. The attribute has a checksum of the inode's handle and the
+// index's salt, so it is void on a copy and under a new index. Any thread.
+class KeyMap {
+ public:
+  // `folder` is `.voldfs/replica`. Replaces the index with an empty one.
+  static Result<void> create(int folder);
+  static Result<std::unique_ptr<KeyMap>> open(int root, int folder);
+
+  Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type);
+  Result<InodeKey> key_at(int at, const char* name);
+  Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
+  Result<void> enroll(int fd, const InodeKey& key);
+  Result<void> forget(const InodeKey& key);
+
+ private:
+  // Caches one inode whose attribute and record agree. The mutex also covers the attribute of each inode that hashes to
+  // the slot. It is taken before the index's locks, and a thread holds one at most.
+  struct Slot {
+    std::mutex mutex;
+    KernelHandle handle;
+    InodeKey key;
+  };
+
+  KeyMap(int root, int mount_id, unique_fd tables, uint64_t salt)
+      : root_(root), mount_id_(mount_id), salt_(salt), index_(std::move(tables)) {}
+
+  // EXDEV: it is on another file system, which is mounted below the brick.
+  Result<KernelHandle> handle_at(int at, const char* name) const;
+  Slot& slot_of(const KernelHandle& handle);
+  void evict(const KernelHandle& handle);
+  uint32_t checksum(const KernelHandle& handle, const InodeKey& key) const;
+  Result<InodeKey> read_attribute(int fd, const KernelHandle& handle) const;
+  Result<bool> is_linked_with_key(const KernelHandle& handle, const InodeKey& key) const;
+  // REQUIRES: slot.mutex is held.
+  Result<InodeKey> load(Slot& slot, int fd, const KernelHandle& handle);
+  Result<void> assign(Slot& slot, int fd, const KernelHandle& handle, const InodeKey& key);
+
+  const int root_, mount_id_;
+  const uint64_t salt_;
+  InodeIndex index_;
+  std::array<Slot, kKeyCacheSlots> slots_;
+};
+
+}  // namespace voldfs::replica

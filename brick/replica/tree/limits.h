@@ -1,0 +1,25 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace voldfs::replica {
+
+// Keeps a table of the index below the largest file of ext4. A higher serial is EOVERFLOW.
+inline constexpr uint64_t kKeySerialMax = uint64_t{1} << 38;
+inline constexpr size_t kOpenIndexTablesMax = 16;    // the least recently used one is closed
+inline constexpr size_t kKeyCacheSlots = 4096;       // an inode displaces another with the same slot
+inline constexpr size_t kAppliedInodesOpenMax = 64;  // the least recently used one is closed
+inline constexpr size_t kFileLockStripes = 1024;
+
+inline constexpr size_t kRecordedWriteMax = size_t{1} << 20;  // a larger write is short
+inline constexpr size_t kUpdateDataMax = size_t{256} << 10;   // a larger write becomes several updates
+
+// Write-back of a file starts once it has kWriteBackFileBytes of new data. When all files together reach one of the
+// next two limits, it starts for those with kWriteBackBytesMin, and the smaller ones are left to the kernel.
+inline constexpr uint64_t kWriteBackFileBytes = uint64_t{8} << 20;
+inline constexpr uint64_t kWriteBackTotalBytes = uint64_t{64} << 20;
+inline constexpr size_t kWriteBackFilesMax = 4096;
+inline constexpr uint64_t kWriteBackBytesMin = uint64_t{128} << 10;
+
+}  // namespace voldfs::replica

@@ -1,0 +1,174 @@
+#include "brick/replica/tree/record_entries.h"
+
+#include <fcntl.h>
+
+#include <climits>
+#include <cstdio>
+#include <cstring>
+
+#include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/system_call.h"
+
+namespace voldfs::replica {
+namespace {
+
+// The last component of a path, and its directory.
+struct EntryPlace {
+  KeyedInode dir;
+  const char* name = nullptr;
+  unique_fd opened_dir{};
+
+  Item item() const { return {Item::Kind::kEntry, dir.key, name}; }
+  Result<unique_fd> open() const { return open_result(::openat(dir.fd, name, O_PATH | O_NOFOLLOW | O_CLOEXEC)); }
+};
+
+// What an entry led to before the locks were taken. Its descriptor also postpones the freeing of a large file until
+// they have been released.
+struct Occupant {
+  unique_fd fd;  // none: the name was free
+  InodeKey key;
+  struct stat stat {};
+
+  KeyedInode inode() const { return {fd.get(), key}; }
+};
+
+Result<EntryPlace> find_place(Recorder& recorder, int dir, const char* path) {
+  EntryPlace place{{dir, {}}, path};
+  if (const char* slash = std::strrchr(path, '/')) {
+    place.opened_dir.reset(::openat(dir, std::string(path, slash).c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+    if (!place.opened_dir) return recorder.report(Error::from_errno(), {});
+    place.dir.fd = place.opened_dir.get();
+    place.name = slash + 1;
+  }
+  if (!is_entry_name(place.name)) return fail(std::strlen(place.name) > NAME_MAX ? ENAMETOOLONG : EINVAL);
+  const auto key = recorder.ensure_key(place.dir.fd);
+  if (!key) return fail(key.error());
+  if (Tree::is_local(*key, place.name)) return fail(EPERM);
+  place.dir.key = *key;
+  return place;
+}
+
+// Gives no key to an inode that lacks one, so that a full disk does not prevent its removal.
+Result<Occupant> find_occupant(Recorder& recorder, const EntryPlace& place) {
+  const auto failed = [&](Error error) { return recorder.report(error, std::array{place.item()}); };
+  auto fd = place.open();
+  if (!fd) return fd.error().code == ENOENT ? Result<Occupant>() : failed(fd.error());
+  const auto key = recorder.tree.key_of(fd->get());
+  if (!key && key.error().code != ENODATA) return failed(key.error());
+  Occupant occupant{std::move(*fd), key.value_or(InodeKey())};
+  if (::fstat(occupant.fd.get(), &occupant.stat) != 0) return failed(Error::from_errno());
+  return occupant;
+}
+
+// False only if another change has come in between, so a loop on this ends. An error is left to the system call.
+bool is_current(Recorder& recorder, const EntryPlace& place, const Occupant& occupant) {
+  struct stat now {};
+  if (::fstatat(place.dir.fd, place.name, &now, AT_SYMLINK_NOFOLLOW) != 0) return errno != ENOENT || !occupant.fd;
+  if (!occupant.fd || now.st_ino != occupant.stat.st_ino) return false;
+  return !occupant.key.is_none() || !recorder.tree.key_of(occupant.fd.get());
+}
+
+// Returns `cause`. Only the directory's new mtime remains.
+tl::unexpected<Error> undo_create(RecordedChange& change, const EntryPlace& place, Error cause) {
+  if (::unlinkat(place.dir.fd, place.name, 0) != 0 && ::unlinkat(place.dir.fd, place.name, AT_REMOVEDIR) != 0)
+    return change.diverged(cause);
+  const auto recorded = change.record({.op = TreeUpdate::Op::kSetStat}, {place.dir});
+  return recorded ? change.failed(cause) : fail(cause);
+}
+
+// The encoded state of a file without links, of which the secondaries know nothing. Empty for any other inode.
+Result<std::vector<std::byte>> describe_if_unlinked(int fd) {
+  std::vector<std::byte> encoded;
+  const auto stat = read_stat(fd);
+  if (!stat) return fail(stat.error());
+  if (stat->links != 0) return encoded;
+  if (stat->size != 0) return fail(ENOENT);  // as the kernel says of a file that has lost its last link
+  const auto state = open_entry(fd, "").and_then([](const unique_fd& file) { return read_state(file.get()); });
+  if (!state) return fail(state.error());
+  encode_state(*state, encoded);
+  if (encoded.size() > kUpdateDataMax) return fail(E2BIG);
+  return encoded;
+}
+
+}  // namespace
+
+Result<unique_fd> record_create(Recorder& recorder, int dir, const char* path, const MakeEntry& make,
+                                std::string_view target) {
+  const auto place = find_place(recorder, dir, path);
+  if (!place) return fail(place.error());
+  RecordedChange change(recorder, {place->item()});
+  if (const auto begun = change.begin({}); !begun) return fail(begun.error());
+  auto fd = make(place->dir.fd, place->name);
+  if (!fd) return change.failed(fd.error());
+  if (!fd->valid()) fd = place->open();
+  const auto key = fd ? recorder.tree.ensure_key(fd->get()) : fail(fd.error());
+  if (!key) return undo_create(change, *place, key.error());
+  const auto recorded =
+      change.record({.op = TreeUpdate::Op::kCreate, .name = place->name, .data = std::as_bytes(std::span(target))},
+                    {place->dir, {fd->get(), *key}});
+  if (!recorded) return fail(recorded.error());
+  return fd;
+}
+
+Result<void> record_link(Recorder& recorder, int fd, int dir, const char* path) {
+  const auto place = find_place(recorder, dir, path);
+  if (!place) return fail(place.error());
+  const auto key = recorder.ensure_key(fd);
+  const auto before = key ? read_stat(fd) : fail(key.error());
+  if (!before) return fail(before.error());
+  std::vector<Item> items{place->item()};
+  // The key of a file made with O_TMPFILE may be older than the last checkpoint, so it does not show that all is new.
+  if (before->links == 0) items.push_back({Item::Kind::kData, *key, {}, 0, Item::kToEnd});
+  RecordedChange change(recorder, std::move(items));
+  if (auto begun = change.begin(*key); !begun) return begun;
+  const auto state = describe_if_unlinked(fd);
+  if (!state) return change.failed(state.error());
+  if (::linkat(fd, "", place->dir.fd, place->name, AT_EMPTY_PATH) != 0) return change.failed(Error::from_errno());
+  const auto op = state->empty() ? TreeUpdate::Op::kLink : TreeUpdate::Op::kCreateWithState;
+  return change.record({.op = op, .name = place->name, .data = *state}, {place->dir, {fd, *key}});
+}
+
+Result<void> record_unlink(Recorder& recorder, int dir, const char* path, int flags) {
+  const auto place = find_place(recorder, dir, path);
+  if (!place) return fail(place.error());
+  while (true) {
+    const auto victim = find_occupant(recorder, *place);
+    if (!victim || !victim->fd) return victim ? fail(ENOENT) : fail(victim.error());
+    RecordedChange change(recorder, {place->item()});
+    if (auto begun = change.begin(victim->key); !begun) return begun;
+    if (!is_current(recorder, *place, *victim)) continue;
+    if (::unlinkat(place->dir.fd, place->name, flags) != 0) return change.failed(Error::from_errno());
+    return change.record({.op = TreeUpdate::Op::kUnlink, .argument = static_cast<uint32_t>(flags), .name = place->name},
+                         {place->dir, victim->inode()});
+  }
+}
+
+Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_path, int to_dir, const char* to_path,
+                           unsigned flags) {
+  if (flags & ~(RENAME_NOREPLACE | RENAME_EXCHANGE)) return fail(EINVAL);
+  const auto from = find_place(recorder, from_dir, from_path);
+  const auto to = from ? find_place(recorder, to_dir, to_path) : fail(from.error());
+  if (!to) return fail(to.error());
+  while (true) {
+    const auto source = find_occupant(recorder, *from);
+    if (!source || !source->fd) return source ? fail(ENOENT) : fail(source.error());
+    const auto target = find_occupant(recorder, *to);
+    if (!target) return fail(target.error());
+    std::vector<Item> items{from->item(), to->item()};
+    // On XFS an exchange changes the mtime of a directory that gets another parent.
+    const auto is_touched = [&](const Occupant& moved) {
+      return (flags & RENAME_EXCHANGE) && S_ISDIR(moved.stat.st_mode) && !moved.key.is_none();
+    };
+    for (const Occupant* moved : {&*source, &*target})
+      if (is_touched(*moved)) items.push_back({Item::Kind::kAttributes, moved->key});
+    RecordedChange change(recorder, std::move(items));
+    if (auto begun = change.begin(target->key); !begun) return begun;
+    if (!is_current(recorder, *from, *source) || !is_current(recorder, *to, *target)) continue;
+    if (::renameat2(from->dir.fd, from->name, to->dir.fd, to->name, flags) != 0)
+      return change.failed(Error::from_errno());
+    return change.record({.op = TreeUpdate::Op::kRename, .argument = flags, .name = from->name, .new_name = to->name},
+                         {from->dir, to->dir, target->inode(), is_touched(*source) ? source->inode() : KeyedInode()});
+  }
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,136 @@
+#include "brick/replica/tree/record_inodes.h"
+
+#include <fcntl.h>
+
+#include <algorithm>
+
+#include "brick/store/disk/small_file.h"
+#include "brick/store/disk/xattr.h"
+
+namespace voldfs::replica {
+namespace {
+
+Item data_item(const InodeKey& file, uint64_t begin, uint64_t end) { return {Item::Kind::kData, file, {}, begin, end}; }
+
+// Returns `error`. A call that fails may already have changed the mtime, the size, set-id bits and capabilities.
+tl::unexpected<Error> record_failure(RecordedChange& change, const KeyedInode& inode, Error error) {
+  const auto capability = store::get_xattr(inode.fd, "security.capability", {});
+  const bool has_capability = capability || capability.error().code != ENODATA;
+  const auto recorded = change.record({.op = TreeUpdate::Op::kFailedCall, .argument = has_capability}, {inode});
+  return recorded ? change.failed(error) : fail(error);
+}
+
+// Each piece has the size that the file would have had if the write had ended there.
+Result<void> record_pieces(RecordedChange& change, const KeyedInode& file, std::span<const std::byte> data,
+                           uint64_t offset, uint64_t size_before) {
+  auto stat = read_stat(file.fd);
+  if (!stat) return change.diverged(stat.error());
+  if (stat->links == 0) return {};
+  while (!data.empty()) {
+    const auto piece = data.first(std::min(data.size(), kUpdateDataMax));
+    stat->size = std::max(size_before, offset + piece.size());
+    change.append({.op = TreeUpdate::Op::kWrite, .offset = offset, .inodes = {{file.key, *stat}}, .data = piece});
+    offset += piece.size();
+    data = data.subspan(piece.size());
+  }
+  return {};
+}
+
+// After a full disk has stopped the zeroing of a range somewhere. The kernel zeroes the partial blocks at its two ends
+// in place, and turns the others into holes or unwritten extents, which SEEK_HOLE finds.
+Result<void> record_partial_zeroing(RecordedChange& change, const KeyedInode& file, off_t begin, off_t end) {
+  const auto reader = open_entry(file.fd, "");
+  if (!reader) return fail(reader.error());
+  struct stat stat {};
+  if (::fstat(file.fd, &stat) != 0) return fail_errno();
+  end = std::min(end, stat.st_size);
+  if (begin >= end) return {};
+  const off_t edge_size = std::min<off_t>(stat.st_blksize, end - begin);
+  std::vector<std::byte> edge(edge_size);
+  for (const off_t at : {begin, end - edge_size}) {
+    if (::pread(reader->get(), edge.data(), edge.size(), at) != edge_size) return fail(EIO);
+    if (auto recorded = record_pieces(change, file, edge, at, stat.st_size); !recorded) return recorded;
+  }
+  for (off_t at = begin; at < end;) {
+    const off_t hole = ::lseek(reader->get(), at, SEEK_HOLE);
+    if (hole < 0) return fail_errno();
+    if (hole >= end) break;
+    const off_t data = ::lseek(reader->get(), hole, SEEK_DATA);
+    if (data < 0 && errno != ENXIO) return fail_errno();
+    at = data < 0 ? end : std::clamp(data, hole + 1, end);
+    TreeUpdate punch{.op = TreeUpdate::Op::kAllocate,
+                     .argument = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                     .offset = static_cast<uint64_t>(hole),
+                     .size = static_cast<uint64_t>(at - hole)};
+    if (auto recorded = change.record(std::move(punch), {file}); !recorded) return recorded;
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<void> record_attributes(Recorder& recorder, int fd, TreeUpdate update, const std::function<int()>& call) {
+  const auto key = recorder.ensure_key(fd);
+  if (!key) return fail(key.error());
+  RecordedChange change(recorder, {{Item::Kind::kAttributes, *key}});
+  if (auto begun = change.begin(*key); !begun) return begun;
+  if (call() == 0) return change.record(std::move(update), {{fd, *key}});
+  const Error error = Error::from_errno();
+  return update.op == TreeUpdate::Op::kSetOwner ? record_failure(change, {fd, *key}, error) : change.failed(error);
+}
+
+Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::function<int()>& call) {
+  if (size < 0) return fail(EINVAL);
+  const auto key = recorder.ensure_key(fd);
+  if (!key) return fail(key.error());
+  RecordedChange change(recorder, {data_item(*key, size, Item::kToEnd)});
+  if (auto begun = change.begin(*key); !begun) return begun;
+  if (call() != 0) return record_failure(change, {fd, *key}, Error::from_errno());
+  return change.record({.op = TreeUpdate::Op::kTruncate}, {{fd, *key}});
+}
+
+Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byte> data, off_t offset, bool appends) {
+  if (offset < 0) return fail(EINVAL);
+  if (data.empty()) return 0;
+  data = data.first(std::min(data.size(), kRecordedWriteMax));
+  const auto key = recorder.ensure_key(fd);
+  if (!key) return fail(key.error());
+  // The range has to be named before the file is locked. So an append starts again if the end was elsewhere.
+  for (uint64_t at = offset;;) {
+    RecordedChange change(recorder, {data_item(*key, at, at + data.size())});
+    if (const auto begun = change.begin(*key, data.size()); !begun) return fail(begun.error());
+    const auto before = read_stat(fd);
+    if (!before) return change.failed(before.error());
+    if (appends && std::exchange(at, before->size) != before->size) continue;
+    const ssize_t size = ::pwrite(fd, data.data(), data.size(), static_cast<off_t>(at));
+    if (size < 0) return record_failure(change, {fd, *key}, Error::from_errno());
+    const auto written = data.first(static_cast<size_t>(size));
+    recorder.tree.note_written(*key, written.size());
+    return record_pieces(change, {fd, *key}, written, at, before->size).map([&] { return written.size(); });
+  }
+}
+
+Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size) {
+  constexpr int kZeroing = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE;
+  if (mode & ~(kZeroing | FALLOC_FL_KEEP_SIZE)) return fail(EOPNOTSUPP);
+  if (offset < 0 || size <= 0) return fail(EINVAL);
+  if (size > INT64_MAX - offset) return fail(EFBIG);
+  const auto key = recorder.ensure_key(fd);
+  if (!key) return fail(key.error());
+  const KeyedInode file{fd, *key};
+  RecordedChange change(recorder, {data_item(*key, offset, mode & kZeroing ? offset + size : offset)});
+  if (auto begun = change.begin(*key); !begun) return begun;
+  if (::fallocate(fd, mode, offset, size) == 0) {
+    return change.record({.op = TreeUpdate::Op::kAllocate,
+                          .argument = static_cast<uint32_t>(mode),
+                          .offset = static_cast<uint64_t>(offset),
+                          .size = static_cast<uint64_t>(size)},
+                         {file});
+  }
+  const auto failure = record_failure(change, file, Error::from_errno());
+  if (!(mode & kZeroing) || !store::is_full(failure.value())) return failure;
+  const auto recorded = record_partial_zeroing(change, file, offset, offset + size);
+  return recorded ? failure : change.diverged(recorded.error());
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,20 @@
+#pragma once
+
+#include <functional>
+#include <span>
+
+#include "brick/replica/tree/recorded_change.h"
+
+// Makes and records the changes of one inode's attributes or data for a RecordingDisk. Arguments and errors are those
+// of the system calls.
+namespace voldfs::replica {
+
+// In both, `call` is the system call. `update` describes it, and lacks only the post-image.
+Result<void> record_attributes(Recorder& recorder, int fd, TreeUpdate update, const std::function<int()>& call);
+Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::function<int()>& call);
+
+// Returns how much was written.
+Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byte> data, off_t offset, bool appends);
+Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size);
+
+}  // namespace voldfs::replica

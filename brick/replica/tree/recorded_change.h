@@ -1,0 +1,63 @@
+#pragma once
+
+#include <array>
+#include <initializer_list>
+#include <mutex>
+#include <optional>
+#include <vector>
+
+#include "brick/replica/tree/limits.h"
+#include "brick/replica/tree/tree.h"
+#include "brick/replica/tree/update_codec.h"
+#include "brick/replica/tree/update_sink.h"
+
+namespace voldfs::replica {
+
+// What the changes of one RecordingDisk share. The locks make the order of the updates one in which the system calls
+// could have run. A file's lock covers its data, attributes and link count. The namespace lock covers every change but
+// those of data, and is taken second. No lock of the store is taken under either.
+struct Recorder {
+  Tree& tree;
+  UpdateSink& sink;
+  std::array<std::mutex, kFileLockStripes> file_locks{};
+  std::mutex namespace_lock{};
+
+  // Returns `error`. Tells the sink first if it means that the disk has failed, and not just refused the call.
+  tl::unexpected<Error> report(Error error, std::span<const Item> items);
+  Result<InodeKey> ensure_key(int fd);
+};
+
+struct KeyedInode {
+  int fd = -1;  // borrowed
+  InodeKey key;
+};
+
+// One change at a primary. It holds the sink's ticket and the locks from begin() until its destruction.
+class RecordedChange {
+ public:
+  RecordedChange(Recorder& recorder, std::vector<Item> items) : recorder_(recorder), items_(std::move(items)) {}
+  ~RecordedChange();
+  RecordedChange(const RecordedChange&) = delete;
+  RecordedChange& operator=(const RecordedChange&) = delete;
+
+  // Locks `file` unless it is none, and the namespace if an item is not of data.
+  Result<void> begin(const InodeKey& file, size_t data_bytes = 0);
+
+  // Appends `update` with the post-images of those `inodes` that have a key. An inode without links exists only on the
+  // primary: if it is the first one, nothing is appended, and any other one is forgotten.
+  Result<void> record(TreeUpdate update, std::initializer_list<KeyedInode> inodes);
+  // Appends an update that has its post-images.
+  void append(const TreeUpdate& update);
+
+  // Both return `error`: of a call that has failed, and of a change that was made but cannot be described.
+  tl::unexpected<Error> failed(Error error) { return recorder_.report(error, items_); }
+  tl::unexpected<Error> diverged(Error error);
+
+ private:
+  Recorder& recorder_;
+  const std::vector<Item> items_;
+  std::optional<UpdateSink::Ticket> ticket_;
+  std::unique_lock<std::mutex> file_lock_, namespace_lock_;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,227 @@
+#include "brick/replica/tree/recording_disk.h"
+
+#include <fcntl.h>
+#include <sys/uio.h>
+
+#include <algorithm>
+#include <cstdlib>
+
+#include "brick/replica/tree/record_entries.h"
+#include "brick/replica/tree/record_inodes.h"
+#include "brick/replica/tree/system_call.h"
+
+namespace voldfs::replica {
+namespace {
+
+int with_errno(Error error) {
+  errno = error.code;
+  return -1;
+}
+
+template <class T>
+int as_status(const Result<T>& result) {
+  return result ? 0 : with_errno(result.error());
+}
+
+Result<unique_fd> without_descriptor(int returned) {
+  return call_result(returned).map([] { return unique_fd(); });
+}
+
+// Calls `use` with a descriptor of `path` in `at`, or with `at` if the path is empty.
+template <class Use>
+Result<void> with_inode_at(int at, const char* path, const Use& use) {
+  if (*path == '\0') return use(at);
+  const unique_fd fd(::openat(at, path, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  return fd ? use(fd.get()) : fail_errno();
+}
+
+template <class Call>
+int change_attributes_at(Recorder& recorder, int at, const char* path, TreeUpdate update, const Call& call) {
+  return as_status(with_inode_at(
+      at, path, [&](int fd) { return record_attributes(recorder, fd, std::move(update), [&] { return call(fd); }); }));
+}
+
+int sync_everywhere(Recorder& recorder, int fd, SyncScope scope, const std::function<int()>& call) {
+  const auto key = scope == SyncScope::kFileSystem ? store::kRootKey : recorder.ensure_key(fd);
+  if (!key) return with_errno(key.error());
+  return as_status(recorder.sink.sync(*key, scope, [&] { return call_result(call()); }));
+}
+
+}  // namespace
+
+RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink) : recorder_(new Recorder{tree, sink}) {}
+RecordingDisk::~RecordingDisk() = default;
+
+// O_TMPFILE needs no update: the secondaries learn of the file when it is linked.
+int RecordingDisk::openat(int dir, const char* path, int flags, mode_t mode) {
+  if (flags & O_CREAT) {
+    auto made = record_create(*recorder_, dir, path, [&](int parent, const char* name) {
+      return open_result(Disk::openat(parent, name, flags | O_EXCL, mode));
+    });
+    if (made) return made->release();
+    if (made.error().code != EEXIST || (flags & O_EXCL)) return with_errno(made.error());
+  }
+  unique_fd fd(Disk::openat(dir, path, flags & ~(O_CREAT | O_TRUNC), mode));
+  if (!fd || ((flags & O_TRUNC) && ftruncate(fd.get(), 0) != 0)) return -1;
+  return fd.release();
+}
+
+int RecordingDisk::mkdirat(int dir, const char* path, mode_t mode) {
+  // The store often makes sure that a folder exists, and that should not cost a sync of the dirty-region logs.
+  if (::faccessat(dir, path, F_OK, AT_SYMLINK_NOFOLLOW | AT_EACCESS) == 0) return with_errno(Error(EEXIST));
+  const auto make = [&](int parent, const char* name) { return without_descriptor(Disk::mkdirat(parent, name, mode)); };
+  return as_status(record_create(*recorder_, dir, path, make));
+}
+
+int RecordingDisk::mknodat(int dir, const char* path, mode_t mode, dev_t device) {
+  const auto make = [&](int parent, const char* name) {
+    return without_descriptor(Disk::mknodat(parent, name, mode, device));
+  };
+  return as_status(record_create(*recorder_, dir, path, make));
+}
+
+int RecordingDisk::symlinkat(const char* target, int dir, const char* path) {
+  const auto make = [&](int parent, const char* name) {
+    return without_descriptor(Disk::symlinkat(target, parent, name));
+  };
+  return as_status(record_create(*recorder_, dir, path, make, target));
+}
+
+int RecordingDisk::linkat(int from_dir, const char* from, int to_dir, const char* to, int flags) {
+  if (flags & ~AT_EMPTY_PATH) return with_errno(Error(EINVAL));
+  return as_status(with_inode_at(from_dir, from, [&](int fd) { return record_link(*recorder_, fd, to_dir, to); }));
+}
+
+int RecordingDisk::unlinkat(int dir, const char* path, int flags) {
+  return as_status(record_unlink(*recorder_, dir, path, flags));
+}
+
+int RecordingDisk::renameat2(int from_dir, const char* from, int to_dir, const char* to, unsigned flags) {
+  return as_status(record_rename(*recorder_, from_dir, from, to_dir, to, flags));
+}
+
+int RecordingDisk::fchownat(int at, const char* path, uid_t uid, gid_t gid) {
+  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetOwner},
+                              [&](int inode) { return Disk::fchownat(inode, "", uid, gid); });
+}
+
+int RecordingDisk::fchmod(int fd, mode_t mode) {
+  return change_attributes_at(*recorder_, fd, "", {.op = TreeUpdate::Op::kSetStat},
+                              [&](int inode) { return Disk::fchmod(inode, mode); });
+}
+
+int RecordingDisk::utimensat(int at, const char* path, const timespec* times) {
+  const bool sets_atime = times == nullptr || times[0].tv_nsec != UTIME_OMIT;
+  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetStat, .argument = sets_atime},
+                              [&](int inode) { return Disk::utimensat(inode, "", times); });
+}
+
+int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) {
+  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetXattr, .name = name, .data = value},
+                              [&](int inode) { return Disk::setxattrat(inode, "", name, value, flags); });
+}
+
+int RecordingDisk::removexattrat(int at, const char* path, const char* name) {
+  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kRemoveXattr, .name = name},
+                              [&](int inode) { return Disk::removexattrat(inode, "", name); });
+}
+
+int RecordingDisk::set_flags(int fd, int flags) {
+  return change_attributes_at(*recorder_, fd, "",
+                              {.op = TreeUpdate::Op::kSetFlags, .argument = static_cast<uint32_t>(flags)},
+                              [&](int inode) { return Disk::set_flags(inode, flags); });
+}
+
+ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
+  const ssize_t size = Disk::pread(fd, out, offset);
+  if (size >= 0) return size;
+  const Error error = Error::from_errno();
+  const auto begin = static_cast<uint64_t>(offset);
+  std::vector<Item> items;
+  if (const auto key = recorder_->tree.key_of(fd))
+    items.push_back({Item::Kind::kData, *key, {}, begin, begin + out.size()});
+  return with_errno(recorder_->report(error, items).value());
+}
+
+ssize_t RecordingDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) {
+  const int open_flags = ::fcntl(fd, F_GETFL);
+  if (open_flags < 0) return -1;
+  const auto size = record_write(*recorder_, fd, data, offset, (flags & RWF_APPEND) || (open_flags & O_APPEND));
+  if (!size) return with_errno(size.error());
+  const int synced = flags & RWF_SYNC ? fsync(fd) : flags & RWF_DSYNC ? fdatasync(fd) : 0;
+  return synced == 0 ? static_cast<ssize_t>(*size) : -1;
+}
+
+// A read and a write, so that no update depends on a second file.
+ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
+  if (Disk::copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;  // checks the arguments
+  struct stat source {};
+  struct stat target {};
+  if (::fstat(from, &source) != 0 || ::fstat(to, &target) != 0) return -1;
+  if (*from_offset >= source.st_size) return 0;
+  size = std::min<size_t>(size, source.st_size - *from_offset);
+  const bool overlaps =
+      source.st_ino == target.st_ino && static_cast<size_t>(std::abs(*from_offset - *to_offset)) < size;
+  if (overlaps) return with_errno(Error(EINVAL));
+  std::vector<std::byte> buffer(std::min(size, kUpdateDataMax));
+  ssize_t copied = pread(from, buffer, *from_offset);
+  if (copied > 0) copied = pwrite(to, std::span(buffer).first(static_cast<size_t>(copied)), *to_offset, 0);
+  if (copied <= 0) return copied;
+  *from_offset += copied;
+  *to_offset += copied;
+  return copied;
+}
+
+int RecordingDisk::ftruncate(int fd, off_t size) {
+  return as_status(record_truncate(*recorder_, fd, size, [&] { return Disk::ftruncate(fd, size); }));
+}
+
+int RecordingDisk::truncate(int fd, off_t size) {
+  return as_status(record_truncate(*recorder_, fd, size, [&] { return Disk::truncate(fd, size); }));
+}
+
+int RecordingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
+  return as_status(record_allocate(*recorder_, fd, mode, offset, size));
+}
+
+// Takes no lock, because the callers order their stores into the same bytes.
+void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
+                                 const std::function<void()>& change) {
+  RecordedChange recorded(*recorder_, {});
+  if (!recorded.begin({})) std::abort();  // a sink admits every change without items
+  change();
+  recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes});
+}
+
+int RecordingDisk::fsync(int fd) {
+  return sync_everywhere(*recorder_, fd, SyncScope::kInode, [&] { return Disk::fsync(fd); });
+}
+
+int RecordingDisk::fdatasync(int fd) {
+  return sync_everywhere(*recorder_, fd, SyncScope::kData, [&] { return Disk::fdatasync(fd); });
+}
+
+int RecordingDisk::syncfs(int fd) {
+  return sync_everywhere(*recorder_, fd, SyncScope::kFileSystem, [&] { return Disk::syncfs(fd); });
+}
+
+// A caller that waits relies on the data being written, so the secondaries have to write theirs too.
+int RecordingDisk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
+  const auto call = [&] { return Disk::sync_file_range(fd, offset, size, flags); };
+  return flags & SYNC_FILE_RANGE_WAIT_AFTER ? sync_everywhere(*recorder_, fd, SyncScope::kData, call) : call();
+}
+
+bool RecordingDisk::is_replicated() const { return true; }
+
+Result<InodeKey> RecordingDisk::key_at(int at, const char* path) {
+  const auto key = recorder_->tree.ensure_key_at(at, path);
+  return key ? key : recorder_->report(key.error(), {});
+}
+
+Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, int flags) {
+  auto fd = recorder_->tree.open_inode(key, flags, type);
+  if (!fd) return recorder_->report(fd.error(), {});
+  return fd;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,123 @@
+#include "brick/replica/tree/tree.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <system_error>
+
+#include "brick/replica/tree/key_map.h"
+#include "brick/replica/tree/system_call.h"
+#include "brick/replica/tree/write_back.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/id_folder.h"
+
+namespace voldfs::replica {
+namespace {
+
+constexpr char kTreeFolder[] = "replica";
+constexpr std::array<std::string_view, 11> kSharedInDot{"backup",   "index",   "mover", "named", "open", "parked",
+                                                        "sessions", "settled", "tmp",   "tombs", "txn"};
+
+Result<unique_fd> open_tree_folder(int dot) {
+  return open_result(::openat(dot, kTreeFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+}
+
+// It does not wait for the disk, because that would consume an error that the next fsync has to report.
+void submit_dirty_pages(const Tree& tree, const InodeKey& file) {
+  if (const auto fd = tree.open_inode(file, O_RDONLY | O_NONBLOCK, S_IFREG))
+    ::sync_file_range(fd->get(), 0, 0, SYNC_FILE_RANGE_WRITE);
+}
+
+}  // namespace
+
+Result<void> Tree::create(int root, int dot) {
+  const store::RootScope scope;
+  // The links in index/ may hold keys of an earlier set. Without the root's link, the store writes them all again.
+  const std::string root_link = "index/" + store::IdFolder::path(kRootId);
+  if (::unlinkat(dot, root_link.c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (::mkdirat(dot, kTreeFolder, S_IRWXU) != 0 && errno != EEXIST) return fail_errno();
+  const auto folder = open_tree_folder(dot);
+  if (!folder) return fail(folder.error());
+  if (auto made = KeyMap::create(folder->get()); !made) return made;
+  const auto keys = KeyMap::open(root, folder->get());
+  if (!keys) return fail(keys.error());
+  if (auto enrolled = (*keys)->enroll(root, store::kRootKey); !enrolled) return enrolled;
+  if (auto enrolled = (*keys)->enroll(dot, store::kDotKey); !enrolled) return enrolled;
+  // open() restores the two records from the attributes, so their table needs no sync.
+  for (const int fd : {folder->get(), dot, root})
+    if (::fsync(fd) != 0) return fail_errno();
+  return {};
+}
+
+Explained<std::unique_ptr<Tree>> Tree::open(int root, int dot) {
+  const auto unreadable = [](Error error) {
+    return explain("The replica's index .voldfs/replica/inodes cannot be read: " +
+                   std::generic_category().message(error.code) + ". Check the disk, or replace the replica.");
+  };
+  auto folder = open_tree_folder(dot);
+  if (!folder) return unreadable(folder.error());
+  auto keys = KeyMap::open(root, folder->get());
+  if (!keys) return unreadable(keys.error());
+  for (const auto& [fd, expected] : {std::pair(root, store::kRootKey), std::pair(dot, store::kDotKey)}) {
+    const auto key = (*keys)->key_at(fd, "");
+    if (!key && key.error().code != ENODATA) return unreadable(key.error());
+    if (!key || *key != expected)
+      return explain("The directory is a copy of a replica, and cannot take its place. Add an empty replica instead.");
+  }
+  return std::unique_ptr<Tree>(new Tree(root, dot, std::move(*folder), std::move(*keys)));
+}
+
+Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys)
+    : root_(root),
+      dot_(dot),
+      folder_(std::move(folder)),
+      keys_(std::move(keys)),
+      write_back_(std::make_unique<WriteBack>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
+
+Tree::~Tree() = default;
+
+bool Tree::is_local(const InodeKey& dir, std::string_view name) {
+  return dir == store::kDotKey && std::ranges::find(kSharedInDot, name) == kSharedInDot.end();
+}
+
+Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) const {
+  return keys_->open_inode(key, flags, type);
+}
+
+Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
+Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
+Result<void> Tree::forget(const InodeKey& key) { return keys_->forget(key); }
+
+void Tree::begin_term(uint64_t term) {
+  const std::lock_guard lock(mutex_);
+  next_key_ = std::max(next_key_, InodeKey{term, 1});
+}
+
+InodeKey Tree::next_key() const {
+  const std::lock_guard lock(mutex_);
+  return next_key_;
+}
+
+Result<InodeKey> Tree::take_key() {
+  const std::lock_guard lock(mutex_);
+  if (next_key_.term == 0) return fail(ENODATA);
+  return InodeKey{next_key_.term, next_key_.serial++};
+}
+
+Result<InodeKey> Tree::ensure_key(int fd) {
+  return keys_->ensure_key(fd, [this] { return take_key(); });
+}
+
+Result<InodeKey> Tree::ensure_key_at(int dir, const char* name) {
+  if (*name == '\0') return ensure_key(dir);
+  if (auto key = key_at(dir, name); key || key.error().code != ENODATA) return key;
+  const unique_fd fd(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  return fd ? ensure_key(fd.get()) : fail_errno();
+}
+
+void Tree::note_written(const InodeKey& file, uint64_t bytes) { write_back_->note(file, bytes); }
+uint64_t Tree::unwritten_bytes() const { return write_back_->backlog_bytes(); }
+
+}  // namespace voldfs::replica

@@ -1,0 +1,47 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <mutex>
+#include <thread>
+#include <unordered_map>
+#include <utility>
+
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+// Starts the write-back of files long before the kernel would. Otherwise dirty pages pile up until the kernel throttles
+// the thread that applies all updates. See limits.h for when. Any thread.
+class WriteBack {
+ public:
+  // `submit` hands a file's dirty pages to the disk, and blocks while that is busy. It runs on this object's thread.
+  explicit WriteBack(std::function<void(const InodeKey&)> submit) : submit_(std::move(submit)) {}
+  ~WriteBack();
+  WriteBack(const WriteBack&) = delete;
+  WriteBack& operator=(const WriteBack&) = delete;
+
+  void note(const InodeKey& file, uint64_t bytes);
+  // Bytes that are due and not yet submitted. The primary bounds this by delaying writers.
+  uint64_t backlog_bytes() const { return backlog_bytes_.load(std::memory_order_relaxed); }
+
+ private:
+  void enqueue(const InodeKey& file, uint64_t bytes);  // REQUIRES: mutex_ is held
+  void run();
+
+  const std::function<void(const InodeKey&)> submit_;
+  std::atomic<uint64_t> backlog_bytes_ = 0;
+
+  std::mutex mutex_;  // guards all that follows; a leaf
+  std::condition_variable wake_;
+  std::unordered_map<InodeKey, uint64_t, store::InodeKeyHash> dirty_;  // not yet due
+  uint64_t dirty_bytes_ = 0;
+  std::deque<std::pair<InodeKey, uint64_t>> due_;
+  bool is_stopping_ = false;
+  std::thread thread_;  // started when it is first needed
+};
+
+}  // namespace voldfs::replica
