@@ -1,11 +1,14 @@
 #include "brick/replica/tree/inode_index.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <algorithm>
+#include <charconv>
 #include <span>
 #include <string>
 
+#include "brick/base/listing.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/credentials.h"
@@ -39,6 +42,23 @@ Result<unique_fd> open_index_table(int folder, uint64_t term, bool create) {
   auto table = open_result(::openat(folder, name.c_str(), kFlags));
   if (table || table.error().code != EROFS) return table;
   return open_result(::openat(folder, name.c_str(), kFlags & ~O_RDWR));
+}
+
+// Appends the table's keys from `next` on, until `keys` has `count`.
+Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<InodeKey>& keys) {
+  std::array<IndexRecord, kRecordsInBlock> block{};
+  while (keys.size() < count) {
+    const off_t offset = ::lseek(table, record_offset(next.serial), SEEK_DATA);
+    if (offset < 0) return errno == ENXIO ? Result<void>() : fail_errno();
+    const ssize_t size = ::pread(table, block.data(), sizeof block, offset);
+    if (size < 0) return fail_errno();
+    next.serial = static_cast<uint64_t>(offset) / sizeof(IndexRecord);
+    for (size_t i = 0; i < static_cast<size_t>(size) / sizeof(IndexRecord) && keys.size() < count; ++i)
+      if (block[i].handle.size != 0) keys.push_back({next.term, next.serial + i});
+    if (size != sizeof block) break;
+    next.serial += block.size();
+  }
+  return {};
 }
 
 }  // namespace
@@ -90,6 +110,37 @@ Result<IndexRecord> InodeIndex::erase(const InodeKey& key) {
   if (is_unused && ::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, block_offset, sizeof block) == 0)
     return old;
   return write_index_record(fd, key.serial, {}).map([&] { return old; });
+}
+
+Result<std::vector<InodeIndex::TableSize>> InodeIndex::list_tables() const {
+  const auto names = names_in(folder_.get());
+  if (!names) return fail(names.error());
+  std::vector<TableSize> tables;
+  for (const std::string& name : *names) {
+    uint64_t term = 0;
+    std::from_chars(name.data(), name.data() + name.size(), term);
+    if (name != std::to_string(term)) continue;
+    struct stat stat {};
+    if (::fstatat(folder_.get(), name.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
+    tables.push_back({{term, std::max<uint64_t>(1, stat.st_size / sizeof(IndexRecord))},
+                      stat.st_blocks * S_BLKSIZE / sizeof(IndexRecord)});
+  }
+  std::ranges::sort(tables, {}, &TableSize::limit);
+  return tables;
+}
+
+Result<std::vector<InodeKey>> InodeIndex::keys_from(const InodeKey& first, size_t count) {
+  const auto sizes = list_tables();
+  if (!sizes) return fail(sizes.error());
+  std::vector<InodeKey> keys;
+  for (const TableSize& size : *sizes) {
+    const InodeKey next = std::max(first, InodeKey{size.limit.term, 1});
+    if (next >= size.limit || keys.size() == count) continue;
+    const auto table = table_of(next, false);
+    if (!table || !*table) return table ? fail(ENOENT) : fail(table.error());
+    if (const auto read = collect_keys((*table)->get(), next, count, keys); !read) return fail(read.error());
+  }
+  return keys;
 }
 
 }  // namespace voldfs::replica

@@ -32,6 +32,11 @@ static_assert(sizeof(IndexRecord) == 32);
 // record may be missing or outdated. Any thread.
 class InodeIndex {
  public:
+  struct TableSize {
+    InodeKey limit;  // one after its last record
+    uint64_t records_allocated = 0;
+  };
+
   explicit InodeIndex(unique_fd folder) : folder_(std::move(folder)) {}
 
   // A record that is absent has no handle.
@@ -39,6 +44,10 @@ class InodeIndex {
   Result<void> put(const InodeKey& key, const IndexRecord& record);
   // Returns the old record. A block whose last record goes is given back to the file system.
   Result<IndexRecord> erase(const InodeKey& key);
+
+  // Both ascend.
+  Result<std::vector<TableSize>> list_tables() const;
+  Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count);
 
  private:
   using Table = std::shared_ptr<const unique_fd>;  // a thread may still use a table that has left the cache

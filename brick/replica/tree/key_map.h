@@ -29,6 +29,7 @@ class KeyMap {
   Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
   Result<void> enroll(int fd, const InodeKey& key);
   Result<void> forget(const InodeKey& key);
+  InodeIndex& index() { return index_; }
 
  private:
   // Caches one inode whose attribute and record agree. The mutex also covers the attribute of each inode that hashes to

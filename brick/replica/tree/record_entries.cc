@@ -118,7 +118,7 @@ Result<void> record_link(Recorder& recorder, int fd, int dir, const char* path) 
   if (!before) return fail(before.error());
   std::vector<Item> items{place->item()};
   // The key of a file made with O_TMPFILE may be older than the last checkpoint, so it does not show that all is new.
-  if (before->links == 0) items.push_back({Item::Kind::kData, *key, {}, 0, Item::kToEnd});
+  if (before->links == 0) items.push_back({Item::Kind::kData, *key});
   RecordedChange change(recorder, std::move(items));
   if (auto begun = change.begin(*key); !begun) return begun;
   const auto state = describe_if_unlinked(fd);

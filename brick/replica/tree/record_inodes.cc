@@ -83,10 +83,18 @@ Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::
   if (size < 0) return fail(EINVAL);
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
-  RecordedChange change(recorder, {data_item(*key, size, Item::kToEnd)});
-  if (auto begun = change.begin(*key); !begun) return begun;
-  if (call() != 0) return record_failure(change, {fd, *key}, Error::from_errno());
-  return change.record({.op = TreeUpdate::Op::kTruncate}, {{fd, *key}});
+  // The lost range has to be named before the file is locked. If the file grows meanwhile, all the rest is named.
+  const auto seen = read_stat(fd);
+  if (!seen) return recorder.report(seen.error(), {});
+  for (uint64_t end = std::max<uint64_t>(size, seen->size);; end = Item::kToEnd) {
+    RecordedChange change(recorder, {data_item(*key, size, end)});
+    if (auto begun = change.begin(*key); !begun) return begun;
+    const auto before = read_stat(fd);
+    if (!before) return change.failed(before.error());
+    if (before->size > end) continue;
+    if (call() != 0) return record_failure(change, {fd, *key}, Error::from_errno());
+    return change.record({.op = TreeUpdate::Op::kTruncate}, {{fd, *key}});
+  }
 }
 
 Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byte> data, off_t offset, bool appends) {

@@ -17,8 +17,8 @@ namespace voldfs::replica {
 namespace {
 
 constexpr char kTreeFolder[] = "replica";
-constexpr std::array<std::string_view, 11> kSharedInDot{"backup",   "index",   "mover", "named", "open", "parked",
-                                                        "sessions", "settled", "tmp",   "tombs", "txn"};
+constexpr std::array kSharedInDot{"backup",   "index",   "mover", "named", "open", "parked",     "served",
+                                  "sessions", "settled", "tmp",   "tombs", "txn",  "volume-lock"};
 
 Result<unique_fd> open_tree_folder(int dot) {
   return open_result(::openat(dot, kTreeFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
@@ -89,6 +89,26 @@ Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) 
 Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
 Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
 Result<void> Tree::forget(const InodeKey& key) { return keys_->forget(key); }
+
+Result<std::vector<InodeKey>> Tree::keys_from(const InodeKey& first, size_t count) const {
+  return keys_->index().keys_from(first, count);
+}
+
+Result<InodeKey> Tree::key_limit() const {
+  return keys_->index().list_tables().map(
+      [](const auto& tables) { return tables.empty() ? InodeKey() : tables.back().limit; });
+}
+
+Result<uint64_t> Tree::count_keys(const InodeKey& first, const InodeKey& limit) const {
+  const auto tables = keys_->index().list_tables();
+  if (!tables) return fail(tables.error());
+  uint64_t count = 0;
+  for (const InodeIndex::TableSize& table : *tables) {
+    const InodeKey begin = std::max(first, InodeKey{table.limit.term, 1}), end = std::min(limit, table.limit);
+    if (begin < end) count += std::min(end.serial - begin.serial, table.records_allocated);
+  }
+  return count;
+}
 
 void Tree::begin_term(uint64_t term) {
   const std::lock_guard lock(mutex_);

@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <string_view>
+#include <vector>
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
@@ -47,6 +48,13 @@ class Tree {
   Result<void> enroll(int fd, const InodeKey& key);
   // Call when the inode has lost its last link.
   Result<void> forget(const InodeKey& key);
+
+  // Up to `count` keys of the index from `first` on, ascending. Some may be stale. Empty: there are no more.
+  Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count) const;
+  // One after the highest key that the index has ever had.
+  Result<InodeKey> key_limit() const;
+  // Estimates the number of keys in [first, limit).
+  Result<uint64_t> count_keys(const InodeKey& first, const InodeKey& limit) const;
 
   // From now on the tree makes keys. No other replica or process may ever do so in this term.
   void begin_term(uint64_t term);

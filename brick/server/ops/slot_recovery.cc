@@ -12,6 +12,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/disk/handle.h"
@@ -60,7 +61,8 @@ Result<void> remove_unfinished(const store::Directory& dir, const std::string& n
   if (fstatat(dir.fd(), name.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0)
     return errno == ENOENT ? Result<void>() : fail_errno();
   if (S_ISREG(stat.st_mode) && stat.st_size != 0) return fail(EEXIST);
-  if (unlinkat(dir.fd(), name.c_str(), S_ISDIR(stat.st_mode) ? AT_REMOVEDIR : 0) != 0) return fail_errno();
+  if (store::disk().unlinkat(dir.fd(), name.c_str(), S_ISDIR(stat.st_mode) ? AT_REMOVEDIR : 0) != 0)
+    return fail_errno();
   return {};
 }
 

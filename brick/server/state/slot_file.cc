@@ -9,6 +9,7 @@
 #include <cstring>
 
 #include "brick/base/unique_fd.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/mapped_file.h"
 #include "brick/wire/frame.h"
 
@@ -50,17 +51,18 @@ unique_fd open_file(int dot, const std::string& name, int flags) {
 Result<std::unique_ptr<SlotFile>> SlotFile::create(int dot, const Id& boot, uint64_t session, const Id& client,
                                                    uint32_t slots) {
   const std::string name = std::string(kFolder) + "/" + std::to_string(session);
-  if (::mkdirat(dot, kFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
-  const unique_fd fd(::openat(dot, name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+  if (store::disk().mkdirat(dot, kFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
+  const unique_fd fd(store::disk().openat(dot, name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!fd) return fail_errno();
   const size_t bytes = file_bytes(slots);
   const auto memory = store::map_new(fd.get(), bytes);
   if (!memory) {
-    ::unlinkat(dot, name.c_str(), 0);
+    store::disk().unlinkat(dot, name.c_str(), 0);
     return fail(memory.error());
   }
   std::unique_ptr<SlotFile> file(new SlotFile(*memory, bytes));
-  fill_header(*memory, boot, session, client, slots);
+  if (const auto attached = file->writer_.attach(dot, name.c_str(), *memory); !attached) return fail(attached.error());
+  file->writer_.store(*memory, sizeof(SlotFileHeader), [&] { fill_header(*memory, boot, session, client, slots); });
   return file;
 }
 
@@ -85,7 +87,9 @@ Result<std::unique_ptr<SlotFile>> SlotFile::open(int dot, const Id& boot, const 
   const size_t bytes = file_bytes(header->slots);
   const auto memory = store::map_again(dot, path.c_str(), fd.get(), bytes);
   if (!memory) return fail(memory.error());
-  return std::unique_ptr<SlotFile>(new SlotFile(*memory, bytes));
+  std::unique_ptr<SlotFile> file(new SlotFile(*memory, bytes));
+  if (const auto attached = file->writer_.attach(dot, path.c_str(), *memory); !attached) return fail(attached.error());
+  return file;
 }
 
 Result<SlotFileHeader> SlotFile::header_of(int dot, const std::string& name) {
@@ -102,12 +106,16 @@ void SlotFile::set_lease_end(int64_t boottime_ms) {
 
 void SlotFile::note_locks() {
   if (frozen()) return;
-  std::atomic_ref(header_->lockless).store(0, std::memory_order_relaxed);
+  uint64_t& lockless = header_->lockless;
+  std::call_once(locks_noted_, [&] {
+    writer_.store(&lockless, sizeof lockless, [&] { std::atomic_ref(lockless).store(0, std::memory_order_relaxed); });
+  });
 }
 
 void SlotFile::set_write_grants(bool may_reclaim) {
   const std::atomic_ref saved(header_->write_grants);
-  if (!frozen() && saved.load() != uint64_t{may_reclaim}) saved.store(may_reclaim);
+  if (frozen() || saved.load() == uint64_t{may_reclaim}) return;
+  writer_.store(&header_->write_grants, sizeof header_->write_grants, [&] { saved.store(may_reclaim); });
 }
 
 SlotState SlotFile::state(uint32_t slot) const {
@@ -122,17 +130,22 @@ void SlotFile::set_state(uint32_t slot, SlotState state) {
 }
 
 void SlotFile::begin(uint32_t slot, uint64_t sequence) {
-  set_state(slot, SlotState::kBegun);  // from here on the old reply counts no more
-  record(slot).sequence = sequence;
+  writer_.store(&record(slot), offsetof(SlotRecord, intent), [&] {
+    set_state(slot, SlotState::kBegun);  // from here on the old reply counts no more
+    record(slot).sequence = sequence;
+  });
 }
 
 void SlotFile::note(uint32_t slot, const Intent& intent) {
-  record(slot).intent = intent;
-  set_state(slot, SlotState::kNoted);
+  writer_.store(&record(slot), offsetof(SlotRecord, reply), [&] {
+    record(slot).intent = intent;
+    set_state(slot, SlotState::kNoted);
+  });
 }
 
 void SlotFile::forget(uint32_t slot) {
-  if (!frozen()) set_state(slot, SlotState::kEmpty);
+  if (frozen()) return;
+  writer_.store(&record(slot), offsetof(SlotRecord, intent), [&] { set_state(slot, SlotState::kEmpty); });
 }
 
 void SlotFile::finish(uint32_t slot, const wire::ReplyBuilder& reply) {
@@ -141,6 +154,11 @@ void SlotFile::finish(uint32_t slot, const wire::ReplyBuilder& reply) {
   const size_t bytes = sizeof reply.header + reply.header.body_size + reply.name.size() + reply.name2.size();
   if (bytes > sizeof to.reply)
     std::abort();  // an operation marked `once` whose reply does not fit: a programmer's error
+  writer_.store(&to, offsetof(SlotRecord, reply) + bytes, [&] { store_reply(slot, reply); });
+}
+
+void SlotFile::store_reply(uint32_t slot, const wire::ReplyBuilder& reply) {
+  SlotRecord& to = record(slot);
   std::byte* at = to.reply;
   const auto put = [&at](const void* data, size_t size) {
     if (size != 0) std::memcpy(at, data, size);
@@ -156,7 +174,7 @@ void SlotFile::finish(uint32_t slot, const wire::ReplyBuilder& reply) {
   put(reply.body.data(), reply.header.body_size);
   put(reply.name.data(), reply.name.size());
   put(reply.name2.data(), reply.name2.size());
-  to.reply_bytes = static_cast<uint32_t>(bytes);
+  to.reply_bytes = static_cast<uint32_t>(at - to.reply);
   set_state(slot, SlotState::kDone);
 }
 

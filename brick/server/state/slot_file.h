@@ -4,11 +4,13 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <mutex>
 #include <string>
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/server/state/operation.h"
+#include "brick/store/disk/mapped_writer.h"
 
 // What a session remembers beyond the brick's death: `sessions/N` of disk-format.md, mapped.
 namespace voldfs::server {
@@ -62,7 +64,7 @@ class SlotFile {
 
   const SlotFileHeader& header() const { return *header_; }
   bool is_volatile() const { return is_volatile_; }
-  void set_lease_end(int64_t boottime_ms);
+  void set_lease_end(int64_t boottime_ms);  // stays on this replica, and never blocks
   void note_locks();  // the session may have some from now on
   void set_write_grants(bool may_reclaim);
   uint32_t slots() const { return header_->slots; }
@@ -92,10 +94,13 @@ class SlotFile {
     return reinterpret_cast<SlotRecord*>(static_cast<std::byte*>(memory_) + kSlotFileHeader)[slot];
   }
   void set_state(uint32_t slot, SlotState state);
+  void store_reply(uint32_t slot, const wire::ReplyBuilder& reply);
 
   void* memory_;
   size_t bytes_;
   SlotFileHeader* header_;
+  store::MappedWriter writer_;
+  std::once_flag locks_noted_;
   bool is_volatile_ = false;
   std::atomic<bool> frozen_{false};
 };

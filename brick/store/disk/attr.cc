@@ -5,6 +5,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/kept_ctime.h"
 #include "brick/wire/statx.h"
@@ -52,7 +53,7 @@ Result<int> unprotect(int fd) {
 }
 
 Result<void> protect(int fd, int flags) {
-  if (::ioctl(fd, FS_IOC_SETFLAGS, &flags) < 0) return fail_errno();
+  if (disk().set_flags(fd, flags) < 0) return fail_errno();
   return {};
 }
 

@@ -1,5 +1,6 @@
 #include "brick/store/disk/handle.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <openssl/core_names.h>
 #include <openssl/evp.h>
@@ -13,6 +14,8 @@
 #include <cstring>
 #include <memory>
 
+#include "brick/store/disk/disk.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 
@@ -24,6 +27,9 @@ namespace {
 constexpr int kLeaseTries = 100;
 constexpr unsigned kLeaseWaitUs = 1'000;
 constexpr int kObjectTypeShift = 24;  // the kernel's own types take two bytes
+constexpr int32_t kHandleTypeMask = (1 << kObjectTypeShift) - 1;
+constexpr int32_t kKeyHandleType = kHandleTypeMask;
+constexpr std::string_view kKeyPrefix = "key:";
 
 // struct file_handle with room for the largest handle that the wire takes.
 struct KernelHandle {
@@ -121,6 +127,44 @@ bool is_well_formed(const wire::Handle& handle) {
          handle.reserved[2] == 0;
 }
 
+wire::Handle to_wire(const InodeKey& key, wire::ObjectType type) {
+  wire::Handle out{};
+  out.size = sizeof key;
+  out.type = kKeyHandleType | static_cast<int32_t>(type) << kObjectTypeShift;
+  std::memcpy(out.bytes, &key, sizeof key);
+  return out;
+}
+
+bool holds_key(const wire::Handle& handle) {
+  return (handle.type & kHandleTypeMask) == kKeyHandleType && handle.size == sizeof(InodeKey) &&
+         Handles::type_of(handle) != wire::ObjectType::kNone;
+}
+
+Result<unique_fd> open_wire_handle(int root, const wire::Handle& handle, int flags) {
+  const wire::ObjectType type = Handles::type_of(handle);
+  if (holds_key(handle)) {
+    InodeKey key;
+    std::memcpy(&key, handle.bytes, sizeof key);
+    return disk().open_by_key(key, DTTOIF(static_cast<mode_t>(type)), safe_flags(type, flags));
+  }
+  KernelHandle kernel;
+  kernel.header.handle_bytes = handle.size;
+  kernel.header.handle_type = handle.type & kHandleTypeMask;
+  std::memcpy(kernel.bytes(), handle.bytes, handle.size);
+  return open_kernel_handle(root, kernel, safe_flags(type, flags));
+}
+
+// `text`: "TERM:SERIAL".
+Result<unique_fd> open_directory_by_key(std::string_view text, int flags) {
+  InodeKey key;
+  const char* const end = text.data() + text.size();
+  const auto term = std::from_chars(text.data(), end, key.term);
+  if (term.ec != std::errc() || term.ptr == end || *term.ptr != ':') return fail(EINVAL);
+  const auto serial = std::from_chars(term.ptr + 1, end, key.serial);
+  if (serial.ec != std::errc() || serial.ptr != end) return fail(EINVAL);
+  return disk().open_by_key(key, S_IFDIR, flags);
+}
+
 }  // namespace
 
 Handles::Handles(int root, std::span<const uint8_t> key) : root_(root), key_{} {
@@ -137,15 +181,17 @@ uint64_t Handles::mac(const wire::Handle& handle, const Id& id) const {
 }
 
 Result<wire::Handle> Handles::make(int fd, const Id& id, wire::ObjectType type) const {
-  auto found = name_to_handle(fd, "", AT_EMPTY_PATH);
-  if (!found) return fail(found.error());
-  wire::Handle out = to_wire(*found, type);
-  out.mac = mac(out, id);
-  return out;
+  return make_at(fd, "", id, type);
 }
 
 Result<wire::Handle> Handles::make_at(int dir, const char* name, const Id& id, wire::ObjectType type) const {
-  auto found = name_to_handle(dir, name, 0);
+  if (disk().is_replicated()) {
+    const auto key = disk().key_at(dir, name);
+    if (key) return to_wire(*key, type);
+    // A file from before the brick had replicas stays readable while there is no room for its key.
+    if (!is_full(key.error())) return fail(key.error());
+  }
+  auto found = name_to_handle(dir, name, AT_EMPTY_PATH);
   if (!found) return fail(found.error());
   wire::Handle out = to_wire(*found, type);
   out.mac = mac(out, id);
@@ -158,16 +204,12 @@ wire::ObjectType Handles::type_of(const wire::Handle& handle) {
 
 Result<unique_fd> Handles::open(const wire::ObjectRef& object, int flags) const {
   const wire::Handle& handle = object.handle;
-  if (!is_well_formed(handle) || mac(handle, object.id) != handle.mac) return fail(wire::kStaleHandle);
-  const wire::ObjectType type = type_of(handle);
-  KernelHandle kernel;
-  kernel.header.handle_bytes = handle.size;
-  kernel.header.handle_type = handle.type & ((1 << kObjectTypeShift) - 1);
-  std::memcpy(kernel.bytes(), handle.bytes, handle.size);
-  auto fd = open_kernel_handle(root_, kernel, safe_flags(type, flags));
+  if (!is_well_formed(handle)) return fail(wire::kStaleHandle);
+  if (!holds_key(handle) && mac(handle, object.id) != handle.mac) return fail(wire::kStaleHandle);
+  auto fd = open_wire_handle(root_, handle, flags);
   for (int tries = 0; !fd && fd.error().code == EAGAIN && tries < kLeaseTries; ++tries) {
     ::usleep(kLeaseWaitUs);
-    fd = open_kernel_handle(root_, kernel, safe_flags(type, flags));
+    fd = open_wire_handle(root_, handle, flags);
   }
   if (!fd) {
     // Of a handle with a right MAC these say that the file system below is another one than it was.
@@ -182,6 +224,11 @@ Result<unique_fd> Handles::open(const wire::ObjectRef& object, int flags) const 
 }
 
 Result<std::string> Handles::index_text(int fd) const {
+  if (disk().is_replicated()) {
+    return disk().key_at(fd, "").map([](const InodeKey& key) {
+      return std::string(kKeyPrefix) + std::to_string(key.term) + ':' + std::to_string(key.serial);
+    });
+  }
   auto found = name_to_handle(fd, "", AT_EMPTY_PATH);
   if (!found) return fail(found.error());
   static constexpr char kDigits[] = "0123456789abcdef";
@@ -194,6 +241,7 @@ Result<std::string> Handles::index_text(int fd) const {
 }
 
 Result<unique_fd> Handles::open_index_text(std::string_view text, int flags) const {
+  if (text.starts_with(kKeyPrefix)) return open_directory_by_key(text.substr(kKeyPrefix.size()), flags);
   KernelHandle kernel;
   const char* const end = text.data() + text.size();
   auto [digits, error] = std::from_chars(text.data(), end, kernel.header.handle_type);

@@ -16,7 +16,10 @@ namespace voldfs::store {
 // The kernel's file handles of this brick's file system, as hints for clients: each carries a MAC over type,
 // bytes and the object's id, with a key that never leaves the brick, so that a client can name no inode that
 // it was not told of. The object's type is in the upper byte of wire::Handle::type, so that opening knows
-// what may be opened for reading and what (devices, fifos, symbolic links) by O_PATH alone. Any thread.
+// what may be opened for reading and what (devices, fifos, symbolic links) by O_PATH alone.
+//
+// If the calling thread's disk is replicated, a handle holds the inode's key instead, and is valid on every replica. It
+// needs no MAC: keys lead only to inodes of the brick, and their type and id are checked. Any thread.
 class Handles {
  public:
   // `root`: a descriptor of the brick's directory, which outlives this. `key`: the content of .voldfs/key, 16
@@ -34,7 +37,7 @@ class Handles {
   Result<unique_fd> open(const wire::ObjectRef& object, int flags) const;
   static wire::ObjectType type_of(const wire::Handle& handle);
 
-  // Without MAC and id, for what lies on the brick's own disk (index/): "TYPE:HEX".
+  // Without MAC and id, for what lies on the brick's own disk (index/): "TYPE:HEX", or "key:TERM:SERIAL".
   Result<std::string> index_text(int fd) const;
   Result<unique_fd> open_index_text(std::string_view text, int flags) const;  // ESTALE, EINVAL
 

@@ -4,12 +4,13 @@
 #include <sys/stat.h>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 
 namespace voldfs::store {
 
 IdFolder::IdFolder(int dot, const char* name) {
   RootScope scope;
-  mkdirat(dot, name, 0700);  // it exists, as a rule; any other failure shows in the open
+  disk().mkdirat(dot, name, 0700);  // it exists, as a rule; any other failure shows in the open
   fd_ = unique_fd(openat(dot, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }
 
@@ -21,7 +22,7 @@ std::string IdFolder::bucket(uint8_t first_byte) {
 std::string IdFolder::path(const Id& id) { return bucket(id.bytes[0]) + '/' + id.hex(); }
 
 bool IdFolder::make_bucket(const Id& id) const {
-  return mkdirat(fd(), bucket(id.bytes[0]).c_str(), 0700) == 0 || errno == EEXIST;
+  return disk().mkdirat(fd(), bucket(id.bytes[0]).c_str(), 0700) == 0 || errno == EEXIST;
 }
 
 }  // namespace voldfs::store

@@ -8,6 +8,7 @@
 #include <mutex>
 #include <vector>
 
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/kept_ctime.h"
 
 namespace voldfs::store {
@@ -30,7 +31,7 @@ KeepTimes::KeepTimes(int dir) : dir_(dir) {
 KeepTimes::~KeepTimes() {
   if (!known_) return;
   const timespec times[2] = {{0, UTIME_OMIT}, before_.st_mtim};
-  if (futimens(dir_, times) != 0) spdlog::warn("directory_times_changed error={}", errno);
+  if (disk().futimens(dir_, times) != 0) spdlog::warn("directory_times_changed error={}", errno);
   std::lock_guard lock(mutex);
   std::erase(under_way, this);
   ++ended_count;

@@ -11,14 +11,16 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include <cstring>
+#include <vector>
 
 #include "brick/base/unique_fd.h"
+#include "brick/store/disk/disk.h"
 
 namespace voldfs::store {
 namespace {
 
 constexpr char kFresh[] = "tmp/mapped";
+constexpr char kFreshLocal[] = "mapped.new";  // replicas share tmp/
 
 Result<void*> map(int fd, size_t bytes, int flags) {
   void* const memory = mmap(nullptr, bytes, PROT_READ | PROT_WRITE, flags, fd, 0);
@@ -56,27 +58,50 @@ bool is_written_elsewhere(int fd) {
   return ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0 || !(flags & FS_NOCOW_FL);
 }
 
-Result<void*> replace(int dot, const char* name, const void* content, size_t bytes) {
-  const unique_fd fd(openat(dot, kFresh, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600));
+Result<void*> replace(int dot, const char* name, const char* fresh, std::span<const std::byte> content) {
+  const unique_fd fd(disk().openat(dot, fresh, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!fd) return fail_errno();
-  auto memory = map_new(fd.get(), bytes);
+  auto memory = map_new(fd.get(), content.size());
   if (!memory) return memory;
-  std::memcpy(*memory, content, bytes);
-  if (renameat(dot, kFresh, dot, name) == 0) return memory;
-  const Error error = Error::from_errno();
-  munmap(*memory, bytes);
+  const auto written = disk().write_all(fd.get(), content, 0);
+  if (written && disk().renameat(dot, fresh, dot, name) == 0) return memory;
+  const Error error = written ? Error::from_errno() : written.error();
+  munmap(*memory, content.size());
   return fail(error);
 }
 
-Result<void*> map_own(int dot, const char* name, size_t bytes) {
+Result<void*> map_or_replace(int dot, const char* name, const char* fresh, int fd, size_t bytes) {
+  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd)) return map(fd, bytes, MAP_SHARED);
+  auto memory = map(fd, bytes, MAP_PRIVATE);
+  if (!memory) return memory;
+  auto replaced = replace(dot, name, fresh, {static_cast<const std::byte*>(*memory), bytes});
+  if (!replaced) {
+    disk().unlinkat(dot, fresh, 0);
+    disk().unlinkat(dot, name, 0);  // what it says grows old
+    warn_of_volatile(name, replaced.error());
+    return memory;
+  }
+  munmap(*memory, bytes);
+  return replaced;
+}
+
+Result<void*> map_own(int dot, const char* name, const char* fresh, size_t bytes) {
   const unique_fd known(openat(dot, name, O_RDWR | O_CLOEXEC | O_NOFOLLOW));
   struct stat stat;
   if (known && fstat(known.get(), &stat) == 0 && stat.st_size == static_cast<off_t>(bytes))
-    return map_again(dot, name, known.get(), bytes);
-  unlinkat(dot, name, 0);
-  const unique_fd fd(openat(dot, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
+    return map_or_replace(dot, name, fresh, known.get(), bytes);
+  disk().unlinkat(dot, name, 0);
+  const unique_fd fd(disk().openat(dot, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!fd) return fail_errno();
   return map_new(fd.get(), bytes);
+}
+
+Result<void*> map_own_or_volatile(int dot, const char* name, const char* fresh, size_t bytes) {
+  auto memory = map_own(dot, name, fresh, bytes);
+  if (memory) return memory;
+  disk().unlinkat(dot, name, 0);  // or a MappedWriter would take the memory for its mapping
+  warn_of_volatile(name, memory.error());
+  return map(-1, bytes, MAP_PRIVATE | MAP_ANONYMOUS);
 }
 
 }  // namespace
@@ -84,31 +109,27 @@ Result<void*> map_own(int dot, const char* name, size_t bytes) {
 Result<void*> map_new(int fd, size_t bytes) {
   // For btrfs, which takes this only of an empty file. Others refuse the flag.
   int flags = 0;
-  if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) ioctl(fd, FS_IOC_SETFLAGS, &(flags |= FS_NOCOW_FL));
-  if (const int error = posix_fallocate(fd, 0, static_cast<off_t>(bytes)); error != 0) return fail(error);
+  if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) disk().set_flags(fd, flags | FS_NOCOW_FL);
+  if (disk().fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
+    if (errno != EOPNOTSUPP) return fail_errno();
+    if (const auto zeroed = disk().write_all(fd, std::vector<std::byte>(bytes), 0); !zeroed)
+      return fail(zeroed.error());
+  }
   return map(fd, bytes, MAP_SHARED);
 }
 
 Result<void*> map_again(int dot, const char* name, int fd, size_t bytes) {
-  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd)) return map(fd, bytes, MAP_SHARED);
-  auto memory = map(fd, bytes, MAP_PRIVATE);
-  if (!memory) return memory;
-  auto fresh = replace(dot, name, *memory, bytes);
-  if (!fresh) {
-    unlinkat(dot, kFresh, 0);
-    unlinkat(dot, name, 0);  // what it says grows old
-    warn_of_volatile(name, fresh.error());
-    return memory;
-  }
-  munmap(*memory, bytes);
-  return fresh;
+  return map_or_replace(dot, name, kFresh, fd, bytes);
 }
 
 Result<void*> map_file(int dot, const char* name, size_t bytes) {
-  auto memory = map_own(dot, name, bytes);
-  if (memory) return memory;
-  warn_of_volatile(name, memory.error());
-  return map(-1, bytes, MAP_PRIVATE | MAP_ANONYMOUS);
+  return map_own_or_volatile(dot, name, kFresh, bytes);
+}
+
+Result<void*> map_local_file(int dot, const char* name, size_t bytes) {
+  const char* const fresh = disk().is_replicated() ? kFreshLocal : kFresh;
+  const DiskScope local(nullptr);
+  return map_own_or_volatile(dot, name, fresh, bytes);
 }
 
 }  // namespace voldfs::store

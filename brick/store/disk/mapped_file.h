@@ -13,6 +13,9 @@ namespace voldfs::store {
 // warning. For as long as the process lives, or munmap(2).
 Result<void*> map_file(int dot, const char* name, size_t bytes);
 
+// The same for a file that each replica keeps for itself.
+Result<void*> map_local_file(int dot, const char* name, size_t bytes);
+
 // Gives a new, empty file its blocks, and maps it.
 Result<void*> map_new(int fd, size_t bytes);
 

@@ -5,6 +5,8 @@
 #include <mutex>
 #include <shared_mutex>
 
+#include "brick/store/disk/disk.h"
+
 namespace voldfs::store {
 
 uint32_t SharedDescriptor::join() {
@@ -15,7 +17,7 @@ uint32_t SharedDescriptor::join() {
 Result<void> SharedDescriptor::sync(bool data_only, std::atomic<uint32_t>& failures_seen) {
   {
     const std::shared_lock syncing(syncing_);
-    if ((data_only ? ::fdatasync(fd_.get()) : ::fsync(fd_.get())) != 0) {
+    if ((data_only ? disk().fdatasync(fd_.get()) : disk().fsync(fd_.get())) != 0) {
       const Error error = Error::from_errno();
       last_error_ = error.code;
       failures_seen = ++failures_;

@@ -12,6 +12,7 @@
 #include "brick/store/disk/attr.h"
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/wire/message.h"
@@ -35,7 +36,7 @@ Result<unique_fd> open_subfolder(int above, const char* name) {
 Result<unique_fd> open_or_make_subfolder(int above, const char* name) {
   if (auto fd = open_subfolder(above, name); fd || fd.error().code != ENOENT) return fd;
   const RootScope scope;
-  if ((::mkdirat(above, name, S_IRWXU) != 0 && errno != EEXIST) || ::fsync(above) != 0) return fail_errno();
+  if ((disk().mkdirat(above, name, S_IRWXU) != 0 && errno != EEXIST) || disk().fsync(above) != 0) return fail_errno();
   return open_subfolder(above, name);
 }
 
@@ -46,19 +47,14 @@ Result<unique_fd> write_in_place(const Store& store, const char* name, std::span
   if (!folder) return fail(folder.error());
   const RootScope scope;
   const int flags = O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC | (offset == 0 ? O_TRUNC : 0);
-  unique_fd fd(::openat(folder->get(), name, flags, S_IRUSR | S_IWUSR));
+  unique_fd fd(disk().openat(folder->get(), name, flags, S_IRUSR | S_IWUSR));
   if (!fd) return fail_errno();
-  while (!bytes.empty()) {
-    const ssize_t size = ::pwrite(fd.get(), bytes.data(), bytes.size(), static_cast<off_t>(offset));
-    if (size < 0) return fail_errno();
-    bytes = bytes.subspan(static_cast<size_t>(size));
-    offset += static_cast<uint64_t>(size);
-  }
+  if (const auto written = disk().write_all(fd.get(), bytes, offset); !written) return fail(written.error());
   return fd;
 }
 
 Result<void> sync_newest(int fd) {
-  return (has_ordered_journal(fd) ? ::fsync(fd) : ::syncfs(fd)) == 0 ? Result<void>() : fail_errno();
+  return (has_ordered_journal(fd) ? disk().fsync(fd) : disk().syncfs(fd)) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<HoldRecord> decode_holds(std::span<const std::byte> bytes) {
@@ -76,7 +72,7 @@ Result<void> remove_staged(int folder, uint16_t coordinator) {
   const auto names = names_in(staging->get());
   if (!names) return fail(names.error());
   for (const std::string& name : *names)
-    if (::unlinkat(staging->get(), name.c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+    if (disk().unlinkat(staging->get(), name.c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
 }
 
@@ -120,14 +116,14 @@ Result<void> sync_under_holds(const Store& store, uint16_t coordinator) {
   const std::string path = std::string(kMoverFolder) + '/' + holds_name(coordinator);
   const RootScope scope;
   const unique_fd fd(::openat(store.dot(), path.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
-  if (!fd || ::futimens(fd.get(), nullptr) != 0) return fail_errno();
+  if (!fd || disk().futimens(fd.get(), nullptr) != 0) return fail_errno();
   return sync_newest(fd.get());
 }
 
 Result<void> remove_holds(const Store& store, uint16_t coordinator) {
   const std::string path = std::string(kMoverFolder) + '/' + holds_name(coordinator);
   const RootScope scope;
-  return ::unlinkat(store.dot(), path.c_str(), 0) == 0 || errno == ENOENT ? Result<void>() : fail_errno();
+  return disk().unlinkat(store.dot(), path.c_str(), 0) == 0 || errno == ENOENT ? Result<void>() : fail_errno();
 }
 
 Result<void> clean_up_attempt(const Store& store, uint16_t coordinator) {
@@ -135,7 +131,7 @@ Result<void> clean_up_attempt(const Store& store, uint16_t coordinator) {
   if (!folder) return folder.error().code == ENOENT ? Result<void>() : fail(folder.error());
   const RootScope scope;
   if (auto removed = remove_staged(folder->get(), coordinator); !removed) return removed;
-  return ::fsync(folder->get()) == 0 ? Result<void>() : fail_errno();
+  return disk().fsync(folder->get()) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<unique_fd> open_staging(const Store& store, uint16_t coordinator) {
@@ -150,14 +146,14 @@ Result<void> write_journal(const Store& store, const wire::Range& whole, std::sp
   const auto fd = write_in_place(store, kJournalFile, piece, whole.offset);
   if (!fd) return fail(fd.error());
   const bool is_last = !piece.empty() && whole.offset + piece.size() == whole.size;
-  return !is_last || ::fsync(fd->get()) == 0 ? Result<void>() : fail_errno();
+  return !is_last || disk().fsync(fd->get()) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<std::vector<std::byte>> read_journal(const Store& store, const wire::Range& range) {
   const std::string path = std::string(kMoverFolder) + '/' + kJournalFile;
   const unique_fd fd(::openat(store.dot(), path.c_str(), O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
   if (!fd && errno == ENOENT) return std::vector<std::byte>();
-  if (!fd || (range.offset == 0 && ::fsync(fd.get()) != 0)) return fail_errno();
+  if (!fd || (range.offset == 0 && disk().fsync(fd.get()) != 0)) return fail_errno();
   std::vector<std::byte> piece(std::min<uint64_t>(range.size, wire::kCopyChunk));
   const ssize_t size = ::pread(fd.get(), piece.data(), piece.size(), static_cast<off_t>(range.offset));
   if (size < 0) return fail_errno();
@@ -169,7 +165,7 @@ Result<void> write_report(const Store& store, std::string_view report) {
   const auto folder = open_or_make_subfolder(store.dot(), kMoverFolder);
   if (!folder) return fail(folder.error());
   const RootScope scope;
-  return write_small_file(folder->get(), kReportFile, report, S_IRUSR | S_IWUSR);
+  return write_small_file(disk(), folder->get(), kReportFile, report, S_IRUSR | S_IWUSR);
 }
 
 Result<std::string> read_report(const Store& store) {

@@ -7,6 +7,7 @@
 #include <cerrno>
 
 #include "brick/base/unique_fd.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
@@ -18,25 +19,25 @@ Result<void> take_stubs_name(int from_dir, const std::string& from_name, const D
   // First, for it says nothing until the copy is there.
   auto set = set_xattr_at(from_dir, from_name.c_str(), kXattrName, encode_leaving({to.id(), Id{}, home_brick, name}));
   if (!set) return set;
-  if (renameat2(from_dir, from_name.c_str(), to.fd(), name.c_str(), RENAME_EXCHANGE) != 0) return fail_errno();
-  if (unlinkat(from_dir, from_name.c_str(), 0) != 0) return fail_errno();
+  if (disk().renameat2(from_dir, from_name.c_str(), to.fd(), name.c_str(), RENAME_EXCHANGE) != 0) return fail_errno();
+  if (disk().unlinkat(from_dir, from_name.c_str(), 0) != 0) return fail_errno();
   return {};
 }
 
 Result<void> give_name_to_stub(Store& store, const Directory& dir, const std::string& name, const Id& copy,
                                const Id& home_brick) {
   const std::string built = copy.hex();
-  unlinkat(store.tmp(), built.c_str(), 0);  // of an attempt that was cut
-  unique_fd fd(openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
+  disk().unlinkat(store.tmp(), built.c_str(), 0);  // of an attempt that was cut
+  unique_fd fd(disk().openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
   if (!fd) return fail_errno();
-  if (fchmod(fd.get(), kStubMode) != 0) return fail_errno();
+  if (disk().fchmod(fd.get(), kStubMode) != 0) return fail_errno();
   wire::Link link{};
   link.state = wire::LinkState::kCommitted;
   link.type = wire::ObjectType::kDirectory;
   link.brick = home_brick;
   link.object = copy;
   if (auto set = set_xattr(fd.get(), kXattrLink, encode_link(link)); !set) return set;
-  if (renameat2(store.tmp(), built.c_str(), dir.fd(), name.c_str(), RENAME_EXCHANGE) != 0) return fail_errno();
+  if (disk().renameat2(store.tmp(), built.c_str(), dir.fd(), name.c_str(), RENAME_EXCHANGE) != 0) return fail_errno();
   return {};
 }
 

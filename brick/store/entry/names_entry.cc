@@ -10,6 +10,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
@@ -211,7 +212,7 @@ Result<void> park(Store& store, int dir, const std::string& name, const std::str
 Result<void> park(int parked, int dir, const std::string& name, const std::string& parked_name) {
   for (int i = 0; i < kParkedNamesMax; ++i) {
     const std::string target = parked_link(parked_name, i);
-    if (renameat2(dir, name.c_str(), parked, target.c_str(), RENAME_NOREPLACE) == 0) {
+    if (disk().renameat2(dir, name.c_str(), parked, target.c_str(), RENAME_NOREPLACE) == 0) {
       spdlog::info("parked name={} as={}", name, target);
       return {};
     }

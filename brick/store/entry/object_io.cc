@@ -10,6 +10,7 @@
 #include <optional>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
 
@@ -23,7 +24,7 @@ bool fits(uint64_t offset, uint64_t size) { return offset <= LLONG_MAX && size <
 Result<size_t> read_all(int fd, std::span<std::byte> out, uint64_t offset) {
   size_t done = 0;
   while (done < out.size()) {
-    const ssize_t size = ::pread(fd, out.data() + done, out.size() - done, static_cast<off_t>(offset + done));
+    const ssize_t size = disk().pread(fd, out.subspan(done), static_cast<off_t>(offset + done));
     if (size < 0 && errno == EINTR) continue;
     if (size < 0 && done == 0) return fail_errno();
     if (size <= 0) break;
@@ -37,8 +38,7 @@ Result<size_t> read_all(int fd, std::span<std::byte> out, uint64_t offset) {
 Result<size_t> write_all(int fd, std::span<const std::byte> data, uint64_t offset, int rwf) {
   size_t done = 0;
   while (done < data.size()) {
-    const iovec piece{const_cast<std::byte*>(data.data() + done), data.size() - done};
-    const ssize_t size = ::pwritev2(fd, &piece, 1, static_cast<off_t>(offset + done), rwf);
+    const ssize_t size = disk().pwrite(fd, data.subspan(done), static_cast<off_t>(offset + done), rwf);
     if (size < 0 && errno == EINTR) continue;
     if (size < 0 && done == 0) return fail_errno();
     if (size <= 0) break;
@@ -77,7 +77,7 @@ Result<size_t> write_as(const Credentials& caller, const Object& file, std::span
                         const WriteHow& how) {
   CallerScope scope(caller);
   const int rwf = rwf_flags(how);
-  if (!how.direct) return write_by(file.fd(), file, data, offset, rwf);
+  if (!how.direct || disk().is_replicated()) return write_by(file.fd(), file, data, offset, rwf);
   if (const auto size = directly(file, [&](int fd) { return write_by(fd, file, data, offset, rwf); })) return *size;
   const auto size = write_by(file.fd(), file, data, offset, rwf | RWF_DSYNC);
   // It may be an earlier write that the disk has lost, and the kernel tells of that once: fsync would not hear of it.
@@ -131,7 +131,7 @@ Result<void> sync_object(const Object& object, bool data_only) {
   }
   if (!object.is_file() && !object.directory())
     return {};  // nothing but the inode, which its directory's fsync carries
-  const int done = data_only ? ::fdatasync(object.fd()) : ::fsync(object.fd());
+  const int done = data_only ? disk().fdatasync(object.fd()) : disk().fsync(object.fd());
   return done == 0 ? Result<void>() : fail_errno();
 }
 
@@ -140,7 +140,7 @@ Result<void> allocate(const Object& file, uint32_t mode, uint64_t offset, uint64
   if (mode & ~kKnown) return fail(EOPNOTSUPP);
   if (!fits(offset, length)) return fail(EFBIG);
   CallerScope scope(caller);
-  if (::fallocate(file.fd(), static_cast<int>(mode), static_cast<off_t>(offset), static_cast<off_t>(length)) < 0) {
+  if (disk().fallocate(file.fd(), static_cast<int>(mode), static_cast<off_t>(offset), static_cast<off_t>(length)) < 0) {
     return fail_errno();
   }
   return {};
@@ -164,7 +164,7 @@ Result<Written> copy_range(Store& store, const Object& from, uint64_t offset_fro
   {
     CallerScope scope(caller);
     while (done < size) {
-      const ssize_t copied = ::copy_file_range(from.fd(), &in, to.fd(), &out, size - done, 0);
+      const ssize_t copied = disk().copy_file_range(from.fd(), &in, to.fd(), &out, size - done);
       if (copied < 0 && errno == EINTR) continue;
       if (copied < 0 && done == 0) return fail_errno();
       if (copied <= 0) break;

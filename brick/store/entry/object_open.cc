@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
 #include "brick/wire/ops.h"
@@ -53,7 +54,7 @@ Result<Opened> open_file(Store& store, uint64_t session, const wire::ObjectRef& 
   }
   if ((flags & O_TRUNC) && reclaim == 0) {
     CallerScope scope(caller);
-    if (::ftruncate(object->fd(), 0) < 0) return fail_errno();
+    if (disk().ftruncate(object->fd(), 0) < 0) return fail_errno();
   }
   unique_fd fd = object->release_fd();
   auto open = store.open_files().insert(session, ref.id, std::move(fd), static_cast<int>(flags), reclaim);

@@ -7,6 +7,7 @@
 #include <cstdio>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/xattr.h"
 
@@ -18,11 +19,11 @@ Result<void> write_stub(Store& store, const Directory& dir, const std::string& n
   const RootScope scope;
   const std::string built = Id::random().hex();
   constexpr int kFlags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW;
-  const unique_fd fd(::openat(store.tmp(), built.c_str(), kFlags, mode_t{kStubMode}));
+  const unique_fd fd(disk().openat(store.tmp(), built.c_str(), kFlags, mode_t{kStubMode}));
   if (!fd) return fail_errno();
   auto put = set_xattr(fd.get(), kXattrLink, encode_link(link));
-  if (put && ::renameat(store.tmp(), built.c_str(), dir.fd(), name.c_str()) != 0) put = fail_errno();
-  if (!put) ::unlinkat(store.tmp(), built.c_str(), 0);
+  if (put && disk().renameat(store.tmp(), built.c_str(), dir.fd(), name.c_str()) != 0) put = fail_errno();
+  if (!put) disk().unlinkat(store.tmp(), built.c_str(), 0);
   return put;
 }
 

@@ -11,6 +11,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
@@ -74,13 +75,13 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
   const std::string record = txn.record.txn.hex(), stub = stub_name(txn.record.txn);
   const auto make = [&] {
     constexpr int kFlags = O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW;
-    return openat(store.txn(), stub.c_str(), kFlags, mode_t{kStubMode});
+    return disk().openat(store.txn(), stub.c_str(), kFlags, mode_t{kStubMode});
   };
   unique_fd fd(make());
   if (!fd && errno == EEXIST) {
     const bool is_recorded = faccessat(store.txn(), record.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0;
     if (is_recorded || !is_unprepared(store.txn(), stub)) return fail(EEXIST);
-    unlinkat(store.txn(), stub.c_str(), 0);  // of an attempt that failed
+    disk().unlinkat(store.txn(), stub.c_str(), 0);  // of an attempt that failed
     fd.reset(make());
   }
   if (!fd) return fail_errno();
@@ -90,11 +91,11 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
     if (auto set = set_xattr(fd.get(), kXattrLink, encode_link(link)); !set) return set;
     if (auto set = set_xattr(fd.get(), kXattrTxn, encode_txn(stored)); !set) return set;
     // The record last: one without a stub would say "committed".
-    if (linkat(store.txn(), stub.c_str(), store.txn(), record.c_str(), 0) != 0) return fail_errno();
+    if (disk().linkat(store.txn(), stub.c_str(), store.txn(), record.c_str(), 0) != 0) return fail_errno();
     return {};
   };
   auto prepared = prepare();
-  if (!prepared) unlinkat(store.txn(), stub.c_str(), 0);
+  if (!prepared) disk().unlinkat(store.txn(), stub.c_str(), 0);
   return prepared;
 }
 
@@ -104,7 +105,7 @@ Result<void> record_aborted(const Store& store, const Id& txn) {
   value->record.state = wire::TxnState::kAborted;
   auto set = set_xattr_at(store.txn(), txn.hex().c_str(), kXattrTxn, encode_txn(*value));
   if (!set) return set;
-  if (unlinkat(store.txn(), stub_name(txn).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (disk().unlinkat(store.txn(), stub_name(txn).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
 }
 
@@ -119,7 +120,7 @@ Result<void> remove_record(const Store& store, const Id& txn) {
   if (!link) return fail(link.error());
   link->state = wire::LinkState::kCommitted;
   if (auto set = set_xattr(fd.get(), kXattrLink, encode_link(*link)); !set) return set;
-  if (unlinkat(store.txn(), name.c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (disk().unlinkat(store.txn(), name.c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   // Last, for without it the record would be damaged. What stays of a kill here is of no consequence.
   auto removed = remove_xattr(fd.get(), kXattrTxn);
   if (!removed && removed.error().code != ENODATA) return removed;
@@ -162,7 +163,7 @@ Result<void> sweep_unprepared(int txn) {
     const bool aborted = value && value->record.state == wire::TxnState::kAborted;
     if (!(unknown || aborted) || !is_unprepared(txn, name)) continue;
     spdlog::info("txn_unprepared txn={}", record);
-    if (unlinkat(txn, name.c_str(), 0) != 0) return fail_errno();
+    if (disk().unlinkat(txn, name.c_str(), 0) != 0) return fail_errno();
   }
   return {};
 }

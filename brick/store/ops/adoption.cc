@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
@@ -143,17 +144,18 @@ Result<wire::EntryBody> make_stub(Store& store, const DirectoryPtr& dir, const s
   if (was(Stub::kRemoved) && !store.unclean()) return fail(ENOENT);
   if (was(Stub::kMade) && link.state == wire::LinkState::kPending) return fail(EAGAIN);
   const std::string built = Id::random().hex();
-  unique_fd fd(openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
+  unique_fd fd(disk().openat(store.tmp(), built.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0));
   if (!fd) return fail_errno();
   wire::Link stored = link;
   stored.state = wire::LinkState::kCommitted;
   Result<void> put;
   note.begin({.object = link.object, .counts = link.type == wire::ObjectType::kDirectory});
-  if (fchmod(fd.get(), kStubMode) != 0) put = fail_errno();
+  if (disk().fchmod(fd.get(), kStubMode) != 0) put = fail_errno();
   if (put) put = set_xattr(fd.get(), kXattrLink, encode_link(stored));
-  if (put && renameat2(store.tmp(), built.c_str(), dir->fd(), name.c_str(), RENAME_NOREPLACE) != 0) put = fail_errno();
+  if (put && disk().renameat2(store.tmp(), built.c_str(), dir->fd(), name.c_str(), RENAME_NOREPLACE) != 0)
+    put = fail_errno();
   if (!put) {
-    unlinkat(store.tmp(), built.c_str(), 0);
+    disk().unlinkat(store.tmp(), built.c_str(), 0);
     return fail(put.error());
   }
   if (link.type == wire::ObjectType::kDirectory) {

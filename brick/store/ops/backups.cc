@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/tables/name_lock.h"
@@ -30,7 +31,7 @@ std::string path_of(const Id& parent, const std::string& name) {
 }
 
 Result<void> make_bucket(int backups, const std::string& path) {
-  if (mkdirat(backups, path.substr(0, 2).c_str(), 0700) == 0 || errno == EEXIST) return {};
+  if (disk().mkdirat(backups, path.substr(0, 2).c_str(), 0700) == 0 || errno == EEXIST) return {};
   return fail_errno();
 }
 
@@ -39,7 +40,7 @@ Result<void> place(Store& store, int from, const std::string& entry, const Id& p
   RootScope scope;
   const std::string path = path_of(parent, name);
   for (int tries = 0; tries < kTries; ++tries) {
-    if (renameat2(from, entry.c_str(), store.backups(), path.c_str(), RENAME_NOREPLACE) == 0) return {};
+    if (disk().renameat2(from, entry.c_str(), store.backups(), path.c_str(), RENAME_NOREPLACE) == 0) return {};
     if (errno == ENOENT) {
       if (auto made = make_bucket(store.backups(), path); !made) return made;
       continue;

@@ -9,6 +9,7 @@
 #include <functional>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/backups.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
@@ -50,11 +51,12 @@ Result<void> take_over(int fd, const wire::Attr& attr, std::span<const std::byte
   struct stat has;
   if (fstat(fd, &has) != 0) return fail_errno();
   const mode_t mode = attr.mode & kPermissions;
-  if ((has.st_uid != attr.uid || has.st_gid != attr.gid) && fchown(fd, attr.uid, attr.gid) != 0) return fail_errno();
-  if ((has.st_mode & kPermissions) != mode && fchmod(fd, mode) != 0) return fail_errno();
+  if ((has.st_uid != attr.uid || has.st_gid != attr.gid) && disk().fchown(fd, attr.uid, attr.gid) != 0)
+    return fail_errno();
+  if ((has.st_mode & kPermissions) != mode && disk().fchmod(fd, mode) != 0) return fail_errno();
   if (auto taken = take_over_xattrs(fd, xattrs); !taken) return taken;
   const timespec times[2] = {{attr.atime, attr.atime_ns}, {attr.mtime, attr.mtime_ns}};
-  if (futimens(fd, times) != 0) return fail_errno();
+  if (disk().futimens(fd, times) != 0) return fail_errno();
   return {};
 }
 
@@ -66,7 +68,7 @@ Result<unique_fd> open_directory(int dir, const std::string& name) {
 
 Result<void> make_as(const Credentials& caller, int dir, const char* name, mode_t mode) {
   CallerScope scope(caller);
-  return mkdirat(dir, name, mode) == 0 ? Result<void>{} : fail_errno();
+  return disk().mkdirat(dir, name, mode) == 0 ? Result<void>{} : fail_errno();
 }
 
 // Under a loan of the reserve, a directory that finds no block as the caller is made as root and then given to the
@@ -78,9 +80,9 @@ Result<void> make_empty(int dir, const char* name, mode_t mode, const Credential
   root.uid = 0;
   if (auto done = make_as(root, dir, name, mode); !done) return done;
   RootScope scope;
-  if (fchownat(dir, name, caller.uid, -1, AT_SYMLINK_NOFOLLOW) == 0) return {};
+  if (disk().fchownat(dir, name, caller.uid, -1) == 0) return {};
   const int error = errno;
-  unlinkat(dir, name, AT_REMOVEDIR);
+  disk().unlinkat(dir, name, AT_REMOVEDIR);
   return fail(error);
 }
 
@@ -99,7 +101,7 @@ Result<DirectoryPtr> make_in_place(Store& store, const Directory& parent, const 
     return store.directories().establish(std::move(*fd), record, !maker.asks_again);
   };
   auto made = establish();
-  if (!made) unlinkat(parent.fd(), name.c_str(), AT_REMOVEDIR);
+  if (!made) disk().unlinkat(parent.fd(), name.c_str(), AT_REMOVEDIR);
   return made;
 }
 
@@ -140,10 +142,10 @@ Result<void> merge(const DirectoryPtr& dir, const wire::DirRecord& wanted) {
 // Complete, in .voldfs/tmp.
 Result<DirectoryPtr> build_copy(Store& store, const wire::MaterializeBody& body, std::span<const std::byte> xattrs) {
   const std::string name = body.record.id.hex();
-  const auto make = [&] { return mkdirat(store.tmp(), name.c_str(), body.attr.mode & kPermissions) == 0; };
+  const auto make = [&] { return disk().mkdirat(store.tmp(), name.c_str(), body.attr.mode & kPermissions) == 0; };
   if (!make()) {
     if (errno != EEXIST) return fail_errno();
-    unlinkat(store.tmp(), name.c_str(), AT_REMOVEDIR);  // of an attempt that was cut
+    disk().unlinkat(store.tmp(), name.c_str(), AT_REMOVEDIR);  // of an attempt that was cut
     if (!make()) return fail_errno();
   }
   auto fd = open_directory(store.tmp(), name);
@@ -160,7 +162,7 @@ Result<DirectoryPtr> build_copy(Store& store, const wire::MaterializeBody& body,
 Result<void> place_copy(Store& store, const Directory& parent, const std::string& name, const wire::DirRecord& record,
                         const wire::EntryBody& met) {
   const std::string built = record.id.hex();
-  const int done = renameat2(store.tmp(), built.c_str(), parent.fd(), name.c_str(), RENAME_NOREPLACE);
+  const int done = disk().renameat2(store.tmp(), built.c_str(), parent.fd(), name.c_str(), RENAME_NOREPLACE);
   if (done == 0) return {};
   const bool is_taken = errno == EEXIST;
   const bool takes_nothing = errno == EXDEV && !is_home(record);  // it inherits a quota's project
@@ -174,7 +176,7 @@ Result<void> place_copy(Store& store, const Directory& parent, const std::string
 // A copy that has found no place goes again, for .voldfs/tmp is emptied at the next start.
 void drop_copy(Store& store, const Id& id) {
   const std::string built = id.hex();
-  if (unlinkat(store.tmp(), built.c_str(), AT_REMOVEDIR) != 0) {  // somebody has made something in it already
+  if (disk().unlinkat(store.tmp(), built.c_str(), AT_REMOVEDIR) != 0) {  // somebody has made something in it already
     if (auto parked = park(store, store.tmp(), built, built); !parked)
       spdlog::error("copy_unplaced directory={} error={}", built, parked.error().code);
     return;

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/tables/name_lock.h"
@@ -39,9 +40,9 @@ Result<void> take_stubs_place(Store& store, PhysicalPlace place, Directory& dir,
   if (!(dir.record().role & wire::kRoleHome))
     return take_stubs_name(place.parent.get(), place.name, to, name, home_brick);
   if (auto noted = note_off_hash(dir, false); !noted) return noted;
-  if (renameat2(place.parent.get(), place.name.c_str(), to.fd(), name.c_str(), RENAME_EXCHANGE) != 0)
+  if (disk().renameat2(place.parent.get(), place.name.c_str(), to.fd(), name.c_str(), RENAME_EXCHANGE) != 0)
     return fail_errno();
-  if (unlinkat(place.parent.get(), place.name.c_str(), 0) != 0) return fail_errno();
+  if (disk().unlinkat(place.parent.get(), place.name.c_str(), 0) != 0) return fail_errno();
   return {};
 }
 
@@ -76,7 +77,7 @@ Result<Moved> move_entry(Store& store, PhysicalPlace place, Directory& dir, cons
   // Where it was what the name led to, long ago, it is not that again.
   if (auto forgotten = forget_name(dir, *to, name); !forgotten) return fail(forgotten.error());
   if (auto dropped = drop_dead_mark(dir.fd(), *to, name); !dropped) return fail(dropped.error());
-  const int done = renameat2(place.parent.get(), place.name.c_str(), to->fd(), name.c_str(), RENAME_NOREPLACE);
+  const int done = disk().renameat2(place.parent.get(), place.name.c_str(), to->fd(), name.c_str(), RENAME_NOREPLACE);
   if (done == 0) return Moved::kToPath;
   // Below itself by the paths here, which are not the volume's: it stays where it is.
   return errno == EINVAL || errno == EEXIST ? Result<Moved>(Moved::kStays) : fail_errno();

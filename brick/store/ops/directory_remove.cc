@@ -14,6 +14,7 @@
 #include "brick/base/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/tables/name_lock.h"
@@ -82,14 +83,15 @@ Result<void> clear_copy(Store& store, const Directory& dir, const std::string& n
   // An empty skeleton is of no use to anyone; what lives on elsewhere keeps what it has here.
   auto found = store.directories().find(*id);
   const bool skeleton = found && (*found)->record().role == wire::kRoleSkeleton;
-  if (skeleton && unlinkat(dir.fd(), name.c_str(), AT_REMOVEDIR) == 0) return store.directories().forget(*id, false);
+  if (skeleton && disk().unlinkat(dir.fd(), name.c_str(), AT_REMOVEDIR) == 0)
+    return store.directories().forget(*id, false);
   return park(store, dir.fd(), name, id->hex());
 }
 
 // rmdir(2) of a directory where it lies, and its tombstone. entries() of it is held exclusively, and clear_copies() has
 // been here.
 Result<void> remove_at(Store& store, const DirectoryPtr& target, int parent, const std::string& name) {
-  if (unlinkat(parent, name.c_str(), AT_REMOVEDIR) != 0) return errno == EEXIST ? fail(ENOTEMPTY) : fail_errno();
+  if (disk().unlinkat(parent, name.c_str(), AT_REMOVEDIR) != 0) return errno == EEXIST ? fail(ENOTEMPTY) : fail_errno();
   return store.directories().forget(target->id(), true);
 }
 
@@ -301,7 +303,7 @@ Result<void> keep_time_of_copy(Store& store, const Id& id, const wire::DirAfter&
   const auto times = wire::to_times(copy.attr, wire::kSetMtime);
   if (!times) return fail(times.error());
   RootScope scope;
-  return futimens((*dir)->fd(), times->data()) == 0 ? Result<void>() : fail_errno();
+  return disk().futimens((*dir)->fd(), times->data()) == 0 ? Result<void>() : fail_errno();
 }
 
 bool is_alone(const Store& store, const wire::DirRecord& record) {
@@ -342,7 +344,7 @@ Result<bool> drop_empty_skeleton(Store& store, const DirectoryPtr& dir) {
     if (!named || *named) return named ? Result<bool>(false) : fail(named.error());
   }
   KeepTimes times(place->parent.get());
-  if (unlinkat(place->parent.get(), place->name.c_str(), AT_REMOVEDIR) != 0)
+  if (disk().unlinkat(place->parent.get(), place->name.c_str(), AT_REMOVEDIR) != 0)
     return errno == ENOTEMPTY || errno == EEXIST ? Result<bool>(false) : fail_errno();
   if (auto forgotten = store.directories().forget(dir->id(), false); !forgotten) return fail(forgotten.error());
   return true;

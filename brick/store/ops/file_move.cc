@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
@@ -55,7 +56,7 @@ Result<Source> link_lost(Store& store, const wire::ObjectRef& ref) {
   if (object->type() == wire::ObjectType::kDirectory) return fail(EISDIR);
   RootScope scope;
   const std::string parked = ref.id.hex();
-  if (linkat(object->fd(), "", store.parked(), parked.c_str(), AT_EMPTY_PATH) != 0) return fail_errno();
+  if (disk().linkat(object->fd(), "", store.parked(), parked.c_str(), AT_EMPTY_PATH) != 0) return fail_errno();
   return Source{nullptr, store.parked(), parked, false};
 }
 
@@ -90,7 +91,7 @@ Result<void> move_into_place(Store& store, const Id& id, const Source& source, c
   if (!source.was_name) {  // its mark speaks of the old name
     if (auto dropped = drop_dead_mark(source.fd, source.name, *to, new_name); !dropped) return dropped;
   }
-  if (renameat(source.fd, source.name.c_str(), to->fd(), new_name.c_str()) != 0) return fail_errno();
+  if (disk().renameat(source.fd, source.name.c_str(), to->fd(), new_name.c_str()) != 0) return fail_errno();
   return store.open_files().is_nameless(id) ? store.open_files().named(id) : Result<void>();
 }
 
@@ -99,7 +100,7 @@ Result<void> move_into_place(Store& store, const Id& id, const Source& source, c
 // before.
 void begin_to_write(Store& store, const wire::ObjectRef& ref) {
   const auto file = find_object(store, 0, ref, 0, O_RDONLY);
-  if (file && file->is_file()) ::sync_file_range(file->fd(), 0, 0, SYNC_FILE_RANGE_WRITE);
+  if (file && file->is_file()) disk().sync_file_range(file->fd(), 0, 0, SYNC_FILE_RANGE_WRITE);
 }
 
 }  // namespace
@@ -156,7 +157,7 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
   if (settled) {
     // Both are links of the file, and rename(2) would leave both.
     if (source->fd == (*to)->fd() && source->name == new_name) return there;
-    if (unlinkat(source->fd, source->name.c_str(), 0) != 0) return fail_errno();
+    if (disk().unlinkat(source->fd, source->name.c_str(), 0) != 0) return fail_errno();
   } else {
     if (there) large = hold_large((*to)->fd(), new_name, *there);
     if (auto moved = move_into_place(store, body.object.id, *source, *to, new_name, there); !moved)

@@ -8,6 +8,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/xattr.h"
@@ -67,7 +68,7 @@ Result<void> install_copy(Store& store, const wire::MoverBody& mover, const wire
     }
     if (auto cleared = clear_path(store, dir, name); !cleared) return cleared;
     store.naming_txns().note(step.dir, name, step.file.id, mover.attempt);
-    return ::renameat(staging->get(), staged.c_str(), dir.fd(), name.c_str()) == 0 ? Result<void>() : fail_errno();
+    return disk().renameat(staging->get(), staged.c_str(), dir.fd(), name.c_str()) == 0 ? Result<void>() : fail_errno();
   });
   if (!installed || (step.flags & kMovedFlags) == 0) return installed;
   // Last, because an immutable or append-only file cannot be renamed.
@@ -99,7 +100,7 @@ Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const 
     const unique_fd inode(::openat(dir.fd(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (!inode) return fail_errno();
     large = hold_large(dir.fd(), name, *entry);
-    if (::unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
+    if (disk().unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
     // Its handle would still open the inode for as long as any process on this host has a descriptor of it.
     return entry->attr.nlink == 1 ? remove_xattr(inode.get(), kXattrId) : Result<void>();
   });

@@ -14,6 +14,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/xattr.h"
@@ -61,8 +62,8 @@ Result<void> clear_inherited_flags(int fd) {
   int flags = 0;
   if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0)
     return errno == ENOTTY || errno == EOPNOTSUPP ? Result<void>() : fail_errno();
-  int wanted = flags & ~kInherited;
-  return wanted == flags || ::ioctl(fd, FS_IOC_SETFLAGS, &wanted) == 0 ? Result<void>() : fail_errno();
+  const int wanted = flags & ~kInherited;
+  return wanted == flags || disk().set_flags(fd, wanted) == 0 ? Result<void>() : fail_errno();
 }
 
 // Returns a descriptor from which the links are made. A regular file inherits its directory's project.
@@ -70,15 +71,15 @@ Result<unique_fd> make_staged_inode(int staging, int dir, const wire::StageStep&
   const std::string name = staged_name(step.file, 0);
   unique_fd fd;
   if (S_ISREG(step.attr.mode)) {
-    fd.reset(::openat(dir, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, S_IRUSR | S_IWUSR));
-    if (!fd || ::linkat(fd.get(), "", staging, name.c_str(), AT_EMPTY_PATH) != 0) return fail_errno();
+    fd.reset(disk().openat(dir, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, S_IRUSR | S_IWUSR));
+    if (!fd || disk().linkat(fd.get(), "", staging, name.c_str(), AT_EMPTY_PATH) != 0) return fail_errno();
     if (auto cleared = clear_inherited_flags(fd.get()); !cleared) return fail(cleared.error());
     return fd;
   }
   if (auto same = check_same_project(staging, dir); !same) return fail(same.error());
   const dev_t device = makedev(static_cast<unsigned>(step.attr.rdev >> 32), static_cast<unsigned>(step.attr.rdev));
-  const int made = S_ISLNK(step.attr.mode) ? ::symlinkat(target.c_str(), staging, name.c_str())
-                                           : ::mknodat(staging, name.c_str(), step.attr.mode & S_IFMT, device);
+  const int made = S_ISLNK(step.attr.mode) ? disk().symlinkat(target.c_str(), staging, name.c_str())
+                                           : disk().mknodat(staging, name.c_str(), step.attr.mode & S_IFMT, device);
   if (made == 0) fd.reset(::openat(staging, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!fd) return fail_errno();
   return fd;
@@ -157,7 +158,7 @@ Result<wire::Handle> stage_copy(Store& store, uint16_t coordinator, const wire::
   if (!fd) return fail(fd.error());
   if (auto set = set_id(fd->get(), step.file); !set) return fail(set.error());
   for (uint32_t link = 1; link < step.attr.nlink; ++link)
-    if (::linkat(fd->get(), "", staging->get(), staged_name(step.file, link).c_str(), AT_EMPTY_PATH) != 0)
+    if (disk().linkat(fd->get(), "", staging->get(), staged_name(step.file, link).c_str(), AT_EMPTY_PATH) != 0)
       return fail_errno();
   return store.handles().make(fd->get(), step.file, type_of_mode(step.attr.mode));
 }
@@ -167,16 +168,10 @@ Result<void> write_extent(Store& store, const wire::DataStep& step, std::span<co
   const auto file = open_for_range(store, step, O_RDWR);
   if (!file) return fail(file.error());
   const RootScope scope;
-  auto offset = static_cast<off_t>(step.range.offset);
-  for (std::span<const std::byte> rest = data; !rest.empty();) {
-    const ssize_t size = ::pwrite(file->fd(), rest.data(), rest.size(), offset);
-    if (size < 0) return fail_errno();
-    rest = rest.subspan(static_cast<size_t>(size));
-    offset += size;
-  }
+  if (auto written = disk().write_all(file->fd(), data, step.range.offset); !written) return written;
   // The disk works while the next piece is read. hash_blocks() waits for it, and meets any error.
-  ::sync_file_range(file->fd(), static_cast<off_t>(step.range.offset), static_cast<off_t>(data.size()),
-                    SYNC_FILE_RANGE_WRITE);
+  disk().sync_file_range(file->fd(), static_cast<off_t>(step.range.offset), static_cast<off_t>(data.size()),
+                         SYNC_FILE_RANGE_WRITE);
   return {};
 }
 
@@ -188,7 +183,7 @@ Result<void> clear_extent(Store& store, const wire::DataStep& step) {
   if (step.range.offset + step.range.size < attr->size)
     return allocate(*file, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, step.range.offset, step.range.size, {});
   const RootScope scope;
-  return ::ftruncate(file->fd(), static_cast<off_t>(step.range.offset)) == 0 ? Result<void>() : fail_errno();
+  return disk().ftruncate(file->fd(), static_cast<off_t>(step.range.offset)) == 0 ? Result<void>() : fail_errno();
 }
 
 // In this order, because a new size and a new owner clear capabilities and set-id bits.
@@ -217,7 +212,7 @@ Result<std::vector<uint64_t>> hash_blocks(Store& store, const wire::DataStep& st
   if (from_disk) {
     // The sync of the batch's holds makes the blocks durable, for all its files at once.
     constexpr unsigned kWriteOut = SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER;
-    if (::sync_file_range(file->fd(), static_cast<off_t>(offset), static_cast<off_t>(size), kWriteOut) != 0)
+    if (disk().sync_file_range(file->fd(), static_cast<off_t>(offset), static_cast<off_t>(size), kWriteOut) != 0)
       return fail_errno();
     if (const int error =
             ::posix_fadvise(file->fd(), static_cast<off_t>(offset), static_cast<off_t>(size), POSIX_FADV_DONTNEED))

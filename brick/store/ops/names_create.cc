@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/naming_txns.h"
@@ -118,12 +119,13 @@ Result<wire::EntryBody> create_file(Store& store, const DirectoryPtr& dir, const
   unique_fd fd;
   {
     CallerScope scope(maker.caller);
-    fd.reset(openat(dir->fd(), name.c_str(), creation_flags(body.flags) | O_CREAT | O_EXCL, body.mode & kPermissions));
+    fd.reset(disk().openat(dir->fd(), name.c_str(), creation_flags(body.flags) | O_CREAT | O_EXCL,
+                           body.mode & kPermissions));
     if (!fd) return fail(in_directory(*dir, Error::from_errno()));
   }
   auto entry = complete_file(store, std::move(fd), body, maker);
   if (entry) note.done_with(*entry);
-  else unlinkat(dir->fd(), name.c_str(), 0);
+  else disk().unlinkat(dir->fd(), name.c_str(), 0);
   return entry;
 }
 
@@ -142,15 +144,15 @@ Result<wire::EntryBody> make_node(Store& store, const DirectoryPtr& dir, const s
   {
     CallerScope scope(maker.caller);
     const dev_t device = makedev(static_cast<unsigned>(body.rdev >> 32), static_cast<unsigned>(body.rdev));
-    const int made = target.empty() ? mknodat(dir->fd(), name.c_str(), body.mode, device)
-                                    : symlinkat(target.c_str(), dir->fd(), name.c_str());
+    const int made = target.empty() ? disk().mknodat(dir->fd(), name.c_str(), body.mode, device)
+                                    : disk().symlinkat(target.c_str(), dir->fd(), name.c_str());
     if (made != 0) return fail(in_directory(*dir, Error::from_errno()));
   }
   Result<wire::EntryBody> entry;
   if (auto set = set_id_at(dir->fd(), name.c_str(), body.id); !set) entry = fail(set.error());
   else entry = read_entry(store, *dir, name);
   if (entry) note.done_with(*entry);
-  else unlinkat(dir->fd(), name.c_str(), 0);
+  else disk().unlinkat(dir->fd(), name.c_str(), 0);
   return entry;
 }
 
@@ -166,7 +168,7 @@ Result<wire::EntryBody> make_tmpfile(Store& store, const DirectoryPtr& dir, cons
   {
     CallerScope scope(maker.caller);
     constexpr int kFlags = O_TMPFILE | O_RDWR | O_CLOEXEC;
-    fd.reset(openat(dir->fd(), ".", kFlags, body.mode & kPermissions));
+    fd.reset(disk().openat(dir->fd(), ".", kFlags, body.mode & kPermissions));
     if (!fd) return fail(in_directory(*dir, Error::from_errno()));
   }
   auto lock = store.name_locks().object(body.id);
@@ -196,7 +198,7 @@ Result<wire::EntryBody> link_object(Store& store, const DirectoryPtr& dir, const
   if (auto dropped = drop_dead_mark(object->fd(), *dir, name); !dropped) return fail(dropped.error());
   store.naming_txns().note(dir->id(), name, body.object.id, body.txn);
   note.begin({.object = body.object.id});
-  if (linkat(object->fd(), "", dir->fd(), name.c_str(), AT_EMPTY_PATH) != 0) {
+  if (disk().linkat(object->fd(), "", dir->fd(), name.c_str(), AT_EMPTY_PATH) != 0) {
     return fail(in_directory(*dir, Error::from_errno()));
   }
   if (store.open_files().is_nameless(body.object.id)) {

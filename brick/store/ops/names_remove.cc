@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
@@ -50,7 +51,7 @@ Result<void> drop_name(Store& store, int dir, const std::string& name, const wir
   }
   if (is_file(entry) && links <= 1 && store.open_files().is_open(entry.object.id)) {
     if (auto kept = store.open_files().keep(dir, name.c_str(), entry.object.id); !kept) return kept;
-  } else if (unlinkat(dir, name.c_str(), 0) != 0) {
+  } else if (disk().unlinkat(dir, name.c_str(), 0) != 0) {
     if (errno != EISDIR || entry.kind != wire::EntryKind::kStub) return fail_errno();
     // A named copy, which is no name in .voldfs/parked. Without the caller's rights, as the copy itself.
     RootScope scope;
@@ -192,7 +193,7 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
   }
   const bool drops_stub = (body.flags & wire::kParkDropsStub) && !is_object(*entry) && !leads_to_directory;
   if (is_one_too_many || drops_stub) {
-    if (unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
+    if (disk().unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
   } else if (auto parked = park(store, dir->fd(), name, parked_name(*entry, dir->id(), name)); !parked) {
     return parked;
   }

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
@@ -95,7 +96,7 @@ Result<void> check_target(const Rename& rename, wire::EntryBody& met) {
 Result<void> move(const Rename& rename) {
   const unsigned flags = rename.exchange() ? RENAME_EXCHANGE : rename.has_target() ? 0u : RENAME_NOREPLACE;
   const int done =
-      renameat2(rename.from->fd(), rename.old_name.c_str(), rename.to->fd(), rename.new_name.c_str(), flags);
+      disk().renameat2(rename.from->fd(), rename.old_name.c_str(), rename.to->fd(), rename.new_name.c_str(), flags);
   if (done == 0) return {};
   return errno == EEXIST && rename.has_target() ? fail(ENOTEMPTY) : fail_errno();
 }

@@ -12,8 +12,8 @@
 #include <cstdio>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/ops/directory_make.h"
-#include "brick/store/disk/magic_link.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
@@ -38,29 +38,27 @@ Result<void> set_size(const Object& object, const wire::SetattrBody& body, const
   credentials.plain = (body.valid & wire::kKillPrivileges) != 0;
   CallerScope scope(credentials);
   // Unlike ftruncate(2), truncate(2) leaves the times alone when the size stays: the caller has asked for no more.
-  if (::truncate(MagicLink(object.fd()).c_str(), static_cast<off_t>(body.attr.size)) < 0) return fail_errno();
+  if (disk().truncate(object.fd(), static_cast<off_t>(body.attr.size)) < 0) return fail_errno();
   return {};
 }
 
 Result<void> set_owner(const Object& object, const wire::SetattrBody& body) {
   const uid_t uid = body.valid & wire::kSetUid ? body.attr.uid : static_cast<uid_t>(-1);
   const gid_t gid = body.valid & wire::kSetGid ? body.attr.gid : static_cast<gid_t>(-1);
-  if (::fchownat(object.fd(), "", uid, gid, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) < 0) return fail_errno();
+  if (disk().fchownat(object.fd(), "", uid, gid) < 0) return fail_errno();
   return {};
 }
 
 Result<void> set_mode(const Object& object, uint32_t mode) {
   if (object.type() == wire::ObjectType::kSymlink) return fail(EOPNOTSUPP);
-  if (::fchmod(object.fd(), mode & 07777) == 0) return {};
-  if (errno != EBADF || ::chmod(MagicLink(object.fd()).c_str(), mode & 07777) < 0)
-    return fail_errno();  // EBADF: O_PATH
+  if (disk().fchmod(object.fd(), mode & 07777) < 0) return fail_errno();
   return {};
 }
 
 Result<void> set_times(const Object& object, const wire::SetattrBody& body) {
   const auto times = wire::to_times(body.attr, body.valid);
   if (!times) return fail(times.error());
-  if (::utimensat(object.fd(), "", times->data(), AT_EMPTY_PATH) < 0) return fail_errno();
+  if (disk().utimensat(object.fd(), "", times->data()) < 0) return fail_errno();
   return {};
 }
 
@@ -240,8 +238,7 @@ Result<Counted> set_flags(Store& store, const Object& object, uint32_t flags, ui
   flags |= *have & ~may_change;
   RootScope root;
   return counted(store, object, change, [&]() -> Result<void> {
-    int wanted = static_cast<int>(flags);
-    if (::ioctl(object.fd(), FS_IOC_SETFLAGS, &wanted) < 0) return fail_errno();
+    if (disk().set_flags(object.fd(), static_cast<int>(flags)) < 0) return fail_errno();
     return {};
   });
 }

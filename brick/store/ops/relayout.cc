@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/kept_ctime.h"
@@ -67,7 +68,7 @@ Result<bool> unlead_from_subdirectory(Store& store, const Directory& dir, const 
   if (!entry && entry.error().code != ENOENT) return fail(entry.error());
   if (!entry || entry->kind != wire::EntryKind::kStub || entry->object.id != step.subdirectory) return false;
   const KeepTimes times(dir.fd());
-  if (::unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
+  if (disk().unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
   return true;
 }
 
@@ -110,7 +111,7 @@ Result<void> put_shadow(Store& store, const wire::LinkStep& step, const std::str
     const auto entry = read_name(store, **dir, name);
     if (!entry) return entry.error().code == ENOENT ? Result<void>() : fail(entry.error());
     if (!is_shadow(*entry)) return fail(EEXIST);
-    return ::unlinkat((*dir)->fd(), name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
+    return disk().unlinkat((*dir)->fd(), name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
   }
   wire::EntryBody met{};
   if (auto free = vacate(store, **dir, name, met); !free && (free.error().code != EEXIST || !is_shadow(met)))

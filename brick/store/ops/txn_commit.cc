@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/kept_ctime.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
@@ -100,12 +101,12 @@ Result<void> put_stub(Store& store, const Directory& to, const TxnValue& txn, co
     if (auto kept = keep_replaced(store, to.fd(), txn.new_name, target.entry); !kept) return kept;
   }
   const unsigned flags = swap ? RENAME_EXCHANGE : target.exists() ? 0u : RENAME_NOREPLACE;
-  if (renameat2(store.txn(), stub.c_str(), to.fd(), txn.new_name.c_str(), flags) != 0) return fail_errno();
+  if (disk().renameat2(store.txn(), stub.c_str(), to.fd(), txn.new_name.c_str(), flags) != 0) return fail_errno();
   if (!swap) return {};
   if (lives_on) return park_exchanged(store, stub, target.entry.object.id);
   // The tombstone first: while T.stub is there, what a kill cut here is repeated.
   if (auto forgotten = store.directories().forget(target.entry.object.id, true); !forgotten) return forgotten;
-  if (unlinkat(store.txn(), stub.c_str(), AT_REMOVEDIR) != 0) return fail_errno();
+  if (disk().unlinkat(store.txn(), stub.c_str(), AT_REMOVEDIR) != 0) return fail_errno();
   return {};
 }
 
@@ -119,7 +120,7 @@ Result<void> tidy_committed(Store& store, const TxnValue& txn) {
   const bool is_copy = directory && !((*directory)->record().role & wire::kRoleHome);
   if (is_copy || txn.record.kind == wire::TxnKind::kExchange) return park_exchanged(store, stub, *id);
   if (auto forgotten = store.directories().forget(*id, true); !forgotten) return forgotten;
-  if (unlinkat(store.txn(), stub.c_str(), AT_REMOVEDIR) != 0) return fail_errno();
+  if (disk().unlinkat(store.txn(), stub.c_str(), AT_REMOVEDIR) != 0) return fail_errno();
   return {};
 }
 
@@ -392,7 +393,7 @@ Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string
   const bool counts = is_directory(*entry) && !(is_object(*entry) && (entry->dir.role & wire::kRoleOffHash));
   note.begin({.object = entry->object.id, .counts = counts});
   if (!is_object(*entry) && !is_directory_at(dir->fd(), name)) {
-    if (unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
+    if (disk().unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
   } else {
     if (is_directory(*entry)) {
       auto directory = store.directories().find(entry->object.id);

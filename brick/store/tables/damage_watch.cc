@@ -10,6 +10,7 @@
 #include <ctime>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/disk/id_folder.h"
 #include "brick/store/disk/mapped_file.h"
@@ -66,13 +67,15 @@ DamageWatch::Request::~Request() {
 Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean, std::function<void()> on_damage) {
   static_assert(sizeof(File) == 16 + kChangedSlots * 16);
   const RootScope scope;
-  const auto memory = map_file(dot, kChangedFile, sizeof(File));
+  const auto memory = map_local_file(dot, kChangedFile, sizeof(File));
   if (!memory) return fail(memory.error());
   std::shared_ptr<DamageWatch> watch(new DamageWatch(static_cast<File*>(*memory), std::move(on_damage)));
   const int64_t now_ns = read_clock_ns();
+  // A secondary changes its directories without noting it here.
+  const bool is_outdated = is_unclean || disk().is_replicated();
   for (Slot& slot : watch->file_->slots) {
     if (slot.changing != 0) slot.was_cut = 1;
-    if (slot.changing != 0 || slot.changed_ns == 0 || is_unclean) {
+    if (slot.changing != 0 || slot.changed_ns == 0 || is_outdated) {
       slot.changed_ns = now_ns;
       slot.changing = 0;
     }
@@ -83,7 +86,7 @@ Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean,
 }
 
 Result<void> DamageWatch::request_scrub(int dot) {
-  const auto memory = map_file(dot, kChangedFile, sizeof(File));
+  const auto memory = map_local_file(dot, kChangedFile, sizeof(File));
   if (!memory) return fail(memory.error());
   const DamageWatch watch(static_cast<File*>(*memory), {});
   raise_to(watch.file_->damaged_ns, read_clock_ns());
@@ -136,7 +139,7 @@ void DamageWatch::note_stale_entry(int index, const Id& id) {
   // Once for all that a scrub meets. A kill or a power failure in a removal leaves such an entry too.
   if (!is_damaged() && !is_power_failure_ && slot_of(id).was_cut == 0) report(id, read_clock_ns());
   const std::array<timespec, 2> never{};
-  if (::utimensat(index, path.c_str(), never.data(), AT_SYMLINK_NOFOLLOW) != 0)
+  if (disk().utimensat(index, path.c_str(), never.data()) != 0)
     spdlog::warn("index_unmarked directory={} error={}", id.hex(), errno);
 }
 

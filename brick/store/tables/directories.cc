@@ -13,6 +13,7 @@
 #include "brick/base/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/kept_ctime.h"
@@ -33,6 +34,11 @@ constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are
 bool same_object(int fd1, int fd2) {
   struct stat one, two;
   return fstat(fd1, &one) == 0 && fstat(fd2, &two) == 0 && one.st_dev == two.st_dev && one.st_ino == two.st_ino;
+}
+
+bool is_dot(int root, int dir) {
+  const unique_fd dot(openat(root, ".voldfs", kOpenDirectory));
+  return same_object(dot.get(), dir);
 }
 
 // The id of a directory that was put on a brick by hand (disk-format.md, rule 3): the same on every brick.
@@ -284,16 +290,16 @@ Result<void> Directories::write_index(const Id& id, int fd, bool may_replace) {
   auto text = handles_.index_text(fd);
   if (!text) return fail(text.error());
   const std::string path = IdFolder::path(id);
-  if (index_.make(id, [&] { return symlinkat(text->c_str(), index_.fd(), path.c_str()); }) == 0) return {};
+  if (index_.make(id, [&] { return disk().symlinkat(text->c_str(), index_.fd(), path.c_str()); }) == 0) return {};
   if (errno != EEXIST || !may_replace) return fail_errno();
   char have[256];
   const ssize_t size = readlinkat(index_.fd(), path.c_str(), have, sizeof have);
   if (size >= 0 && std::string_view(have, static_cast<size_t>(size)) == *text) return {};
   // Another directory's: replaced in one step, so that the id leads somewhere at every instant.
   const std::string fresh = path + ".new";
-  unlinkat(index_.fd(), fresh.c_str(), 0);
-  if (symlinkat(text->c_str(), index_.fd(), fresh.c_str()) != 0) return fail_errno();
-  if (renameat(index_.fd(), fresh.c_str(), index_.fd(), path.c_str()) != 0) return fail_errno();
+  disk().unlinkat(index_.fd(), fresh.c_str(), 0);
+  if (disk().symlinkat(text->c_str(), index_.fd(), fresh.c_str()) != 0) return fail_errno();
+  if (disk().renameat(index_.fd(), fresh.c_str(), index_.fd(), path.c_str()) != 0) return fail_errno();
   return {};
 }
 
@@ -370,7 +376,7 @@ Result<void> Directories::forget(const Id& id, bool tombstone) {
     }
   }
   if (gone) gone->set_removed();
-  if (unlinkat(index_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (disk().unlinkat(index_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
 }
 
@@ -415,7 +421,8 @@ Result<void> Directories::index_below(int dir, unsigned depth) {
     if (auto id = get_id(fd.get())) {
       if (auto written = write_index(*id, fd.get()); !written) return written;
     }
-    // Into .voldfs too: what is parked there is in the index.
+    // Into .voldfs too: what is parked there is in the index. What an unfinished heal has set aside is not.
+    if (depth == 1 && name == "replica" && is_dot(root_fd_, dir)) continue;
     if (auto below = index_below(fd.get(), depth + 1); !below) return below;
   }
   return {};

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 
@@ -21,7 +22,7 @@ bool is_unlinked(int fd) {
 }
 
 Result<void> reopen_folder(int dot, const char* name, int fd) {
-  if (::mkdirat(dot, name, S_IRWXU) != 0 && errno != EEXIST) return fail_errno();
+  if (disk().mkdirat(dot, name, S_IRWXU) != 0 && errno != EEXIST) return fail_errno();
   const unique_fd fresh(::openat(dot, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!fresh || ::dup3(fresh.get(), fd, O_CLOEXEC) < 0) return fail_errno();
   return {};

@@ -15,7 +15,9 @@ namespace voldfs::store {
 Result<std::unique_ptr<NamingTxns>> NamingTxns::open(int dot, const Id& boot) {
   auto memory = map_file(dot, "named", kBytes);
   if (!memory) return fail(memory.error());
-  return std::unique_ptr<NamingTxns>(new NamingTxns(*memory, boot));
+  std::unique_ptr<NamingTxns> table(new NamingTxns(*memory, boot));
+  if (const auto attached = table->writer_.attach(dot, "named", *memory); !attached) return fail(attached.error());
+  return table;
 }
 
 NamingTxns::~NamingTxns() { munmap(buckets_, kBytes); }
@@ -37,8 +39,10 @@ void NamingTxns::note(const Id& dir, std::string_view name, const Id& file, cons
   Bucket& bucket = buckets_[number];
   const auto known = std::find_if(bucket.begin(), std::prev(bucket.end()),
                                   [&](const Entry& entry) { return entry.name == key; });  // or the oldest
-  std::move_backward(bucket.begin(), known, std::next(known));
-  bucket.front() = {key, txn};
+  writer_.store(&bucket, sizeof bucket, [&] {
+    std::move_backward(bucket.begin(), known, std::next(known));
+    bucket.front() = {key, txn};
+  });
 }
 
 Id NamingTxns::find(const Id& dir, std::string_view name, const Id& file) const {

@@ -8,6 +8,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
+#include "brick/store/disk/mapped_writer.h"
 
 namespace voldfs::store {
 
@@ -42,6 +43,7 @@ class NamingTxns {
   Id hash(const Id& dir, std::string_view name, const Id& file) const;
 
   mutable std::array<std::mutex, kStripes> mutexes_;
+  MappedWriter writer_;
   Bucket* const buckets_;  // each guarded by its number's mutex
   const Id boot_;
 };

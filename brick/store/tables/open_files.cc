@@ -11,6 +11,7 @@
 #include "brick/base/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/wire/status.h"
 
@@ -50,14 +51,14 @@ bool is_same_inode(int one, int other) {
 // flags guard users' names, and this entry is none.
 Result<void> unlink_kept(int open_dir, const Id& id) {
   const std::string name = id.hex();
-  if (::unlinkat(open_dir, name.c_str(), 0) == 0 || errno == ENOENT) return {};
+  if (disk().unlinkat(open_dir, name.c_str(), 0) == 0 || errno == ENOENT) return {};
   if (errno != EPERM) return fail_errno();
   const unique_fd file(::openat(open_dir, name.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!file) return fail_errno();
   RootScope scope;
   const auto flags = unprotect(file.get());
   if (!flags) return fail(flags.error());
-  const Result<void> removed = ::unlinkat(open_dir, name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
+  const Result<void> removed = disk().unlinkat(open_dir, name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
   const Result<void> restored = protect(file.get(), *flags);  // it may have another name
   return removed ? restored : removed;
 }
@@ -65,6 +66,7 @@ Result<void> unlink_kept(int open_dir, const Id& id) {
 }  // namespace
 
 unique_fd reopen_direct(int fd) {
+  if (disk().is_replicated()) return {};  // a failed direct write leaves data that no update describes
   return unique_fd(::open(MagicLink(fd).c_str(), access_flags(fd) | O_DIRECT | O_CLOEXEC));
 }
 
@@ -307,10 +309,10 @@ Result<void> OpenFiles::keep(int dir, const char* name, const Id& id) {
   RootScope scope;  // open/ may need another block, and find only those that are kept for root
   const std::string kept = id.hex();
   // rename(2) of one link of a file onto another of its links does nothing, hence NOREPLACE.
-  if (::renameat2(dir, name, open_dir_, kept.c_str(), RENAME_NOREPLACE) < 0) {
+  if (disk().renameat2(dir, name, open_dir_, kept.c_str(), RENAME_NOREPLACE) < 0) {
     const bool no_room = errno == ENOSPC;
     if (errno != EEXIST && !no_room) return fail_errno();
-    if (::unlinkat(dir, name, 0) < 0) return fail_errno();
+    if (disk().unlinkat(dir, name, 0) < 0) return fail_errno();
     if (no_room) return {};
   }
   set_nameless(id, true);
@@ -320,7 +322,7 @@ Result<void> OpenFiles::keep(int dir, const char* name, const Id& id) {
 
 Result<void> OpenFiles::keep_new(int fd, const Id& id) {
   RootScope scope;  // as in keep()
-  if (::linkat(fd, "", open_dir_, id.hex().c_str(), AT_EMPTY_PATH) < 0) return fail_errno();
+  if (disk().linkat(fd, "", open_dir_, id.hex().c_str(), AT_EMPTY_PATH) < 0) return fail_errno();
   set_nameless(id, true);
   remove_if_unused(id);  // its last close may have come in between
   return {};

@@ -23,7 +23,9 @@ Id entry_of(const Id& txn, const Id& object) {
 Result<std::unique_ptr<SettledTxns>> SettledTxns::open(int dot) {
   auto memory = map_file(dot, "settled", kBytes);
   if (!memory) return fail(memory.error());
-  return std::unique_ptr<SettledTxns>(new SettledTxns(*memory));
+  std::unique_ptr<SettledTxns> table(new SettledTxns(*memory));
+  if (const auto attached = table->writer_.attach(dot, "settled", *memory); !attached) return fail(attached.error());
+  return table;
 }
 
 SettledTxns::~SettledTxns() { munmap(buckets_, kBytes); }
@@ -40,8 +42,10 @@ void SettledTxns::add(const Id& txn, const Id& object) {
   std::lock_guard lock(mutex_);
   Id* const entries = bucket(entry).entries;
   Id* const known = std::find(entries, entries + kEntries - 1, entry);  // or the oldest
-  std::move_backward(entries, known, known + 1);
-  entries[0] = entry;
+  writer_.store(entries, sizeof(Bucket), [&] {
+    std::move_backward(entries, known, known + 1);
+    entries[0] = entry;
+  });
 }
 
 bool SettledTxns::contains(const Id& txn, const Id& object) const {

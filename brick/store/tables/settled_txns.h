@@ -6,6 +6,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
+#include "brick/store/disk/mapped_writer.h"
 
 namespace voldfs::store {
 
@@ -39,6 +40,7 @@ class SettledTxns {
   Bucket& bucket(const Id& entry) const;
 
   mutable std::mutex mutex_;
+  MappedWriter writer_;
   Bucket* const buckets_;  // guarded by mutex_
 };
 

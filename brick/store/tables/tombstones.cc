@@ -7,6 +7,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
@@ -23,9 +24,9 @@ bool Tombstones::has(const Id& id) const {
 Result<void> Tombstones::make(const Id& id) {
   RootScope scope;
   const std::string path = IdFolder::path(id);
-  const auto link = [&] { return linkat(file_.get(), "", folder_.fd(), path.c_str(), AT_EMPTY_PATH); };
+  const auto link = [&] { return disk().linkat(file_.get(), "", folder_.fd(), path.c_str(), AT_EMPTY_PATH); };
   const auto create = [&] {
-    return openat(folder_.fd(), path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
+    return disk().openat(folder_.fd(), path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC | O_NOFOLLOW, 0600);
   };
   std::lock_guard lock(file_mutex_);
   if (file_ && (folder_.make(id, link) == 0 || errno == EEXIST)) return {};
@@ -52,7 +53,7 @@ Result<void> Tombstones::take_back(const Id& id, const Id& txn) {
   const Removal& last = removals_[removal_slot(id)];
   const bool is_others = last.txn.is_none() || (!txn.is_none() && last.txn != txn);
   if (last.directory == id && is_others) return fail(wire::kDirRemoved);
-  if (unlinkat(folder_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
+  if (disk().unlinkat(folder_.fd(), IdFolder::path(id).c_str(), 0) != 0 && errno != ENOENT) return fail_errno();
   return {};
 }
 
@@ -68,7 +69,8 @@ void Tombstones::sweep() {
     struct stat stat;
     if (fstatat(folder_.fd(), path.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0) return true;
     // Links come and go with the change time. A symbolic link is an older program's: an entry of the index, moved here.
-    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest) unlinkat(folder_.fd(), path.c_str(), 0);
+    if ((S_ISLNK(stat.st_mode) ? stat.st_ctime : stat.st_mtime) < oldest)
+      disk().unlinkat(folder_.fd(), path.c_str(), 0);
     return true;
   });
   if (!swept && swept.error().code != ENOENT)

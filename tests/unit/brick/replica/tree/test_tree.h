@@ -1,0 +1,142 @@
+#pragma once
+
+#include <fcntl.h>
+#include <gtest/gtest.h>
+#include <sys/stat.h>
+
+#include <mutex>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <vector>
+
+#include "brick/base/listing.h"
+#include "brick/replica/tree/inode_state.h"
+#include "brick/replica/tree/tree.h"
+#include "brick/replica/tree/update_sink.h"
+#include "brick/store/disk/credentials.h"
+#include "tests/lib/private_directory.h"
+
+namespace voldfs::replica {
+
+template <class T>
+int errno_of(const Result<T>& result) {
+  return result ? 0 : result.error().code;
+}
+
+// Visits `name` in `dir` and everything below it, except for `.voldfs`.
+inline void walk_test_tree(int dir, const std::string& name, const std::string& path,
+                           const std::function<void(int fd, const InodeStat&, const std::string& path)>& visit) {
+  const unique_fd fd = open_entry(dir, name.c_str()).value();
+  const InodeStat stat = read_stat(fd.get()).value();
+  visit(fd.get(), stat, path);
+  if (!S_ISDIR(stat.mode)) return;
+  const auto names = names_in(fd.get()).value();
+  const std::string prefix = path + '/';
+  for (const std::string& entry : names)
+    if (entry != ".voldfs") walk_test_tree(fd.get(), entry, prefix + entry, visit);
+}
+
+// An empty tree in a directory of its own. All such trees are equal.
+class TestTree {
+ public:
+  explicit TestTree(const std::string& above = {}) : directory_(above) {
+    const store::RootScope scope;
+    EXPECT_EQ(::mkdirat(root(), ".voldfs", 0700), 0);
+    dot_ = open_entry(root(), ".voldfs").value();
+    EXPECT_EQ(errno_of(write_state(root(), {{.mode = S_IFDIR | 0755}, 0, {}, {}})), 0);
+    EXPECT_EQ(errno_of(Tree::create(root(), dot())), 0);
+    reopen();
+  }
+  ~TestTree() {
+    const store::RootScope scope;
+    walk_test_tree(root(), "", "", [](int fd, const InodeStat& stat, const std::string&) {
+      EXPECT_TRUE((!S_ISREG(stat.mode) && !S_ISDIR(stat.mode)) || write_flags(fd, 0));
+    });
+  }
+  TestTree(const TestTree&) = delete;
+  TestTree& operator=(const TestTree&) = delete;
+
+  void reopen() { tree_ = Tree::open(root(), dot()).value(); }
+  Tree& tree() const { return *tree_; }
+  int root() const { return directory_.fd(); }
+  int dot() const { return dot_.get(); }
+  const std::string& path() const { return directory_.path(); }
+
+ private:
+  test::PrivateDirectory directory_;
+  unique_fd dot_;
+  std::unique_ptr<Tree> tree_;
+};
+
+// A line for each path outside of `.voldfs`, with all that replicas keep equal. Also checks the index.
+inline std::string describe_tree(const Tree& tree) {
+  std::ostringstream out;
+  const std::hash<std::string> hash;
+  walk_test_tree(tree.root(), "", ".", [&](int fd, const InodeStat& stat, const std::string& path) {
+    const InodeState state = read_state(fd).value();
+    const InodeKey key = tree.key_of(fd).value_or(InodeKey());
+    EXPECT_EQ(errno_of(tree.open_inode(key, O_PATH, stat.mode & S_IFMT)), 0) << path;
+    out << path << " key=" << key.term << ':' << key.serial << " mode=" << std::oct << stat.mode << std::dec
+        << " owner=" << stat.uid << ':' << stat.gid << " links=" << stat.links << " size=" << stat.size
+        << " rdev=" << stat.rdev << " mtime=" << stat.mtime.seconds << '.' << stat.mtime.nanoseconds
+        << " flags=" << state.flags << " target=" << state.target;
+    for (const auto& [name, value] : state.xattrs) out << ' ' << name << '=' << hash(value);
+    std::string data(stat.size, '\0');
+    EXPECT_TRUE(data.empty() || ::pread(fd, data.data(), data.size(), 0) == std::ssize(data)) << path;
+    out << " data=" << hash(data) << '\n';
+  });
+  return out.str();
+}
+
+// Keeps what a RecordingDisk hands over, and checks the order of its calls. Read the fields while no change runs.
+class CollectingSink : public UpdateSink {
+ public:
+  struct Appended {
+    std::vector<Item> items;
+    std::vector<std::byte> bytes;
+  };
+
+  Result<Ticket> begin(std::span<const Item> items, size_t) override {
+    EXPECT_FALSE(under_way());
+    if (refusal != 0 && !items.empty()) return fail(refusal);
+    if (before_begin) std::exchange(before_begin, nullptr)();
+    under_way().emplace(items.begin(), items.end());
+    return 0;
+  }
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override {
+    Appended update{{items.begin(), items.end()}, {head.begin(), head.end()}};
+    update.bytes.insert(update.bytes.end(), data.begin(), data.end());
+    EXPECT_TRUE(under_way() == update.items);
+    EXPECT_LE(update.bytes.size(), kUpdateMax);
+    const std::lock_guard lock(mutex_);
+    updates.push_back(std::move(update));
+  }
+  void end(Ticket) override { EXPECT_TRUE(std::exchange(under_way(), std::nullopt)); }
+  Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override {
+    EXPECT_FALSE(under_way());
+    const std::lock_guard lock(mutex_);
+    syncs.emplace_back(inode, scope);
+    return local();
+  }
+  void disk_failed(Error, std::span<const Item> items) override {
+    const std::lock_guard lock(mutex_);
+    failures.emplace_back(items.begin(), items.end());
+  }
+
+  int refusal = 0;                     // an errno for begin()
+  std::function<void()> before_begin;  // runs once
+  std::vector<Appended> updates;
+  std::vector<std::pair<InodeKey, SyncScope>> syncs;
+  std::vector<std::vector<Item>> failures;
+
+ private:
+  static std::optional<std::vector<Item>>& under_way() {
+    thread_local std::optional<std::vector<Item>> items;
+    return items;
+  }
+
+  std::mutex mutex_;
+};
+
+}  // namespace voldfs::replica
