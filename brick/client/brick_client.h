@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <span>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -22,6 +23,8 @@ struct ReplicaAddress {
   uint16_t port = 0;
   std::string unix_socket;
   bool is_witness = false;
+
+  friend bool operator==(const ReplicaAddress&, const ReplicaAddress&) = default;
 };
 
 // Where a brick is and how to be let in.
@@ -33,24 +36,12 @@ struct BrickAddress {
   std::string unix_socket;  // path; tried first when it exists on this host; empty: none
   // If there are any, they count instead of the three fields above. In the order of preference.
   std::vector<ReplicaAddress> replicas{};
-};
 
-// A BrickAddress that can be changed while others read it. Any thread.
-class MovingAddress {
- public:
-  explicit MovingAddress(BrickAddress address) : address_(std::move(address)) {}
-  BrickAddress now() const {
-    const std::lock_guard lock(mutex_);
-    return address_;
+  // Reaches this one replica, whatever its role is.
+  BrickAddress of_replica(size_t index) const {
+    const ReplicaAddress& replica = replicas.at(index);
+    return {brick, ordinal, replica.host, replica.port, replica.unix_socket};
   }
-  void set(BrickAddress address) {
-    const std::lock_guard lock(mutex_);
-    address_ = std::move(address);
-  }
-
- private:
-  mutable std::mutex mutex_;
-  BrickAddress address_;  // guarded by mutex_
 };
 
 enum class OnBrickDown : uint8_t {
@@ -77,6 +68,9 @@ struct ClientOptions {
   std::function<bool()> requires_tls{};
   // This host's address in the map. It is used if a brick refuses the one that the kernel has chosen. May be empty.
   std::string source_address{};
+  // Cuts every connection for good, also those that are being made. From then on every brick is down, and no request
+  // waits for one.
+  std::stop_token cancel{};
 };
 
 // Whose request it is; and how a wait for a brick that is down ends early.
@@ -173,13 +167,14 @@ struct Notifications {
 };
 
 // All connections to one brick and the session that spans them. Connections are taken most recently used
-// first, opened when all are busy, closed when idle. Any thread.
+// first, opened when all are busy, closed when idle. Of a replica set it follows the primary, and takes a new one for a
+// restarted brick. A set counts as down only after kSetDownMs. Any thread.
 class BrickClient {
  public:
   BrickClient(BrickAddress address, std::shared_ptr<const ClientOptions> options, Notifications notifications);
   ~BrickClient();  // says kBye when connected; waits for nothing that is down
 
-  BrickAddress address() const;
+  BrickAddress address() const;  // of a set, the host and port are those of the primary that was found last
   // The brick has another address now: uses it for new connections.
   void move_to(BrickAddress address);
   bool is_up() const;           // as last seen

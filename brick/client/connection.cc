@@ -14,10 +14,12 @@
 #include <cstring>
 
 #include "brick/base/clock.h"
+#include "brick/client/ask_replicas.h"
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
 #include "brick/wire/frame.h"
 #include "brick/wire/proof.h"
+#include "brick/wire/view.h"
 
 namespace voldfs::client {
 
@@ -25,26 +27,28 @@ namespace {
 
 void set(int fd, int level, int option, int value) { ::setsockopt(fd, level, option, &value, sizeof value); }
 
-// connect(2) that gives up after a while; the socket is blocking again afterwards.
-Result<void> connect_within(int fd, const sockaddr* address, socklen_t size, uint32_t timeout_ms) {
-  const int flags = ::fcntl(fd, F_GETFL);
-  ::fcntl(fd, F_SETFL, flags | O_NONBLOCK);
-  if (::connect(fd, address, size) != 0) {
-    if (errno != EINPROGRESS) return fail_errno();
-    pollfd ready{fd, POLLOUT, 0};
-    const int count = ::poll(&ready, 1, static_cast<int>(timeout_ms));
-    if (count < 0) return fail_errno();
-    if (count == 0) return fail(ETIMEDOUT);
-    int error = 0;
-    socklen_t error_size = sizeof error;
-    if (::getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_size) != 0) return fail_errno();
-    if (error != 0) return fail(error);
-  }
-  ::fcntl(fd, F_SETFL, flags);
+// Does not wait: finish_connect() follows.
+Result<unique_fd> begin_connect(unique_fd fd, const sockaddr* address, socklen_t size) {
+  ::fcntl(fd.get(), F_SETFL, O_NONBLOCK);
+  if (::connect(fd.get(), address, size) != 0 && errno != EINPROGRESS) return fail_errno();
+  return fd;
+}
+
+// The socket is blocking again afterwards. shutdown(2) ends the wait.
+Result<void> finish_connect(int fd, uint32_t timeout_ms) {
+  pollfd ready{fd, POLLOUT, 0};
+  const int count = ::poll(&ready, 1, static_cast<int>(timeout_ms));
+  if (count < 0) return fail_errno();
+  if (count == 0) return fail(ETIMEDOUT);
+  int error = 0;
+  socklen_t error_size = sizeof error;
+  if (::getsockopt(fd, SOL_SOCKET, SO_ERROR, &error, &error_size) != 0) return fail_errno();
+  if (error != 0) return fail(error);
+  ::fcntl(fd, F_SETFL, 0);
   return {};
 }
 
-Result<unique_fd> connect_unix(const std::string& path, uint32_t timeout_ms) {
+Result<unique_fd> connect_unix(const std::string& path) {
   sockaddr_un address{};
   address.sun_family = AF_UNIX;
   if (path.size() >= sizeof address.sun_path) return fail(ENAMETOOLONG);
@@ -53,9 +57,7 @@ Result<unique_fd> connect_unix(const std::string& path, uint32_t timeout_ms) {
   if (!fd) return fail_errno();
   set(fd.get(), SOL_SOCKET, SO_SNDBUF, kUnixSocketBuffer);
   set(fd.get(), SOL_SOCKET, SO_RCVBUF, kUnixSocketBuffer);
-  auto connected = connect_within(fd.get(), reinterpret_cast<const sockaddr*>(&address), sizeof address, timeout_ms);
-  if (!connected) return fail(connected.error());
-  return fd;
+  return begin_connect(std::move(fd), reinterpret_cast<const sockaddr*>(&address), sizeof address);
 }
 
 // Null: `host` is no address.
@@ -69,7 +71,7 @@ std::unique_ptr<addrinfo, decltype(&::freeaddrinfo)> socket_address(const std::s
 }
 
 // `source`: the address to connect from; empty: the kernel chooses.
-Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, const std::string& source, uint32_t timeout_ms) {
+Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, const std::string& source) {
   const auto address = socket_address(host, port);
   if (!address) return fail(EINVAL);
   unique_fd fd(::socket(address->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -80,9 +82,7 @@ Result<unique_fd> connect_tcp(const std::string& host, uint16_t port, const std:
     if (!own) return fail(EINVAL);
     if (::bind(fd.get(), own->ai_addr, own->ai_addrlen) != 0) return fail_errno();
   }
-  auto connected = connect_within(fd.get(), address->ai_addr, address->ai_addrlen, timeout_ms);
-  if (!connected) return fail(connected.error());
-  return fd;
+  return begin_connect(std::move(fd), address->ai_addr, address->ai_addrlen);
 }
 
 // Returns what the session has no room for yet.
@@ -99,15 +99,17 @@ int status_of(const wire::Reply& reply) { return static_cast<int>(reply.header.s
 }  // namespace
 
 Result<std::unique_ptr<Connection>> Connection::open(const BrickAddress& address, const ClientOptions& options,
-                                                     ConnectionKind kind, uint64_t session) {
+                                                     ConnectionKind kind, uint64_t session,
+                                                     const std::stop_token& cut) {
+  if (cut.stop_requested() || options.cancel.stop_requested()) return fail(ECANCELED);
   SecretSource* const source = options.secret_source.get();
-  if (source == nullptr) return open_with_secret({address, options, kind, session, options.secret});
+  if (source == nullptr) return open_with_secret({address, options, kind, session, options.secret, cut});
   std::vector<Secret> refused;
   for (const bool is_second_look : {false, true}) {
     if (is_second_look) source->refresh();
     for (const Secret& secret : source->candidates(address.brick)) {
       if (std::ranges::find(refused, secret) != refused.end()) continue;
-      auto connection = open_with_secret({address, options, kind, session, secret});
+      auto connection = open_with_secret({address, options, kind, session, secret, cut});
       if (connection && !(*connection)->has_previous_secret()) source->confirm(address.brick, secret);
       if (connection || connection.error().code != EACCES) return connection;
       refused.push_back(secret);
@@ -122,15 +124,16 @@ Result<std::unique_ptr<Connection>> Connection::open_with_secret(const Attempt& 
   int64_t left_ms = options.connect_timeout_ms;
   if (options.use_unix_sockets && !address.unix_socket.empty() && ::access(address.unix_socket.c_str(), F_OK) == 0) {
     const int64_t until = boottime_ms() + left_ms;
-    auto socket = connect_unix(address.unix_socket, options.connect_timeout_ms);
+    auto socket = connect_unix(address.unix_socket);
     auto local = open_one(attempt, std::move(socket), true, options.connect_timeout_ms);
     left_ms = until - boottime_ms();
     // The brick has spoken, or hangs; anything else may be another host's path, or the socket of a brick that has gone.
-    if (local || local.error().code == wire::kSessionGone || address.port == 0 || left_ms <= 0) return local;
+    if (local || local.error().code == wire::kSessionGone || local.error().code == wire::kNotPrimary) return local;
+    if (address.port == 0 || left_ms <= 0) return local;
   }
   const auto timeout_ms = static_cast<uint32_t>(left_ms);
   const auto open_from = [&](const std::string& source) {
-    return open_one(attempt, connect_tcp(address.host, address.port, source, timeout_ms), false, timeout_ms);
+    return open_one(attempt, connect_tcp(address.host, address.port, source), false, timeout_ms);
   };
   auto remote = open_from({});
   if (remote || remote.error().code != wire::kAddressRefused || options.source_address.empty()) return remote;
@@ -141,10 +144,20 @@ Result<std::unique_ptr<Connection>> Connection::open_one(const Attempt& attempt,
                                                          uint32_t timeout_ms) {
   if (!socket) return fail(socket.error());
   std::unique_ptr<Connection> connection(new Connection(std::move(*socket), local));
+  connection->on_cut_.emplace(attempt.cut, ShutDown{connection.get()});
+  connection->on_cancel_.emplace(attempt.options.cancel, ShutDown{connection.get()});
+  if (auto connected = finish_connect(connection->fd(), timeout_ms); !connected) return fail(connected.error());
   connection->set_timeouts(timeout_ms);
   if (auto hands = connection->shake_hands(attempt); !hands) return fail(hands.error());
   connection->prepare_for_service();
   return connection;
+}
+
+Connection::Transport Connection::take_over(std::unique_ptr<Connection> connection) {
+  connection->on_cut_.reset();
+  connection->on_cancel_.reset();
+  const auto input = std::span(connection->input_).first(connection->received_);
+  return {std::move(connection->socket_), std::move(connection->tls_), {input.begin(), input.end()}};
 }
 
 void Connection::set_timeouts(uint32_t milliseconds) {
@@ -182,7 +195,7 @@ Result<wire::Reply> Connection::receive_success(uint16_t op) {
 }
 
 Result<void> Connection::shake_hands(const Attempt& attempt) {
-  const auto& [address, options, kind, session, secret] = attempt;
+  const auto& [address, options, kind, session, secret, cut] = attempt;
   wire::HelloBody hello{};
   hello.volume = options.volume;
   hello.client = options.client;
@@ -190,7 +203,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   hello.session = session;
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
-  hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
+  hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
                    (local_ ? wire::kFeatureDescriptors : 0) | (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
   // Nothing is proved yet, and a status such as kSessionGone would make the client give up its locks.
@@ -207,7 +220,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   if (!welcomed) return fail(welcomed.error());
   const auto welcome = welcomed->body<wire::WelcomeBody>();
   if (!welcome) return fail(welcome.error());
-  if (kind != ConnectionKind::kAsk &&
+  if (kind != ConnectionKind::kAsk && kind != ConnectionKind::kPeer &&
       (welcome->session == 0 || welcome->slots < wire::kSlotsMax || welcome->lease_ms == 0)) {
     return fail(EPROTO);
   }
@@ -450,15 +463,25 @@ void Connection::shut_down() { ::shutdown(socket_.get(), SHUT_RDWR); }
 
 Result<std::vector<std::byte>> ask(const BrickAddress& address, const ClientOptions& options, wire::Op op,
                                    std::span<const std::byte> data) {
+  if (!address.replicas.empty()) return ask_set(address, options, op, data);
+  auto reply = ask_endpoint(address, options, wire::Request(op, data));
+  if (!reply) return fail(reply.error());
+  return std::move(reply->owned_data);
+}
+
+Result<wire::Reply> ask_endpoint(const BrickAddress& address, const ClientOptions& options,
+                                 const wire::Request& request, const std::stop_token& cut) {
   const int64_t until = boottime_ms() + options.connect_timeout_ms;
-  auto connection = Connection::open(address, options, ConnectionKind::kAsk, 0);
+  auto connection = Connection::open(address, options, ConnectionKind::kAsk, 0, cut);
   if (!connection) return fail(connection.error());
   const int64_t left_ms = until - boottime_ms();
   if (left_ms <= 0) return fail(ETIMEDOUT);
-  (*connection)->set_timeouts(static_cast<uint32_t>(left_ms));
-  auto reply = (*connection)->exchange(wire::Request(op, data));
-  if (!reply) return fail(reply.error());
-  return std::move(reply->owned_data);
+  return (*connection)->ask_within(request, static_cast<uint32_t>(left_ms));
+}
+
+bool is_unreachable(Error error) {
+  constexpr std::array kCodes{ETIMEDOUT, ECONNREFUSED, ECONNRESET, EPIPE, EHOSTUNREACH, EHOSTDOWN, ENETUNREACH, ENETDOWN};
+  return std::ranges::find(kCodes, error.code) != kCodes.end();
 }
 
 }  // namespace voldfs::client

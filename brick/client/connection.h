@@ -3,7 +3,10 @@
 #include <array>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <span>
+#include <stop_token>
+#include <vector>
 
 #include "brick/base/keyring.h"
 #include "brick/base/unique_fd.h"
@@ -22,9 +25,19 @@ class Connection {
   // Over the unix socket if there is one and its brick is the right one, over TCP otherwise. `session` 0: a new one.
   // ETIMEDOUT, ECONNREFUSED and what else connect(2) says; EACCES: other secret; ENODEV: other volume; EXDEV: another
   // brick lives there; EPROTONOSUPPORT: no common version; EUSERS: too many sessions or connections; kSessionGone;
-  // kAddressRefused, kTlsRequired (wire/access.h); EBADMSG: the TLS handshake has failed.
+  // kAddressRefused, kTlsRequired (wire/access.h); EBADMSG: the TLS handshake has failed; kNotPrimary.
+  // `address.replicas` is not looked at. `cut` acts as shut_down(), from the connect(2) on.
   static Result<std::unique_ptr<Connection>> open(const BrickAddress& address, const ClientOptions& options,
-                                                  ConnectionKind kind, uint64_t session);
+                                                  ConnectionKind kind, uint64_t session,
+                                                  const std::stop_token& cut = {});
+
+  // What a link between replicas goes on with after the handshake.
+  struct Transport {
+    unique_fd socket;                       // blocking, without timeouts
+    std::unique_ptr<wire::TlsSession> tls;  // null: in the clear
+    std::vector<std::byte> input;           // plain bytes that came behind the welcome
+  };
+  static Transport take_over(std::unique_ptr<Connection> connection);
 
   const wire::WelcomeBody& welcome() const { return welcome_; }
   int fd() const { return socket_.get(); }
@@ -46,8 +59,10 @@ class Connection {
   void shut_down();
 
  private:
-  friend Result<std::vector<std::byte>> ask(const BrickAddress&, const ClientOptions&, wire::Op,
-                                            std::span<const std::byte>);
+  struct ShutDown {
+    Connection* connection;
+    void operator()() const { connection->shut_down(); }
+  };
   Connection(unique_fd socket, bool local) : socket_(std::move(socket)), local_(local) {}
   struct Attempt {
     const BrickAddress& address;
@@ -55,6 +70,7 @@ class Connection {
     ConnectionKind kind;
     uint64_t session;
     const Secret& secret;
+    const std::stop_token& cut;
   };
   static Result<std::unique_ptr<Connection>> open_with_secret(const Attempt& attempt);
   static Result<std::unique_ptr<Connection>> open_one(const Attempt& attempt, Result<unique_fd> socket, bool local,
@@ -79,7 +95,8 @@ class Connection {
   Result<void> receive_data(wire::Reply& reply, std::span<std::byte> data_into);
   Result<void> receive_rest(std::span<std::byte> into);
 
-  const unique_fd socket_;
+  unique_fd socket_;
+  std::optional<std::stop_callback<ShutDown>> on_cut_, on_cancel_;  // end before the socket
   const bool local_;  // the unix socket: root at both ends
   std::unique_ptr<wire::TlsSession> tls_;  // null: in the clear
   int record_wait_ms_ = wire::kTlsRecordMs;
@@ -94,9 +111,16 @@ class Connection {
   size_t received_ = 0;  // bytes in input_
 };
 
-// Asks a brick without a session: `op` is kMapGet, kStatus, or kMapPut with the map as `data`. With an unknown brick or
-// volume id (none in `address`, `options`) whoever answers there is taken. Gives up after connect_timeout_ms.
+// Asks a brick without a session: `op` is kMapGet, kStatus, or kMapPut or kReplicaCommand with `data`. With an unknown
+// brick or volume id (none in `address`, `options`) whoever answers there is taken. Gives up after connect_timeout_ms.
+// An address with replicas is asked as ask_set() says.
 Result<std::vector<std::byte>> ask(const BrickAddress& address, const ClientOptions& options, wire::Op op,
                                    std::span<const std::byte> data = {});
+// As ask(), but returns the whole reply, and does not look at `address.replicas`.
+Result<wire::Reply> ask_endpoint(const BrickAddress& address, const ClientOptions& options,
+                                 const wire::Request& request, const std::stop_token& cut = {});
+
+// Whether the error says only that nobody has answered.
+bool is_unreachable(Error error);
 
 }  // namespace voldfs::client

@@ -13,6 +13,24 @@
 
 namespace voldfs::client {
 
+// A BrickAddress that can be changed while others read it. Any thread.
+class MovingAddress {
+ public:
+  explicit MovingAddress(BrickAddress address) : address_(std::move(address)) {}
+  BrickAddress now() const {
+    const std::lock_guard lock(mutex_);
+    return address_;
+  }
+  void set(BrickAddress address) {
+    const std::lock_guard lock(mutex_);
+    address_ = std::move(address);
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  BrickAddress address_;  // guarded by mutex_
+};
+
 // The session that requests may be sent in.
 struct Standing {
   uint64_t session = 0;

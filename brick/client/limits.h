@@ -25,4 +25,13 @@ inline constexpr uint32_t kHeartbeatsPerLease = 3;
 // Per term of short grants. With wire::kGrantsMsMax, 3.6 s of it are always left: a name's whole validity and margin.
 inline constexpr uint32_t kHeartbeatsPerGrant = 5;
 
+// Replica sets.
+inline constexpr int64_t kSilenceMs = 1'000;   // of a primary, before the other replicas are asked for the view
+inline constexpr int64_t kSetDownMs = 10'000;  // without a primary, before a set counts as down
+// Between two questions to a replica: this fraction of the time that the search has taken, within the bounds.
+inline constexpr int64_t kViewPollDivisor = 30, kViewPollFirstMs = 20, kViewPollLastMs = 1'000;
+inline constexpr int64_t kPrimaryWaitMs = 250;  // of one attempt to connect, for the search
+inline constexpr int64_t kMapLookMs = 1'000;    // between two looks for a newer map, while no primary is found
+inline constexpr int64_t kStragglerMs = 100;    // for the other replicas, once one has given a useful answer
+
 }  // namespace voldfs::client

@@ -4,6 +4,26 @@
 
 namespace voldfs::dht {
 
+void BrickEntry::set_replicas(std::vector<ReplicaEntry> entries) {
+  replicas = std::move(entries);
+  if (replicas.empty()) return;
+  const ReplicaEntry& first = replicas.front();
+  node = first.node;
+  host = first.host;
+  port = first.port;
+  unix_socket = first.unix_socket;
+  path = first.path;
+}
+
+std::vector<ReplicaEntry> BrickEntry::members() const {
+  if (!replicas.empty()) return replicas;
+  return {{id, node, host, port, unix_socket, path}};
+}
+
+bool VolumeMap::is_replicated() const {
+  return std::ranges::any_of(bricks, [](const BrickEntry& brick) { return !brick.replicas.empty(); });
+}
+
 const BrickEntry* VolumeMap::brick(uint16_t ordinal) const {
   const auto found = std::find_if(bricks.begin(), bricks.end(), [&](const auto& b) { return b.ordinal == ordinal; });
   return found != bricks.end() ? &*found : nullptr;

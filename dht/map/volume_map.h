@@ -30,6 +30,12 @@ struct BrickEntry {
   uint32_t generation = 0;  // how often an empty disk has taken this brick's place
   // Of a replicated brick, in the order of preference. The brick's own node, address and path are those of the first.
   std::vector<ReplicaEntry> replicas{};
+  uint32_t set_version = 0;  // grows whenever a replica is added, begins to leave, or is dropped; never goes back
+
+  // Sets `replicas`, and the brick's own node, address and path from the first of them.
+  void set_replicas(std::vector<ReplicaEntry> entries);
+  // Every directory that serves the brick: its replicas, or else itself under its own id.
+  std::vector<ReplicaEntry> members() const;
 };
 
 enum class TaskKind : uint8_t { kFixLayout, kRebalance, kRemoveBrick };
@@ -70,6 +76,7 @@ struct VolumeMap {
   const Layout* layout(uint32_t epoch) const;  // epoch 0 hashes as epoch 1; null: newer than this map
   const Layout& newest_layout() const;
   bool has_running_task() const { return task && task->running; }
+  bool is_replicated() const;  // some brick has replicas
   MapAge age() const;
 };
 

@@ -5,8 +5,10 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 #include <set>
+#include <tuple>
 
 #include "brick/base/json_input.h"
+#include "brick/base/replica_json.h"
 #include "brick/wire/types.h"
 #include "dht/map/volume_map.h"
 
@@ -109,8 +111,18 @@ BrickState state_of(const Members& brick) {
   return static_cast<BrickState>(found - std::begin(kStates));
 }
 
+std::vector<ReplicaEntry> replicas_of(const BrickEntry& brick, const json& list, const std::string& where) {
+  auto replicas = parse_replicas(list);
+  if (!replicas) throw Flaw{where + ": " + replicas.error() + '.'};
+  const auto place = [](const auto& of) { return std::tie(of.node, of.host, of.port, of.unix_socket, of.path); };
+  if (place(brick) != place(replicas->front()))
+    throw Flaw{where + " does not have the node, address and path of its first replica."};
+  return std::move(*replicas);
+}
+
 BrickEntry parse_brick(const json& object, size_t index) {
-  const Members members(object, "brick " + std::to_string(index + 1) + " of the map");
+  const std::string where = "brick " + std::to_string(index + 1) + " of the map";
+  const Members members(object, where);
   BrickEntry brick;
   brick.id = members.id_not_none("id");
   brick.ordinal = static_cast<uint16_t>(members.number("ordinal", 1, wire::kOrdinalMax));
@@ -129,15 +141,18 @@ BrickEntry parse_brick(const json& object, size_t index) {
   brick.state = state_of(members);
   if (object.contains("generation"))
     brick.generation = static_cast<uint32_t>(members.number("generation", 0, UINT32_MAX));
+  if (object.contains("replicas")) brick.replicas = replicas_of(brick, members.at("replicas"), where);
+  if (object.contains("set_version"))
+    brick.set_version = static_cast<uint32_t>(members.number("set_version", 0, UINT32_MAX));
   return brick;
 }
 
-// No two bricks claim the same ordinal, id, port, socket or directory.
+// No two bricks or replicas claim the same ordinal, id, port, socket or directory.
 void check_bricks(const std::vector<BrickEntry>& bricks) {
   if (bricks.empty()) throw Flaw{"The map has no bricks."};
-  std::set<Id> ids;
+  std::set<Id> ids, replica_ids;
   std::set<std::string> taken;
-  const auto take = [&](const BrickEntry& brick, const std::string& what) {
+  const auto take = [&](const ReplicaEntry& brick, const std::string& what) {
     if (taken.insert(what + ' ' + brick.host).second) return;
     throw Flaw{"Two bricks of the map have the " + what + " on " + brick.host + '.'};
   };
@@ -147,9 +162,13 @@ void check_bricks(const std::vector<BrickEntry>& bricks) {
       throw Flaw{"The map's bricks are not in the order of their ordinals."};
     if (!ids.insert(brick.id).second) throw Flaw{"Two bricks of the map have the id " + brick.id.uuid() + '.'};
     if (brick.state == BrickState::kGone) continue;
-    take(brick, "port " + std::to_string(brick.port));
-    take(brick, "path " + brick.path);
-    if (!brick.unix_socket.empty()) take(brick, "socket " + brick.unix_socket);
+    for (const ReplicaEntry& member : brick.members()) {
+      if (!replica_ids.insert(member.id).second)
+        throw Flaw{"Two replicas of the map have the id " + member.id.uuid() + '.'};
+      take(member, "port " + std::to_string(member.port));
+      take(member, "path " + member.path);
+      if (!member.unix_socket.empty()) take(member, "socket " + member.unix_socket);
+    }
   }
 }
 
@@ -218,10 +237,16 @@ std::vector<Id> parse_ancestors(const Members& document) {
 
 void check_requires(const Members& document) {
   for (const json& entry : document.array("requires", kRequiresMax)) {
-    if (entry == kMoves) continue;
+    if (entry == kMoves || entry == kRequiresReplicas) continue;
     throw Flaw{"The volume uses the feature " + entry.dump(-1, ' ', true, json::error_handler_t::replace) +
                ", which this program does not know. Update it on this machine."};
   }
+}
+
+bool is_required(const Members& document, const char* feature) {
+  if (document.at("format") != kFormatWithRequires) return false;
+  const json& features = document.at("requires");
+  return std::find(features.begin(), features.end(), feature) != features.end();
 }
 
 Task parse_task(const json& object, const VolumeMap& map) {
@@ -275,7 +300,9 @@ VolumeMap parse_document(const json& json_document) {
   }
   map.options = parse_options(document.at("options"));
   map.started = document.flag("started", true);
-  if (format == kFormatWithRequires) map.task = parse_task(document.at("task"), map);
+  if (is_required(document, kMoves)) map.task = parse_task(document.at("task"), map);
+  if (map.is_replicated() && !is_required(document, kRequiresReplicas))
+    document.refuse("requires", "lacks \"replicas\", although a brick has replicas");
   return map;
 }
 
@@ -285,6 +312,8 @@ json brick_to_json(const BrickEntry& brick) {
       {"host", brick.host},    {"port", brick.port},       {"unix", brick.unix_socket},
       {"path", brick.path},    {"weight", brick.weight},   {"state", kStates[static_cast<size_t>(brick.state)]}};
   if (brick.generation != 0) object["generation"] = brick.generation;
+  if (!brick.replicas.empty()) object["replicas"] = replicas_to_json(brick.replicas);
+  if (brick.set_version != 0) object["set_version"] = brick.set_version;
   return object;
 }
 
@@ -334,10 +363,11 @@ std::string VolumeMap::to_json() const {
   for (const auto& [key, value] : options) document["options"][key] = value;
   if (!started) document["started"] = false;
   if (task) {
-    document["format"] = kFormatWithRequires;
-    document["requires"] = json::array({kMoves});
+    document["requires"].push_back(kMoves);
     document["task"] = task_to_json(*task);
   }
+  if (is_replicated()) document["requires"].push_back(kRequiresReplicas);
+  if (document.contains("requires")) document["format"] = kFormatWithRequires;
   document["checksum"] = checksum_of(document);
   return document.dump(2, ' ', false, json::error_handler_t::replace) + '\n';
 }

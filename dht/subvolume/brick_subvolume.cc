@@ -2,15 +2,12 @@
 
 #include "brick/base/host.h"
 #include "brick/client/connection.h"
+#include "dht/map/brick_address.h"
 #include "dht/subvolume/subvolume.h"
 
 namespace voldfs::dht {
 
 namespace {
-
-client::BrickAddress address_of(const BrickEntry& brick) {
-  return {brick.id, brick.ordinal, brick.host, brick.port, brick.unix_socket};
-}
 
 class BrickRequest final : public PendingRequest {
  public:

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/json_input.h"
+#include "brick/base/replica_json.h"
 #include "brick/base/user_text.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/wire/types.h"
@@ -35,6 +36,12 @@ MapDocument::Brick brick_of(const json& entry) {
   if (const auto host = entry.find("host"); host != entry.end() && host->is_string())
     brick.host = host->get<std::string>();
   brick.is_gone = entry.contains("state") && entry.at("state") == "gone";
+  if (entry.contains("replicas")) {
+    auto replicas = parse_replicas(entry.at("replicas"));
+    if (!replicas) throw BadField(replicas.error());
+    brick.replicas = std::move(*replicas);
+  }
+  brick.set_version = entry.value("set_version", 0U);
   return brick;
 }
 
@@ -55,9 +62,11 @@ void read_layouts(const json& root, MapDocument& map) {
 MapDocument::Moves moves_of(const json& root) {
   MapDocument::Moves moves;
   if (!root.contains("requires")) return moves;
-  for (const json& feature : root.at("requires"))
-    if (feature != "moves") throw BadField("it requires a newer voldfs");
-  moves.are_on = true;
+  for (const json& feature : root.at("requires")) {
+    if (feature == "moves") moves.are_on = true;
+    else if (feature != kRequiresReplicas) throw BadField("it requires a newer voldfs");
+  }
+  if (!moves.are_on) return moves;
   moves.are_running = root.at("task").value("running", true);
   for (const json& layout : root.at("layouts")) moves.newest_epoch = layout.at("epoch").get<uint32_t>();
   for (const json& entry : root.at("bricks"))
@@ -108,12 +117,18 @@ bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
   if (moves.are_on && !later.moves.are_on) return false;
   const auto has_lost_generation = [&](const Brick& each) {
     const Brick* same = later.brick(each.id);
-    return same != nullptr && same->generation < each.generation;
+    return same != nullptr && (same->generation < each.generation || same->set_version < each.set_version);
   };
   if (std::ranges::any_of(bricks, has_lost_generation)) return false;
   if (layouts.empty()) return true;
   return std::ranges::find(later.layouts, layouts.back()) != later.layouts.end() &&
          std::ranges::all_of(bricks, [&](const Brick& each) { return later.brick(each.id) != nullptr; });
+}
+
+const ReplicaEntry* MapDocument::Brick::replica(const Id& map_or_voter_id) const {
+  const auto found = std::ranges::find_if(
+      replicas, [&](const ReplicaEntry& each) { return is_same_replica(each.id, map_or_voter_id); });
+  return found == replicas.end() ? nullptr : &*found;
 }
 
 const MapDocument::Brick* MapDocument::brick(const Id& id) const {

@@ -30,6 +30,9 @@ struct MapDocument {
     std::string host{};  // address literal
     bool is_gone = false;
     std::vector<ReplicaEntry> replicas{};
+    uint32_t set_version = 0;
+
+    const ReplicaEntry* replica(const Id& map_or_voter_id) const;  // null: not in the map
   };
   std::string text;
   Id volume;
@@ -46,8 +49,8 @@ struct MapDocument {
 
   static Explained<MapDocument> parse(std::string_view text);
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
-  // Whether `later` has the bricks and the layout that this map has gained since the volume was created. A map from an
-  // older backup does not, and directories could not be read by it.
+  // Whether `later` has the bricks, replicas and layout that this map has gained since the volume was created. A map
+  // from an older backup does not, and directories could not be read by it.
   bool is_growth_kept_by(const MapDocument& later) const;
   const Brick* brick(const Id& id) const;  // null: not in the map
   const Brick* brick_at(const std::string& path) const;

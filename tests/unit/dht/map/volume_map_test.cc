@@ -111,8 +111,8 @@ TEST(VolumeMap_Json, Format2_UnknownFeatureOrBadTask_Refused) {
   };
   VolumeMap map = sample_with_task();
   json document = json::parse(map.to_json());
-  document["requires"].push_back("replicas");
-  EXPECT_NE(error_of(document.dump()).find("\"replicas\", which this program does not know. Update"),
+  document["requires"].push_back("snapshots");
+  EXPECT_NE(error_of(document.dump()).find("\"snapshots\", which this program does not know. Update"),
             std::string::npos);
   map.task->base_epoch = 2;
   EXPECT_NE(error_of(map.to_json()).find("base_epoch"), std::string::npos);
