@@ -6,13 +6,14 @@
 #include <algorithm>
 #include <condition_variable>
 #include <cstring>
-#include <ctime>
 #include <list>
 #include <thread>
 
+#include "brick/base/host.h"
 #include "brick/base/metrics_server.h"
 #include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/disk_monitor.h"
+#include "brick/server/state/grace_period.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/net/lane.h"
 #include "brick/server/net/listener.h"
@@ -35,6 +36,15 @@ uint64_t random_number() {
   return number;
 }
 
+store::Disk* disk_of(const BrickServerOptions& options) { return options.primary ? options.primary->disk : nullptr; }
+
+Explained<std::unique_ptr<store::Store>> open_store(const BrickServerOptions& options) {
+  if (!options.primary) return store::Store::open(options.store);
+  const BrickServerOptions::Primary& primary = *options.primary;
+  const auto least_room = [set = primary.set] { return set->least_room(); };
+  return store::Store::open(options.store, {primary.directory, primary.boot, primary.owes_scrub, least_room});
+}
+
 }  // namespace
 
 // Lock order: lanes_mutex before those that are leaves; tick_mutex is taken alone.
@@ -49,9 +59,11 @@ struct BrickServer::Impl : LeaseTeller {
         pins(store->handles(), [this](const Id& id) { leases.unpinned(id); }),
         reserve(store->dot()),
         payloads(kPayloadBuffers, kPayloadBuffersMax),
-        access(*store, options.store.map_file),
-        state{*store,   locks,  sessions, leases,          pins,          reserve,        metrics,
-              payloads, faults, access,   random_number(), boottime_ms(), ::time(nullptr)} {}
+        own_access(options.primary ? nullptr
+                                   : std::make_unique<AccessControl>(store->directory(), options.store.map_file)),
+        access(options.primary ? *options.primary->access : *own_access),
+        state{*store, locks, sessions, leases, pins, reserve, metrics, payloads, faults, access, random_number(),
+              boottime_ms(), options.primary ? options.primary->set : nullptr, disk_of(options)} {}
 
   uint64_t tell(uint64_t session, const LeaseItem& item, uint64_t sequence) override {
     const auto found = sessions.find(session);
@@ -94,13 +106,18 @@ struct BrickServer::Impl : LeaseTeller {
     for (auto& file : store->open_files().close_session(session)) take_back(state, std::move(file), false);
   }
 
+  Explained<void> load();
+  Explained<void> watch_damage();
+  Explained<void> listen();
   void accept_loop();
-  void admit(Listener::Accepted accepted);
+  void admit(Incoming accepted);
   bool make_room(Peer& peer);  // REQUIRES: lanes_mutex is held
   void housekeeping_loop();
   void housekeep();
   void end_sessions_of_older_mounts();
-  bool is_grace_over() const;
+  void wake_housekeeping();
+  void advance_timers();
+  void hold_timers();
   void close_lanes(const std::function<void(Lane&)>& how);
 
   const BrickServerOptions options;
@@ -113,7 +130,8 @@ struct BrickServer::Impl : LeaseTeller {
   Metrics metrics;
   PayloadPool payloads;
   Faults faults;
-  AccessControl access;
+  const std::unique_ptr<AccessControl> own_access;  // null at a primary
+  AccessControl& access;
   ServerState state;
   Listener listener;
   StreamFactory streams;
@@ -124,10 +142,9 @@ struct BrickServer::Impl : LeaseTeller {
 
   std::mutex tick_mutex;
   std::condition_variable tick;
-  bool stopping = false;  // guarded by tick_mutex
+  bool stopping = false, is_woken = false;  // guarded by tick_mutex
   std::atomic<bool> accepting{true};
-  int64_t grace_end_ms = 0;             // housekeeping's
-  bool grace_lasts = false;             // housekeeping's
+  std::unique_ptr<GracePeriod> grace;   // housekeeping's
   uint64_t map_version_heeded = 0;      // housekeeping's
   int64_t next_tombstone_sweep_ms = 0;  // housekeeping's
   std::thread accept_thread, housekeeping_thread;
@@ -136,67 +153,78 @@ struct BrickServer::Impl : LeaseTeller {
 };
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
-  auto store = store::Store::open(options.store);
+  const store::DiskScope scope(disk_of(options));
+  if (options.primary) options.watches_damage = false;  // verification finds what other programs change
+  auto store = open_store(options);
   if (!store) return explain(store.error());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
   const BrickServerOptions& own = impl->options;
+  auto started = impl->load();
+  // After the slots' recovery, which changes directories outside of any request.
+  if (started && own.watches_damage) started = impl->watch_damage();
+  if (started && !own.primary) started = impl->listen();
+  if (!started) return explain(started.error());
+  // The pause of a handover ends with the last reclaim.
+  if (own.primary) impl->state.on_reclaimed = [raw = impl.get()] { raw->wake_housekeeping(); };
+  impl->housekeeping_thread = std::thread([raw = impl.get()] { raw->housekeeping_loop(); });
+  std::unique_ptr<BrickServer> server(new BrickServer(std::move(impl)));
+  spdlog::info("brick_serves brick={} volume={} path={} address={} port={}", server->identity().brick.uuid(),
+               server->identity().volume.uuid(), own.store.path, own.listen_address, server->port());
+  return server;
+}
 
-  if (auto loaded = impl->sessions.load(*impl->store, recover_intent); !loaded) {
-    return explain("The sessions of " + own.store.path + " cannot be read (error " +
+// Takes up what an earlier life has left.
+Explained<void> BrickServer::Impl::load() {
+  if (auto loaded = sessions.load(*store, recover_intent); !loaded) {
+    return explain("The sessions of " + options.store.path + " cannot be read (error " +
                    std::to_string(loaded.error().code) + "): see .voldfs/sessions there.");
   }
-  if (auto loaded = load_movers(impl->state); !loaded)
-    return explain("The brick " + own.store.path +
-                   " cannot read .voldfs/mover: " + std::generic_category().message(loaded.error().code) + ".");
-  impl->disk_monitor = std::make_unique<DiskMonitor>(own.store.path, impl->store->dot(), impl->reserve);
-  impl->grace_end_ms = boottime_ms() + own.store.grace_ms;
-  impl->grace_lasts = impl->store->in_grace() && !impl->sessions.all_reclaimed();
-  if (!impl->grace_lasts) impl->state.end_grace();
+  if (auto loaded = load_movers(state); !loaded)
+    return explain(store->directory().complaint("cannot read .voldfs/mover", loaded.error()));
+  disk_monitor = std::make_unique<DiskMonitor>(options.store.path, store->dot(), reserve, !options.primary);
+  const auto elected_ms = options.primary ? std::optional(options.primary->elected_ms) : std::nullopt;
+  grace = std::make_unique<GracePeriod>(state, options.store.grace_ms, elected_ms);
+  return {};
+}
 
-  if (own.watches_damage) {  // after the slots' recovery, which changes directories outside of any request
-    store::Store& watched = *impl->store;
-    auto watch = store::DamageWatch::open(watched.dot(), watched.unclean(), [&watched] { watched.set_unclean(); });
-    if (!watch)
-      return explain("The brick " + own.store.path +
-                     " cannot map .voldfs/changed: " + std::strerror(watch.error().code) + ".");
-    watched.directories().set_watch(std::move(*watch));
-  }
+Explained<void> BrickServer::Impl::watch_damage() {
+  auto watch = store::DamageWatch::open(store->dot(), store->unclean(), [&own = *store] { own.set_unclean(); });
+  if (!watch) return explain(store->directory().complaint("cannot map .voldfs/changed", watch.error()));
+  store->directories().set_watch(std::move(*watch));
+  return {};
+}
 
-  if (auto listening = impl->listener.listen_tcp(own.listen_address, own.port, false); !listening) {
-    return explain(listening.error());
-  }
-  const bool six = own.listen_address.find(':') != std::string::npos;
-  impl->state.listens_on =
-      (six ? "[" + own.listen_address + "]" : own.listen_address) + ":" + std::to_string(impl->listener.port());
-  if (!own.unix_socket.empty()) {
-    if (auto listening = impl->listener.listen_unix(own.unix_socket); !listening) return explain(listening.error());
-  }
-  if (own.map_port != 0) {
-    if (auto listening = impl->listener.listen_tcp(own.listen_address, own.map_port, true); !listening) {
-      return explain(listening.error());
-    }
-  }
-  impl->streams.probe();
-  impl->accept_thread = std::thread([raw = impl.get()] { raw->accept_loop(); });
-  impl->housekeeping_thread = std::thread([raw = impl.get()] { raw->housekeeping_loop(); });
+Explained<void> BrickServer::Impl::listen() {
+  auto listening = listener.listen(options.listen_address, options.port, options.unix_socket, options.map_port);
+  if (!listening) return listening;
+  state.listens_on = endpoint_text(options.listen_address, listener.port());
+  streams.probe();
+  accept_thread = std::thread([this] { accept_loop(); });
   // Monitoring must not keep a brick from serving.
-  auto metrics =
-      MetricsServer::start("voldfs/brick/" + impl->store->identity().brick.uuid() + "/" + std::to_string(::getpid()),
-                           [raw = impl.get()] { return prometheus_document(raw->state); });
-  if (metrics) impl->metrics_server = std::move(*metrics);
-  else spdlog::warn("metrics_not_served error={}", metrics.error().code);
-  spdlog::info("brick_serves brick={} volume={} path={} address={} port={}", impl->store->identity().brick.uuid(),
-               impl->store->identity().volume.uuid(), own.store.path, own.listen_address, impl->listener.port());
-  return std::unique_ptr<BrickServer>(new BrickServer(std::move(impl)));
+  auto served =
+      MetricsServer::start("voldfs/brick/" + store->identity().brick.uuid() + "/" + std::to_string(::getpid()),
+                           [this] { return prometheus_document(state); });
+  if (served) metrics_server = std::move(*served);
+  else spdlog::warn("metrics_not_served error={}", served.error().code);
+  return {};
 }
 
 BrickServer::BrickServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
-BrickServer::~BrickServer() { stop(); }
 
-uint16_t BrickServer::port() const { return impl_->listener.port(); }
+BrickServer::~BrickServer() {
+  const store::DiskScope scope(impl_->state.disk);
+  stop();
+  impl_.reset();
+}
+
+uint16_t BrickServer::port() const { return impl_->options.primary ? impl_->options.port : impl_->listener.port(); }
 const store::Identity& BrickServer::identity() const { return impl_->store->identity(); }
 size_t BrickServer::sessions() const { return impl_->sessions.all().size(); }
+void BrickServer::take_connection(Incoming incoming) { impl_->admit(std::move(incoming)); }
+void BrickServer::count_refused_connection() { impl_->metrics.connections_refused.fetch_add(1); }
+
 BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
+  const store::DiskScope scope(impl_->state.disk);
   store::Store& store = *impl_->store;
   return {store.unclean(), store.directories().has_adopted(), store::has_older_txn(store, overdue_ms),
           impl_->sessions.died(), store.directories().is_damaged()};
@@ -204,6 +232,7 @@ BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
 
 void BrickServer::adopted_done() { impl_->store->directories().forget_adopted(); }
 void BrickServer::scrub_begins() {
+  const store::DiskScope scope(impl_->state.disk);
   impl_->store->set_unclean();
   store::DamageWatch* const watch = impl_->store->directories().watch();
   if (watch) watch->scrub_begins();
@@ -211,10 +240,15 @@ void BrickServer::scrub_begins() {
     for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
 }
 void BrickServer::scrubbed(bool is_whole) {
+  const store::DiskScope scope(impl_->state.disk);
   impl_->store->set_clean(is_whole);
+  if (is_whole && impl_->state.set != nullptr && !impl_->store->unclean()) impl_->state.set->scrubbed();
   if (store::DamageWatch* watch = impl_->store->directories().watch()) watch->scrubbed(is_whole);
 }
-void BrickServer::scrub_unfinished(std::vector<Id> unnamed) { impl_->store->scrub_unfinished(std::move(unnamed)); }
+void BrickServer::scrub_unfinished(std::vector<Id> unnamed) {
+  const store::DiskScope scope(impl_->state.disk);
+  impl_->store->scrub_unfinished(std::move(unnamed));
+}
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
@@ -229,6 +263,7 @@ void BrickServer::cut_connections() {
 }
 
 void BrickServer::end_sessions(const Id& client) {
+  const store::DiskScope scope(impl_->state.disk);
   for (const auto& session : impl_->sessions.all()) {
     if (session->client() != client) continue;
     impl_->leases.forget(session->id());
@@ -237,7 +272,8 @@ void BrickServer::end_sessions(const Id& client) {
 }
 
 void BrickServer::stop() {
-  if (!impl_ || !impl_->accept_thread.joinable()) return;
+  const store::DiskScope scope(impl_->state.disk);
+  if (!impl_->housekeeping_thread.joinable()) return;
   impl_->state.stop();
   impl_->close_lanes([](Lane& lane) { lane.stop_receiving(); });
   for (const auto& session : impl_->sessions.all()) session->save_lease();
@@ -245,7 +281,8 @@ void BrickServer::stop() {
 }
 
 void BrickServer::kill() {
-  if (!impl_ || !impl_->accept_thread.joinable()) return;
+  const store::DiskScope scope(impl_->state.disk);
+  if (!impl_->housekeeping_thread.joinable()) return;
   impl_->state.killed.store(true);
   impl_->store->abandon();
   impl_->state.stop();
@@ -258,7 +295,7 @@ void BrickServer::Impl::close_lanes(const std::function<void(Lane&)>& how) {
   metrics_server.reset();  // it reads what is taken down here
   accepting.store(false);
   listener.wake();
-  accept_thread.join();
+  if (accept_thread.joinable()) accept_thread.join();
   listener.close();
   {
     std::lock_guard lock(tick_mutex);
@@ -271,7 +308,7 @@ void BrickServer::Impl::close_lanes(const std::function<void(Lane&)>& how) {
   for (const auto& lane : lanes) how(*lane);
   for (const auto& session : sessions.all()) session->notifications().give_up();
   // Who does not take its reply must not hold up the end: it gets it from the brick's next life.
-  const int64_t until = boottime_ms() + kLastReplyMs;
+  const int64_t until = boottime_ms() + (options.primary ? kHandoverReplyMs : kLastReplyMs);
   const auto is_finished = [](const auto& lane) { return lane->finished(); };
   while (!std::all_of(lanes.begin(), lanes.end(), is_finished) && boottime_ms() < until)
     std::this_thread::sleep_for(std::chrono::milliseconds(1));
@@ -282,11 +319,11 @@ void BrickServer::Impl::close_lanes(const std::function<void(Lane&)>& how) {
 void BrickServer::Impl::accept_loop() {
   ::pthread_setname_np(::pthread_self(), "accept");
   while (accepting.load()) {
-    listener.accept([this](Listener::Accepted accepted) { admit(std::move(accepted)); });
+    listener.accept([this](Incoming accepted) { admit(std::move(accepted)); });
   }
 }
 
-void BrickServer::Impl::admit(Listener::Accepted accepted) {
+void BrickServer::Impl::admit(Incoming accepted) {
   if (faults.any.load() && faults.refuse_connections.load()) return;
   std::lock_guard lock(lanes_mutex);
   const bool has_room = make_room(accepted.peer);
@@ -298,7 +335,7 @@ void BrickServer::Impl::admit(Listener::Accepted accepted) {
     metrics.connections_refused.fetch_add(1);
     return;  // the socket closes
   }
-  auto lane = std::make_unique<Lane>(state, streams, std::move(accepted.socket), std::move(accepted.peer));
+  auto lane = std::make_unique<Lane>(state, streams, std::move(accepted));
   if (auto started = lane->start(); !started) {
     spdlog::error("lane_failed error={}: no thread for a connection", started.error().code);
     return;
@@ -330,21 +367,22 @@ bool BrickServer::Impl::make_room(Peer& peer) {
 
 void BrickServer::Impl::housekeeping_loop() {
   ::pthread_setname_np(::pthread_self(), "housekeeping");
+  const store::DiskScope scope(state.disk);
   std::unique_lock lock(tick_mutex);
-  while (!tick.wait_for(lock, std::chrono::milliseconds(kHousekeepingMs), [this] { return stopping; })) {
+  for (;;) {
+    tick.wait_for(lock, std::chrono::milliseconds(kHousekeepingMs), [this] { return stopping || is_woken; });
+    if (stopping) return;
+    is_woken = false;
     lock.unlock();
     housekeep();
     lock.lock();
   }
 }
 
-// Not by the clock alone: files that have no name any more go with it, and a client asks for one after the other.
-bool BrickServer::Impl::is_grace_over() const {
-  if (sessions.all_reclaimed()) return true;
-  const int64_t now = boottime_ms(), grace_ms = options.store.grace_ms;
-  if (now < grace_end_ms) return false;
-  const bool is_quiet = now - state.reclaimed_ms.load() >= grace_ms / kGraceQuietShare;
-  return is_quiet || now >= grace_end_ms + (kGracesMax - 1) * grace_ms;
+void BrickServer::Impl::wake_housekeeping() {
+  std::lock_guard lock(tick_mutex);
+  is_woken = true;
+  tick.notify_all();
 }
 
 // Their grants are still waited for, and the handshake refuses them from now on.
@@ -357,28 +395,36 @@ void BrickServer::Impl::end_sessions_of_older_mounts() {
   }
 }
 
-void BrickServer::Impl::housekeep() {
+void BrickServer::Impl::advance_timers() {
   metrics.sessions_expired.fetch_add(sessions.expire());
   if (store->has_moves()) end_sessions_of_older_mounts();
-  if (grace_lasts && is_grace_over()) {
-    spdlog::info("grace_ended all_reclaimed={}", sessions.all_reclaimed());
-    grace_lasts = false;
-    state.end_grace();
-  }
-  if (options.watches_damage) store::restore_lost_folders(*store);
-  leases.sweep();
-  pins.sweep();
+  grace->advance();
   if (boottime_ms() >= next_tombstone_sweep_ms) {
     next_tombstone_sweep_ms = boottime_ms() + kTombstoneSweepMs;
     store->age();
   }
+}
+
+// While the set does not serve, no client is to blame for its silence.
+void BrickServer::Impl::hold_timers() {
+  for (const auto& session : sessions.all()) session->touch();
+  state.writes.prolong();
+  grace->stand_still();
+}
+
+void BrickServer::Impl::housekeep() {
+  if (options.watches_damage) store::restore_lost_folders(*store);
+  if (state.is_serving()) advance_timers();
+  else hold_timers();
+  leases.sweep();
+  pins.sweep();
   if (const uint64_t version = store->map_version(); version != map_version_heeded) {
     if (map_version_heeded != 0) state.spread_map();  // also when the map file was replaced under us
     map_version_heeded = version;
-    if (options.heed_options) options.heed_options(store->map_options());
+    if (options.heed_options && !options.primary) options.heed_options(store->map_options());
   }
   payloads.trim();
-  access.refresh_keyring();
+  if (own_access) own_access->refresh_keyring();
 
   std::lock_guard lock(lanes_mutex);
   for (const auto& lane : lanes) {

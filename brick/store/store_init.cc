@@ -25,6 +25,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/file_system_probe.h"
 #include "brick/store/disk/handle.h"
@@ -158,39 +159,67 @@ Explained<void> move_here(int root, int dot, const StoreOptions& options, Identi
   return {};
 }
 
-const MapDocument::Brick* own_brick(const MapDocument& map, const StoreOptions& options) {
-  if (!options.brick.is_none()) return map.brick(options.brick);
-  if (const auto* brick = map.brick_at(options.path)) return brick;
+// Those that the options' ids leave.
+std::vector<PlaceInMap> places_by_id(const MapDocument& map, const StoreOptions& options) {
+  std::vector<PlaceInMap> places;
+  for (const MapDocument::Brick& brick : map.bricks) {
+    if (!options.brick.is_none() && brick.id != options.brick) continue;
+    const bool is_meant = options.replica.is_none() || options.replica == brick.id || !options.brick.is_none();
+    if (brick.replicas.empty() && is_meant) places.push_back({&brick, nullptr});
+    for (const ReplicaEntry& replica : brick.replicas)
+      if (options.replica.is_none() || replica.id == options.replica) places.push_back({&brick, &replica});
+  }
+  return places;
+}
+
+const std::string& path_of(const PlaceInMap& place) { return place.replica ? place.replica->path : place.brick->path; }
+
+void keep_places_at(std::string path, std::vector<PlaceInMap>& places) {
+  const auto is_elsewhere = [&path](const PlaceInMap& place) { return path_of(place) != path; };
   std::error_code error;
-  const auto real = std::filesystem::canonical(options.path, error);
-  return error ? nullptr : map.brick_at(real.string());
+  if (std::ranges::all_of(places, is_elsewhere)) path = std::filesystem::canonical(path, error).string();
+  if (error) places.clear();
+  std::erase_if(places, is_elsewhere);
 }
 
 // Several servers may have a brick at one path. Only a directory that is one of them already tells which it is.
-Explained<const MapDocument::Brick*> choose_among_namesakes(int root, const MapDocument& map,
-                                                            const MapDocument::Brick& first,
-                                                            const StoreOptions& options) {
-  const auto has_path = [&](const MapDocument::Brick& brick) { return brick.path == first.path; };
-  if (!options.brick.is_none() || std::ranges::count_if(map.bricks, has_path) == 1) return &first;
-  if (const unique_fd dot(openat(root, ".voldfs", kOpenDirectory)); dot) {
+Explained<PlaceInMap> choose_among_namesakes(const std::vector<PlaceInMap>& places, const StoreOptions& options) {
+  if (const unique_fd dot(::open((options.path + "/.voldfs").c_str(), kOpenDirectory)); dot) {
     const auto have = read_identity(dot.get(), options.path);
     if (!have) return explain(have.error());
-    const auto* known = *have ? map.brick((*have)->brick) : nullptr;
-    if (known != nullptr && has_path(*known)) return known;
+    for (const PlaceInMap& place : places) {
+      if (!*have || place.brick->id != (*have)->brick) continue;
+      if (!place.replica || is_same_replica(place.replica->id, (*have)->replica)) return place;
+    }
   }
-  return explain("The volume map " + options.map_file + " has several bricks at " + first.path +
-                 ": say with --brick=ID which one this is. `voldctl map show` lists their ids and hosts.");
+  const std::string kind = places.front().replica ? "replica" : "brick";
+  return explain("The volume map " + options.map_file + " has several " + kind + "s at " + path_of(places.front()) +
+                 ": say with --" + kind + "=ID which one this is. `voldctl map show` lists their ids and hosts.");
 }
 
 }  // namespace
+
+Explained<PlaceInMap> find_in_map(const MapDocument& map, const StoreOptions& options) {
+  std::vector<PlaceInMap> places = places_by_id(map, options);
+  if (places.empty() && !options.replica.is_none()) {
+    return explain("The volume map " + options.map_file + " has no replica " + options.replica.uuid() +
+                   ": correct --replica or --map.");
+  }
+  if (places.size() > 1 || (options.brick.is_none() && options.replica.is_none())) keep_places_at(options.path, places);
+  if (places.empty()) {
+    return explain("The volume map " + options.map_file + " has no brick at " + options.path +
+                   ": correct --path or --map, or say which one it is.");
+  }
+  return places.size() == 1 ? places.front() : choose_among_namesakes(places, options);
+}
 
 Result<void> empty_folder(int dir, int parked) {
   auto names = names_in(dir);
   if (!names) return fail(names.error());
   for (const std::string& name : *names) {
-    if (unlinkat(dir, name.c_str(), 0) == 0) continue;
+    if (disk().unlinkat(dir, name.c_str(), 0) == 0) continue;
     if (errno != EISDIR) return fail_errno();
-    if (unlinkat(dir, name.c_str(), AT_REMOVEDIR) == 0) continue;
+    if (disk().unlinkat(dir, name.c_str(), AT_REMOVEDIR) == 0) continue;
     if (errno != ENOTEMPTY) return fail_errno();
     if (auto kept = park(parked, dir, name, name); !kept) return kept;
   }
@@ -215,14 +244,9 @@ Explained<void> Store::init(const StoreOptions& options) {
   if (!text) return explain("The volume map " + text.error());
   auto map = MapDocument::parse(*text);
   if (!map) return explain(options.map_file + ": " + map.error());
-  const auto* brick = own_brick(*map, options);
-  if (!brick) {
-    return explain("The volume map " + options.map_file + " has no brick at " + options.path +
-                   ": correct --path or --map, or say which one it is.");
-  }
-  const auto chosen = choose_among_namesakes(root.get(), *map, *brick, options);
-  if (!chosen) return explain(chosen.error());
-  brick = *chosen;
+  const auto place = find_in_map(*map, options);
+  if (!place) return explain(place.error());
+  const MapDocument::Brick* const brick = place->brick;
   // Of a directory that is a brick already read_identity() tells more.
   const std::string mark = brick_mark(map->volume, brick->id);
   if (faccessat(root.get(), ".voldfs/brick.json", F_OK, 0) != 0) {
@@ -246,7 +270,8 @@ Explained<void> Store::init(const StoreOptions& options) {
   auto have = read_identity(dot.get(), options.path);
   if (!have) return explain(have.error());
   if (*have && (*have)->brick == brick->id && (*have)->volume == map->volume) {
-    if (is_on(root.get(), (*have)->file_system)) return {};
+    // The copy of a replica stays a copy, which BrickDirectory refuses.
+    if (is_on(root.get(), (*have)->file_system) || !(*have)->replica.is_none()) return {};
     return move_here(root.get(), dot.get(), options, **have);
   }
   if (*have) {

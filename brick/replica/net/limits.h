@@ -11,6 +11,7 @@ inline constexpr size_t kLinkReadAhead = size_t{32} << 10;  // behind a message;
 inline constexpr uint32_t kLinkDialMs = 1'000;              // for each step of making a link; then ETIMEDOUT
 inline constexpr size_t kGatewayQueriesMax = 1024;  // connections without a session; beyond: the oldest is closed
 inline constexpr size_t kGatewayLinksMax = 256;     // the same for links
+inline constexpr size_t kGatewayThreadsMax = 4096;  // also of those that are closed but hang; beyond: none is accepted
 inline constexpr int64_t kMapRelayMs = 500;         // between two attempts to pass a map on to a replica
 
 }  // namespace voldfs::replica

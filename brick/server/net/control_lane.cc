@@ -5,6 +5,7 @@
 #include <sys/socket.h>
 #include <sys/time.h>
 
+#include <algorithm>
 #include <array>
 #include <cstring>
 
@@ -35,6 +36,12 @@ Result<size_t> receive_ready(int socket, std::span<std::byte> into) {
   if (more < 0 && (errno == EAGAIN || errno == EINTR)) return 0;
   if (more <= 0) return more == 0 ? fail(ECONNRESET) : fail_errno();
   return static_cast<size_t>(more);
+}
+
+bool tells_of_lock(const std::string& frame) {
+  wire::ReplyHeader header;
+  std::memcpy(&header, frame.data(), sizeof header);
+  return header.op == static_cast<uint16_t>(wire::Op::kNotifyLock);
 }
 
 class ControlLane {
@@ -82,8 +89,18 @@ class ControlLane {
     return boottime_ms() - record_began_ms_ > wire::kTlsControlRecordMs ? fail(EBADMSG) : plain;
   }
 
+  bool await_commit() {
+    ++session_->stalled_controls;
+    const bool is_committed = server_.await_commit();
+    --session_->stalled_controls;
+    return is_committed;
+  }
+
+  // The next primary must know that the session has locks. A recall only takes something away, and needs no commit.
   bool send_notifications() {
-    for (const std::string& frame : session_->notifications().take(token_)) {
+    const std::vector<std::string> frames = session_->notifications().take(token_);
+    if (std::ranges::any_of(frames, tells_of_lock) && !await_commit()) return false;
+    for (const std::string& frame : frames) {
       if (!send(frame.data(), frame.size())) return false;
     }
     return true;
@@ -123,7 +140,10 @@ class ControlLane {
       if (session_->to_reclaim()) {
         spdlog::info("session_reclaimed session={}", session_->id());
         session_->reclaimed();
+        if (server_.on_reclaimed) server_.on_reclaimed();
       }
+      // The answer renews grants, which the next primary takes to have begun under our lease.
+      if (!server_.is_serving()) return true;
       reply.set_body(wire::HeartbeatBody{session_->lease_ms(), is_told_all ? session_->grants_ms() : 0});
     } else if (request.op() == wire::Op::kBye && request.header.body_size == 0) {
       spdlog::info("session_ended session={} client={}", session_->id(), session_->client().hex());
@@ -134,6 +154,7 @@ class ControlLane {
       session_->notifications().attach();
       session_->notifications().give_up();
       server_.sessions.end(session_);
+      if (!await_commit()) return false;
     } else {
       return refuse();
     }

@@ -4,183 +4,172 @@
 
 #include <cstring>
 
+#include "brick/server/net/request_channel.h"
 #include "brick/server/state/limits.h"
 #include "brick/wire/access.h"
+#include "brick/wire/op_info.h"
+#include "brick/wire/view.h"
 
 namespace voldfs::server {
 
 namespace {
 
-// Those that a connection from `peer` has.
-uint64_t features_of(const Peer& peer) {
+// Those that a connection from `peer` has. Writes to a descriptor would not reach the other replicas.
+uint64_t features_of(const Peer& peer, bool is_replica) {
   return wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
-         (peer.trusted ? wire::kFeatureDescriptors : 0);
+         (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }
 
 }  // namespace
 
 Result<void> check_hello(const wire::HelloBody& hello) {
   if (hello.reserved[0] != 0 || hello.reserved[1] != 0 || hello.reserved[2] != 0) return fail(EPROTO);
-  if (hello.kind < ConnectionKind::kRequests || hello.kind > ConnectionKind::kAsk) return fail(EPROTO);
+  if (hello.kind < ConnectionKind::kRequests || hello.kind > ConnectionKind::kPeer) return fail(EPROTO);
   if (hello.version_min > hello.version_max) return fail(EPROTO);
   return {};
 }
 
-Result<void> Handshake::take(const wire::RequestView& request, wire::ReplyBuilder& reply) {
-  Result<void> result = fail(EPROTO);
-  if (request.op() == wire::Op::kHello && !greeted_) result = hello(request, reply);
-  if (request.op() == wire::Op::kAuth && greeted_ && !done_ && !info_.is_encrypted) result = auth(request, reply);
-  return conclude(request.op(), result);
-}
-
-Result<void> Handshake::take_tls_outcome(Result<void> outcome, wire::ReplyBuilder& reply) {
-  return conclude(wire::Op::kAuth, outcome ? admit(reply) : outcome);
-}
-
-// Logs a refusal, and gives it a status that the client knows.
-Result<void> Handshake::conclude(wire::Op op, Result<void> result) const {
-  if (result) return result;
-  // Whoever knocks without belonging here can have this line as often as they like: at most one a second in all.
+void log_refusal(const Peer& peer, const Authenticated& client, Error error) {
   static std::atomic<int64_t> last_ms{0};
   const int64_t now = boottime_ms();
   int64_t last = last_ms.load();
-  if (now - last > 1000 && last_ms.compare_exchange_strong(last, now)) {
-    spdlog::warn("handshake_refused peer={} operation={} error={} volume={} client={}", peer_.name,
-                 wire::op_name(op), result.error().code, parts_.volume.hex(), parts_.client.hex());
-  }
-  if (!info_.is_sealed && result.error().code == wire::kAddressRefused) return fail(EACCES);
-  if (!info_.is_sealed && result.error().code == wire::kTlsRequired) return fail(EPROTONOSUPPORT);
-  return result;
+  if (now - last <= 1000 || !last_ms.compare_exchange_strong(last, now)) return;
+  spdlog::warn("handshake_refused peer={} operation={} error={} volume={} client={}", peer.name,
+               wire::op_name(static_cast<wire::Op>(client.request.op)), error.code, client.hello.volume.hex(),
+               client.hello.client.hex());
+}
+
+std::optional<Authenticated> Handshake::run() {
+  deadline_us_ = monotonic_us() + kHandshakeMs * 1000;
+  wire::ReplyBuilder reply;
+  reply.header.map_version = directory_.map_version();
+  if (!take(wire::Op::kHello, &Handshake::hello, reply)) return std::nullopt;
+  if (!RequestChannel(socket_, nullptr).answer(client_.request, {}, reply, deadline_us_)) return std::nullopt;
+  if (!(client_.tls ? finish_tls() : take(wire::Op::kAuth, &Handshake::auth, reply))) return std::nullopt;
+  const auto admitted = access_.policy()->admit(client_.info);
+  if (admitted) return std::move(client_);
+  refuse(admitted.error());
+  return std::nullopt;
+}
+
+// Nobody gets a buffer for a payload before it is known who asks.
+bool Handshake::take(wire::Op expected, Step step, wire::ReplyBuilder& reply) {
+  RequestChannel channel(socket_, nullptr);
+  const auto request = channel.receive(0, deadline_us_);
+  if (!request && request.error().code == EPROTO) spdlog::warn("frame_refused peer={} session=0", peer_.name);
+  if (!request) return false;
+  client_.request = request->header;
+  const Result<void> taken = request->op() == expected ? (this->*step)(*request, reply) : fail(EPROTO);
+  return taken || refuse(taken.error());
+}
+
+// Takes the place of kAuth, because it proves the secret. Bytes that came in the clear behind kHello make it fail.
+bool Handshake::finish_tls() {
+  client_.request = {};
+  client_.request.op = static_cast<uint16_t>(wire::Op::kAuth);
+  SocketStream transport(socket_);
+  const auto proved = TlsStream(transport, *client_.tls).shake_hands(deadline_us_);
+  if (proved) return true;
+  has_refused_ = true;
+  log_refusal(peer_, client_, proved.error());
+  return false;
+}
+
+// With a status that the client knows. Returns false.
+bool Handshake::refuse(Error error) {
+  has_refused_ = true;
+  log_refusal(peer_, client_, error);
+  if (!client_.info.is_sealed && error.code == wire::kAddressRefused) error = Error(EACCES);
+  if (!client_.info.is_sealed && error.code == wire::kTlsRequired) error = Error(EPROTONOSUPPORT);
+  wire::ReplyBuilder reply;
+  reply.header.map_version = directory_.map_version();
+  RequestChannel channel(socket_, client_.tls.get());
+  static_cast<void>(channel.answer(client_.request, fail(error), reply, deadline_us_));  // it is closed either way
+  return false;
 }
 
 Result<void> Handshake::hello(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   const auto hello = request.as<wire::HelloBody>();
   if (!hello) return fail(hello.error());
   if (auto checked = check_hello(*hello); !checked) return checked;
-  const store::Identity& identity = server_.store.identity();
-  parts_.volume = hello->volume;
-  parts_.client = hello->client;
-  parts_.brick = identity.brick;
-  kind_ = hello->kind;
-  wanted_session_ = hello->session;
-  recalls_names_ = (hello->features & wire::kFeatureNameRecall) != 0;
-  follows_moves_ = (hello->features & wire::kFeatureMoves) != 0;
-  // Who only asks may not know the volume's id yet.
-  const bool any_volume = kind_ == ConnectionKind::kAsk && hello->volume.is_none();
-  if (hello->volume != identity.volume && !any_volume) return fail(ENODEV);
-  if (peer_.ask_only && kind_ != ConnectionKind::kAsk) return fail(EPERM);
-  if (hello->version_min > wire::kVersion || hello->version_max < wire::kVersion) return fail(EPROTONOSUPPORT);
-  // It can still fetch the map, which tells it to update.
-  if (server_.store.has_moves() && !follows_moves_ && kind_ != ConnectionKind::kAsk) return fail(EPROTONOSUPPORT);
-  if (hello->client.is_none() && kind_ != ConnectionKind::kAsk) return fail(EPROTO);
-
-  std::memcpy(parts_.client_nonce.data(), hello->nonce, sizeof hello->nonce);
-  parts_.brick_nonce = wire::random_nonce();
+  client_.hello = *hello;
+  if (auto checked = check_client(*hello); !checked) return checked;
+  parts_ = {std::to_array(hello->nonce), wire::random_nonce(), hello->volume, hello->client,
+            directory_.identity().brick};
   choose_terms(*hello);
-  greeted_ = true;
   return challenge(*hello, reply);
+}
+
+Result<void> Handshake::check_client(const wire::HelloBody& hello) const {
+  const bool asks = hello.kind == ConnectionKind::kAsk;
+  if (hello.kind == ConnectionKind::kPeer && (!directory_.is_replica() || peer_.trusted)) return fail(EPROTO);
+  // Who only asks may not know the volume's id yet.
+  if (hello.volume != directory_.identity().volume && !(asks && hello.volume.is_none())) return fail(ENODEV);
+  if (peer_.ask_only && !asks) return fail(EPERM);
+  if (hello.version_min > wire::kVersion || hello.version_max < wire::kVersion) return fail(EPROTONOSUPPORT);
+  // A failover relies on the short term of grants. An older client can still fetch the map, which tells it to update.
+  const uint64_t required = (directory_.has_moves() ? wire::kFeatureMoves : 0) |
+                            (directory_.is_replica() ? wire::kFeatureReplicas | wire::kFeatureNameRecall : 0);
+  if (has_session(hello.kind) && (hello.features & required) != required) return fail(EPROTONOSUPPORT);
+  if (hello.client.is_none() && !asks) return fail(EPROTO);
+  return {};
 }
 
 // Which secret the connection is to prove, and whether it is encrypted.
 void Handshake::choose_terms(const wire::HelloBody& hello) {
   const auto marked_with = [this](const Secret& secret) { return wire::is_marked(parts_.client_nonce, secret); };
   // voldmgmt uses a new secret as soon as it has written the keyring.
-  if (peer_.trusted && kind_ == ConnectionKind::kAsk && !marked_with(server_.access.policy()->keyring.current))
-    server_.access.refresh_keyring();
-  const auto policy = server_.access.policy();
+  if (peer_.trusted && hello.kind == ConnectionKind::kAsk && !marked_with(access_.policy()->keyring.current))
+    access_.refresh_keyring();
+  const auto policy = access_.policy();
   const Keyring& keyring = policy->keyring;
   const bool has_current = marked_with(keyring.current);
-  info_.is_sealed = has_current || marked_with(keyring.previous);
+  client_.info.is_sealed = has_current || marked_with(keyring.previous);
   // An older client does not tell its secret. One that is running can only have the previous one.
-  info_.secret = has_current || keyring.previous.empty() ? keyring.current : keyring.previous;
-  info_.has_previous_secret = info_.secret != keyring.current;
-  if (kind_ == ConnectionKind::kAsk) info_.role = ConnectionInfo::Role::kMonitor;
-  else if (wire::caches_nothing(hello.client)) info_.role = ConnectionInfo::Role::kInternal;
-  info_.address = peer_.address;
-  info_.same_host = peer_.same_host;
-  info_.offers_tls = info_.is_sealed && (hello.features & wire::kFeatureTls) != 0;
-  info_.is_encrypted = policy->encrypts(info_);
+  client_.info.secret = has_current || keyring.previous.empty() ? keyring.current : keyring.previous;
+  client_.info.has_previous_secret = client_.info.secret != keyring.current;
+  if (hello.kind == ConnectionKind::kAsk) client_.info.role = ConnectionInfo::Role::kMonitor;
+  else if (hello.kind == ConnectionKind::kPeer || wire::caches_nothing(hello.client))
+    client_.info.role = ConnectionInfo::Role::kInternal;
+  client_.info.address = peer_.address;
+  client_.info.same_host = peer_.same_host;
+  client_.info.offers_tls = client_.info.is_sealed && (hello.features & wire::kFeatureTls) != 0;
+  client_.info.is_encrypted = policy->encrypts(client_.info);
 }
 
 Result<void> Handshake::challenge(const wire::HelloBody& hello, wire::ReplyBuilder& reply) {
   wire::ChallengeBody body{};
   body.brick = parts_.brick;
   std::memcpy(body.nonce, parts_.brick_nonce.data(), sizeof body.nonce);
-  body.features = hello.features & features_of(peer_);
-  if (info_.is_encrypted) body.features |= wire::kFeatureTls;
-  if (info_.is_sealed && info_.has_previous_secret) body.features |= wire::kFeaturePreviousSecret;
+  body.features = hello.features & features_of(peer_, directory_.is_replica());
+  if (client_.info.is_encrypted) body.features |= wire::kFeatureTls;
+  if (client_.info.is_sealed && client_.info.has_previous_secret) body.features |= wire::kFeaturePreviousSecret;
   body.version = wire::kVersion;
-  const wire::Proof proof = info_.is_sealed ? wire::make_sealed_proof(info_.secret, hello, body)
-                                            : wire::make_proof(info_.secret, wire::Side::kBrick, parts_);
+  const wire::Proof proof = client_.info.is_sealed ? wire::make_sealed_proof(client_.info.secret, hello, body)
+                                                   : wire::make_proof(client_.info.secret, wire::Side::kBrick, parts_);
   std::memcpy(body.proof, proof.data(), proof.size());
   reply.set_body(body);
-  if (!info_.is_encrypted) return {};
+  if (!client_.info.is_encrypted) return {};
 
-  auto tls = wire::TlsSession::start(wire::Side::kBrick, wire::make_tls_key(info_.secret, hello, body));
+  auto tls = wire::TlsSession::start(wire::Side::kBrick, wire::make_tls_key(client_.info.secret, hello, body));
   if (!tls) return fail(tls.error());
   if (const auto begun = (*tls)->shake_hands(); !begun) return fail(begun.error());
   const auto flight = (*tls)->take_output();
   reply.data.assign(flight.begin(), flight.end());
-  tls_ = std::move(*tls);
+  client_.tls = std::move(*tls);
   return {};
 }
 
-Result<void> Handshake::auth(const wire::RequestView& request, wire::ReplyBuilder& reply) {
+Result<void> Handshake::auth(const wire::RequestView& request, wire::ReplyBuilder& /*reply*/) {
   const auto auth = request.as<wire::AuthBody>();
   if (!auth) return fail(auth.error());
   wire::Proof given;
   std::memcpy(given.data(), auth->proof, given.size());
-  if (!wire::same_proof(given, wire::make_proof(info_.secret, wire::Side::kClient, parts_))) {
+  if (!wire::same_proof(given, wire::make_proof(client_.info.secret, wire::Side::kClient, parts_))) {
     if (!peer_.trusted) return fail(EACCES);
-    info_.secret.clear();
-    info_.has_previous_secret = false;
+    client_.info.secret.clear();
+    client_.info.has_previous_secret = false;
   }
-  return admit(reply);
-}
-
-Result<void> Handshake::admit(wire::ReplyBuilder& reply) {
-  if (auto admitted = server_.access.policy()->admit(info_); !admitted) return admitted;
-  wire::WelcomeBody welcome{};
-  welcome.incarnation = server_.incarnation;
-  welcome.ordinal = server_.store.identity().ordinal;
-  if (kind_ != ConnectionKind::kAsk) {
-    if (auto joined = join(welcome); !joined) return joined;
-  }
-  reply.set_body(welcome);
-  done_ = true;
-  return {};
-}
-
-Result<void> Handshake::join(wire::WelcomeBody& welcome) {
-  if (wanted_session_ != 0) {
-    session_ = server_.sessions.find(wanted_session_, parts_.client);
-    // A request connection joins what the control connection has made; alone it could not know what it lost.
-    if (!session_ && kind_ == ConnectionKind::kRequests) return fail(wire::kSessionGone);
-    welcome.resumed = session_ ? 1 : 0;
-  }
-  if (!session_) {
-    auto created = server_.sessions.create(parts_.client);
-    if (!created) return fail(created.error());
-    session_ = std::move(*created);
-    if (server_.store.in_grace() && server_.sessions.had_locks(parts_.client)) session_->file().note_locks();
-    spdlog::info("session_started session={} client={} peer={}", session_->id(), parts_.client.hex(), peer_.name);
-  }
-  const bool is_extra = kind_ == ConnectionKind::kRequests && peer_.is_extra;
-  if (session_->connections.load() >= (is_extra ? kConnectionsAlways : kConnectionsPerSessionMax)) return fail(EUSERS);
-  session_->touch();
-  if (recalls_names_) session_->set_recalls_names();
-  if (follows_moves_) session_->set_follows_moves();
-  if (kind_ == ConnectionKind::kControl) {
-    session_->set_peer(peer_.name, info_);
-    session_->renew();
-    // A client that comes back has dropped all but the names in its kernel. The brick may not know which those are.
-    if (recalls_names_ && wanted_session_ != 0) server_.leases.hold_all_names(session_->id());
-  }
-  if (recalls_names_) welcome.grants_ms = static_cast<uint16_t>(session_->grants_ms());
-  welcome.session = session_->id();
-  welcome.lease_ms = session_->lease_ms();
-  welcome.slots = static_cast<uint16_t>(session_->slots());
-  welcome.grace = server_.store.in_grace() ? 1 : 0;
   return {};
 }
 

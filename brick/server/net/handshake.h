@@ -1,10 +1,12 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 #include <string>
 
+#include "brick/base/clock.h"
 #include "brick/base/result.h"
-#include "brick/server/state/server_state.h"
+#include "brick/server/state/access_control.h"
 #include "brick/wire/proof.h"
 #include "brick/wire/tls_session.h"
 
@@ -20,47 +22,62 @@ struct Peer {
   bool ask_only = false;   // came through the map port
   bool same_host = false;  // its CPUs are ours
   bool is_extra = false;   // came beyond connections_max: limits.h
+  int64_t accepted_us = monotonic_us();
 };
 
-// Handles the first two requests of a connection, kHello and kAuth, which tell who the client is. No I/O; for one lane.
+// A client that has proved the secret, and that the access policy admits. It waits for the answer to its kAuth.
+struct Authenticated {
+  wire::HelloBody hello{};
+  wire::RequestHeader request{};  // to be answered
+  ConnectionInfo info;
+  std::unique_ptr<wire::TlsSession> tls;  // null: in the clear
+};
+
+// A connection that is to be served.
+struct Incoming {
+  unique_fd socket;
+  Peer peer;
+  std::optional<Authenticated> client{};  // if a gateway has made the handshake
+};
+
+inline bool has_session(ConnectionKind kind) {
+  return kind == ConnectionKind::kRequests || kind == ConnectionKind::kControl;
+}
+
+// Finds out who has connected: kHello, and then kAuth or the handshake of TLS. For the connection's thread.
 class Handshake {
  public:
-  Handshake(ServerState& server, Peer peer) : server_(server), peer_(std::move(peer)) {}
+  Handshake(const store::BrickDirectory& directory, AccessControl& access, int socket, const Peer& peer)
+      : directory_(directory), access_(access), socket_(socket), peer_(peer) {}
 
-  // Takes the next request and fills the reply. Send that in any case; after an error, then close the connection.
-  Result<void> take(const wire::RequestView& request, wire::ReplyBuilder& reply);
-
-  // After a kHello that has agreed on TLS: the session, whose first flight is in the reply. Otherwise null.
-  std::unique_ptr<wire::TlsSession> take_tls() { return std::move(tls_); }
-  // Takes the place of kAuth when the TLS handshake has ended, which proves the secret. As take().
-  Result<void> take_tls_outcome(Result<void> outcome, wire::ReplyBuilder& reply);
-
-  const ConnectionInfo& info() const { return info_; }
-  bool done() const { return done_; }
-  ConnectionKind kind() const { return kind_; }
-  const std::shared_ptr<Session>& session() const { return session_; }  // null: kAsk
+  // Takes kHandshakeMs at most. Nothing: the connection is to be closed; a client that is refused has been told why.
+  std::optional<Authenticated> run();
+  bool has_refused() const { return has_refused_; }
 
  private:
+  using Step = Result<void> (Handshake::*)(const wire::RequestView& request, wire::ReplyBuilder& reply);
+
+  bool take(wire::Op expected, Step step, wire::ReplyBuilder& reply);
+  bool finish_tls();
+  bool refuse(Error error);
   Result<void> hello(const wire::RequestView& request, wire::ReplyBuilder& reply);
+  Result<void> check_client(const wire::HelloBody& hello) const;
   void choose_terms(const wire::HelloBody& hello);
   Result<void> challenge(const wire::HelloBody& hello, wire::ReplyBuilder& reply);
   Result<void> auth(const wire::RequestView& request, wire::ReplyBuilder& reply);
-  Result<void> admit(wire::ReplyBuilder& reply);
-  Result<void> join(wire::WelcomeBody& welcome);
-  Result<void> conclude(wire::Op op, Result<void> result) const;
 
-  ServerState& server_;
-  const Peer peer_;
-  bool greeted_ = false, done_ = false;
-  bool follows_moves_ = false;
-  bool recalls_names_ = false;  // wire::kFeatureNameRecall
-  ConnectionKind kind_ = ConnectionKind::kAsk;
-  uint64_t wanted_session_ = 0;
+  const store::BrickDirectory& directory_;
+  AccessControl& access_;
+  const int socket_;
+  const Peer& peer_;
+  int64_t deadline_us_ = 0;
+  bool has_refused_ = false;
   wire::ProofParts parts_;
-  ConnectionInfo info_;
-  std::unique_ptr<wire::TlsSession> tls_;
-  std::shared_ptr<Session> session_;
+  Authenticated client_;
 };
+
+// At most one line a second in all, because whoever does not belong here can have it as often as they like.
+void log_refusal(const Peer& peer, const Authenticated& client, Error error);
 
 // Checks the structure of a kHello: reserved bytes, kind. EPROTO.
 Result<void> check_hello(const wire::HelloBody& hello);

@@ -8,6 +8,8 @@
 
 #include "brick/base/clock.h"
 #include "brick/server/net/control_lane.h"
+#include "brick/server/net/request_channel.h"
+#include "brick/server/net/session_join.h"
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
 #include "brick/store/tables/damage_watch.h"
@@ -50,7 +52,9 @@ void* Lane::thread_main(void* lane) {
 }
 
 void Lane::serve() {
-  serve_connection(*streams_.make(socket_.get()));
+  const store::DiskScope scope(server_.disk);
+  if (!client_) authenticate();
+  if (client_ && welcome(*client_)) serve_admitted(*client_);
   tls_.reset();
   payloads_.clear();
   if (session_) session_->connections.fetch_sub(1);
@@ -60,69 +64,56 @@ void Lane::serve() {
   finished_.store(true, std::memory_order_release);
 }
 
-void Lane::serve_connection(Stream& transport) {
-  const int64_t deadline = deadline_in(kHandshakeMs);
-  Handshake handshake(server_, peer_);
-  if (!answer_handshake(transport, handshake, deadline)) return;
-  tls_ = handshake.take_tls();
-  if (tls_) {
-    TlsStream encrypted(transport, *tls_);
-    if (finish_tls_handshake(encrypted, handshake, deadline)) serve_admitted(encrypted, handshake);
-  } else if (answer_handshake(transport, handshake, deadline)) {
-    serve_admitted(transport, handshake);
-  }
+void Lane::authenticate() {
+  Handshake handshake(server_.store.directory(), server_.access, socket_.get(), peer_);
+  client_ = handshake.run();
+  if (handshake.has_refused()) server_.metrics.connections_refused.fetch_add(1);
 }
 
-// kHello or kAuth.
-bool Lane::answer_handshake(Stream& stream, Handshake& handshake, int64_t deadline_us) {
-  if (receive_header(stream, deadline_us) != Received::kRequest) return false;
-  // Nobody gets a buffer before it is known who asks.
-  if (header_.data_size != 0 || receive_front(stream, deadline_us) != Received::kRequest) return false;
+// Answers kAuth. False: the connection ends.
+bool Lane::welcome(const Authenticated& client) {
+  wire::WelcomeBody body{};
+  body.incarnation = server_.incarnation;
+  body.ordinal = server_.store.identity().ordinal;
+  const auto joined = has_session(client.hello.kind) ? join_session(server_, peer_, client, body) : nullptr;
+  const std::shared_ptr<Session> session = joined.value_or(nullptr);
   wire::ReplyBuilder reply;
-  const auto taken = handshake.take(request_, reply);
-  drop_request();
-  return send_handshake_reply(stream, handshake, taken, reply, deadline_us);
-}
-
-bool Lane::finish_tls_handshake(TlsStream& stream, Handshake& handshake, int64_t deadline_us) {
-  // Bytes that came in the clear behind kHello must not pass for a request that was encrypted.
-  const Result<void> proved = received_ == 0 ? stream.shake_hands(deadline_us) : fail(EPROTO);
-  wire::ReplyBuilder reply;
-  const auto taken = handshake.take_tls_outcome(proved, reply);
-  if (!proved) {
+  if (joined) {
+    reply.set_body(body);
+  } else {
+    log_refusal(peer_, client, joined.error());
     server_.metrics.connections_refused.fetch_add(1);
-    return false;
   }
-  request_ = {};
-  request_.header.op = static_cast<uint16_t>(wire::Op::kAuth);
-  return send_handshake_reply(stream, handshake, taken, reply, deadline_us);
-}
-
-bool Lane::send_handshake_reply(Stream& stream, const Handshake& handshake, Result<void> outcome,
-                                wire::ReplyBuilder& reply, int64_t deadline_us) {
-  if (!outcome) server_.metrics.connections_refused.fetch_add(1);
-  complete_header(server_, request_, outcome ? 0 : outcome.error().code, reply);
-  if (handshake.done() && handshake.session()) connection_ = handshake.session()->number_connection();
+  if (session) connection_ = session->number_connection();
   // Before the client hears that it is let in: what it is granted from then on must not be forgotten again.
-  if (handshake.done() && handshake.kind() == ConnectionKind::kControl && handshake.session()) {
-    control_token_ = handshake.session()->notifications().attach(accepted_us_);
+  if (session && client.hello.kind == ConnectionKind::kControl) {
+    control_token_ = session->notifications().attach(peer_.accepted_us);
     if (control_token_ == 0) return false;
-    server_.leases.forget(handshake.session()->id());  // a client drops everything before it connects for control
+    server_.leases.forget(session->id());  // a client drops everything before it connects for control
   }
-  stream.begin_send(gather(reply), {});
-  return stream.finish_send(deadline_us) && outcome;
+  complete_header(server_, {}, 0, reply);
+  if (!server_.await_commit()) return false;
+  const Result<void> outcome = joined ? Result<void>() : fail(joined.error());
+  RequestChannel channel(socket_.get(), client.tls.get());
+  if (!channel.answer(client.request, outcome, reply, deadline_in(kHandshakeMs)) || !outcome) return false;
+  session_ = session;
+  return true;
 }
 
-void Lane::serve_admitted(Stream& stream, const Handshake& handshake) {
-  info_ = handshake.info();
-  session_ = handshake.session();
+void Lane::serve_admitted(Authenticated& client) {
+  info_ = client.info;
+  tls_ = std::move(client.tls);
   if (session_) {
     session_->connections.fetch_add(1);
     session_id_.store(session_->id());
   }
   let_in_.store(true);
-  if (handshake.kind() != ConnectionKind::kControl) serve_requests(stream);
-  else if (received_ == 0) serve_control(server_, session_, socket_.get(), tls_.get(), control_token_);
+  if (client.hello.kind == ConnectionKind::kControl)
+    return serve_control(server_, session_, socket_.get(), tls_.get(), control_token_);
+  const std::unique_ptr<Stream> transport = streams_.make(socket_.get());
+  if (!tls_) return serve_requests(*transport);
+  TlsStream encrypted(*transport, *tls_);
+  serve_requests(encrypted);
 }
 
 bool Lane::is_still_admitted() {
@@ -147,6 +138,7 @@ void Lane::serve_requests(Stream& stream) {
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
     if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
+    if (!server_.is_serving() && !server_.await_commit()) return;
 
     reply.header = {};
     reply.name.clear();
@@ -159,8 +151,8 @@ void Lane::serve_requests(Stream& stream) {
       const store::DamageWatch::Request watched(may_change(operation));
       if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
     }
-    if (server_.killed.load(std::memory_order_relaxed)) return;
     give_back_payloads(reply);
+    if (!server_.await_commit() || server_.killed.load(std::memory_order_relaxed)) return;
     drop_request();
     send_deadline_us_ = peer_.trusted ? deadline_in(kSendMs) : 0;  // of others TCP sees to it (listener.cc)
     stream.begin_send(gather(reply), std::move(reply.descriptor));
@@ -211,7 +203,7 @@ Lane::Received Lane::receive_front(Stream& stream, int64_t deadline_us) {
   if (!fill(stream, sizeof header_ + wire::front_size(header_), deadline_us)) return Received::kBroken;
   request_ = wire::view_request(header_, input_.data() + sizeof header_);
   // A descriptor goes to root on this host alone; an open that is reclaimed has one already.
-  if (!peer_.trusted && !(header_.flags & wire::kRequestFlagReclaim))
+  if ((!peer_.trusted || server_.set != nullptr) && !(header_.flags & wire::kRequestFlagReclaim))
     request_.header.flags &= static_cast<uint16_t>(~wire::kRequestFlagTakesDescriptor);
   return Received::kRequest;
 }

@@ -10,6 +10,7 @@
 #include "brick/server/net/handshake.h"
 #include "brick/server/net/lane_cpu.h"
 #include "brick/server/state/limits.h"
+#include "brick/server/state/server_state.h"
 #include "brick/server/net/stream_factory.h"
 #include "brick/server/net/tls_stream.h"
 
@@ -19,8 +20,13 @@ namespace voldfs::server {
 // sends the reply, all itself. A system call that is slow holds up this connection and no other.
 class Lane {
  public:
-  Lane(ServerState& server, StreamFactory& streams, unique_fd socket, Peer peer)
-      : server_(server), streams_(streams), socket_(std::move(socket)), peer_(std::move(peer)) {}
+  Lane(ServerState& server, StreamFactory& streams, Incoming incoming)
+      : server_(server),
+        streams_(streams),
+        socket_(std::move(incoming.socket)),
+        peer_(std::move(incoming.peer)),
+        let_in_(incoming.client.has_value()),
+        client_(std::move(incoming.client)) {}
   ~Lane();  // REQUIRES: started and finished(), or never started
   Lane(const Lane&) = delete;
   Lane& operator=(const Lane&) = delete;
@@ -50,12 +56,9 @@ class Lane {
   // Everything below belongs to the lane's thread.
   static void* thread_main(void* lane);
   void serve();
-  void serve_connection(Stream& transport);
-  bool answer_handshake(Stream& stream, Handshake& handshake, int64_t deadline_us);
-  bool finish_tls_handshake(TlsStream& stream, Handshake& handshake, int64_t deadline_us);
-  bool send_handshake_reply(Stream& stream, const Handshake& handshake, Result<void> outcome, wire::ReplyBuilder& reply,
-                            int64_t deadline_us);
-  void serve_admitted(Stream& stream, const Handshake& handshake);
+  void authenticate();
+  bool welcome(const Authenticated& client);
+  void serve_admitted(Authenticated& client);
   void serve_requests(Stream& stream);
 
   enum class Received { kRequest, kClosed, kBroken };
@@ -77,7 +80,6 @@ class Lane {
   StreamFactory& streams_;
   const unique_fd socket_;
   const Peer peer_;
-  const int64_t accepted_us_ = monotonic_us();
   pthread_t thread_{};
   bool started_ = false;
   std::atomic<bool> finished_{false}, let_in_{false}, sent_away_{false};
@@ -87,6 +89,7 @@ class Lane {
   ConnectionInfo info_;                           // constant after the handshake
   std::atomic<uint64_t> admitted_generation_{0};  // of the access policy that has last been asked
 
+  std::optional<Authenticated> client_;
   std::unique_ptr<wire::TlsSession> tls_;  // null: in the clear
   uint64_t control_token_ = 0;  // of Notifications::attach(), on a control connection
   std::shared_ptr<Session> session_;

@@ -146,7 +146,15 @@ Explained<void> Listener::listen_unix(const std::string& path) {
   return {};
 }
 
-bool Listener::accept(const std::function<void(Accepted)>& take) {
+Explained<void> Listener::listen(const std::string& address, uint16_t port, const std::string& unix_path,
+                                 uint16_t map_port) {
+  auto listening = listen_tcp(address, port, false);
+  if (listening && !unix_path.empty()) listening = listen_unix(unix_path);
+  if (listening && map_port != 0) listening = listen_tcp(address, map_port, true);
+  return listening;
+}
+
+bool Listener::accept(const std::function<void(Incoming)>& take) {
   std::vector<pollfd> ready;
   for (const Socket& socket : sockets_) ready.push_back({socket.fd.get(), POLLIN, 0});
   ready.push_back({wake_.get(), POLLIN, 0});
@@ -162,7 +170,7 @@ bool Listener::accept(const std::function<void(Accepted)>& take) {
   return any;
 }
 
-bool Listener::accept_one(const Socket& socket, const std::function<void(Accepted)>& take) {
+bool Listener::accept_one(const Socket& socket, const std::function<void(Incoming)>& take) {
   sockaddr_storage address{};
   socklen_t size = sizeof address;
   unique_fd fd(::accept4(socket.fd.get(), reinterpret_cast<sockaddr*>(&address), &size, SOCK_CLOEXEC));

@@ -21,14 +21,12 @@ class Listener {
   Explained<void> listen_tcp(const std::string& address, uint16_t port, bool map_port);
   // A socket file that nobody else serves (an old one is replaced), 0600. Lets in uid 0 alone.
   Explained<void> listen_unix(const std::string& path);
+  // All sockets of a brick. An empty `unix_path`, and a `map_port` of 0, mean none.
+  Explained<void> listen(const std::string& address, uint16_t port, const std::string& unix_path, uint16_t map_port);
   uint16_t port() const { return port_; }
 
-  struct Accepted {
-    unique_fd socket;
-    Peer peer;
-  };
   // Waits for the next connections and hands each on. False: woken, and nothing to accept.
-  bool accept(const std::function<void(Accepted)>& take);
+  bool accept(const std::function<void(Incoming)>& take);
   void wake();
   void close();  // stops listening; removes the socket file
 
@@ -38,7 +36,7 @@ class Listener {
     unique_fd fd;
     Kind kind;
   };
-  bool accept_one(const Socket& socket, const std::function<void(Accepted)>& take);
+  bool accept_one(const Socket& socket, const std::function<void(Incoming)>& take);
 
   std::vector<Socket> sockets_;
   unique_fd wake_;

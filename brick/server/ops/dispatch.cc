@@ -47,8 +47,13 @@ bool needs_no_session(wire::Op op) {
   return op == wire::Op::kMapGet || op == wire::Op::kMapPut || op == wire::Op::kStatus;
 }
 
-int handle(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
-           const wire::RequestView& request, SlotNote& note, wire::ReplyBuilder& reply) {
+struct Handled {
+  int status = 0;
+  bool is_cacheable = true;
+};
+
+Handled handle(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
+               const wire::RequestView& request, SlotNote& note, wire::ReplyBuilder& reply) {
   Call call{request,
             reply,
             server.store,
@@ -64,10 +69,10 @@ int handle(ServerState& server, const std::shared_ptr<Session>& session, const O
       std::this_thread::sleep_for(std::chrono::milliseconds(delay));
     }
     hold(server, dial.hold_before);
-    if (const int error = dial.error.load(); error != 0) return error;
+    if (const int error = dial.error.load(); error != 0) return {error};
   }
   const Result<void> result = run_with_reserve(server.reserve, operation, call);
-  return result ? 0 : result.error().code;
+  return {result ? 0 : result.error().code, call.is_cacheable};
 }
 
 // With what others have to be told before the reply, and what the reply lets the client keep: nothing that somebody
@@ -90,13 +95,13 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
   std::optional<LeaseTable::Move> move;
   if (auto directories = moves_in(request); !directories.empty())
     move.emplace(server.leases, session->id(), std::move(directories));
-  const int status = handle(server, session, operation, request, note, reply);
+  const auto [status, is_cacheable] = handle(server, session, operation, request, note, reply);
   if (const int refusal = admission.finish(status, reply); refusal != 0) return refusal;
   if (changes) session->acted(request.header.slot);
   const bool pinned = status == 0 && hand_out(server, session, request, reply);
   // Before all have reclaimed, any file may be one that was handed out.
   const auto is_pinned = [&server](const Id& file) {
-    return server.store.in_grace() || server.pins.is_pinned(file) ||
+    return server.holds_changes.load() || server.pins.is_pinned(file) ||
            server.movers.holds.find(file, wire::HoldKind::kSource);  // its copy may be written already
   };
   auto told = told_by(request, reply, status, is_pinned);
@@ -119,7 +124,7 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
     const Id unnamed = status == 0 ? unnamed_by(request, reply) : Id{};
     if (!unnamed.is_none() && !server.store.open_files().is_open(unnamed)) server.leases.gone(unnamed);
   }
-  if (!told.empty() && !session->ended() && may_keep) {
+  if (!told.empty() && !session->ended() && may_keep && is_cacheable) {
     const uint32_t grant_ms = server.leases.grant(session->id(), since, told, changes, by_name);
     reply.header.grant_ms = std::min(grant_ms, session->grants_ms());
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);
@@ -132,11 +137,11 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
 int run(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
         const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads, wire::ReplyBuilder& reply,
         uint64_t since = 0) {
-  if (!session) return handle(server, session, operation, request, note, reply);
+  if (!session) return handle(server, session, operation, request, note, reply).status;
   // A file with a write grant is cached by nobody, so its data need not wait.
   if (operation.changes && operation.op != wire::Op::kWriteBack &&
       (request.header.flags & wire::kRequestFlagReclaim) == 0) {
-    if (server.store.in_grace()) {
+    if (server.holds_changes.load()) {
       session->acted(request.header.slot);  // nothing has begun: a client that was cut off comes back meanwhile
       // A payload is not held for so long: it comes again. Not at once, for those who reclaim need the same line.
       if (!payloads.empty()) {
@@ -201,8 +206,8 @@ int run_batch(ServerState& server, const std::shared_ptr<Session>& session, cons
   const Batch batch(whole, payloads);
   if (!batch.requests()) return batch.requests().error().code;
   // Not for as long as others reclaim: the client has other bricks to tell.
-  if (server.store.in_grace()) server.await_grace_end(kGraceAnswerMs);
-  if (server.store.in_grace()) return wire::kGrace;
+  if (server.holds_changes.load()) server.await_grace_end(kGraceAnswerMs);
+  if (server.holds_changes.load()) return wire::kGrace;
   for (const wire::RequestView& request : *batch.requests()) {
     wire::ReplyBuilder own;
     const auto status = static_cast<uint32_t>(run_in_batch(server, session, request, own));

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <spdlog/spdlog.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
@@ -57,6 +58,10 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   if (!reclaimed && !copy) return false;
 
   const bool writable = is_writable(file->flags);
+  if (writable && server.set != nullptr) {  // it was handed out before the brick got its replicas
+    spdlog::error("writes_not_replicated file={} peer={} mend=\"close the file, then verify the replicas\"",
+                  file->id.hex(), session->peer());
+  }
   if (!file->handed_out.load()) {
     server.pins.add(entry.object, writable);
     file->handed_out.store(true);

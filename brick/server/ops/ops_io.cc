@@ -1,6 +1,7 @@
 #include "brick/server/ops/ops_io.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <xxhash.h>
 
 #include <algorithm>
@@ -39,6 +40,19 @@ void answer_written(Call& call, const store::Written& written) {
   wire::WriteReply reply{};
   reply.offset = written.offset, reply.size = written.size, reply.attr = written.attr;
   call.reply.set_body(reply);
+}
+
+uint64_t size_or_zero(const store::Object& file) {
+  struct stat stat;
+  return ::fstat(file.fd(), &stat) == 0 ? static_cast<uint64_t>(stat.st_size) : 0;
+}
+
+// A replicated brick takes no new blocks below min-free, because a secondary that cannot apply a write leaves the set.
+// No `offset`: at the file's end.
+Result<void> check_room_for(const Call& call, const store::Object& file, std::optional<uint64_t> offset,
+                            uint64_t size) {
+  if (!call.store.is_replicated() || call.store.has_room_for_data(size)) return {};
+  return store::is_allocated(file.fd(), offset ? *offset : size_or_zero(file), size) ? Result<void>() : fail(ENOSPC);
 }
 
 Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
@@ -83,6 +97,8 @@ Result<void> op_write(Call& call) {
   auto file = find_file(call, body->object, body->open, O_RDWR);
   if (!file) return fail(file.error());
   const store::WriteHow how = write_how(*body, *file);
+  const auto offset = how.append ? std::nullopt : std::optional(body->offset);
+  if (auto room = check_room_for(call, *file, offset, body->size); !room) return room;
   auto caller = store::Credentials::of(call.request.header);
   caller.plain = (body->flags & wire::kIoKillPrivileges) != 0;
   const store::AppendNote note{[&](uint64_t at) { call.note.write(append_intent(call, *file, at)); },
@@ -146,6 +162,9 @@ Result<void> op_fallocate(Call& call) {
   auto file = find_file(call, body->object, body->open, O_RDWR);
   if (!file) return fail(file.error());
   const auto caller = store::Credentials::of(call.request.header);
+  const bool allocates = (body->mode & ~uint32_t{FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE}) == 0;
+  if (auto room = allocates ? check_room_for(call, *file, body->offset, body->length) : Result<void>(); !room)
+    return room;
   if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
   auto entry = store::entry_of(call.store, *file);
   if (!entry) return fail(entry.error());
@@ -172,6 +191,10 @@ Result<void> op_copy_range(Call& call) {
   if (!from) return fail(from.error());
   auto to = find_file(call, body->to, body->open_to, O_RDWR);
   if (!to) return fail(to.error());
+  if (call.store.is_replicated()) {
+    const uint64_t there = std::max(size_or_zero(*from), body->offset_from) - body->offset_from;
+    if (auto room = check_room_for(call, *to, body->offset_to, std::min(body->size, there)); !room) return room;
+  }
   auto written = store::copy_range(call.store, *from, body->offset_from, *to, body->offset_to, body->size,
                                    store::Credentials::of(call.request.header));
   if (!written) return fail(written.error());

@@ -21,10 +21,12 @@ Result<wire::LockBody> lock_body(Call& call) {
   return body;
 }
 
+bool holds_locks(const Call& call) { return call.server ? call.server->holds_locks.load() : call.store.in_grace(); }
+
 // Not once others were let in, be it before the brick restarted.
 bool may_reclaim(const Call& call, const Id& file) {
   if (call.server != nullptr && call.server->movers.holds.find(file, wire::HoldKind::kCopy)) return true;
-  return call.store.in_grace() && (call.server == nullptr || call.server->sessions.had_locks(call.client));
+  return holds_locks(call) && (call.server == nullptr || call.server->sessions.had_locks(call.client));
 }
 
 }  // namespace
@@ -43,7 +45,7 @@ Result<void> op_lock(Call& call) {
   if (!body) return fail(body.error());
   const bool reclaim = (call.request.header.flags & wire::kRequestFlagReclaim) != 0;
   // What an earlier life of the brick has given out comes first.
-  if (call.store.in_grace() && !reclaim && body->type != wire::LockType::kUnlock) return fail(wire::kGrace);
+  if (holds_locks(call) && !reclaim && body->type != wire::LockType::kUnlock) return fail(wire::kGrace);
   if (reclaim && !may_reclaim(call, body->object.id)) return fail(ENOLCK);
   if ((body->flags & wire::kLockTest) != 0) {
     call.reply.set_body(call.locks.test(*body));

@@ -191,6 +191,7 @@ Result<void> op_readdir(Call& call) {
                                    (body->flags & wire::kReaddirCopies) != 0};
   auto page = store::read_page(call.store, **dir, request, call.reply.data_room);
   if (!page) return fail(page.error());
+  call.is_cacheable = !page->is_outdated;
   const auto after = body->flags & wire::kReaddirTellAfter ? look_at(**dir) : std::nullopt;
   if (after) call.reply.set_body(wire::ReaddirAfterReply{page->reply, *after});
   else call.reply.set_body(page->reply);

@@ -200,8 +200,9 @@ Result<void> op_flags_set(Call& call) {
 }
 
 Result<void> op_statfs(Call& call) {
-  struct statvfs found;
-  if (::fstatvfs(call.store.root(), &found) < 0) return fail_errno();
+  const auto space = call.store.space();
+  if (!space) return fail(space.error());
+  const struct statvfs& found = *space;
   wire::StatfsReply reply{};
   reply.file_system = call.store.file_system_id();
   reply.blocks = found.f_blocks, reply.blocks_free = found.f_bfree, reply.blocks_available = found.f_bavail;

@@ -6,7 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/disk_health.h"
-#include "brick/base/mount_entry.h"
+#include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/tables/open_files.h"
 
@@ -67,14 +67,6 @@ json transport_of(const Session& session) {
           {"previous_secret", connection.has_previous_secret}};
 }
 
-json access_of(const AccessPolicy& policy) {
-  json out = {{"encryption", policy.encryption_name()},
-              {"read_only", policy.is_read_only},
-              {"secret_id", secret_id(policy.keyring.current)}};
-  if (!policy.keyring.previous.empty()) out["previous_secret_until"] = policy.keyring.previous_until_s;
-  return out;
-}
-
 json clients_of(const Sessions& sessions) {
   json out = json::array();
   const int64_t now = boottime_ms();
@@ -100,19 +92,10 @@ json clients_of(const Sessions& sessions) {
 }  // namespace
 
 std::string status_document(ServerState& server) {
-  const store::Identity& identity = server.store.identity();
   const Metrics& metrics = server.metrics;
-  json out = {{"brick", identity.brick.uuid()},
-              {"volume", identity.volume.uuid()},
-              {"ordinal", identity.ordinal},
-              {"pid", ::getpid()},
-              {"listen", server.listens_on},
-              {"started", server.started_at},
-              {"uptime_s", (boottime_ms() - server.started_ms) / 1000},
-              {"map_version", server.store.map_version()},
+  json out = {{"listen", server.listens_on},
               {"grace", server.store.in_grace()},
               {"unclean", server.store.unclean()},
-              {"disk", to_string(disk_health(server.store.dot()))},
               {"reserve", reserve_of(server.reserve)},
               {"connections", metrics.connections.load()},
               {"connections_refused", metrics.connections_refused.load()},
@@ -128,20 +111,9 @@ std::string status_document(ServerState& server) {
                 {"pinned", server.pins.pinned()}}},
               {"clients", clients_of(server.sessions)},
               {"operations", operations_of(metrics)}};
-  out["follows_moves"] = true;
-  out.update(access_of(*server.access.policy()));
+  out.update(json(directory_status(server.store.directory(), server.access)));
   if (json mover = json::parse(server.movers.report(), nullptr, false); mover.is_object())
     out["mover"] = std::move(mover);
-  struct statvfs space;
-  if (::fstatvfs(server.store.root(), &space) == 0) {
-    out["bytes_total"] = uint64_t{space.f_blocks} * space.f_frsize;
-    out["bytes_available"] = uint64_t{space.f_bavail} * space.f_frsize;
-    out["inodes_total"] = uint64_t{space.f_files};
-    out["inodes_free"] = uint64_t{space.f_favail};
-    if (const auto mount = mount_entry_of(server.store.root()))
-      out["file_system"] = {
-          {"type", mount->type}, {"device", mount->device}, {"options", mount->options}, {"block_size", space.f_bsize}};
-  }
   return out.dump(-1, ' ', false, json::error_handler_t::replace);
 }
 
@@ -181,7 +153,7 @@ std::string prometheus_document(ServerState& server) {
   gauge("leases", "What clients may keep.", server.leases.size());
   gauge("locks", "File locks held.", server.locks.count());
   gauge("uptime_seconds", "Since the brick's process started.",
-        static_cast<uint64_t>((boottime_ms() - server.started_ms) / 1000));
+        server.store.directory().uptime_s());
   gauge("map_version", "Version of the volume's map that it has.", server.store.map_version());
   const DiskHealth health = disk_health(server.store.dot());
   gauge("disk_read_only", "Whether its file system is read-only.", health == DiskHealth::kReadOnly);

@@ -28,9 +28,9 @@ bool may_have_unclaimed_grants(const ServerState& server, const Session& session
 }
 
 bool has_room_for_gathered(const ServerState& server) {
-  return store::is_sure_to_take(server.store.root(),
-                                kWriteRoomBytes + kWriteRoomPerHolderBytes * server.writes.holders(),
-                                server.store.min_free_percent());
+  const uint64_t bytes = kWriteRoomBytes + kWriteRoomPerHolderBytes * server.writes.holders();
+  return store::is_sure_to_take(server.store.root(), bytes, server.store.min_free_percent()) &&
+         (server.set == nullptr || server.store.has_room_for_data(bytes));
 }
 
 // The open for which the request asks for a write grant; 0: it does not ask.
@@ -84,8 +84,13 @@ int recall_write_grants(ServerState& server, const Session& session, std::span<c
   };
   for (;;) {
     bool is_done = false;
-    if (may_have_unclaimed_grants(server, session)) server.await_grace_end(kWriteRecallRoundMs);
-    else is_done = server.writes.recall(session.id(), files, tell, boottime_ms() + kWriteRecallRoundMs);
+    const bool awaits_writer = may_have_unclaimed_grants(server, session);
+    if (awaits_writer && server.holds_changes.load()) {
+      server.await_grace_end(kWriteRecallRoundMs);
+    } else {
+      if (awaits_writer) server.writes.forfeit(files);
+      is_done = server.writes.recall(session.id(), files, tell, boottime_ms() + kWriteRecallRoundMs);
+    }
     if (session.ended()) return wire::kSessionGone;
     if (is_done) return 0;
     if (server.stopping.load()) return wire::kGrace;

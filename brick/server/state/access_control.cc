@@ -7,10 +7,10 @@
 
 namespace voldfs::server {
 
-AccessControl::AccessControl(store::Store& store, const std::string& map_file)
-    : store_(store),
-      keyring_files_(store.dot(), store.secret(),
-                     map_file.empty() ? "" : keyring_path(map_file, store.identity().volume)) {
+AccessControl::AccessControl(const store::BrickDirectory& directory, const std::string& map_file)
+    : directory_(directory),
+      keyring_files_(directory.dot(), directory.secret(),
+                     map_file.empty() ? "" : keyring_path(map_file, directory.identity().volume)) {
   AccessPolicy first;
   first.keyring = keyring_files_.refresh(::time(nullptr));
   publish(std::move(first));
@@ -25,7 +25,7 @@ std::shared_ptr<const AccessPolicy> AccessControl::policy() const {
 void AccessControl::refresh_options() {
   const std::lock_guard lock(refresh_mutex_);
   AccessPolicy next = *policy_;
-  next.apply(store_.map_document());
+  next.apply(directory_.map_document());
   publish(std::move(next));
 }
 

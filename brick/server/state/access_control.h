@@ -7,8 +7,8 @@
 #include <string>
 
 #include "brick/server/state/access_policy.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/keyring_files.h"
-#include "brick/store/tables/store.h"
 
 namespace voldfs::server {
 
@@ -16,14 +16,14 @@ namespace voldfs::server {
 class AccessControl {
  public:
   // `map_file`: the one that the brick was started with; may be empty.
-  AccessControl(store::Store& store, const std::string& map_file);
+  AccessControl(const store::BrickDirectory& directory, const std::string& map_file);
 
   std::shared_ptr<const AccessPolicy> policy() const;
   // For each request, without a lock. The generation is above 0, and grows after each change of policy().
   uint64_t generation() const { return generation_.load(); }
   bool is_read_only() const { return is_read_only_.load(); }
 
-  // Call after the store has taken a map.
+  // Call after the directory has taken a map.
   void refresh_options();
   // Reads the keyring's file, and ends the previous secret when it is due. Blocks on the disk.
   void refresh_keyring();
@@ -31,8 +31,8 @@ class AccessControl {
  private:
   void publish(AccessPolicy next);  // REQUIRES: refresh_mutex_
 
-  store::Store& store_;
-  std::mutex refresh_mutex_;                    // taken before mutex_ and the store's locks
+  const store::BrickDirectory& directory_;
+  std::mutex refresh_mutex_;                    // taken before mutex_ and the directory's locks
   store::KeyringFiles keyring_files_;           // guarded by refresh_mutex_
   mutable std::mutex mutex_;                    // a leaf
   std::shared_ptr<const AccessPolicy> policy_;  // read with either mutex held, changed with both

@@ -39,8 +39,14 @@ void AccessPolicy::apply(const store::MapDocument& map) {
     allowed = AddressList();
   }
   servers.clear();
-  for (const store::MapDocument::Brick& brick : map.bricks)
-    if (auto host = AddressList::parse(brick.host); host && !brick.is_gone) servers.push_back(std::move(*host));
+  const auto add_server = [this](const std::string& address) {
+    if (auto host = AddressList::parse(address)) servers.push_back(std::move(*host));
+  };
+  for (const store::MapDocument::Brick& brick : map.bricks) {
+    if (brick.is_gone) continue;
+    add_server(brick.host);
+    for (const ReplicaEntry& replica : brick.replicas) add_server(replica.host);
+  }
 }
 
 const char* AccessPolicy::encryption_name() const {

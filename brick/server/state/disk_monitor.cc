@@ -13,9 +13,9 @@ constexpr std::chrono::milliseconds kDiskLookPeriod{500};
 
 }  // namespace
 
-DiskMonitor::DiskMonitor(std::string brick_path, int dot, store::Reserve& reserve)
+DiskMonitor::DiskMonitor(std::string brick_path, int dot, store::Reserve& reserve, bool looks_first)
     : brick_path_(std::move(brick_path)), dot_(dot), reserve_(reserve) {
-  look();
+  if (looks_first) look();
   thread_ = std::thread([this] { run(); });
 }
 

@@ -14,8 +14,9 @@ namespace voldfs::server {
 // thread of its own, so that a disk that hangs does not keep sessions from expiring.
 class DiskMonitor {
  public:
-  // `dot` (a descriptor of `.voldfs`) and `reserve` outlive this object. The first look is done on return.
-  DiskMonitor(std::string brick_path, int dot, store::Reserve& reserve);
+  // `dot` (a descriptor of `.voldfs`) and `reserve` outlive this object. `looks_first`: the first look is done on
+  // return. It may have to make the whole reserve, for which a failover has no time.
+  DiskMonitor(std::string brick_path, int dot, store::Reserve& reserve, bool looks_first);
   ~DiskMonitor();
   DiskMonitor(const DiskMonitor&) = delete;
   DiskMonitor& operator=(const DiskMonitor&) = delete;

@@ -22,6 +22,7 @@ inline constexpr int64_t kHandshakeMs = 5'000;        // to its end; then closed
 inline constexpr int64_t kFrameMs = 30'000;     // until a request's front is there, then for each piece of its payload
 inline constexpr int64_t kSendMs = 30'000;      // that a peer takes nothing of a reply; then closed
 inline constexpr int64_t kLastReplyMs = 2'000;  // for replies under way when the brick stops; then closed
+inline constexpr int64_t kHandoverReplyMs = 200;  // the same at a primary, whose successor is waiting
 inline constexpr int64_t kTellFullMs = 60'000;  // between two warnings of connections that were refused
 inline constexpr size_t kLaneStack = 256 * 1024;
 inline constexpr unsigned kLaneRingEntries = 8;
@@ -43,6 +44,8 @@ inline constexpr int64_t kHousekeepingMs = 200;  // between two looks at leases 
 // The grace period is prolonged while clients reclaim: until none has for a quarter of it, at most to ten times its
 // length.
 inline constexpr int64_t kGraceQuietShare = 4, kGracesMax = 10;
+// A primary admits changes without a client that has gathered writes, when it has served for so long without a reclaim.
+inline constexpr int64_t kWriterReturnMs = 3'000;
 inline constexpr int64_t kGraceAnswerMs = 2'000;      // that a request with a payload waits for its end; then kGrace
 inline constexpr int64_t kTombstoneSweepMs = 14'000;  // between two buckets of tombstones; all 256: an hour
 inline constexpr int64_t kSlotWaitMs = 1'000;         // for a slot's running request; then kSlotBusy

@@ -60,6 +60,7 @@ struct Call {
   Id client;
   IntentNote& note;
   ServerState* server = nullptr;  // for the operations on the brick itself; null in tests of handlers
+  bool is_cacheable = true;       // a handler clears it if the reply must come without a grant
 };
 
 // Carries out an operation and puts the answer into call.reply. An error is the status to answer.

@@ -17,16 +17,16 @@ uint64_t ServerState::notify(const std::shared_ptr<Session>& session, wire::Op o
 }
 
 bool ServerState::wait_out_grace() {
-  if (!store.in_grace()) return true;
+  if (!holds_changes.load()) return true;
   std::unique_lock lock(grace_mutex);
-  grace_ended.wait(lock, [this] { return !store.in_grace() || stopping.load(); });
+  grace_ended.wait(lock, [this] { return !holds_changes.load() || stopping.load(); });
   return !stopping.load();
 }
 
 void ServerState::await_grace_end(int64_t within_ms) {
   std::unique_lock lock(grace_mutex);
   grace_ended.wait_for(lock, std::chrono::milliseconds(within_ms),
-                       [this] { return !store.in_grace() || stopping.load(); });
+                       [this] { return !holds_changes.load() || stopping.load(); });
 }
 
 void ServerState::stop() {
@@ -37,13 +37,20 @@ void ServerState::stop() {
   grace_ended.notify_all();
 }
 
-void ServerState::end_grace() {
-  writes.end_grace(sessions.all());
+void ServerState::admit_changes() {
+  writes.admit_changes(sessions.all());
   {
     std::lock_guard lock(grace_mutex);
-    store.end_grace();
+    holds_changes.store(false);
   }
   grace_ended.notify_all();
+}
+
+void ServerState::end_grace() {
+  writes.end_grace();
+  holds_locks.store(false);
+  admit_changes();
+  store.end_grace();
   sessions.end_grace();
   store.remove_unclaimed();  // which nobody has to wait for
 }

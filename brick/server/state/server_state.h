@@ -3,6 +3,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <cstdint>
+#include <functional>
 #include <mutex>
 #include <string>
 
@@ -12,7 +13,9 @@
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
 #include "brick/server/state/payload_pool.h"
+#include "brick/server/state/replica_set.h"
 #include "brick/server/state/sessions.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/pins.h"
 #include "brick/store/disk/reserve.h"
 #include "brick/store/tables/store.h"
@@ -35,9 +38,14 @@ struct ServerState {
   AccessControl& access;
   const uint64_t incarnation;       // random, of this life of the brick
   const int64_t started_ms;         // boottime_ms()
-  const int64_t started_at;         // seconds since 1970
+  ReplicaSet* const set;            // null, unless it is a primary
+  store::Disk* const disk;          // likewise
   std::string listens_on{};         // HOST:PORT; written before the first connection
   std::atomic<bool> killed{false};  // a test's kill -9: nothing is written or answered any more
+
+  // As ReplicaSet's.
+  bool await_commit() const { return set == nullptr || set->await_commit(); }
+  bool is_serving() const { return set == nullptr || set->is_serving(); }
 
   // Tells every session that the store's map has become newer.
   void spread_map();
@@ -49,9 +57,13 @@ struct ServerState {
   // may change before. Returns at once ever after. False: the brick stops.
   bool wait_out_grace();
   void await_grace_end(int64_t within_ms);
+  void admit_changes();  // ends those waits, which a primary may do before the grace period ends
   void end_grace();
   void stop();  // ends all waits for grace and for acknowledgements
 
+  // Whether changes, and new locks, still wait for clients of the earlier life (grace_period.h).
+  std::atomic<bool> holds_changes{true}, holds_locks{true};
+  std::function<void()> on_reclaimed{};  // a session has reclaimed everything; set before the first connection
   std::atomic<int64_t> reclaimed_ms{0};  // boottime_ms() when a client last reclaimed something
 
   std::atomic<bool> stopping{false};

@@ -10,6 +10,7 @@
 
 #include "brick/base/listing.h"
 #include "brick/server/state/limits.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/tables/subdirectories.h"
@@ -88,8 +89,9 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
     if (const auto header = SlotFile::header_of(dot_, name)) {
       // With the host's memory it may be lost that there are some.
       const bool is_known = header->boot == boot_ || !store.unclean();
-      if (!header->lockless || !is_known) lock_holders_.insert(header->client);
-      if (header->write_grants && is_known) writers_[header->client] = header->boot == boot_ ? header->session : 0;
+      const uint64_t id = header->boot == boot_ ? header->session : 0;
+      if (!header->lockless || !is_known) lock_holders_[header->client] = id;
+      if (header->write_grants && is_known) writers_[header->client] = id;
     }
     auto file = SlotFile::open(dot_, boot_, name);
     if (!file && (file.error().code == ESTALE || file.error().code == EPROTO)) {
@@ -191,7 +193,7 @@ void Sessions::end(const std::shared_ptr<Session>& session) {
 }
 
 void Sessions::remove_file(const std::string& name) {
-  if (::unlinkat(dot_, ("sessions/" + name).c_str(), 0) != 0 && errno != ENOENT) {
+  if (store::disk().unlinkat(dot_, ("sessions/" + name).c_str(), 0) != 0 && errno != ENOENT) {
     spdlog::warn("session_file_left session={} error={}", name, errno);
   }
 }
@@ -226,6 +228,7 @@ size_t Sessions::expire() {
   size_t ended = 0;
   for (const auto& session : all()) {
     if (was_stopped) session->touch();
+    if (session->stalled_controls.load() != 0) session->renew();
     if (session->lease_end() > now) {
       session->save_lease();
       continue;
@@ -243,11 +246,21 @@ bool Sessions::all_reclaimed() const {
          std::none_of(sessions_.begin(), sessions_.end(), [](const auto& entry) { return entry.second->to_reclaim(); });
 }
 
+bool Sessions::is_absent(uint64_t id) const {
+  const auto session = find(id);
+  return !session || session->to_reclaim();
+}
+
 bool Sessions::awaits_writer(const Id& but) const {
-  return std::ranges::any_of(writers_, [&](const auto& writer) {
-    const auto session = find(writer.second);
-    return writer.first != but && (!session || session->to_reclaim());
-  });
+  return std::ranges::any_of(writers_, [&](const auto& each) { return each.first != but && is_absent(each.second); });
+}
+
+bool Sessions::awaits_lock_holder() const {
+  return std::ranges::any_of(lock_holders_, [&](const auto& each) { return is_absent(each.second); });
+}
+
+bool Sessions::has_writer_of_earlier_boot() const {
+  return std::ranges::any_of(writers_, [](const auto& each) { return each.second == 0; });
 }
 
 std::vector<std::shared_ptr<Session>> Sessions::all() const {

@@ -58,6 +58,9 @@ class Sessions {
   bool had_write_grants(const Id& client) const { return writers_.contains(client); }
   // Whether such a client, other than this one, may still reclaim some. Meaningful during the grace period.
   bool awaits_writer(const Id& but) const;
+  bool awaits_lock_holder() const;
+  // Its session file cannot be made to say that others have written since.
+  bool has_writer_of_earlier_boot() const;
   // Whether all sessions of the earlier life have reclaimed or ended. Always false after a reboot of the host, which
   // has ended the sessions: whether their clients come back is not known before the grace period is over.
   bool all_reclaimed() const;
@@ -71,6 +74,7 @@ class Sessions {
  private:
   std::vector<std::shared_ptr<Session>> ended_of(const Id& client);
   Result<std::unique_ptr<SlotFile>> make_file(uint64_t id, const Id& client);
+  bool is_absent(uint64_t id) const;
   void remove_file(const std::string& name);
 
   const int dot_;
@@ -81,7 +85,7 @@ class Sessions {
   std::atomic<uint64_t> died_{0};
   std::atomic<int64_t> looked_ms_{boottime_ms()};  // expire()
   std::vector<std::string> of_earlier_boot_;       // load() alone sets it
-  std::set<Id> lock_holders_;                      // load() alone sets it
+  std::unordered_map<Id, uint64_t> lock_holders_;  // as writers_
   std::unordered_map<Id, uint64_t> writers_;       // load() alone sets it; their sessions, 0 for one of an earlier boot
   mutable std::mutex mutex_;
   std::unordered_map<uint64_t, std::shared_ptr<Session>> sessions_;  // guarded by mutex_

@@ -16,6 +16,8 @@ constexpr int64_t kWriteRecallMinMs = 250;
 constexpr int64_t kWriteRecallMaxMs = 30'000;
 // A file whose grant was recalled is written through for this long.
 constexpr int64_t kContendedMs = 1'000;
+// Beyond so many forfeited files, all count as forfeited.
+constexpr size_t kForfeitedMax = 262'144;
 
 }  // namespace
 
@@ -75,7 +77,7 @@ void WriteGrants::save_claim(Session& session) {
   Holder& holder = found->second;
   std::erase_if(holder.unanswered,
                 [&](uint64_t recall) { return !session.notifications().is_pending(recall, wire::Op::kNotifyRecall); });
-  const bool is_aware = holder.unanswered.empty() && (in_grace_ || !session.to_reclaim());
+  const bool is_aware = holder.unanswered.empty() && (holds_changes_ || !session.to_reclaim());
   session.file().set_write_grants(holder.grants != 0 && is_aware);
   if (holder.grants == 0 && holder.unanswered.empty()) holders_.erase(found);
 }
@@ -84,7 +86,7 @@ bool WriteGrants::grant(const std::shared_ptr<Session>& session, const Id& file,
                         const std::function<bool()>& is_exclusive) {
   const std::lock_guard lock(mutex_);
   const History& history = histories_.at(history_of(file));
-  if (in_grace_ || (history.contended == file && boottime_ms() < history.contended_until_ms)) return false;
+  if (holds_changes_ || (history.contended == file && boottime_ms() < history.contended_until_ms)) return false;
   const auto is_others = [&](const Access* access) {
     return access->file_ == file && access->session_ != session->id();
   };
@@ -100,13 +102,32 @@ bool WriteGrants::grant(const std::shared_ptr<Session>& session, const Id& file,
 
 bool WriteGrants::reclaim(const std::shared_ptr<Session>& session, const Id& file, uint32_t open) {
   const std::lock_guard lock(mutex_);
-  return (in_grace_ || grants_.contains(file)) && add(session, file, open);
+  const bool is_untouched = holds_changes_ || (session->to_reclaim() && !forfeited_.contains(file));
+  return ((in_grace_ && is_untouched) || grants_.contains(file)) && add(session, file, open);
 }
 
-void WriteGrants::end_grace(std::span<const std::shared_ptr<Session>> sessions) {
+// What is forfeited is known in memory only. So a session that is not back by now reclaims nothing in a further life.
+void WriteGrants::admit_changes(std::span<const std::shared_ptr<Session>> sessions) {
+  const std::lock_guard lock(mutex_);
+  holds_changes_ = false;
+  for (const auto& session : sessions) save_claim(*session);
+}
+
+void WriteGrants::forfeit(std::span<const Id> files) {
+  const std::lock_guard lock(mutex_);
+  if (in_grace_) forfeited_.insert(files.begin(), files.end());
+  if (forfeited_.size() > kForfeitedMax) in_grace_ = false;
+}
+
+void WriteGrants::end_grace() {
   const std::lock_guard lock(mutex_);
   in_grace_ = false;
-  for (const auto& session : sessions) save_claim(*session);
+  forfeited_ = std::unordered_set<Id>();
+}
+
+void WriteGrants::prolong() {
+  const std::lock_guard lock(mutex_);
+  for (auto& [session, holder] : holders_) holder.wrote_ms = boottime_ms() + wire::kGrantsMsMax;
 }
 
 void WriteGrants::open_ended(uint64_t session, const Id& file, uint32_t open) {

@@ -9,6 +9,7 @@
 #include <mutex>
 #include <span>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "brick/server/state/session.h"
@@ -29,10 +30,15 @@ class WriteGrants {
   // Gives the grant to one open of the session, if `is_exclusive` agrees. That is called under the lock.
   bool grant(const std::shared_ptr<Session>& session, const Id& file, uint32_t open,
              const std::function<bool()>& is_exclusive);
-  // Restores a grant of the brick's earlier life. False: the grace period is over, or another session has the grant.
+  // Restores a grant of the brick's earlier life. False: the grace period is over, or another has had the file.
   bool reclaim(const std::shared_ptr<Session>& session, const Id& file, uint32_t open);
   // Call before the first change after a start.
-  void end_grace(std::span<const std::shared_ptr<Session>> sessions);
+  void admit_changes(std::span<const std::shared_ptr<Session>> sessions);
+  // From then until end_grace(), call this before a session uses files. Their grants can no longer be reclaimed.
+  void forfeit(std::span<const Id> files);
+  void end_grace();
+  // Holders cannot write back now. Each gets a further term before a recalled grant is revoked.
+  void prolong();
   void open_ended(uint64_t session, const Id& file, uint32_t open);
 
   // Sends a recall, and returns its number. 0: the session does not listen. Called under the lock.
@@ -87,7 +93,8 @@ class WriteGrants {
   std::atomic<uint64_t> ended_ = 0;  // grants so far
   mutable std::mutex mutex_;         // guards all below
   std::condition_variable written_back_;
-  bool in_grace_ = true;
+  bool holds_changes_ = true, in_grace_ = true;
+  std::unordered_set<Id> forfeited_;
   Table grants_;
   std::unordered_map<uint64_t, Holder> holders_;
   std::vector<const Access*> accesses_;  // two for each lane at most

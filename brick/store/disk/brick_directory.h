@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <ctime>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -9,6 +10,7 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/clock.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/map_document.h"
@@ -24,6 +26,8 @@ class BrickDirectory {
   static Explained<std::shared_ptr<BrickDirectory>> open(const StoreOptions& options);
 
   const std::string& path() const { return options_.path; }
+  int64_t opened_at() const { return opened_at_; }  // seconds since 1970
+  uint64_t uptime_s() const { return static_cast<uint64_t>(boottime_ms() - opened_ms_) / 1000; }
   int root() const { return root_.get(); }  // O_RDONLY
   int dot() const { return dot_.get(); }    // of .voldfs
   const Identity& identity() const { return identity_; }
@@ -63,6 +67,7 @@ class BrickDirectory {
   void heed_options();
 
   const StoreOptions options_;
+  const int64_t opened_at_ = ::time(nullptr), opened_ms_ = boottime_ms();
   unique_fd root_, dot_, lock_;
   Identity identity_;
   std::vector<uint8_t> secret_, handle_key_;

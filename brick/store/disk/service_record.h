@@ -1,12 +1,15 @@
 #pragma once
 
 #include <cstdint>
-#include <string>
+#include <optional>
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {
+
+// In `.voldfs` of a replicated brick (volume_lock.h).
+inline constexpr const char* kVolumeLockFile = "volume-lock";
 
 // Tells a brick's next life whether unsynced changes may be lost, and until when it has served. A plain brick keeps
 // that in `state`. A replica set learns of losses from its view, and keeps the rest in `served`, which is replicated
@@ -40,8 +43,8 @@ class ServiceRecord {
   Result<void> write_with_former_time(const char* word, const Id& since) const;
 
   int dot_ = -1;
-  bool is_replicated_ = false;
-  bool is_taken_over_ = false;  // from `state`
+  std::optional<Id> view_boot_;  // at a primary
+  bool is_taken_over_ = false;   // from `state`
   Id boot_;
   uint64_t verifier_ = 0;
   bool was_unclean_ = false;

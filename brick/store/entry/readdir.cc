@@ -15,6 +15,7 @@
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/tables/name_lock.h"
+#include "brick/store/tables/name_snapshots.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/disk/record.h"
@@ -160,11 +161,11 @@ Result<std::optional<Listed>> describe(Store& store, const Directory& dir, const
 }
 
 // The same of a directory whose name another brick is to tell of. Whatever cannot be looked at is left out.
-Result<std::optional<Listed>> describe_copy(const Directory& dir, const KernelEntry& entry) {
-  if (entry.type != DT_DIR && entry.type != DT_UNKNOWN) return std::optional<Listed>();
+Result<std::optional<Listed>> describe_copy(const Directory& dir, const char* name, uint8_t type) {
+  if (type != DT_DIR && type != DT_UNKNOWN) return std::optional<Listed>();
   std::array<std::byte, kRecordMax> value;
-  const auto size = get_xattr_at(dir.fd(), entry.name, kXattrDir, value);
-  const auto id = size ? get_id_at(dir.fd(), entry.name) : fail(size.error());
+  const auto size = get_xattr_at(dir.fd(), name, kXattrDir, value);
+  const auto id = size ? get_id_at(dir.fd(), name) : fail(size.error());
   const auto record = id ? decode_directory(std::span(value).first(*size), *id) : fail(id.error());
   const bool is_copy = record && (!(record->role & wire::kRoleHome) || (record->role & wire::kRoleOffHash));
   if (!is_copy) return std::optional<Listed>();
@@ -181,6 +182,14 @@ Listed name_alone(unsigned char type) {
   listed.header.kind = wire::EntryKind::kObject;
   listed.header.type = static_cast<wire::ObjectType>(type);
   return listed;
+}
+
+// Nothing: the name is not to be listed.
+std::optional<Listed> entry_to_list(Store& store, const Directory& dir, const PageRequest& request, const char* name,
+                                    uint8_t type) {
+  if (is_hidden(dir, name)) return std::nullopt;
+  const auto listed = request.copies ? describe_copy(dir, name, type) : describe(store, dir, name, request.with_attr);
+  return listed ? *listed : name_alone(type);
 }
 
 size_t record_size(const Listed& listed, size_t name_size) {
@@ -227,7 +236,7 @@ class PageBuilder {
     page_.reply.end = 1;
     return page_;
   }
-  const Page& page() const { return page_; }
+  Result<Page> full() const { return page_.size != 0 ? Result<Page>(page_) : fail(EINVAL); }
 
  private:
   std::span<std::byte> into_;
@@ -236,13 +245,9 @@ class PageBuilder {
   Page page_;
 };
 
-}  // namespace
-
-Result<Page> read_page(Store& store, const Directory& dir, const PageRequest& request, std::span<std::byte> into) {
-  if (request.position > kPositionMax) return fail(EINVAL);
+Result<Page> read_in_disk_order(Store& store, const Directory& dir, const PageRequest& request, PageBuilder& builder) {
   const unsigned shift = store.position_shift();
   Stream stream(dir.fd(), request.position, shift, request.keep_atime ? O_NOATIME : 0);
-  PageBuilder builder(into.first(std::min(into.size(), request.size_max)), request.position);
   uint64_t own = request.position;  // where the entry in hand lies; its `next` is where the following one does
   while (true) {
     auto entry = stream.next();
@@ -252,19 +257,44 @@ Result<Page> read_page(Store& store, const Directory& dir, const PageRequest& re
       return builder.end();
     }
     const uint64_t next = to_wire((*entry)->next, shift);
-    if (!is_hidden(dir, (*entry)->name)) {
-      auto listed =
-          request.copies ? describe_copy(dir, **entry) : describe(store, dir, (*entry)->name, request.with_attr);
-      if (!listed) listed = std::optional(name_alone((*entry)->type));
-      if (*listed && !builder.add(**listed, (*entry)->name, next)) {
-        if (builder.page().size == 0) return fail(EINVAL);
-        return builder.page();
-      }
-    }
+    auto listed = entry_to_list(store, dir, request, (*entry)->name, (*entry)->type);
+    if (listed && !builder.add(*listed, (*entry)->name, next)) return builder.full();
     // Of two names with one position neither can be skipped alone: the page goes on.
     if (next != own) builder.may_end_at(next);
     own = next;
   }
+}
+
+Result<Page> read_in_hash_order(Store& store, const Directory& dir, const PageRequest& request,
+                                const NameSnapshot& names, PageBuilder& builder) {
+  const auto entries = names.behind(request.position);
+  for (size_t i = 0; i < entries.size(); ++i) {
+    const uint64_t position = entries[i].position;
+    // Whoever goes on from inside a tie gets all of it again, and misses no name.
+    const bool is_tied = i + 1 < entries.size() && entries[i + 1].position == position;
+    const char* const name = names.name(entries[i]);
+    auto listed = entry_to_list(store, dir, request, name, names.type(entries[i]));
+    if (listed && !builder.add(*listed, name, is_tied ? position - 1 : position)) return builder.full();
+    if (!is_tied) builder.may_end_at(position);
+  }
+  return builder.end();
+}
+
+}  // namespace
+
+Result<Page> read_page(Store& store, const Directory& dir, const PageRequest& request, std::span<std::byte> into) {
+  if (request.position > kPositionMax) return fail(EINVAL);
+  PageBuilder builder(into.first(std::min(into.size(), request.size_max)), request.position);
+  if (!store.is_replicated()) return read_in_disk_order(store, dir, request, builder);
+
+  const auto found = store.name_snapshots().find(dir.id(), dir.fd(), request.position == 0);
+  if (!found) return fail(found.error());
+  if (!request.keep_atime) {  // by a read, so that the file system's own rules hold
+    if (const auto read = Stream(dir.fd(), 0, 0, 0).next(); !read) return fail(read.error());
+  }
+  auto page = read_in_hash_order(store, dir, request, *found->snapshot, builder);
+  if (page) page->is_outdated = found->is_outdated;
+  return page;
 }
 
 // The last entry's next is "the end", which file systems give as they like: it is not looked at.

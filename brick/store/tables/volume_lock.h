@@ -5,6 +5,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
 
 namespace voldfs::store {
 
@@ -18,11 +19,19 @@ class VolumeLock {
 
   // Call after a restart: grants nothing for kUse, in which a former holder may still commit.
   void keep_for_former_holder();
+  // Instead, at the start of a primary: the holder is kept in a file of `dot` from now on, so that a failover need not
+  // wait for a lock that nobody has. `may_be_held`: the brick has had clients.
+  void restore(int dot, bool may_be_held, bool is_file_current);
   // EAGAIN: another transaction has it. Asking again for one's own prolongs it. kGrace: kept for a former holder.
   Result<void> acquire(const Id& txn, std::chrono::milliseconds lease = kLease);
   void release(const Id& txn);
 
  private:
+  // These REQUIRE mutex_.
+  void set_free();
+  Result<void> save(const Id& holder);
+
+  unique_fd file_;  // none: the holder is in memory only
   std::mutex mutex_;
   Id holder_;                                           // guarded by mutex_; none: free
   std::chrono::steady_clock::time_point until_{};       // guarded by mutex_

@@ -1,0 +1,167 @@
+#include "brick/replica/net/gateway.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <list>
+#include <system_error>
+#include <thread>
+
+#include "brick/replica/net/gateway_connection.h"
+#include "brick/replica/net/limits.h"
+#include "brick/replica/net/map_relay.h"
+#include "brick/server/net/listener.h"
+
+namespace voldfs::replica {
+namespace {
+
+std::jthread start_periodic(const char* name, int64_t period_ms, std::function<void(const std::stop_token&)> work) {
+  return std::jthread([name, period_ms, work = std::move(work)](const std::stop_token& stop) {
+    ::pthread_setname_np(::pthread_self(), name);
+    std::mutex mutex;
+    std::condition_variable_any stopped;
+    while (!stop.stop_requested()) {
+      work(stop);
+      std::unique_lock lock(mutex);
+      stopped.wait_for(lock, stop, std::chrono::milliseconds(period_ms), [] { return false; });
+    }
+  });
+}
+
+}  // namespace
+
+class Gateway::Impl {
+ public:
+  Impl(server::BrickServerOptions options, store::BrickDirectory& directory, server::AccessControl& access,
+       Handlers handlers)
+      : options_(std::move(options)),
+        context_{directory, access, std::move(handlers), [this] { heed_map(); }},
+        relay_(directory, access),
+        map_version_(directory.map_version()) {}
+
+  Explained<void> start();
+  void stop();
+  uint16_t port() const { return listener_.port(); }
+  void set_server(server::BrickServer* server) {
+    const std::lock_guard lock(context_.server_mutex);
+    context_.server = server;
+  }
+
+ private:
+  struct Served {
+    Served(GatewayContext& context, server::Incoming incoming) : connection(context, std::move(incoming)) {}
+    GatewayConnection connection;
+    std::atomic<bool> is_finished{false};
+    std::jthread thread;
+  };
+
+  void admit(server::Incoming incoming);
+  void make_room(GatewayConnection::Phase phase, size_t count_max);  // REQUIRES: served_mutex_
+  void housekeep();
+  void heed_map();
+
+  const server::BrickServerOptions options_;
+  GatewayContext context_;
+  server::Listener listener_;
+  MapRelay relay_;
+  std::mutex map_mutex_;  // held while a new map is heeded
+  uint64_t map_version_;  // guarded by map_mutex_
+  std::mutex served_mutex_;
+  std::list<Served> served_;  // guarded by served_mutex_; the oldest first
+  std::jthread accepting_, housekeeping_, relaying_;
+};
+
+Explained<void> Gateway::Impl::start() {
+  auto listening = listener_.listen(options_.listen_address, options_.port, options_.unix_socket, options_.map_port);
+  if (!listening) return listening;
+  if (options_.heed_options) options_.heed_options(context_.directory.map_options());
+  accepting_ = std::jthread([this](const std::stop_token& stop) {
+    ::pthread_setname_np(::pthread_self(), "accept");
+    const std::stop_callback wake(stop, [this] { listener_.wake(); });
+    while (!stop.stop_requested()) listener_.accept([this](server::Incoming incoming) { admit(std::move(incoming)); });
+  });
+  housekeeping_ = start_periodic("gateway", server::kHousekeepingMs, [this](const std::stop_token&) { housekeep(); });
+  relaying_ = start_periodic("map_relay", kMapRelayMs, [this](const std::stop_token& stop) { relay_.run_once(stop); });
+  return {};
+}
+
+// Assigning to a jthread stops and joins it.
+void Gateway::Impl::stop() {
+  accepting_ = {};
+  listener_.close();
+  {
+    const std::lock_guard lock(served_mutex_);
+    for (Served& each : served_) each.connection.cut();
+  }
+  housekeeping_ = {};
+  relaying_ = {};
+  served_.clear();
+}
+
+void Gateway::Impl::admit(server::Incoming incoming) {
+  const std::lock_guard lock(served_mutex_);
+  served_.remove_if([](const Served& each) { return each.is_finished.load(); });
+  make_room(GatewayConnection::Phase::kHandshake, server::kUnauthenticatedMax);
+  make_room(GatewayConnection::Phase::kQueries, kGatewayQueriesMax);
+  make_room(GatewayConnection::Phase::kLink, kGatewayLinksMax);
+  if (served_.size() >= kGatewayThreadsMax) return;  // the socket closes
+  Served& served = served_.emplace_back(context_, std::move(incoming));
+  try {
+    served.thread = std::jthread([&served] {
+      ::pthread_setname_np(::pthread_self(), "connection");
+      served.connection.serve();
+      served.is_finished.store(true);
+    });
+  } catch (const std::system_error& error) {
+    spdlog::error("lane_failed error={}: no thread for a connection", error.code().value());
+    served_.pop_back();
+  }
+}
+
+// Those in one phase cannot keep anybody out: the oldest of them goes.
+void Gateway::Impl::make_room(GatewayConnection::Phase phase, size_t count_max) {
+  const auto is_in_phase = [phase](const Served& each) { return each.connection.phase() == phase; };
+  if (served_.size() < count_max || static_cast<size_t>(std::ranges::count_if(served_, is_in_phase)) < count_max)
+    return;
+  if (const auto oldest = std::ranges::find_if(served_, is_in_phase); oldest != served_.end()) oldest->connection.cut();
+}
+
+void Gateway::Impl::housekeep() {
+  heed_map();  // a client may have put one through the server
+  context_.access.refresh_keyring();
+  const auto policy = context_.access.policy();
+  const std::lock_guard lock(served_mutex_);
+  served_.remove_if([](const Served& each) { return each.is_finished.load(); });
+  for (Served& each : served_) each.connection.cut_unless_kept(*policy);
+}
+
+void Gateway::Impl::heed_map() {
+  const std::lock_guard lock(map_mutex_);
+  const uint64_t version = context_.directory.map_version();
+  if (std::exchange(map_version_, version) == version) return;
+  context_.access.refresh_options();
+  if (options_.heed_options) options_.heed_options(context_.directory.map_options());
+  context_.handlers.map_changed();
+}
+
+Explained<std::unique_ptr<Gateway>> Gateway::start(const server::BrickServerOptions& options,
+                                                   store::BrickDirectory& directory, server::AccessControl& access,
+                                                   Handlers handlers) {
+  std::unique_ptr<Gateway> gateway(
+      new Gateway(std::make_unique<Impl>(options, directory, access, std::move(handlers))));
+  if (auto started = gateway->impl_->start(); !started) return explain(started.error());
+  return gateway;
+}
+
+Gateway::Gateway(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Gateway::~Gateway() { stop(); }
+
+uint16_t Gateway::port() const { return impl_->port(); }
+void Gateway::set_server(server::BrickServer* server) { impl_->set_server(server); }
+void Gateway::stop() { impl_->stop(); }
+
+}  // namespace voldfs::replica

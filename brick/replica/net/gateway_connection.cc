@@ -1,0 +1,157 @@
+#include "brick/replica/net/gateway_connection.h"
+
+#include <fcntl.h>
+#include <sys/socket.h>
+
+#include <algorithm>
+
+#include "brick/replica/net/socket_link.h"
+#include "brick/wire/op_info.h"
+
+namespace voldfs::replica {
+namespace {
+
+int64_t gateway_deadline(int64_t in_ms) { return monotonic_us() + in_ms * 1000; }
+
+Result<void> set_reply_text(wire::ReplyBuilder& reply, std::string_view text) {
+  if (text.size() > wire::kDataMax) return fail(EFBIG);
+  const auto bytes = std::as_bytes(std::span(text));
+  reply.data.assign(bytes.begin(), bytes.end());
+  return {};
+}
+
+}  // namespace
+
+void GatewayConnection::serve() {
+  server::Handshake handshake(context_.directory, context_.access, socket_.get(), peer_);
+  if (auto client = handshake.run()) serve_authenticated(*client);
+  else if (handshake.has_refused()) count_refusal();
+  cut();
+}
+
+void GatewayConnection::serve_authenticated(server::Authenticated& client) {
+  const wire::ConnectionKind kind = client.hello.kind;
+  wire::ReplyBuilder reply;
+  reply.header.map_version = context_.directory.map_version();
+  Result<void> outcome;
+  if (server::has_session(kind)) {
+    wire::ViewBody view = context_.handlers.view();
+    if (view.serves != 0 && hand_to_server(client)) return;
+    view.serves = 0;
+    reply.set_body(view);
+    outcome = fail(wire::kNotPrimary);
+  } else {
+    wire::WelcomeBody welcome{};
+    welcome.ordinal = context_.directory.identity().ordinal;
+    reply.set_body(welcome);
+    enter(kind == wire::ConnectionKind::kAsk ? Phase::kQueries : Phase::kLink, client.info);
+  }
+  server::RequestChannel channel(socket_.get(), client.tls.get());
+  if (!channel.answer(client.request, outcome, reply, gateway_deadline(server::kHandshakeMs)) || !outcome) return;
+  if (kind == wire::ConnectionKind::kAsk) return answer_queries(channel, client.info);
+  if (const auto served = serve_link(client); !served) {
+    server::log_refusal(peer_, client, served.error());
+    count_refusal();
+  }
+}
+
+bool GatewayConnection::hand_to_server(server::Authenticated& client) {
+  const std::lock_guard keeps_server(context_.server_mutex);
+  if (context_.server == nullptr) return false;
+  std::unique_lock lock(mutex_);
+  server::Incoming incoming{std::move(socket_), peer_, std::move(client)};
+  lock.unlock();
+  context_.server->take_connection(std::move(incoming));
+  return true;
+}
+
+void GatewayConnection::count_refusal() {
+  const std::lock_guard keeps_server(context_.server_mutex);
+  if (context_.server != nullptr) context_.server->count_refused_connection();
+}
+
+void GatewayConnection::answer_queries(server::RequestChannel& channel, const server::ConnectionInfo& info) {
+  while (const auto request = channel.receive(wire::kDataMax, gateway_deadline(server::kFrameMs))) {
+    const auto policy = context_.access.policy();
+    if (!policy->keeps(info)) return;
+    wire::ReplyBuilder reply;
+    const auto outcome = answer_query(*request, policy->may_put_map(info), reply);
+    reply.header.map_version = context_.directory.map_version();
+    if (!channel.answer(request->header, outcome, reply, gateway_deadline(server::kSendMs))) return;
+  }
+}
+
+Result<void> GatewayConnection::answer_query(const wire::RequestView& request, bool may_change,
+                                             wire::ReplyBuilder& reply) {
+  using wire::Op;
+  const Op op = request.op();
+  const bool changes = op == Op::kMapPut || op == Op::kReplicaCommand;
+  if (!changes && op != Op::kMapGet && op != Op::kStatus && op != Op::kViewGet)
+    return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);
+  if (wire::front_size(request.header) != 0 || (!changes && !request.data.empty())) return fail(EPROTO);
+  // Any brick of the host may answer at the map port, so a command could meet the wrong replica.
+  if ((changes && !may_change) || (op == Op::kReplicaCommand && peer_.ask_only)) return fail(EPERM);
+  const std::string_view text(reinterpret_cast<const char*>(request.data.data()), request.data.size());
+  switch (op) {
+    case Op::kMapGet: return set_reply_text(reply, context_.directory.map());
+    case Op::kMapPut: return context_.directory.put_map(text).map([this] { context_.heed_map(); });
+    case Op::kStatus: return set_reply_text(reply, context_.handlers.status());
+    case Op::kReplicaCommand: return set_reply_text(reply, context_.handlers.command(text));
+    default: reply.set_body(context_.handlers.view()); return {};
+  }
+}
+
+Result<void> GatewayConnection::check_opening(const LinkOpening& opening, const Id& authenticated) const {
+  const Id& self = context_.directory.identity().replica;
+  if (!is_same_replica(opening.to, self)) return fail(EXDEV);
+  const auto is_sender = [&](const ReplicaEntry& entry) { return is_same_replica(entry.id, authenticated); };
+  const bool is_listed = std::ranges::any_of(context_.directory.replicas(), is_sender);
+  if (!is_listed || opening.from != authenticated || is_same_replica(authenticated, self)) return fail(EPERM);
+  if (opening.kind < LinkKind::kVotes || opening.kind > LinkKind::kVerify) return fail(EPROTONOSUPPORT);
+  return {};
+}
+
+Result<void> GatewayConnection::serve_link(server::Authenticated& client) {
+  unique_fd copy(::fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0));  // cut() keeps the original
+  if (!copy) return fail_errno();
+  const auto link = SocketLink::make(std::move(copy), client.hello.client, std::move(client.tls));
+  if (!link) return fail(link.error());
+  const auto opening = receive_opening(**link, server::kHandshakeMs);
+  if (!opening) return fail(opening.error());
+  const auto checked = check_opening(*opening, client.hello.client);
+  LinkOpening answer{};
+  answer.from = context_.directory.identity().replica;
+  answer.to = opening->from;
+  answer.features = opening->features & kLinkFeatures;
+  answer.status = checked ? 0 : static_cast<uint32_t>(checked.error().code);
+  answer.kind = opening->kind;
+  if (auto sent = send_opening(**link, answer); !sent) return sent;
+  if (checked) context_.handlers.link(opening->kind, **link);
+  return checked;
+}
+
+void GatewayConnection::enter(Phase phase, const server::ConnectionInfo& info) {
+  const std::lock_guard lock(mutex_);
+  if (phase_ != Phase::kOver) phase_ = phase;
+  info_ = info;
+}
+
+GatewayConnection::Phase GatewayConnection::phase() const {
+  const std::lock_guard lock(mutex_);
+  return phase_;
+}
+
+void GatewayConnection::cut() {
+  const std::lock_guard lock(mutex_);
+  phase_ = Phase::kOver;
+  if (socket_) ::shutdown(socket_.get(), SHUT_RDWR);
+}
+
+void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
+  std::unique_lock lock(mutex_);
+  if (phase_ != Phase::kLink || policy.keeps(info_)) return;  // a query looks by itself
+  lock.unlock();
+  cut();
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <mutex>
+
+#include "brick/replica/net/gateway.h"
+#include "brick/replica/net/link_opening.h"
+#include "brick/server/net/handshake.h"
+#include "brick/server/net/request_channel.h"
+
+namespace voldfs::replica {
+
+// What the connections of a gateway share. Any thread.
+struct GatewayContext {
+  store::BrickDirectory& directory;
+  server::AccessControl& access;
+  const Gateway::Handlers handlers;
+  const std::function<void()> heed_map;  // after a map was put
+  std::mutex server_mutex{};
+  server::BrickServer* server = nullptr;  // guarded by server_mutex
+};
+
+// One connection of a gateway, until it ends or the server has taken it. serve() is for one thread, the rest for any.
+class GatewayConnection {
+ public:
+  enum class Phase : uint8_t { kHandshake, kQueries, kLink, kOver };
+
+  GatewayConnection(GatewayContext& context, server::Incoming incoming)
+      : context_(context), peer_(std::move(incoming.peer)), socket_(std::move(incoming.socket)) {}
+
+  void serve();
+
+  Phase phase() const;
+  void cut();
+  // If a handshake would now have another outcome.
+  void cut_unless_kept(const server::AccessPolicy& policy);
+
+ private:
+  void serve_authenticated(server::Authenticated& client);
+  bool hand_to_server(server::Authenticated& client);
+  void count_refusal();
+  void enter(Phase phase, const server::ConnectionInfo& info);
+  void answer_queries(server::RequestChannel& channel, const server::ConnectionInfo& info);
+  Result<void> answer_query(const wire::RequestView& request, bool may_change, wire::ReplyBuilder& reply);
+  Result<void> check_opening(const LinkOpening& opening, const Id& authenticated) const;
+  Result<void> serve_link(server::Authenticated& client);
+
+  GatewayContext& context_;
+  const server::Peer peer_;
+  mutable std::mutex mutex_;  // taken after server_mutex; guards all below
+  unique_fd socket_;          // only serve() changes it, and reads it without the lock
+  Phase phase_ = Phase::kHandshake;
+  server::ConnectionInfo info_;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,46 @@
+#include "brick/server/net/session_join.h"
+
+#include <spdlog/spdlog.h>
+
+#include "brick/server/state/limits.h"
+
+namespace voldfs::server {
+
+Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& peer, const Authenticated& client,
+                                              wire::WelcomeBody& welcome) {
+  const wire::HelloBody& hello = client.hello;
+  const bool recalls_names = (hello.features & wire::kFeatureNameRecall) != 0;
+  std::shared_ptr<Session> session;
+  if (hello.session != 0) {
+    session = server.sessions.find(hello.session, hello.client);
+    // A request connection joins what the control connection has made; alone it could not know what it lost.
+    if (!session && hello.kind == ConnectionKind::kRequests) return fail(wire::kSessionGone);
+    welcome.resumed = session ? 1 : 0;
+  }
+  if (!session) {
+    auto created = server.sessions.create(hello.client);
+    if (!created) return fail(created.error());
+    session = std::move(*created);
+    if (server.holds_locks.load() && server.sessions.had_locks(hello.client)) session->file().note_locks();
+    spdlog::info("session_started session={} client={} peer={}", session->id(), hello.client.hex(), peer.name);
+  }
+  const bool is_extra = hello.kind == ConnectionKind::kRequests && peer.is_extra;
+  if (session->connections.load() >= (is_extra ? kConnectionsAlways : kConnectionsPerSessionMax)) return fail(EUSERS);
+  session->touch();
+  if (recalls_names) session->set_recalls_names();
+  if (hello.features & wire::kFeatureMoves) session->set_follows_moves();
+  if (hello.kind == ConnectionKind::kControl) {
+    session->set_peer(peer.name, client.info);
+    session->renew();
+    // A client that comes back has dropped all but the names in its kernel. The brick may not know which those are.
+    if (recalls_names && hello.session != 0) server.leases.hold_all_names(session->id());
+  }
+  if (recalls_names) welcome.grants_ms = static_cast<uint16_t>(session->grants_ms());
+  welcome.session = session->id();
+  welcome.lease_ms = session->lease_ms();
+  welcome.slots = static_cast<uint16_t>(session->slots());
+  welcome.grace = server.store.in_grace() ? 1 : 0;
+  return session;
+}
+
+}  // namespace voldfs::server
