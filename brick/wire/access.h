@@ -5,6 +5,7 @@
 #include <system_error>
 
 #include "brick/base/result.h"
+#include "brick/wire/status.h"
 
 // The feature bits and statuses of encryption and access control. They occur only in a sealed handshake (proof.h).
 namespace voldfs::wire {
@@ -20,6 +21,7 @@ inline constexpr int kTlsRequired = 1021;     // and one end does not have it
 inline std::string connect_error_text(Error error) {
   if (error.code == kAddressRefused) return "the volume's option auth.allow or auth.reject refuses this host's address";
   if (error.code == kTlsRequired) return "transport.encryption is required, and the brick is too old for it";
+  if (error.code == kNotPrimary) return "its replica set has no primary";
   return error.is_errno() ? std::generic_category().message(error.code) : "refused";
 }
 

@@ -41,7 +41,7 @@ class Gateway::Impl {
       : options_(std::move(options)),
         context_{directory, access, std::move(handlers), [this] { heed_map(); }},
         relay_(directory, access),
-        map_version_(directory.map_version()) {}
+        maps_heeded_(directory.maps_taken()) {}
 
   Explained<void> start();
   void stop();
@@ -69,7 +69,7 @@ class Gateway::Impl {
   server::Listener listener_;
   MapRelay relay_;
   std::mutex map_mutex_;  // held while a new map is heeded
-  uint64_t map_version_;  // guarded by map_mutex_
+  uint64_t maps_heeded_;  // guarded by map_mutex_
   std::mutex served_mutex_;
   std::list<Served> served_;  // guarded by served_mutex_; the oldest first
   std::jthread accepting_, housekeeping_, relaying_;
@@ -141,8 +141,8 @@ void Gateway::Impl::housekeep() {
 
 void Gateway::Impl::heed_map() {
   const std::lock_guard lock(map_mutex_);
-  const uint64_t version = context_.directory.map_version();
-  if (std::exchange(map_version_, version) == version) return;
+  const uint64_t taken = context_.directory.maps_taken();
+  if (std::exchange(maps_heeded_, taken) == taken) return;
   context_.access.refresh_options();
   if (options_.heed_options) options_.heed_options(context_.directory.map_options());
   context_.handlers.map_changed();

@@ -8,11 +8,11 @@
 namespace voldfs::replica {
 
 void MapRelay::run_once(const std::stop_token& cut) {
-  const uint64_t version = directory_.map_version();
+  const uint64_t taken = directory_.maps_taken();
   for (const ReplicaEntry& replica : directory_.replicas()) {
-    if (is_same_replica(replica.id, directory_.identity().replica) || answered_[replica.id] == version) continue;
+    if (is_same_replica(replica.id, directory_.identity().replica) || answered_[replica.id] == taken) continue;
     const auto offered = offer(replica, cut);
-    if (offered || offered.error().code == ESTALE) answered_[replica.id] = version;  // ESTALE: its own is newer
+    if (offered || offered.error().code == ESTALE) answered_[replica.id] = taken;  // ESTALE: its own is newer
     else spdlog::debug("map_not_relayed replica={} error={}", replica.id.uuid(), offered.error().code);
   }
 }

@@ -23,7 +23,7 @@ class MapRelay {
 
   store::BrickDirectory& directory_;
   server::AccessControl& access_;
-  std::map<Id, uint64_t> answered_;  // the map's version, by replica
+  std::map<Id, uint64_t> answered_;  // by replica: BrickDirectory::maps_taken() at that time
 };
 
 }  // namespace voldfs::replica

@@ -8,6 +8,7 @@
 #include "brick/base/disk_health.h"
 #include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
+#include "brick/store/tables/directories.h"
 #include "brick/store/tables/open_files.h"
 
 namespace voldfs::server {
@@ -95,6 +96,7 @@ std::string status_document(ServerState& server) {
   const Metrics& metrics = server.metrics;
   json out = {{"listen", server.listens_on},
               {"grace", server.store.in_grace()},
+              {"adopting", server.store.directories().has_adopted()},
               {"unclean", server.store.unclean()},
               {"reserve", reserve_of(server.reserve)},
               {"connections", metrics.connections.load()},

@@ -235,6 +235,7 @@ Result<void> BrickDirectory::put_map(std::string_view document) {
   const std::lock_guard lock(map_mutex_);
   map_ = std::move(*found);
   heed_options();
+  ++maps_taken_;
   return {};
 }
 

@@ -40,6 +40,8 @@ class BrickDirectory {
   std::string map() const;  // the newest map document
   MapDocument map_document() const;
   uint64_t map_version() const;
+  // From 1, and grows with each map that is taken. The version need not: a restored volume counts anew.
+  uint64_t maps_taken() const { return maps_taken_.load(); }
   std::map<std::string, std::string> map_options() const;
   MapDocument::Moves moves() const;
   std::vector<ReplicaEntry> replicas() const;  // of this brick; empty: the map does not replicate it
@@ -76,6 +78,7 @@ class BrickDirectory {
   std::mutex put_mutex_;  // taken before map_mutex_
   mutable std::mutex map_mutex_;
   MapDocument map_;  // read with either mutex held, changed with both
+  std::atomic<uint64_t> maps_taken_{1};
   std::atomic<uint32_t> min_free_percent_{1};
   std::atomic<bool> has_moves_{false}, is_leaving_{false};
 };
