@@ -268,10 +268,9 @@ class Voter::Impl {
   std::thread timer_, writer_;
 };
 
-Result<void> Voter::create(int folder, const Id& self, bool is_first) {
+Result<void> Voter::create(int folder, const Id& self, bool is_first, const Id& boot) {
   if (!is_first) return views::ViewFile::create(folder, self, {});
-  return views::ViewFile::create(folder, self,
-                                 views::founding_record(self, Id::random(), founding_term(folder), Id::random()));
+  return views::ViewFile::create(folder, self, views::founding_record(self, Id::random(), founding_term(folder), boot));
 }
 
 Result<std::optional<View>> Voter::read_view(int folder) {

@@ -46,8 +46,9 @@ struct VoterState {
 // file and kVotes links. Any thread.
 class Voter {
  public:
-  // Makes the view file, in place of any other. `is_first`: founds a set whose only voter is `self`.
-  static Result<void> create(int folder, const Id& self, bool is_first);
+  // Makes the view file, in place of any other. `is_first`: founds a set whose only voter is `self`, with
+  // `boot` as its boot id.
+  static Result<void> create(int folder, const Id& self, bool is_first, const Id& boot = Id::random());
   // Nothing: the replica is blank. EBADMSG: the file is damaged.
   static Result<std::optional<View>> read_view(int folder);
 
