@@ -7,7 +7,8 @@
 
 namespace voldfs::replica {
 
-// What a heal or a verification needs of the primary's stream. All calls come from the thread that runs it.
+// What a heal or a verification needs of the primary's stream. One call at a time, but thaw() may come from
+// another thread, also during await_applied().
 class HealHost {
  public:
   virtual ~HealHost() = default;

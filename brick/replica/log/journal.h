@@ -19,14 +19,10 @@ class ChangeLog;
 class DirtyLog;
 class JournalFile;
 class Tree;
+struct Region;
 
-// How far a full heal of this replica has come.
-struct Bookmark {
-  InodeKey cursor;     // the inodes before it were made equal
-  Position since;      // to the primary's, at some time between this position
-  Position until;      // and this one
-  uint64_t block = 0;  // what has changed here afterwards is in the change log from this block on
-};
+// Heal's folder beside the logs. It is made with them, because heal must work on a full disk.
+inline constexpr const char* kStagingFolder = "staging";
 
 // A checkpoint that has begun. Only `position` is for callers.
 struct Checkpoint {
@@ -35,6 +31,7 @@ struct Checkpoint {
   History history;
   uint64_t epoch = 0;
   uint64_t breaks = 0;
+  std::optional<Bookmark> bookmark{};
 };
 
 // What a replica knows about its tree: its condition, the positions at which it has been, and what may have changed
@@ -98,9 +95,10 @@ class Journal {
 
   Result<void> recover();
   Result<void> sync_tree();
+  Result<void> complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed);
+  void become_exact(const Position& position, bool is_healed);
   // These require commit_mutex_.
-  void log_uncertain_regions();
-  void degrade(Condition at_best);
+  std::vector<Region> log_uncertain_regions();
   Result<void> commit(bool is_closed = false);
 
   Tree& tree_;

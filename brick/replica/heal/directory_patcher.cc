@@ -1,0 +1,97 @@
+#include "brick/replica/heal/directory_patcher.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <xxhash.h>
+
+#include <algorithm>
+
+#include "brick/base/id.h"
+#include "brick/replica/heal/inode_path.h"
+
+namespace voldfs::replica {
+
+DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, Staging& staging)
+    : tree_(tree), recorder_(recorder), staging_(staging), names_(tree, recorder), seed_(IdHash{}(Id::random())) {}
+
+Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchStep& step) {
+  if (step.kind == PatchStep::Kind::kListingBegin) {
+    listed_dir_ = key;
+    listed_.clear();
+    return {};
+  }
+  if (step.kind == PatchStep::Kind::kListingEnd) {
+    return std::exchange(listed_dir_, {}) == key ? remove_unlisted(key, dir, step.part) : fail(EBADMSG);
+  }
+  if (listed_dir_ == key) listed_.push_back(fingerprint(step.name));
+  return set_entry(key, dir, step.name.c_str(), step.inode);
+}
+
+Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted) {
+  const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
+  if (!present) return fail(present.error());
+  if (*present == wanted) return {};
+  if (auto logged = recorder_.will_change({Item::Kind::kEntry, key, name}); !logged) return logged;
+  if (present->type != 0) {
+    // With the right key it is a damaged copy, and is not worth keeping.
+    auto removed = staging_.put(dir, name, present->key == wanted.key ? InodeKey{} : present->key);
+    if (!removed) return removed;
+  }
+  return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted);
+}
+
+Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, ListingPart part) {
+  std::ranges::sort(listed_);
+  return each_tree_name(dir, key, part, [&](const char* name) {
+    return std::ranges::binary_search(listed_, fingerprint(name)) ? Result<void>() : set_entry(key, dir, name, {});
+  });
+}
+
+Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted) {
+  const auto known = open_linked(tree_, wanted.key);
+  if (!known && known.error().code != ESTALE) return fail(known.error());
+  if (!known || identity_of(wanted.key, known->state) != wanted) {
+    // A file's data is needed once its size is known.
+    const Item content{wanted.type == S_IFDIR ? Item::Kind::kEntry : Item::Kind::kAttributes, wanted.key};
+    return recorder_.will_need(content).and_then([&] { return names_.create(wanted, dir, name); });
+  }
+  const int inode = known->fd.get();
+  if (wanted.type != S_IFDIR) {
+    return staging_.take(wanted.key, inode, dir, name).and_then([&](bool was_staged) {
+      return was_staged ? Result<void>() : names_.link(inode, dir, name);
+    });
+  }
+  if (auto moved = move_directory(wanted.key, inode, dir, name); moved || moved.error().code != EINVAL) return moved;
+  // `dir` is below the directory that it is to hold, so one of the entries between them is wrong. Staging `dir` breaks
+  // the cycle. If its own entry was right, restoring that stages its parent, and so on up to the wrong one.
+  const auto origin = prepare_move(key, dir);
+  if (!origin) return fail(origin.error());
+  if (auto staged = staging_.move_in(dir, origin->parent.get(), origin->name.c_str(), key); !staged) return staged;
+  return move_directory(wanted.key, inode, dir, name);
+}
+
+Result<void> DirectoryPatcher::move_directory(const InodeKey& key, int inode, int dir, const char* name) {
+  const auto origin = prepare_move(key, inode);
+  if (!origin) return fail(origin.error());
+  return names_.rename(inode, origin->parent.get(), origin->name.c_str(), dir, name);
+}
+
+Result<DirectoryPatcher::Origin> DirectoryPatcher::prepare_move(const InodeKey& key, int dir) {
+  if (key <= store::kDotKey) return fail(EBUSY);
+  unique_fd parent(::openat(dir, "..", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (!parent) return fail_errno();
+  auto name = name_in_parent(parent.get(), dir);
+  if (!name) return fail(name.error());
+  const auto parent_key = tree_.key_of(parent.get());
+  if (!parent_key && parent_key.error().code != ENODATA) return fail(parent_key.error());
+  auto logged = recorder_.will_need({Item::Kind::kAttributes, key});  // a new ".." may move the mtime
+  if (logged && parent_key) logged = recorder_.will_need({Item::Kind::kEntry, *parent_key, *name});
+  if (!logged) return fail(logged.error());
+  return Origin{std::move(parent), std::move(*name)};
+}
+
+uint64_t DirectoryPatcher::fingerprint(std::string_view name) const {
+  return XXH3_64bits_withSeed(name.data(), name.size(), seed_);
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "brick/replica/heal/name_changer.h"
+#include "brick/replica/heal/staging.h"
+
+namespace voldfs::replica {
+
+// Applies steps about entries to the target's directories. The caller then restores their attributes. One thread.
+class DirectoryPatcher {
+ public:
+  DirectoryPatcher(Tree& tree, HealRecorder& recorder, Staging& staging);
+
+  Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
+
+ private:
+  Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  Result<void> remove_unlisted(const InodeKey& key, int dir, ListingPart part);
+  Result<void> place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  Result<void> move_directory(const InodeKey& key, int inode, int dir, const char* name);
+  uint64_t fingerprint(std::string_view name) const;
+
+  // Where a directory is that has to leave its place.
+  struct Origin {
+    unique_fd parent;
+    std::string name;
+  };
+  Result<Origin> prepare_move(const InodeKey& key, int dir);
+
+  Tree& tree_;
+  HealRecorder& recorder_;
+  Staging& staging_;
+  NameChanger names_;
+  const uint64_t seed_;
+  InodeKey listed_dir_;           // a listing may span batches
+  std::vector<uint64_t> listed_;  // the fingerprints of its names so far
+};
+
+}  // namespace voldfs::replica

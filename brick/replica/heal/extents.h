@@ -1,0 +1,39 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+
+#include "brick/base/result.h"
+
+namespace voldfs::replica {
+
+struct Extent {
+  enum class Kind : uint8_t { kData, kHole, kPreallocated };
+
+  Kind kind = Kind::kHole;
+  uint64_t begin = 0, end = 0;
+};
+
+// Tells a file's data from its holes and its preallocated ranges. The descriptor outlives it.
+class ExtentReader {
+ public:
+  explicit ExtentReader(int fd) : fd_(fd) {}
+
+  // The extent from `begin` to at most `end`. It is never empty, even if the file changes.
+  Result<Extent> at(uint64_t begin, uint64_t end);
+
+ private:
+  Result<Extent> within_gap(uint64_t begin, uint64_t end) const;
+
+  const int fd_;
+  Extent data_;  // the last one found, because looking for its end may read all extents of the file
+};
+
+// The offset of the first data from `offset` on. UINT64_MAX: there is none.
+Result<uint64_t> next_data(int fd, uint64_t offset);
+
+// Never 0, which stands for a block that the target does not have.
+uint64_t hash_heal_block(std::span<const std::byte> block);
+
+}  // namespace voldfs::replica

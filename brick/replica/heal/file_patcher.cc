@@ -1,0 +1,80 @@
+#include "brick/replica/heal/file_patcher.h"
+
+#include <fcntl.h>
+#include <linux/fs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/log/block_io.h"
+
+namespace voldfs::replica {
+
+Result<void> FilePatcher::resize(uint64_t size) {
+  const uint64_t present = file_.state.stat.size;
+  if (size == present) return {};
+  if (auto prepared = prepare_change(std::min(size, present), std::max(size, present)); !prepared) return prepared;
+  return ::ftruncate(writable_.get(), static_cast<off_t>(size)) == 0 ? Result<void>() : fail_errno();
+}
+
+Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data) {
+  const uint64_t end = offset + data.size();
+  if (data.size() <= kHealUnaskedBytes) {
+    const auto present = read(offset, end);
+    if (!present.empty() && std::memcmp(present.data(), data.data(), data.size()) == 0) return {};
+  }
+  if (auto prepared = prepare_change(offset, end); !prepared) return prepared;
+  return pwrite_fully(writable_.get(), data, offset).map([&] { tree_.note_written(key_, data.size()); });
+}
+
+Result<void> FilePatcher::clear(const Extent& wanted) {
+  ExtentReader extents(file_.fd.get());
+  for (uint64_t offset = wanted.begin; offset < wanted.end;) {
+    const auto present = extents.at(offset, wanted.end);
+    if (!present) return fail(present.error());
+    offset = present->end;
+    if (present->kind == wanted.kind) continue;
+    if (auto prepared = prepare_change(present->begin, present->end); !prepared) return prepared;
+    const auto allocate = [&](int mode) {
+      return ::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),
+                         static_cast<off_t>(present->end - present->begin)) == 0;
+    };
+    if (present->kind != Extent::Kind::kHole && !allocate(FALLOC_FL_PUNCH_HOLE)) return fail_errno();
+    if (wanted.kind == Extent::Kind::kPreallocated && !allocate(0)) return fail_errno();
+  }
+  return {};
+}
+
+std::vector<uint64_t> FilePatcher::hash(uint64_t begin, uint64_t end) {
+  std::vector<uint64_t> hashes((end - begin + kHealBlockBytes - 1) / kHealBlockBytes);
+  const auto chunk = read(begin, end);
+  for (size_t offset = 0; offset < chunk.size(); offset += kHealBlockBytes) {
+    const auto block = chunk.subspan(offset, std::min<size_t>(kHealBlockBytes, chunk.size() - offset));
+    hashes[offset / kHealBlockBytes] = hash_heal_block(block);
+  }
+  return hashes;
+}
+
+// Empty: the range is a hole, or cannot be read. It is then written anew, which also replaces a bad sector.
+std::span<const std::byte> FilePatcher::read(uint64_t begin, uint64_t end) {
+  if (next_data(file_.fd.get(), begin).value_or(end) >= end) return {};
+  const auto bytes = buffer_.first(end - begin);
+  if (pread_fully(file_.fd.get(), bytes, begin).value_or(0) != bytes.size()) return {};
+  bytes_read_ += bytes.size();
+  return bytes;
+}
+
+Result<void> FilePatcher::prepare_change(uint64_t begin, uint64_t end) {
+  if (auto logged = recorder_.will_change({Item::Kind::kData, key_, {}, begin, end}); !logged) return logged;
+  if (writable_) return {};
+  has_changed_ = true;
+  const uint32_t unprotected = file_.state.flags & ~uint32_t{FS_IMMUTABLE_FL | FS_APPEND_FL};
+  if (unprotected != file_.state.flags) {
+    if (auto lifted = write_flags(file_.fd.get(), unprotected); !lifted) return lifted;
+  }
+  return tree_.open_inode(key_, O_WRONLY, S_IFREG).map([&](unique_fd fd) { writable_ = std::move(fd); });
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,35 @@
+#include "brick/replica/heal/heal_recorder.h"
+
+#include <utility>
+
+#include "brick/replica/log/change_log.h"
+
+namespace voldfs::replica {
+
+void HealRecorder::expect(const PatchBatch& batch) {
+  expected_.clear();
+  for (const Patch& patch : batch.patches) {
+    expected_.push_back({Item::Kind::kAttributes, patch.key});
+    for (const PatchStep& step : patch.steps) {
+      if (step.kind == PatchStep::Kind::kData) {
+        expected_.push_back({Item::Kind::kData, patch.key, {}, step.begin, step.end});
+      }
+    }
+  }
+}
+
+Result<void> HealRecorder::will_change(const Item& item) {
+  if (!journal_.is_covered({&item, 1})) {
+    expected_.push_back(item);
+    if (auto covered = journal_.cover(journal_.widen(std::exchange(expected_, {}))); !covered) return covered;
+  }
+  journal_.changes().append(Region::of(item));
+  return {};
+}
+
+Result<void> HealRecorder::will_need(const Item& item) {
+  needed_.add(Region::of(item));
+  return will_change(item);
+}
+
+}  // namespace voldfs::replica

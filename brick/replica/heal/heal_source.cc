@@ -1,0 +1,266 @@
+#include "brick/replica/heal/heal_source.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/base/clock.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/patch_maker.h"
+#include "brick/replica/heal/timed_freeze.h"
+#include "brick/replica/log/change_log.h"
+
+namespace voldfs::replica {
+namespace {
+
+// Decides what a heal compares, and when it ends. A round takes what the logs have named since the round before, and
+// what the target asks for in consequence. A round during which the primary is frozen leaves the trees equal.
+class HealRounds {
+ public:
+  HealRounds(Tree& tree, Journal& journal, Link& link, HealHost& host, HealProgress& progress,
+             const HealOptions& options)
+      : tree_(tree),
+        journal_(journal),
+        host_(host),
+        progress_(progress),
+        options_(options),
+        channel_(link, options.silence_ms),
+        work_(options.work_max),
+        pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add(region); }),
+        maker_(tree, journal, pipeline_, progress, options.listing_bytes) {}
+
+  Explained<void> run() {
+    const auto healed = begin().and_then([&] { return converge(); });
+    if (slow_level_ > 0) host_.slow_writers(0);
+    if (healed) return {};
+    if (channel_.failure().empty()) {
+      const InodeKey& inode = maker_.failed_inode();
+      channel_.abort("read " + (inode.is_none() ? "/.voldfs" : path_of(tree_, inode)), healed.error());
+    }
+    return explain(channel_.failure());
+  }
+
+ private:
+  // Finds the point from which both logs are read.
+  Result<void> begin() {
+    const auto reply = channel_.send(HealMessage::kHistory, {}).and_then([&] { return channel_.receive_reply(); });
+    if (!reply) return fail(reply.error());
+    VarintReader reader(*reply);
+    const History theirs = reader.history();
+    std::optional<Bookmark> bookmark = reader.bookmark();
+    if (!reader.is_complete()) return channel_.reject_message();
+
+    const History ours = journal_.history();
+    if (bookmark && !ours.spans(bookmark->since, bookmark->until)) bookmark.reset();
+    const std::optional<Position> since = bookmark ? bookmark->since : ours.newest_in_common(theirs);
+    const auto cursor = since ? journal_.changes().find(*since) : fail(ERANGE);
+    HealStart start = HealStart::kNothing;
+    if (cursor) {
+      cursor_ = *cursor;
+      start = bookmark ? HealStart::kSinceBookmark : HealStart::kSincePosition;
+      if (bookmark) sweep_from(bookmark->cursor);
+    } else {
+      compare_everything();
+    }
+    VarintWriter request;
+    request.number(static_cast<uint64_t>(start)).position(cursor_.since);
+    return pipeline_.ask(HealMessage::kBegin, request).map([&](bool has_more) { has_target_log_ = has_more; });
+  }
+
+  Result<void> converge() {
+    uint64_t previous_cost = UINT64_MAX;
+    for (int freezes = 0; freezes < kFreezesMax;) {
+      const int64_t start_ms = boottime_ms();
+      const uint64_t cost_before = pipeline_.cost();
+      if (auto done = run_round(host_.settled_position()); !done) return done;
+      const uint64_t cost = pipeline_.cost() - cost_before;
+      if (cost <= kSmallRoundCost || boottime_ms() - start_ms <= kShortRoundMs || slow_level_ == kSlowLevelMax) {
+        const auto finished = try_to_finish();
+        if (!finished) return fail(finished.error());
+        if (*finished) return {};
+        ++freezes;
+      } else if (cost > previous_cost / 4 * 3) {
+        slow_writers_further();
+      }
+      previous_cost = cost;
+    }
+    return channel_.abort("The last round of the heal takes too long. Check the replica's disk and network.");
+  }
+
+  Result<bool> try_to_finish() {
+    // A round beforehand leaves little of the mapped files to send, and brings them into the caches.
+    auto done = add_mapped_files().and_then([&] { return run_round(host_.settled_position()); });
+    if (!done) return fail(done.error());
+    TimedFreeze freeze(host_, options_.freeze_ms);
+    const std::optional<Position> position = freeze.position();
+    if (!position) return channel_.abort("The heal was cancelled.");
+    done = add_mapped_files().and_then([&] { return run_round(std::nullopt); });
+    if (!done) return fail(done.error());
+    if (!freeze.holds()) {
+      slow_writers_further();
+      return false;
+    }
+    if (nameless_ > 0 && !has_searched_names_) {
+      spdlog::warn("heal compares all directories, because no log has the names of some inodes count={}", nameless_);
+      has_searched_names_ = true;
+      add({Region::Kind::kMetadata, store::kRootKey, kEndOfKeys});
+      return false;
+    }
+    const auto finished = pipeline_.ask(HealMessage::kFinish, VarintWriter().position(*position));
+    if (!finished) return finished;
+    if (!freeze.follow()) return channel_.abort("The replica has confirmed the end of the heal too late.");
+    return true;
+  }
+
+  // `since`: a position that the log has reached, or nothing in a frozen round.
+  Result<void> run_round(const std::optional<Position>& since) {
+    ++progress_.round;
+    const uint64_t end_block = journal_.changes().seal();
+    // Long logs are taken in slices. A sweep waits for the last of them, because it makes their items unnecessary.
+    for (bool is_last = false; !is_last;) {
+      if (auto loaded = load_slice(end_block); !loaded) return loaded;
+      is_last = !has_target_log_ && cursor_.block >= end_block;
+      const InodeKey limit = is_last || work_.first_key() >= sweep_start_ ? kEndOfKeys : sweep_start_;
+      for (;;) {
+        const auto finished = work_off(limit, since ? checkpointed_ms_ + options_.checkpoint_ms : INT64_MAX);
+        if (!finished) return fail(finished.error());
+        if (*finished) break;
+        if (auto saved = checkpoint(is_last && progress_.is_full && sweep_start_ != kEndOfKeys ? since : std::nullopt);
+            !saved)
+          return saved;
+      }
+    }
+    sweep_start_ = kEndOfKeys;
+    return retry_postponed();
+  }
+
+  // The target postpones what does not fit on its disk, because the rest of the round may make room.
+  Result<void> retry_postponed() {
+    for (;;) {
+      const auto has_more = pipeline_.ask(HealMessage::kRetry);
+      if (!has_more) return fail(has_more.error());
+      if (!*has_more) return {};
+      if (const auto done = work_off(kEndOfKeys, INT64_MAX); !done) return fail(done.error());
+    }
+  }
+
+  Result<void> load_slice(uint64_t end_block) {
+    do {
+      if (has_target_log_) {
+        const auto has_more = pipeline_.ask(HealMessage::kReadLog);
+        if (!has_more) return fail(has_more.error());
+        has_target_log_ = *has_more;
+      } else if (cursor_.block >= end_block) {
+        break;
+      } else if (const auto regions = journal_.changes().read(cursor_)) {
+        for (const Region& region : *regions) add(region);
+      } else {
+        spdlog::warn("heal compares everything, because the change log is incomplete errno={}", regions.error().code);
+        compare_everything();
+      }
+    } while (!work_.is_half_full());
+    return {};
+  }
+
+  // Heals the listed inodes before `limit`, and those that the target then asks for. False: the time is over.
+  Result<bool> work_off(const InodeKey& limit, int64_t deadline_ms) {
+    progress_.items_left = work_.count_inodes(tree_);
+    for (;;) {
+      const auto next = work_.take(tree_, limit);
+      if (!next) return fail(next.error());
+      const std::optional<InodeWork>& work = *next;
+      if (const auto done = work ? maker_.describe(*work) : collect(); !done) return fail(done.error());
+      if (work) {
+        ++progress_.items_done;
+        if (progress_.items_left > 0) --progress_.items_left;
+        if (boottime_ms() >= deadline_ms) return false;
+        continue;
+      }
+      progress_.items_left = work_.count_inodes(tree_);
+      if (work_.first_key() >= limit) return true;
+    }
+  }
+
+  // Afterwards the work list has all that the target still needs.
+  Result<void> collect() {
+    for (;;) {
+      const auto has_more = maker_.settle().and_then([&] { return pipeline_.ask(HealMessage::kCollect); });
+      if (!has_more) return fail(has_more.error());
+      const auto nameless = maker_.judge_nameless();
+      if (!nameless) return fail(nameless.error());
+      nameless_ = nameless->alive;
+      if (!*has_more && nameless->gone == 0) return {};
+    }
+  }
+
+  // With `since`, the target also stores a bookmark.
+  Result<void> checkpoint(const std::optional<Position>& since) {
+    std::optional<Bookmark> bookmark;
+    if (since) {
+      sweep_start_ = std::min(std::max(work_.first_key(), sweep_start_), tree_.next_key());
+      if (const auto done = work_off(sweep_start_, INT64_MAX); !done) return fail(done.error());
+      bookmark = {sweep_start_, *since, host_.settled_position()};
+    }
+    const auto saved = pipeline_.ask(HealMessage::kCheckpoint, VarintWriter().bookmark(bookmark));
+    checkpointed_ms_ = boottime_ms();
+    return saved.map([](bool) {});
+  }
+
+  void add(Region region) {
+    if (region.limit == kEndOfKeys) {
+      if (region.kind == Region::Kind::kWhole) sweep_start_ = std::min(sweep_start_, region.inode);
+      if (sweep_start_ <= store::kRootKey) progress_.is_full = true;
+    }
+    // Inodes that are made from now on are in the log. A sweep that included them might never end.
+    if (region.is_key_range()) region.limit = std::min(region.limit, tree_.next_key());
+    work_.add(region);
+  }
+
+  Result<void> add_mapped_files() {
+    return mapped_files(tree_).map([&](const std::set<InodeKey>& keys) {
+      for (const InodeKey& key : keys) add({Region::Kind::kWhole, key, key_after(key)});
+    });
+  }
+
+  void compare_everything() {
+    cursor_ = {journal_.changes().seal()};
+    sweep_from(store::kRootKey);
+  }
+
+  void sweep_from(const InodeKey& first) {
+    progress_.is_full = true;
+    add(Region::all_from(first));
+  }
+
+  void slow_writers_further() {
+    if (slow_level_ < kSlowLevelMax) host_.slow_writers(++slow_level_);
+  }
+
+  Tree& tree_;
+  Journal& journal_;
+  HealHost& host_;
+  HealProgress& progress_;
+  const HealOptions options_;
+  HealChannel channel_;
+  WorkList work_;
+  PatchPipeline pipeline_;
+  PatchMaker maker_;
+
+  ChangeLog::Cursor cursor_;           // in our log
+  bool has_target_log_ = false;        // there is more to read of it
+  InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
+  uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
+  bool has_searched_names_ = false;
+  uint32_t slow_level_ = 0;
+  int64_t checkpointed_ms_ = boottime_ms();
+};
+
+}  // namespace
+
+Explained<void> heal(Tree& tree, Journal& journal, Link& link, HealHost& host, HealProgress& progress,
+                     const HealOptions& options) {
+  return HealRounds(tree, journal, link, host, progress, options).run();
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,133 @@
+#include "brick/replica/heal/heal_target.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/replica/heal/heal_channel.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/patch_applier.h"
+#include "brick/replica/log/change_log.h"
+
+namespace voldfs::replica {
+namespace {
+
+// Answers the requests of one heal.
+class HealTarget {
+ public:
+  HealTarget(Tree& tree, Journal& journal, Link& link, const HealOptions& options)
+      : journal_(journal), channel_(link, options.silence_ms), applier_(tree, journal, options.work_max) {}
+
+  Explained<void> run() {
+    while (!has_finished_) {
+      const auto served = channel_.receive().and_then([&](const auto& request) { return serve(request); });
+      if (served) continue;
+      if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
+      return explain(channel_.failure());
+    }
+    return {};
+  }
+
+ private:
+  Result<void> serve(const HealChannel::Received& request) {
+    if (request.type == HealMessage::kHistory) {
+      return channel_.send(HealMessage::kReply,
+                           VarintWriter().history(journal_.history()).bookmark(journal_.bookmark()).bytes());
+    }
+    if (has_begun_ == (request.type == HealMessage::kBegin)) return channel_.reject_message();
+    const auto report = answer(request);
+    return report ? channel_.send(HealMessage::kReply, report->encode().bytes()) : fail(report.error());
+  }
+
+  Result<HealReport> answer(const HealChannel::Received& request) {
+    VarintReader reader(request.payload);
+    switch (request.type) {
+      case HealMessage::kBegin: return begin(reader);
+      case HealMessage::kReadLog: return read_log();
+      case HealMessage::kPatches: {
+        const auto batch = PatchBatch::decode(request.payload);
+        return batch ? applier_.apply(*batch) : channel_.reject_message();
+      }
+      case HealMessage::kCollect: return applier_.collect();
+      case HealMessage::kCheckpoint: return checkpoint(reader);
+      case HealMessage::kRetry: return retry();
+      case HealMessage::kFinish: return finish(reader);
+      default: return channel_.reject_message();
+    }
+  }
+
+  Result<HealReport> begin(VarintReader& reader) {
+    const auto start = static_cast<HealStart>(reader.number(static_cast<uint64_t>(HealStart::kSinceBookmark)));
+    const Position since = reader.position();
+    if (!reader.is_complete()) return channel_.reject_message();
+    if (const auto begun = journal_.begin_heal().and_then([&] { return applier_.open(); }); !begun) {
+      return fail(begun.error());
+    }
+    has_begun_ = true;
+    cursor_.block = end_block_ = journal_.changes().seal();
+    if (start == HealStart::kNothing) return HealReport{};
+    if (start == HealStart::kSinceBookmark) {
+      const auto bookmark = journal_.bookmark();
+      if (!bookmark) return channel_.reject_message();
+      cursor_.block = bookmark->block;
+    } else if (const auto found = journal_.changes().find(since)) {
+      cursor_ = *found;
+    } else {
+      return give_up_log(found.error());
+    }
+    return read_log();
+  }
+
+  HealReport read_log() {
+    HealReport report;
+    while (cursor_.block < end_block_ && report.regions.size() < kReportEntriesMax) {
+      const auto regions = journal_.changes().read(cursor_);
+      if (!regions) return give_up_log(regions.error());
+      report.regions.insert(report.regions.end(), regions->begin(), regions->end());
+    }
+    report.has_more = cursor_.block < end_block_;
+    return report;
+  }
+
+  static HealReport give_up_log(Error error) {
+    spdlog::warn("heal compares everything, because the change log is incomplete errno={}", error.code);
+    return {{Region::all_from(store::kRootKey)}};
+  }
+
+  Result<HealReport> checkpoint(VarintReader& reader) {
+    std::optional<Bookmark> bookmark = reader.bookmark();
+    if (!reader.is_complete()) return channel_.reject_message();
+    if (bookmark) bookmark->cursor = std::min(bookmark->cursor, applier_.first_postponed());
+    return journal_.checkpoint_heal(bookmark).map([] { return HealReport{}; });
+  }
+
+  Result<HealReport> retry() {
+    // A file system may reuse the blocks of removed files only once their removal is on the disk.
+    const auto synced = applier_.first_postponed() == kEndOfKeys ? Result<void>() : journal_.checkpoint_heal({});
+    return synced.map([&] { return applier_.retry(); });
+  }
+
+  Result<HealReport> finish(VarintReader& reader) {
+    const Position position = reader.position();
+    if (!reader.is_complete()) return channel_.reject_message();
+    if (const auto finished = applier_.finish(); !finished) return fail(finished.error());
+    journal_.end_heal(position);
+    has_finished_ = true;
+    return HealReport{};
+  }
+
+  Journal& journal_;
+  HealChannel channel_;
+  PatchApplier applier_;
+  bool has_begun_ = false, has_finished_ = false;
+  ChangeLog::Cursor cursor_;
+  uint64_t end_block_ = 0;  // of our log when the heal began
+};
+
+}  // namespace
+
+Explained<void> be_healed(Tree& tree, Journal& journal, Link& link, const HealOptions& options) {
+  return HealTarget(tree, journal, link, options).run();
+}
+
+}  // namespace voldfs::replica

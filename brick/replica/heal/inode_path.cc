@@ -1,0 +1,86 @@
+#include "brick/replica/heal/inode_path.h"
+
+#include <fcntl.h>
+#include <linux/limits.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <map>
+
+#include "brick/base/listing.h"
+#include "brick/base/user_text.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/store/disk/magic_link.h"
+
+namespace voldfs::replica {
+namespace {
+
+// Only a hint: the kernel knows no path of a file that was opened by its handle alone, and tells none that is too long.
+std::string cached_path(int fd) {
+  std::string path(PATH_MAX, '\0');
+  const ssize_t size = ::readlink(store::MagicLink(fd).c_str(), path.data(), path.size());
+  path.resize(size < 0 ? 0 : static_cast<size_t>(size));
+  return path;
+}
+
+// 0: there is none.
+ino_t inode_number_at(int dir, const std::string& path) {
+  struct stat status {};
+  return ::fstatat(dir, path.c_str(), &status, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) == 0 ? status.st_ino : 0;
+}
+
+// Sets the paths of the inodes in `wanted` that it finds below "." + `path`, and removes them.
+void search_paths(int root, const std::string& path, std::multimap<ino_t, std::string*>& wanted, uint64_t& budget) {
+  // A directory that cannot be read only leaves inodes without a path.
+  static_cast<void>(each_entry(root, ("." + path).c_str(), [&](const dirent& entry) {
+    if (wanted.empty() || budget == 0) return false;
+    --budget;
+    while (const auto found = wanted.extract(entry.d_ino)) *found.mapped() = path + "/" + entry.d_name;
+    if (entry.d_type == DT_DIR) search_paths(root, path + "/" + entry.d_name, wanted, budget);
+    return true;
+  }));
+}
+
+}  // namespace
+
+std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> keys) {
+  const std::string root = cached_path(tree.root());
+  std::vector<std::string> paths(keys.size());
+  std::multimap<ino_t, std::string*> wanted;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const auto fd = tree.open_inode(keys[i], O_PATH);
+    if (!fd) {
+      paths[i] = "the inode with the key " + std::to_string(keys[i].term) + "." + std::to_string(keys[i].serial);
+      continue;
+    }
+    const ino_t number = inode_number_at(fd->get(), "");
+    const std::string path = cached_path(fd->get());
+    paths[i] = path.starts_with(root + "/") ? path.substr(root.size()) : "/";
+    if (inode_number_at(tree.root(), "." + paths[i]) == number) continue;
+    paths[i] = "inode " + std::to_string(number);
+    wanted.emplace(number, &paths[i]);
+  }
+  uint64_t budget = kPathSearchEntriesMax;
+  search_paths(tree.root(), "", wanted, budget);
+  for (std::string& path : paths) path = escape_invalid_utf8(path);
+  return paths;
+}
+
+std::string path_of(const Tree& tree, const InodeKey& key) { return paths_of(tree, {&key, 1}).front(); }
+
+Result<std::string> name_in_parent(int parent, int dir) {
+  const ino_t number = inode_number_at(dir, "");
+  if (number == 0) return fail_errno();
+  std::string name = cached_path(dir);
+  name.erase(0, name.rfind('/') + 1);
+  if (inode_number_at(parent, name) == number) return name;
+  name.clear();
+  const auto listed = each_entry(parent, ".", [&](const dirent& entry) {
+    if (entry.d_ino == number) name = entry.d_name;
+    return name.empty();
+  });
+  if (name.empty()) return listed ? fail(ENOENT) : fail(listed.error());
+  return name;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "brick/base/result.h"
+#include "brick/replica/tree/tree.h"
+
+namespace voldfs::replica {
+
+// For messages: each inode's path from the brick's root, or "inode N" if none is found. It may search the tree.
+std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> keys);
+std::string path_of(const Tree& tree, const InodeKey& key);
+
+// The name that the directory `dir` has in `parent`.
+Result<std::string> name_in_parent(int parent, int dir);
+
+}  // namespace voldfs::replica

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+// The bounds that tests change are in heal_options.h.
+namespace voldfs::replica {
+
+// A batch of patches is sent when it has so many bytes, or asks for the hashes of so many.
+inline constexpr size_t kHealBatchBytes = size_t{1536} << 10;
+inline constexpr uint64_t kHealBatchHashedBytes = uint64_t{16} << 20;
+// Only an inode's extended attributes can make a message much larger than a batch. Beyond this the heal fails.
+inline constexpr size_t kHealMessageMax = size_t{64} << 20;
+
+// Data is compared in chunks, with one hash for each block. A short range is sent without asking.
+inline constexpr uint64_t kHealChunkBytes = uint64_t{1} << 20;
+inline constexpr uint64_t kHealBlockBytes = uint64_t{64} << 10;
+inline constexpr uint64_t kHealUnaskedBytes = uint64_t{16} << 10;
+// Ranges are widened to multiples of this, so that they merge.
+inline constexpr uint64_t kHealPageBytes = 4096;
+
+// Regions, and keys, in one report of the target. The rest comes with later ones.
+inline constexpr size_t kReportEntriesMax = 4096;
+
+// Updates are frozen after a round that was this small, in inodes, entries and blocks, or this short.
+inline constexpr uint64_t kSmallRoundCost = 256;
+inline constexpr int64_t kShortRoundMs = 100;
+inline constexpr uint32_t kSlowLevelMax = 12;
+// So many last rounds may take too long before the heal fails.
+inline constexpr int kFreezesMax = 10;
+
+// Verification.
+inline constexpr size_t kProbesMax = 512;  // in one request
+inline constexpr uint64_t kProbeBytes = uint64_t{4} << 20;
+inline constexpr uint64_t kProbeBatchBytes = uint64_t{16} << 20;
+inline constexpr int64_t kRecheckFreezeMs = 3'000;
+inline constexpr int kRecheckTriesMax = 3;
+inline constexpr size_t kDifferencesMax = 1000;
+
+// Entries that are read to find the paths of inodes. Then an inode is named by its number.
+inline constexpr uint64_t kPathSearchEntriesMax = 1'000'000;
+
+}  // namespace voldfs::replica

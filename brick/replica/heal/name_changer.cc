@@ -1,0 +1,47 @@
+#include "brick/replica/heal/name_changer.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <cstdio>
+
+namespace voldfs::replica {
+
+Result<void> NameChanger::create(const InodeIdentity& identity, int dir, const char* name) {
+  return force({dir}, [&] {
+    return make_inode(dir, name, {.mode = identity.type | S_IRWXU, .rdev = identity.rdev}, identity.target)
+        .and_then([&](const unique_fd& inode) { return tree_.enroll(inode.get(), identity.key); });
+  });
+}
+
+Result<void> NameChanger::link(int inode, int dir, const char* name) {
+  return force({inode, dir},
+               [&] { return ::linkat(inode, "", dir, name, AT_EMPTY_PATH) == 0 ? Result<void>() : fail_errno(); });
+}
+
+Result<void> NameChanger::rename(int inode, int from_dir, const char* from, int to_dir, const char* to) {
+  return force({inode, from_dir, to_dir},
+               [&] { return ::renameat(from_dir, from, to_dir, to) == 0 ? Result<void>() : fail_errno(); });
+}
+
+Result<void> NameChanger::unlink(int inode, int dir, const char* name, int flags) {
+  return force({inode, dir}, [&] { return ::unlinkat(dir, name, flags) == 0 ? Result<void>() : fail_errno(); });
+}
+
+Result<void> NameChanger::force(std::initializer_list<int> inodes, const Change& change) {
+  const auto changed = change();
+  return changed || changed.error().code != EPERM ? changed : run_unprotected(inodes, change);
+}
+
+Result<void> NameChanger::run_unprotected(std::span<const int> inodes, const Change& change) {
+  if (inodes.empty()) return change();
+  // A kill would leave the flags lifted.
+  const auto key = tree_.key_of(inodes.front());
+  if (!key && key.error().code != ENODATA) return fail(key.error());
+  if (auto logged = key ? recorder_.will_change({Item::Kind::kAttributes, *key}) : Result<void>(); !logged)
+    return logged;
+  return while_unprotected(inodes.front(), [&] { return run_unprotected(inodes.subspan(1), change); });
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,70 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "brick/base/result.h"
+#include "brick/replica/heal/tree_reading.h"
+#include "brick/replica/log/varint.h"
+
+// What the two ends of a heal tell each other about their trees.
+namespace voldfs::replica {
+
+// A fact about one of the primary's inodes.
+struct PatchStep {
+  enum class Kind : uint8_t {
+    kInode = 1,         // the following steps are about `inode.key`, whose encoded state is `data`
+    kGone = 2,          // the primary lacks `inode.key`
+    kEntry = 3,         // `name` leads to `inode`
+    kListingBegin = 4,  // all entries of `part` follow
+    kListingEnd = 5,
+    kData = 6,  // these four are about the bytes from `begin` to `end`
+    kHole = 7,
+    kPreallocated = 8,
+    kCompare = 9,  // asks for the hashes of their blocks
+  };
+
+  Kind kind = Kind::kInode;
+  uint64_t begin = 0, end = 0;
+  std::span<const std::byte> data{};
+  std::string name{};
+  InodeIdentity inode{};
+  ListingPart part{};
+
+  bool is_about_bytes() const { return kind >= Kind::kData; }
+  void encode(VarintWriter& writer) const;
+};
+
+struct Patch {
+  InodeKey key;
+  InodeState state;
+  std::vector<PatchStep> steps{};
+};
+
+struct PatchBatch {
+  std::vector<InodeKey> gone;
+  std::vector<Patch> patches;
+
+  // The steps borrow their data from `payload`. EBADMSG.
+  static Result<PatchBatch> decode(std::span<const std::byte> payload);
+};
+
+// Which part of its change log the target contributes.
+enum class HealStart : uint8_t { kNothing = 0, kSincePosition = 1, kSinceBookmark = 2 };
+
+// The target's reply to any request after kHistory.
+struct HealReport {
+  std::vector<Region> regions{};                // to be compared
+  bool has_more = false;                        // the same request would give further regions
+  std::vector<InodeKey> nameless{};             // inodes that are staged, or that patches have named in vain
+  std::vector<std::vector<uint64_t>> hashes{};  // for each kCompare; empty if the target lacks the file
+  uint64_t bytes_read = 0;
+
+  VarintWriter encode() const;
+  static Result<HealReport> decode(std::span<const std::byte> payload);
+};
+
+}  // namespace voldfs::replica

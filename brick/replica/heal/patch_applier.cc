@@ -1,0 +1,154 @@
+#include "brick/replica/heal/patch_applier.h"
+
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "brick/base/user_text.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+
+PatchApplier::PatchApplier(Tree& tree, Journal& journal, size_t work_max)
+    : tree_(tree),
+      recorder_(journal, work_max),
+      staging_(tree, recorder_),
+      directories_(tree, recorder_, staging_),
+      buffer_(kHealChunkBytes),
+      postponed_(work_max) {}
+
+Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
+  recorder_.expect(batch);
+  for (const InodeKey& key : batch.gone) {
+    unknown_.erase(key);
+    if (const auto discarded = staging_.discard(key); !discarded) {
+      failed_.inode = key;
+      return fail(discarded.error());
+    }
+  }
+  HealReport report;
+  for (const Patch& patch : batch.patches) {
+    if (const auto applied = apply(patch, report); !applied) {
+      failed_.inode = patch.key;
+      return fail(applied.error());
+    }
+  }
+  report.nameless = staging_.take_recent();
+  // Most of what is needed comes without asking, so it is reported as late as possible.
+  if (recorder_.needed().is_half_full()) report.regions = recorder_.needed().take_regions(kReportEntriesMax);
+  return report;
+}
+
+Result<HealReport> PatchApplier::collect() {
+  auto staged = staging_.list();
+  if (!staged) return fail(staged.error());
+  WorkList& needed = recorder_.needed();
+  HealReport report{needed.take_regions(kReportEntriesMax), needed.size() > 0, std::move(*staged)};
+  report.nameless.insert(report.nameless.end(), unknown_.begin(), unknown_.end());
+  return report;
+}
+
+HealReport PatchApplier::retry() {
+  is_retrying_ = postponed_.size() > 0;
+  while (postponed_.size() > 0) {
+    for (const Region& region : postponed_.take_regions(kReportEntriesMax)) recorder_.needed().add(region);
+  }
+  return HealReport{.has_more = is_retrying_};
+}
+
+Result<void> PatchApplier::finish() {
+  if (recorder_.needed().size() > 0 || postponed_.size() > 0) return fail(EPROTO);
+  return staging_.discard_all();
+}
+
+std::string PatchApplier::failed_path() const {
+  if (failed_.inode.is_none()) return "/.voldfs/replica";
+  std::string path = path_of(tree_, failed_.inode);
+  if (!failed_.name.empty()) path += (path.ends_with('/') ? "" : "/") + escape_invalid_utf8(failed_.name);
+  return path;
+}
+
+Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
+  const auto inode = open_linked(tree_, patch.key);
+  if (!inode && inode.error().code != ESTALE) return fail(inode.error());
+  if (!inode || identity_of(patch.key, inode->state) != identity_of(patch.key, patch.state)) {
+    // It is made when one of its names comes, and is then asked for.
+    if (unknown_.size() < kReportEntriesMax) unknown_.insert(patch.key);
+    for (const PatchStep& step : patch.steps) {
+      if (step.kind == PatchStep::Kind::kCompare) report.hashes.emplace_back();
+    }
+    return {};
+  }
+  unknown_.erase(patch.key);
+  strike_off(patch, inode->state.stat.size);
+  FilePatcher file(tree_, recorder_, patch.key, *inode, buffer_);
+  const bool is_directory = S_ISDIR(patch.state.stat.mode);
+  auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
+  if (!patched) return patched;
+  patched = patch_attributes(patch, *inode, file.has_changed());
+  return patched ? patched : postpone_if_full({Item::Kind::kAttributes, patch.key}, patched.error());
+}
+
+// Updates the list of what is needed.
+void PatchApplier::strike_off(const Patch& patch, uint64_t present_size) {
+  const uint64_t size = patch.state.stat.size;
+  // The range is open, so that one answer catches up with a file that keeps growing.
+  if (size > present_size) recorder_.needed().add({Region::Kind::kData, patch.key, {}, {}, present_size, Item::kToEnd});
+  recorder_.needed().strike_off(patch.key, [&](InodeWork& needed) {
+    for (const PatchStep& step : patch.steps) {
+      if (step.is_about_bytes()) needed.bytes.remove(step.begin, step.end);
+      if (step.kind == PatchStep::Kind::kEntry) needed.names.erase(step.name);
+      if (step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0) needed.has_all_entries = false;
+    }
+    if (size == 0 || !needed.bytes.contains(size - 1)) needed.bytes.remove(size, Item::kToEnd);
+  });
+}
+
+Result<void> PatchApplier::patch_file(const Patch& patch, FilePatcher& file, HealReport& report) {
+  using enum PatchStep::Kind;
+  if (auto resized = file.resize(patch.state.stat.size); !resized) return resized;
+  for (const PatchStep& step : patch.steps) {
+    Result<void> done;
+    if (step.kind == kCompare) report.hashes.push_back(file.hash(step.begin, step.end));
+    if (step.kind == kData) done = file.write(step.begin, step.data);
+    if (step.kind == kHole) done = file.clear({Extent::Kind::kHole, step.begin, step.end});
+    if (step.kind == kPreallocated) done = file.clear({Extent::Kind::kPreallocated, step.begin, step.end});
+    if (!done) done = postpone_if_full({Item::Kind::kData, patch.key, {}, step.begin, step.end}, done.error());
+    if (!done) return done;
+  }
+  report.bytes_read += file.bytes_read();
+  return {};
+}
+
+Result<void> PatchApplier::patch_directory(const Patch& patch, int dir) {
+  for (const PatchStep& step : patch.steps) {
+    auto done = directories_.apply(patch.key, dir, step);
+    if (!done) done = postpone_if_full({Item::Kind::kEntry, patch.key, step.name}, done.error());
+    if (!done) {
+      failed_.name = step.name;
+      return done;
+    }
+  }
+  return {};
+}
+
+Result<void> PatchApplier::patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged) {
+  if (!is_logged) {
+    const auto stat = read_stat(inode.fd.get());  // a change of entries has moved the mtime
+    if (!stat) return fail(stat.error());
+    if (stat->mtime == patch.state.stat.mtime && first_difference(inode.state, patch.state).empty()) return {};
+    if (auto logged = recorder_.will_change({Item::Kind::kAttributes, patch.key}); !logged) return logged;
+  }
+  return write_state(inode.fd.get(), patch.state);
+}
+
+// Removals later in the round may make room, or lower a link count. A second failure is final.
+Result<void> PatchApplier::postpone_if_full(const Item& item, Error error) {
+  if (is_retrying_ || !(store::is_full(error) || error.code == EMLINK)) return fail(error);
+  postponed_.add(Region::of(item));
+  return {};
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <cstddef>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "brick/replica/heal/directory_patcher.h"
+#include "brick/replica/heal/file_patcher.h"
+
+namespace voldfs::replica {
+
+// Makes the target's tree as the primary describes it, and keeps track of what it has yet to hear. One thread.
+class PatchApplier {
+ public:
+  PatchApplier(Tree& tree, Journal& journal, size_t work_max);
+  Result<void> open() { return staging_.open(); }
+
+  // One for each of the primary's requests.
+  Result<HealReport> apply(const PatchBatch& batch);
+  Result<HealReport> collect();
+  HealReport retry();
+  Result<void> finish();
+
+  // The first inode for which something was postponed; kEndOfKeys: none.
+  InodeKey first_postponed() const { return postponed_.first_key(); }
+  // After an error: the path at which it has happened.
+  std::string failed_path() const;
+
+ private:
+  Result<void> apply(const Patch& patch, HealReport& report);
+  void strike_off(const Patch& patch, uint64_t present_size);
+  Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
+  Result<void> patch_directory(const Patch& patch, int dir);
+  Result<void> patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged);
+  Result<void> postpone_if_full(const Item& item, Error error);
+
+  Tree& tree_;
+  HealRecorder recorder_;
+  Staging staging_;
+  DirectoryPatcher directories_;
+  std::vector<std::byte> buffer_;
+  std::set<InodeKey> unknown_;  // described before any of their names; at most kReportEntriesMax
+
+  WorkList postponed_;
+  bool is_retrying_ = false;
+  Item failed_;
+};
+
+}  // namespace voldfs::replica

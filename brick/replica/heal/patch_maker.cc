@@ -1,0 +1,157 @@
+#include "brick/replica/heal/patch_maker.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/log/block_io.h"
+
+namespace voldfs::replica {
+
+PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress,
+                       uint64_t listing_bytes)
+    : tree_(tree),
+      journal_(journal),
+      pipeline_(pipeline),
+      progress_(progress),
+      listing_bytes_(listing_bytes),
+      buffer_(kHealChunkBytes) {}
+
+Result<void> PatchMaker::describe(const InodeWork& work) {
+  return blame(work.key, describe_inode(work)).and_then([&] { return follow_answers(); });
+}
+
+Result<void> PatchMaker::settle() {
+  for (;;) {
+    if (auto drained = pipeline_.drain(); !drained || !pipeline_.has_answers()) return drained;
+    if (auto followed = follow_answers(); !followed) return followed;
+  }
+}
+
+Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
+  Nameless count;
+  for (const InodeKey& key : pipeline_.take_nameless()) {
+    const auto inode = open_linked(tree_, key);
+    ++(inode ? count.alive : count.gone);
+    if (inode) continue;
+    const auto told = blame(key, inode.error().code == ESTALE ? pipeline_.add_gone(key) : fail(inode.error()));
+    if (!told) return fail(told.error());
+  }
+  return count;
+}
+
+Result<void> PatchMaker::describe_inode(const InodeWork& work) {
+  const auto inode = open_linked(tree_, work.key);
+  // The target loses a removed inode together with its last name.
+  if (!inode) return inode.error().code == ESTALE ? Result<void>() : fail(inode.error());
+  const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
+  encode_state(inode->state, subject->state);
+  if (auto selected = pipeline_.select(subject); !selected) return selected;
+  if (S_ISDIR(inode->state.stat.mode)) return describe_directory(subject, inode->fd.get(), work);
+  return describe_file(subject, *inode, work);
+}
+
+Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const InodeWork& work) {
+  for (const std::string& name : work.names) {
+    if (Tree::is_local(dir->key, name)) continue;
+    if (auto sent = describe_entry(dir, fd, name.c_str()); !sent) return sent;
+  }
+  if (!work.has_all_entries) return {};
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return fail_errno();
+  const uint64_t parts = 1 + static_cast<uint64_t>(status.st_size) / listing_bytes_;
+  for (ListingPart part{0, parts}; part.number < parts; ++part.number) {
+    auto sent = pipeline_.add(dir, {.kind = PatchStep::Kind::kListingBegin, .part = part});
+    if (sent)
+      sent = each_tree_name(fd, dir->key, part, [&](const char* name) { return describe_entry(dir, fd, name); });
+    if (sent) sent = pipeline_.add(dir, {.kind = PatchStep::Kind::kListingEnd, .part = part});
+    if (!sent) return sent;
+  }
+  return {};
+}
+
+Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name) {
+  auto inode = identify_entry(tree_, fd, name, MissingKey::kGive);
+  if (!inode) return fail(inode.error());
+  // An old inode may only just have got its key, and a power loss can take that like a new name.
+  if (journal_.is_new(inode->key)) {
+    const Item entry{Item::Kind::kEntry, dir->key};
+    if (auto covered = journal_.cover({&entry, 1}); !covered) return covered;
+  }
+  return pipeline_.add(dir, {.kind = PatchStep::Kind::kEntry, .name = name, .inode = std::move(*inode)});
+}
+
+Result<void> PatchMaker::describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work) {
+  ExtentReader extents(inode.fd.get());
+  for (const auto& [begin, limit] : work.bytes) {
+    const uint64_t end = std::min(limit, inode.state.stat.size);
+    for (uint64_t offset = begin; offset < end;) {
+      auto extent = extents.at(offset, end);
+      if (!extent) return fail(extent.error());
+      if (extent->kind == Extent::Kind::kData) extent->end = std::min(extent->end, offset + kHealChunkBytes);
+      if (auto sent = describe_extent(file, inode.fd.get(), *extent); !sent) return sent;
+      if (auto followed = follow_answers(); !followed) return followed;
+      offset = extent->end;
+    }
+  }
+  return {};
+}
+
+Result<void> PatchMaker::describe_extent(const Subject& file, int fd, const Extent& extent) {
+  using enum PatchStep::Kind;
+  const uint64_t begin = extent.begin, end = extent.end;
+  if (extent.kind != Extent::Kind::kData) {
+    return pipeline_.add(file, {extent.kind == Extent::Kind::kHole ? kHole : kPreallocated, begin, end});
+  }
+  if (end - begin <= kHealUnaskedBytes) {
+    return read(fd, begin, end).and_then([&](auto data) { return pipeline_.add(file, {kData, begin, end, data}); });
+  }
+  // Our disk reads the range while the target's does.
+  ::posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_WILLNEED);
+  return pipeline_.add(file, {kCompare, begin, end});
+}
+
+Result<void> PatchMaker::follow_answers() {
+  while (pipeline_.has_answers()) {
+    if (const auto judged = judge_nameless(); !judged) return fail(judged.error());
+    if (const auto comparison = pipeline_.take_comparison()) {
+      if (auto sent = blame(comparison->file->key, send_differences(*comparison)); !sent) return sent;
+    }
+  }
+  return {};
+}
+
+Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& comparison) {
+  const auto file = open_linked(tree_, comparison.file->key);
+  if (!file) return file.error().code == ESTALE ? Result<void>() : fail(file.error());
+  const auto chunk = read(file->fd.get(), comparison.begin, comparison.end);
+  if (!chunk) return fail(chunk.error());
+  for (size_t offset = 0; offset < chunk->size(); offset += kHealBlockBytes) {
+    const auto block = chunk->subspan(offset, std::min<size_t>(kHealBlockBytes, chunk->size() - offset));
+    const uint64_t theirs = comparison.hashes[offset / kHealBlockBytes];
+    if (theirs != 0 && theirs == hash_heal_block(block)) continue;
+    const uint64_t begin = comparison.begin + offset;
+    auto sent = pipeline_.add(comparison.file, {PatchStep::Kind::kData, begin, begin + block.size(), block});
+    if (!sent) return sent;
+  }
+  return {};
+}
+
+// The result is valid until the next call. What a file has lost by a truncation meanwhile reads as zeros.
+Result<std::span<const std::byte>> PatchMaker::read(int fd, uint64_t begin, uint64_t end) {
+  const auto bytes = std::span(buffer_).first(end - begin);
+  const auto count = pread_fully(fd, bytes, begin);
+  if (!count) return fail(count.error());
+  std::ranges::fill(bytes.subspan(*count), std::byte{0});
+  progress_.bytes_read += *count;
+  return bytes;
+}
+
+Result<void> PatchMaker::blame(const InodeKey& key, Result<void> result) {
+  if (!result && failed_.is_none()) failed_ = key;
+  return result;
+}
+
+}  // namespace voldfs::replica

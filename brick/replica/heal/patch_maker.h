@@ -1,0 +1,52 @@
+#pragma once
+
+#include <memory>
+#include <vector>
+
+#include "brick/replica/heal/extents.h"
+#include "brick/replica/heal/patch_pipeline.h"
+#include "brick/replica/heal/work_list.h"
+
+namespace voldfs::replica {
+
+// Describes the primary's inodes to the target. It takes no lock: whatever changes while it reads is logged, and is
+// described again in the next round. One thread.
+class PatchMaker {
+ public:
+  struct Nameless {
+    uint64_t gone = 0, alive = 0;  // at the primary
+  };
+
+  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress, uint64_t listing_bytes);
+
+  Result<void> describe(const InodeWork& work);
+  // Returns when the target has applied all that was described, and all that its answers called for.
+  Result<void> settle();
+  // Tells the target which of the inodes that it has reported as nameless it may delete.
+  Result<Nameless> judge_nameless();
+  // After an error: the inode that could not be read, or none.
+  const InodeKey& failed_inode() const { return failed_; }
+
+ private:
+  using Subject = std::shared_ptr<const PatchPipeline::Subject>;
+
+  Result<void> describe_inode(const InodeWork& work);
+  Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work);
+  Result<void> describe_entry(const Subject& dir, int fd, const char* name);
+  Result<void> describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work);
+  Result<void> describe_extent(const Subject& file, int fd, const Extent& extent);
+  Result<void> follow_answers();
+  Result<void> send_differences(const PatchPipeline::Comparison& comparison);
+  Result<std::span<const std::byte>> read(int fd, uint64_t begin, uint64_t end);
+  Result<void> blame(const InodeKey& key, Result<void> result);
+
+  Tree& tree_;
+  Journal& journal_;
+  PatchPipeline& pipeline_;
+  HealProgress& progress_;
+  const uint64_t listing_bytes_;
+  std::vector<std::byte> buffer_;
+  InodeKey failed_;
+};
+
+}  // namespace voldfs::replica

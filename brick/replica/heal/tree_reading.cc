@@ -1,0 +1,78 @@
+#include "brick/replica/heal/tree_reading.h"
+
+#include <fcntl.h>
+#include <linux/limits.h>
+#include <sys/stat.h>
+#include <unistd.h>
+#include <xxhash.h>
+
+#include <vector>
+
+#include "brick/base/listing.h"
+
+namespace voldfs::replica {
+
+Result<LinkedInode> open_linked(const Tree& tree, const InodeKey& key) {
+  auto fd = tree.open_inode(key, O_RDONLY | O_NOATIME);
+  if (!fd) return fail(fd.error());
+  auto state = read_state(fd->get());
+  if (!state) return fail(state.error());
+  if (state->stat.links == 0) return fail(ESTALE);
+  if (S_ISREG(state->stat.mode)) ::posix_fadvise(fd->get(), 0, 0, POSIX_FADV_RANDOM);
+  return LinkedInode{std::move(*fd), std::move(*state)};
+}
+
+Result<InodeIdentity> identify_entry(Tree& tree, int dir, const char* name, MissingKey missing) {
+  // All is read through one descriptor, because the name may meanwhile lead elsewhere.
+  const unique_fd fd(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  if (!fd) return errno == ENOENT ? Result<InodeIdentity>() : fail_errno();
+  const auto key = missing == MissingKey::kGive ? tree.ensure_key(fd.get()) : tree.key_of(fd.get());
+  const auto stat = read_stat(fd.get());
+  if (!stat) return fail(stat.error());
+  if (stat->links == 0) return InodeIdentity{};
+  if (!key && (key.error().code != ENODATA || missing == MissingKey::kGive)) return fail(key.error());
+  InodeIdentity identity{key.value_or(InodeKey{}), stat->mode & S_IFMT, stat->rdev};
+  if (identity.type == S_IFLNK) {
+    identity.target.resize(PATH_MAX);
+    const ssize_t size = ::readlinkat(fd.get(), "", identity.target.data(), identity.target.size());
+    if (size < 0) return fail_errno();
+    identity.target.resize(static_cast<size_t>(size));
+  }
+  return identity;
+}
+
+InodeIdentity identity_of(const InodeKey& key, const InodeState& state) {
+  return {key, state.stat.mode & S_IFMT, state.stat.rdev, state.target};
+}
+
+uint64_t hash_entry_name(std::string_view name) { return XXH3_64bits(name.data(), name.size()); }
+
+Result<void> each_tree_name(int dir, const InodeKey& key, ListingPart part,
+                            const std::function<Result<void>(const char*)>& visit) {
+  Result<void> visited;
+  const auto listed = each_entry(dir, ".", [&](const dirent& entry) {
+    if (hash_entry_name(entry.d_name) % part.count == part.number && !Tree::is_local(key, entry.d_name)) {
+      visited = visit(entry.d_name);
+    }
+    return visited.has_value();
+  });
+  return listed || listed.error().code == ENOENT ? visited : listed;  // a removed directory is empty
+}
+
+Result<std::set<InodeKey>> mapped_files(Tree& tree) {
+  std::vector<std::string> paths{"settled", "named"};
+  const auto listed = each_entry(tree.dot(), "sessions", [&](const dirent& entry) {
+    paths.push_back(std::string("sessions/") + entry.d_name);
+    return true;
+  });
+  if (!listed && listed.error().code != ENOENT) return fail(listed.error());
+  std::set<InodeKey> keys;
+  for (const std::string& path : paths) {
+    const auto file = identify_entry(tree, tree.dot(), path.c_str(), MissingKey::kLeave);
+    if (!file) return fail(file.error());
+    if (!file->key.is_none()) keys.insert(file->key);
+  }
+  return keys;
+}
+
+}  // namespace voldfs::replica

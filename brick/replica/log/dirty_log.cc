@@ -1,0 +1,235 @@
+#include "brick/replica/log/dirty_log.h"
+
+#include <spdlog/spdlog.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <functional>
+
+#include "brick/replica/log/block_io.h"
+#include "brick/replica/log/limits.h"
+
+namespace voldfs::replica {
+namespace {
+
+constexpr const char* kDirtyLogName = "dirty";
+constexpr DirtyCell kEverythingDirty{DirtyCell::Kind::kEverything};
+constexpr uint64_t kSlotOfEverything = 0;  // reserved, so that a full table can still cover a change
+
+// A slot never crosses a sector, so a power loss leaves either its old or its new content.
+struct DirtySlot {
+  uint32_t checksum = 0;
+  DirtyCell::Kind kind = DirtyCell::Kind::kNone;
+  uint8_t level = 0;
+  uint16_t reserved = 0;
+  InodeKey inode;
+  uint64_t index = 0;
+
+  static DirtySlot of(const DirtyCell& cell, uint64_t number) {
+    DirtySlot slot{0, cell.kind, cell.level, 0, cell.inode, cell.index};
+    slot.checksum = static_cast<uint32_t>(XXH3_64bits_withSeed(&slot, sizeof slot, number));
+    return slot;
+  }
+  bool operator==(const DirtySlot&) const = default;
+};
+static_assert(sizeof(DirtySlot) == 32);
+
+// Writes a page at a time, because the kernel writes a large folio back whole when one slot in it changes.
+Result<void> write_dirty_table(int fd, std::span<const DirtySlot> table) {
+  const auto bytes = std::as_bytes(table);
+  for (size_t offset = 0; offset < bytes.size(); offset += kLogBlockBytes) {
+    const auto page = bytes.subspan(offset, std::min(kLogBlockBytes, bytes.size() - offset));
+    if (auto written = pwrite_fully(fd, page, offset); !written) return written;
+  }
+  return sync_data(fd);
+}
+
+}  // namespace
+
+Result<uint64_t> DirtyLog::create(int folder, uint64_t disk_bytes) {
+  const uint64_t slots = std::clamp(disk_bytes / (2 * kDirtyDataBytes), kDirtyRecordsMin, kDirtyRecordsMax);
+  const auto file = open_log_file(folder, kDirtyLogName);
+  if (!file) return fail(file.error());
+  std::vector<DirtySlot> table(slots);
+  for (uint64_t number = 0; number < slots; ++number) table[number] = DirtySlot::of({}, number);
+  return write_dirty_table(file->get(), table).map([&] { return slots; });
+}
+
+Result<std::unique_ptr<DirtyLog>> DirtyLog::open(int folder, uint64_t slots, const InodeKey& first_new) {
+  auto file = open_log_file(folder, kDirtyLogName);
+  if (!file) return fail(file.error());
+  std::unique_ptr<DirtyLog> log(new DirtyLog(std::move(*file), slots, first_new));
+  if (const auto loaded = log->load(); !loaded) return fail(loaded.error());
+  return log;
+}
+
+DirtyLog::DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new)
+    : file_(std::move(file)), slots_(slots), first_new_(first_new) {}
+
+Result<void> DirtyLog::load() {
+  std::vector<DirtySlot> table(slots_);
+  bool is_damaged = !pread_fully(file_.get(), std::as_writable_bytes(std::span(table)), 0);
+  for (uint64_t number = slots_; number-- > 0;) {
+    DirtySlot& slot = table[number];
+    DirtyCell cell{slot.kind, slot.inode, slot.level, slot.index};
+    if (slot != DirtySlot::of(cell, number) || cell.kind > kEverythingDirty.kind || cell.level > DirtyCell::kLevelMax) {
+      is_damaged = true;
+      cell = kEverythingDirty;
+      slot = DirtySlot::of(cell, number);
+    }
+    if (cell.kind != DirtyCell::Kind::kNone) {
+      if (records_.try_emplace(cell, Record{number, 0, true}).second) continue;
+      unwritten_[number] = {};  // a duplicate
+    }
+    if (number != kSlotOfEverything) free_slots_.push_back(number);
+  }
+  // A killed process may have written records that it has not synced.
+  if (!is_damaged) return records_.empty() ? Result<void>() : sync_data(file_.get());
+  spdlog::warn("the dirty-region log is damaged, and stands for the whole tree until the next checkpoint");
+  return write_dirty_table(file_.get(), table);
+}
+
+bool DirtyLog::is_covered(std::span<const Item> items) {
+  const std::lock_guard lock(mutex_);
+  for (const Item& item : items) {
+    if (item.inode >= first_new_) continue;
+    for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
+      const Record* record = use(cell);
+      if (record == nullptr || !record->is_synced) return false;
+    }
+  }
+  return true;
+}
+
+Result<void> DirtyLog::cover(std::span<const Item> items) {
+  bool is_synced = true;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const Item& item : items) {
+      if (item.inode >= first_new_) continue;
+      for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
+        const Record* record = use(cell);
+        if (record == nullptr) record = &insert(choose(cell));
+        is_synced = is_synced && record->is_synced;
+      }
+    }
+  }
+  if (is_synced) return {};
+  const std::lock_guard writing(write_mutex_);
+  return is_covered(items) ? Result<void>() : flush(true);
+}
+
+std::vector<Item> DirtyLog::widen(std::span<const Item> items) const {
+  std::vector<Item> widened(items.begin(), items.end());
+  const std::lock_guard lock(mutex_);
+  for (const Item& item : items) {
+    auto [cell, last] = DirtyCells::of(item);
+    if (cell.kind != DirtyCell::Kind::kData || cell.is_wide() || item.end > INT64_MAX) continue;
+    // A sequential writer enters a cell near its start. It gets as many cells ahead as it has left behind.
+    if (item.begin > last * kDirtyDataBytes + kDirtyDataBytes / 8) continue;
+    uint64_t behind = 0;
+    for (cell.index = last; behind < kDirtyAheadMax && cell.index-- > 0 && records_.contains(cell);) ++behind;
+    if (behind == 0) continue;
+    const uint64_t next = (last + 1) * kDirtyDataBytes;
+    widened.push_back({Item::Kind::kData, item.inode, {}, next, next + behind * kDirtyDataBytes});
+  }
+  return widened;
+}
+
+uint64_t DirtyLog::begin_epoch(const InodeKey& first_new) {
+  const std::lock_guard lock(mutex_);
+  first_new_ = std::max(first_new_, first_new);
+  return ++epoch_;
+}
+
+Result<void> DirtyLog::retire_before(uint64_t epoch) {
+  const std::lock_guard writing(write_mutex_);
+  {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(records_, [&](const auto& entry) {
+      const Record& record = entry.second;
+      if (record.epoch >= epoch) return false;
+      unwritten_[record.slot] = {};
+      if (record.slot != kSlotOfEverything) free_slots_.push_back(record.slot);
+      return true;
+    });
+    std::ranges::sort(free_slots_, std::greater());  // so that the records of one sync share pages
+  }
+  return flush(false);
+}
+
+std::vector<Region> DirtyLog::regions() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<Region> regions;
+  regions.reserve(records_.size());
+  for (const auto& entry : records_) regions.push_back(entry.first.region());
+  return regions;
+}
+
+Result<void> DirtyLog::flush(bool with_sync) {
+  std::unique_lock lock(mutex_);
+  const std::map<uint64_t, DirtyCell> batch = unwritten_;
+  lock.unlock();
+  for (const auto& [number, cell] : batch) {
+    const DirtySlot slot = DirtySlot::of(cell, number);
+    auto written = pwrite_fully(file_.get(), std::as_bytes(std::span(&slot, 1)), number * sizeof slot);
+    if (!written) return written;
+  }
+  if (auto synced = with_sync ? sync_data(file_.get()) : Result<void>(); !synced) return synced;
+  lock.lock();
+  for (const auto& [number, cell] : batch) {
+    const bool is_free = cell.kind == DirtyCell::Kind::kNone;
+    if (unwritten_.at(number) != cell || !(is_free || with_sync)) continue;
+    unwritten_.erase(number);
+    if (!is_free) records_.at(cell).is_synced = true;
+  }
+  return {};
+}
+
+// A record that is wider than the cell serves only in the epoch in which it was chosen. Otherwise one busy inode would
+// keep it forever.
+DirtyLog::Record* DirtyLog::use(const DirtyCell& cell) {
+  if (const auto own = records_.find(cell); own != records_.end()) {
+    own->second.epoch = epoch_;
+    return &own->second;
+  }
+  for (DirtyCell wider = cell; wider != kEverythingDirty;) {
+    wider = wider.level < DirtyCell::kLevelMax ? wider.parent() : kEverythingDirty;
+    const auto found = records_.find(wider);
+    if (found != records_.end() && found->second.epoch == epoch_) return &found->second;
+  }
+  return nullptr;
+}
+
+// A wider record saves syncs and slots now, and costs comparisons after a crash.
+DirtyCell DirtyLog::choose(const DirtyCell& cell) const {
+  if (free_slots_.empty()) return kEverythingDirty;
+  DirtyCell chosen = cell;
+  // One level more for each halving of the free slots.
+  for (uint64_t free = free_slots_.size() * 2; free < slots_ && chosen.level < DirtyCell::kLevelMax; free *= 2) {
+    chosen = chosen.parent();
+  }
+  // Metadata is cheap to compare, so a parent is taken once a few of its children have records.
+  while (chosen.kind == DirtyCell::Kind::kMetadata && chosen.level < DirtyCell::kLevelMax) {
+    DirtyCell first = chosen, last = chosen;
+    first.index &= ~(DirtyCell::kFanOut - 1);
+    last.index |= DirtyCell::kFanOut - 1;
+    if (std::distance(records_.lower_bound(first), records_.upper_bound(last)) < kDirtySiblingsMax) break;
+    chosen = chosen.parent();
+  }
+  return chosen;
+}
+
+DirtyLog::Record& DirtyLog::insert(const DirtyCell& cell) {
+  const auto [entry, is_new] = records_.try_emplace(cell);
+  Record& record = entry->second;
+  record.epoch = epoch_;
+  if (is_new) {
+    record.slot = cell == kEverythingDirty ? kSlotOfEverything : free_slots_.back();
+    if (record.slot != kSlotOfEverything) free_slots_.pop_back();
+    unwritten_[record.slot] = cell;
+  }
+  return record;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <vector>
+
+#include "brick/base/result.h"
+#include "brick/base/unique_fd.h"
+#include "brick/replica/log/dirty_cell.h"
+
+namespace voldfs::replica {
+
+// The regions that may have changed since the last checkpoint, each synced before its first change. The file is a table
+// that is overwritten in place, so a full disk can write it. Free slots have checksums too, so no damage can pass for
+// the end of the log. An epoch is the time between the begins of two checkpoints. Any thread.
+class DirtyLog {
+ public:
+  // Writes an empty table for a disk of this size. Returns its number of slots.
+  static Result<uint64_t> create(int folder, uint64_t disk_bytes);
+  // A damaged table stands for the whole tree. Inodes from `first_new` on need no records.
+  static Result<std::unique_ptr<DirtyLog>> open(int folder, uint64_t slots, const InodeKey& first_new);
+
+  // As in Journal.
+  bool is_covered(std::span<const Item> items);
+  Result<void> cover(std::span<const Item> items);
+  std::vector<Item> widen(std::span<const Item> items) const;
+
+  // Returns the number of the new epoch. Records that were found by open() have been used in none.
+  uint64_t begin_epoch(const InodeKey& first_new);
+  // Discards the records that were last used before `epoch`.
+  Result<void> retire_before(uint64_t epoch);
+  std::vector<Region> regions() const;
+
+ private:
+  struct Record {
+    uint64_t slot = 0;
+    uint64_t epoch = 0;  // of its last use
+    bool is_synced = false;
+  };
+
+  DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new);
+  Result<void> load();
+  Result<void> flush(bool with_sync);  // requires write_mutex_
+  // These require mutex_.
+  Record* use(const DirtyCell& cell);
+  DirtyCell choose(const DirtyCell& cell) const;
+  Record& insert(const DirtyCell& cell);
+
+  const unique_fd file_;
+  const uint64_t slots_;
+  std::mutex write_mutex_;    // held across writes and syncs; before mutex_
+  mutable std::mutex mutex_;  // guards the rest
+  InodeKey first_new_;
+  uint64_t epoch_ = 1;
+  std::map<DirtyCell, Record> records_;
+  std::vector<uint64_t> free_slots_;
+  std::map<uint64_t, DirtyCell> unwritten_;  // by slot
+};
+
+}  // namespace voldfs::replica

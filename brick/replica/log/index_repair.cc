@@ -1,0 +1,92 @@
+#include "brick/replica/log/index_repair.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <bitset>
+#include <map>
+#include <vector>
+
+#include "brick/base/listing.h"
+#include "brick/replica/log/limits.h"
+#include "brick/replica/log/range_set.h"
+
+namespace voldfs::replica {
+namespace {
+
+// Reads the key of every entry in the uncertain directories, which restores its record. A directory whose own record is
+// lost is reached from its parent.
+class IndexRepair {
+ public:
+  IndexRepair(const Tree& tree, std::span<const Region> uncertain) : tree_(tree) {
+    for (const Region& region : uncertain) {
+      if (region.is_key_range()) uncertain_.add(region.inode, region.limit);
+    }
+  }
+
+  Result<void> run() {
+    // Heal's staging folder is below this one, and has no key.
+    if (auto listed = list(tree_.folder(), {}, 0); !listed) return listed;
+    for (const auto& [first, limit] : uncertain_) {
+      for (InodeKey next = first; next < limit;) {
+        const auto keys = tree_.keys_from(next, kSweepKeys);
+        if (!keys) return fail(keys.error());
+        next = keys->empty() ? limit : key_after(keys->back());
+        pending_.insert(pending_.end(), keys->begin(), keys->end());
+        if (auto listed = list_pending(); !listed) return listed;
+      }
+    }
+    return {};
+  }
+
+ private:
+  Result<void> list_pending() {
+    while (!pending_.empty()) {
+      const InodeKey key = pending_.back();
+      pending_.pop_back();
+      if (!uncertain_.contains(key)) continue;
+      auto is_listed = listed_[{key.term, key.serial / kSweepKeys}][key.serial % kSweepKeys];
+      if (is_listed) continue;
+      const auto inode = tree_.open_inode(key, O_PATH);
+      if (!inode && inode.error().code == ESTALE) continue;
+      if (!inode) return fail(inode.error());
+      is_listed = true;
+      if (auto listed = list(inode->get(), key, 0); !listed && listed.error().code != ENOTDIR) return listed;
+    }
+    return {};
+  }
+
+  Result<void> list(int dir, const InodeKey& key, int depth) {
+    Result<void> result;
+    const auto listed = each_entry(dir, ".", [&](const dirent& entry) {
+      if (!Tree::is_local(key, entry.d_name)) result = visit(dir, entry, depth);
+      return result.has_value();
+    });
+    return listed ? result : listed;
+  }
+
+  Result<void> visit(int dir, const dirent& entry, int depth) {
+    const auto key = tree_.key_at(dir, entry.d_name);
+    if (!key && key.error().code == EXDEV) return {};  // a mount point
+    if (!key && key.error().code != ENODATA) return fail(key.error());
+    if (entry.d_type != DT_DIR && entry.d_type != DT_UNKNOWN) return {};
+    if (key) pending_.push_back(*key);
+    if (key || depth == kKeylessDepthMax) return {};
+    const unique_fd below(::openat(dir, entry.d_name, O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    if (!below) return errno == ENOTDIR ? Result<void>() : fail_errno();
+    return list(below.get(), {}, depth + 1);
+  }
+
+  const Tree& tree_;
+  RangeSet<InodeKey> uncertain_;
+  std::vector<InodeKey> pending_;
+  std::map<InodeKey, std::bitset<kSweepKeys>> listed_;
+};
+
+}  // namespace
+
+Result<void> repair_index(const Tree& tree, std::span<const Region> uncertain) {
+  return IndexRepair(tree, uncertain).run();
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,258 @@
+#include "brick/replica/log/journal.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <system_error>
+
+#include "brick/replica/log/block_io.h"
+#include "brick/replica/log/change_log.h"
+#include "brick/replica/log/dirty_log.h"
+#include "brick/replica/log/index_repair.h"
+#include "brick/replica/log/journal_file.h"
+#include "brick/replica/tree/tree.h"
+
+namespace voldfs::replica {
+namespace {
+
+bool is_journal_lost(Error error) { return error.code == EBADMSG || error.code == ENOENT; }
+
+tl::unexpected<std::string> explain_journal(Error error) {
+  if (error.code == EPROTONOSUPPORT) {
+    return explain("A newer voldfs has written .voldfs/replica/journal. Run that version.");
+  }
+  return explain("The logs in .voldfs/replica cannot be opened: " + std::generic_category().message(error.code) +
+                 ". Check the brick's disk.");
+}
+
+Result<void> create_journal_files(int folder, JournalHeader header) {
+  if (::mkdirat(folder, kStagingFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
+  const auto size = disk_bytes(folder);
+  if (!size) return fail(size.error());
+  auto changes = ChangeLog::create(folder, *size);
+  if (!changes) return fail(changes.error());
+  const auto slots = DirtyLog::create(folder, *size);
+  if (!slots) return fail(slots.error());
+  header.changes = std::move(*changes);
+  header.dirty_slots = *slots;
+  return JournalFile::create(folder, header);
+}
+
+}  // namespace
+
+Result<void> Journal::create(int folder, bool is_first) {
+  return create_journal_files(folder,
+                              {.condition = is_first ? Condition::kInexact : Condition::kUnusable, .is_closed = true});
+}
+
+Explained<std::unique_ptr<Journal>> Journal::open(Tree& tree, const Id& host_boot) {
+  std::unique_ptr<Journal> journal(new Journal(tree, host_boot));
+  if (const auto recovered = journal->recover(); !recovered) return explain_journal(recovered.error());
+  return journal;
+}
+
+Explained<TreeState> Journal::peek(int folder, const Id& host_boot) {
+  const auto file = JournalFile::open(folder, O_RDONLY);
+  if (file) return (*file)->header().state_in(host_boot);
+  if (is_journal_lost(file.error())) return TreeState{};
+  return explain_journal(file.error());
+}
+
+Journal::Journal(Tree& tree, const Id& host_boot) : tree_(tree), host_boot_(host_boot) {}
+Journal::~Journal() = default;
+
+Result<void> Journal::recover() {
+  const int folder = tree_.folder();
+  auto file = JournalFile::open(folder, O_RDWR);
+  if (!file && is_journal_lost(file.error())) {
+    spdlog::warn("the replica's journal is damaged or absent, so the replica needs a full heal");
+    file = create_journal_files(folder, {}).and_then([&] { return JournalFile::open(folder, O_RDWR); });
+  }
+  if (!file) return fail(file.error());
+  file_ = std::move(*file);
+  const JournalHeader& header = file_->header();
+  auto changes = ChangeLog::open(folder, header.changes);
+  if (!changes) return fail(changes.error());
+  changes_ = std::move(*changes);
+  auto dirty = DirtyLog::open(folder, header.dirty_slots, header.first_new);
+  if (!dirty) return fail(dirty.error());
+  dirty_ = std::move(*dirty);
+
+  condition_ = header.state_in(host_boot_).condition;
+  history_ = synced_history_ = header.history;
+  first_new_ = header.first_new;
+  bookmark_ = header.bookmark;
+  changes_->advance(history_.newest());
+  if (header.is_closed) return commit();
+  const std::vector<Region> uncertain = log_uncertain_regions();
+  if (header.boot != host_boot_) {
+    if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
+  }
+  return commit();
+}
+
+TreeState Journal::state() const {
+  const std::lock_guard lock(mutex_);
+  return {condition_, history_.newest()};
+}
+
+bool Journal::is_covered(std::span<const Item> items) { return dirty_->is_covered(items); }
+Result<void> Journal::cover(std::span<const Item> items) { return dirty_->cover(items); }
+std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->widen(items); }
+
+void Journal::append(Position position, std::span<const Item> items) {
+  for (const Item& item : items) changes_->append(Region::of(item));
+  changes_->advance(position);
+  const std::lock_guard lock(mutex_);
+  if (condition_ == Condition::kExact) history_.add(position);
+}
+
+Result<void> Journal::begin_term(Position first) {
+  const std::lock_guard committing(commit_mutex_);
+  const Condition stored = file_->header().condition;
+  if (auto synced = stored == Condition::kUnusable ? sync_tree() : Result<void>(); !synced) return synced;
+  become_exact(first, false);
+  // After a crash a stored kInexact means the same as kExact, so an ordinary failover waits for no sync.
+  return stored >= Condition::kInexact ? Result<void>() : commit();
+}
+
+Checkpoint Journal::begin_checkpoint(Position position, InodeKey next_key) {
+  const uint64_t epoch = dirty_->begin_epoch(next_key);
+  const std::lock_guard lock(mutex_);
+  return {position, next_key, history_, epoch, breaks_};
+}
+
+Result<void> Journal::complete_checkpoint(const Checkpoint& checkpoint) {
+  // Records stay for one epoch longer than they must, so that a region in steady use needs no further sync.
+  return complete(checkpoint, checkpoint.epoch - 1, false);
+}
+
+Result<void> Journal::complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed) {
+  if (auto synced = sync_tree(); !synced) {
+    invalidate(Condition::kLostCache, {});
+    return synced;
+  }
+  const std::lock_guard committing(commit_mutex_);
+  {
+    const std::lock_guard lock(mutex_);
+    if (checkpoint.breaks != breaks_) return {};
+    synced_history_ = checkpoint.history;
+    first_new_ = std::max(first_new_, checkpoint.first_new);
+    if (checkpoint.bookmark) bookmark_ = checkpoint.bookmark;
+    is_heal_unsynced_ = false;
+    if (is_closed) ++breaks_;
+  }
+  return commit(is_closed).and_then([&] { return dirty_->retire_before(oldest_epoch_kept); });
+}
+
+void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
+  const std::lock_guard committing(commit_mutex_);
+  {
+    const std::lock_guard lock(mutex_);
+    condition_ = std::min({condition_, at_best, Condition::kInexact});
+    if (is_heal_unsynced_ && condition_ == Condition::kLostCache) condition_ = Condition::kUnusable;
+    history_ = synced_history_;
+    ++breaks_;
+  }
+  log_uncertain_regions();
+  for (const Item& item : suspects) changes_->append(Region::of(item));
+  if (const auto stored = commit(); !stored) {
+    // The stored header is not marked as closed, so a restart leads to a heal all the same.
+    spdlog::warn("cannot store that the replica needs a heal errno={}", stored.error().code);
+  }
+}
+
+void Journal::demand_full_heal() {
+  {
+    const std::lock_guard lock(mutex_);
+    condition_ = std::min(condition_, Condition::kInexact);
+    history_ = synced_history_ = {};
+    bookmark_.reset();
+    ++breaks_;
+  }
+  invalidate(Condition::kInexact, {});
+}
+
+void Journal::release_before(Position position) { changes_->release_before(position); }
+uint64_t Journal::items_since(Position position) const { return changes_->count_since(position); }
+
+Result<void> Journal::close() {
+  const auto limit = tree_.key_limit();
+  if (!limit) return fail(limit.error());
+  const Checkpoint last = begin_checkpoint(state().position, *limit);
+  return complete(last, last.epoch, true);
+}
+
+History Journal::history() const {
+  const std::lock_guard lock(mutex_);
+  return history_;
+}
+
+std::optional<Bookmark> Journal::bookmark() const {
+  const std::lock_guard lock(mutex_);
+  return bookmark_;
+}
+
+bool Journal::is_new(const InodeKey& key) const {
+  const std::lock_guard lock(mutex_);
+  return key >= first_new_;
+}
+
+Result<void> Journal::begin_heal() {
+  const std::lock_guard committing(commit_mutex_);
+  {
+    const std::lock_guard lock(mutex_);
+    condition_ = Condition::kUnusable;
+    ++breaks_;
+  }
+  return file_->header().condition == Condition::kUnusable ? Result<void>() : commit();
+}
+
+Result<void> Journal::checkpoint_heal(std::optional<Bookmark> bookmark) {
+  // The inodes from the cursor on will be compared entirely in any case, so they count as new.
+  Checkpoint checkpoint = begin_checkpoint(state().position, bookmark ? bookmark->cursor : InodeKey{});
+  if (bookmark) bookmark->block = changes_->seal();
+  checkpoint.bookmark = bookmark;
+  return complete(checkpoint, checkpoint.epoch, false);
+}
+
+void Journal::end_heal(Position position) { become_exact(position, true); }
+
+void Journal::become_exact(const Position& position, bool is_healed) {
+  changes_->advance(position);
+  const std::lock_guard lock(mutex_);
+  condition_ = Condition::kExact;
+  is_heal_unsynced_ = is_healed;
+  history_.add(position);
+  if (is_healed) ++breaks_;
+}
+
+Result<void> Journal::sync_tree() { return ::syncfs(tree_.folder()) == 0 ? Result<void>() : fail_errno(); }
+
+std::vector<Region> Journal::log_uncertain_regions() {
+  std::vector<Region> regions = dirty_->regions();
+  regions.insert(regions.begin(), Region::all_from(file_->header().first_new));
+  for (const Region& region : regions) changes_->append(region);
+  return regions;
+}
+
+Result<void> Journal::commit(bool is_closed) {
+  JournalHeader header{.is_closed = is_closed, .boot = host_boot_, .dirty_slots = file_->header().dirty_slots};
+  {
+    const std::lock_guard lock(mutex_);
+    header.condition = is_heal_unsynced_ ? Condition::kUnusable : condition_;
+    if (header.condition != Condition::kUnusable) bookmark_.reset();
+    header.first_new = first_new_;
+    header.history = synced_history_;
+    header.bookmark = bookmark_;
+  }
+  auto layout = changes_->sync();
+  if (!layout) return fail(layout.error());
+  header.changes = std::move(*layout);
+  return file_->store(std::move(header));
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+namespace voldfs::replica {
+
+// Of a History. A replica that was away for more elections and heals than this is compared entirely.
+inline constexpr size_t kRunsMax = 128;
+
+// The change log. A segment is 1/4096 of the disk, within these bounds.
+inline constexpr size_t kLogBlockBytes = 4096;
+inline constexpr uint64_t kSegmentBlocksMin = 16, kSegmentBlocksMax = 2048;
+// So many segments are preallocated. The log grows to 1% of the disk, and then overwrites its oldest segment.
+inline constexpr uint64_t kSegmentsMin = 4, kSegmentsMax = 1024;
+
+// The dirty-region log has one record for each 32 MiB of the disk, within these bounds. As it fills up, its records get
+// wider.
+inline constexpr uint64_t kDirtyRecordsMin = 1024, kDirtyRecordsMax = 32768;
+// What the narrowest record of each kind stands for.
+inline constexpr uint64_t kDirtyDataBytes = uint64_t{16} << 20;
+inline constexpr uint64_t kDirtyMetadataKeys = 256;
+inline constexpr uint64_t kDirtyHeadKeys = 64;
+inline constexpr uint64_t kHeadBytes = kDirtyDataBytes / kDirtyHeadKeys;
+// Records of metadata under one parent. The next one is made for the parent.
+inline constexpr int kDirtySiblingsMax = 3;
+// Records made ahead of a sequential writer.
+inline constexpr uint64_t kDirtyAheadMax = 14;
+
+// Keys that are read from the index at once.
+inline constexpr size_t kSweepKeys = 256;
+// Of nested directories without keys, in the repair of the index. Deeper inodes are indexed when they are met by name.
+inline constexpr int kKeylessDepthMax = 256;
+
+}  // namespace voldfs::replica
