@@ -15,9 +15,11 @@ inline constexpr int64_t kForever = std::numeric_limits<int64_t>::max();
 // The winner of a term: commits its views one at a time, and works out its lease.
 class Leader {
  public:
-  Leader(View first, int64_t now_ms) : newest_(std::move(first)), elected_ms_(now_ms) {}
+  Leader(View first, Condition elected_as, int64_t now_ms)
+      : newest_(std::move(first)), elected_as_(elected_as), elected_ms_(now_ms) {}
 
   uint64_t term() const { return newest_.term; }
+  Condition elected_as() const { return elected_as_; }
   int64_t elected_ms() const { return elected_ms_; }
   const View& newest() const { return newest_; }
   // The newest view of this term that a write quorum has stored.
@@ -39,6 +41,7 @@ class Leader {
 
   View newest_;
   std::optional<View> committed_;
+  Condition elected_as_;
   int64_t elected_ms_;
   int64_t lease_end_ms_ = 0;
 };

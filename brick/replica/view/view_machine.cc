@@ -74,7 +74,7 @@ Explained<void> ViewMachine::force_promote(int64_t now_ms) {
   step_down({}, now_ms);
   forget_others();
   acceptor_.accept(view, now_ms);
-  leader_.emplace(std::move(view), now_ms);
+  leader_.emplace(std::move(view), Condition::kLostCache, now_ms);
   return {};
 }
 
@@ -183,7 +183,7 @@ void ViewMachine::run_candidate(const Candidate& candidate, int64_t now_ms) {
   if (outcome == Candidate::Outcome::kLost || !owns(candidate.term()) || !acceptor_.can_store(now_ms)) {
     step_down({}, now_ms);
   } else if (outcome == Candidate::Outcome::kWon && !acceptor_.is_dirty()) {
-    leader_.emplace(candidate.first_view(boot_for(candidate.term())), now_ms);
+    leader_.emplace(candidate.first_view(boot_for(candidate.term())), candidate.condition(), now_ms);
     candidate_.reset();
   }
 }

@@ -178,6 +178,7 @@ class Voter::Impl {
     if (leader != nullptr && leader->committed()) {
       state.led = leader->committed();
       state.is_proposing = leader->is_proposing();
+      state.elected_as = leader->elected_as();
       state.elected_ms = leader->elected_ms();
     }
 

@@ -33,6 +33,8 @@ struct VoterState {
   std::optional<View> led;   // we are primary: the newest view of our term that a quorum has stored
   bool is_proposing = false;
   int64_t elected_ms = 0;  // on the clock of brick/base/clock.h; no earlier primary has had a lease since
+  // What the election assumed of our tree. With a worse tree the term must not begin: it may lack a new boot id.
+  Condition elected_as = Condition::kUnusable;
   // The other replicas that have answered within the election timeout, voters or not, if they are blank or of our
   // lineage and generation.
   std::vector<Id> reachable;

@@ -144,6 +144,18 @@ TEST(ViewMachine, LostCache_AReachableReplicaHasItAllButCannotStand_NeverLeads) 
   EXPECT_TRUE(set.leads_within(1, 500));
 }
 
+TEST(ViewMachine, CacheIsLostDuringTheElection_TheViewOrElectedAsShowsIt) {
+  for (const bool has_won : {false, true}) {
+    SimulatedSet set(1, {0}, {0});
+    set.start(0);
+    ASSERT_TRUE(set.run_until(kAtOnceMs, [&] { return (set.leader(0) != nullptr) == has_won; }));
+    set[0].tree.condition = Condition::kLostCache;
+    ASSERT_TRUE(set.leads_within(0, kAtOnceMs));
+    EXPECT_EQ(set[0].disk.view->owes_scrub, !has_won);
+    EXPECT_EQ(set.leader(0)->elected_as(), has_won ? Condition::kExact : Condition::kLostCache);
+  }
+}
+
 TEST(ViewMachine, SecondaryIsCutOffAndReturns_DisturbsNobody) {
   LedSet set;
   const uint64_t term = set.led(0).term;
