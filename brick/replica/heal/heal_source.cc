@@ -119,9 +119,10 @@ class HealRounds {
     const uint64_t end_block = journal_.changes().seal();
     // Long logs are taken in slices. A sweep waits for the last of them, because it makes their items unnecessary.
     for (bool is_last = false; !is_last;) {
+      if (work_.is_half_full()) sweep_start_ = kEndOfKeys;  // what waits with the sweep leaves no room
       if (auto loaded = load_slice(end_block); !loaded) return loaded;
       is_last = !has_target_log_ && cursor_.block >= end_block;
-      const InodeKey limit = is_last || work_.first_key() >= sweep_start_ ? kEndOfKeys : sweep_start_;
+      const InodeKey limit = is_last ? kEndOfKeys : sweep_start_;
       for (;;) {
         const auto finished = work_off(limit, since ? checkpointed_ms_ + options_.checkpoint_ms : INT64_MAX);
         if (!finished) return fail(finished.error());
@@ -159,8 +160,15 @@ class HealRounds {
         spdlog::warn("heal compares everything, because the change log is incomplete errno={}", regions.error().code);
         compare_everything();
       }
-    } while (!work_.is_half_full());
+    } while (!work_.is_half_full() || condense(end_block));
     return {};
+  }
+
+  // After many random writes to a file, each slice would visit the same places again. Comparing the gaps between them
+  // is cheaper, as long as those are smaller than the writes that the rest of the log may name.
+  bool condense(uint64_t end_block) {
+    const uint64_t blocks_left = end_block - std::min(end_block, cursor_.block);
+    return work_.close_gaps(blocks_left * kBytesPerLogBlock / work_.size());
   }
 
   // Heals the listed inodes before `limit`, and those that the target then asks for. False: the time is over.

@@ -18,6 +18,8 @@ inline constexpr uint64_t kHealBlockBytes = uint64_t{64} << 10;
 inline constexpr uint64_t kHealUnaskedBytes = uint64_t{16} << 10;
 // Ranges are widened to multiples of this, so that they merge.
 inline constexpr uint64_t kHealPageBytes = 4096;
+// About what it costs to heal the small writes that one block of the change log names.
+inline constexpr uint64_t kBytesPerLogBlock = uint64_t{2} << 20;
 
 // Regions, and keys, in one report of the target. The rest comes with later ones.
 inline constexpr size_t kReportEntriesMax = 4096;

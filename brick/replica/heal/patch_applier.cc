@@ -1,5 +1,6 @@
 #include "brick/replica/heal/patch_applier.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -13,6 +14,7 @@ namespace voldfs::replica {
 
 PatchApplier::PatchApplier(Tree& tree, Journal& journal, size_t work_max)
     : tree_(tree),
+      journal_(journal),
       recorder_(journal, work_max),
       staging_(tree, recorder_),
       directories_(tree, recorder_, staging_),
@@ -83,6 +85,7 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   }
   unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
+  if (journal_.has_failed_sync()) ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
   FilePatcher file(tree_, recorder_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);

@@ -36,6 +36,7 @@ class PatchApplier {
   Result<void> postpone_if_full(const Item& item, Error error);
 
   Tree& tree_;
+  const Journal& journal_;
   HealRecorder recorder_;
   Staging staging_;
   DirectoryPatcher directories_;

@@ -96,6 +96,25 @@ void WorkList::strike_off(const InodeKey& key, const std::function<void(InodeWor
   else inodes_size_ += work.size();
 }
 
+bool WorkList::close_gaps(uint64_t gap) {
+  struct Gap {
+    InodeWork* file;
+    uint64_t begin, end;
+  };
+  std::vector<Gap> gaps;
+  for (auto& [key, work] : inodes_) {
+    uint64_t previous_end = 0;
+    for (const auto& [begin, end] : work.bytes) {
+      if (previous_end > 0 && begin - previous_end <= gap) gaps.push_back({&work, previous_end, begin});
+      previous_end = end;
+    }
+  }
+  if (gaps.size() * 3 <= size()) return false;
+  for (const Gap& small : gaps) small.file->bytes.add(small.begin, small.end);
+  inodes_size_ -= gaps.size();
+  return true;
+}
+
 InodeKey WorkList::first_key() const {
   InodeKey first = inodes_.empty() ? kEndOfKeys : inodes_.begin()->first;
   for (const KeyRanges& ranges : ranges_) {

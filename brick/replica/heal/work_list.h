@@ -38,6 +38,8 @@ class WorkList {
   std::vector<Region> take_regions(size_t count);
   // Lets `strike` remove what is done of an inode's work. The attributes count as done.
   void strike_off(const InodeKey& key, const std::function<void(InodeWork&)>& strike);
+  // Joins the ranges of bytes that are at most `gap` apart, if that shortens the list by a third. False: it would not.
+  bool close_gaps(uint64_t gap);
 
   InodeKey first_key() const;  // kEndOfKeys: the list is empty
   size_t size() const;         // inodes, names and ranges

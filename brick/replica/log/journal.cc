@@ -85,6 +85,7 @@ Result<void> Journal::recover() {
   history_ = synced_history_ = header.history;
   first_new_ = header.first_new;
   bookmark_ = header.bookmark;
+  has_failed_sync_ = header.has_failed_sync && header.boot == host_boot_;
   changes_->advance(history_.newest());
   if (header.is_closed) return commit();
   const std::vector<Region> uncertain = log_uncertain_regions();
@@ -154,6 +155,7 @@ void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
     const std::lock_guard lock(mutex_);
     condition_ = std::min({condition_, at_best, Condition::kInexact});
     if (is_heal_unsynced_ && condition_ == Condition::kLostCache) condition_ = Condition::kUnusable;
+    if (at_best == Condition::kLostCache) has_failed_sync_ = true;
     history_ = synced_history_;
     ++breaks_;
   }
@@ -201,6 +203,11 @@ bool Journal::is_new(const InodeKey& key) const {
   return key >= first_new_;
 }
 
+bool Journal::has_failed_sync() const {
+  const std::lock_guard lock(mutex_);
+  return has_failed_sync_;
+}
+
 Result<void> Journal::begin_heal() {
   const std::lock_guard committing(commit_mutex_);
   {
@@ -227,7 +234,9 @@ void Journal::become_exact(const Position& position, bool is_healed) {
   condition_ = Condition::kExact;
   is_heal_unsynced_ = is_healed;
   history_.add(position);
-  if (is_healed) ++breaks_;
+  if (!is_healed) return;
+  has_failed_sync_ = false;
+  ++breaks_;
 }
 
 Result<void> Journal::sync_tree() { return ::syncfs(tree_.folder()) == 0 ? Result<void>() : fail_errno(); }
@@ -245,6 +254,7 @@ Result<void> Journal::commit(bool is_closed) {
     const std::lock_guard lock(mutex_);
     header.condition = is_heal_unsynced_ ? Condition::kUnusable : condition_;
     if (header.condition != Condition::kUnusable) bookmark_.reset();
+    header.has_failed_sync = has_failed_sync_;
     header.first_new = first_new_;
     header.history = synced_history_;
     header.bookmark = bookmark_;

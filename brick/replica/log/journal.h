@@ -83,6 +83,8 @@ class Journal {
   ChangeLog& changes() { return *changes_; }
   // Whether the key was given after the last completed checkpoint.
   bool is_new(const InodeKey& key) const;
+  // Whether a sync has failed since the last heal. The page cache may then show data that the disk will never get.
+  bool has_failed_sync() const;
   // Makes the replica kUnusable, on the disk too.
   Result<void> begin_heal();
   // A checkpoint between two changes of a heal. It fills in the bookmark's `block`.
@@ -112,6 +114,7 @@ class Journal {
   mutable std::mutex mutex_;  // guards the rest; never held across a system call
   Condition condition_ = Condition::kUnusable;
   bool is_heal_unsynced_ = false;
+  bool has_failed_sync_ = false;
   History history_;
   History synced_history_;  // as of the last completed checkpoint
   InodeKey first_new_;      // likewise

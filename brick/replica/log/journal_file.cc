@@ -19,6 +19,7 @@ BlockAddress journal_copy(uint64_t copy) { return {copy * kJournalCopyBytes, kJo
 
 void write_header(const JournalHeader& header, VarintWriter& writer) {
   writer.number(static_cast<uint64_t>(header.condition)).number(header.is_closed ? 1 : 0);
+  writer.number(header.has_failed_sync ? 1 : 0);
   writer.blob(std::as_bytes(std::span(header.boot.bytes))).key(header.first_new);
   writer.history(header.history).bookmark(header.bookmark).number(header.dirty_slots);
   const ChangeLog::Layout& log = header.changes;
@@ -48,6 +49,7 @@ JournalHeader read_header(VarintReader& reader) {
   JournalHeader header;
   header.condition = static_cast<Condition>(reader.number(static_cast<uint64_t>(Condition::kExact)));
   header.is_closed = reader.number(1) == 1;
+  header.has_failed_sync = reader.number(1) == 1;
   if (const auto boot = reader.blob(); boot.size() == sizeof(Id)) header.boot = Id::from_bytes(boot.data());
   else reader.reject();
   header.first_new = reader.key();

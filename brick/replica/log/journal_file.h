@@ -16,6 +16,7 @@ namespace voldfs::replica {
 struct JournalHeader {
   Condition condition = Condition::kUnusable;
   bool is_closed = false;  // the tree was synced, and has not changed since
+  bool has_failed_sync = false;
   Id boot{};
   InodeKey first_new = store::kRootKey;
   History history{};

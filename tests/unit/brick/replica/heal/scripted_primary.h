@@ -1,0 +1,235 @@
+#pragma once
+
+#include <atomic>
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <random>
+#include <thread>
+
+#include "brick/replica/heal/heal_channel.h"
+#include "brick/replica/heal/heal_source.h"
+#include "brick/replica/heal/heal_target.h"
+#include "brick/replica/net/socket_link.h"
+#include "brick/replica/tree/applier.h"
+#include "brick/replica/tree/recording_disk.h"
+#include "tests/unit/brick/replica/log/journaled_tree.h"
+
+namespace voldfs::replica {
+
+// Calls a hook before each message other than kAlive. If that returns false, the link breaks.
+class HookedLink : public Link {
+ public:
+  using Hook = std::function<bool(HealMessage)>;
+
+  HookedLink(Link& link, Hook hook) : link_(link), hook_(std::move(hook)) {}
+  const Id& peer() const override { return link_.peer(); }
+  Result<void> send(uint16_t type, std::initializer_list<std::span<const std::byte>> parts) override {
+    const auto message = static_cast<HealMessage>(type);
+    if (message != HealMessage::kAlive && hook_ && !hook_(message)) link_.shut_down();
+    return link_.send(type, parts);
+  }
+  Result<Message> receive(int64_t timeout_ms) override { return link_.receive(timeout_ms); }
+  void wake() override { link_.wake(); }
+  void shut_down() override { link_.shut_down(); }
+
+ private:
+  Link& link_;
+  const Hook hook_;
+};
+
+struct HealOutcome {
+  std::string error;
+  bool is_full = false;
+  uint64_t inodes = 0, bytes_read = 0, bytes_sent = 0, requests = 0;
+};
+
+// One term of a primary, without a network. Its followers apply each update at once.
+class ScriptedPrimary : public UpdateSink, public HealHost {
+ public:
+  ScriptedPrimary(JournaledTree& self, uint64_t term) : self_(self), position_{term, 1}, disk_(self.tree(), *this) {
+    self.tree().begin_term(term);
+    EXPECT_EQ(errno_of(self.journal().begin_term(position_)), 0);
+  }
+
+  store::Disk& disk() { return disk_; }
+  bool is_frozen() const { return is_frozen_; }
+  uint32_t slow_level() const { return slow_level_; }
+  bool leads(JournaledTree& replica) const { return followers_.contains(&replica); }
+  void drop(JournaledTree& replica) { followers_.erase(&replica); }
+  // For a replica that is where the primary was before its term.
+  void adopt(JournaledTree& replica) {
+    replica.journal().append(position_, {});
+    followers_.try_emplace(&replica, replica.tree());
+  }
+
+  // Returns the replicas' checkpoints, which the caller may complete.
+  std::map<JournaledTree*, Checkpoint> begin_checkpoint() {
+    freeze();
+    ++position_.index;
+    std::map<JournaledTree*, Checkpoint> begun{{&self_, {}}};
+    for (const auto& follower : followers_) begun[follower.first];
+    for (auto& [replica, checkpoint] : begun) {
+      replica->journal().append(position_, {});
+      checkpoint = replica->journal().begin_checkpoint(position_, self_.tree().next_key());
+    }
+    thaw();
+    return begun;
+  }
+  // Two of them, which retire all dirty regions.
+  void checkpoint() {
+    for (int i = 0; i < 2; ++i) {
+      for (const auto& [replica, begun] : begin_checkpoint())
+        EXPECT_TRUE(replica->journal().complete_checkpoint(begun));
+    }
+  }
+
+  // After a success the target follows.
+  HealOutcome heal(JournaledTree& target, const HealOptions& options = {.freeze_ms = 60'000},
+                   const HookedLink::Hook& hook = {}) {
+    target_ = &target;
+    const LinkPair links = make_link_pair().value();
+    std::jthread healed([&] {
+      if (!be_healed(target.tree(), target.journal(), *links.second, options)) links.second->shut_down();
+    });
+    uint64_t requests = 0;
+    HookedLink link(*links.first, [&](HealMessage type) {
+      ++requests;
+      return !hook || hook(type);
+    });
+    HealProgress done;
+    const auto result = replica::heal(self_.tree(), self_.journal(), link, *this, done, options);
+    link.shut_down();
+    EXPECT_FALSE(is_frozen_);
+    EXPECT_EQ(slow_level_, 0U);
+    return {result ? "" : result.error(), done.is_full, done.items_done, done.bytes_read, done.bytes_sent, requests};
+  }
+
+  Result<Ticket> begin(std::span<const Item> items, size_t) override {
+    if (slow_level_ > 0) std::this_thread::sleep_for(std::chrono::microseconds(50 << slow_level_));
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [&] { return !is_frozen_; });
+    ++under_way_;
+    EXPECT_TRUE(self_.journal().is_covered(items) || self_.journal().cover(self_.journal().widen(items)));
+    return 0;
+  }
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override {
+    const std::lock_guard lock(mutex_);
+    ++position_.index;
+    self_.journal().append(position_, items);
+    if (on_change) on_change(self_, items);
+    for (auto& [follower, applier] : followers_) {
+      std::vector<std::byte> update(head.begin(), head.end());
+      update.insert(update.end(), data.begin(), data.end());
+      EXPECT_TRUE(follower->journal().cover(items));
+      EXPECT_EQ(errno_of(applier.apply(update)), 0);
+      follower->journal().append(position_, items);
+      if (on_change) on_change(*follower, items);
+    }
+  }
+  void end(Ticket) override {
+    const std::lock_guard lock(mutex_);
+    --under_way_;
+    changed_.notify_all();
+  }
+  Result<void> sync(const InodeKey&, SyncScope, const std::function<Result<void>()>& local) override { return local(); }
+  void disk_failed(Error error, std::span<const Item>) override { ADD_FAILURE() << "errno " << error.code; }
+
+  Position settled_position() override {
+    const Position position = freeze().value_or(Position());
+    thaw();
+    return position;
+  }
+  std::optional<Position> freeze() override {
+    std::unique_lock lock(mutex_);
+    EXPECT_FALSE(is_frozen_.exchange(true));
+    changed_.wait(lock, [&] { return under_way_ == 0; });
+    return position_;
+  }
+  void thaw() override {
+    const std::lock_guard lock(mutex_);
+    EXPECT_TRUE(is_frozen_.exchange(false));
+    changed_.notify_all();
+  }
+  void follow(Position position) override {
+    const std::lock_guard lock(mutex_);
+    EXPECT_TRUE(is_frozen_ && position == position_);
+    EXPECT_TRUE(target_->journal().state() == (TreeState{Condition::kExact, position}));
+    followers_.try_emplace(target_, target_->tree());
+  }
+  void slow_writers(uint32_t level) override { slow_level_ = level; }
+  bool await_applied() override { return true; }
+
+  std::function<void(JournaledTree&, std::span<const Item>)> on_change;
+
+ private:
+  JournaledTree& self_;
+  JournaledTree* target_ = nullptr;
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  Position position_;
+  int under_way_ = 0;
+  std::atomic<bool> is_frozen_ = false;
+  std::atomic<uint32_t> slow_level_ = 0;
+  std::map<JournaledTree*, Applier> followers_;
+  RecordingDisk disk_;
+};
+
+// A primary on `source`, and a blank `target`.
+class HealFixture : public testing::Test {
+ protected:
+  static constexpr size_t kMiB = size_t{1} << 20;
+
+  store::Disk& disk() { return primary->disk(); }
+  unique_fd open(const std::string& path) {
+    return unique_fd(disk().openat(source.root(), path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+  }
+  // Each call writes other bytes than the one before.
+  void write(const std::string& path, size_t size, uint64_t offset = 0) {
+    const std::string bytes(std::min(size, kMiB), static_cast<char>(1 + ++writes_ % 255));
+    const unique_fd file = open(path);
+    for (size_t done = 0; done < size; done += bytes.size()) {
+      ASSERT_EQ(errno_of(disk().write_all(file.get(), std::as_bytes(std::span(bytes)), offset + done)), 0) << path;
+    }
+  }
+  void write_files(const std::string& prefix, int count, size_t size) {
+    for (int i = 0; i < count; ++i) write(prefix + std::to_string(i), size);
+  }
+  void mkdir(const std::string& path) { ASSERT_EQ(disk().mkdirat(source.root(), path.c_str(), 0755), 0) << path; }
+  void unlink(const std::string& path, int flags = 0) {
+    ASSERT_EQ(disk().unlinkat(source.root(), path.c_str(), flags), 0) << path;
+  }
+  void rename(const std::string& from, const std::string& to) {
+    ASSERT_EQ(disk().renameat(source.root(), from.c_str(), source.root(), to.c_str()), 0) << from;
+  }
+
+  void join(JournaledTree& replica) {
+    ASSERT_EQ(primary->heal(replica).error, "");
+    primary->checkpoint();
+  }
+  void join_and_leave() {
+    join(target);
+    primary->drop(target);
+  }
+  void elect(JournaledTree& replica) { primary = std::make_unique<ScriptedPrimary>(replica, ++term_); }
+  void expect_equal_trees() {
+    EXPECT_EQ(describe_tree(source.tree()), describe_tree(target.tree()));
+    EXPECT_TRUE(std::filesystem::is_empty(target.path(".voldfs/replica/staging")));
+  }
+  HealOutcome heal_and_compare(const HealOptions& options = {.freeze_ms = 60'000}, const HookedLink::Hook& hook = {}) {
+    HealOutcome outcome = primary->heal(target, options, hook);
+    EXPECT_EQ(outcome.error, "");
+    expect_equal_trees();
+    return outcome;
+  }
+
+  JournaledTree source{true}, target;
+  std::unique_ptr<ScriptedPrimary> primary = std::make_unique<ScriptedPrimary>(source, 1);
+
+ private:
+  uint64_t term_ = 1;
+  unsigned writes_ = 0;
+};
+
+}  // namespace voldfs::replica
