@@ -10,11 +10,15 @@
 #include "brick/base/host.h"
 #include "brick/base/user_text.h"
 #include "dht/map/map_file.h"
+#include "dht/map/replica_shape.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
+#include "mgmt/host/replica_directory.h"
+#include "mgmt/host/set_placement.h"
+#include "mgmt/host/status_fields.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/state/added_weight.h"
 #include "mgmt/util/refusals.h"
@@ -35,16 +39,19 @@ std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, b
   Json blank = {{"force", force}, {"bricks", Json::array()}};
   if (before) blank["beside"] = Json::array();
   std::map<Id, Json> questions;
-  for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (is_gone(brick)) continue;
-    const dht::BrickEntry* former = before ? before->map.brick(brick.id) : nullptr;
+  for (const BrickInstance& brick : instances_of(volume.map)) {
+    const bool is_known = before && before->owners.contains(brick.id) &&
+                          before->map.brick(brick.brick_id)->generation == brick.generation;
     Json& question = questions.try_emplace(volume.owners.at(brick.id), blank).first->second;
-    if (former && former->generation == brick.generation)
+    if (!is_known)
+      question["bricks"].push_back({{"path", brick.path}, {"port", brick.port}, {"witness", brick.is_witness}});
+    else if (!brick.is_witness)
       question["beside"].push_back({{"path", brick.path}, {"made", before->ready.contains(brick.id)}});
-    else question["bricks"].push_back({{"path", brick.path}, {"port", brick.port}});
   }
   return questions;
 }
+
+Id id_field(const Json& object, const char* key) { return Id::parse(text_in(object, key)).value_or(Id{}); }
 
 // Fails if a node that is to hold a brick of `command` refuses or does not answer. Otherwise it adds their unix
 // sockets, busy ports and mount points to `command`.
@@ -64,7 +71,7 @@ Explained<void> take_answers(const ClusterState& state, const std::map<Id, Expla
   }
   if (!refused.empty()) return explain(refused);
   for (Json& brick : command.at("bricks")) {
-    const Json& answer = *answers.at(Id::parse(brick.at("peer").get<std::string>()).value_or(Id{}));
+    const Json& answer = *answers.at(id_field(brick, "peer"));
     // For mounts on the brick's own host.
     const std::string socket =
         answer.value("run_dir", "/run/voldfs") + "/" + brick.at("id").get<std::string>() + ".socket";
@@ -137,12 +144,18 @@ Explained<VolumePtr> dry_run(ClusterState trial, const Json& command) {
   return trial.volume(command.at("volume").get<std::string>());
 }
 
-Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text) {
-  for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (!is_gone(brick) && names_brick(text, brick.node, brick.host, brick.path)) return &brick;
+Explained<BrickInstance> instance_named(const Volume& volume, const std::string& text) {
+  for (const BrickInstance& brick : instances_of(volume.map)) {
+    if (names_brick(text, brick.node, brick.host, brick.path)) return brick;
   }
   return explain("Volume " + volume.map.name + " has no brick " + quote_for_message(text) +
                  ". Those that it has: voldctl volume info " + volume.map.name + ".");
+}
+
+Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text) {
+  const auto instance = instance_named(volume, text);
+  if (!instance) return explain(instance.error());
+  return volume.map.brick(instance->brick_id);
 }
 
 Json ask_volume(const Volume& volume) { return ask_by_id(contacts_of(volume), kValidateTimeoutMs); }
@@ -162,11 +175,19 @@ Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   const auto state = node_.state();
   if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
   Json planned = {{"id", request.at("id")},
-                  {"op", "volume-create"},
+                  {"op", request.at("op")},
                   {"volume", request.at("volume")},
                   {"volume_id", Id::random().uuid()},
                   {"secret", to_hex(random_bytes(32))},
                   {"created", static_cast<int64_t>(::time(nullptr))}};
+  if (request.at("op") == "volume-create-replicated") {
+    if (const auto known = check_peers_know(*state, kFormatOfReplicas); !known) return explain(known.error());
+    planned.update({{"replica", request.at("replica")},
+                    {"arbiter", request.value("arbiter", Json(0))},
+                    {"voters", state->voter_numbers()}});
+  } else if (request.value("replica", Json(1)) != 1) {
+    return explain("Nothing was changed: the command for a volume with replicas is volume-create-replicated.");
+  }
   auto bricks = plan_bricks(*state, request.at("bricks"));
   if (!bricks) return bricks;
   planned["bricks"] = std::move(*bricks);
@@ -174,12 +195,12 @@ Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   if (!volume) return explain(volume.error());
   const Answers answers = ask_nodes(*state, questions_about(**volume, nullptr, request.value("force", false)));
   if (const auto taken = take_answers(*state, answers, planned); !taken) return explain(taken.error());
+  if (auto fit = check_sets(*state, **volume, request.value("force", false), planned); !fit)
+    return explain(fit.error());
   // An older release sends no weights. Then all bricks weigh the same.
   if (!std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) return planned;
-  for (size_t i = 0; i < planned.at("bricks").size(); ++i) {
-    const dht::BrickEntry& brick = (*volume)->map.bricks[i];
-    planned["bricks"][i]["weight"] = answers.at((*volume)->owners.at(brick.id))->at("weights").at(brick.path);
-  }
+  for (Json& brick : planned.at("bricks"))
+    brick["weight"] = answers.at(id_field(brick, "peer"))->at("weights").value(text_in(brick, "path"), 0U);
   return planned;
 }
 
@@ -189,6 +210,8 @@ Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
   const VolumePtr before = state->volume(request.at("volume").get<std::string>());
   if (!before) return explain(no_volume(request.at("volume").get<std::string>()));
   Json planned = growth_command(*state, *before, request, ask_if_busy(*before));
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(before->map);
+  planned.update({{"replica", shape.size()}, {"arbiter", shape.witnesses}});
   auto bricks = plan_bricks(*state, request.at("bricks"));
   if (!bricks) return bricks;
   planned["bricks"] = std::move(*bricks);
@@ -197,16 +220,16 @@ Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
   if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
   const auto answers = validate(*state, *before, **volume, request.value("force", false), planned);
   if (!answers) return explain(answers.error());
-  std::map<Id, uint64_t> sizes;  // by brick
-  for (const dht::BrickEntry& brick : (*volume)->map.bricks) {
-    if (is_gone(brick)) continue;
+  std::map<Id, uint64_t> sizes;  // by brick; a set has that of its smallest data replica
+  std::map<Id, Id> brick_ids;    // by instance
+  for (const BrickInstance& brick : instances_of((*volume)->map)) {
+    brick_ids[brick.id] = brick.brick_id;
     const auto& answer = answers->at((*volume)->owners.at(brick.id));
-    if (answer && answer->contains("sizes")) sizes[brick.id] = answer->at("sizes").value(brick.path, uint64_t{0});
+    const auto size = answer ? count_in(member_of(*answer, "sizes"), brick.path.c_str()) : std::nullopt;
+    if (size && (!sizes.contains(brick.brick_id) || *size < sizes[brick.brick_id])) sizes[brick.brick_id] = *size;
   }
-  for (size_t i = 0; i < planned.at("bricks").size(); ++i) {
-    const Id& brick = (*volume)->map.bricks[before->map.bricks.size() + i].id;
-    planned["bricks"][i]["weight"] = added_weight(before->map, sizes, sizes[brick]);
-  }
+  for (Json& brick : planned.at("bricks"))
+    brick["weight"] = added_weight(before->map, sizes, sizes[brick_ids.at(id_field(brick, "id"))]);
   return planned;
 }
 
@@ -235,6 +258,7 @@ Explained<BrickPlanner::Answers> BrickPlanner::validate(const ClusterState& stat
   Answers answers = ask_nodes(state, questions_about(after, &before, force));
   if (command.contains("bricks")) {
     if (const auto taken = take_answers(state, answers, command); !taken) return explain(taken.error());
+    if (const auto fit = check_sets(state, after, force, command); !fit) return explain(fit.error());
   }
   for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
     if (answer && answer->value("epoch", 0U) > before.map.newest_layout().epoch())
@@ -244,6 +268,46 @@ Explained<BrickPlanner::Answers> BrickPlanner::validate(const ClusterState& stat
           " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
   }
   return answers;
+}
+
+// Checks the sets that get the command's "bricks". Marks as the founder a new replica that has files to adopt.
+Explained<void> BrickPlanner::check_sets(const ClusterState& state, const Volume& after, bool force,
+                                         Json& command) const {
+  std::map<Id, Json*> added;
+  for (Json& brick : command.at("bricks")) added[id_field(brick, "id")] = &brick;
+  std::vector<BrickInstance> replicas = instances_of(after.map);
+  std::erase_if(replicas, [&](const BrickInstance& each) {
+    return std::ranges::none_of(after.map.brick(each.brick_id)->replicas,
+                                [&](const ReplicaEntry& replica) { return added.contains(replica.id); });
+  });
+  const std::map<Id, Json> directories = describe(state, after, replicas);
+  std::map<uint16_t, std::vector<PlacedReplica>> sets;
+  for (const BrickInstance& replica : replicas) {
+    const Json& directory = directories.at(replica.id);
+    const bool is_new = added.contains(replica.id);
+    sets[replica.ordinal].push_back({replica, is_new, directory});
+    if (is_new && member_of(directory, "holds_files") == true) (*added.at(replica.id))["founder"] = true;
+  }
+  for (const auto& [ordinal, set] : sets) {
+    const auto warning = check_set_placement(set, force);
+    if (!warning) return explain(warning.error());
+    if (!warning->empty()) command["notes"].push_back(*warning);
+  }
+  return {};
+}
+
+std::map<Id, Json> BrickPlanner::describe(const ClusterState& state, const Volume& volume,
+                                          const std::vector<BrickInstance>& instances) const {
+  std::map<Id, Json> questions, directories;
+  for (const BrickInstance& each : instances) questions[volume.owners.at(each.id)]["describe"].push_back(each.path);
+  const Answers answers = ask_nodes(state, questions);
+  for (const BrickInstance& each : instances) {
+    const auto& answer = answers.at(volume.owners.at(each.id));
+    const Json directory = answer ? member_of(*answer, each.path.c_str()) : Json();
+    const bool is_unmounted = volume.ready.contains(each.id) && member_of(directory, "is_brick") != true;
+    directories[each.id] = is_unmounted ? Json() : directory;
+  }
+  return directories;
 }
 
 // Once the log has such a command, no older node is admitted. From then on a peer may be down.
@@ -272,28 +336,32 @@ BrickPlanner::Answers BrickPlanner::ask_nodes(const ClusterState& state, const s
 
 Json BrickPlanner::validate_here(const Json& request) const {
   if (request.contains("measure")) return measure_bricks(request.at("measure"));
-  std::vector<std::string> paths;
+  if (request.contains("describe")) return describe_directories(request.at("describe").get<std::vector<std::string>>());
+  std::vector<std::string> paths, data_paths, witness_paths;
   std::vector<uint16_t> ports;
   for (const Json& brick : request.at("bricks")) {
     paths.push_back(brick.at("path"));
+    (brick.value("witness", false) ? witness_paths : data_paths).push_back(paths.back());
     ports.push_back(brick.at("port"));
   }
   const bool are_added = request.contains("beside");
   std::vector<std::string> beside = are_added ? reachable_paths(request.at("beside")) : std::vector<std::string>();
-  auto refusals = check_brick_paths(paths, request.value("force", false), beside);
+  auto refusals = check_brick_paths(data_paths, request.value("force", false), beside);
+  // A witness may share a disk, also the root file system.
+  if (refusals.empty() && !witness_paths.empty()) refusals = check_brick_paths(paths, /*force=*/true, beside);
   if (refusals.empty() && are_added) refusals = check_empty(paths);
   if (!refusals.empty()) return {{"ok", false}, {"refusals", refusals}};
   Json disks = Json::object();
   for (const std::string& path : paths) disks[path] = mount_point_of(path);
   const uint32_t epoch = newest_epoch_at(beside);
-  beside.insert(beside.end(), paths.begin(), paths.end());
+  beside.insert(beside.end(), data_paths.begin(), data_paths.end());
   return {{"ok", true},
           {"run_dir", node_.options().run_dir},
           {"busy", busy_ports(ports)},
           {"disks", std::move(disks)},
           {"epoch", epoch},
           {"sizes", brick_sizes(beside)},
-          {"weights", brick_weights(paths)}};
+          {"weights", brick_weights(data_paths)}};
 }
 
 // Returns nothing if all wanted ports are free. Otherwise it returns every port, from the lowest wanted one up, on
@@ -306,9 +374,7 @@ std::vector<uint16_t> BrickPlanner::busy_ports(const std::vector<uint16_t>& want
   std::set<uint16_t> busy(listened.lower_bound(*std::ranges::min_element(wanted)), listened.end());
   const auto state = node_.state();
   for (const auto& [name, volume] : state->volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->is_held_by(brick, node_.identity().node)) busy.erase(brick.port);
-    }
+    for (const BrickInstance& brick : volume->instances_on(node_.identity().node)) busy.erase(brick.port);
   }
   return {busy.begin(), busy.end()};
 }

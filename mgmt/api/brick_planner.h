@@ -9,9 +9,10 @@ namespace voldfs::mgmt {
 
 // Turns HOST:/PATH of each new brick into {id, peer, path}.
 Explained<Json> plan_bricks(const ClusterState& state, const Json& texts);
-// The brick of the volume that HOST:/PATH names.
+// The instance of the volume that HOST:/PATH names, and its brick.
+Explained<BrickInstance> instance_named(const Volume& volume, const std::string& text);
 Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text);
-// The status of the volume's bricks, by id.
+// The status of the volume's instances, by id.
 Json ask_volume(const Volume& volume);
 // The fields that the commands of kFormatOfGrowth have in common. `live` is from ask_volume(). It tells whether a
 // running task is complete.
@@ -36,7 +37,8 @@ class BrickPlanner {
   Explained<Json> plan_added_bricks(const Json& request) const;
   Explained<Json> plan_weights(const Json& request) const;
   // This node's part of a plan. `request` is {force, bricks: [{path, port}], beside?: [{path, made}]}. With `beside`,
-  // the bricks are added to a volume that has those on this node. Or it is {measure}, for measure_bricks().
+  // the bricks are added to a volume that has those on this node. Or it is {measure}, for measure_bricks(), or
+  // {describe}, for describe_directories(). A brick with "witness" takes no room.
   Json validate_here(const Json& request) const;
 
   // Lets the nodes check a command that turns `before` into `after`. Adds what they say of its new directories to it.
@@ -46,8 +48,12 @@ class BrickPlanner {
   Explained<void> check_peers_know(const ClusterState& state, uint32_t format) const;
   // Runs validate_here() on each peer that has a question.
   Answers ask_nodes(const ClusterState& state, const std::map<Id, Json>& questions) const;
+  // What describe_directories() says of these instances, by id. Null where the node or the disk is missing.
+  std::map<Id, Json> describe(const ClusterState& state, const Volume& volume,
+                              const std::vector<BrickInstance>& instances) const;
 
  private:
+  Explained<void> check_sets(const ClusterState& state, const Volume& after, bool force, Json& command) const;
   std::vector<uint16_t> busy_ports(const std::vector<uint16_t>& wanted) const;
 
   const Node& node_;

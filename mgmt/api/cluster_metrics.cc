@@ -4,6 +4,8 @@
 #include <vector>
 
 #include "brick/base/operation_metrics.h"
+#include "dht/map/replica_shape.h"
+#include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -37,12 +39,17 @@ const Json& field_or_null(const Json& object, const std::string& key) {
   return found == object.end() ? none : *found;
 }
 
-void add_brick_gauges(const dht::VolumeMap& map, const dht::BrickEntry& brick, const Json& live,
-                      ClusterGauges& gauges) {
+void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, const Json& live, ClusterGauges& gauges) {
   const std::string labels =
       label("volume", map.name) + "," + label("host", brick.node) + "," + label("path", brick.path);
-  gauges.add("brick_info", "Always 1. Gives the names for the labels brick and ordinal of other series.",
-             labels + "," + label("brick", brick.id.uuid()) + "," + label("ordinal", std::to_string(brick.ordinal)), 1);
+  const std::string ids = label("brick", brick.brick_id.uuid()) + "," + label("ordinal", std::to_string(brick.ordinal));
+  // A join needs one series for each brick, so a set goes by the name of its preferred primary.
+  if (!brick.is_replica || map.brick(brick.brick_id)->replicas.front().id == brick.id)
+    gauges.add("brick_info", "Always 1. Gives the names for the labels brick and ordinal of other series.",
+               labels + "," + ids, 1);
+  if (brick.is_replica)
+    gauges.add("replica_info", "Always 1. Gives the names for the label replica of other series.",
+               labels + "," + ids + "," + label("replica", brick.id.uuid()), 1);
   if (!map.started) return;
   gauges.add("brick_up", "Whether the brick of a started volume answers.", labels,
              field_or_null(live, "online") == true);
@@ -56,6 +63,15 @@ void add_brick_gauges(const dht::VolumeMap& map, const dht::BrickEntry& brick, c
   add_number("brick_free_inodes", "Inodes of the brick's file system that are free for users.", "free_inodes");
   if (const Json& disk = field_or_null(live, "disk"); disk.is_string())
     gauges.add("brick_disk_faulty", "Whether the brick's disk is read-only or has failed.", labels, disk != "ok");
+}
+
+void add_set_gauges(const dht::VolumeMap& map, const dht::BrickEntry& brick, const Json& bricks,
+                    ClusterGauges& gauges) {
+  const std::string labels = label("volume", map.name) + "," + label("ordinal", std::to_string(brick.ordinal));
+  const ReplicaReport primary = SetStatus::of(brick, bricks).primary;
+  gauges.add("set_serving", "Whether the replica set of a started volume serves its files.", labels, primary.serves);
+  gauges.add("set_in_sync", "Replicas that are in sync; 0 without a primary.", labels, primary.in_sync.size());
+  gauges.add("set_data_replicas", "Replicas that should be in sync.", labels, dht::ReplicaShape::of(brick).data);
 }
 
 // A volume that has never had a task has zeros, so that the start of its first one shows as a change.
@@ -91,8 +107,10 @@ std::string cluster_metrics(const ClusterState& state, const Json& status) {
   const Json& bricks = status.at("bricks");
   for (const auto& [name, volume] : state.volumes) {
     gauges.add("volume_started", "Whether the volume is started.", label("volume", name), volume->map.started);
+    for (const BrickInstance& brick : instances_of(volume->map))
+      add_brick_gauges(volume->map, brick, field_or_null(bricks, brick.id.uuid()), gauges);
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!is_gone(brick)) add_brick_gauges(volume->map, brick, field_or_null(bricks, brick.id.uuid()), gauges);
+      if (volume->map.started && !brick.replicas.empty()) add_set_gauges(volume->map, brick, bricks, gauges);
     }
     add_task_gauges(*volume, bricks, gauges);
   }

@@ -3,6 +3,7 @@
 #include <map>
 
 #include "mgmt/api/option_planner.h"
+#include "mgmt/api/replica_planner.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/api/secret_planner.h"
 #include "mgmt/api/task_planner.h"
@@ -15,6 +16,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr auto kSlotTimeout = std::chrono::seconds(10);
+constexpr bool kOffersReplicas = true;  // whether a volume can get replicas
 
 }  // namespace
 
@@ -22,6 +24,11 @@ constexpr auto kSlotTimeout = std::chrono::seconds(10);
 CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
   static const std::map<std::string_view, Executor> executors = {
       {"volume-create", &CommandHandler::create_volume},
+      {"volume-create-replicated", &CommandHandler::create_volume},
+      {"volume-add-replicas", &CommandHandler::change_replicas},
+      {"volume-remove-replicas", &CommandHandler::change_replicas},
+      {"volume-replace-replica", &CommandHandler::change_replicas},
+      {"volume-stop-replica", &CommandHandler::change_replicas},
       {"volume-add-brick", &CommandHandler::add_bricks},
       {"volume-set-weight", &CommandHandler::set_weights},
       {"volume-rebalance-start", &CommandHandler::change_task},
@@ -69,6 +76,8 @@ Json CommandHandler::execute(const Json& command) {
   const std::string op = command.at("op");
   const Executor executor = find_executor(op);
   if (!executor) return refused_command("There is no command \"" + op + "\".");
+  if (!kOffersReplicas && (op == "volume-create-replicated" || op == "volume-add-replicas"))
+    return refused_command("Nothing was changed. There is no `replica` in this version of voldfs.");
   if (op == "webhook-add") {
     if (auto url = parse_webhook_url(command.value("url", "")); !url) return refused_command(url.error());
   }
@@ -99,12 +108,23 @@ Json CommandHandler::commit(const Json& command) {
 Json CommandHandler::create_volume(const Json& command) {
   const auto planned = planner_.plan_volume(command);
   fault_point("create.planned");
-  return planned ? node_.commit(*planned) : refused_command(planned.error());
+  return commit_plan(planned);
 }
 
-Json CommandHandler::add_bricks(const Json& command) {
-  const auto planned = planner_.plan_added_bricks(command);
-  return planned ? node_.commit(*planned) : refused_command(planned.error());
+Json CommandHandler::add_bricks(const Json& command) { return commit_plan(planner_.plan_added_bricks(command)); }
+
+Json CommandHandler::change_replicas(const Json& command) {
+  return commit_plan(ReplicaPlanner(node_, planner_).plan(command));
+}
+
+// A plan's "notes" are for the user, and not for the log.
+Json CommandHandler::commit_plan(Explained<Json> planned) {
+  if (!planned) return refused_command(planned.error());
+  Json notes = planned->value("notes", Json::array());
+  planned->erase("notes");
+  Json result = node_.commit(*planned);
+  if (result.value("ok", false) && !notes.empty()) result["notes"] = std::move(notes);
+  return result;
 }
 
 Json CommandHandler::set_weights(const Json& command) {

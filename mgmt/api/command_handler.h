@@ -29,6 +29,7 @@ class CommandHandler {
   Json execute(const Json& command);
   Explained<void> check_limits_after(const Json& command) const;
   Json commit_with_notes(const Json& command, std::vector<std::string> notes);
+  Json commit_plan(Explained<Json> planned);
 
   // The executors.
   Json commit(const Json& command);
@@ -36,6 +37,7 @@ class CommandHandler {
   Json add_bricks(const Json& command);
   Json set_weights(const Json& command);
   Json change_task(const Json& command);
+  Json change_replicas(const Json& command);
   Json change_options(const Json& command);
   Json rotate_secret(const Json& command);
   Json set_peer_address(const Json& command);

@@ -141,7 +141,7 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
     }
     node.erase("findings");
   }
-  AccessReport access = examine_access(*state);
+  AccessReport access = examine_volumes(*state);
   for (Json& each : access.findings) findings.push_back(std::move(each));
   for (Json& each : findings) each.emplace("node", node_.identity().name);
   return json_reply({{"known", known_field(node_)},

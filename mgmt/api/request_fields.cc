@@ -40,7 +40,8 @@ Explained<void> check_request_fields(const nlohmann::json& body) {
     return value.is_object() &&
            std::all_of(value.begin(), value.end(), [](const Value& each) { return each.is_number_integer(); });
   });
-  check({"period_s"}, "a whole number", [](const Value& value) { return value.is_number_integer(); });
+  check({"arbiter", "period_s", "replica"}, "a whole number",
+        [](const Value& value) { return value.is_number_integer(); });
   check({"backup"}, "an object", [](const Value& value) { return value.is_object(); });
   return result;
 }

@@ -21,8 +21,7 @@ Json RotationHandler::rotate_everywhere(const Json& request) const {
   const VolumePtr volume = state->volume(name);
   if (!volume) return {{"ok", false}, {"error", no_volume(name)}};
   Json bricks = Json::array();
-  for (const dht::BrickEntry& brick : volume->map.bricks) {
-    if (is_gone(brick)) continue;
+  for (const BrickInstance& brick : instances_of(volume->map)) {
     const std::string wanted = request.value("brick", "");
     if (wanted.empty() || names_brick(wanted, brick.node, brick.host, brick.path)) bricks.push_back(brick.id.uuid());
   }
@@ -53,8 +52,7 @@ Json RotationHandler::rotate_here(const Json& request) const {
   const Id me = node_.identity().node;
   const auto state = node_.state();
   for (const auto& [name, volume] : state->volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!volume->is_held_by(brick, me)) continue;
+    for (const BrickInstance& brick : volume->instances_on(me)) {
       for (const Json& wanted : request.at("bricks")) {
         if (wanted != brick.id.uuid()) continue;
         const auto where = reconciler_.rotate_log(brick.id, brick.path);

@@ -17,8 +17,7 @@ constexpr int64_t kRotationDefaultS = 86'400, kRotationMaxS = 365 * kRotationDef
 // A brick learns the new secret from its own node. Until then it refuses the mounts that have changed over.
 Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const Json& bricks) {
   const std::vector<std::string> silent = node.peers().find_unreachable();
-  for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (is_gone(brick)) continue;
+  for (const BrickInstance& brick : instances_of(volume.map)) {
     const bool is_unsure = bricks.value(brick.id.uuid(), Json::object()).value("unsure", false);
     if (is_unsure || std::ranges::count(silent, brick.node) != 0)
       return explain("Nothing was changed: brick " + name_of(brick) +

@@ -101,8 +101,7 @@ Json StatusHandler::local_bricks(const VolumeFilter& only) const {
   std::vector<BrickContact> started, silent;
   for (const auto& [name, volume] : state->volumes) {
     if (only && *only != name) continue;
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!volume->is_held_by(brick, me)) continue;
+    for (const BrickInstance& brick : volume->instances_on(me)) {
       silent.push_back({volume->map.volume, volume->secret, brick});
       if (volume->map.started) started.push_back(silent.back());
       Json& entry = bricks[brick.id.uuid()] = {{"online", false}};

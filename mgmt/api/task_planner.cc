@@ -2,9 +2,11 @@
 
 #include <algorithm>
 #include <charconv>
+#include <set>
 
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/brick_room.h"
+#include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/state/options.h"
 #include "mgmt/util/refusals.h"
@@ -16,18 +18,20 @@ namespace {
 constexpr int kAskOwnerMs = 2000;
 
 bool answers(const Json& live, const dht::BrickEntry& brick) {
-  return live.value(brick.id.uuid(), Json::object()).value("online", false);
+  return serving_entry(brick, live).value("online", false);
 }
 
 // Fails unless the bricks of the volume, but for `lost`, are up and have a mover.
 Explained<void> check_movers(const Volume& volume, const Json& live, const std::vector<const dht::BrickEntry*>& lost) {
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (is_gone(brick) || std::ranges::find(lost, &brick) != lost.end()) continue;
+    if (!answers(live, brick) && !brick.replicas.empty())
+      return explain("Nothing was changed: the replica set of " + name_of(brick) + " does not serve. Bring it up.");
     if (!answers(live, brick))
       return explain("Nothing was changed: brick " + name_of(brick) + " does not answer. Bring it up. If its disk is " +
                      "lost: voldctl volume replace-brick " + volume.map.name + " " + name_of(brick) +
                      " HOST:/PATH commit force.");
-    if (live.at(brick.id.uuid()).value("follows_moves", Json()) != true)
+    if (serving_entry(brick, live).value("follows_moves", Json()) != true)
       return explain("Nothing was changed: brick " + name_of(brick) +
                      " runs an older voldbrick, which cannot move files. Update voldfs there, and restart the brick.");
   }
@@ -43,7 +47,7 @@ unsigned min_free_of(const dht::VolumeMap& map) {
 }
 
 // The stand-in for `lost`, in a directory beside the brick `host`.
-Json stand_in_beside(const Volume& volume, const dht::BrickEntry& host, const dht::BrickEntry& lost) {
+Json stand_in_beside(const Volume& volume, const BrickInstance& host, const dht::BrickEntry& lost) {
   const std::string suffix = ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.generation + 1);
   return {{"id", lost.id.uuid()},
           {"generation", lost.generation},
@@ -55,6 +59,28 @@ Json stand_in_beside(const Volume& volume, const dht::BrickEntry& host, const dh
 Explained<Json> successor_of(const ClusterState& state, const Json& request) {
   if (request.at("bricks").size() != 1) return explain("One brick is replaced by one.");
   return plan_bricks(state, Json::array({request.at("to")}));
+}
+
+// The bricks that `texts` name. A replicated brick is named by all of its replicas.
+Explained<std::vector<const dht::BrickEntry*>> whole_bricks_named(const Volume& volume, const Json& texts) {
+  std::vector<const dht::BrickEntry*> bricks;
+  std::set<Id> instances;
+  for (const Json& text : texts) {
+    const auto instance = instance_named(volume, text.get<std::string>());
+    if (!instance) return explain(instance.error());
+    instances.insert(instance->id);
+    const dht::BrickEntry* brick = volume.map.brick(instance->brick_id);
+    if (!instance->is_replica || std::ranges::count(bricks, brick) == 0) bricks.push_back(brick);
+  }
+  for (const dht::BrickEntry* brick : bricks) {
+    for (const ReplicaEntry& replica : brick->replicas) {
+      if (!replica.is_leaving && !instances.contains(replica.id))
+        return explain("Nothing was changed: name whole replica sets; " + name_of(replica) + " is missing. " +
+                       "For fewer copies: voldctl volume remove-brick " + volume.map.name +
+                       " replica N BRICK... force.");
+    }
+  }
+  return bricks;
 }
 
 }  // namespace
@@ -73,12 +99,10 @@ Explained<Json> TaskPlanner::plan(const Json& request) const {
     draft.command["force"] = request.value("force", false);
   } else if (op != "volume-rebalance-stop") {
     draft.command["leaving"] = Json::array();
-    for (const Json& text : request.at("bricks")) {
-      const auto brick = brick_named(*volume, text.get<std::string>());
-      if (!brick) return explain(brick.error());
-      draft.named.push_back(*brick);
-      draft.command["leaving"].push_back((*brick)->id.uuid());
-    }
+    auto named = whole_bricks_named(*volume, request.at("bricks"));
+    if (!named) return explain(named.error());
+    draft.named = std::move(*named);
+    for (const dht::BrickEntry* brick : draft.named) draft.command["leaving"].push_back(brick->id.uuid());
   }
   if (const auto known = bricks_.check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
 
@@ -117,8 +141,9 @@ Explained<void> TaskPlanner::plan_forced_removal(Draft& draft) const {
   const std::string instead = "To move its files to the other bricks, say `start` in the place of `force`.";
   if (auto dead = check_dead(draft, instead); !dead) return dead;
   std::string refusal = "The last brick of volume " + volume.map.name + " cannot be removed. Delete the volume.";
-  for (const dht::BrickEntry& host : volume.map.bricks) {
-    if (host.state != dht::BrickState::kActive || std::ranges::find(draft.named, &host) != draft.named.end()) continue;
+  for (const BrickInstance& host : instances_of(volume.map)) {
+    if (is_leaving(host) || host.is_witness || std::ranges::count(draft.named, volume.map.brick(host.brick_id)) != 0)
+      continue;
     Json command = draft.command;
     command["bricks"] = Json::array();
     for (const dht::BrickEntry* lost : draft.named) command["bricks"].push_back(stand_in_beside(volume, host, *lost));
@@ -153,36 +178,39 @@ Explained<void> TaskPlanner::plan_forced_replacement(Draft& draft) const {
 // A brick that cannot be reached from here may still serve others, so its own node is asked too.
 Explained<void> TaskPlanner::check_dead(const Draft& draft, const std::string& instead) const {
   if (!draft.volume.map.started) return {};  // the state machine refuses that
-  for (const dht::BrickEntry* brick : draft.named) {
-    if (answers(draft.live, *brick))
-      return explain("Nothing was changed: brick " + name_of(*brick) +
+  for (const BrickInstance& brick : instances_of(draft.volume.map)) {
+    if (brick.is_witness || std::ranges::count(draft.named, draft.volume.map.brick(brick.brick_id)) == 0) continue;
+    const ReplicaReport report = ReplicaReport::of(serving_entry(brick, draft.live));
+    if (report.answers() && !report.has_view) continue;  // a blank replica has no files
+    if (answers(draft.live, brick))
+      return explain("Nothing was changed: brick " + name_of(brick) +
                      " is up, and `force` gives up the files of a dead one. " + instead);
-    const Peer* owner = draft.state.peer(draft.volume.owners.at(brick->id));
+    const Peer* owner = draft.state.peer(draft.volume.owners.at(brick.id));
     const auto said =
         node_.peers().call(*owner, "GET", "/v1/local/bricks?volume=" + draft.volume.map.name, nullptr, kAskOwnerMs);
-    const Json entry = said ? said->value("bricks", Json::object()).value(brick->id.uuid(), Json()) : Json();
+    const Json entry = said ? said->value("bricks", Json::object()).value(brick.id.uuid(), Json()) : Json();
     if (entry.contains("pid"))
       return explain("Nothing was changed: process " + entry.at("pid").dump() + " on " + owner->name +
-                     " still serves brick " + name_of(*brick) +
+                     " still serves brick " + name_of(brick) +
                      ", and does not answer here. If the brick is lost, unmount its disk and end that process first.");
   }
   return {};
 }
 
 // A node that does not answer is represented by the status of its bricks, each as if it had a disk of its own.
+// A replica set is represented by its primary.
 Explained<void> TaskPlanner::check_room(const Draft& draft, const Volume& after) const {
-  const auto counts = [](const dht::BrickEntry& brick) {
-    return is_leaving(brick) || (!is_gone(brick) && brick.weight != 0);
-  };
+  std::vector<BrickInstance> counted = instances_of(after.map);
+  std::erase_if(counted, [&](const BrickInstance& brick) {
+    if (!is_leaving(brick) && brick.weight == 0) return true;
+    return brick.is_replica && SetStatus::of(*after.map.brick(brick.brick_id), draft.live).primary.id != brick.id;
+  });
   std::map<Id, Json> questions;
-  for (const dht::BrickEntry& brick : after.map.bricks) {
-    if (counts(brick))
-      questions[after.owners.at(brick.id)]["measure"].push_back({{"path", brick.path}, {"leaving", is_leaving(brick)}});
-  }
+  for (const BrickInstance& brick : counted)
+    questions[after.owners.at(brick.id)]["measure"].push_back({{"path", brick.path}, {"leaving", is_leaving(brick)}});
   const BrickPlanner::Answers answered = bricks_.ask_nodes(draft.state, questions);
   std::vector<BrickRoom> rooms;
-  for (const dht::BrickEntry& brick : after.map.bricks) {
-    if (!counts(brick)) continue;
+  for (const BrickInstance& brick : counted) {
     const auto& answer = answered.at(after.owners.at(brick.id));
     if (answer && answer->contains(brick.path)) {
       const Json& disk = answer->at(brick.path);

@@ -24,24 +24,34 @@ uint64_t map_fingerprint(const dht::VolumeMap& map) {
   return XXH3_64bits_withSeed(map.volume.bytes.data(), 16, map.version) ^ XXH3_64bits(map.incarnation.bytes.data(), 16);
 }
 
-bool MapPusher::push(const Volume& volume, const dht::BrickEntry& brick, pid_t pid) {
+bool MapPusher::push(const Volume& volume, const BrickInstance& brick, pid_t pid) {
   LastPush& last = last_[brick.id];
   const uint64_t fingerprint = map_fingerprint(volume.map);
   const bool is_same = last.pid == pid && last.fingerprint == fingerprint;
   if (is_same && last.accepted) return true;
   if (in_flight_.contains(brick.id)) return false;  // if that map is older, this one follows
+  if (is_same && last.of_other_kind) return false;
   if (is_same && boottime_ms() < last.ended_ms + kPushRetryMs) return false;
   last = {pid, fingerprint, false, 0, false};
   start(volume, brick, is_same);
   return false;
 }
 
-void MapPusher::start(const Volume& volume, const dht::BrickEntry& brick, bool is_retry) {
+void MapPusher::start(const Volume& volume, const BrickInstance& brick, bool is_retry) {
   InFlight& push = in_flight_[brick.id];
   push.contact = {volume.map.volume, volume.secret, brick};
   push.map = volume.map.to_json();
   push.is_retry = is_retry;
-  push.result = std::async(std::launch::async, [&push, here = node_address_] {
+  push.result = std::async(std::launch::async, [&push, here = node_address_]() -> Result<void> {
+    if (push.contact.brick.set_version != 0) {
+      const Json status = ask_bricks({push.contact}, kPushTimeoutMs).front();
+      if (!status.value("online", false)) return fail(EHOSTDOWN);
+      // A mount that holds a file of the plain brick would go on writing to it, past the replicas.
+      if (push.contact.brick.is_replica && !status.contains("replica") && status.value("pinned_files", 0U) != 0)
+        return fail(EBUSY);
+      push.of_other_kind = status.contains("replica") != push.contact.brick.is_replica;
+      if (push.of_other_kind) return fail(ERESTART);
+    }
     const auto result = push_map(push.contact, push.map, kPushTimeoutMs);
     // A brick cannot listen at the new address before this node has moved there.
     if (result && push.contact.brick.host == here) push.at_old_address = reports_other_endpoint(push.contact);
@@ -63,6 +73,7 @@ bool MapPusher::collect() {
     last.ended_ms = boottime_ms();
     last.accepted = result.has_value();
     last.at_old_address = push.at_old_address;
+    last.of_other_kind = push.of_other_kind;
     if (!result && !push.is_retry && result.error().code == ESTALE)
       spdlog::error(
           "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
@@ -84,6 +95,11 @@ std::optional<int64_t> MapPusher::accepted_ms(const Id& brick, const dht::Volume
 bool MapPusher::listens_at_old_address(const Id& brick, pid_t pid) const {
   const auto last = last_.find(brick);
   return last != last_.end() && last->second.pid == pid && last->second.at_old_address;
+}
+
+bool MapPusher::is_of_other_kind(const Id& brick, pid_t pid) const {
+  const auto last = last_.find(brick);
+  return last != last_.end() && last->second.pid == pid && last->second.of_other_kind;
 }
 
 }  // namespace voldfs::mgmt

@@ -24,7 +24,7 @@ class MapPusher {
   explicit MapPusher(std::string node_address) : node_address_(std::move(node_address)) {}
 
   // Starts a push if one is due. Returns whether the process `pid` has this map already.
-  bool push(const Volume& volume, const dht::BrickEntry& brick, pid_t pid);
+  bool push(const Volume& volume, const BrickInstance& brick, pid_t pid);
   // Waits briefly for the pushes in flight, and records their results. Returns whether any has ended.
   bool collect();
   bool is_idle() const { return in_flight_.empty(); }
@@ -33,6 +33,8 @@ class MapPusher {
   std::optional<int64_t> accepted_ms(const Id& brick, const dht::VolumeMap& map) const;
   // Whether the process `pid` was found to listen at an earlier address of this node.
   bool listens_at_old_address(const Id& brick, pid_t pid) const;
+  // Whether it was found to serve a plain brick where the map has a replica, or the reverse. It is not sent that map.
+  bool is_of_other_kind(const Id& brick, pid_t pid) const;
 
  private:
   struct LastPush {
@@ -41,6 +43,7 @@ class MapPusher {
     bool accepted = false;
     int64_t ended_ms = 0;
     bool at_old_address = false;
+    bool of_other_kind = false;
   };
   // The push's thread uses this until `result` is ready.
   struct InFlight {
@@ -48,10 +51,11 @@ class MapPusher {
     std::string map;
     bool is_retry = false;
     bool at_old_address = false;
+    bool of_other_kind = false;
     std::future<Result<void>> result;  // last, because its destructor waits for the thread
   };
 
-  void start(const Volume& volume, const dht::BrickEntry& brick, bool is_retry);
+  void start(const Volume& volume, const BrickInstance& brick, bool is_retry);
 
   const std::string node_address_;
   std::map<Id, LastPush> last_;  // by brick

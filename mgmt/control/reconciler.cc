@@ -19,6 +19,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/base/user_text.h"
 #include "mgmt/host/brick_path.h"
+#include "mgmt/host/replica_directory.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
 #include "mgmt/host/hung_disks.h"
@@ -39,6 +40,21 @@ constexpr int64_t kStateGapFactor = 10,
 constexpr int64_t kFarewellMs = 300, kFarewellMaxMs = 3'000;
 
 bool is_brick(const std::string& path) { return ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0; }
+
+bool is_initialized(const BrickInstance& brick) {
+  return brick.is_replica ? is_same_replica(voter_at(brick.path), brick.id) : is_brick(brick.path);
+}
+
+// A founder that was a plain brick is initialized only on that brick. On an empty disk it would found an empty set.
+bool needs_init(const Volume& volume, const BrickInstance& brick) {
+  const bool is_due = volume.converting.contains(brick.id) ? is_brick(brick.path) : !volume.ready.contains(brick.id);
+  return is_due && !is_initialized(brick);
+}
+
+std::string path_in_conf(const std::string& conf) {
+  const size_t at = conf.find("--path=");
+  return at == std::string::npos ? "" : conf.substr(at + 7, conf.find('\n', at) - at - 7);
+}
 
 // Tells a directory from what is seen in its place with another file system mounted, also after a reboot. Empty: there
 // is none.
@@ -169,8 +185,7 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   OwnBricks own, reachable;
   std::vector<std::string> paths;
   for (const auto& [name, volume] : volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!volume->is_held_by(brick, me)) continue;
+    for (const BrickInstance& brick : volume->instances_on(me)) {
       own.push_back({*volume, brick});
       paths.push_back(brick.path);
     }
@@ -179,9 +194,19 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   for (const auto& [volume, brick] : own) {
     if (hung.contains(brick.path))
       note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
-    else reachable.push_back({volume, brick});
+    else if (end_former_founder(brick)) reachable.push_back({volume, brick});
   }
   return reachable;
+}
+
+// The last replica of a set becomes a plain brick under the founder's id. If the founder was on this node too, only
+// that id's flag file leads to its process. Returns true when the file may be overwritten.
+bool Reconciler::end_former_founder(const BrickInstance& brick) {
+  if (brick.is_replica || brick.set_version == 0) return true;
+  const std::string former = path_in_conf(read_file(conf_path(brick.id)).value_or(""));
+  if (former.empty() || former == brick.path) return true;
+  const auto server = find_hung({former}).empty() ? process_of_brick(former) : std::nullopt;
+  return is_current_ && supervisor_.bring_down(brick.id, server, former, /*for_good=*/true);
 }
 
 // Whether this node had a later one, which it wrote for mounts and bricks.
@@ -248,7 +273,7 @@ void Reconciler::write_maps(const Volumes& volumes) {
 }
 
 // A stand-in must not find the note of the brick that it replaces.
-std::string Reconciler::prepared_path(const dht::BrickEntry& brick) const {
+std::string Reconciler::prepared_path(const BrickInstance& brick) const {
   const std::string generation = brick.generation == 0 ? "" : "-" + std::to_string(brick.generation);
   return node_.options().conf_dir + "/bricks/" + brick.id.uuid() + ".prepared" + generation;
 }
@@ -282,32 +307,34 @@ void Reconciler::note_disks(const OwnBricks& bricks) {
   }
 }
 
-std::string Reconciler::conf_text(const Volume& volume, const dht::BrickEntry& brick) const {
+std::string Reconciler::conf_text(const Volume& volume, const BrickInstance& brick) const {
   std::string conf =
       "--path=" + brick.path + "\n--map=" + node_.options().state_dir + "/maps/" + volume.map.name + ".json\n";
-  conf += "--listen=" + endpoint_of(brick) + "\n--brick=" + brick.id.uuid() + "\n";
+  conf += "--listen=" + endpoint_of(brick) + "\n--brick=" + brick.brick_id.uuid() + "\n";
+  if (brick.is_replica) conf += "--replica=" + brick.id.uuid() + "\n";
   if (!brick.unix_socket.empty()) conf += "--unix=" + brick.unix_socket + "\n";
   if (node_.options().map_port) conf += "--map_port=" + std::to_string(node_.options().map_port) + "\n";
   if (const std::string log = supervisor_.log_of(brick.id); !log.empty()) conf += "--log_file=" + log + "\n";
   // Not a moment longer than needed: whoever starts the brick next may find another disk there.
-  if (!volume.ready.contains(brick.id) && !is_brick(brick.path)) conf += "--init\n";
+  if (needs_init(volume, brick)) conf += brick.is_founder() ? "--init\n--first_replica\n" : "--init\n";
   return conf;
 }
 
-void Reconciler::run_brick(const Volume& volume, const dht::BrickEntry& brick) {
+void Reconciler::run_brick(const Volume& volume, const BrickInstance& brick) {
   std::string trouble;
-  if (volume.map.started) {
+  if (volume.should_run(brick)) {
     stopping_since_ms_.erase(brick.id);
     trouble = bring_up(volume, brick);
   } else if (is_current_) {
     bring_down(volume, brick);
   }
   // The brick has been made, whether it runs or not. Without a majority: said again in the next pass.
-  if (volume.ready.contains(brick.id)) {
+  if (volume.ready.contains(brick.id) && !volume.converting.contains(brick.id)) {
     ::unlink(prepared_path(brick).c_str());
-  } else if (is_brick(brick.path) && node_.knowledge().led) {
+  } else if (is_initialized(brick) && node_.knowledge().led) {
     Json made = {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}};
     if (brick.generation != 0) made["generation"] = brick.generation;
+    if (brick.is_replica) made["as_replica"] = true;
     node_.commit(new_command("brick-ready", std::move(made)));
   }
   if (!trouble.empty() || stopping_since_ms_.contains(brick.id)) unsettled_.insert(volume.map.name);
@@ -315,7 +342,7 @@ void Reconciler::run_brick(const Volume& volume, const dht::BrickEntry& brick) {
 }
 
 // Empty: there is none.
-void Reconciler::note_trouble(const dht::BrickEntry& brick, const std::string& trouble) {
+void Reconciler::note_trouble(const BrickInstance& brick, const std::string& trouble) {
   const std::lock_guard lock(mutex_);
   if (!trouble.empty() && troubles_[brick.id] != trouble)
     spdlog::error("brick_not_served id={} reason=\"{}\"", brick.id.uuid(), trouble);
@@ -324,7 +351,7 @@ void Reconciler::note_trouble(const dht::BrickEntry& brick, const std::string& t
 }
 
 // A sentence: why it is down.
-std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& brick) {
+std::string Reconciler::bring_up(const Volume& volume, const BrickInstance& brick) {
   // An earlier release has accepted such paths.
   if (!fits_flag_file(brick.path))
     return "The brick path " + quote_for_message(brick.path) +
@@ -345,13 +372,18 @@ std::string Reconciler::bring_up(const Volume& volume, const dht::BrickEntry& br
     supervisor_.bring_down(brick.id, server, brick.path);
     return "The brick " + brick.path + " is moving to its new address, " + endpoint_of(brick) + ".";
   }
+  if (server && pusher_.is_of_other_kind(brick.id, *server)) {  // it converts its directory when it starts
+    supervisor_.bring_down(brick.id, server, brick.path);
+    stopping_since_ms_[brick.id] = boottime_ms();
+    return "";
+  }
   if (const auto up = supervisor_.keep_up(brick.id, server, brick.path, conf_path(brick.id)); !up) return up.error();
   return "";
 }
 
 // A stand-in has the id, and so the unit, of the lost brick. That unit may still be waiting for the lost disk, with the
 // old flags. Returns true when it has ended.
-bool Reconciler::end_predecessor(const dht::BrickEntry& brick) {
+bool Reconciler::end_predecessor(const BrickInstance& brick) {
   if (brick.generation == 0) return true;
   uint32_t& cleared = cleared_generations_[brick.id];
   if (cleared == brick.generation) return true;
@@ -365,7 +397,7 @@ bool Reconciler::end_predecessor(const dht::BrickEntry& brick) {
 // The directory of a brick that is not known to have been made yet. It is made at most once, on the disk that was there
 // when the volume was made, and noted before anything is put into it: later a missing one is an unmounted disk, which
 // is said and not papered over; nor is what lies under the mount point then taken for it.
-std::string Reconciler::prepare(const dht::BrickEntry& brick) {
+std::string Reconciler::prepare(const BrickInstance& brick) {
   const std::string note = prepared_path(brick);
   const auto noted = read_file(note);
   if (!noted) return "Could not read " + note + ": " + std::strerror(noted.error().code) + ".";
@@ -391,7 +423,7 @@ std::string Reconciler::prepare(const dht::BrickEntry& brick) {
          note;
 }
 
-void Reconciler::bring_down(const Volume& volume, const dht::BrickEntry& brick) {
+void Reconciler::bring_down(const Volume& volume, const BrickInstance& brick) {
   const auto server = locks_.process_of_brick(brick.path);
   if (server) {
     const int64_t now = boottime_ms();
@@ -422,8 +454,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
   std::set<std::string> served;  // by one of these, even where a stray was before
   for (const auto& [name, volume] : state.volumes) {
     files_by_id.insert(volume->map.volume.uuid() + ".secret");
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!volume->is_held_by(brick, me)) continue;
+    for (const BrickInstance& brick : volume->instances_on(me)) {
       bricks.insert(brick.id);
       files_by_id.insert(volume->map.volume.uuid() + ".keyring");
       served.insert(brick.path);
@@ -447,9 +478,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
       spdlog::warn("stray_brick_not_read path={} error={}", file.path().string(), text.error().code);
       continue;
     }
-    const std::string conf = text.value_or("");
-    const size_t at = conf.find("--path=");
-    const std::string path = at == std::string::npos ? "" : conf.substr(at + 7, conf.find('\n', at) - at - 7);
+    const std::string path = path_in_conf(text.value_or(""));
     if (!find_hung({path}).empty()) continue;
     const auto server = served.contains(path) ? std::nullopt : locks_.process_of_brick(path);
     if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;

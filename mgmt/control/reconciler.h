@@ -41,7 +41,7 @@ class Reconciler {
   using Volumes = std::map<std::string, VolumePtr, std::less<>>;
   struct OwnBrick {
     const Volume& volume;
-    const dht::BrickEntry& brick;
+    BrickInstance brick;
   };
   using OwnBricks = std::vector<OwnBrick>;
 
@@ -49,6 +49,7 @@ class Reconciler {
   void pass();
   Volumes changed_volumes(const ClusterState& state) const;
   OwnBricks reachable_bricks(const Volumes& volumes);
+  bool end_former_founder(const BrickInstance& brick);
   bool is_outdated(const dht::VolumeMap& map) const;
   void write_maps(const Volumes& volumes);
   void write_confs(const OwnBricks& bricks);
@@ -58,17 +59,17 @@ class Reconciler {
   void write_authority();
   void tell_first_port(const ClusterState& state);
   void note_disks(const OwnBricks& bricks);
-  void run_brick(const Volume& volume, const dht::BrickEntry& brick);
-  void note_trouble(const dht::BrickEntry& brick, const std::string& trouble);
-  std::string bring_up(const Volume& volume, const dht::BrickEntry& brick);
-  bool end_predecessor(const dht::BrickEntry& brick);
-  std::string prepare(const dht::BrickEntry& brick);
-  void bring_down(const Volume& volume, const dht::BrickEntry& brick);
-  std::string conf_text(const Volume& volume, const dht::BrickEntry& brick) const;
+  void run_brick(const Volume& volume, const BrickInstance& brick);
+  void note_trouble(const BrickInstance& brick, const std::string& trouble);
+  std::string bring_up(const Volume& volume, const BrickInstance& brick);
+  bool end_predecessor(const BrickInstance& brick);
+  std::string prepare(const BrickInstance& brick);
+  void bring_down(const Volume& volume, const BrickInstance& brick);
+  std::string conf_text(const Volume& volume, const BrickInstance& brick) const;
   void tell_bricks(const OwnBricks& bricks);
   void remove_strays(const ClusterState& state);
   std::string conf_path(const Id& brick) const;
-  std::string prepared_path(const dht::BrickEntry& brick) const;
+  std::string prepared_path(const BrickInstance& brick) const;
 
   Node& node_;
   Supervisor supervisor_;                         // the thread's

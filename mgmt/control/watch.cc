@@ -41,6 +41,7 @@ void Watch::run() {
     const auto state = node_.state();
     if (state->cluster.is_none()) continue;
     look_at_bricks(*state);
+    replicas_.look(*state);
     look_at_majority();
     look_at_place(*state);
     if (node_.leading()) tasks_.look(*state);
@@ -60,22 +61,21 @@ void Watch::look_at_bricks(const ClusterState& state) {
   const BrickProcesses locks = BrickProcesses::look();
   std::vector<std::string> paths;
   for (const auto& [name, volume] : state.volumes)
-    for (const dht::BrickEntry& brick : volume->map.bricks)
-      if (volume->is_held_by(brick, me)) paths.push_back(brick.path);
+    for (const BrickInstance& brick : volume->instances_on(me)) paths.push_back(brick.path);
   const std::set<std::string> hung = find_hung(paths);
   std::map<Id, Brick> now;
   for (const auto& [name, volume] : state.volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!volume->is_held_by(brick, me)) continue;
+    for (const BrickInstance& brick : volume->instances_on(me)) {
       const auto known = bricks_.find(brick.id);
-      if (known == bricks_.end() && !volume->map.started) continue;  // nobody waits for it
+      if (known == bricks_.end() && !volume->should_run(brick)) continue;  // nobody waits for it
       if (hung.contains(brick.path)) {                               // a look at it would block this thread
         if (known != bricks_.end()) now.insert(*known);
         continue;
       }
       Brick seen = known == bricks_.end() ? Brick{boottime_ms(), false, false} : known->second;
       const bool was = std::exchange(seen.served, locks.process_of_brick(brick.path).has_value());
-      const bool never_came = !seen.served && volume->map.started && boottime_ms() - seen.first_look_ms > kPatienceMs;
+      const bool never_came =
+          !seen.served && volume->should_run(brick) && boottime_ms() - seen.first_look_ms > kPatienceMs;
       Json data = {{"brick", brick.id.uuid()}, {"volume", name}, {"path", brick.path}};
       // A disk that has been unmounted has no fault, and is not back before the brick serves from it.
       const DiskHealth disk = disk_health(brick.path);
@@ -89,11 +89,11 @@ void Watch::look_at_bricks(const ClusterState& state) {
         events_.seen("brick.up", data);
       } else if (!seen.told && ((was && !seen.served) || never_came)) {
         seen.told = true;
-        data["expected"] = !volume->map.started;
+        data["expected"] = !volume->should_run(brick);
         if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) data["reason"] = trouble->second;
         events_.seen("brick.down", std::move(data));
       }
-      if (seen.served || volume->map.started) now[brick.id] = seen;
+      if (seen.served || volume->should_run(brick)) now[brick.id] = seen;
     }
   }
   bricks_ = std::move(now);

@@ -8,13 +8,14 @@
 #include "brick/base/disk_health.h"
 #include "mgmt/control/events.h"
 #include "mgmt/control/reconciler.h"
+#include "mgmt/control/replica_watch.h"
 #include "mgmt/control/task_watch.h"
 
 namespace voldfs::mgmt {
 
 // Looks once a second at what no command tells of, and makes events of it: bricks of this node that came or went,
 // their disks' health, the majority lost or back, peers that fell silent (the leader's word). The leader gives the
-// place of a voter that stays silent to a stand-by, and runs the TaskWatch.
+// place of a voter that stays silent to a stand-by, and runs the TaskWatch. Every node runs the ReplicaWatch.
 class Watch {
  public:
   Watch(Node& node, Reconciler& reconciler, Events& events);
@@ -47,6 +48,7 @@ class Watch {
   std::map<Id, Silence> silent_;  // as the leader sees it
   int64_t peers_next_ms_ = 0;
   TaskWatch tasks_{node_, events_};
+  ReplicaWatch replicas_{node_, events_};
 
   std::mutex mutex_;
   std::condition_variable wake_;  // with mutex_

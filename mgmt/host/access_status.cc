@@ -6,6 +6,8 @@
 
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/examine.h"
+#include "mgmt/host/examine_sets.h"
+#include "mgmt/host/status_fields.h"
 #include "mgmt/state/options.h"
 
 namespace voldfs::mgmt {
@@ -30,8 +32,9 @@ std::set<std::string> hosts_of_mounts(const Json& bricks, bool (*is_wanted)(cons
 // A brick that is down or older, or a mount that has not come back after a restart, may hide a clear connection.
 bool all_know_tls(const Json& bricks) {
   return std::ranges::all_of(bricks, [](const Json& live) {
-    return live.contains("encryption") &&
-           std::ranges::all_of(live.at("clients"), [](const Json& client) { return client.value("knows_tls", false); });
+    return live.contains("encryption") && std::ranges::all_of(member_of(live, "clients"), [](const Json& client) {
+             return client.value("knows_tls", false);
+           });
   });
 }
 
@@ -53,8 +56,7 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
 
 void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, AccessReport& report) {
   Json bricks = Json::array();
-  for (const dht::BrickEntry& brick : map.bricks) {
-    if (is_gone(brick)) continue;
+  for (const BrickInstance& brick : instances_of(map)) {
     bricks.push_back(all_bricks.value(brick.id.uuid(), Json::object()));
     examine_rules(map, brick, bricks.back(), report.findings);
   }
@@ -98,8 +100,11 @@ std::set<std::string> mounts_with_previous_secret(const Json& bricks) {
   return hosts_of_mounts(bricks, [](const Json& client) { return client.value("previous_secret", false); });
 }
 
-AccessReport examine_access(const ClusterState& state) {
-  return examine_access(state, ask_by_id(contacts_of(state, "all"), kAskAccessMs));
+AccessReport examine_volumes(const ClusterState& state) {
+  const Json bricks = ask_by_id(contacts_of(state, "all"), kAskAccessMs);
+  AccessReport report = examine_access(state, bricks);
+  for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
+  return report;
 }
 
 AccessReport examine_access(const ClusterState& state, const Json& bricks) {

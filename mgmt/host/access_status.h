@@ -24,8 +24,9 @@ struct AccessReport {
   Json advice = Json::array();    // [{what, mend}]; these are no faults
 };
 
-// The doctor's view of all started volumes. The first form asks their bricks, which takes up to two seconds.
-AccessReport examine_access(const ClusterState& state);
+// The doctor's view of all started volumes.
 AccessReport examine_access(const ClusterState& state, const Json& bricks);
+// The same with the findings of examine_sets(). It asks the bricks, which takes up to two seconds.
+AccessReport examine_volumes(const ClusterState& state);
 
 }  // namespace voldfs::mgmt

@@ -5,10 +5,12 @@
 #include <cerrno>
 #include <ctime>
 #include <future>
+#include <system_error>
 
 #include "brick/base/clock.h"
 #include "brick/base/json_input.h"
 #include "brick/client/connection.h"
+#include "mgmt/host/status_fields.h"
 #include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
@@ -21,7 +23,7 @@ constexpr size_t kAskedAtOnce = 32;
 
 client::BrickAddress address_of(const BrickContact& contact) {
   client::BrickAddress address;
-  address.brick = contact.brick.id;
+  address.brick = contact.brick.brick_id;
   address.ordinal = contact.brick.ordinal;
   address.host = contact.brick.host;
   address.port = contact.brick.port;
@@ -71,6 +73,8 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail
                                                         {"secret_id", "secret_id"},
                                                         {"previous_secret_until", "rotation_ends"},
                                                         {"file_system", "file_system"},
+                                                        {"adopting", "adopting"},
+                                                        {"replica", "replica"},
                                                         {"mover", "mover"}};
   for (const auto& [theirs, ours] : fields) {
     if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
@@ -119,6 +123,19 @@ Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_
   const auto bytes = std::as_bytes(std::span(map));
   const auto put = client::ask(address_of(brick), options_of(brick, timeout_ms), wire::Op::kMapPut, bytes);
   return put ? Result<void>{} : fail(put.error());
+}
+
+Explained<void> command_replica(const BrickContact& replica, const json& command, uint32_t timeout_ms) {
+  const std::string text = command.dump(), name = replica.brick.node + ":" + replica.brick.path;
+  const auto answer = client::ask(address_of(replica), options_of(replica, timeout_ms), wire::Op::kReplicaCommand,
+                                  std::as_bytes(std::span(text)));
+  if (!answer && answer.error().code == EACCES && std::time(nullptr) < replica.previous_until)
+    return command_replica({replica.volume, replica.previous_secret, replica.brick}, command, timeout_ms);
+  if (!answer)
+    return explain("Brick " + name + " does not answer: " + std::generic_category().message(answer.error().code) + ".");
+  const json reply = parse_json_or_null({reinterpret_cast<const char*>(answer->data()), answer->size()}, kSmallJson);
+  if (!reply.is_object()) return explain("The answer of brick " + name + " cannot be read.");
+  return reply.contains("error") ? explain(text_in(reply, "error")) : Explained<void>();
 }
 
 }  // namespace voldfs::mgmt

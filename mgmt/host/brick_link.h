@@ -8,7 +8,7 @@
 #include "brick/base/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
-#include "dht/map/volume_map.h"
+#include "mgmt/state/brick_instance.h"
 
 // What management says to bricks themselves, over their unix socket or TCP, with the volume's secret: so it works in
 // either direction with every voldmgmt dead. Any thread.
@@ -17,7 +17,7 @@ namespace voldfs::mgmt {
 struct BrickContact {
   Id volume;
   std::string secret;  // 64 hexadecimal digits
-  dht::BrickEntry brick;
+  BrickInstance brick;
   // Until that time, in seconds since 1970, a brick that has missed a rotation is asked for its status with this one.
   std::string previous_secret{};
   int64_t previous_until = 0;
@@ -43,5 +43,8 @@ std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, 
 // Hands the brick a map, which it keeps if it is newer than its own, and tells its clients of.
 // ESTALE: its own is newer, or neither descends from the other.
 Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_t timeout_ms);
+
+// Gives a replica a command (kReplicaCommand). The error is its refusal, or says that it does not answer.
+Explained<void> command_replica(const BrickContact& replica, const nlohmann::json& command, uint32_t timeout_ms);
 
 }  // namespace voldfs::mgmt

@@ -6,8 +6,8 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
   std::vector<BrickContact> contacts;
   for (const auto& [name, volume] : state.volumes) {
     if ((!wanted.empty() && wanted != "all" && wanted != name) || !volume->map.started) continue;
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!is_gone(brick) && (!peers || peers->contains(volume->owners.at(brick.id))))
+    for (const BrickInstance& brick : instances_of(volume->map)) {
+      if (!peers || peers->contains(volume->owners.at(brick.id)))
         contacts.push_back({volume->map.volume, volume->secret, brick, volume->previous.secret, volume->previous.until});
     }
   }
@@ -16,8 +16,8 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
 
 std::vector<BrickContact> contacts_of(const Volume& volume) {
   std::vector<BrickContact> contacts;
-  for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (volume.map.started && !is_gone(brick))
+  for (const BrickInstance& brick : instances_of(volume.map)) {
+    if (volume.map.started)
       contacts.push_back({volume.map.volume, volume.secret, brick, volume.previous.secret, volume.previous.until});
   }
   return contacts;

@@ -5,7 +5,7 @@
 
 namespace voldfs::mgmt {
 
-// The bricks of the started volumes: of all, or of the one named. Those of `peers` alone, if it is given.
+// The instances of the started volumes: of all, or of the one named. Those of `peers` alone, if it is given.
 std::vector<BrickContact> contacts_of(const ClusterState& state, const std::string& volume,
                                       const std::set<Id>* peers = nullptr);
 // Those of one volume; none if it is stopped. Gone bricks are always left out.

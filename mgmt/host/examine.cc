@@ -15,6 +15,8 @@
 #include "brick/base/json_input.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
+#include "mgmt/host/replica_directory.h"
+#include "mgmt/host/set_status.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/files.h"
 #include "mgmt/host/brick_link.h"
@@ -42,10 +44,7 @@ class Examination {
     examine_files();
     examine_address();
     for (const auto& [name, volume] : state_.volumes) {
-      for (const dht::BrickEntry& brick : volume->map.bricks) {
-        const auto owner = volume->owners.find(brick.id);
-        if (owner != volume->owners.end() && owner->second == options_.node) examine_brick(volume, brick);
-      }
+      for (const BrickInstance& brick : volume->instances_on(options_.node)) examine_brick(volume, brick);
     }
     return std::move(findings_);
   }
@@ -57,12 +56,12 @@ class Examination {
 
   void examine_files();
   void examine_address();
-  void examine_brick(const VolumePtr& volume, const dht::BrickEntry& brick);
-  bool examine_directory(const Volume& volume, const dht::BrickEntry& brick, const std::string& name);
-  void examine_process(const Volume& volume, const dht::BrickEntry& brick, const std::string& name);
-  void examine_port(const dht::BrickEntry& brick, const std::string& name, bool served);
-  void examine_map(const VolumePtr& volume, const dht::BrickEntry& brick, const std::string& name);
-  void examine_task(const Volume& volume, const dht::BrickEntry& brick, const std::string& name);
+  void examine_brick(const VolumePtr& volume, const BrickInstance& brick);
+  bool examine_directory(const Volume& volume, const BrickInstance& brick, const std::string& name);
+  void examine_process(const Volume& volume, const BrickInstance& brick, const std::string& name);
+  void examine_port(const BrickInstance& brick, const std::string& name, bool served);
+  void examine_map(const VolumePtr& volume, const BrickInstance& brick, const std::string& name);
+  void examine_task(const Volume& volume, const BrickInstance& brick, const std::string& name);
 
   const ClusterState& state_;
   const ExamineOptions& options_;
@@ -132,9 +131,13 @@ void Examination::examine_address() {
             ". Where that is refused for want of a majority, start the daemon where it was before, and say it then.");
 }
 
-void Examination::examine_brick(const VolumePtr& volume, const dht::BrickEntry& brick) {
+void Examination::examine_brick(const VolumePtr& volume, const BrickInstance& brick) {
   const std::string name = "Brick " + brick.node + ":" + brick.path + " of volume " + volume->map.name;
   if (!volume->ready.contains(brick.id) && !volume->map.started) return;  // not made yet
+  if (volume->offline.contains(brick.id))
+    return say("warning", "bricks", name + ": reset-brick has stopped it.",
+               "When its disk is ready: voldctl volume reset-brick " + volume->map.name + " " + name_of(brick) + " " +
+                   name_of(brick) + " commit");
   if (!find_hung({brick.path}).empty())
     return say("error", "bricks", name + ": its disk does not answer.",
                "Look at the kernel's log (dmesg). The brick is neither started nor stopped until it does.");
@@ -147,7 +150,7 @@ void Examination::examine_brick(const VolumePtr& volume, const dht::BrickEntry& 
   examine_task(*volume, brick, name);
 }
 
-void Examination::examine_task(const Volume& volume, const dht::BrickEntry& brick, const std::string& name) {
+void Examination::examine_task(const Volume& volume, const BrickInstance& brick, const std::string& name) {
   if (!volume.map.has_running_task()) return;
   const std::string status = "voldctl volume rebalance " + volume.map.name + " status";
   const std::string commit =
@@ -158,6 +161,7 @@ void Examination::examine_task(const Volume& volume, const dht::BrickEntry& bric
                                       : "When `" + status + "` says completed: " + commit);
   if (!volume.map.started) return;
   const Json live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).front();
+  if (brick.is_replica && !ReplicaReport::of(live).serves) return;  // only the primary has a mover
   const MoverStatus mover = MoverStatus::of(brick, live, volume.map.task->id);
   const std::string task = std::string("the task ") + to_string(volume.map.task->kind);
   if (mover.state == TaskState::kNotStarted)
@@ -171,7 +175,7 @@ void Examination::examine_task(const Volume& volume, const dht::BrickEntry& bric
 }
 
 // False: there is nothing more to look at.
-bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry& brick, const std::string& name) {
+bool Examination::examine_directory(const Volume& volume, const BrickInstance& brick, const std::string& name) {
   struct stat st {};
   if (::stat(brick.path.c_str(), &st) != 0) {
     say("error", "bricks", name + ": its directory is missing (" + std::strerror(errno) + ").",
@@ -186,15 +190,20 @@ bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry&
           name + ": the directory is no brick (" + brick.path +
               "/.voldfs/brick.json: " + std::strerror(identity.error().code) + ").",
           "Is another disk, or none, mounted there? With the right disk there, the brick starts by itself. "
-          "If that is lost: voldbrick(8), A LOST DISK.");
+          "If that is lost: " +
+              std::string(brick.is_replica ? "voldctl volume reset-brick." : "voldbrick(8), A LOST DISK."));
     return false;
   }
   const Json json = parse_json_or_null(*identity, kSmallJson);
   const bool has_id = json.contains("brick") && json.at("brick").is_string();
-  if (!has_id || json.value("brick", "") != brick.id.uuid())
+  if (!has_id || json.value("brick", "") != brick.brick_id.uuid())
     say("error", "bricks",
         name + ": the directory holds another brick (" +
-            (has_id ? json.value("brick", "?") : "damaged brick.json") + ", not " + brick.id.uuid() + ").",
+            (has_id ? json.value("brick", "?") : "damaged brick.json") + ", not " + brick.brick_id.uuid() + ").",
+        "Mount the disk that belongs there.");
+  else if (const Id voter = voter_at(brick.path);
+           brick.is_replica && !voter.is_none() && !is_same_replica(voter, brick.id))
+    say("error", "bricks", name + ": the directory holds another replica of its set.",
         "Mount the disk that belongs there.");
   struct statvfs space {};
   if (::statvfs(brick.path.c_str(), &space) == 0) {
@@ -208,6 +217,7 @@ bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry&
       say("warning", "bricks", name + ": fewer than 5 % of its inodes are free.",
           "New files go to other bricks. Remove files, or make the file system anew with more inodes.");
   }
+  if (brick.is_witness) return true;
   char value[64];
   const int failed = ::getxattr(brick.path.c_str(), kRootAttribute, value, sizeof value) < 0 ? errno : 0;
   if (failed == ENOTSUP || failed == EOPNOTSUPP)
@@ -224,7 +234,7 @@ bool Examination::examine_directory(const Volume& volume, const dht::BrickEntry&
   return true;
 }
 
-void Examination::examine_process(const Volume& volume, const dht::BrickEntry& brick, const std::string& name) {
+void Examination::examine_process(const Volume& volume, const BrickInstance& brick, const std::string& name) {
   const auto server = process_of_brick(brick.path);
   const auto trouble = options_.troubles.find(brick.id);
   if (trouble != options_.troubles.end())
@@ -264,7 +274,7 @@ bool in_ranges(const std::string& list, uint16_t port) {
   return false;
 }
 
-void Examination::examine_port(const dht::BrickEntry& brick, const std::string& name, bool served) {
+void Examination::examine_port(const BrickInstance& brick, const std::string& name, bool served) {
   const std::string port = std::to_string(brick.port);
   const auto [at, is_new] = listened_.try_emplace(brick.host);
   if (is_new) at->second = listened_ports(brick.host);
@@ -289,18 +299,18 @@ void Examination::examine_port(const dht::BrickEntry& brick, const std::string& 
 }
 
 // The map that a running brick has; empty: it does not answer.
-std::string map_of(const Volume& volume, const dht::BrickEntry& brick) {
+std::string map_of(const Volume& volume, const BrickInstance& brick) {
   client::ClientOptions options;
   options.volume = volume.map.volume;
   options.connect_timeout_ms = kMapTimeoutMs;
   const std::string secret = from_hex(volume.secret).value_or("");
   options.secret.assign(secret.begin(), secret.end());
-  const auto answer =
-      client::ask({brick.id, brick.ordinal, brick.host, brick.port, brick.unix_socket}, options, wire::Op::kMapGet);
+  const auto answer = client::ask({brick.brick_id, brick.ordinal, brick.host, brick.port, brick.unix_socket}, options,
+                                  wire::Op::kMapGet);
   return answer ? std::string(reinterpret_cast<const char*>(answer->data()), answer->size()) : "";
 }
 
-void Examination::examine_map(const VolumePtr& volume, const dht::BrickEntry& brick, const std::string& name) {
+void Examination::examine_map(const VolumePtr& volume, const BrickInstance& brick, const std::string& name) {
   std::string text = map_of(*volume, brick);
   if (text.empty()) text = read_file(brick.path + "/.voldfs/map.json").value_or("");
   const auto map = dht::VolumeMap::parse(text);

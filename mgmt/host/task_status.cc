@@ -3,30 +3,14 @@
 #include <algorithm>
 
 #include "brick/base/user_text.h"
+#include "mgmt/host/set_status.h"
+#include "mgmt/host/status_fields.h"
 
 namespace voldfs::mgmt {
 
 namespace {
 
 constexpr size_t kWaitingNamedMax = 10;  // of each brick, in a refusal
-
-const Json& member_of(const Json& object, const char* key) {
-  static const Json none;
-  const auto found = object.find(key);
-  return found == object.end() ? none : *found;
-}
-
-std::optional<uint64_t> count_in(const Json& object, const char* key) {
-  const Json& value = member_of(object, key);
-  if (!value.is_number() || value.get<double>() < 0 || value.get<double>() > static_cast<double>(INT64_MAX))
-    return std::nullopt;
-  return value.get<uint64_t>();
-}
-
-std::string text_in(const Json& object, const char* key) {
-  const Json& value = member_of(object, key);
-  return value.is_string() ? value.get<std::string>() : "";
-}
 
 Json json_of(const std::optional<uint64_t>& number) { return number ? Json(*number) : Json(); }
 
@@ -79,6 +63,11 @@ MoverStatus MoverStatus::of(const dht::BrickEntry& brick, const Json& live, cons
   status.path = brick.path;
   status.leaving = is_leaving(brick);
   if (member_of(live, "online") != true) return status;
+  const auto primary = std::ranges::find(brick.replicas, ReplicaReport::of(live).id, &ReplicaEntry::id);
+  if (primary != brick.replicas.end()) {
+    status.node = primary->node;
+    status.path = primary->path;
+  }
   status.unclean = member_of(live, "unclean") == true;
   status.state = TaskState::kNotStarted;
   const Json& mover = member_of(live, "mover");
@@ -109,7 +98,7 @@ TaskStatus TaskStatus::of(const dht::VolumeMap& map, const TaskNotes& notes, con
   TaskStatus status{*map.task, notes, {}};
   for (const dht::BrickEntry& brick : map.bricks) {
     if (is_gone(brick)) continue;
-    MoverStatus mover = MoverStatus::of(brick, member_of(bricks, brick.id.uuid().c_str()), map.task->id);
+    MoverStatus mover = MoverStatus::of(brick, serving_entry(brick, bricks), map.task->id);
     // A brick may have been restarted or added since the task ended.
     if (!map.task->running && mover.state != TaskState::kDown && mover.state != TaskState::kCompleted)
       mover.state = notes.completed ? TaskState::kCompleted : TaskState::kStopped;

@@ -50,6 +50,15 @@ Explained<Id> peer_of(ClusterState& state, const dht::BrickEntry& brick) {
   return peer.id;
 }
 
+// Whether the backup's `volume` has this instance of a later map, in the same directory. A brick's own id moves to
+// another directory with a stand-in, and with the last replica of a set.
+bool is_placed_in(const Volume& volume, const BrickInstance& instance) {
+  if (!volume.owners.contains(instance.id)) return false;
+  const dht::BrickEntry* then = volume.map.brick(instance.brick_id);
+  return then && then->generation == instance.generation &&
+         (instance.id != instance.brick_id || then->set_version == instance.set_version);
+}
+
 // The peer that holds a brick which the backup's `volume` does not have yet, or has at another place.
 Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::VolumeMap& grown,
                        const dht::BrickEntry& brick, const ClusterState& known) {
@@ -57,9 +66,8 @@ Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::Vo
     backup.peers.try_emplace(present->id, *present);
     return present->id;
   }
-  for (const dht::BrickEntry& other : grown.bricks) {  // the node may have had another name then
-    const dht::BrickEntry* then = volume.map.brick(other.id);
-    if (other.node == brick.node && volume.owners.contains(other.id) && then->generation == other.generation)
+  for (const BrickInstance& other : instances_of(grown)) {  // the node may have had another name then
+    if (other.node == brick.node && is_placed_in(volume, other))
       return volume.owners.at(other.id);
   }
   return peer_of(backup, brick);
@@ -68,8 +76,8 @@ Explained<Id> owner_of(ClusterState& backup, const Volume& volume, const dht::Vo
 // A volume that was deleted since the backup has left its port to the added brick.
 Explained<void> check_port(const ClusterState& backup, const std::string& volume, const dht::BrickEntry& added) {
   for (const auto& [name, other] : backup.volumes) {
-    for (const dht::BrickEntry& brick : other->map.bricks) {
-      if (name == volume || is_gone(brick) || brick.host != added.host || brick.port != added.port) continue;
+    for (const BrickInstance& brick : instances_of(other->map)) {
+      if (name == volume || brick.host != added.host || brick.port != added.port) continue;
       return explain(
           "Nothing was changed: since the backup, volume " + volume + " has got the brick " + added.node + ":" +
           added.path + ", with the port that volume " + name +
@@ -84,14 +92,14 @@ bool is_further(const dht::VolumeMap& found, const dht::VolumeMap& kept) {
   const uint32_t epoch = found.newest_layout().epoch(), kept_epoch = kept.newest_layout().epoch();
   if (epoch != kept_epoch) return epoch > kept_epoch;
   if (found.task.has_value() != kept.task.has_value()) return found.task.has_value();
-  return needs_growth_format(found) && found.version > kept.version;
+  return format_of_map(found) != 0 && found.version > kept.version;
 }
 
 // Notes the brick's map in `grown`, by volume, if the volume has changed since its creation, and further than in the
 // map that is there.
 void note_growth(const std::string& brick, Json& grown) {
   const auto map = dht::read_map_file(brick + "/.voldfs/map.json");
-  if (!map || (map->layouts.size() < 2 && !needs_growth_format(*map))) return;
+  if (!map || (map->layouts.size() < 2 && format_of_map(*map) == 0)) return;
   Json& noted = grown[map->volume.uuid()];
   const auto before = dht::VolumeMap::parse(noted.dump());
   if (!before || is_further(*map, *before)) noted = Json::parse(map->to_json());
@@ -102,23 +110,24 @@ void note_growth(const std::string& brick, Json& grown) {
 Explained<void> keep_brick(ClusterState& backup, const Volume& original, Volume& volume, const dht::VolumeMap& grown,
                            const dht::BrickEntry& brick, const ClusterState& known, const Volume* present) {
   const dht::BrickEntry* then = original.map.brick(brick.id);
-  const bool has_place = then && then->generation >= brick.generation;
+  const bool has_place = then && then->generation >= brick.generation && then->set_version >= brick.set_version;
   dht::BrickEntry& entry = volume.map.bricks.emplace_back(has_place ? *then : brick);
   entry.weight = brick.weight;
   entry.state = brick.state;
-  if (is_gone(brick)) {
-    volume.owners.erase(brick.id);
-    volume.ready.erase(brick.id);
-    return {};
+  if (has_place && !is_gone(brick)) return {};
+  if (then) {
+    for (const BrickInstance& former : instances_of(*then)) volume.forget(former.id);
   }
-  if (has_place) return {};
-  if (auto free = check_port(backup, original.map.name, brick); !free) return free;
-  const auto owner = owner_of(backup, original, grown, brick, known);
-  if (!owner) return explain("Volume " + original.map.name + ": " + owner.error());
-  volume.owners[brick.id] = *owner;
-  // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
-  if (present && present->map.brick(brick.id) && !present->ready.contains(brick.id)) volume.ready.erase(brick.id);
-  else volume.ready.insert(brick.id);
+  for (const BrickInstance& instance : instances_of(brick)) {
+    if (auto free = check_port(backup, original.map.name, instance); !free) return free;
+    const auto owner = owner_of(backup, original, grown, instance, known);
+    if (!owner) return explain("Volume " + original.map.name + ": " + owner.error());
+    const Id& id = instance.id;
+    volume.owners[id] = *owner;
+    // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
+    if (!present || !present->owners.contains(id) || present->ready.contains(id)) volume.ready.insert(id);
+    if (present && present->converting.contains(id)) volume.converting.insert(id);
+  }
   return {};
 }
 
@@ -163,8 +172,7 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
   }
   for (auto& [name, volume] : state.volumes) {
     auto whole = std::make_shared<Volume>(*volume);
-    for (const dht::BrickEntry& brick : whole->map.bricks) {
-      if (is_gone(brick)) continue;
+    for (const BrickInstance& brick : instances_of(whole->map)) {
       const auto owner = peer_of(state, brick);
       if (!owner) return explain("Volume " + name + ": " + owner.error());
       whole->owners[brick.id] = *owner;
@@ -225,6 +233,10 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
   volume->map.bricks.clear();
   for (const dht::BrickEntry& brick : grown.bricks) {
     if (auto done = keep_brick(backup, original, *volume, grown, brick, known, present); !done) return done;
+  }
+  // A founder that has been initialized since the backup must not found its set again on an empty disk.
+  for (const BrickInstance& instance : instances_of(volume->map)) {
+    if (instance.is_founder() && (!present || present->ready.contains(instance.id))) volume->ready.insert(instance.id);
   }
   if (grown.task && grown.task != original.map.task) {
     volume->map.task = grown.task;

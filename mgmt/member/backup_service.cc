@@ -35,7 +35,10 @@ bool is_still_used(const ClusterState& backup, const Json& asked, const Json& pa
     const Id id = Id::parse(each.at("brick").get<std::string>()).value_or(Id{});
     for (const auto& [name, volume] : backup.volumes) {
       const dht::BrickEntry* brick = volume->map.brick(id);
-      if (brick && !is_gone(*brick) && brick->generation == each.at("generation")) return true;
+      if (!brick || brick->generation != each.at("generation")) continue;
+      for (const BrickInstance& instance : instances_of(*brick)) {
+        if (each.at("instance") == instance.id.uuid() && path == instance.path) return true;
+      }
     }
   }
   return false;
@@ -85,14 +88,14 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     }
     const auto missing = compare_with_bricks(*backup, made);
     if (!missing) return explain(missing.error());
-    const bool is_newer =
-        std::ranges::any_of(backup->volumes, [](const auto& entry) { return needs_growth_format(entry.second->map); });
-    const std::string older =
-        is_newer && known->commands_format < kFormatOfGrowth ? peers_.find_older_than(kFormatOfGrowth) : "";
+    uint32_t format = 0;
+    for (const auto& [name, volume] : backup->volumes) format = std::max(format, format_of_map(volume->map));
+    const std::string older = known->commands_format < format ? peers_.find_older_than(format) : "";
     if (!older.empty())
       return explain(
-          "Nothing was changed: a volume of the backup has been rebalanced or has a replaced brick, and peer " + older +
-          " runs an older voldmgmt, or does not answer. Update voldmgmt there, or start it.");
+          "Nothing was changed: a volume of the backup has replicas, has been rebalanced or has a replaced brick, and "
+          "peer " +
+          older + " runs an older voldmgmt, or does not answer. Update voldmgmt there, or start it.");
     auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
     if (result && !missing->empty()) (*result)["away"] = *missing;
     return result;
@@ -116,13 +119,13 @@ Explained<Json> BackupService::compare_with_bricks(ClusterState& backup, int64_t
   const auto known = local_.state();
   std::map<const Peer*, Json> bricks;
   for (const auto& [name, volume] : backup.volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (is_gone(brick)) continue;
+    for (const BrickInstance& brick : instances_of(volume->map)) {
       const Peer* holder = known->peer(volume->owners.at(brick.id));
       if (!holder) holder = known->peer_named(brick.node);  // a backup made from bricks has peer ids of its own
       if (holder)
         bricks[holder].push_back({{"path", brick.path},
-                                  {"brick", brick.id.uuid()},
+                                  {"brick", brick.brick_id.uuid()},
+                                  {"instance", brick.id.uuid()},
                                   {"generation", brick.generation},
                                   {"made", volume->ready.contains(brick.id)}});
     }
@@ -222,10 +225,8 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, co
   }
   Json own_bricks = Json::array();
   for (const auto& [name, volume] : backup.volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->is_held_by(brick, self->id))
-        own_bricks.push_back({{"path", brick.path}, {"brick", brick.id.uuid()}, {"made", false}});
-    }
+    for (const BrickInstance& brick : volume->instances_on(self->id))
+      own_bricks.push_back({{"path", brick.path}, {"brick", brick.brick_id.uuid()}, {"made", false}});
   }
   const Json found = look_for_bricks(own_bricks);
   keep_secrets_of_bricks(backup, made, found.value("secrets", Json::object()));

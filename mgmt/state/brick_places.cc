@@ -1,5 +1,7 @@
 #include "mgmt/state/brick_places.h"
 
+#include <algorithm>
+
 namespace voldfs::mgmt {
 
 namespace {
@@ -13,6 +15,10 @@ bool nested(std::string_view a, std::string_view b) {
   return inside(a, b) || inside(b, a);
 }
 
+uint16_t next_ordinal(const dht::VolumeMap& map) {
+  return static_cast<uint16_t>(map.bricks.empty() ? 1 : map.bricks.back().ordinal + 1);
+}
+
 }  // namespace
 
 Taken::Taken(const ClusterState& state, const Json& busy, const Id& vacated) {
@@ -20,9 +26,13 @@ Taken::Taken(const ClusterState& state, const Json& busy, const Id& vacated) {
     for (const Json& port : ports) of_[Id::parse(peer).value_or(Id{})].ports.set(port.get<uint16_t>());
   }
   for (const auto& [name, volume] : state.volumes) {
+    const auto note_instance = [&, &name = name, &owners = volume->owners](const auto& each) {
+      if (each.id != vacated) note(owners.at(each.id), each.host, each.port, {each.path, name, false});
+    };
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (!is_gone(brick) && brick.id != vacated)
-        note(volume->owners.at(brick.id), brick.host, brick.port, {brick.path, name, false});
+      if (is_gone(brick)) continue;
+      if (brick.replicas.empty()) note_instance(brick);
+      for (const ReplicaEntry& replica : brick.replicas) note_instance(replica);
     }
   }
 }
@@ -96,10 +106,50 @@ Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volum
   if (volume.map.brick(*id)) return explain("A brick id was given twice.");
   dht::BrickEntry brick;
   brick.id = *id;
-  brick.ordinal = static_cast<uint16_t>(volume.map.bricks.empty() ? 1 : volume.map.bricks.back().ordinal + 1);
+  brick.ordinal = next_ordinal(volume.map);
   brick.weight = json.value("weight", 100U);
   if (auto placed = place_brick(state, taken, volume, brick, json); !placed) return placed;
   volume.map.bricks.push_back(std::move(brick));
+  return {};
+}
+
+Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const Json& place) {
+  dht::BrickEntry placed;
+  placed.id = Id::parse(place.at("id").get<std::string>()).value_or(Id{});
+  if (placed.id.is_none()) return explain("A brick has an id and a peer.");
+  if (volume.map.brick(placed.id) || volume.owners.contains(placed.id)) return explain("A brick id was given twice.");
+  if (auto done = place_brick(state, taken, volume, placed, place); !done) return explain(done.error());
+  return placed.members().front();
+}
+
+Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const Json& places,
+                           const dht::ReplicaShape& shape) {
+  if (auto whole = shape.check_count(places.size()); !whole) return whole;
+  const size_t known = volume.map.bricks.size();
+  for (size_t first = 0; first < places.size(); first += shape.size()) {
+    if (shape.is_plain()) {
+      if (auto added = add_brick(state, taken, volume, places.at(first)); !added) return added;
+      continue;
+    }
+    dht::BrickEntry brick;
+    brick.ordinal = next_ordinal(volume.map);
+    brick.weight = UINT32_MAX;
+    for (size_t i = 0; i < shape.size(); ++i) {
+      const Json& place = places.at(first + i);
+      auto replica = place_replica(state, taken, volume, place);
+      if (!replica) return explain(replica.error());
+      replica->is_witness = i >= shape.data;
+      brick.replicas.push_back(*replica);
+      if (replica->is_witness) continue;
+      brick.weight = std::min(brick.weight, place.value("weight", 100U));
+      if (place.value("founder", false)) brick.id = replica->id;
+    }
+    volume.map.bricks.push_back(std::move(brick));
+  }
+  dht::spread_primaries(volume.map, known);
+  for (dht::BrickEntry& brick : volume.map.bricks) {
+    if (brick.id.is_none()) brick.id = brick.replicas.front().id;
+  }
   return {};
 }
 

@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "dht/map/replica_shape.h"
 #include "mgmt/state/cluster_state.h"
 
 // Gives bricks their directories and ports.
@@ -19,7 +20,7 @@ class Taken {
     bool is_new = true;  // it is one of this command's
   };
 
-  // `busy` is {PEER: [PORT]}, the ports that other programs have. The place of the brick `vacated` counts as free.
+  // `busy` is {PEER: [PORT]}, the ports that other programs have. The place of the instance `vacated` counts as free.
   Taken(const ClusterState& state, const Json& busy, const Id& vacated = {});
 
   void note(const Id& peer, std::string_view host, uint16_t port, Place place);
@@ -44,5 +45,13 @@ Explained<void> place_brick(const ClusterState& state, Taken& taken, Volume& vol
 
 // Appends the brick {id, peer, path, unix_socket?, weight?} to the volume's bricks, and to no layout.
 Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const Json& json);
+
+// Places the new replica {id, peer, path, unix_socket?}. The caller puts it into its set.
+Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const Json& place);
+
+// Appends a brick for each `shape.size()` places, which are as for add_brick(). A set has the lowest weight of its
+// data replicas. It begins with the one that has "founder", or else with its preferred primary.
+Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const Json& places,
+                           const dht::ReplicaShape& shape);
 
 }  // namespace voldfs::mgmt

@@ -30,6 +30,12 @@ const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std
     {"webhook-add", Commands::webhook_add},
     {"webhook-remove", Commands::webhook_remove},
     {"volume-create", Commands::volume_create},
+    {"volume-create-replicated", Commands::volume_create},
+    {"volume-add-replicas", ReplicaCommands::add},
+    {"volume-remove-replicas", ReplicaCommands::remove},
+    {"volume-replace-replica", ReplicaCommands::replace},
+    {"volume-drop-replicas", ReplicaCommands::drop},
+    {"volume-set-replica-offline", ReplicaCommands::set_offline},
     {"volume-add-brick", Commands::volume_add_brick},
     {"volume-set-weight", Commands::volume_set_weight},
     {"volume-rebalance-start", TaskCommands::rebalance_start},
@@ -102,14 +108,12 @@ void fill_voters(ClusterState& state) {
 void readdress(ClusterState& state, const Peer& peer) {
   for (auto& [name, volume] : state.volumes) {
     std::shared_ptr<Volume> changed;
-    for (size_t i = 0; i < volume->map.bricks.size(); ++i) {
-      const dht::BrickEntry& brick = volume->map.bricks[i];
-      const auto owner = volume->owners.find(brick.id);
-      if (owner == volume->owners.end() || owner->second != peer.id) continue;
+    for (BrickInstance& brick : volume->instances_on(peer.id)) {
       if (brick.host == peer.address && brick.node == peer.name) continue;
       if (!changed) changed = std::make_shared<Volume>(*volume);
-      changed->map.bricks[i].host = peer.address;
-      changed->map.bricks[i].node = peer.name;
+      brick.host = peer.address;
+      brick.node = peer.name;
+      set_address(changed->map, brick);
     }
     if (!changed) continue;
     ++changed->map.version;
@@ -121,8 +125,8 @@ void readdress(ClusterState& state, const Peer& peer) {
 Explained<void> check_ports(const ClusterState& state, const Peer& moved) {
   std::map<uint16_t, std::string_view> taken;
   for (const auto& [name, volume] : state.volumes) {
-    for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (brick.host != moved.address || is_gone(brick)) continue;
+    for (const BrickInstance& brick : instances_of(volume->map)) {
+      if (brick.host != moved.address) continue;
       const auto [other, is_first] = taken.try_emplace(brick.port, name);
       if (!is_first)
         return explain("On " + moved.address + ", bricks of the volumes " + std::string(other->second) + " and " +
@@ -183,7 +187,8 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
   }
   const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight" || op == "volume-remove-brick-start" ||
                            op == "volume-remove-brick-force" || op == "volume-replace-brick-start";
-  if (op != "volume-create" && op != "volume-set" && op != "options-set" && !adds_layout) return {};
+  const bool adds_places = op.starts_with("volume-create") || op == "volume-add-replicas";
+  if (!adds_places && op != "volume-set" && op != "options-set" && !adds_layout) return {};
   const VolumePtr volume = after.volume(text(command, "volume"));
   if (!volume) return {};  // the command was done long ago, and is only tried again
   if (adds_layout) {
@@ -194,7 +199,7 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
                    std::to_string(kNewMapSizeMax >> 10) +
                    " KiB, and each change of bricks or weights adds a layout of all bricks.");
   }
-  if (op == "volume-create" && volume->map.to_json().size() > kNewMapSizeMax)
+  if (adds_places && volume->map.to_json().size() > kNewMapSizeMax)
     return explain("The volume's map would be too large: it takes fewer bricks, or shorter paths of them.");
   if (Json(volume->map.options).dump().size() > kOptionsSizeMax)
     return explain("The options of a volume take at most " + std::to_string(kOptionsSizeMax >> 10) +
@@ -258,8 +263,7 @@ Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& comma
     return explain("This is the state of another cluster (" + replaced->cluster.uuid() + ").");
   replaced->commands_format = state.commands_format;  // it describes this log, and not the one of a backup
   for (const auto& [name, volume] : replaced->volumes) {
-    if (needs_growth_format(volume->map))
-      replaced->commands_format = std::max(replaced->commands_format, kFormatOfGrowth);
+    replaced->commands_format = std::max(replaced->commands_format, format_of_map(volume->map));
     if (!volume->previous.secret.empty())
       replaced->commands_format = std::max(replaced->commands_format, kFormatOfAccess);
   }
@@ -329,6 +333,9 @@ Explained<Json> Commands::peer_remove(ClusterState& state, const Json& command) 
         peer.address + ".");
   for (const auto& [name, volume] : state.volumes) {
     for (const auto& [brick, owner] : volume->owners) {
+      if (owner == *id && volume->map.is_replicated())
+        return explain("Peer " + peer.name + " holds a brick of volume " + name +
+                       ". Replace it first: voldctl volume replace-brick " + name + " OLD NEW commit force.");
       if (owner == *id)
         return explain("Peer " + peer.name + " holds a brick of volume " + name +
                        ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +

@@ -67,4 +67,13 @@ struct TaskCommands {
   static Explained<Json> replace_brick_force(ClusterState& state, const Json& command);
 };
 
+// The commands that change the replicas of a volume's bricks (replica_commands.cc).
+struct ReplicaCommands {
+  static Explained<Json> add(ClusterState& state, const Json& command);
+  static Explained<Json> remove(ClusterState& state, const Json& command);
+  static Explained<Json> replace(ClusterState& state, const Json& command);
+  static Explained<Json> drop(ClusterState& state, const Json& command);
+  static Explained<Json> set_offline(ClusterState& state, const Json& command);
+};
+
 }  // namespace voldfs::mgmt

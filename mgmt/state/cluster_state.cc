@@ -23,7 +23,7 @@ bool valid_name(std::string_view name) {
 
 std::string leaving_names(const dht::VolumeMap& map) {
   std::string names;
-  for (const dht::BrickEntry& brick : map.bricks) {
+  for (const BrickInstance& brick : instances_of(map)) {
     if (is_leaving(brick)) names += (names.empty() ? "" : " ") + name_of(brick);
   }
   return names;
@@ -33,6 +33,23 @@ const char* to_string(dht::TaskKind kind) {
   return kind == dht::TaskKind::kFixLayout   ? "fix-layout"
          : kind == dht::TaskKind::kRebalance ? "rebalance"
                                              : "remove-brick";
+}
+
+std::vector<BrickInstance> Volume::instances_on(const Id& peer) const {
+  std::vector<BrickInstance> held = instances_of(map);
+  std::erase_if(held, [&](const BrickInstance& each) { return !is_held_by(each, peer); });
+  return held;
+}
+
+bool Volume::is_made(const dht::BrickEntry& brick) const {
+  // While the founder is listed, the others may be blank.
+  if (owners.contains(brick.id)) return ready.contains(brick.id);
+  return !brick.replicas.empty();
+}
+
+void Volume::forget(const Id& instance) {
+  owners.erase(instance);
+  for (std::set<Id>* instances : {&ready, &converting, &offline}) instances->erase(instance);
 }
 
 Json ClusterState::apply(const Json& command) {
@@ -164,6 +181,8 @@ static Json volume_to_json(const Volume& volume) {
                {"owners", std::move(owners)},
                {"ready", std::move(ready)},
                {"created", volume.created}};
+  for (const Id& founder : volume.converting) json["converting"].push_back(founder.uuid());
+  for (const Id& replica : volume.offline) json["offline"].push_back(replica.uuid());
   if (volume.task_notes.completed) json["task_completed"] = true;
   if (volume.task_notes.auto_commit) json["task_auto_commit"] = true;
   if (!volume.previous.secret.empty()) {
@@ -186,10 +205,14 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
     if (!brick_id || !peer_id) return explain("A brick's owner is no UUID.");
     volume->owners[*brick_id] = *peer_id;
   }
-  for (const Json& brick : json.at("ready")) {
-    const auto id = Id::parse(brick.get_ref<const std::string&>());
-    if (!id) return explain("A brick's id is no UUID.");
-    volume->ready.insert(*id);
+  for (const auto& [list, ids] : {std::pair(json.at("ready"), &volume->ready),
+                                  std::pair(json.value("converting", Json()), &volume->converting),
+                                  std::pair(json.value("offline", Json()), &volume->offline)}) {
+    for (const Json& brick : list) {
+      const auto id = Id::parse(brick.get_ref<const std::string&>());
+      if (!id) return explain("A brick's id is no UUID.");
+      ids->insert(*id);
+    }
   }
   volume->created = json.at("created").get<int64_t>();
   volume->task_notes = {json.value("task_completed", false), json.value("task_auto_commit", false)};

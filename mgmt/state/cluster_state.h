@@ -16,6 +16,7 @@
 #include "brick/base/ports.h"
 #include "brick/base/result.h"
 #include "dht/map/volume_map.h"
+#include "mgmt/state/brick_instance.h"
 
 // What a cluster agrees on: peers, volumes, bricks, options. A deterministic state machine: the same commands in
 // the same order give the same state, byte by byte, on every node. Pure: no clock, no random number, no I/O; what
@@ -64,6 +65,7 @@ class KeptText {
 inline bool is_gone(const dht::BrickEntry& brick) { return brick.state == dht::BrickState::kGone; }
 inline bool is_leaving(const dht::BrickEntry& brick) { return brick.state == dht::BrickState::kLeaving; }
 inline std::string name_of(const dht::BrickEntry& brick) { return brick.node + ":" + brick.path; }
+inline std::string name_of(const ReplicaEntry& replica) { return replica.node + ":" + replica.path; }
 // The names of the leaving bricks, with spaces between.
 std::string leaving_names(const dht::VolumeMap& map);
 
@@ -86,17 +88,25 @@ struct PreviousSecret {
 struct Volume {
   dht::VolumeMap map;       // map.started: its bricks are to be served
   std::string secret;       // 64 hexadecimal digits
-  std::map<Id, Id> owners;  // brick: peer; a gone brick has none
-  std::set<Id> ready;       // bricks whose directory has been made
+  std::map<Id, Id> owners;  // instance: peer
+  std::set<Id> ready;       // instances whose directory has been made
+  std::set<Id> converting;  // founders whose directory may still be the plain brick
+  std::set<Id> offline;     // replicas that are kept stopped, for a change of their disk
   int64_t created = 0;      // seconds since 1970, of the proposer's clock
   TaskNotes task_notes;
   PreviousSecret previous;
   KeptText text;  // its JSON, compact
 
-  bool is_held_by(const dht::BrickEntry& brick, const Id& peer) const {
+  bool is_held_by(const BrickInstance& brick, const Id& peer) const {
     const auto owner = owners.find(brick.id);
     return owner != owners.end() && owner->second == peer;
   }
+  std::vector<BrickInstance> instances_on(const Id& peer) const;
+  bool should_run(const BrickInstance& brick) const { return map.started && !offline.contains(brick.id); }
+  // Whether the brick's directory has been made, or its set has been founded.
+  bool is_made(const dht::BrickEntry& brick) const;
+  // Removes an instance from all but the map.
+  void forget(const Id& instance);
 };
 using VolumePtr = std::shared_ptr<const Volume>;
 
@@ -118,7 +128,8 @@ inline constexpr uint32_t kStateFormat = 1;
 inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several volumes
 inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weights, tasks, cluster.rebal-throttle
 inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, rotation of secrets
-inline constexpr uint32_t kCommandsFormat = kFormatOfAccess;
+inline constexpr uint32_t kFormatOfReplicas = 5;  // replicated volumes
+inline constexpr uint32_t kCommandsFormat = kFormatOfReplicas;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

@@ -21,6 +21,11 @@ constexpr EventKind kKinds[] = {
     {"peer-takeover", "peer.replaced"},
     {"voter-replace", "peer.role"},
     {"volume-create", "volume.created"},
+    {"volume-create-replicated", "volume.created"},
+    {"volume-add-replicas", "volume.bricks-added"},
+    {"volume-remove-replicas", "volume.replicas-leaving"},
+    {"volume-replace-replica", "volume.brick-replaced"},
+    {"volume-drop-replicas", "volume.bricks-removed"},
     {"volume-return", "volume.created"},
     {"volume-start", "volume.started"},
     {"volume-stop", "volume.stopped"},
@@ -66,8 +71,14 @@ void add_bricks(const ClusterState& before, const Json& command, Json& data) {
 }  // namespace
 
 bool places_bricks(const Json& command) {
-  constexpr const char* kOps[] = {"volume-create", "volume-add-brick", "volume-remove-brick-force",
-                                  "volume-replace-brick-start", "volume-replace-brick-force"};
+  constexpr const char* kOps[] = {"volume-create",
+                                  "volume-add-brick",
+                                  "volume-remove-brick-force",
+                                  "volume-replace-brick-start",
+                                  "volume-replace-brick-force",
+                                  "volume-create-replicated",
+                                  "volume-add-replicas",
+                                  "volume-replace-replica"};
   return std::ranges::any_of(kOps, [&](const char* op) { return command.at("op") == op; });
 }
 

@@ -34,7 +34,7 @@ constexpr ForeignOptions kForeign[] = {
     {"cluster.nufa cluster.switch* cluster.extra-hash-regex", "off",
      "Files are placed by their names. `voldctl volume set-weight` sets the bricks' shares."},
     {"cluster.server-quorum-*", "none",
-     "Bricks keep serving without a majority of the nodes. Leave the option out: no file has a second copy."},
+     "Bricks keep serving without a majority of the nodes. Leave the option out: each replica set has its own quorum."},
     {"nfs.disable", "on", "Export a mount with the kernel's NFS server."},
     {"nfs.* ganesha.enable", "off", "Export a mount with the kernel's NFS server."},
     {"auth.ssl-allow ssl.*", "",
@@ -45,9 +45,14 @@ constexpr ForeignOptions kForeign[] = {
     {"group", kAnyValue, "Files are never sharded, and performance.write-behind stays as it is."},
     {"cluster.min-free-inodes storage.reserve", kAnyValue, "brick.min-free counts for both space and inodes."},
     {"diagnostics.latency-measurement diagnostics.count-fop-hits", kAnyValue, "Bricks always count."},
-    {"cluster.*heal* cluster.shd-* cluster.quorum-* cluster.eager-lock cluster.locking-scheme cluster.choose-local "
-     "cluster.read-hash-mode cluster.favorite-child-policy cluster.consistent-metadata disperse.*",
-     kAnyValue, "Each file has one copy."},
+    {"cluster.*heal* cluster.shd-*", kAnyValue, "Replicas always heal by themselves, and copy only what has changed."},
+    {"cluster.quorum-* cluster.favorite-child-policy", kAnyValue,
+     "A replica set always needs its quorum, so it cannot split. See cluster.min-in-sync."},
+    {"cluster.eager-lock cluster.locking-scheme cluster.choose-local cluster.read-hash-mode cluster.read-subvolume* "
+     "cluster.consistent-metadata cluster.*change-log cluster.post-op-delay-secs cluster.ensure-durability "
+     "cluster.full-lock cluster.use-anonymous-inode",
+     kAnyValue, "The primary of a replica set orders all changes and serves all reads."},
+    {"disperse.*", kAnyValue, "Files are never split."},
     {"performance.* diagnostics.* *.event-threads config.*thread* *.keepalive* *.tcp-user-timeout "
      "network.inode-lru-limit network.remote-dio network.frame-timeout network.tcp-window-size "
      "server.outstanding-rpc-limit server.allow-insecure client.bind-insecure transport.address-family "

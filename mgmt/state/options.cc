@@ -32,6 +32,10 @@ constexpr OptionInfo kOptions[] = {
     {"client.on-brick-down", OptionType::kChoice, "wait", 0, 0, "wait|error",
      "What an operation does that needs a brick that is down: wait for it, or fail with EIO at once. Other bricks' files are not concerned. "
      "A mount's own on-brick-down= wins."},
+    {"cluster.min-in-sync", OptionType::kChoice, "auto", 0, 0, "auto|1|2|3",
+     "How many replicas of a set must be in sync for it to serve, but at most all that store files. "
+     "auto is 2 with three copies, and 1 otherwise.",
+     kFormatOfAccess},
     {"cluster.rebal-throttle", OptionType::kChoice, "normal", 0, 0, "lazy|normal|aggressive",
      "How much of its time a brick spends on a rebalance or a removal: 10, 50 or 100 percent.", kFormatOfGrowth},
     {"features.read-only", OptionType::kBool, "off", 0, 0, "", "Whether the bricks refuse every change with EROFS.",

@@ -50,7 +50,7 @@ void begin_task(Volume& volume, TaskKind kind, const Json& command) {
 // The result of a command, and the data of its event.
 Json describe_task(const Volume& volume) {
   Json result = {{"task", volume.map.task->id.uuid()}, {"kind", to_string(volume.map.task->kind)}};
-  for (const dht::BrickEntry& brick : volume.map.bricks) {
+  for (const BrickInstance& brick : instances_of(volume.map)) {
     if (is_leaving(brick)) result["leaving"].push_back(name_of(brick));
   }
   return result;
@@ -113,7 +113,10 @@ Explained<Json> put_stand_ins(const ClusterState& state, Volume& volume, const J
     if (!brick) return explain(brick.error());
     if (stand_in.at("generation") != (*brick)->generation)
       return explain("Brick " + name_of(**brick) + " was named twice, or has been replaced meanwhile.");
+    if (!(*brick)->replicas.empty() && !is_leaving(**brick))
+      return explain("Brick " + name_of(**brick) + " is a replica, which volume-replace-replica replaces.");
     lost.push_back(name_of(**brick));
+    forget_instances(volume, **brick);  // the stand-in of a whole set is a plain brick
     ++(*brick)->generation;
     if (auto placed = place_brick(state, taken, volume, **brick, stand_in); !placed) return explain(placed.error());
   }
@@ -187,7 +190,10 @@ Explained<Json> TaskCommands::remove_brick_stop(ClusterState& state, const Json&
   if (!volume) return explain(volume.error());
   if (auto named = check_removal_of(*volume, command.at("leaving")); !named) return explain(named.error());
   Json result = describe_task(*volume);
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(volume->map);
   for (dht::BrickEntry& brick : volume->map.bricks) {
+    if (is_leaving(brick) && dht::ReplicaShape::of(brick) != shape)
+      return explain("The stand-in " + name_of(brick) + " has no replicas, so it cannot stay. Let the removal finish.");
     if (is_leaving(brick)) brick.state = BrickState::kActive;
   }
   if (auto appended = append_layout(volume->map); !appended) return explain(appended.error());
@@ -207,8 +213,7 @@ Explained<Json> TaskCommands::remove_brick_commit(ClusterState& state, const Jso
   for (dht::BrickEntry& brick : volume->map.bricks) {
     if (!is_leaving(brick)) continue;
     brick.state = BrickState::kGone;
-    volume->owners.erase(brick.id);
-    volume->ready.erase(brick.id);
+    forget_instances(*volume, brick);
   }
   end_task(*volume, true);
   publish(state, std::move(*volume));
@@ -220,6 +225,8 @@ Explained<Json> TaskCommands::replace_brick_start(ClusterState& state, const Jso
   auto volume = started_volume(state, command);
   if (!volume) return explain(volume.error());
   if (auto idle = require_no_task(*volume, command); !idle) return explain(idle.error());
+  if (volume->map.is_replicated())
+    return explain("Volume " + volume->map.name + " has replicas, which volume-replace-replica replaces.");
   if (command.at("leaving").size() != 1 || command.at("bricks").size() != 1)
     return explain("One brick is replaced by one.");
   if (volume->map.bricks.back().ordinal >= kBricksPerVolumeMax)

@@ -32,10 +32,17 @@ Explained<void> check_free(const ClusterState& state, const std::string& name) {
                  " NEWNAME.");
 }
 
+Explained<dht::ReplicaShape> shape_to_create(ClusterState& state, const Json& command) {
+  if (command.at("op") == "volume-create") return dht::ReplicaShape{};
+  if (auto known = require_format(state, command, kFormatOfReplicas); !known) return explain(known.error());
+  return shape_at(command);
+}
+
 }  // namespace
 
 // {volume, volume_id, incarnation, secret, created, bricks: [{id, peer, path, unix_socket?, weight?, disk?}], busy?}
 // `disk`, the mount point below which the directory is to be made, is for the brick's node alone (Applier::record_disks()).
+// volume-create-replicated also has {replica, arbiter?, voters}, and `bricks` as for add_bricks().
 Explained<Json> Commands::volume_create(ClusterState& state, const Json& command) {
   const std::string name = text_field(command, "volume");
   if (auto valid = check_name(name); !valid) return explain(valid.error());
@@ -59,13 +66,13 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
   const Json& bricks = command.at("bricks");
   if (!bricks.is_array() || bricks.empty() || bricks.size() > kBricksPerVolumeMax)
     return explain("A volume has 1 to " + std::to_string(kBricksPerVolumeMax) + " bricks.");
-  std::vector<dht::Target> targets;
+  const auto shape = shape_to_create(state, command);
+  if (!shape) return explain(shape.error());
   Taken taken(state, command.value("busy", Json::object()));
-  for (const Json& brick : bricks) {
-    if (auto added = add_brick(state, taken, volume, brick); !added) return explain(added.error());
-    const dht::BrickEntry& entry = volume.map.bricks.back();
-    targets.push_back({entry.ordinal, entry.id, entry.weight});
-  }
+  if (auto added = add_bricks(state, taken, volume, bricks, *shape); !added) return explain(added.error());
+  std::vector<dht::Target> targets;
+  targets.reserve(volume.map.bricks.size());
+  for (const dht::BrickEntry& entry : volume.map.bricks) targets.push_back({entry.ordinal, entry.id, entry.weight});
   volume.map.layouts.emplace_back(1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
   volume.map.root_home = volume.map.bricks.front().ordinal;
   state.volumes[name] = std::make_shared<const Volume>(std::move(volume));
@@ -83,7 +90,7 @@ Explained<Json> add_layout(ClusterState& state, Volume volume) {
 
 }  // namespace
 
-// {volume, volume_id, voters, completed?, bricks, busy?}: `bricks` and `busy` as in volume-create.
+// {volume, volume_id, voters, completed?, bricks, busy?, replica?, arbiter?}: as in volume-create-replicated.
 Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& command) {
   auto volume = volume_to_change(state, command);
   if (!volume) return explain(volume.error());
@@ -93,9 +100,10 @@ Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& comm
   if (volume->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
     return explain("A volume has at most " + std::to_string(kBricksPerVolumeMax) + " bricks.");
   Taken taken(state, command.value("busy", Json::object()));
-  for (const Json& brick : bricks) {
-    if (auto added = add_brick(state, taken, *volume, brick); !added) return explain(added.error());
-  }
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(volume->map);
+  if (command.contains("replica") && shape_at(command) != shape)
+    return explain("Nothing was changed: volume " + volume->map.name + " is " + shape.text() + " by now.");
+  if (auto added = add_bricks(state, taken, *volume, bricks, shape); !added) return explain(added.error());
   return add_layout(state, std::move(*volume));
 }
 
@@ -143,9 +151,9 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
   volume.created = command.at("created").get<int64_t>();
   Taken taken(state, Json::object());
-  if (needs_growth_format(volume.map)) state.commands_format = std::max(state.commands_format, kFormatOfGrowth);
-  for (dht::BrickEntry& brick : volume.map.bricks) {
-    if (is_gone(brick)) continue;
+  state.commands_format = std::max(state.commands_format, format_of_map(volume.map));
+  std::vector<BrickInstance> instances = instances_of(volume.map);
+  for (BrickInstance& brick : instances) {
     const Peer* peer = state.peer_named(brick.node);
     if (!peer)
       return explain("Volume " + name + " has a brick on " + brick.node +
@@ -155,6 +163,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
     if (!port) return explain(port.error());
     brick.port = *port;
     brick.host = peer->address;
+    set_address(volume.map, brick);
     taken.note(peer->id, peer->address, brick.port, {brick.path, name});
     volume.owners[brick.id] = peer->id;
     volume.ready.insert(brick.id);  // a directory that is missing is an unmounted disk
@@ -196,6 +205,7 @@ Explained<Json> Commands::volume_start(ClusterState& state, const Json& command)
                    " force.");
   Volume changed = **volume;
   changed.map.started = true;
+  changed.offline.clear();
   publish(state, std::move(changed));
   return Json::object();
 }
@@ -240,19 +250,24 @@ Explained<Json> Commands::volume_rename(ClusterState& state, const Json& command
   return Json::object();
 }
 
-// {volume_id, brick, generation?}: its node has made the brick's directory; from now on a directory that is missing is
-// an unmounted disk, and is never made again.
+// {volume_id, brick, generation?, as_replica?}: its node has made the instance's directory; from now on a directory
+// that is missing is an unmounted disk, and is never made again.
 Explained<Json> Commands::brick_ready(ClusterState& state, const Json& command) {
   const auto id = Id::parse(text_field(command, "volume_id"));
   const auto brick = Id::parse(text_field(command, "brick"));
   for (auto& [name, volume] : state.volumes) {
     if (!id || volume->map.volume != *id) continue;
-    const dht::BrickEntry* entry = brick ? volume->map.brick(*brick) : nullptr;
-    if (!entry || is_gone(*entry) || entry->generation != command.value("generation", 0U))
+    const std::vector<BrickInstance> instances = instances_of(volume->map);
+    const auto entry = std::ranges::find(instances, brick.value_or(Id{}), &BrickInstance::id);
+    if (entry == instances.end() || entry->generation != command.value("generation", 0U))
       return explain("Volume " + name + " has no such brick.");
-    if (volume->ready.contains(*brick)) return Json{{"already", true}};
+    const bool is_converted = entry->is_replica && flag(command, "as_replica");
+    if (volume->ready.contains(entry->id) && !(is_converted && volume->converting.contains(entry->id)))
+      return Json{{"already", true}};
     auto changed = std::make_shared<Volume>(*volume);
-    changed->ready.insert(*brick);
+    changed->ready.insert(entry->id);
+    if (is_converted) changed->converting.erase(entry->id);
+    else if (entry->is_founder()) changed->converting.insert(entry->id);  // the report is from before its set
     if (move_root_home(*changed)) ++changed->map.version;
     volume = std::move(changed);
     return Json::object();

@@ -45,8 +45,37 @@ Explained<void> require_format(ClusterState& state, const Json& command, uint32_
   return {};
 }
 
-bool needs_growth_format(const dht::VolumeMap& map) {
-  return map.task || std::ranges::any_of(map.bricks, [](const dht::BrickEntry& each) { return each.generation != 0; });
+uint32_t format_of_map(const dht::VolumeMap& map) {
+  uint32_t format = map.task ? kFormatOfGrowth : 0;
+  for (const dht::BrickEntry& brick : map.bricks) {
+    if (!brick.replicas.empty() || brick.set_version != 0) return kFormatOfReplicas;
+    if (brick.generation != 0) format = kFormatOfGrowth;
+  }
+  return format;
+}
+
+Explained<dht::ReplicaShape> shape_at(const Json& command) {
+  const Json replica = command.at("replica"), arbiter = command.value("arbiter", Json(0));
+  if (!replica.is_number_integer() || !arbiter.is_number_integer()) return explain("A count is a whole number.");
+  return dht::ReplicaShape::from_counts(replica.get<size_t>(), arbiter.get<size_t>());
+}
+
+void set_address(dht::VolumeMap& map, const BrickInstance& instance) {
+  const auto assign = [&](auto& entry) {
+    entry.node = instance.node;
+    entry.host = instance.host;
+    entry.port = instance.port;
+  };
+  dht::BrickEntry& brick = *std::ranges::find(map.bricks, instance.brick_id, &dht::BrickEntry::id);
+  if (!instance.is_replica) return assign(brick);
+  assign(*std::ranges::find(brick.replicas, instance.id, &ReplicaEntry::id));
+  brick.set_replicas(brick.replicas);
+}
+
+void forget_instances(Volume& volume, dht::BrickEntry& brick) {
+  for (const ReplicaEntry& member : brick.members()) volume.forget(member.id);
+  if (!brick.replicas.empty()) ++brick.set_version;
+  brick.replicas.clear();
 }
 
 Explained<Volume> volume_to_change(ClusterState& state, const Json& command, uint32_t format) {
@@ -105,9 +134,9 @@ Explained<void> append_layout(dht::VolumeMap& map, const std::map<uint16_t, uint
 
 bool move_root_home(Volume& volume) {
   const dht::BrickEntry& home = *volume.map.brick(volume.map.root_home);
-  if (!is_leaving(home) || !volume.ready.contains(home.id)) return false;
+  if (!is_leaving(home) || !volume.is_made(home)) return false;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (brick.state != dht::BrickState::kActive || brick.weight == 0 || !volume.ready.contains(brick.id)) continue;
+    if (brick.state != dht::BrickState::kActive || brick.weight == 0 || !volume.is_made(brick)) continue;
     volume.map.root_home = brick.ordinal;
     return true;
   }

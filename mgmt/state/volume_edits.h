@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "dht/map/replica_shape.h"
 #include "mgmt/state/cluster_state.h"
 
 // The steps that several commands on volumes share.
@@ -17,8 +18,17 @@ void publish(ClusterState& state, Volume volume);
 // has joined since. From now on no older node is admitted.
 Explained<void> require_format(ClusterState& state, const Json& command, uint32_t format);
 
-// Whether a voldmgmt from before kFormatOfGrowth would refuse the map, or drop a part of it.
-bool needs_growth_format(const dht::VolumeMap& map);
+// A voldmgmt from before this format would refuse the map, or drop a part of it. 0: every one reads it.
+uint32_t format_of_map(const dht::VolumeMap& map);
+
+// From the fields {replica, arbiter?}.
+Explained<dht::ReplicaShape> shape_at(const Json& command);
+
+// Writes the node, host and port of the instance into the map that it is from.
+void set_address(dht::VolumeMap& map, const BrickInstance& instance);
+
+// Leaves the brick without replicas and without an owner.
+void forget_instances(Volume& volume, dht::BrickEntry& brick);
 
 // A copy of the volume of a command of this format: {volume, volume_id, voters}.
 Explained<Volume> volume_to_change(ClusterState& state, const Json& command, uint32_t format = kFormatOfGrowth);

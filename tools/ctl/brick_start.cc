@@ -47,7 +47,7 @@ Explained<BrickConf> find_conf(const std::string& conf_dir, const std::string& w
 bool is_served(const BrickConf& conf) {
   const auto listens = parse_endpoint(conf.flag("listen"));
   client::BrickAddress address;
-  address.brick = Id::parse(conf.id).value_or(Id{});
+  address.brick = Id::parse(conf.flag("replica").empty() ? conf.id : conf.flag("brick")).value_or(Id{});
   address.unix_socket = conf.flag("unix");
   if (listens) address.host = listens->host, address.port = listens->port;
   client::ClientOptions options;

@@ -28,10 +28,11 @@ namespace fs = std::filesystem;
 
 constexpr char kVolumeId[] = "trusted.glusterfs.volume-id", kGfid[] = "trusted.gfid",
                kLinkTo[] = "trusted.glusterfs.dht.linkto";
-constexpr std::array<std::string_view, 4> kOwn = {"trusted.glusterfs.", "trusted.gfid", "trusted.pgfid.",
-                                                  "trusted.bit-rot."};
-// Of volumes whose bricks have parts of files, or the same files twice.
-constexpr std::array<std::string_view, 3> kOfOthers = {"trusted.afr.", "trusted.ec.", "trusted.glusterfs.shard."};
+constexpr std::string_view kReplicationMarks = "trusted.afr.";
+constexpr std::array<std::string_view, 5> kOwn = {"trusted.glusterfs.", "trusted.gfid", "trusted.pgfid.",
+                                                  "trusted.bit-rot.", kReplicationMarks};
+// Of volumes whose bricks have parts of files.
+constexpr std::array<std::string_view, 2> kOfOthers = {"trusted.ec.", "trusted.glusterfs.shard."};
 
 tl::unexpected<std::string> failed(const fs::path& path, int error) {
   return explain(path.string() + ": " + std::strerror(error) + ".");
@@ -106,6 +107,15 @@ Explained<void> check_place(const std::string& brick) {
   return check_unserved(brick);
 }
 
+// A mark counts the changes that some replica may lack. All of its counters are zero once the file is healed.
+Explained<void> check_healed(const fs::path& path, const std::string& mark) {
+  std::array<char, 64> counters{};
+  if (::lgetxattr(path.c_str(), mark.c_str(), counters.data(), counters.size()) < 0) return failed(path, errno);
+  if (std::ranges::all_of(counters, [](char byte) { return byte == 0; })) return {};
+  return explain("its replicas are not healed (" + mark + " on " + path.string() +
+                 "). Start the volume, and wait until `gluster volume heal VOLUME info` lists no entries.");
+}
+
 Explained<void> look_at(const fs::path& path, GlusterfsRemains& remains) {
   struct stat st {};
   if (::lstat(path.c_str(), &st) != 0) return failed(path, errno);
@@ -114,9 +124,17 @@ Explained<void> look_at(const fs::path& path, GlusterfsRemains& remains) {
   const auto other = std::ranges::find_if(*names, [](const auto& name) { return begins_with_any(name, kOfOthers); });
   if (other != names->end()) {
     return explain(
-        "its volume is (or was) a replicated, dispersed or sharded one, whose bricks do not have each file "
-        "once and whole (" +
+        "its volume is (or was) a dispersed or sharded one, whose bricks do not have whole files (" +
         *other + " on " + path.string() + "). Copy the files through a mount of GlusterFS instead.");
+  }
+  for (const std::string& name : *names) {
+    if (!name.starts_with(kReplicationMarks)) continue;
+    remains.is_replica = true;
+    if (auto healed = check_healed(path, name); !healed) return healed;
+  }
+  if (S_ISREG(st.st_mode) && !leads_elsewhere(path, st)) {
+    ++remains.files;
+    remains.empty_files += st.st_size == 0 ? 1 : 0;
   }
   if (leads_elsewhere(path, st) && st.st_size == 0) {
     ++remains.links;
@@ -208,6 +226,10 @@ Explained<void> remove_store(const std::string& brick, GlusterfsRemains& remains
   const unique_fd root = open_folder(brick);
   if (!root) return failed(brick, errno);
   const MtimeGuard times(root.get());
+  // Where a heal keeps directories for a while. One that is not empty stays, for its owner to look at.
+  for (const auto& entry : fs::directory_iterator(brick, error)) {
+    if (entry.path().filename().string().starts_with(".glusterfs-anonymous-inode-")) ::rmdir(entry.path().c_str());
+  }
   std::vector<fs::path> handles;
   for (fs::directory_iterator first(store, error), end; !error && first != end; first.increment(error)) {
     if (!is_hex_folder(first->path())) continue;
@@ -233,6 +255,9 @@ Explained<GlusterfsRemains> find_glusterfs(const std::string& brick, std::atomic
   remains.has_store = fs::exists(fs::symlink_status(fs::path(brick) / ".glusterfs"));
   if (auto looked = look_at(brick, remains); !looked) return explain(looked.error());
   auto looked = for_each_name(brick, seen, [&](const fs::path& path) { return look_at(path, remains); });
+  // Nothing else on an arbiter's disk tells what it is.
+  if (looked && remains.is_replica && remains.files != 0 && remains.files == remains.empty_files)
+    return explain("all of its files are empty, as on an arbiter. Name a brick of its set that has the data.");
   if (looked && (remains.has_store || remains.links + remains.attributed > 0)) looked = check_fit_for_brick(brick);
   return looked ? Explained<GlusterfsRemains>(remains) : explain(looked.error());
 }

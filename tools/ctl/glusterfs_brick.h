@@ -22,6 +22,8 @@ struct GlusterfsRemains {
   size_t attributed = 0;              // files and directories with its attributes
   bool has_store = false;             // `.glusterfs`
   std::vector<std::string> nameless;  // files whose only name was in `.glusterfs`; they are in kNameless now
+  bool is_replica = false;            // it has attributes of replication
+  size_t files = 0, empty_files = 0;  // regular ones, without the links
 };
 
 // Looks at everything and changes nothing. A sentence: why the brick must stay as it is, which includes a file system

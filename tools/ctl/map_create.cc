@@ -57,6 +57,7 @@ Explained<void> write_new_file(const std::string& path, const std::string& text)
 }  // namespace
 
 Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
+  if (auto whole = volume.shape.check_count(volume.bricks.size()); !whole) return explain(whole.error());
   dht::VolumeMap map;
   map.volume = Id::random();
   map.incarnation = Id::random();
@@ -79,7 +80,7 @@ Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
     const BrickSpec& spec = volume.bricks[i];
     dht::BrickEntry brick;
     brick.id = Id::random();
-    brick.ordinal = static_cast<uint16_t>(i + 1);
+    brick.ordinal = static_cast<uint16_t>(i / volume.shape.size() + 1);
     brick.node = spec.host;
     brick.host = hosts[i];
     brick.path = spec.path;
@@ -90,9 +91,15 @@ Explained<dht::VolumeMap> make_map(const NewVolume& volume) {
       brick.port = *port;
     }
     if (!volume.unix_dir.empty()) brick.unix_socket = volume.unix_dir + '/' + brick.id.hex() + ".sock";
-    targets.push_back({brick.ordinal, brick.id, brick.weight});
-    map.bricks.push_back(std::move(brick));
+    if (i % volume.shape.size() == 0) {
+      targets.push_back({brick.ordinal, brick.id, brick.weight});
+      map.bricks.push_back(brick);
+    }
+    if (volume.shape.is_plain()) continue;
+    ReplicaEntry& replica = map.bricks.back().replicas.emplace_back(brick.members().front());
+    replica.is_witness = i % volume.shape.size() >= volume.shape.data;
   }
+  dht::spread_primaries(map);
   map.layouts.emplace_back(1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
   return dht::VolumeMap::parse(map.to_json());  // says what is wrong with it
 }

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "brick/base/ports.h"
+#include "dht/map/replica_shape.h"
 #include "dht/map/volume_map.h"
 #include "tools/ctl/brick_spec.h"
 
@@ -14,6 +15,7 @@ struct NewVolume {
   std::vector<BrickSpec> bricks;
   uint16_t port_base = kBrickPortFirst;  // bricks without a port get the lowest free one of their host from here on
   std::string unix_dir;                  // of the bricks' sockets, UNIX_DIR/BRICKID.sock; empty: none
+  dht::ReplicaShape shape{};             // bricks in a row form a set, with its witness last
 };
 
 // The first map of a new volume: new ids, every brick active and equal, one layout, the root at home on the first

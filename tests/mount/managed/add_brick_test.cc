@@ -86,7 +86,7 @@ TEST_F(AddBrickFault, BadInput_ChangesNothing) {
     expect_refused(words, sentence, code);
   };
   refused({"force"}, "at least one brick", 2);
-  refused({"replica", "2", fresh, "force"}, "There is no `replica`");
+  refused({"disperse", "2", fresh, "force"}, "There is no `disperse`");
   refused({fresh, used, "force"}, "already part of volume vol");
   refused({fresh, fresh, "force"}, "named twice");
   refused({"127.0.0.9:/data", "force"}, "not a peer");

@@ -126,9 +126,9 @@ TEST_F(MgmtVerbsTest, Wrong_VerbOrNoDaemon_IsASentence) {
     EXPECT_EQ(output.code, 2) << output;
     EXPECT_TRUE(has(output.err, "the arguments are NAME [force], of one volume.")) << output;
   }
-  const Output replica =
-      ctl(node, {"volume", "create", "vol", "replica", "2", spec(node, "a"), spec(node, "b"), "force"});
-  EXPECT_TRUE(has(replica.err, "There is no `replica`")) << replica;
+  const Output disperse =
+      ctl(node, {"volume", "create", "vol", "disperse", "2", spec(node, "a"), spec(node, "b"), "force"});
+  EXPECT_TRUE(has(disperse.err, "There is no `disperse`")) << disperse;
   EXPECT_TRUE(
       has(ctl(node, {"volume", "create", "vol", "transport", "tcp", spec(node, "a"), spec(node, "a"), "force"}).err,
           "was named twice"));

@@ -1,4 +1,5 @@
 #include "tools/ctl/cluster/activity.h"
+#include "tools/ctl/cluster/instances.h"
 
 #include <algorithm>
 #include <map>
@@ -112,8 +113,8 @@ Json activity_between(const Reading& before, const Reading& after, double second
     for (const Json& brick : volume.at("map").at("bricks")) {
       if (is_gone(brick)) continue;
       const Json &was = before.live(brick), &now = after.live(brick);
-      Json row = {
-          {"volume", name}, {"id", brick.at("id")}, {"brick", host_and_path(brick)}, {"online", now.at("online")}};
+      const std::string place = host_and_path(serving_instance(brick, now));
+      Json row = {{"volume", name}, {"id", brick.at("id")}, {"brick", place}, {"online", now.at("online")}};
       if (is_same_process(was, now)) {
         row = with_rates(std::move(row), add_operations(was, now, operations), seconds);
         add_clients(name, was, now, clients);

@@ -7,6 +7,7 @@
 #include "brick/base/clock.h"
 #include "mgmt/host/access_status.h"
 #include "mgmt/state/options.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/volume_change.h"
 #include "tools/ctl/progress.h"
 
@@ -27,8 +28,7 @@ Stragglers find_stragglers(const Reading& reading, const Json& volume, const Has
   if (!volume.value("started", false)) return found;
   const bool has_rules = !mgmt::access_rules(volume.at("map").value("options", mgmt::OptionValues())).empty();
   const auto silent = reading.status.at("missing").get<std::vector<std::string>>();
-  for (const Json& brick : volume.at("map").at("bricks")) {
-    if (is_gone(brick)) continue;
+  for (const Json& brick : instances_in(volume.at("map"))) {
     const Json& live = reading.live(brick);
     const bool is_online = live.at("online"), ignores_rules = has_rules && mgmt::is_older_brick(live);
     const bool is_unmanaged = std::ranges::count(silent, brick.at("node").get<std::string>()) != 0;

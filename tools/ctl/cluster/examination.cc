@@ -45,7 +45,7 @@ Explained<Json> examination(const Place& place) {
     options.node = Id::parse(kept.document.value("node", "")).value_or(Id{});
     const Json found = mgmt::examine_node(*state, options);
     for (const Json& each : found) say(each);
-    const mgmt::AccessReport access = mgmt::examine_access(*state);  // its advice would need a daemon
+    const mgmt::AccessReport access = mgmt::examine_volumes(*state);  // its advice would need a daemon
     for (const Json& each : access.findings) say(each);
   }
   return Json{{"nodes", {{"this node", {{"version", VOLDFS_VERSION}}}}},

@@ -6,6 +6,7 @@
 #include "brick/base/clock.h"
 #include "brick/base/secret_text.h"
 #include "brick/client/connection.h"
+#include "mgmt/state/brick_instance.h"
 #include "mgmt/util/files.h"
 #include "tools/ctl/brick_conf.h"
 
@@ -16,6 +17,14 @@ namespace {
 namespace fs = std::filesystem;
 
 constexpr int64_t kAskMapsMs = 100;  // all bricks together: over unix sockets, where an answer takes no time
+
+// Empty: the map has no such instance.
+std::string path_of_instance(const dht::VolumeMap& map, const Id& id) {
+  for (const mgmt::BrickInstance& instance : mgmt::instances_of(map)) {
+    if (instance.id == id) return instance.path;
+  }
+  return "";
+}
 
 struct Gathering {
   // A map that cannot be read is as one that is not there: another copy may be whole.
@@ -36,7 +45,7 @@ struct Gathering {
 
   bool knows_brick(const Id& id) const {
     for (const auto& [name, volume] : volumes) {
-      if (volume.map.brick(id)) return true;
+      if (!path_of_instance(volume.map, id).empty()) return true;
     }
     return false;
   }
@@ -45,9 +54,8 @@ struct Gathering {
 };
 
 // The map of a brick that runs, from itself: over its unix socket root needs no secret.
-std::string map_of(const Id& id, const std::string& socket, int64_t timeout_ms) {
+std::string map_of(const std::string& socket, int64_t timeout_ms) {
   client::BrickAddress address;
-  address.brick = id;
   address.unix_socket = socket;
   client::ClientOptions options;
   options.client = Id::random();
@@ -63,10 +71,10 @@ void ask_running(Gathering& gathering, const std::string& run_dir) {
     const auto id = Id::parse(entry.path().stem().string());
     const int64_t left_ms = until - boottime_ms();
     if (entry.path().extension() != ".socket" || !id || left_ms <= 0 || gathering.knows_brick(*id)) continue;
-    const std::string text = map_of(*id, entry.path(), left_ms);
+    const std::string text = map_of(entry.path(), left_ms);
     const auto map = dht::VolumeMap::parse(text);
-    const dht::BrickEntry* brick = map ? map->brick(*id) : nullptr;
-    if (brick) gathering.take(text, brick->path + "/.voldfs/secret");
+    const std::string path = map ? path_of_instance(*map, *id) : "";
+    if (!path.empty()) gathering.take(text, path + "/.voldfs/secret");
   }
 }
 

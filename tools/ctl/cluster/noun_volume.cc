@@ -7,8 +7,10 @@
 #include "brick/base/user_text.h"
 #include "dht/map/volume_map.h"
 #include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/option_verbs.h"
 #include "tools/ctl/cluster/profile_verbs.h"
+#include "tools/ctl/cluster/replica_changes.h"
 #include "tools/ctl/cluster/secret_verbs.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/cluster/task_text.h"
@@ -22,11 +24,11 @@ namespace {
 
 Explained<Report> create(const Place& place, const std::string& name, Arguments bricks) {
   const bool force = take_last(bricks, "force");
-  if (bricks.size() > 1 && bricks[0] == "transport" && bricks[1] == "tcp")
-    bricks.erase(bricks.begin(), bricks.begin() + 2);  // as gluster has it
-  if (auto plain = check_distributed("create", name, bricks); !plain) return explain(plain.error());
+  const auto shape = take_shape("create", name, bricks);
+  if (!shape) return explain(shape.error());
   if (bricks.empty()) return wrong_line("volume create: name at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
+  if (*shape && !(*shape)->is_plain()) return create_replicated(place, name, **shape, bricks, force);
   return changed("create", name,
                  change_cluster(place, "volume-create", {{"volume", name}, {"bricks", bricks}, {"force", force}}),
                  ": please start the volume to access data");
@@ -41,7 +43,8 @@ Explained<Report> serve(const Place& place, const std::string& name, Arguments r
     return declined("volume stop");
   auto report = changed(verb, name, change_cluster(place, "volume-" + verb, {{"volume", name}, {"force", force}}));
   if (!report) return report;
-  return with_pending(std::move(*report), await_bricks(place, verb, name, online), online);
+  report = with_pending(std::move(*report), await_bricks(place, verb, name, online), online);
+  return online ? await_sets(place, name, std::move(*report)) : report;
 }
 
 Explained<Report> grow(const Place& place, const std::string& verb, const std::string& name, Json fields) {
@@ -50,16 +53,21 @@ Explained<Report> grow(const Place& place, const std::string& verb, const std::s
 
 Explained<Report> add_bricks(const Place& place, const std::string& name, Arguments bricks) {
   const bool force = take_last(bricks, "force");
-  if (auto plain = check_distributed("add-brick", name, bricks); !plain) return explain(plain.error());
+  const auto shape = take_shape("add-brick", name, bricks);
+  if (!shape) return explain(shape.error());
   if (bricks.empty()) return wrong_line("volume add-brick: name at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
-  const auto before = read_cluster(place, false, name);
+  auto before = read_cluster(place, false, name);
+  const Json volume = before ? before->state.at("volumes").value(name, Json()) : Json();
+  if (*shape && volume.is_null())
+    return changed("add-brick", name, before ? take_one_volume(*before, name) : explain(before.error()));
+  if (*shape && *shape != shape_in(volume.at("map"))) return add_replicas(place, volume, **shape, bricks, force);
   auto report = grow(place, "add-brick", name, {{"bricks", bricks}, {"force", force}});
   if (!report) return report;
-  const Json volume = before ? before->state.at("volumes").value(name, Json()) : Json();
   if (volume.is_null() || !volume.value("started", false)) return with_pending(std::move(*report), Json::array(), true);
   const size_t first = volume.at("map").at("bricks").back().at("ordinal").get<size_t>() + 1;
-  return with_pending(std::move(*report), await_bricks(place, "add-brick", name, true, first), true);
+  report = with_pending(std::move(*report), await_bricks(place, "add-brick", name, true, first), true);
+  return await_sets(place, name, std::move(*report), first);
 }
 
 Explained<Report> set_weights(const Place& place, const std::string& name, const Arguments& words) {
@@ -177,7 +185,7 @@ Explained<Report> status(const Place& place, Arguments words) {
     }
     tasks[name] = Json::array();
     if (task) tasks[name].push_back(task->to_json());
-    for (const Json& brick : volume.at("map").at("bricks")) {
+    for (const Json& brick : instances_in(volume.at("map"))) {
       const std::string id = brick.at("id");
       if (bricks.contains(id)) shown[id] = bricks.at(id);
     }
@@ -208,7 +216,7 @@ Explained<Report> log_rotate(const Place& place, Arguments words) {
   std::map<std::string, std::string> names;  // of bricks, as people know them
   const auto reading = read_cluster(place, false, words[1]);
   if (reading && reading->state["volumes"].contains(words[1])) {
-    for (const Json& brick : reading->state["volumes"][words[1]].at("map").at("bricks"))
+    for (const Json& brick : instances_in(reading->state["volumes"][words[1]].at("map")))
       names[brick.at("id")] = brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
   }
   for (const auto& [brick, where] : result->at("rotated").items())
@@ -281,7 +289,7 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
     command->callback(
         [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
   };
-  verb("create", "NAME HOST:/PATH... [force]: create a volume", "!", "", "BRICK",
+  verb("create", "NAME [replica N [arbiter 1]] HOST:/PATH... [force]: create a volume", "!", "", "BRICK",
        [](const Place& p, const Words& w) { return create(p, w.name, w.rest); });
   verb("start", "NAME [force]: start a volume's bricks", "!", "", "force",
        [](const Place& p, const Words& w) { return serve(p, w.name, w.rest, true); });
@@ -304,7 +312,7 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
        [](const Place& p, const Words& w) { return status(p, w.rest); });
   verb("log", "rotate NAME [BRICK]: make the bricks start new log files", "", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return log_rotate(p, w.rest); });
-  verb("add-brick", "NAME HOST:/PATH... [force]: add bricks to a volume", "!", "", "BRICK",
+  verb("add-brick", "NAME [replica N [arbiter 1]] HOST:/PATH... [force]: add bricks or replicas", "!", "", "BRICK",
        [](const Place& p, const Words& w) { return add_bricks(p, w.name, w.rest); });
   verb("set-weight", "NAME HOST:/PATH WEIGHT...: set the bricks' shares of the files", "!", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return set_weights(p, w.name, w.rest); });
@@ -315,9 +323,11 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
     volume->get_subcommand(name)->add_flag("--watch", *watch, "With status: wait until the task has ended");
   };
   task_verb("rebalance", "NAME [fix-layout] start [force]|stop|status: spread the files over all bricks", rebalance);
-  task_verb("remove-brick", "NAME HOST:/PATH... start|status|stop|commit|force: empty and remove bricks",
+  task_verb("remove-brick", "NAME [replica N] HOST:/PATH... start|status|stop|commit|force: remove bricks",
             remove_bricks);
   task_verb("replace-brick", "NAME OLD NEW commit force|start|status|stop|commit: replace a brick", replace_brick);
+  verb("reset-brick", "NAME BRICK start|BRICK commit [force]: change the disk of a replica", "!", "", "ARGUMENTS",
+       [](const Place& p, const Words& w) { return reset_brick(p, w.name, w.rest); });
   verb("profile", "NAME start|info|stop: show the calls and latencies of each brick", "!", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return profile(p, w.name, w.rest); });
   verb("top", "NAME open|read|write|opendir|readdir: rank the bricks and their clients", "!", "", "ARGUMENTS",

@@ -11,6 +11,7 @@
 #include "mgmt/host/access_status.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/enforcement.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
@@ -57,8 +58,8 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, Js
 Json bricks_behind(const Reading& reading, const Json& volume, const std::string& secret) {
   const std::string id = secret_id(parse_secret_text(secret, "").value_or(Secret()));
   Json behind = Json::array();
-  for (const Json& brick : volume.at("map").at("bricks")) {
-    if (is_gone(brick) || !volume.value("started", false)) continue;
+  for (const Json& brick : instances_in(volume.at("map"))) {
+    if (!volume.value("started", false)) continue;
     const Json& live = reading.live(brick);
     if (is_unsure(live) || live.value("secret_id", id) != id)
       behind.push_back({{"brick", host_and_path(brick)}, {"trouble", "it gets the secret from its own voldmgmt"}});

@@ -25,6 +25,7 @@
 #include "mgmt/util/secret.h"
 #include "mgmt/util/webhook_url.h"
 #include "tools/ctl/brick_spec.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/left_maps.h"
 
 namespace voldfs::ctl {
@@ -103,17 +104,19 @@ Json ask_all(const Json& document, const Wanted& wanted) {
     if (!volume.at("started").get<bool>()) continue;
     const Json& map = volume.at("map");
     for (const Json& brick : map.at("bricks")) {
-      if (is_gone(brick)) continue;
-      mgmt::BrickContact& contact = contacts.emplace_back();
-      contact.volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
-      contact.secret = volume.at("secret").get<std::string>();
-      contact.previous_secret = volume.value("secret_before", "");
-      contact.previous_until = volume.value("rotation_ends", int64_t{0});
-      contact.brick.id = Id::parse(brick.at("id").get<std::string>()).value_or(Id{});
-      contact.brick.ordinal = brick.at("ordinal");
-      contact.brick.host = brick.at("host").get<std::string>();
-      contact.brick.port = brick.at("port");
-      contact.brick.unix_socket = brick.at("unix").get<std::string>();
+      for (const Json& instance : instances_of(brick)) {
+        mgmt::BrickContact& contact = contacts.emplace_back();
+        contact.volume = Id::parse(map.at("volume").at("id").get<std::string>()).value_or(Id{});
+        contact.secret = volume.at("secret").get<std::string>();
+        contact.previous_secret = volume.value("secret_before", "");
+        contact.previous_until = volume.value("rotation_ends", int64_t{0});
+        contact.brick.id = instance_id(instance);
+        contact.brick.brick_id = instance_id(brick);
+        contact.brick.ordinal = brick.at("ordinal");
+        contact.brick.host = instance.at("host").get<std::string>();
+        contact.brick.port = instance.at("port");
+        contact.brick.unix_socket = instance.at("unix").get<std::string>();
+      }
     }
   }
   return mgmt::ask_by_id(contacts, wanted.bricks_ms(), wanted.detail);
@@ -134,8 +137,7 @@ Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std
     if (!wanted.has(name)) continue;
     reading.state["volumes"][name] = {{"map", Json::parse(volume.map.to_json())}, {"started", volume.map.started}};
     if (wanted.secrets) reading.state["volumes"][name]["secret"] = volume.secret;
-    for (const dht::BrickEntry& brick : volume.map.bricks) {
-      if (mgmt::is_gone(brick)) continue;
+    for (const mgmt::BrickInstance& brick : mgmt::instances_of(volume.map)) {
       nodes.insert(brick.node);
       if (volume.map.started) contacts.push_back({volume.map.volume, volume.secret, brick});
     }
@@ -259,8 +261,7 @@ std::vector<std::string> Reading::unsure_bricks() const {
   const Json& volumes = state.at("volumes");
   for (const auto& [name, volume] : volumes.items()) {
     if (!volume.value("started", false)) continue;
-    for (const Json& brick : volume.at("map").at("bricks")) {
-      if (is_gone(brick)) continue;
+    for (const Json& brick : instances_in(volume.at("map"))) {
       const auto live = bricks.find(brick.at("id").get_ref<const std::string&>());
       if (live == bricks.end() || is_unsure(*live))
         names.push_back(brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>());
@@ -272,6 +273,7 @@ std::vector<std::string> Reading::unsure_bricks() const {
 const Json& Reading::live(const Json& brick) const {
   static const Json unknown = {{"online", false}, {"unsure", true}};
   const Json& bricks = status.at("bricks");
+  if (brick.contains("replicas")) return mgmt::serving_entry(instance_ids(brick), bricks);
   const auto found = bricks.find(brick.at("id").get_ref<const std::string&>());
   return found == bricks.end() ? unknown : *found;
 }

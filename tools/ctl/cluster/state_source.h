@@ -67,7 +67,8 @@ struct Reading {
   // Time since a majority was in contact; of files, since they were last changed, because nobody notes when they were
   // last known to be up to date. -1: not known
   int64_t age_ms = 0;
-  // The status of this entry of a map's "bricks". It has at least "online".
+  // The status of this entry of a map's "bricks", or of a replica. For a replicated brick it is that of the primary.
+  // It has at least "online".
   const Json& live(const Json& brick) const;
   bool complete() const;
   std::vector<std::string> unsure_bricks() const;  // of started volumes: nobody can say whether they are up

@@ -7,8 +7,9 @@
 #include <thread>
 
 #include "brick/base/user_text.h"
-#include "mgmt/host/brick_path.h"
 #include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/instances.h"
+#include "tools/ctl/cluster/replica_changes.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/progress.h"
 
@@ -24,13 +25,15 @@ struct LiveVolume {
 
   bool is_started() const { return volume.value("started", false); }
   bool is_up(const Json& brick) const {
+    if (brick.contains("replicas")) return mgmt::serving_entry(instance_ids(brick), bricks).at("online");
     return bricks.value(brick.at("id").get<std::string>(), Json::object()).value("online", false);
   }
   // The latest brick of that name, which may be gone. Null: there is none.
   const Json* brick_named(const std::string& text) const {
     const Json* found = nullptr;
+    const auto has_name = [&](const Json& instance) { return is_named(instance, text); };
     for (const Json& brick : volume.at("map").at("bricks")) {
-      if (mgmt::names_brick(text, brick.at("node"), brick.at("host"), brick.at("path"))) found = &brick;
+      if (has_name(brick) || std::ranges::any_of(instances_of(brick), has_name)) found = &brick;
     }
     return found;
   }
@@ -202,7 +205,7 @@ Explained<Report> replace_at_once(const TaskVerb& verb, const LiveVolume& live, 
 }  // namespace
 
 std::string lockout_warning(const Json& volume, const Json& bricks) {
-  if (volume.at("map").contains("task")) return "";
+  if (volume.at("map").contains("requires")) return "";
   std::map<std::string, std::string> hosts;  // of the older mounts, by their ids
   for (const Json& brick : volume.at("map").at("bricks")) {
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json::object());
@@ -232,7 +235,8 @@ Explained<Report> rebalance(const Place& place, const std::string& name, Argumen
 }
 
 Explained<Report> remove_bricks(const Place& place, const std::string& name, Arguments words, bool watch) {
-  if (auto plain = check_distributed("remove-brick", name, words); !plain) return explain(plain.error());
+  const auto shape = take_shape("remove-brick", name, words);
+  if (!shape) return explain(shape.error());
   const std::string action = words.size() < 2 ? "" : words.back();
   const Arguments actions = {"start", "status", "stop", "commit", "force"};
   if (std::ranges::find(actions, action) == actions.end() || (watch && action != "status"))
@@ -241,6 +245,15 @@ Explained<Report> remove_bricks(const Place& place, const std::string& name, Arg
   words.pop_back();
   name_peers(place, words);
   const TaskVerb verb{place, "remove-brick " + action, name};
+  if (*shape) {
+    const auto live = verb.read();
+    if (!live) return explain(live.error());
+    // Nobody who says `replica 1` means to give up files, as a repeated command would.
+    const bool keeps_count = (*shape)->size() == shape_in(live->volume.at("map")).size() && !(*shape)->is_plain();
+    if (!keeps_count && action == "force") return remove_replicas(place, live->volume, **shape, words);
+    if (!keeps_count)
+      return verb.failed("No files move when replicas are removed. Say `force`, and not `" + action + "`.");
+  }
   if (action == "status") return show_task(verb, words, watch);
   if (action == "stop") return verb.change("remove-brick-stop", {{"bricks", words}});
   if (action == "commit") return commit_removal(verb, words);
@@ -262,6 +275,12 @@ Explained<Report> replace_brick(const Place& place, const std::string& name, Arg
   name_peers(place, words);
   const TaskVerb verb{place, "replace-brick", name};
   const Arguments old = {words[0]};
+  const auto live = verb.read();
+  if (live && !shape_in(live->volume.at("map")).is_plain()) {
+    if (action == "start" || force) return replace_replica(place, verb.title, name, words, force);
+    return verb.failed("A replica is replaced in one step, by `commit force`. To follow it: voldctl volume heal " +
+                       name + " info.");
+  }
   if (action == "status") return show_task(verb, old, watch);
   if (action == "commit" && !force) return commit_removal(verb, old);
   if (action == "stop") {
@@ -269,7 +288,6 @@ Explained<Report> replace_brick(const Place& place, const std::string& name, Arg
     if (report) report->text += "Both bricks stay in the volume. remove-brick takes one of them out.\n";
     return report;
   }
-  const auto live = verb.read();
   if (!live) return explain(live.error());
   if (action == "commit") return replace_at_once(verb, *live, words);
   return start_task(verb, *live, "replace-brick-start", {{"bricks", old}, {"to", words[1]}, {"force", force}});

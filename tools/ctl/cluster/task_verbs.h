@@ -12,7 +12,7 @@ Explained<Report> remove_bricks(const Place& place, const std::string& name, Arg
 Explained<Report> replace_brick(const Place& place, const std::string& name, Arguments words, bool watch);
 
 // What the first task of a volume does to older programs, with the mounts that it would lock out. Empty: the volume
-// has had a task. `volume` is from Reading::state, and `bricks` from Reading::status.
+// has had a task, or has replicas. `volume` is from Reading::state, and `bricks` from Reading::status.
 std::string lockout_warning(const Json& volume, const Json& bricks);
 
 }  // namespace voldfs::ctl

@@ -8,10 +8,10 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/user_text.h"
-#include "mgmt/host/brick_path.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
 #include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/peer_names.h"
 #include "tools/ctl/progress.h"
 
@@ -21,6 +21,15 @@ namespace {
 constexpr int64_t kBricksTimeoutMs = 15'000;
 constexpr int64_t kTroubleTimeoutMs = 3'000;  // with bricks that something is in the way of, which a person must mend
 constexpr std::chrono::milliseconds kBricksPoll{100};
+
+std::vector<Json> instances_between(const Json& map, size_t first, size_t last) {
+  std::vector<Json> instances;
+  for (const Json& brick : map.at("bricks")) {
+    if (brick.at("ordinal") < first || brick.at("ordinal") > last) continue;
+    for (const Json& instance : instances_of(brick)) instances.push_back(instance);
+  }
+  return instances;
+}
 
 }  // namespace
 
@@ -55,17 +64,6 @@ void name_peers(const Place& place, Arguments& bricks) {
   }
 }
 
-Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words) {
-  for (const char* kind : {"replica", "arbiter", "thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
-    if (std::find(words.begin(), words.end(), kind) != words.end())
-      return explain(fmt::format(
-          "volume {}: {}: failed: Nothing was changed: this version of voldfs has distributed volumes alone, in which "
-          "each file is on one brick. There is no `{}`.",
-          verb, name, kind));
-  }
-  return {};
-}
-
 Explained<Json> take_volumes(Reading& reading, const std::string& name) {
   Json& volumes = reading.state.at("volumes");
   if (name.empty() || name == "all") return std::move(volumes);
@@ -87,7 +85,7 @@ Explained<Json> take_one_volume(Reading& reading, const std::string& name) {
 Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick) {
   Json kept = Json::array();
   for (const Json& each : volumes.at(name).at("map").at("bricks")) {
-    if (!is_gone(each) && mgmt::names_brick(brick, each.at("node"), each.at("host"), each.at("path")))
+    if (std::ranges::any_of(instances_of(each), [&](const Json& instance) { return is_named(instance, brick); }))
       kept.push_back(each);
   }
   if (kept.empty())
@@ -119,12 +117,11 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
       if (is_late) missing.push_back({{"brick", name}, {"trouble", "voldmgmt does not answer"}});
       return missing;
     }
-    for (const Json& brick : reading->state["volumes"][name].at("map").at("bricks")) {
-      if (is_gone(brick)) continue;
+    for (const Json& brick : instances_between(reading->state["volumes"][name].at("map"), first, last)) {
       const Json live = reading->status.at("bricks").value(brick.at("id").get<std::string>(), Json());
       const bool unsure = is_unsure(live), answers = !unsure && live.value("online", false);
       const bool is_down = !unsure && !answers;
-      if (brick.at("ordinal") < first || brick.at("ordinal") > last || (online ? answers : is_down)) {
+      if (online ? answers : is_down) {
         ++settled;
         continue;
       }

@@ -13,8 +13,6 @@ using Arguments = std::vector<std::string>;
 
 // Removes the last argument if it is `word`.
 bool take_last(Arguments& arguments, const std::string& word);
-// Refuses gluster's words for the other kinds of volumes.
-Explained<void> check_distributed(const std::string& verb, const std::string& name, const Arguments& words);
 // Replaces each HOST, whatever this machine calls it, by the name that the cluster has for it. The daemon refuses the
 // others.
 void name_peers(const Place& place, Arguments& bricks);
@@ -23,7 +21,8 @@ void name_peers(const Place& place, Arguments& bricks);
 Explained<Json> take_volumes(Reading& reading, const std::string& name);
 // The same for a verb that takes exactly one volume.
 Explained<Json> take_one_volume(Reading& reading, const std::string& name);
-// Removes all bricks but `brick` from the volume `name`. Its HOST is the node's name or address.
+// Removes all bricks but `brick` from the volume `name`. Its HOST is the node's name or address. Of a replica, its
+// whole set stays.
 Explained<void> keep_brick(Json& volumes, const std::string& name, const std::string& brick);
 
 // Adds a line to the report's note.

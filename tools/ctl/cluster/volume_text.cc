@@ -5,13 +5,14 @@
 
 #include "mgmt/host/access_status.h"
 #include "mgmt/state/options.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
 
 namespace {
 
-constexpr size_t kNameColumn = 44;
+constexpr size_t kNameColumn = 44, kPidColumn = 8;
 constexpr char kLine[] = "------------------------------------------------------------------------------\n";
 
 std::string field(const char* name, const std::string& value) {
@@ -26,16 +27,18 @@ std::string pid_of(const Json& live) {
 
 std::string online_word(const Json& live) { return is_unsure(live) ? "?" : live.value("online", false) ? "Y" : "N"; }
 
-std::string brick_row(const Json& brick, const Json& live) {
+std::string brick_row(const Json& brick, const Json& live, const std::string& role) {
   const std::string name = "Brick " + host_and_path(brick);
   const std::string online = online_word(live);
+  std::string rest = pid_of(live);
+  if (!role.empty()) rest.resize(kPidColumn, ' ');
   char port[32];
   std::snprintf(port, sizeof port, "%-9d ", brick.at("port").get<int>());
   const std::string text = port +
                            coloured(online, online == "?"   ? Colour::kWarning
                                             : online == "Y" ? Colour::kGood
                                                             : Colour::kBad) +
-                           "       " + pid_of(live) + "\n";
+                           "       " + rest + role + "\n";
   // As gluster breaks names that are too long for their column; between characters, for they may be UTF-8.
   std::string row;
   size_t column = 0;
@@ -49,11 +52,12 @@ std::string brick_row(const Json& brick, const Json& live) {
   return row.append(kNameColumn + 1 - column, ' ') + text;
 }
 
-std::string brick_detail(const Json& brick, const Json& live) {
+std::string brick_detail(const Json& brick, const Json& live, const std::string& role, const Json& weight) {
   std::string text = field("Brick", "Brick " + host_and_path(brick));
   text += field("TCP Port", std::to_string(brick.at("port").get<int>()));
   text += field("Online", online_word(live));
   text += field("Pid", pid_of(live));
+  if (!role.empty()) text += field("Role", role);
   if (live.is_object() && live.contains("since")) text += field("Up Since", time_text(live.at("since")) + " UTC");
   if (live.is_object() && live.contains("total_bytes")) {
     text += field("Disk Space Free", bytes_text(live.at("free_bytes")));
@@ -61,7 +65,7 @@ std::string brick_detail(const Json& brick, const Json& live) {
     text += field("Inode Count", std::to_string(live.at("total_inodes").get<uint64_t>()));
     text += field("Free Inodes", std::to_string(live.at("free_inodes").get<uint64_t>()));
   }
-  if (brick.contains("weight")) text += field("Weight", std::to_string(brick.at("weight").get<uint32_t>()));
+  if (!weight.is_null()) text += field("Weight", weight.dump());
   return text;
 }
 
@@ -85,12 +89,15 @@ std::string volume_info_text(const std::string& name, const Json& volume) {
   const Json& map = volume.at("map");
   std::vector<std::string> bricks;
   for (const Json& brick : map.at("bricks")) {
-    if (!is_gone(brick))
-      bricks.push_back(host_and_path(brick) + (brick.value("state", "") == "leaving" ? " (leaving)" : ""));
+    for (const Json& instance : instances_of(brick)) {
+      const bool is_leaving = brick.value("state", "") == "leaving" || instance.value("leaving", false);
+      bricks.push_back(host_and_path(instance) + (instance.value("witness", false) ? " (arbiter)" : "") +
+                       (is_leaving ? " (leaving)" : ""));
+    }
   }
-  std::string text = " \nVolume Name: " + name +
-                     "\nType: Distribute\nVolume ID: " + map.at("volume").at("id").get<std::string>() +
-                     "\nStatus: " + status_word(volume) + "\nNumber of Bricks: " + std::to_string(bricks.size()) +
+  std::string text = " \nVolume Name: " + name + "\nType: " + type_text(map) +
+                     "\nVolume ID: " + map.at("volume").at("id").get<std::string>() +
+                     "\nStatus: " + status_word(volume) + "\nNumber of Bricks: " + brick_count_text(map) +
                      "\nTransport-type: tcp\nBricks:\n";
   size_t n = 0;
   for (const std::string& brick : bricks) text += "Brick" + std::to_string(++n) + ": " + brick + "\n";
@@ -103,14 +110,18 @@ std::string volume_info_text(const std::string& name, const Json& volume) {
 std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail,
                                const std::string& task) {
   std::string text = "Status of volume: " + name + "\n";
-  if (!detail) text += "Voldfs process                               TCP Port  Online  Pid\n";
+  if (!detail) text += "Voldfs process                               TCP Port  Online  Pid";
+  if (!detail) text += shape_in(volume.at("map")).is_plain() ? "\n" : "     Role\n";
   if (!detail) text += kLine;
   for (const Json& brick : volume.at("map").at("bricks")) {
-    if (is_gone(brick)) continue;
-    const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
-    text += detail ? kLine + brick_detail(brick, live) : brick_row(brick, live);
-    if (live.is_object() && live.contains("trouble")) text += "  ! " + live.at("trouble").get<std::string>() + "\n";
-    text += ignored_rules_text(volume, live);
+    for (const Json& instance : instances_of(brick)) {
+      const Json live = bricks.value(instance.at("id").get<std::string>(), Json());
+      const std::string role = brick.contains("replicas") ? role_text(brick, instance, bricks) : "";
+      text += detail ? kLine + brick_detail(instance, live, role, brick.value("weight", Json()))
+                     : brick_row(instance, live, role);
+      if (live.is_object() && live.contains("trouble")) text += "  ! " + live.at("trouble").get<std::string>() + "\n";
+      text += ignored_rules_text(volume, live);
+    }
   }
   if (!detail) text += " \n" + volume_tasks_text(name, task);
   return text;
@@ -128,15 +139,14 @@ std::string encryption_word(const Json& client) {
 
 std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks) {
   std::string text = "Client connections for volume " + name + "\n";
-  for (const Json& brick : volume.at("map").at("bricks")) {
-    if (is_gone(brick)) continue;
+  for (const Json& brick : instances_in(volume.at("map"))) {
     const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
     text += std::string(kLine) + "Brick : " + host_and_path(brick) + "\n";
-    if (!live.is_object() || !live.contains("clients")) {
+    if (!live.contains("clients") && !live.contains("replica")) {
       text += coloured("It does not answer.", Colour::kBad) + "\n";
       continue;
     }
-    const Json& clients = live.at("clients");
+    const Json clients = live.value("clients", Json::array());  // only a primary has any
     text += "Clients connected : " + std::to_string(clients.size()) + "\n";
     Table table({"Hostname", "BytesRead", "BytesWritten", "Requests", "Since", "Client", "Encrypted"});
     for (const Json& client : clients) {

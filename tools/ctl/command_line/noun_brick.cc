@@ -95,11 +95,15 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
   };
   if (found->links + found->attributed == 0 && !found->has_store)
     return report(*found, path + " has nothing of GlusterFS.\n");
+  const std::string caution =
+      found->is_replica ? "This is a replica. Adopt only one of each set, and only if `gluster volume heal VOLUME "
+                          "info` listed nothing for any of them: a replica cannot tell that it is behind.\n"
+                        : "";
   if (!script &&
       !ask("This removes from " + path + " what GlusterFS has put beside the files: " + std::to_string(found->links) +
            " empty files that lead to other bricks, the attributes of " + std::to_string(found->attributed) +
-           " files and directories, and .glusterfs. GlusterFS cannot serve it any more. The files stay.\n"
-           "Do you want to continue?"))
+           " files and directories, and .glusterfs. GlusterFS cannot serve it any more. The files stay.\n" +
+           caution + "Do you want to continue?"))
     return explain("brick clean-glusterfs: nothing was changed. In scripts: --mode=script, or -y.");
   const auto removed = remove_remains(path, quiet, names);
   if (!removed) return explain("brick clean-glusterfs: cut off, do it again: " + removed.error());
@@ -109,7 +113,7 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
   if (!removed->nameless.empty())
     text += "Files that had no name but in .glusterfs: " + std::to_string(removed->nameless.size()) + ". They are in " +
             path + "/" + kNameless + ": look whether anybody misses them.\n";
-  return report(*removed, std::move(text));
+  return report(*removed, script ? text + caution : text);
 }
 
 }  // namespace

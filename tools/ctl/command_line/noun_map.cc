@@ -21,19 +21,21 @@ const char* name_of(dht::BrickState state) {
 }
 
 // HOST:/PATH as `map create` takes it.
-std::string place_of(const dht::BrickEntry& brick) {
+template <class Entry>
+std::string place_of(const Entry& brick) {
   const bool is_ipv6 = brick.node.find(':') != std::string::npos;
   return (is_ipv6 ? '[' + brick.node + ']' : brick.node) + ':' + brick.path;
 }
 
 // As `gluster volume info` has it, where that has it.
 std::string describe(const dht::VolumeMap& map) {
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(map);
   std::ostringstream out;
   out << "Volume Name: " << map.name << '\n'
-      << "Type: Distribute\n"
+      << "Type: " << shape.type_text(map.bricks.size()) << '\n'
       << "Volume ID: " << map.volume.uuid() << '\n'
       << "Map: version " << map.version << ", incarnation " << map.incarnation.uuid() << '\n'
-      << "Number of Bricks: " << map.bricks.size() << '\n'
+      << "Number of Bricks: " << shape.count_text(map.bricks.size()) << '\n'
       << "Bricks:\n";
   for (const dht::BrickEntry& brick : map.bricks) {
     out << "Brick" << brick.ordinal << ": " << place_of(brick) << '\n'
@@ -43,6 +45,10 @@ std::string describe(const dht::VolumeMap& map) {
     out << "    Weight: " << brick.weight << '\n'
         << "    State: " << name_of(brick.state) << (brick.ordinal == map.root_home ? ", home of the root" : "")
         << '\n';
+    for (const ReplicaEntry& replica : brick.replicas) {
+      out << (replica.is_witness ? "    Arbiter: " : "    Replica: ") << place_of(replica) << ", port " << replica.port
+          << ", ID " << replica.id.uuid() << (replica.is_leaving ? ", leaving\n" : "\n");
+    }
   }
   if (!map.options.empty()) out << "Options:\n";
   for (const auto& [key, value] : map.options) out << key << ": " << value << '\n';
@@ -53,10 +59,15 @@ struct CreateArguments {
   std::string out, name, unix_dir = "/run/voldfs";
   std::vector<std::string> bricks;
   uint16_t port_base = kBrickPortFirst;
+  size_t replica = 1;
+  bool arbiter = false;
 };
 
 Explained<Report> create(const CreateArguments& arguments) {
+  const auto shape = dht::ReplicaShape::from_counts(arguments.replica, arguments.arbiter ? 1 : 0);
+  if (!shape) return wrong_line("map create: --arbiter needs --replica=3.");
   NewVolume volume;
+  volume.shape = *shape;
   volume.name = arguments.name;
   volume.port_base = arguments.port_base;
   volume.unix_dir = absolute_path(arguments.unix_dir);
@@ -71,7 +82,8 @@ Explained<Report> create(const CreateArguments& arguments) {
   const std::string secret = arguments.out + ".secret";
   return Report{"Wrote " + arguments.out + " and " + secret +
                     ". Both belong on every machine that has a brick or a mount of it.\n",
-                {{"map", arguments.out}, {"secret", secret}, {"volume", json::parse(map->to_json())}}};
+                {{"map", arguments.out}, {"secret", secret}, {"volume", json::parse(map->to_json())}},
+                shape->size() == 2 ? dht::kTwoReplicasWarning : ""};
 }
 
 Explained<Report> show(const std::string& path) {
@@ -119,6 +131,10 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
   verb->add_option("--unix-dir", create_arguments->unix_dir,
                    "Directory for the bricks' unix sockets; empty for none (default: /run/voldfs)")
       ->type_name("DIR");
+  verb->add_option("--replica", create_arguments->replica, "Number of bricks in a row that form a replica set")
+      ->check(CLI::Range(1, 3))
+      ->type_name("N");
+  verb->add_flag("--arbiter", create_arguments->arbiter, "Make the third brick of each set an arbiter");
   verb->add_option("NAME", create_arguments->name, "Name of the volume")->required()->type_name("");
   verb->add_option("BRICK", create_arguments->bricks, "HOST:/PATH or HOST:/PATH:PORT")->required()->type_name("");
   verb->callback([&chosen, create_arguments] { chosen.action = [=] { return create(*create_arguments); }; });

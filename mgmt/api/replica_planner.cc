@@ -1,0 +1,162 @@
+#include "mgmt/api/replica_planner.h"
+
+#include <fmt/format.h>
+
+#include "mgmt/host/set_status.h"
+#include "mgmt/host/status_fields.h"
+#include "mgmt/util/refusals.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntry& brick, const SetStatus& set) {
+  if (set.has_current_primary()) return {};
+  return explain(fmt::format(
+      "Nothing was changed: the replica set of {} has no primary with a majority, so nobody knows which copy is "
+      "current. Bring its replicas back. If they are lost, promote the one that is left: voldctl volume promote {} "
+      "HOST:/PATH --force.",
+      name_of(brick), volume.map.name));
+}
+
+Id voter_in(const Json& directory) { return Id::parse(text_in(directory, "voter")).value_or(Id{}); }
+
+// The rest of a sentence about a plain brick that cannot become a replica now. Empty: it can.
+std::string conversion_obstacle(const Volume& volume, const Id& brick, const Json& live, const Json& directory) {
+  if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
+  if (!voter_in(directory).is_none())
+    return "is still a replica of its former set. Let it start as a plain brick first.";
+  if (!volume.map.started) return "";
+  if (member_of(live, "online") != true || !volume.ready.contains(brick)) return "does not answer. Bring it up.";
+  if (member_of(live, "adopting") == true) return "is still adopting its files. Try again later.";
+  if (count_in(live, "pinned_files").value_or(0) != 0)
+    return "has files that a mount on its server writes directly, past any replica. Unmount the volume there.";
+  return "";
+}
+
+}  // namespace
+
+Explained<Json> ReplicaPlanner::plan(const Json& request) const {
+  const auto state = node_.state();
+  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
+  const VolumePtr volume = state->volume(request.at("volume").get<std::string>());
+  if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
+  if (const auto known = bricks_.check_peers_know(*state, kFormatOfReplicas); !known) return explain(known.error());
+  Draft draft{*state, *volume, request, ask_volume(*volume), {}};
+  draft.command = growth_command(*state, *volume, request, draft.live);
+  draft.command["map_version"] = volume->map.version;
+  for (const char* key : {"replica", "arbiter"}) {
+    if (request.contains(key)) draft.command[key] = request.at(key);
+  }
+  const auto planned = request.at("op") == "volume-add-replicas" ? plan_addition(draft) : plan_of_named(draft);
+  if (!planned) return explain(planned.error());
+  return draft.command;
+}
+
+Explained<void> ReplicaPlanner::plan_addition(Draft& draft) const {
+  auto places = plan_bricks(draft.state, draft.request.at("bricks"));
+  if (!places) return explain(places.error());
+  draft.command["bricks"] = std::move(*places);
+  if (auto valid = validate(draft); !valid) return valid;
+  return check_conversion(draft);
+}
+
+Explained<void> ReplicaPlanner::check_conversion(const Draft& draft) const {
+  std::vector<BrickInstance> plain = instances_of(draft.volume.map);
+  std::erase_if(plain, [](const BrickInstance& each) { return each.is_replica; });
+  const auto directories = bricks_.describe(draft.state, draft.volume, plain);
+  for (const BrickInstance& brick : plain) {
+    const std::string obstacle =
+        conversion_obstacle(draft.volume, brick.id, serving_entry(brick, draft.live), directories.at(brick.id));
+    if (!obstacle.empty()) return explain(fmt::format("Nothing was changed: brick {} {}", name_of(brick), obstacle));
+  }
+  return {};
+}
+
+// The commands whose "bricks" are replicas that the volume has.
+Explained<void> ReplicaPlanner::plan_of_named(Draft& draft) const {
+  std::vector<BrickInstance> named;
+  for (const Json& text : draft.request.at("bricks")) {
+    auto instance = instance_named(draft.volume, text.get<std::string>());
+    if (!instance) return explain(instance.error());
+    if (!instance->is_replica) return explain("Brick " + name_of(*instance) + " has no replicas.");
+    named.push_back(std::move(*instance));
+  }
+  if (!draft.volume.map.started)
+    return explain(
+        fmt::format("Volume {0} is not started, and only its replicas know which copies are current: "
+                    "voldctl volume start {0}.",
+                    draft.volume.map.name));
+  if (draft.request.at("op") == "volume-remove-replicas") return plan_removal(draft, named);
+  if (named.size() != 1) return explain("Name one brick.");
+  draft.command["old"] = named.front().id.uuid();
+  if (draft.request.at("op") == "volume-stop-replica") return plan_stop(draft, named.front());
+  return plan_replacement(draft, named.front());
+}
+
+Explained<void> ReplicaPlanner::plan_removal(Draft& draft, const std::vector<BrickInstance>& named) {
+  draft.command["leaving"] = Json::array();
+  for (const BrickInstance& replica : named) draft.command["leaving"].push_back(replica.id.uuid());
+  const auto after = dry_run(draft.state, draft.command);
+  if (!after) return explain(after.error());
+  for (const dht::BrickEntry& brick : (*after)->map.bricks) {
+    if (is_gone(brick)) continue;
+    const SetStatus set = SetStatus::of(brick, draft.live);
+    if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
+    for (const ReplicaEntry& replica : brick.replicas) {
+      if (replica.is_leaving || (set.primary.in_sync.contains(replica.id) && set.report(replica.id).answers()))
+        continue;
+      return explain(
+          fmt::format("Nothing was changed: brick {} would stay, but is down or not in sync. Wait for its "
+                      "heal, or remove that one: voldctl volume heal {} info.",
+                      name_of(replica), draft.volume.map.name));
+    }
+  }
+  return {};
+}
+
+Explained<void> ReplicaPlanner::plan_stop(Draft& draft, const BrickInstance& replica) {
+  for (const Id& stopped : draft.volume.offline) draft.live.erase(stopped.uuid());  // it may not have ended yet
+  if (!SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live).can_spare(replica.id))
+    return explain(
+        fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
+                    "others are up and in sync: voldctl volume heal {} info.",
+                    name_of(replica), draft.volume.map.name));
+  draft.command.update({{"op", "volume-set-replica-offline"}, {"offline", true}});
+  return {};
+}
+
+Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstance& old) const {
+  auto places = plan_bricks(draft.state, Json::array({draft.request.at("to")}));
+  if (!places) return explain(places.error());
+  const bool is_in_place =
+      places->front().at("path") == old.path && places->front().at("peer") == draft.volume.owners.at(old.id).uuid();
+  if (is_in_place && draft.volume.offline.contains(old.id) &&
+      is_same_replica(voter_in(bricks_.describe(draft.state, draft.volume, {old}).at(old.id)), old.id)) {
+    draft.command.update({{"op", "volume-set-replica-offline"}, {"offline", false}});
+    draft.command["notes"].push_back("The directory is still the old replica, which starts again with its files.");
+    return {};
+  }
+  const dht::BrickEntry& brick = *draft.volume.map.brick(old.brick_id);
+  const SetStatus set = SetStatus::of(brick, draft.live);
+  if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
+  // One that cannot be reached from here may still serve its set.
+  const bool is_dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).is_reachable);
+  if (is_in_place && !is_dead)
+    return explain(
+        fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "
+                    "volume reset-brick {1} {0} start.",
+                    name_of(old), draft.volume.map.name));
+  draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
+  return validate(draft);
+}
+
+Explained<void> ReplicaPlanner::validate(Draft& draft) const {
+  const auto after = dry_run(draft.state, draft.command);
+  if (!after) return explain(after.error());
+  const auto valid =
+      bricks_.validate(draft.state, draft.volume, **after, draft.request.value("force", false), draft.command);
+  return valid ? Explained<void>() : explain(valid.error());
+}
+
+}  // namespace voldfs::mgmt

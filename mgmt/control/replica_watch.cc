@@ -1,0 +1,84 @@
+#include "mgmt/control/replica_watch.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "mgmt/host/brick_questions.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+constexpr uint32_t kAskReplicasMs = 700;  // all together; the watch has other things to look at
+
+}  // namespace
+
+std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
+                                                     const ReplicaReport& now) {
+  std::vector<std::pair<std::string, Json>> events;
+  if (!before.has_view || now.primary != now.id) return events;
+  for (const ReplicaEntry& replica : brick.replicas) {
+    const auto add = [&](const char* type, Json data = Json::object()) {
+      data.update({{"brick", brick.id.uuid()}, {"replica", name_of(replica)}, {"in_sync", now.in_sync.size()}});
+      events.emplace_back(type, std::move(data));
+    };
+    const bool was_in_sync = before.in_sync.contains(replica.id), is_in_sync = now.in_sync.contains(replica.id);
+    if (was_in_sync && !is_in_sync && !replica.is_leaving) add("replica.degraded");
+    if (!was_in_sync && is_in_sync && replica.id != now.id) add("replica.healed");
+    const std::string error = now.peer(replica.id).heal_error;
+    if (!error.empty() && error != before.peer(replica.id).heal_error) add("replica.heal-failing", {{"reason", error}});
+    if (replica.id != now.id) continue;
+    if (before.primary != now.id) add("replica.failover", {{"forced", now.generation != before.generation}});
+    if (now.differences != 0 && now.verified_at != before.verified_at)
+      add("replica.differences", {{"differences", now.differences}, {"unrepaired", now.unrepaired}});
+  }
+  return events;
+}
+
+void ReplicaWatch::look(const ClusterState& state) {
+  const Id me = node_.identity().node;
+  std::vector<BrickContact> contacts;
+  std::vector<const Volume*> volumes;  // of the contacts
+  for (const auto& [name, volume] : state.volumes) {
+    if (!volume->map.is_replicated()) continue;
+    for (BrickContact& contact : contacts_of(*volume)) {
+      if (!contact.brick.is_replica || contact.brick.is_witness || !volume->is_held_by(contact.brick, me)) continue;
+      contacts.push_back(std::move(contact));
+      volumes.push_back(volume.get());
+    }
+  }
+  const std::vector<Json> answers = ask_bricks(contacts, kAskReplicasMs);
+  std::map<Id, ReplicaReport> before = std::exchange(last_, {});
+  const Volume* changed = nullptr;  // its other sets must confirm the new map first
+  for (size_t i = 0; i < contacts.size(); ++i) {
+    const Id& id = contacts[i].brick.id;
+    const ReplicaReport now = ReplicaReport::of(answers[i]);
+    const bool is_known = now.id == id && now.has_view;
+    last_[id] = is_known ? now : before[id];
+    if (!is_known) continue;
+    const dht::BrickEntry& brick = *volumes[i]->map.brick(contacts[i].brick.brick_id);
+    for (auto& [type, data] : set_events(brick, before[id], now)) {
+      data["volume"] = volumes[i]->map.name;
+      events_.seen(type, std::move(data));
+    }
+    if (volumes[i] != changed && drop_released(state, *volumes[i], brick, now)) changed = volumes[i];
+  }
+}
+
+// Returns whether it has proposed a change. A failure is tried again at the next look.
+bool ReplicaWatch::drop_released(const ClusterState& state, const Volume& volume, const dht::BrickEntry& brick,
+                                 const ReplicaReport& report) {
+  if (std::ranges::none_of(brick.replicas, &ReplicaEntry::is_leaving)) return false;
+  if (!report.has_released(brick, volume.map.version) || !node_.knowledge().led) return false;
+  const Json done = node_.commit(new_command("volume-drop-replicas", {{"volume", volume.map.name},
+                                                                      {"volume_id", volume.map.volume.uuid()},
+                                                                      {"voters", state.voter_numbers()},
+                                                                      {"map_version", volume.map.version},
+                                                                      {"brick", brick.id.uuid()}}));
+  if (!done.value("ok", false))
+    spdlog::info("replicas_not_dropped volume={} reason=\"{}\"", volume.map.name, done.value("error", ""));
+  return true;
+}
+
+}  // namespace voldfs::mgmt

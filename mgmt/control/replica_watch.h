@@ -1,0 +1,35 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "mgmt/control/events.h"
+#include "mgmt/host/set_status.h"
+#include "mgmt/member/node.h"
+
+namespace voldfs::mgmt {
+
+// The events between two reports of one replica, as type and data. Only the primary's reports give any. Pure.
+std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
+                                                     const ReplicaReport& now);
+
+// Asks this node's replicas about their sets. Where one is the primary, it reports the set's changes as events, and
+// drops from the map the leaving replicas that the set has released. One thread.
+class ReplicaWatch {
+ public:
+  ReplicaWatch(Node& node, Events& events) : node_(node), events_(events) {}
+
+  void look(const ClusterState& state);
+
+ private:
+  bool drop_released(const ClusterState& state, const Volume& volume, const dht::BrickEntry& brick,
+                     const ReplicaReport& report);
+
+  Node& node_;
+  Events& events_;
+  std::map<Id, ReplicaReport> last_;  // by replica: its last report with a view
+};
+
+}  // namespace voldfs::mgmt

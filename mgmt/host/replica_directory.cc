@@ -1,0 +1,100 @@
+#include "mgmt/host/replica_directory.h"
+
+#include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <linux/magic.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include <array>
+#include <bit>
+#include <filesystem>
+#include <fstream>
+
+#include "brick/base/former_use.h"
+#include "brick/base/json_input.h"
+#include "brick/base/unique_fd.h"
+#include "mgmt/host/hung_disks.h"
+#include "mgmt/host/status_fields.h"
+#include "mgmt/util/files.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+// struct xfs_fsop_geom_v1, whose header comes only with xfsprogs.
+struct XfsGeometry {
+  std::array<uint32_t, 6> before;
+  uint32_t inode_size;
+  std::array<uint32_t, 21> after;
+};
+constexpr auto kXfsGetGeometry = _IOR('X', 100, XfsGeometry);
+constexpr uint64_t kExt4BaseInodeSize = 128;
+
+uint64_t xfs_inode_size(int directory) {
+  XfsGeometry geometry{};
+  return ::ioctl(directory, kXfsGetGeometry, &geometry) == 0 ? geometry.inode_size : 0;
+}
+
+// Only the superblock has the size, and voldmgmt may not open devices. But FIEMAP reports the room that an inode has
+// for attributes, which is all but its fixed fields.
+uint64_t ext4_inode_size(int directory) {
+  const unique_fd file(::openat(directory, ".", O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+  if (!file || ::fsetxattr(file.get(), "user.v", "", 0, 0) != 0) return 0;
+  alignas(fiemap) std::array<std::byte, sizeof(fiemap) + sizeof(fiemap_extent)> buffer{};
+  auto* request = reinterpret_cast<fiemap*>(buffer.data());
+  request->fm_length = FIEMAP_MAX_OFFSET;
+  request->fm_flags = FIEMAP_FLAG_XATTR;
+  request->fm_extent_count = 1;
+  if (::ioctl(file.get(), FS_IOC_FIEMAP, request) != 0 || request->fm_mapped_extents != 1) return 0;
+  const fiemap_extent& room = request->fm_extents[0];
+  if ((room.fe_flags & FIEMAP_EXTENT_DATA_INLINE) == 0) return kExt4BaseInodeSize;
+  return std::bit_ceil<uint64_t>(kExt4BaseInodeSize + room.fe_length);
+}
+
+// Null if neither the directory nor the one above it can be opened.
+nlohmann::json describe_directory(const std::string& path, const std::string& boot) {
+  const bool exists = ::access(path.c_str(), F_OK) == 0;
+  const std::string nearest = exists ? path : std::filesystem::path(path).parent_path().string();
+  const unique_fd directory(::open(nearest.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  struct stat st {};
+  struct statfs kind {};
+  if (!directory || ::fstat(directory.get(), &st) != 0 || ::fstatfs(directory.get(), &kind) != 0) return nullptr;
+  nlohmann::json facts = {{"file_system", "other"},
+                          {"block_size", kind.f_bsize},
+                          {"inode_size", 0},
+                          {"disk", boot + " " + std::to_string(st.st_dev)},
+                          {"holds_files", exists && holds_files(path)},
+                          {"is_brick", ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0},
+                          {"voter", voter_at(path).uuid()}};
+  if (kind.f_type == EXT4_SUPER_MAGIC)
+    facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory.get())}});
+  if (kind.f_type == XFS_SUPER_MAGIC)
+    facts.update({{"file_system", "xfs"}, {"inode_size", xfs_inode_size(directory.get())}});
+  return facts;
+}
+
+}  // namespace
+
+Id voter_at(const std::string& path) {
+  const auto identity = parse_json_or_null(read_file(path + "/.voldfs/brick.json").value_or(""), kSmallJson);
+  return Id::parse(text_in(identity, "replica")).value_or(Id{});
+}
+
+nlohmann::json describe_directories(const std::vector<std::string>& paths) {
+  std::string boot;
+  if (!(std::ifstream("/proc/sys/kernel/random/boot_id") >> boot)) boot = Id::random().uuid();
+  const std::set<std::string> hung = find_hung(paths);
+  nlohmann::json described = nlohmann::json::object();
+  for (const std::string& path : paths) {
+    if (hung.contains(path)) continue;
+    if (auto facts = describe_directory(path, boot); !facts.is_null()) described[path] = std::move(facts);
+  }
+  return described;
+}
+
+}  // namespace voldfs::mgmt

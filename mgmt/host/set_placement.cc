@@ -1,0 +1,78 @@
+#include "mgmt/host/set_placement.h"
+
+#include <fmt/format.h>
+
+#include "mgmt/host/status_fields.h"
+
+namespace voldfs::mgmt {
+
+namespace {
+
+bool has_known_data_disk(const PlacedReplica& replica) {
+  return !replica.instance.is_witness && replica.directory.is_object();
+}
+
+std::string file_system_text(const PlacedReplica& replica) {
+  const Json& directory = replica.directory;
+  const uint64_t inode_size = count_in(directory, "inode_size").value_or(0);
+  return fmt::format("{} is on {} with blocks of {} bytes{}", name_of(replica.instance),
+                     text_in(directory, "file_system"), count_in(directory, "block_size").value_or(0),
+                     inode_size == 0 ? "" : fmt::format(" and inodes of {}", inode_size));
+}
+
+Explained<void> check_replica_directory(const PlacedReplica& replica) {
+  const std::string name = name_of(replica.instance);
+  if (replica.is_new && replica.directory.is_null())
+    return explain("Brick " + name + ": its node or its disk does not answer.");
+  if (has_known_data_disk(replica) && text_in(replica.directory, "file_system") == "other")
+    return explain("Brick " + name + ": a replica must be on ext4 or xfs.");
+  if (replica.is_new && replica.instance.is_witness && member_of(replica.directory, "holds_files") == true)
+    return explain("Brick " + name + ": it is not empty, and an arbiter stores no files.");
+  return {};
+}
+
+Explained<void> check_data_pair(const PlacedReplica& one, const PlacedReplica& other) {
+  if (!has_known_data_disk(one) || !has_known_data_disk(other)) return {};
+  for (const char* key : {"file_system", "block_size", "inode_size"}) {
+    const Json &left = member_of(one.directory, key), &right = member_of(other.directory, key);
+    if (left != right && left != 0 && right != 0)
+      return explain(
+          fmt::format("The replicas of a set need equal file systems, or one could refuse what another has "
+                      "accepted. {}, but {}.",
+                      file_system_text(one), file_system_text(other)));
+  }
+  if (member_of(one.directory, "holds_files") == true && member_of(other.directory, "holds_files") == true)
+    return explain(
+        fmt::format("Bricks {} and {} both hold files. A set adopts the files of one brick, and copies them "
+                    "to the others, which must be empty.",
+                    name_of(one.instance), name_of(other.instance)));
+  return {};
+}
+
+// Empty: they fail independently, as far as is known.
+std::string shared_fate(const PlacedReplica& one, const PlacedReplica& other) {
+  if (one.instance.is_leaving_set || other.instance.is_leaving_set) return "";
+  const std::string disk = text_in(one.directory, "disk");
+  const bool share_disk = !disk.empty() && disk == text_in(other.directory, "disk");
+  if (!share_disk && one.instance.host != other.instance.host) return "";
+  return fmt::format("Bricks {} and {} are replicas of one set on the same {}, and would fail together.",
+                     name_of(one.instance), name_of(other.instance), share_disk ? "disk" : "server");
+}
+
+}  // namespace
+
+Explained<std::string> check_set_placement(const std::vector<PlacedReplica>& set, bool force) {
+  std::string warning;
+  for (size_t i = 0; i < set.size(); ++i) {
+    if (auto fit = check_replica_directory(set[i]); !fit) return explain(fit.error());
+    for (size_t j = 0; j < i; ++j) {
+      if (!set[i].is_new && !set[j].is_new) continue;
+      if (auto fit = check_data_pair(set[j], set[i]); !fit) return explain(fit.error());
+      if (warning.empty()) warning = shared_fate(set[j], set[i]);
+    }
+  }
+  if (warning.empty() || force) return warning;
+  return explain(warning + " Bricks that are named in a row form a set. Choose other bricks, or say `force`.");
+}
+
+}  // namespace voldfs::mgmt
