@@ -101,7 +101,9 @@ bool SetStatus::has_current_primary() const {
 }
 
 bool SetStatus::can_spare(const Id& replica) const {
-  if (!primary.serves || !report(replica).answers()) return true;
+  const ReplicaReport own = report(replica);
+  if (!own.answers() || is_superseded(replica)) return true;
+  if (!primary.serves) return !(primary.answers() ? primary : own).in_sync.contains(replica);  // a heal needs it
   const auto others_in = [&](const std::set<Id>& ids) {
     return static_cast<size_t>(
         std::ranges::count_if(ids, [&](const Id& id) { return id != replica && report(id).answers(); }));

@@ -92,6 +92,10 @@ bool is_further(const dht::VolumeMap& found, const dht::VolumeMap& kept) {
   const uint32_t epoch = found.newest_layout().epoch(), kept_epoch = kept.newest_layout().epoch();
   if (epoch != kept_epoch) return epoch > kept_epoch;
   if (found.task.has_value() != kept.task.has_value()) return found.task.has_value();
+  for (const dht::BrickEntry& brick : found.bricks) {
+    const dht::BrickEntry* then = kept.brick(brick.id);
+    if (then && then->set_version != brick.set_version) return brick.set_version > then->set_version;
+  }
   return format_of_map(found) != 0 && found.version > kept.version;
 }
 

@@ -1,0 +1,118 @@
+#include "mgmt/control/replica_watch.h"
+
+#include <gmock/gmock.h>
+
+#include "mgmt/host/examine_sets.h"
+#include "mgmt/host/set_placement.h"
+
+namespace voldfs::mgmt {
+namespace {
+
+using testing::HasSubstr;
+
+// A healthy set of three, whose primary is the second.
+class ReplicaSetTest : public testing::Test {
+ protected:
+  ReplicaSetTest() {
+    for (const char* node : {"a", "b", "c"}) brick_.replicas.push_back({Id::random(), node, node, 1, "", "/x"});
+    const Json all = Json::array({id(0).uuid(), id(1).uuid(), id(2).uuid()});
+    const Json view = {{"term", 5}, {"primary", id(1).uuid()}, {"in_sync", all}, {"voters", all}, {"min_in_sync", 2}};
+    for (const Json& each : all)
+      live_[each.get<std::string>()] = {
+          {"online", true}, {"map_version", 7}, {"replica", {{"id", each}, {"view", view}}}};
+    said(1).update({{"role", "primary"}, {"serves", true}, {"settled", true}});
+    for (const size_t i : {0, 2}) said(1)["peers"].push_back({{"id", id(i).uuid()}, {"reachable", true}});
+  }
+
+  Id id(size_t i) const { return brick_.replicas[i].id; }
+  Json& said(size_t i) { return live_[id(i).uuid()]["replica"]; }
+  SetStatus status() const { return SetStatus::of(brick_, live_); }
+  std::string events_since(const ReplicaReport& before) const {
+    std::string text;
+    for (const auto& [type, data] : set_events(brick_, before, status().report(before.id)))
+      text += type + " " + data.value("replica", "") + ";";
+    return text;
+  }
+  std::string findings() const {
+    auto volume = std::make_shared<Volume>();
+    volume->map.bricks = {brick_};
+    ClusterState state;
+    state.volumes["vol"] = volume;
+    return examine_sets(state, live_).dump();
+  }
+
+  dht::BrickEntry brick_;
+  Json live_;
+};
+
+TEST_F(ReplicaSetTest, DeposedOrLonelyPrimary_IsNotTrusted) {
+  EXPECT_EQ(&serving_entry(brick_, live_), &live_[id(1).uuid()]);
+  said(0)["view"]["term"] = 6;
+  EXPECT_FALSE(status().has_current_primary());
+  EXPECT_EQ(serving_entry(brick_, live_).at("online"), false);
+  live_.erase(id(0).uuid());
+  said(1)["serves"] = false;
+  EXPECT_TRUE(status().has_current_primary());
+  EXPECT_FALSE(status().can_spare(id(1)));
+  said(2) = "nonsense";
+  EXPECT_FALSE(status().has_current_primary());
+  EXPECT_THAT(findings(), HasSubstr("does not serve"));
+}
+
+TEST_F(ReplicaSetTest, LeavingReplica_IsReleasedOnlyByASettledViewOfThisMap) {
+  brick_.replicas[2].is_leaving = true;
+  said(1)["view"]["in_sync"].erase(2);
+  EXPECT_FALSE(status().primary.has_released(brick_, 7));
+  said(1)["view"]["voters"].erase(2);
+  EXPECT_TRUE(status().primary.has_released(brick_, 7));
+  EXPECT_FALSE(status().primary.has_released(brick_, 8));
+  said(1)["view"]["changing_voters"] = true;
+  EXPECT_FALSE(status().primary.has_released(brick_, 7));
+}
+
+TEST_F(ReplicaSetTest, Changes_GiveEventsOnce_AndFindings) {
+  EXPECT_EQ(findings(), "[]");
+  EXPECT_TRUE(status().can_spare(id(2)));
+  ReplicaReport before = status().primary;
+  before.primary = id(0);
+  said(1)["view"]["in_sync"].erase(0);
+  said(1)["peers"][0]["heal"]["error"] = "The disk is full.";
+  said(1)["verification"] = Json::parse(R"({"finished_at": 9, "differences": [{"repaired": false}]})");
+  EXPECT_EQ(events_since(before),
+            "replica.degraded a:/x;replica.heal-failing a:/x;replica.failover b:/x;replica.differences b:/x;");
+  EXPECT_THAT(findings(), testing::AllOf(HasSubstr("cannot be healed: The disk is full."), HasSubstr("differ")));
+  EXPECT_FALSE(status().can_spare(id(2)));
+  EXPECT_TRUE(status().can_spare(id(0)));
+  before = status().primary;
+  said(1)["view"]["in_sync"].push_back(id(0).uuid());
+  EXPECT_EQ(events_since(before), "replica.healed a:/x;");
+}
+
+TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
+  const auto verdict = [&](const Json& last, bool force, bool is_witness = false) {
+    std::vector<PlacedReplica> set;
+    for (const BrickInstance& each : instances_of(brick_))
+      set.push_back(
+          {each, true, {{"file_system", "ext4"}, {"block_size", 4096}, {"inode_size", 256}, {"disk", each.node}}});
+    set.front().directory["holds_files"] = true;
+    set.back().directory.update(last);
+    set.back().instance.is_witness = is_witness;
+    const auto checked = check_set_placement(set, force);
+    return checked ? "ok" : checked.error();
+  };
+  EXPECT_EQ(verdict({{"inode_size", 0}}, false), "ok");
+  EXPECT_THAT(verdict({{"inode_size", 512}}, true), HasSubstr("inodes of 512"));
+  EXPECT_THAT(verdict({{"block_size", 1024}}, true), HasSubstr("blocks of 1024"));
+  EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("equal file systems"));
+  EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4 or xfs"));
+  EXPECT_EQ(verdict({{"file_system", "other"}}, false, true), "ok");
+  EXPECT_THAT(verdict({{"holds_files", true}}, true), HasSubstr("both hold files"));
+  EXPECT_THAT(verdict({{"holds_files", true}}, true, true), HasSubstr("not empty"));
+  EXPECT_THAT(verdict({{"disk", "a"}}, false), HasSubstr("same disk"));
+  brick_.replicas[2].host = "b";
+  EXPECT_THAT(verdict(Json::object(), false), HasSubstr("same server"));
+  EXPECT_EQ(verdict(Json::object(), true), "ok");
+}
+
+}  // namespace
+}  // namespace voldfs::mgmt
