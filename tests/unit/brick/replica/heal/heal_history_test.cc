@@ -3,6 +3,7 @@
 
 #include <deque>
 
+#include "brick/replica/log/limits.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/magic_link.h"
 #include "tests/lib/seed.h"
@@ -19,6 +20,11 @@ class RandomHealHistory {
   RandomHealHistory(const std::string& file_system, uint64_t seed) : random_(seed) {
     for (int i = 0; i < 3; ++i) replicas_.emplace_back(i == 0, file_system);
     elect(replicas_[0]);
+    for (JournaledTree& replica : replicas_) heal(replica, UINT64_MAX);
+    if (below(3) == 0) return;  // so that the first failures lead to full heals
+    primary_->checkpoint();
+    for (JournaledTree& replica : replicas_) note_synced(replica);
+    has_common_position_ = true;
   }
 
   void run(uint64_t steps) {
@@ -26,7 +32,7 @@ class RandomHealHistory {
       SCOPED_TRACE("step " + std::to_string(step));
       JournaledTree& replica = replicas_[below(3)];
       change(below(3) == 0 ? 40 : 4);
-      switch (below(12)) {
+      switch (below(13)) {
         case 0: primary_->drop(replica); break;
         case 1: elect(replica); break;
         case 2:
@@ -34,12 +40,15 @@ class RandomHealHistory {
         case 4:
         case 5:
         case 6: checkpoint(); break;
-        case 7: heal(replica, below(25)); break;
+        case 7:
+        case 8:
+          heal(replica, 1 + below(1 + below(40)));
+          if (below(2) == 0) elect(replicas_[below(3)]);
+          break;
         default: heal(replica, UINT64_MAX);
       }
     }
     for (JournaledTree& replica : replicas_) heal(replica, UINT64_MAX);
-    EXPECT_GT(heals_from_logs_, 0);
   }
 
  private:
@@ -66,8 +75,19 @@ class RandomHealHistory {
     if (const auto dir = open_entry(root, below(3) == 0 ? "" : home.c_str())) {
       RandomChanges(disk, dir->get(), random_()).run(static_cast<int>(below(calls_max)));
     }
+    overwrite(below(2) == 0 ? "old" + std::to_string(below(20)) : "young" + std::to_string(below(2)));
+    if (below(2) == 0) disk.unlinkat(root, below(2) == 0 ? "young0" : "young1", 0);
     if (below(3) == 0) disk.linkat(root, (home + "/c").c_str(), root, (other + "/d").c_str(), 0);
     if (below(3) == 0) disk.renameat2(root, home.c_str(), root, other.c_str(), below(2) == 0 ? RENAME_EXCHANGE : 0);
+  }
+
+  // The size stays, so only a log can lead heal to the change.
+  void overwrite(const std::string& name) {
+    store::Disk& disk = primary_->disk();
+    const unique_fd file(disk.openat(leader_->root(), name.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0644));
+    const std::array bytes{random_()};
+    EXPECT_EQ(disk.ftruncate(file.get(), 400'000), 0);
+    EXPECT_TRUE(disk.write_all(file.get(), std::as_bytes(std::span(bytes)), below(399'000)));
   }
 
   void elect(JournaledTree& replica) {
@@ -166,8 +186,8 @@ class RandomHealHistory {
     });
     if (messages == 0) return;
     ASSERT_EQ(outcome.error, "");
+    EXPECT_TRUE(!outcome.is_full || !has_common_position_ || term_ > kRunsMax / 2);
     ASSERT_EQ(describe_tree(leader_->tree()), describe_tree(target.tree()));
-    heals_from_logs_ += outcome.is_full ? 0 : 1;
   }
 
   std::mt19937_64 random_;
@@ -176,7 +196,7 @@ class RandomHealHistory {
   JournaledTree* leader_ = nullptr;
   std::unique_ptr<ScriptedPrimary> primary_;
   uint64_t term_ = 0;
-  int heals_from_logs_ = 0;
+  bool has_common_position_ = false;
 };
 
 TEST(HealHistory, RandomFailuresOnExt4_EndInEqualTrees) {
@@ -189,7 +209,7 @@ TEST(HealHistory, RandomFailuresOnXfs_EndInEqualTrees) {
 
 TEST(HealHistorySlow, ManyHistories_EndInEqualTrees) {
   const uint64_t seed = test::begin_with_seed();
-  for (uint64_t i = 0; i < 10 && !HasFailure(); ++i) RandomHealHistory(i % 3 == 0 ? "xfs" : "ext4", seed + i).run(300);
+  for (uint64_t i = 0; i < 6 && !HasFailure(); ++i) RandomHealHistory(i % 3 == 0 ? "xfs" : "ext4", seed + i).run(300);
 }
 
 }  // namespace

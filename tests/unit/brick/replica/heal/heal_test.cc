@@ -241,15 +241,18 @@ TEST_F(Heal, InterruptedFullHeal_ResumesAfterAPowerLoss) {
 TEST_F(Heal, InterruptedHealFromAnotherPrimary_IsUndone) {
   JournaledTree third;
   write("file", 100'000);
-  join(third);
-  join_and_leave();
-  primary->drop(third);
-  write("file", 100'000);
-  EXPECT_NE(primary->heal(target, {}, [](HealMessage type) { return type != HealMessage::kFinish; }).error, "");
-  target.restart();
-  elect(third);
-  EXPECT_FALSE(primary->heal(target).is_full);
-  EXPECT_EQ(describe_tree(third.tree()), describe_tree(target.tree()));
+  for (const bool is_killed : {false, true}) {
+    elect(source);
+    join(third);
+    join_and_leave();
+    primary->drop(third);
+    write("file", 100'000);
+    EXPECT_NE(primary->heal(target, {}, [](HealMessage type) { return type != HealMessage::kFinish; }).error, "");
+    if (is_killed) target.restart();
+    elect(third);
+    EXPECT_FALSE(primary->heal(target).is_full);
+    EXPECT_EQ(describe_tree(third.tree()), describe_tree(target.tree()));
+  }
   primary.reset();
 }
 
