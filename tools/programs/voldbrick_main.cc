@@ -23,6 +23,8 @@
 #include "brick/base/journal.h"
 #include "brick/base/user_text.h"
 #include "brick/client/secret_source.h"
+#include "brick/replica/replica.h"
+#include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
 #include "dht/repair/maintenance.h"
 #include "dht/rebalance/mover.h"
@@ -33,6 +35,11 @@ DEFINE_string(listen, "", "ADDRESS:PORT to listen on, such as 192.0.2.1:24200 or
 DEFINE_string(unix, "", "Also listen on this unix socket, for mounts on this host. Empty: none");
 DEFINE_bool(init, false, "Make the directory a brick if it is not one");
 DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the path identifies the brick");
+DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless the path identifies the replica");
+DEFINE_bool(first_replica, false,
+            "With --init: this directory has the brick's files, and founds its replica set. Give it only once");
+DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
+              "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
 DEFINE_string(log_level, "info", "Lowest level that is logged: debug, info, warn or error");
 DEFINE_uint32(lease_ms, 20'000, "Milliseconds for which the session of a silent client is kept, 1000 to 600000");
@@ -52,6 +59,7 @@ bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
 }
 
 bool check_lease(const char* flag, uint32_t value) { return in_range(flag, value, 1'000, 600'000); }
+bool check_election(const char* flag, uint32_t value) { return in_range(flag, value, 250, 60'000); }
 bool check_min_free(const char* flag, uint32_t value) { return in_range(flag, value, 0, 50); }
 bool check_port(const char* flag, uint32_t value) { return in_range(flag, value, 0, 65'535); }
 
@@ -62,6 +70,7 @@ bool check_log_level(const char* flag, const std::string& value) {
 }
 
 DEFINE_validator(lease_ms, check_lease);
+DEFINE_validator(election_timeout_ms, check_election);
 DEFINE_validator(min_free, check_min_free);
 DEFINE_validator(map_port, check_port);
 DEFINE_validator(log_level, check_log_level);
@@ -182,6 +191,60 @@ voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {
           .secret = server.keyring().current};
 }
 
+// The brick's own clients of the volume.
+class InternalClients final : public voldfs::replica::Companion {
+ public:
+  InternalClients(voldfs::server::BrickServer& server, const std::string& address) {
+    if (!FLAGS_maintenance) return;
+    voldfs::dht::Maintenance::Options internal;
+    internal.client.secret_source = std::make_shared<BrickSecrets>(server);
+    internal.client.source_address = address;
+    maintenance_.emplace(looked_after(server), internal);
+    mover_.emplace(moved_from(server), internal.client);
+  }
+
+  void ask_to_stop() override {
+    if (mover_) mover_->ask_to_stop();
+    if (maintenance_) maintenance_->ask_to_stop();
+  }
+
+ private:
+  std::optional<voldfs::dht::Maintenance> maintenance_;
+  std::optional<voldfs::dht::Mover> mover_;
+};
+
+void announce(const std::string& address, uint16_t port) {
+  std::printf("voldbrick: serving %s on %s:%u\n", FLAGS_path.c_str(), address.c_str(), port);
+  std::fflush(stdout);
+  ::sd_notify(0, "READY=1\nSTATUS=Serves its brick.");
+}
+
+int serve_brick(const voldfs::server::BrickServerOptions& options, const sigset_t& ends) {
+  const auto server = voldfs::server::BrickServer::start(options);
+  if (!server) return refuse(server.error());
+  announce(options.listen_address, (*server)->port());
+  InternalClients clients(**server, options.listen_address);
+  wait_for_end(ends);
+  ::sd_notify(0, "STOPPING=1");
+  clients.ask_to_stop();
+  (*server)->stop();
+  return 0;
+}
+
+int serve_replica(const voldfs::server::BrickServerOptions& options, const sigset_t& ends) {
+  const auto start_clients = [&options](voldfs::server::BrickServer& server) {
+    return std::make_unique<InternalClients>(server, options.listen_address);
+  };
+  const auto replica =
+      voldfs::replica::Replica::start({options, FLAGS_first_replica, FLAGS_election_timeout_ms, start_clients});
+  if (!replica) return refuse(replica.error());
+  announce(options.listen_address, (*replica)->port());
+  wait_for_end(ends);
+  ::sd_notify(0, "STOPPING=1");
+  (*replica)->stop();
+  return 0;
+}
+
 }  // namespace
 
 int main(int argc, char** argv) {
@@ -197,6 +260,9 @@ int main(int argc, char** argv) {
   if (FLAGS_unix.size() >= sizeof sockaddr_un::sun_path) return usage("--unix is too long: at most 107 bytes.");
   const auto brick = voldfs::Id::parse(FLAGS_brick);
   if (!FLAGS_brick.empty() && !brick) return usage("--brick is no id.");
+  const auto replica = voldfs::Id::parse(FLAGS_replica);
+  if (!FLAGS_replica.empty() && !replica) return usage("--replica is no id.");
+  if (FLAGS_first_replica && !FLAGS_init) return usage("--first_replica needs --init.");
   if (::geteuid() != 0) {
     std::fprintf(stderr, "voldbrick: it must run as root: it makes files for all users.\n");
     return kExitRefused;
@@ -221,6 +287,7 @@ int main(int argc, char** argv) {
   options.store.init = FLAGS_init;
   options.store.map_file = FLAGS_map;
   if (brick) options.store.brick = *brick;
+  if (replica) options.store.replica = *replica;
   options.store.min_free_percent = FLAGS_min_free;
   options.store.grace_ms = FLAGS_lease_ms;  // who does not come back for so long has lost its session anyway
   options.listen_address = listen->host;
@@ -230,25 +297,7 @@ int main(int argc, char** argv) {
   options.lease_ms = FLAGS_lease_ms;
   options.watches_damage = FLAGS_maintenance;  // nobody else would scrub
   options.heed_options = heed_log_level;
-  auto server = voldfs::server::BrickServer::start(std::move(options));
-  if (!server) return refuse(server.error());
-
-  std::printf("voldbrick: serving %s on %s:%u\n", FLAGS_path.c_str(), listen->host.c_str(), (*server)->port());
-  std::fflush(stdout);
-  ::sd_notify(0, "READY=1\nSTATUS=Serves its brick.");
-  voldfs::dht::Maintenance::Options internal;
-  internal.client.secret_source = std::make_shared<BrickSecrets>(**server);
-  internal.client.source_address = listen->host;
-  std::optional<voldfs::dht::Maintenance> maintenance;
-  if (FLAGS_maintenance) maintenance.emplace(looked_after(**server), internal);
-  std::optional<voldfs::dht::Mover> mover;
-  if (FLAGS_maintenance) mover.emplace(moved_from(**server), internal.client);
-  wait_for_end(ends);
-  ::sd_notify(0, "STOPPING=1");
-  if (mover) mover->ask_to_stop();
-  if (maintenance) maintenance->ask_to_stop();
-  (*server)->stop();
-  mover.reset();
-  maintenance.reset();  // before what it asks
-  return 0;
+  const auto is_replica = voldfs::replica::prepare_directory(options.store);
+  if (!is_replica) return refuse(is_replica.error());
+  return *is_replica ? serve_replica(options, ends) : serve_brick(options, ends);
 }

@@ -1,0 +1,19 @@
+#pragma once
+
+#include "brick/replica/role/role_switch.h"
+
+namespace voldfs::replica {
+
+// The parts of a running replica that its status and its commands reach.
+struct ReplicaParts {
+  store::BrickDirectory& directory;
+  server::AccessControl& access;
+  Voter& voter;
+  LocalCopy* copy;    // null at a witness
+  RoleSwitch* roles;  // likewise
+
+  std::shared_ptr<Primary> primary() const { return roles == nullptr ? nullptr : roles->primary(); }
+  bool serves() const { return roles != nullptr && roles->serves(); }
+};
+
+}  // namespace voldfs::replica

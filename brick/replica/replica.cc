@@ -1,0 +1,186 @@
+#include "brick/replica/replica.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include "brick/base/metrics_server.h"
+#include "brick/replica/commands.h"
+#include "brick/replica/net/dialer.h"
+#include "brick/replica/role/setup.h"
+#include "brick/replica/status.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/file_system_probe.h"
+
+namespace voldfs::replica {
+
+class Replica::Impl {
+ public:
+  Impl(ReplicaOptions options, std::shared_ptr<store::BrickDirectory> directory)
+      : options_(std::move(options)),
+        patience_{options_.election_timeout_ms},
+        directory_(std::move(directory)),
+        access_(*directory_, options_.server.store.map_file),
+        disk_(directory_->dot(), patience_.disk_hang_ms()) {}
+  ~Impl() { stop(false); }
+  Impl(const Impl&) = delete;
+  Impl& operator=(const Impl&) = delete;
+
+  Explained<void> open();
+  Explained<void> listen();
+  void stop(bool is_killed);
+
+  uint16_t port() const { return gateway_->port(); }
+  ReplicaParts parts() { return {*directory_, access_, *voter_, copy_.get(), roles_.get()}; }
+
+ private:
+  wire::ViewBody view();
+  void serve_link(LinkKind kind, Link& link);
+  void follow_map();
+  void wake_roles();
+
+  const ReplicaOptions options_;
+  const Patience patience_;
+  const std::shared_ptr<store::BrickDirectory> directory_;
+  server::AccessControl access_;
+  DiskWatch disk_;
+  Wakeup role_wakeup_;
+  unique_fd folder_;
+  std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
+  std::unique_ptr<Voter> voter_;
+  std::optional<Context> context_;
+  std::unique_ptr<RoleSwitch> roles_;
+  std::atomic<bool> has_roles_{false};  // the voter calls back before
+  std::unique_ptr<Gateway> gateway_;
+  std::unique_ptr<MetricsServer> metrics_;
+  bool is_stopped_ = false;
+};
+
+Explained<void> Replica::Impl::open() {
+  const store::Identity& identity = directory_->identity();
+  folder_.reset(::openat(directory_->dot(), kReplicaFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  if (!folder_) return explain(directory_->complaint("cannot open .voldfs/replica", Error::from_errno()));
+  if (!identity.is_witness) {
+    if (auto fit = store::probe_for_existing_brick(directory_->dot(), directory_->path()); !fit) return fit;
+    const Id boot = store::boot_of(directory_->root(), options_.server.store.boot);
+    auto copy = LocalCopy::open(directory_->root(), directory_->dot(), boot);
+    if (!copy) return explain(copy.error());
+    copy_ = std::move(*copy);
+  }
+  const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
+  auto voter = Voter::start({
+      .folder = folder_.get(),
+      .self = identity.replica,
+      .is_witness = identity.is_witness,
+      .election_timeout_ms = options_.election_timeout_ms,
+      .dial = dial,
+      .tree_state = [this] { return has_roles_.load() ? roles_->candidacy() : TreeState{}; },
+      .changed = [this] { wake_roles(); },
+  });
+  if (!voter) return explain(voter.error());
+  voter_ = std::move(*voter);
+  if (copy_) {
+    context_.emplace(
+        Context{directory_, access_, *copy_, *voter_, disk_, dial, patience_, [this] { role_wakeup_.notify(); }});
+    roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
+    has_roles_ = true;
+  }
+  return {};
+}
+
+Explained<void> Replica::Impl::listen() {
+  follow_map();
+  Gateway::Handlers handlers{
+      .view = [this] { return view(); },
+      .status = [this] { return status_document(parts()); },
+      .command = [this](std::string_view json) { return run_command(parts(), json); },
+      .link = [this](LinkKind kind, Link& link) { serve_link(kind, link); },
+      .map_changed = [this] { follow_map(); },
+  };
+  auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers));
+  if (!gateway) return explain(gateway.error());
+  gateway_ = std::move(*gateway);
+  if (roles_) roles_->start(*gateway_);
+
+  const Id id = id_in_map(goal_of(*directory_), directory_->identity().replica);
+  // Monitoring must not keep a replica from serving.
+  auto metrics = MetricsServer::start("voldfs/brick/" + id.uuid() + "/" + std::to_string(::getpid()),
+                                      [this] { return prometheus_document(parts()); });
+  if (metrics) metrics_ = std::move(*metrics);
+  else spdlog::warn("metrics_not_served error={}", metrics.error().code);
+  spdlog::info("replica_listens replica={} brick={} path={} port={}", id.uuid(), directory_->identity().brick.uuid(),
+               directory_->path(), port());
+  return {};
+}
+
+void Replica::Impl::stop(bool is_killed) {
+  if (std::exchange(is_stopped_, true)) return;
+  const store::RootScope root;
+  metrics_.reset();
+  if (roles_) roles_->stop(is_killed);
+  if (voter_) voter_->stop();
+  if (gateway_) gateway_->stop();
+  if (!copy_) return;
+  copy_->await_checkpoints();
+  if (is_killed) return;
+  if (const auto closed = copy_->journal().close(); !closed)
+    spdlog::warn("journal_not_closed path={} error={}", directory_->path(), closed.error().code);
+}
+
+wire::ViewBody Replica::Impl::view() {
+  const std::optional<View> newest = voter_->state().view;
+  return {
+      newest ? newest->term : 0, newest ? newest->primary : Id{}, directory_->identity().replica, parts().serves(), {}};
+}
+
+void Replica::Impl::serve_link(LinkKind kind, Link& link) {
+  if (kind == LinkKind::kVotes) voter_->serve(link);
+  else if (roles_) roles_->secondary().serve(kind, link);
+}
+
+void Replica::Impl::follow_map() {
+  const std::vector<ReplicaEntry> replicas = directory_->replicas();
+  std::vector<Id> ids(replicas.size());
+  std::ranges::transform(replicas, ids.begin(), &ReplicaEntry::id);
+  voter_->set_replicas(std::move(ids));
+  wake_roles();
+}
+
+void Replica::Impl::wake_roles() {
+  if (has_roles_.load()) roles_->wake();
+}
+
+Explained<std::unique_ptr<Replica>> Replica::start(ReplicaOptions options) {
+  const store::RootScope root;
+  if (std::exchange(options.server.store.init, false))
+    if (const auto made = init_replica(options.server.store, options.is_first); !made) return explain(made.error());
+  auto directory = store::BrickDirectory::open(options.server.store);
+  if (!directory) return explain(directory.error());
+  if (!(*directory)->is_replica())
+    return explain((*directory)->complaint("is no replica: make it one with `voldctl brick init`."));
+  auto impl = std::make_unique<Impl>(std::move(options), std::move(*directory));
+  if (const auto opened = impl->open(); !opened) return explain(opened.error());
+  if (const auto listening = impl->listen(); !listening) return explain(listening.error());
+  return std::unique_ptr<Replica>(new Replica(std::move(impl)));
+}
+
+Replica::Replica(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+Replica::~Replica() = default;
+
+void Replica::stop() { impl_->stop(false); }
+void Replica::kill() { impl_->stop(true); }
+
+uint16_t Replica::port() const { return impl_->port(); }
+std::string Replica::status() const { return status_document(impl_->parts()); }
+std::string Replica::prometheus() const { return prometheus_document(impl_->parts()); }
+std::string Replica::command(std::string_view json) { return run_command(impl_->parts(), json); }
+
+server::BrickServer* Replica::server() {
+  server::BrickServer* found = nullptr;
+  if (const auto primary = impl_->parts().primary())
+    primary->with_server([&](server::BrickServer& server) { found = &server; });
+  return found;
+}
+
+}  // namespace voldfs::replica

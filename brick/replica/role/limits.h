@@ -1,0 +1,41 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+// The times by which a replica acts. None of them is needed for safety: that rests on the lease and on stored views.
+namespace voldfs::replica {
+
+inline constexpr uint32_t kElectionTimeoutMsDefault = 2'500;
+
+// As multiples of the election timeout, so that one flag suits them to a slow machine.
+struct Patience {
+  int64_t silence_ms = kElectionTimeoutMsDefault;  // then a secondary is removed
+
+  int64_t stall_ms() const { return 4 * silence_ms; }       // without a report: the same
+  int64_t disk_hang_ms() const { return 12 * silence_ms; }  // in one call: removal, or a handover
+  // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
+  int64_t stable_ms() const { return 120 * silence_ms; }
+  // A replica that was removed too often follows the stream for stall_ms() before it joins, doubled up to this.
+  int64_t probation_max_ms() const { return 240 * silence_ms; }
+};
+inline constexpr unsigned kRemovalsWithoutProbation = 2;
+
+inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
+inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join
+inline constexpr int64_t kDiskLookMs = 500;
+inline constexpr int64_t kCheckpointEveryMs = 30'000;
+inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary
+
+// Between two attempts, doubled up to the last.
+inline constexpr int64_t kRedialFirstMs = 20, kRedialLastMs = 500;
+inline constexpr int64_t kHealRetryFirstMs = 250, kHealRetryLastMs = 30'000;
+
+inline constexpr size_t kJoinLagBytes = size_t{8} << 20;  // a replica that is further behind is not yet waited for
+
+inline constexpr int64_t kVerifyEverySeconds = int64_t{30} * 24 * 3600;
+inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether that is due
+inline constexpr size_t kDifferencesShownMax = 100;
+inline constexpr size_t kSuspectsMax = 4096;  // items that one verification repairs on a replica
+
+}  // namespace voldfs::replica

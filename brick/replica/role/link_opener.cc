@@ -1,0 +1,35 @@
+#include "brick/replica/role/link_opener.h"
+
+namespace voldfs::replica {
+
+Result<OpenLink> LinkOpener::open(const Id& replica, LinkKind kind, std::span<const std::byte> rest) {
+  if (is_cancelled_.load()) return fail(ECANCELED);
+  auto dialed = term_.context.dial(replica, kind);
+  if (!dialed) return fail(dialed.error());
+  const std::shared_ptr<Link> link = std::move(*dialed);
+  {
+    const std::lock_guard lock(mutex_);
+    if (is_cancelled_.load()) return fail(ECANCELED);
+    std::erase_if(links_, [](const auto& old) { return old.expired(); });
+    links_.push_back(link);
+  }
+  const Opening opening{term_.first_view.lineage, term_.first_view.term, ++term_.attempts};
+  if (const auto sent = link->send(kStreamOpening, {struct_bytes(opening), rest}); !sent) return fail(sent.error());
+  const auto payload = expect_message(*link, kStreamGreeting, term_.context.patience.stall_ms());
+  const auto greeting = payload.and_then(whole_struct<Greeting>);
+  if (!greeting) return fail(greeting.error());
+  return OpenLink{link, *greeting};
+}
+
+void LinkOpener::cut() {
+  const std::lock_guard lock(mutex_);
+  for (const auto& known : links_)
+    if (const auto link = known.lock()) link->shut_down();
+}
+
+void LinkOpener::cancel() {
+  is_cancelled_ = true;
+  cut();
+}
+
+}  // namespace voldfs::replica

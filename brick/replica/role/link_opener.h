@@ -1,0 +1,39 @@
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <span>
+#include <vector>
+
+#include "brick/replica/role/term.h"
+#include "brick/replica/stream/messages.h"
+
+namespace voldfs::replica {
+
+struct OpenLink {
+  std::shared_ptr<Link> link;
+  Greeting greeting;
+
+  bool is_accepted() const { return greeting.answer == Greeting::Answer::kAccepted; }
+};
+
+// Makes a primary's links to secondaries, and lets another thread end them. Any thread.
+class LinkOpener {
+ public:
+  explicit LinkOpener(Term& term) : term_(term) {}
+
+  // Connects, sends the opening with `rest` behind it, and waits for the greeting. ECANCELED: after cancel().
+  Result<OpenLink> open(const Id& replica, LinkKind kind, std::span<const std::byte> rest = {});
+  // Shuts the open links down.
+  void cut();
+  // The same for all later ones too.
+  void cancel();
+
+ private:
+  Term& term_;
+  std::mutex mutex_;                        // a leaf
+  std::vector<std::weak_ptr<Link>> links_;  // guarded by mutex_
+  std::atomic<bool> is_cancelled_{false};
+};
+
+}  // namespace voldfs::replica

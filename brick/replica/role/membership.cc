@@ -1,0 +1,210 @@
+#include "brick/replica/role/membership.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/base/clock.h"
+
+namespace voldfs::replica {
+
+namespace {
+
+Id voter_for(const std::vector<Id>& voters, const Id& replica) {
+  const auto found = std::ranges::find_if(voters, [&](const Id& voter) { return is_same_replica(voter, replica); });
+  return found == voters.end() ? Id{} : *found;
+}
+
+}  // namespace
+
+Membership::Membership(Term& term)
+    : term_(term), patience_(term.context.patience), stored_(term.first_view), watching_since_ms_(boottime_ms()) {}
+
+void Membership::start() {
+  thread_ = std::thread([this] { run(); });
+}
+
+void Membership::stop() {
+  wakeup_.stop();
+  if (thread_.joinable()) thread_.join();
+  std::list<Member> all;  // goes after the lock, because a peer may wait for a change that asks for members()
+  const std::lock_guard lock(mutex_);
+  all.splice(all.end(), members_);
+  all.splice(all.end(), former_);
+  for (Member& member : all) member.peer.stop();
+}
+
+void Membership::retry_heals() {
+  const std::lock_guard lock(mutex_);
+  for (Member& member : members_) {
+    member.removals = 0;
+    member.peer.wake();
+  }
+}
+
+void Membership::lower_minimum(uint32_t min_in_sync) {
+  const std::lock_guard lock(mutex_);
+  lowered_minimum_ = min_in_sync;
+  wake();
+}
+
+void Membership::note_scrubbed() {
+  is_scrubbed_ = true;
+  wake();
+}
+
+std::vector<MemberState> Membership::members() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<MemberState> states;
+  states.reserve(members_.size());
+  for (const Member& member : members_) states.push_back(assess(member));
+  return states;
+}
+
+Id Membership::indispensable_full_member() const {
+  const std::lock_guard lock(mutex_);
+  return full_member_;
+}
+
+void Membership::run() {
+  ::pthread_setname_np(::pthread_self(), "membership");
+  for (int64_t pause_ms = 0; wakeup_.wait(pause_ms);) {
+    const VoterState voter = term_.context.voter.state();
+    if (!term_.lasts_in(voter)) return term_.commits.close();
+    const SetGoal goal = goal_of(*term_.context.directory);
+    term_.commits.trim();
+    const std::lock_guard lock(mutex_);
+    stored_ = *voter.led;
+    reachable_ = voter.reachable;
+    follow_map(goal);
+    // Without a lease it is this replica that is cut off, or was frozen.
+    const bool has_lease = term_.context.voter.has_lease(stored_.term);
+    if (!has_lease) watching_since_ms_ = boottime_ms();
+    const bool may_act = has_lease && !voter.is_proposing && !term_.commits.is_closed();
+    pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
+  }
+}
+
+void Membership::follow_map(const SetGoal& goal) {
+  std::list<Member> wanted;
+  for (const ReplicaEntry& entry : goal.replicas) {
+    const bool has_left = entry.is_leaving && voter_for(stored_.voters, entry.id).is_none();
+    if (entry.is_witness || has_left || is_same_replica(entry.id, stored_.primary)) continue;
+    const auto known = std::ranges::find(members_, entry.id, &Member::replica);
+    if (known != members_.end()) wanted.splice(wanted.end(), members_, known);
+    else if (std::ranges::count(former_, entry.id, &Member::replica) == 0)
+      wanted.emplace_back(term_, entry.id, [this] { wake(); });
+  }
+  for (Member& member : members_) member.peer.stop();
+  former_.splice(former_.end(), members_);
+  former_.remove_if([](const Member& member) { return member.peer.has_stopped(); });
+  members_.swap(wanted);
+}
+
+bool Membership::step(const SetGoal& goal) {
+  SetFacts facts{{}, reachable_};
+  std::vector<Id> joining;
+  std::vector<MemberState> states;
+  states.reserve(members_.size());
+  for (const Member& member : members_) {
+    const MemberState& state = states.emplace_back(assess(member));
+    const Id& voter = state.peer.voter;
+    if (state.is_in_sync) {
+      facts.health[voter] = state.health;
+    } else if (may_join(member, state) && (state.follower.is_awaited || term_.commits.begin_awaiting(voter))) {
+      facts.health[voter] = state.health;
+      joining.push_back(voter);
+    }
+  }
+  term_.commits.set_awaited(stored_, joining);
+  auto state = states.begin();
+  for (Member& member : members_) note_changes(member, *state++);
+
+  const auto is_full = [](const MemberState& each) { return each.is_in_sync && each.peer.is_full; };
+  const auto is_usable = [&](const MemberState& each) {
+    return each.is_in_sync && each.health >= Health::kPending && !is_full(each);
+  };
+  const auto full = std::ranges::find_if(states, is_full);
+  if (full != states.end() && std::ranges::count_if(states, is_usable) + 1 < stored_.min_in_sync) {
+    full_member_ = full->peer.voter;
+    term_.context.review_role();
+    return false;
+  }
+  propose(goal, facts);
+  return !joining.empty();
+}
+
+void Membership::propose(const SetGoal& goal, const SetFacts& facts) {
+  if (stored_.min_in_sync <= lowered_minimum_) lowered_minimum_ = 0;
+  View base = stored_;
+  if (lowered_minimum_ != 0) base.min_in_sync = lowered_minimum_;
+  if (is_scrubbed_.load()) base.owes_scrub = false;
+  const View next = plan_view(base, goal, facts);
+  if (next == stored_ || term_.context.voter.propose(next)) lowered_minimum_ = 0;
+}
+
+void Membership::note_changes(Member& member, const MemberState& state) {
+  const int64_t now_ms = boottime_ms();
+  if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms;
+  if (state.in_sync_for_ms >= patience_.stable_ms()) member.removals = 0;
+  if (!state.is_in_sync && std::exchange(member.in_sync_since_ms, 0) != 0) {
+    const bool was_orderly = state.follower.report.is_stopping != 0;
+    spdlog::log(was_orderly ? spdlog::level::info : spdlog::level::warn, "replica_removed replica={} orderly={}",
+                member.replica.uuid(), was_orderly);
+    member.removed_ms = now_ms;
+    if (!was_orderly) ++member.removals;
+    member.peer.wake();
+  }
+  // After a long silence TCP would take as long again to send once more.
+  const bool is_reachable = !voter_for(reachable_, member.replica).is_none();
+  const bool was_reachable = std::exchange(member.was_reachable, is_reachable);
+  if (is_reachable && !was_reachable) member.peer.wake();
+  const int64_t quiet_ms = now_ms - std::max(state.follower.reported_ms, state.peer.phase_began_ms);
+  if (state.follower.is_streaming && quiet_ms > (is_reachable ? patience_.stall_ms() : patience_.silence_ms))
+    member.peer.reconnect();
+}
+
+bool Membership::may_join(const Member& member, const MemberState& state) const {
+  const Report& report = state.follower.report;
+  const bool was_just_removed = member.in_sync_since_ms != 0;
+  if (was_just_removed || state.health < Health::kPending || !term_.context.copy.is_exact()) return false;
+  if (state.peer.phase != PeerState::Phase::kStreaming || report.checkpointed < state.peer.join_checkpoint)
+    return false;
+  if (state.follower.is_awaited || !term_.commits.is_serving()) return true;
+  if (term_.context.copy.buffer().bytes_after(report.applied) > kJoinLagBytes) return false;
+  if (member.removals <= kRemovalsWithoutProbation) return true;
+  const unsigned doublings = std::min(member.removals - kRemovalsWithoutProbation - 1, 16U);
+  return boottime_ms() - std::max(state.peer.phase_began_ms, member.removed_ms) >=
+         std::min(patience_.stall_ms() << doublings, patience_.probation_max_ms());
+}
+
+MemberState Membership::assess(const Member& member) const {
+  MemberState state{member.peer.state(), {}};
+  if (state.peer.voter.is_none()) state.peer.voter = voter_for(stored_.voters, member.replica);
+  state.follower = term_.commits.follower(state.peer.voter);
+  state.is_in_sync = stored_.is_in_sync(state.peer.voter);
+  if (state.is_in_sync && member.in_sync_since_ms != 0) state.in_sync_for_ms = boottime_ms() - member.in_sync_since_ms;
+  state.health = health_of(state);
+  return state;
+}
+
+Health Membership::health_of(const MemberState& state) const {
+  using Phase = PeerState::Phase;
+  const FollowerState& follower = state.follower;
+  if (state.peer.phase == Phase::kNeedsHeal || state.peer.phase == Phase::kHealing) return Health::kNeedsHeal;
+  if (state.peer.phase == Phase::kUnavailable || follower.report.is_stopping != 0) return Health::kFailed;
+
+  const int64_t now_ms = boottime_ms();
+  const bool is_silent =
+      std::ranges::count(reachable_, state.peer.voter) == 0 && now_ms - follower.reported_ms > patience_.silence_ms;
+  const bool is_stalled = now_ms - std::max(follower.progressed_ms, watching_since_ms_) > patience_.stall_ms();
+  const bool hangs = now_ms - std::max(follower.disk_moved_ms, watching_since_ms_) > patience_.disk_hang_ms();
+  if (is_silent || is_stalled || hangs) return Health::kFailed;
+
+  if (!follower.is_streaming || !follower.is_awaited || follower.reported_ms == 0) return Health::kPending;
+  return state.is_in_sync || follower.report.has_completed(follower.awaited_after) ? Health::kCurrent
+                                                                                   : Health::kPending;
+}
+
+}  // namespace voldfs::replica

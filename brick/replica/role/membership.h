@@ -1,0 +1,87 @@
+#pragma once
+
+#include <atomic>
+#include <list>
+#include <mutex>
+#include <thread>
+#include <vector>
+
+#include "brick/replica/role/peer.h"
+
+namespace voldfs::replica {
+
+// A data replica of the set, as its primary sees it now.
+struct MemberState {
+  PeerState peer;
+  FollowerState follower;
+  Health health = Health::kFailed;
+  bool is_in_sync = false;
+  int64_t in_sync_for_ms = 0;
+
+  bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
+};
+
+// Keeps a primary's view in step with its secondaries and the map. It has a Peer for each of them, decides who is
+// awaited, and proposes the views. It closes the commit tracker when the term is over. Its thread never touches the
+// disk. Any thread.
+class Membership {
+ public:
+  explicit Membership(Term& term);
+  ~Membership() { stop(); }
+  Membership(const Membership&) = delete;
+  Membership& operator=(const Membership&) = delete;
+
+  void start();
+  // Waits for the peers. One thread.
+  void stop();
+  // The voter's state or the map has changed.
+  void wake() { wakeup_.notify(); }
+  void retry_heals();
+  // Until more replicas are in sync again.
+  void lower_minimum(uint32_t min_in_sync);
+  void note_scrubbed();
+
+  // In the map's order of preference.
+  std::vector<MemberState> members() const;
+  // A secondary without room that the minimum does not let go. It should become the primary, where the request fails
+  // with an ordinary error. None: there is no such.
+  Id indispensable_full_member() const;
+
+ private:
+  struct Member {
+    Member(Term& term, const Id& id, std::function<void()> news) : replica(id), peer(term, id, std::move(news)) {}
+
+    const Id replica;
+    Peer peer;
+    int64_t in_sync_since_ms = 0;  // 0: it is not
+    int64_t removed_ms = 0;
+    unsigned removals = 0;  // since it was last stable
+    bool was_reachable = false;
+  };
+
+  void run();
+  // REQUIRES: mutex_ is held
+  bool step(const SetGoal& goal);  // whether a replica is about to join
+  void follow_map(const SetGoal& goal);
+  void note_changes(Member& member, const MemberState& state);
+  bool may_join(const Member& member, const MemberState& state) const;
+  MemberState assess(const Member& member) const;
+  Health health_of(const MemberState& state) const;
+  void propose(const SetGoal& goal, const SetFacts& facts);
+
+  Term& term_;
+  const Patience patience_;
+  Wakeup wakeup_;
+  std::atomic<bool> is_scrubbed_{false};
+
+  mutable std::mutex mutex_;            // taken before the peers', the tracker's and the voter's
+  std::list<Member> members_, former_;  // guarded by mutex_, as all below
+  View stored_;
+  std::vector<Id> reachable_;
+  int64_t watching_since_ms_;
+  uint32_t lowered_minimum_ = 0;  // 0: none was asked for
+  Id full_member_;
+  std::thread thread_;
+};
+
+}  // namespace voldfs::replica

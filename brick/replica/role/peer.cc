@@ -1,0 +1,132 @@
+#include "brick/replica/role/peer.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include "brick/base/clock.h"
+#include "brick/replica/role/stream_heal_host.h"
+#include "brick/replica/stream/stream_sender.h"
+#include "brick/store/disk/credentials.h"
+
+namespace voldfs::replica {
+
+Peer::Peer(Term& term, const Id& replica, std::function<void()> news)
+    : term_(term), replica_(replica), news_(std::move(news)), opener_(term), state_{replica}, thread_([this] {
+        run();
+      }) {}
+
+Peer::~Peer() {
+  stop();
+  thread_.join();
+}
+
+PeerState Peer::state() const {
+  const std::lock_guard lock(mutex_);
+  return state_;
+}
+
+void Peer::stop() {
+  wakeup_.stop();
+  opener_.cancel();
+}
+
+void Peer::run() {
+  ::pthread_setname_np(::pthread_self(), "peer");
+  const store::RootScope root;
+  while (wakeup_.wait(attempt())) {
+  }
+  has_stopped_ = true;
+}
+
+int64_t Peer::attempt() {
+  // A dial to a silent host cannot be cancelled, and would hold up the end of the term.
+  const auto is_this = [this](const Id& voter) { return is_same_replica(voter, replica_); };
+  const bool is_reachable = std::ranges::any_of(term_.context.voter.state().reachable, is_this);
+  auto opened = is_reachable ? opener_.open(replica_, LinkKind::kStream) : fail(EHOSTDOWN);
+  if (!opened || opened->greeting.answer == Greeting::Answer::kOtherTerm) {
+    if (state().phase != PeerState::Phase::kUnavailable) enter(PeerState::Phase::kAway);
+    return next_redial_ms();
+  }
+  const Id voter = opened->link->peer();
+  const Greeting& greeting = opened->greeting;
+  {
+    const std::lock_guard lock(mutex_);
+    state_.voter = voter;
+    state_.is_full |= greeting.is_full != 0;
+  }
+  if (!opened->is_accepted()) {
+    enter(PeerState::Phase::kUnavailable);
+    return next_redial_ms();
+  }
+  if (greeting.condition == Condition::kExact) {
+    if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) {
+      stream(*opened->link, *cursor);
+      return redial_ms_ = kRedialFirstMs;
+    }
+  }
+  opened->link.reset();
+  enter(PeerState::Phase::kNeedsHeal);
+  // It is awaited until a stored view excludes it, and not again before it streams.
+  return term_.commits.follower(voter).is_awaited ? kRedialLastMs : try_heal(voter);
+}
+
+void Peer::stream(Link& link, ResendBuffer::Cursor cursor) {
+  if (!term_.commits.follower(link.peer()).is_awaited) {
+    const Position checkpoint = term_.sequencer.checkpoint({});
+    const std::lock_guard lock(mutex_);
+    state_.join_checkpoint = checkpoint;
+  }
+  enter(PeerState::Phase::kStreaming);
+  const Error end = send_stream(link, cursor, term_.context.copy.buffer(), term_.commits, news_);
+  term_.commits.detach(link.peer());
+  enter(PeerState::Phase::kAway);
+  spdlog::info("stream_ended replica={} error={}", replica_.uuid(), end.code);
+}
+
+int64_t Peer::try_heal(const Id& voter) {
+  LocalCopy& copy = term_.context.copy;
+  if (!copy.is_exact()) return kRedialLastMs;  // the term is about to end
+  const auto opened = opener_.open(replica_, LinkKind::kHeal);
+  if (!opened || !opened->is_accepted() || opened->link->peer() != voter) return next_redial_ms();
+  spdlog::info("heal_begins replica={} condition={} position={}", replica_.uuid(),
+               to_string(opened->greeting.condition), to_string(opened->greeting.position));
+  const auto progress = std::make_shared<HealProgress>();
+  {
+    const std::lock_guard lock(mutex_);
+    if (state_.heal.progress) state_.earlier_heals_sent_bytes += state_.heal.progress->bytes_sent.load();
+    state_.heal = {progress, boottime_ms(), 0, state_.heal.error};
+    state_.is_full = false;
+  }
+  enter(PeerState::Phase::kHealing);
+  StreamHealHost host(term_, {voter});
+  const auto healed = heal(copy.tree(), copy.journal(), *opened->link, host, *progress);
+  {
+    const std::lock_guard lock(mutex_);
+    state_.heal.ended_ms = boottime_ms();
+    state_.heal.error = healed ? "" : healed.error();
+    if (healed) ++state_.heals;
+  }
+  if (!healed) {
+    spdlog::warn("heal_failed replica={} reason=\"{}\"", replica_.uuid(), healed.error());
+    enter(PeerState::Phase::kNeedsHeal);
+    return std::exchange(heal_retry_ms_, std::min(2 * heal_retry_ms_, kHealRetryLastMs));
+  }
+  spdlog::info("heal_ended replica={} full={} rounds={} items={} bytes_sent={}", replica_.uuid(),
+               progress->is_full.load(), progress->round.load(), progress->items_done.load(),
+               progress->bytes_sent.load());
+  heal_retry_ms_ = kHealRetryFirstMs;
+  return 0;
+}
+
+void Peer::enter(PeerState::Phase phase) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (std::exchange(state_.phase, phase) == phase) return;
+    state_.phase_began_ms = boottime_ms();
+  }
+  news_();
+}
+
+int64_t Peer::next_redial_ms() { return std::exchange(redial_ms_, std::min(2 * redial_ms_, kRedialLastMs)); }
+
+}  // namespace voldfs::replica

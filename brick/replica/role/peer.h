@@ -1,0 +1,74 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <thread>
+
+#include "brick/replica/heal/heal_source.h"
+#include "brick/replica/role/link_opener.h"
+#include "brick/replica/role/wakeup.h"
+
+namespace voldfs::replica {
+
+struct PeerState {
+  enum class Phase : uint8_t { kAway, kUnavailable, kNeedsHeal, kHealing, kStreaming };
+  // The running heal, or the last one.
+  struct Heal {
+    std::shared_ptr<const HealProgress> progress;  // null: there was none
+    int64_t began_ms = 0, ended_ms = 0;
+    std::string error;  // of the last one that has ended
+  };
+
+  Id replica;  // as in the map
+  Id voter{};  // none: it has not answered yet
+  Phase phase = Phase::kAway;
+  int64_t phase_began_ms = 0;
+  bool is_full = false;        // it needs the heal because its disk had no room for an update
+  Position join_checkpoint{};  // that it must complete before it joins
+  Heal heal{};
+  uint64_t heals = 0, earlier_heals_sent_bytes = 0;
+};
+
+// A primary's thread for one other data replica. It streams to the replica whenever that is possible. Otherwise it
+// waits until the replica is not awaited any more, and heals it. Any thread.
+class Peer {
+ public:
+  // `news` is called when the view may have to change.
+  Peer(Term& term, const Id& replica, std::function<void()> news);
+  ~Peer();
+  Peer(const Peer&) = delete;
+  Peer& operator=(const Peer&) = delete;
+
+  PeerState state() const;
+  // Ends a pause between two attempts.
+  void wake() { wakeup_.notify(); }
+  // Drops the connection, and makes a new one.
+  void reconnect() { opener_.cut(); }
+  // Does not wait.
+  void stop();
+  bool has_stopped() const { return has_stopped_.load(); }
+
+ private:
+  void run();
+  int64_t attempt();  // returns the pause before the next one
+  void stream(Link& link, ResendBuffer::Cursor cursor);
+  int64_t try_heal(const Id& voter);
+  void enter(PeerState::Phase phase);
+  int64_t next_redial_ms();
+
+  Term& term_;
+  const Id replica_;
+  const std::function<void()> news_;
+  LinkOpener opener_;
+  Wakeup wakeup_;
+  std::atomic<bool> has_stopped_{false};
+  int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
+
+  mutable std::mutex mutex_;  // a leaf
+  PeerState state_;           // guarded by mutex_
+  std::thread thread_;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,134 @@
+#include "brick/replica/role/primary.h"
+
+#include <pthread.h>
+
+#include <algorithm>
+
+#include "brick/base/clock.h"
+
+namespace voldfs::replica {
+
+Primary::Primary(Context& context, const View& elected)
+    : context_(context),
+      began_ms_(boottime_ms()),
+      first_position_{elected.term, context.copy.journal().state().position.index + 1},
+      term_(context, elected, [this] { disk_failed(); }),
+      disk_(context.copy.tree(), term_.sequencer),
+      membership_(term_),
+      verifier_(term_, membership_, [this](const Id& successor, std::span<const Item> suspects) {
+        request_retirement({"its copy differs", successor});
+        context_.copy.journal().invalidate(Condition::kInexact, suspects);
+      }) {}
+
+Explained<server::BrickServer*> Primary::start(server::BrickServerOptions options, int64_t elected_ms) {
+  if (const auto begun = term_.sequencer.begin_term(term()); !begun)
+    return explain(context_.directory->complaint("cannot write its journal", begun.error()));
+  membership_.start();
+  const View& view = term_.first_view;
+  options.primary = {context_.directory, &context_.access, &disk_, this, view.boot, view.owes_scrub, elected_ms};
+  auto server = server::BrickServer::start(std::move(options));
+  if (!server) return explain(server.error());
+  checkpoint_thread_ = std::thread([this] { checkpoint_periodically(); });
+  const std::lock_guard lock(server_mutex_);
+  server_ = std::move(*server);
+  return server_.get();
+}
+
+void Primary::drain(const Retirement& retirement) {
+  checkpoint_wakeup_.stop();
+  withhold_replies();
+  if (retirement.is_abrupt) term_.sequencer.cut();
+  else stop_server();
+  // Whoever lacks records afterwards has had no reply depend on them, and continues from the successor or is healed.
+  if (term_.lasts_in(context_.voter.state())) term_.commits.drain(context_.patience.silence_ms);
+}
+
+void Primary::stop_server() {
+  if (server_) server_->stop();
+}
+
+void Primary::stop() {
+  withhold_replies();
+  checkpoint_wakeup_.stop();
+  if (checkpoint_thread_.joinable()) checkpoint_thread_.join();
+  verifier_.stop();
+  membership_.stop();
+  const std::lock_guard lock(server_mutex_);
+  server_.reset();
+}
+
+std::optional<Retirement> Primary::due_retirement() const {
+  const VoterState voter = context_.voter.state();
+  if (!term_.lasts_in(voter)) return Retirement{"deposed"};
+  if (const std::lock_guard lock(retirement_mutex_); requested_) return requested_;
+  if (const Id full = membership_.indispensable_full_member(); !full.is_none())
+    return Retirement{"a secondary is full", full, true};
+
+  const Patience& patience = context_.patience;
+  const Id successor = best_successor();
+  const bool is_disk_ok =
+      voter.can_store && context_.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience.disk_hang_ms();
+  if (successor.is_none()) {
+    // Only a new term gives a tree a position again, from which others can be healed.
+    if (is_disk_ok && !context_.copy.is_exact() && boottime_ms() - began_ms_ > patience.stall_ms())
+      return Retirement{"its disk has failed"};
+    return std::nullopt;
+  }
+  if (!is_disk_ok || !context_.copy.is_exact()) return Retirement{"its disk has failed", successor, true};
+
+  const SetGoal goal = goal_of(*context_.directory);
+  if (voter.is_proposing || !has_all_in_sync(*voter.led, goal) || !goal.stays(successor)) return std::nullopt;
+  if (!goal.stays(context_.self())) return Retirement{"it leaves the set", successor};
+  for (const MemberState& member : membership_.members()) {
+    const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
+    if (is_preferred && member.in_sync_for_ms >= patience.stable_ms() && !verifier_.state().is_running)
+      return Retirement{"another is preferred", successor};
+  }
+  return std::nullopt;
+}
+
+void Primary::request_retirement(const Retirement& retirement) {
+  {
+    const std::lock_guard lock(retirement_mutex_);
+    if (!requested_) requested_ = retirement;
+  }
+  context_.review_role();
+}
+
+Id Primary::best_successor() const {
+  const SetGoal goal = goal_of(*context_.directory);
+  Id leaving;
+  for (const MemberState& member : membership_.members()) {
+    if (!member.can_succeed()) continue;
+    if (goal.stays(member.peer.voter)) return member.peer.voter;
+    leaving = member.peer.voter;
+  }
+  return leaving;
+}
+
+void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
+  const std::shared_lock lock(server_mutex_);
+  if (server_) use(*server_);
+}
+
+// The stream is cut before the request can note its error in its slot. Without a successor the client gets the error.
+void Primary::disk_failed() {
+  const Id successor = best_successor();
+  if (successor.is_none()) return;
+  term_.sequencer.cut();
+  request_retirement({"its disk has failed", successor, true});
+}
+
+void Primary::checkpoint_periodically() {
+  ::pthread_setname_np(::pthread_self(), "checkpoints");
+  for (int64_t pause_ms = 0; checkpoint_wakeup_.wait(pause_ms); pause_ms = kCheckpointEveryMs) {
+    if (!term_.sequencer.needs_checkpoint() || context_.copy.is_checkpointing()) continue;
+    const std::vector<MemberState> members = membership_.members();
+    Position released = members.empty() ? Position{} : context_.copy.checkpointed();
+    for (const MemberState& member : members)
+      released = std::min(released, member.is_in_sync ? member.follower.report.checkpointed : Position{});
+    term_.sequencer.checkpoint(released);
+  }
+}
+
+}  // namespace voldfs::replica

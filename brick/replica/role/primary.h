@@ -1,0 +1,83 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <shared_mutex>
+#include <thread>
+
+#include "brick/replica/role/verifier.h"
+#include "brick/replica/tree/recording_disk.h"
+#include "brick/server/brick_server.h"
+#include "brick/server/state/replica_set.h"
+
+namespace voldfs::replica {
+
+// Why and how a term ends.
+struct Retirement {
+  const char* reason = "";
+  Id successor{};  // none: whoever wins the election
+  // The successor takes over as after a kill, and runs the requests under way again. Otherwise they finish here first.
+  bool is_abrupt = false;
+};
+
+// A replica in the role of primary, for one term: the brick server, over a disk that streams its changes.
+// start(), drain() and stop() are for one thread, in this order; the rest is for any.
+class Primary final : public server::ReplicaSet {
+ public:
+  Primary(Context& context, const View& elected);
+  ~Primary() override { stop(); }
+  Primary(const Primary&) = delete;
+  Primary& operator=(const Primary&) = delete;
+
+  // May wait for secondaries, until the term ends or withhold_replies() is called.
+  Explained<server::BrickServer*> start(server::BrickServerOptions options, int64_t elected_ms);
+  void withhold_replies() { term_.commits.close(); }
+  // Stops serving, and gives the secondaries what they lack. If abrupt, it does not wait for this replica's disk.
+  void drain(const Retirement& retirement);
+  void stop_server();
+  // Afterwards nothing changes the tree.
+  void stop();
+
+  // Nothing: the term should go on.
+  std::optional<Retirement> due_retirement() const;
+  // The first request wins.
+  void request_retirement(const Retirement& retirement);
+  // The most preferred secondary that could take over now, or none.
+  Id best_successor() const;
+
+  uint64_t term() const { return term_.first_view.term; }
+  Position first_position() const { return first_position_; }
+  Membership& membership() { return membership_; }
+  Verifier& verifier() { return verifier_; }
+  // Does nothing while there is no server.
+  void with_server(const std::function<void(server::BrickServer&)>& use) const;
+
+  bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
+  bool is_serving() const override { return term_.commits.is_serving(); }
+  std::optional<Room> least_room() const override { return term_.commits.least_room(); }
+  void scrubbed() override { membership_.note_scrubbed(); }
+
+ private:
+  void disk_failed();
+  void checkpoint_periodically();
+
+  Context& context_;
+  const int64_t began_ms_;
+  const Position first_position_;
+  Term term_;
+  RecordingDisk disk_;
+  Membership membership_;
+  Verifier verifier_;
+  Wakeup checkpoint_wakeup_;
+  std::thread checkpoint_thread_;
+
+  mutable std::mutex retirement_mutex_;  // a leaf
+  std::optional<Retirement> requested_;  // guarded by retirement_mutex_
+
+  mutable std::shared_mutex server_mutex_;
+  std::unique_ptr<server::BrickServer> server_;  // set and reset under server_mutex_
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,136 @@
+#include "brick/replica/role/role_switch.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include "brick/base/clock.h"
+#include "brick/store/disk/credentials.h"
+
+namespace voldfs::replica {
+
+void RoleSwitch::start(Gateway& gateway) {
+  thread_ = std::thread([this, &gateway] { run(gateway); });
+}
+
+void RoleSwitch::stop(bool is_killed) {
+  is_killed_ = is_killed;
+  is_stopping_ = true;
+  if (!is_killed) secondary_.announce_stop();
+  if (const auto leading = primary()) leading->withhold_replies();
+  wakeup_.notify();
+  if (thread_.joinable()) thread_.join();
+}
+
+void RoleSwitch::wake() {
+  wakeup_.notify();
+  secondary_.wake();
+  if (const auto leading = primary()) leading->membership().wake();
+}
+
+TreeState RoleSwitch::candidacy() const {
+  const bool stands_back = boottime_ms() < stands_back_until_ms_.load();
+  if (is_stopping_.load() || stands_back || !context_.disk.is_ok()) return {};
+  return context_.copy.journal().state();
+}
+
+std::shared_ptr<Primary> RoleSwitch::primary() const {
+  const std::lock_guard lock(mutex_);
+  return primary_;
+}
+
+VerificationState RoleSwitch::last_verification() const {
+  const std::lock_guard lock(mutex_);
+  return last_verification_;
+}
+
+bool RoleSwitch::serves() const {
+  const auto leading = primary();
+  return leading && has_server_.load() && leading->is_serving();
+}
+
+void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
+  const std::lock_guard lock(mutex_);
+  if (primary_) last_verification_ = primary_->verifier().state();
+  primary_ = std::move(primary);
+  if (primary_ && is_stopping_.load()) primary_->withhold_replies();
+}
+
+void RoleSwitch::run(Gateway& gateway) {
+  ::pthread_setname_np(::pthread_self(), "role");
+  const store::RootScope root;
+  uint64_t last_term = 0;
+  Id successor;
+  for (; !is_stopping_.load(); wakeup_.wait(is_stopping_.load() ? 0 : kRoleTickMs)) {
+    successor = {};
+    const VoterState voter = context_.voter.state();
+    if (!voter.led || voter.led->term == last_term) continue;
+    last_term = voter.led->term;
+    const Condition elected_as = context_.copy.journal().state().condition;
+    secondary_.suspend();
+    // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
+    const Condition condition = context_.copy.journal().state().condition;
+    if (condition == Condition::kUnusable || condition < elected_as) context_.voter.resign({});
+    else successor = lead(gateway, voter);
+    secondary_.resume();
+  }
+  if (!is_killed_.load()) await_removal(!successor.is_none());
+  secondary_.suspend();
+}
+
+// One term. Returns the successor.
+Id RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
+  ++elections_won_;
+  const auto primary = std::make_shared<Primary>(context_, *elected.led);
+  spdlog::info("primary_begins term={} condition={}", primary->term(),
+               to_string(context_.copy.journal().state().condition));
+  set_primary(primary);
+  Retirement retirement{"its server does not start"};
+  std::unique_ptr<Companion> companion;
+  if (const auto server = primary->start(options_.server, elected.elected_ms)) {
+    gateway.set_server(*server);
+    has_server_ = true;
+    if (options_.start_companion) companion = options_.start_companion(**server);
+    retirement = await_retirement(*primary);
+    has_server_ = false;
+    gateway.set_server(nullptr);
+    if (companion) companion->ask_to_stop();
+  } else {
+    spdlog::error("primary_failed reason=\"{}\"", server.error());
+    stands_back_until_ms_ = boottime_ms() + context_.patience.stall_ms();
+  }
+
+  spdlog::info("primary_ends term={} reason=\"{}\" successor={}", primary->term(), retirement.reason,
+               retirement.successor.uuid());
+  primary->drain(retirement);
+  // A deposed replica may have won the next term already.
+  if (const auto led = context_.voter.state().led; led && led->term == primary->term() && !is_killed_.load())
+    context_.voter.resign(retirement.successor);
+  primary->stop_server();
+  companion.reset();
+  primary->stop();
+  set_primary(nullptr);
+  return retirement.successor;
+}
+
+Retirement RoleSwitch::await_retirement(Primary& primary) {
+  for (;; wakeup_.wait(kRoleTickMs)) {
+    if (is_killed_.load()) return {"killed", {}, true};
+    if (const auto due = primary.due_retirement()) return *due;
+    if (is_stopping_.load()) return {"it stops", primary.best_successor()};
+  }
+}
+
+// Otherwise the others would wait for this replica until they find it silent. Its vote may be needed meanwhile.
+void RoleSwitch::await_removal(bool has_handed_over) {
+  const int64_t deadline_ms = boottime_ms() + context_.patience.silence_ms;
+  for (; boottime_ms() < deadline_ms; wakeup_.wait(kRoleTickMs)) {
+    const VoterState voter = context_.voter.state();
+    if (voter.led) return context_.voter.resign({});
+    if (!voter.view || !voter.view->is_in_sync(context_.self())) return;
+    if (!has_handed_over && !secondary_.has_link()) return;
+    const bool is_needed = voter.view->in_sync.size() <= voter.view->min_in_sync;
+    if (is_needed && voter.view->primary != context_.self()) return;
+  }
+}
+
+}  // namespace voldfs::replica

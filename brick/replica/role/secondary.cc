@@ -1,0 +1,121 @@
+#include "brick/replica/role/secondary.h"
+
+#include <spdlog/spdlog.h>
+
+#include <chrono>
+
+#include "brick/replica/heal/heal_target.h"
+#include "brick/replica/heal/verify.h"
+#include "brick/replica/tree/item_codec.h"
+#include "brick/store/disk/credentials.h"
+
+namespace voldfs::replica {
+
+void Secondary::serve(LinkKind kind, Link& link) {
+  const store::RootScope root;
+  auto rest = expect_message(link, kStreamOpening, context_.patience.stall_ms());
+  if (!rest) return;
+  const auto opening = take_struct<Opening>(*rest);
+  if (!opening || (kind != LinkKind::kVerify && !rest->empty()))
+    return spdlog::warn("opening_refused replica={}", link.peer().uuid());
+  if (kind == LinkKind::kVerify) return serve_verification(link, *opening, *rest);
+
+  if (const auto answer = admit(*opening, &link); answer != Greeting::Answer::kAccepted) {
+    static_cast<void>(greet(link, answer));  // the primary tries again either way
+    return;
+  }
+  serve_writer(kind, link, *opening);
+  const std::lock_guard lock(mutex_);
+  writer_ = nullptr;
+  changed_.notify_all();
+}
+
+void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) {
+  LocalCopy& copy = context_.copy;
+  if (kind == LinkKind::kStream) {
+    if (!greet(link, Greeting::Answer::kAccepted) || !copy.is_exact()) return;
+    const Error end = follower_.follow(link, [&] { return context_.voter.promised() == opening.term; });
+    return spdlog::info("stream_ended primary={} error={}", link.peer().uuid(), end.code);
+  }
+  follower_.await_syncs();
+  copy.await_checkpoints();
+  if (!greet(link, Greeting::Answer::kAccepted)) return;
+  if (const auto healed = be_healed(copy.tree(), copy.journal(), link); !healed)
+    spdlog::warn("heal_failed primary={} reason=\"{}\"", link.peer().uuid(), healed.error());
+}
+
+void Secondary::serve_verification(Link& link, const Opening& opening, std::span<const std::byte> suspects) {
+  const Greeting::Answer answer = admit(opening, nullptr);
+  const bool is_accepted = answer == Greeting::Answer::kAccepted;
+  if (is_accepted && !suspects.empty()) {
+    const auto items = decode_items(suspects);
+    if (!items) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
+    context_.copy.journal().invalidate(Condition::kInexact, *items);
+  }
+  if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
+  if (const auto verified = be_verified(context_.copy.tree(), link); !verified)
+    spdlog::warn("verification_failed reason=\"{}\"", verified.error());
+}
+
+bool Secondary::follows(const Opening& opening) const {
+  const std::optional<View> view = context_.voter.state().view;
+  return view && view->lineage == opening.lineage && view->term == opening.term &&
+         context_.voter.promised() == opening.term;
+}
+
+// An accepted `writer` is the only one until serve() gives its place up.
+Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
+  using Answer = Greeting::Answer;
+  if (follower_.is_stopping() || !context_.disk.is_ok()) return Answer::kUnavailable;
+  std::unique_lock lock(mutex_);
+  // The opening may overtake the view that announces its term, or the end of our own term.
+  changed_.wait_for(lock, std::chrono::milliseconds(kRoleChangeMs), [&] { return !is_suspended_ && follows(opening); });
+  if (!follows(opening)) return Answer::kOtherTerm;
+  if (writer != nullptr) {
+    const std::pair own{opening.term, opening.attempt};
+    if (own <= newest_) return Answer::kOtherTerm;
+    newest_ = own;
+    if (writer_ != nullptr) writer_->shut_down();
+    const std::chrono::milliseconds patience(context_.patience.silence_ms);
+    if (!changed_.wait_for(lock, patience, [this] { return writer_ == nullptr; })) return Answer::kUnavailable;
+    if (own != newest_ || !follows(opening)) return Answer::kOtherTerm;
+  }
+  if (is_suspended_) return Answer::kUnavailable;
+  if (writer != nullptr) writer_ = writer;
+  return Answer::kAccepted;
+}
+
+Result<void> Secondary::greet(Link& link, Greeting::Answer answer) {
+  const TreeState state = context_.copy.journal().state();
+  const bool is_full = answer == Greeting::Answer::kAccepted && follower_.take_is_full();
+  return link.send(kStreamGreeting, {struct_bytes(Greeting{state.position, answer, state.condition, is_full, {}})});
+}
+
+void Secondary::suspend() {
+  {
+    std::unique_lock lock(mutex_);
+    is_suspended_ = true;
+    if (writer_ != nullptr) writer_->shut_down();
+    changed_.wait(lock, [this] { return writer_ == nullptr; });
+  }
+  follower_.await_syncs();
+}
+
+void Secondary::resume() {
+  const std::lock_guard lock(mutex_);
+  is_suspended_ = false;
+  changed_.notify_all();
+}
+
+void Secondary::wake() {
+  const std::lock_guard lock(mutex_);
+  if (writer_ != nullptr && newest_.first != context_.voter.promised()) writer_->shut_down();
+  changed_.notify_all();
+}
+
+bool Secondary::has_link() const {
+  const std::lock_guard lock(mutex_);
+  return writer_ != nullptr;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <condition_variable>
+#include <mutex>
+
+#include "brick/replica/role/context.h"
+#include "brick/replica/stream/follower.h"
+
+namespace voldfs::replica {
+
+// A data replica while it is not the primary: serves the links of the primary that it has promised to follow. One link
+// at a time may change the tree, and a newer one displaces an older one. Any thread.
+class Secondary {
+ public:
+  explicit Secondary(Context& context) : context_(context), follower_(context.copy) {}
+
+  // Until the link ends.
+  void serve(LinkKind kind, Link& link);
+  // On return nothing changes or syncs the tree, until resume().
+  void suspend();
+  void resume();
+  // The voter's state has changed.
+  void wake();
+
+  // Asks the primary to remove this replica, and takes no new link.
+  void announce_stop() { follower_.announce_stop(); }
+  bool has_link() const;
+
+ private:
+  Greeting::Answer admit(const Opening& opening, Link* writer);
+  bool follows(const Opening& opening) const;
+  Result<void> greet(Link& link, Greeting::Answer answer);
+  void serve_writer(LinkKind kind, Link& link, const Opening& opening);
+  void serve_verification(Link& link, const Opening& opening, std::span<const std::byte> suspects);
+
+  Context& context_;
+  Follower follower_;
+
+  mutable std::mutex mutex_;  // taken before the voter's
+  std::condition_variable changed_;
+  Link* writer_ = nullptr;                // guarded by mutex_, as all below
+  std::pair<uint64_t, uint64_t> newest_;  // the term and attempt of the newest writer
+  bool is_suspended_ = false;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,154 @@
+#include "brick/replica/role/setup.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+
+#include "brick/base/former_use.h"
+#include "brick/base/input_file.h"
+#include "brick/base/json_limits.h"
+#include "brick/base/listing.h"
+#include "brick/replica/role/verifier.h"
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/service_record.h"
+#include "brick/store/store_init.h"
+#include "brick/store/tables/store.h"
+
+namespace voldfs::replica {
+
+namespace {
+
+unique_fd open_folder(int dir, const std::string& path) {
+  return unique_fd(::openat(dir, path.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+}
+
+// Nothing: it is no brick.
+Explained<std::optional<store::Identity>> identity_at(const std::string& path) {
+  const unique_fd dot = open_folder(AT_FDCWD, path + "/.voldfs");
+  if (!dot) return std::nullopt;
+  return store::read_identity(dot.get(), path);
+}
+
+struct Listed {
+  Id brick;
+  ReplicaEntry replica;
+};
+
+// The replica of the given map that the options mean.
+Explained<Listed> find_replica(const store::StoreOptions& options) {
+  if (options.map_file.empty()) return explain("A replica is made from a volume map: give --map=FILE.");
+  const auto text = read_text_file(options.map_file, kSmallJson.size_max);
+  if (!text) return explain("The volume map " + text.error());
+  auto map = store::MapDocument::parse(*text);
+  if (!map) return explain(options.map_file + ": " + map.error());
+  const auto place = store::find_in_map(*map, options);
+  if (!place) return explain(place.error());
+  if (place->replica == nullptr)
+    return explain("The brick " + options.path + " has no replicas in " + options.map_file + ".");
+  return Listed{place->brick->id, *place->replica};
+}
+
+// A brick that has served may hold files outside of its tree.
+bool has_data(const std::string& path) {
+  const auto parked = names_in(AT_FDCWD, (path + "/.voldfs/parked").c_str());
+  return holds_files(path) || (parked && !parked->empty());
+}
+
+Result<void> remove_replica_files(const store::BrickDirectory& directory) {
+  std::error_code error;
+  std::filesystem::remove_all(directory.path() + "/.voldfs/" + kReplicaFolder, error);
+  return error ? fail(error.value()) : Result<void>();
+}
+
+Result<void> make_replica(store::BrickDirectory& directory, const ReplicaEntry& entry, bool is_first, const Id& boot) {
+  store::Identity identity = directory.identity();
+  identity.replica = make_voter_id(entry.id);
+  identity.is_witness = entry.is_witness;
+  if (auto removed = remove_replica_files(directory); !removed) return removed;
+  if (::mkdirat(directory.dot(), kReplicaFolder, 0700) != 0) return fail_errno();
+  const unique_fd folder = open_folder(directory.dot(), kReplicaFolder);
+  if (!folder) return fail_errno();
+  if (!entry.is_witness) {
+    if (auto made = Tree::create(directory.root(), directory.dot()); !made) return made;
+    if (auto made = Journal::create(folder.get(), is_first); !made) return made;
+    if (auto made = Verifier::note_verified(folder.get()); !made) return made;
+  }
+  // With the host's boot id, the sessions of a plain brick go on.
+  if (auto made = Voter::create(folder.get(), identity.replica, is_first, store::boot_of(directory.root(), boot));
+      !made)
+    return made;
+  return directory.set_identity(identity);
+}
+
+Explained<void> make_plain(store::BrickDirectory& directory, const Id& boot) {
+  const unique_fd folder = open_folder(directory.dot(), kReplicaFolder);
+  const auto view = folder ? Voter::read_view(folder.get()) : fail_errno();
+  if (!view) return explain(directory.complaint("cannot read its view", view.error()));
+  store::Identity identity = directory.identity();
+  if (!*view || (*view)->voters != std::vector{identity.replica} || !(*view)->old_voters.empty()) {
+    return explain(directory.complaint(
+        "has no replicas in the map, but is not the only voter of its set, so another replica may have newer files. "
+        "Give it a map that lists its set, and remove the other replicas first."));
+  }
+  const auto tree = Journal::peek(folder.get(), store::boot_of(directory.root(), boot));
+  if (!tree) return explain(tree.error());
+  const bool is_clean = tree->condition > Condition::kLostCache && !(*view)->owes_scrub;
+  if (const auto noted = store::ServiceRecord::return_to_plain(directory.dot(), is_clean); !noted)
+    return explain(directory.complaint("cannot be written", noted.error()));
+  identity.replica = {};
+  if (const auto noted = directory.set_identity(identity); !noted)
+    return explain(directory.complaint("cannot write brick.json", noted.error()));
+  spdlog::info("replica_is_plain_brick path={}", directory.path());
+  if (const auto removed = remove_replica_files(directory); !removed)
+    spdlog::warn("replica_files_left path={} error={}", directory.path(), removed.error().code);
+  return {};
+}
+
+}  // namespace
+
+Explained<void> init_replica(const store::StoreOptions& options, bool is_first) {
+  const store::RootScope root;
+  const auto identity = identity_at(options.path);
+  if (!identity) return explain(identity.error());
+  if (*identity && !(*identity)->replica.is_none()) {
+    if (options.replica.is_none() || is_same_replica(options.replica, (*identity)->replica)) return {};
+    return explain("The directory " + options.path +
+                   " is another replica already: empty it, .voldfs included, if nobody wants its files.");
+  }
+  const auto listed = find_replica(options);
+  if (!listed) return explain(listed.error());
+  const ReplicaEntry& entry = listed->replica;
+  if (is_first && entry.is_witness) return explain("An arbiter stores no files: make a data replica the first one.");
+  if (!is_first && has_data(options.path)) {
+    return explain("The directory " + options.path +
+                   " has files, which a heal would remove. Empty it, or make it the first replica of its set.");
+  }
+
+  store::StoreOptions own = options;
+  own.brick = listed->brick;
+  own.replica = entry.id;
+  if (auto made = store::Store::init(own); !made) return made;
+  const auto directory = store::BrickDirectory::open(own);
+  if (!directory) return explain(directory.error());
+  if (const auto made = make_replica(**directory, entry, is_first, options.boot); !made)
+    return explain((*directory)->complaint("cannot become a replica", made.error()));
+  return {};
+}
+
+Explained<bool> prepare_directory(const store::StoreOptions& options) {
+  const store::RootScope root;
+  const auto identity = identity_at(options.path);
+  if (!identity) return explain(identity.error());
+  // If the map is bad, the plain brick says so.
+  if (!*identity || (*identity)->replica.is_none()) return options.init && find_replica(options).has_value();
+  const auto directory = store::BrickDirectory::open(options);
+  if (!directory) return explain(directory.error());
+  if (!(*directory)->replicas().empty()) return true;
+  if (const auto made = make_plain(**directory, options.boot); !made) return explain(made.error());
+  return false;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,20 @@
+#pragma once
+
+#include "brick/base/result.h"
+#include "brick/store/disk/store_options.h"
+
+// Makes a directory a replica, or a plain brick again. No process may serve it meanwhile. Each step can be repeated
+// after a crash, because brick.json is written last.
+namespace voldfs::replica {
+
+inline constexpr const char* kReplicaFolder = "replica";  // in .voldfs
+
+// Does nothing to a directory that is this replica already. The first replica of a set may be a plain brick, or hold
+// files to adopt. Any other must be empty, because a heal would remove its files.
+Explained<void> init_replica(const store::StoreOptions& options, bool is_first);
+
+// Whether the directory is to be served as a replica: it is one, or `options.init` is to make it one. A replica that
+// the map has made a plain brick is converted first. That is refused unless it is its set's only voter.
+Explained<bool> prepare_directory(const store::StoreOptions& options);
+
+}  // namespace voldfs::replica

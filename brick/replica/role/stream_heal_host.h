@@ -1,0 +1,29 @@
+#pragma once
+
+#include <vector>
+
+#include "brick/replica/heal/heal_host.h"
+#include "brick/replica/role/term.h"
+
+namespace voldfs::replica {
+
+// Gives one heal or verification its hold on the primary's stream. One thread.
+class StreamHealHost final : public HealHost {
+ public:
+  // `targets`: the voter ids of the other ends.
+  StreamHealHost(Term& term, std::vector<Id> targets) : term_(term), targets_(std::move(targets)) {}
+
+  Position settled_position() override { return term_.sequencer.settled_position(); }
+  std::optional<Position> freeze() override;
+  void thaw() override { term_.sequencer.thaw(); }
+  void follow(Position position) override;
+  void slow_writers(uint32_t level) override;
+  bool await_applied() override;
+
+ private:
+  Term& term_;
+  const std::vector<Id> targets_;
+  int64_t slowdown_us_ = 0;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,30 @@
+#pragma once
+
+#include <atomic>
+
+#include "brick/replica/role/context.h"
+#include "brick/replica/stream/sequencer.h"
+
+namespace voldfs::replica {
+
+// What the parts of a primary share during one term. Every member is for any thread.
+struct Term {
+  Term(Context& shared, View elected, std::function<void()> disk_failed)
+      : context(shared),
+        first_view(std::move(elected)),
+        commits(context.copy.buffer(), [this] { return context.voter.has_lease(first_view.term); }),
+        sequencer(context.copy, commits, std::move(disk_failed)) {
+    commits.set_awaited(first_view, {});
+  }
+
+  // Whether the voter still leads in this term.
+  bool lasts_in(const VoterState& state) const { return state.led && state.led->term == first_view.term; }
+
+  Context& context;
+  const View first_view;
+  CommitTracker commits;
+  Sequencer sequencer;
+  std::atomic<uint64_t> attempts{0};  // Opening::attempt
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,201 @@
+#include "brick/replica/stream/commit_tracker.h"
+
+#include <algorithm>
+#include <chrono>
+
+#include "brick/base/clock.h"
+#include "brick/replica/stream/limits.h"
+
+namespace voldfs::replica {
+
+template <class Predicate>
+bool CommitTracker::all_awaited(Predicate holds) const {
+  return std::all_of(followers_.begin(), followers_.end(),
+                     [&](const auto& follower) { return !follower.second.is_awaited || holds(follower.second); });
+}
+
+CommitTracker::Entry& CommitTracker::entry(const Id& voter) {
+  const auto [found, is_new] = followers_.try_emplace(voter);
+  if (is_new) found->second.kept_after = buffer_.first().index;
+  return found->second;
+}
+
+void CommitTracker::wake_senders() {
+  const uint64_t last = buffer_.last().index;
+  if (std::exchange(flushed_, last) == last) return;
+  for (const auto& [voter, follower] : followers_)
+    if (follower.link != nullptr) follower.link->wake();
+}
+
+void CommitTracker::flush() {
+  const std::lock_guard lock(mutex_);
+  wake_senders();
+}
+
+bool CommitTracker::await_commit(uint64_t index) {
+  std::unique_lock lock(mutex_);
+  wake_senders();
+  const auto has_applied = [index](const Entry& follower) { return follower.report.applied >= index; };
+  for (;;) {
+    changed_.wait(lock, [&] { return is_closed_ || (has_minimum_ && all_awaited(has_applied)); });
+    if (is_closed_) return false;
+    if (has_lease_()) return true;
+    changed_.wait_for(lock, std::chrono::milliseconds(kRecheckMs));
+  }
+}
+
+bool CommitTracker::await_synced(uint64_t index) {
+  std::unique_lock lock(mutex_);
+  wake_senders();
+  const auto has_synced = [index](const Entry& follower) {
+    const Report& report = follower.report;
+    return report.applied >= index && !std::binary_search(report.syncing.begin(), report.syncing.end(), index);
+  };
+  changed_.wait(lock, [&] { return is_closed_ || all_awaited(has_synced); });
+  return !is_closed_;
+}
+
+void CommitTracker::reserve_room(size_t bytes) {
+  std::unique_lock lock(mutex_);
+  const auto has_room = [this](const Entry& follower) {
+    return follower.report.unwritten_bytes <= kUnwrittenBytesMax &&
+           buffer_.bytes_after(follower.report.applied) + reserved_bytes_ <= kBacklogMax;
+  };
+  while (!is_closed_ && !all_awaited(has_room)) {
+    wake_senders();
+    changed_.wait(lock);  // for the next report
+  }
+  reserved_bytes_ += bytes;
+}
+
+void CommitTracker::release_room(size_t bytes) {
+  const std::lock_guard lock(mutex_);
+  reserved_bytes_ -= bytes;
+}
+
+bool CommitTracker::drain(int64_t timeout_ms) {
+  std::unique_lock lock(mutex_);
+  wake_senders();
+  const auto has_all = [last = flushed_](const Entry& follower) { return follower.report.applied >= last; };
+  const auto is_done = [&](const Entry& follower) { return !follower.is_streaming || has_all(follower); };
+  changed_.wait_for(lock, std::chrono::milliseconds(timeout_ms), [&] { return all_awaited(is_done); });
+  return all_awaited(has_all);
+}
+
+bool CommitTracker::is_serving() const {
+  const std::lock_guard lock(mutex_);
+  // One that is away and cannot be removed holds every reply back as well.
+  const auto is_there = [](const auto& follower) { return follower.second.is_awaited && follower.second.is_streaming; };
+  const auto there = static_cast<size_t>(std::count_if(followers_.begin(), followers_.end(), is_there));
+  return !is_closed_ && has_minimum_ && there + 1 >= minimum_ && has_lease_();
+}
+
+std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
+  const std::lock_guard lock(mutex_);
+  std::optional<server::ReplicaSet::Room> least;
+  for (const auto& [voter, follower] : followers_) {
+    if (!follower.is_awaited || follower.reported_ms == 0) continue;
+    const server::ReplicaSet::Room& room = follower.report.room;
+    if (!least) least = room;
+    least->file_system = std::min(least->file_system, room.file_system);
+    if (room.bytes_free < least->bytes_free) least->bytes = room.bytes, least->bytes_free = room.bytes_free;
+    if (room.inodes_free < least->inodes_free) least->inodes = room.inodes, least->inodes_free = room.inodes_free;
+  }
+  return least;
+}
+
+void CommitTracker::close() {
+  const std::lock_guard lock(mutex_);
+  is_closed_ = true;
+  changed_.notify_all();
+}
+
+bool CommitTracker::is_closed() const {
+  const std::lock_guard lock(mutex_);
+  return is_closed_;
+}
+
+void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining) {
+  const std::lock_guard lock(mutex_);
+  for (auto& [voter, follower] : followers_)
+    follower.is_awaited &= std::find(joining.begin(), joining.end(), voter) != joining.end();
+  for (const Id& voter : stored.in_sync)
+    if (voter != stored.primary) entry(voter).is_awaited = true;
+  minimum_ = stored.min_in_sync;
+  has_minimum_ = stored.in_sync.size() >= minimum_;
+  changed_.notify_all();
+}
+
+bool CommitTracker::begin_awaiting(const Id& voter) {
+  const std::lock_guard lock(mutex_);
+  Entry& follower = entry(voter);
+  if (!follower.is_streaming) return false;
+  follower.is_awaited = true;
+  follower.awaited_after = buffer_.last().index;
+  wake_senders();
+  return true;
+}
+
+std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position position) {
+  const std::lock_guard lock(mutex_);
+  const auto cursor = buffer_.find(position);
+  if (!cursor) return std::nullopt;
+  Entry& follower = entry(link.peer());
+  follower.link = &link;
+  follower.is_streaming = true;
+  follower.kept_after = position.index;
+  follower.report.is_stopping = 0;
+  return cursor;
+}
+
+void CommitTracker::detach(const Id& voter) {
+  const std::lock_guard lock(mutex_);
+  Entry& follower = entry(voter);
+  follower.link = nullptr;
+  follower.is_streaming = false;
+  changed_.notify_all();
+}
+
+void CommitTracker::take_report(const Id& voter, Report report) {
+  std::unique_lock lock(mutex_);
+  Entry& follower = entry(voter);
+  follower.reported_ms = boottime_ms();
+  follower.kept_after = report.applied;
+  const Report before = std::exchange(follower.report, std::move(report));
+  const Report& now = follower.report;
+  const bool has_advanced = now.applied > before.applied;
+  if (has_advanced || now.applied >= flushed_) follower.progressed_ms = follower.reported_ms;
+  const bool was_congested = before.unwritten_bytes > kUnwrittenBytesMax;
+  const bool has_same_sync = !before.syncing.empty() && !now.has_completed(before.syncing.front());
+  if (!has_same_sync && !(was_congested && now.unwritten_bytes >= before.unwritten_bytes))
+    follower.disk_moved_ms = follower.reported_ms;
+
+  // Records that another secondary still lacks release nobody.
+  const bool was_last = all_awaited([&](const Entry& other) { return other.report.applied > before.applied; });
+  const bool wakes = was_last || !has_advanced || was_congested || !before.syncing.empty() || is_closed_;
+  lock.unlock();
+  if (wakes) changed_.notify_all();
+}
+
+void CommitTracker::keep_after(const Id& voter, uint64_t index) {
+  const std::lock_guard lock(mutex_);
+  entry(voter).kept_after = index;
+}
+
+uint64_t CommitTracker::trim() {
+  const std::lock_guard lock(mutex_);
+  const uint64_t first = buffer_.first().index;
+  uint64_t unneeded = buffer_.last().index;
+  for (const auto& [voter, follower] : followers_)
+    if (follower.kept_after >= first) unneeded = std::min(unneeded, follower.kept_after);
+  buffer_.trim(unneeded);
+  return unneeded;
+}
+
+FollowerState CommitTracker::follower(const Id& voter) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = followers_.find(voter);
+  return found == followers_.end() ? FollowerState{} : static_cast<const FollowerState&>(found->second);
+}
+
+}  // namespace voldfs::replica

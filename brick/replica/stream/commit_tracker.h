@@ -1,0 +1,95 @@
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <optional>
+#include <span>
+
+#include "brick/replica/stream/messages.h"
+#include "brick/replica/stream/resend_buffer.h"
+#include "brick/replica/view/view.h"
+
+namespace voldfs::replica {
+
+// What a primary knows of one secondary's progress.
+struct FollowerState {
+  Report report;            // its last in this term
+  uint64_t kept_after = 0;  // the resend buffer keeps the records after this index for it, as long as they fit
+  bool is_streaming = false;
+  bool is_awaited = false;
+  uint64_t awaited_after = 0;  // replies for the records up to this index may have left without it
+  int64_t reported_ms = 0;     // 0: never
+  int64_t progressed_ms = 0;   // when it last applied a record, or had all
+  int64_t disk_moved_ms = 0;   // when its disk last finished what others wait for, or had nothing of that
+};
+
+// Decides when a reply may leave a primary. It waits for the *awaited* secondaries: all that a stored or proposed view
+// has in sync, and those that are about to be proposed. Secondaries are named by voter id. Lives for a term. Any
+// thread.
+class CommitTracker {
+ public:
+  // `has_lease` must not block.
+  CommitTracker(ResendBuffer& buffer, std::function<bool()> has_lease)
+      : buffer_(buffer), has_lease_(std::move(has_lease)) {}
+
+  // Has the senders send what the buffer holds.
+  void flush();
+  // Each of these flushes and waits for the awaited secondaries. False: the tracker is closed.
+  bool await_commit(uint64_t index);  // applied, with the minimum in sync and under the lease
+  bool await_synced(uint64_t index);  // of a kSync or kCover record
+  // Waits until they can take `bytes` more, which count against the bound until release_room().
+  void reserve_room(size_t bytes);
+  void release_room(size_t bytes);
+  // Waits until those that stream have applied all, also after close(). False: the time is over, or one does not
+  // stream.
+  bool drain(int64_t timeout_ms);
+
+  bool is_serving() const;
+  std::optional<server::ReplicaSet::Room> least_room() const;
+  // Ends all waits. No reply leaves any more.
+  void close();
+  bool is_closed() const;
+
+  // Awaits those that `stored` has in sync, and goes on awaiting `joining`. REQUIRES: no view is being proposed
+  void set_awaited(const View& stored, std::span<const Id> joining);
+  // Awaits one more. False: it does not stream, and may be about to be healed.
+  bool begin_awaiting(const Id& voter);
+
+  // A secondary streams from attach() to detach(). Nothing: it cannot continue from `position`.
+  std::optional<ResendBuffer::Cursor> attach(Link& link, Position position);
+  void detach(const Id& voter);
+  void take_report(const Id& voter, Report report);
+  // A heal has brought it to `index`.
+  void keep_after(const Id& voter, uint64_t index);
+  // Frees the records that nobody needs again. Returns the last index of those.
+  uint64_t trim();
+
+  FollowerState follower(const Id& voter) const;
+
+ private:
+  struct Entry : FollowerState {
+    Link* link = nullptr;  // while it streams
+  };
+
+  // REQUIRES: mutex_ is held
+  Entry& entry(const Id& voter);
+  void wake_senders();
+  template <class Predicate>
+  bool all_awaited(Predicate holds) const;
+
+  ResendBuffer& buffer_;
+  const std::function<bool()> has_lease_;
+
+  mutable std::mutex mutex_;  // taken before the buffer's
+  std::condition_variable changed_;
+  std::map<Id, Entry> followers_;  // guarded by mutex_, as all below
+  uint64_t flushed_ = 0;           // index
+  size_t reserved_bytes_ = 0;
+  size_t minimum_ = 1;        // min-in-sync
+  bool has_minimum_ = false;  // in the stored view
+  bool is_closed_ = false;
+};
+
+}  // namespace voldfs::replica

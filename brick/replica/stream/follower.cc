@@ -1,0 +1,157 @@
+#include "brick/replica/stream/follower.h"
+
+#include <spdlog/spdlog.h>
+#include <sys/statvfs.h>
+
+#include "brick/base/clock.h"
+#include "brick/replica/tree/item_codec.h"
+#include "brick/store/disk/boot.h"
+
+namespace voldfs::replica {
+
+Follower::Follower(LocalCopy& copy) : copy_(copy), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
+
+Error Follower::follow(Link& link, const std::function<bool()>& is_current) {
+  position_ = copy_.journal().state().position;
+  if (copy_.buffer().last() != position_) copy_.buffer().reset(position_);
+  set_link(&link);
+  const Error end = serve(link, is_current);
+  set_link(nullptr);
+  return end;
+}
+
+Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
+  Applier applier(copy_.tree());
+  for (int64_t heard_ms = boottime_ms(); boottime_ms() - heard_ms < kStreamSilenceMs;) {
+    const bool holds_up_writers = copy_.tree().unwritten_bytes() > kUnwrittenBytesMax;
+    if (const auto sent = report(link); !sent) return sent.error();
+    const auto message = link.receive(holds_up_writers ? kRecheckMs : kReportEveryMs);
+    if (!is_current()) return Error(ESTALE);
+    if (!message && message.error().code != EAGAIN) return message.error();
+    if (!message) continue;
+    if (message->type != kStreamRecords) return Error(EPROTO);
+    if (const auto taken = take_records(link, applier, message->payload); !taken) return taken.error();
+    heard_ms = boottime_ms();
+  }
+  return Error(ETIMEDOUT);
+}
+
+Result<void> Follower::take_records(Link& link, Applier& applier, std::span<const std::byte> payload) {
+  const auto unneeded = take_struct<uint64_t>(payload);
+  if (!unneeded) return fail(unneeded.error());
+  copy_.buffer().trim(*unneeded);
+  while (!payload.empty()) {
+    const auto record = take_record(payload);
+    if (!record) return fail(record.error());
+    const Position next = record->header.position;
+    const bool opens_term = record->header.kind == RecordKind::kTerm;
+    if (next.index != position_.index + 1 || (opens_term ? next.term <= position_.term : next.term != position_.term))
+      return fail(EPROTO);
+    if (!copy_.is_exact()) return fail(EUCLEAN);
+    if (auto applied = apply(applier, *record); !applied) return applied;
+    copy_.buffer().append(next, {record->whole});
+    position_ = next;
+    if (!payload.empty() && boottime_ms() - reported_ms_ >= kReportEveryMs)
+      if (auto sent = report(link); !sent) return sent;
+  }
+  return {};
+}
+
+Result<void> Follower::apply(Applier& applier, const RecordView& record) {
+  const Position position = record.header.position;
+  auto items = record.items.empty() ? std::vector<Item>() : decode_items(record.items);
+  if (!items) return fail(items.error());
+  switch (record.header.kind) {
+    case RecordKind::kUpdate: return apply_update(applier, record, *items);
+    case RecordKind::kTerm:
+      await_syncs();  // the new primary may replay a reply that has waited for one
+      break;
+    case RecordKind::kCover:
+      start_sync(position.index, [this, wanted = std::move(*items)] { return copy_.journal().cover(wanted); });
+      break;
+    case RecordKind::kSync: {
+      const auto sync = whole_struct<SyncRecord>(record.body);
+      if (!sync || sync->scope < SyncScope::kData || sync->scope > SyncScope::kFileSystem) return fail(EPROTO);
+      start_sync(position.index, [this, sync] { return sync_inode(copy_.tree(), sync->inode, sync->scope); });
+      break;
+    }
+    case RecordKind::kCheckpoint: {
+      const auto checkpoint = whole_struct<CheckpointRecord>(record.body);
+      if (!checkpoint) return fail(checkpoint.error());
+      copy_.journal().append(position, {});
+      copy_.begin_checkpoint(position, *checkpoint, [this] { wake(); });
+      return {};
+    }
+  }
+  copy_.journal().append(position, {});
+  return {};
+}
+
+Result<void> Follower::apply_update(Applier& applier, const RecordView& record, std::span<const Item> items) {
+  Journal& journal = copy_.journal();
+  Result<void> applied = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
+  if (applied) applied = applier.apply(record.body);
+  is_full_ = !applied && (applied.error().code == ENOSPC || applied.error().code == EDQUOT);
+  if (applied) {
+    journal.append(record.header.position, items);
+    return {};
+  }
+  spdlog::warn("update_failed position={} error={}", to_string(record.header.position), applied.error().code);
+  journal.invalidate(Condition::kInexact, items);
+  // No log need name the entry that leads to an inode which is missing here.
+  if (applied.error().code == ESTALE) journal.demand_full_heal();
+  return fail(EUCLEAN);
+}
+
+void Follower::start_sync(uint64_t index, std::function<Result<void>()> sync) {
+  {
+    const std::lock_guard lock(mutex_);
+    syncing_.insert(index);
+  }
+  syncs_.add([this, index, sync = std::move(sync)] {
+    if (const auto synced = sync(); !synced) {
+      spdlog::warn("sync_failed index={} error={}", index, synced.error().code);
+      copy_.journal().invalidate(Condition::kLostCache, {});
+    }
+    const std::lock_guard lock(mutex_);
+    syncing_.erase(index);
+    if (link_ != nullptr) link_->wake();
+  });
+}
+
+Result<void> Follower::report(Link& link) {
+  struct statvfs disk {};
+  if (::fstatvfs(copy_.tree().root(), &disk) != 0) return fail_errno();
+  Report report;
+  report.applied = position_.index;
+  report.checkpointed = copy_.checkpointed();
+  report.unwritten_bytes = copy_.tree().unwritten_bytes();
+  report.room = {disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, disk.f_files, disk.f_favail,
+                 file_system_};
+  report.is_stopping = is_stopping_.load();
+  {
+    const std::lock_guard lock(mutex_);
+    report.syncing.assign(syncing_.begin(), syncing_.end());
+  }
+  // Afterwards, so that a sync that has failed is never reported as done.
+  if (!copy_.is_exact()) return fail(EUCLEAN);
+  reported_ms_ = boottime_ms();
+  return send_report(link, report);
+}
+
+void Follower::announce_stop() {
+  is_stopping_ = true;
+  wake();
+}
+
+void Follower::set_link(Link* link) {
+  const std::lock_guard lock(mutex_);
+  link_ = link;
+}
+
+void Follower::wake() {
+  const std::lock_guard lock(mutex_);
+  if (link_ != nullptr) link_->wake();
+}
+
+}  // namespace voldfs::replica

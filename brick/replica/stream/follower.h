@@ -1,0 +1,59 @@
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <mutex>
+#include <set>
+
+#include "brick/replica/stream/limits.h"
+#include "brick/replica/stream/local_copy.h"
+#include "brick/replica/stream/messages.h"
+#include "brick/replica/tree/applier.h"
+
+namespace voldfs::replica {
+
+// The secondary's end of the stream. It applies records once and in order, runs their syncs in the background, and
+// reports how far it has come. A failure invalidates the copy, which then takes no record before it is healed.
+// follow() is for one thread at a time, the rest for any.
+class Follower {
+ public:
+  explicit Follower(LocalCopy& copy);
+  ~Follower() { copy_.await_checkpoints(); }
+  Follower(const Follower&) = delete;
+  Follower& operator=(const Follower&) = delete;
+
+  // Serves a kStream link, and returns why it has ended. ESTALE: `is_current` says that the term is over. EUCLEAN: the
+  // copy is not exact.
+  Error follow(Link& link, const std::function<bool()>& is_current);
+  void await_syncs() { syncs_.await_idle(); }
+  // Asks the primary to remove this replica.
+  void announce_stop();
+  bool is_stopping() const { return is_stopping_.load(); }
+  // Whether the last update has failed for lack of room. It says so once.
+  bool take_is_full() { return is_full_.exchange(false); }
+
+ private:
+  Error serve(Link& link, const std::function<bool()>& is_current);
+  Result<void> take_records(Link& link, Applier& applier, std::span<const std::byte> payload);
+  Result<void> apply(Applier& applier, const RecordView& record);
+  Result<void> apply_update(Applier& applier, const RecordView& record, std::span<const Item> items);
+  void start_sync(uint64_t index, std::function<Result<void>()> sync);
+  Result<void> report(Link& link);
+  void set_link(Link* link);
+  void wake();
+
+  LocalCopy& copy_;
+  const Id file_system_;
+  std::atomic<bool> is_stopping_{false}, is_full_{false};
+
+  // Of the thread in follow().
+  Position position_;
+  int64_t reported_ms_ = 0;
+
+  std::mutex mutex_;            // a leaf
+  Link* link_ = nullptr;        // guarded by mutex_
+  std::set<uint64_t> syncing_;  // guarded by mutex_; indexes of records
+  TaskQueue syncs_{"sync", kSyncThreadsMax};
+};
+
+}  // namespace voldfs::replica

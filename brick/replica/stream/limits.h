@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+
+// The bounds of the stream. What happens at a bound stands beside it.
+namespace voldfs::replica {
+
+inline constexpr size_t kChunkBytes = size_t{1} << 20;  // of the resend buffer; one message carries one at most
+inline constexpr size_t kChunksMax = 64;                // beyond: the oldest goes, and who needs it is healed
+inline constexpr size_t kSpareChunksMax = 6;            // kept for reuse
+
+// Beyond either, writers wait.
+inline constexpr size_t kBacklogMax = kChunksMax / 2 * kChunkBytes;  // that an awaited secondary has not applied
+inline constexpr uint64_t kUnwrittenBytesMax = uint64_t{256} << 20;  // in the page cache of one replica
+
+inline constexpr size_t kEagerBytes = size_t{64} << 10;  // so much data is sent before a reply waits for it
+inline constexpr int64_t kReportEveryMs = 250;           // a secondary reports at least this often
+inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end closes the link
+inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
+inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary; further syncs queue
+
+// While a heal does not gain on the writers, each change and each kSlowdownBytes take this long, doubled with each
+// level.
+inline constexpr int64_t kSlowdownFirstUs = 100;
+inline constexpr size_t kSlowdownBytes = size_t{64} << 10;
+inline constexpr uint32_t kSlowdownLevelMax = 11;
+
+}  // namespace voldfs::replica

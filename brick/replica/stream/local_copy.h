@@ -1,0 +1,44 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <mutex>
+
+#include "brick/replica/log/journal.h"
+#include "brick/replica/stream/record.h"
+#include "brick/replica/stream/resend_buffer.h"
+#include "brick/replica/stream/task_queue.h"
+#include "brick/replica/tree/tree.h"
+
+namespace voldfs::replica {
+
+// A data replica's tree and what records its history. It outlasts the replica's roles. Any thread.
+class LocalCopy {
+ public:
+  // `root` and `dot` are borrowed. `host_boot` tells whether the page cache has lived on since the last run.
+  static Explained<std::unique_ptr<LocalCopy>> open(int root, int dot, const Id& host_boot);
+  LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal);
+
+  Tree& tree() { return *tree_; }
+  Journal& journal() { return *journal_; }
+  ResendBuffer& buffer() { return buffer_; }
+  bool is_exact() const { return journal_->state().condition == Condition::kExact; }
+
+  // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
+  void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);
+  bool is_checkpointing() const { return !checkpoints_.is_idle(); }
+  void await_checkpoints() { checkpoints_.await_idle(); }
+  // The last one that this process has completed.
+  Position checkpointed() const;
+
+ private:
+  const std::unique_ptr<Tree> tree_;
+  const std::unique_ptr<Journal> journal_;
+  ResendBuffer buffer_;
+
+  mutable std::mutex mutex_;  // a leaf
+  Position checkpointed_;     // guarded by mutex_
+  TaskQueue checkpoints_{"checkpoint", 1};
+};
+
+}  // namespace voldfs::replica

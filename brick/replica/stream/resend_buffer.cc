@@ -1,0 +1,113 @@
+#include "brick/replica/stream/resend_buffer.h"
+
+#include <sys/mman.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <new>
+
+#include "brick/replica/stream/limits.h"
+#include "brick/replica/stream/record.h"
+
+namespace voldfs::replica {
+
+// Mapped, because malloc would keep the memory of a full buffer in the arenas of many threads. Bytes below `used` never
+// change, so readers need no lock for them.
+struct ResendBuffer::Chunk {
+  Chunk() {
+    void* const memory = ::mmap(nullptr, kChunkBytes, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    if (memory == MAP_FAILED) throw std::bad_alloc();
+    bytes = static_cast<std::byte*>(memory);
+  }
+  ~Chunk() { ::munmap(bytes, kChunkBytes); }
+  Chunk(const Chunk&) = delete;
+  Chunk& operator=(const Chunk&) = delete;
+
+  std::byte* bytes;
+  size_t used = 0;
+  Position before, last;  // the first record follows `before`
+};
+
+void ResendBuffer::reset(Position last) {
+  const std::lock_guard lock(mutex_);
+  while (!chunks_.empty()) drop_oldest();
+  add_chunk(last);
+}
+
+void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts) {
+  size_t size = 0;
+  for (const auto& part : parts) size += part.size();
+  if (size > kChunkBytes) std::abort();
+  const std::lock_guard lock(mutex_);
+  if (chunks_.back()->used + size > kChunkBytes) add_chunk(chunks_.back()->last);
+  Chunk& chunk = *chunks_.back();
+  for (const auto& part : parts) {
+    std::copy(part.begin(), part.end(), chunk.bytes + chunk.used);
+    chunk.used += part.size();
+  }
+  chunk.last = position;
+}
+
+// A cursor at the end of a chunk still names that chunk, so it goes only when a later record is not needed either.
+void ResendBuffer::trim(uint64_t index) {
+  const std::lock_guard lock(mutex_);
+  while (chunks_.size() > 1 && chunks_.front()->last.index < index) drop_oldest();
+}
+
+std::optional<ResendBuffer::Cursor> ResendBuffer::find(Position position) const {
+  const std::lock_guard lock(mutex_);
+  for (size_t number = chunks_.size(); number-- != 0;) {
+    const Chunk& chunk = *chunks_[number];
+    if (chunk.before.index > position.index) continue;
+    if (chunk.before == position) return Cursor{dropped_ + number, 0};
+    std::span<const std::byte> rest(chunk.bytes, chunk.used);
+    while (const auto record = take_record(rest))
+      if (record->header.position == position) return Cursor{dropped_ + number, chunk.used - rest.size()};
+    break;
+  }
+  return std::nullopt;
+}
+
+std::optional<ResendBuffer::Slice> ResendBuffer::read(Cursor& cursor) const {
+  const std::lock_guard lock(mutex_);
+  if (cursor.chunk < dropped_) return std::nullopt;
+  const bool is_last = cursor.chunk - dropped_ + 1 == chunks_.size();
+  if (!is_last && cursor.offset == chunks_[cursor.chunk - dropped_]->used) cursor = {cursor.chunk + 1, 0};
+  const std::shared_ptr<Chunk>& chunk = chunks_[cursor.chunk - dropped_];
+  Slice slice{{chunk->bytes + cursor.offset, chunk->used - cursor.offset}, chunk, chunk != chunks_.back()};
+  cursor.offset = chunk->used;
+  return slice;
+}
+
+Position ResendBuffer::first() const {
+  const std::lock_guard lock(mutex_);
+  return chunks_.front()->before;
+}
+
+Position ResendBuffer::last() const {
+  const std::lock_guard lock(mutex_);
+  return chunks_.back()->last;
+}
+
+size_t ResendBuffer::bytes_after(uint64_t index) const {
+  const std::lock_guard lock(mutex_);
+  const auto is_later = [index](const auto& chunk) { return chunk->last.index > index; };
+  return static_cast<size_t>(std::count_if(chunks_.begin(), chunks_.end(), is_later)) * kChunkBytes;
+}
+
+void ResendBuffer::add_chunk(Position before) {
+  if (chunks_.size() == kChunksMax) drop_oldest();
+  if (spare_.empty()) spare_.push_back(std::make_shared<Chunk>());
+  Chunk& chunk = *chunks_.emplace_back(std::move(spare_.back()));
+  spare_.pop_back();
+  chunk.used = 0;
+  chunk.before = chunk.last = before;
+}
+
+void ResendBuffer::drop_oldest() {
+  if (chunks_.front().use_count() == 1 && spare_.size() < kSpareChunksMax) spare_.push_back(chunks_.front());
+  chunks_.pop_front();
+  ++dropped_;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <deque>
+#include <initializer_list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "brick/replica/view/position.h"
+
+namespace voldfs::replica {
+
+// The newest records of the stream, as they lie on the wire. A primary sends from it. A secondary keeps it too, so that
+// others can continue from it after an election. Any thread.
+class ResendBuffer {
+  struct Chunk;
+
+ public:
+  // Points between two records.
+  struct Cursor {
+    uint64_t chunk = 0;
+    size_t offset = 0;
+  };
+  // Whole records. They stay valid while the slice lives.
+  struct Slice {
+    std::span<const std::byte> bytes;
+    std::shared_ptr<const Chunk> owner;
+    bool has_more = false;  // in a later chunk
+  };
+
+  explicit ResendBuffer(Position last) { reset(last); }
+
+  // Forgets all records. The next one follows `last`.
+  void reset(Position last);
+  // The parts make one record of at most kChunkBytes.
+  void append(Position position, std::initializer_list<std::span<const std::byte>> parts);
+  // Frees records up to `index`, by whole chunks.
+  void trim(uint64_t index);
+
+  // Where a replica at `position` continues. Nothing: the position is too old, or of another history.
+  std::optional<Cursor> find(Position position) const;
+  // The next records, perhaps none, and advances the cursor. Nothing: they are gone.
+  std::optional<Slice> read(Cursor& cursor) const;
+
+  Position first() const;  // the oldest position that find() knows
+  Position last() const;
+  // The memory of the chunks that hold records after `index`.
+  size_t bytes_after(uint64_t index) const;
+
+ private:
+  // REQUIRES: mutex_ is held
+  void add_chunk(Position before);
+  void drop_oldest();
+
+  mutable std::mutex mutex_;                   // a leaf
+  std::deque<std::shared_ptr<Chunk>> chunks_;  // guarded by mutex_; never empty
+  std::vector<std::shared_ptr<Chunk>> spare_;  // guarded by mutex_
+  uint64_t dropped_ = 0;                       // guarded by mutex_; the number of the first chunk
+};
+
+}  // namespace voldfs::replica

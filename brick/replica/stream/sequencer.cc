@@ -1,0 +1,163 @@
+#include "brick/replica/stream/sequencer.h"
+
+#include <spdlog/spdlog.h>
+
+#include <chrono>
+#include <thread>
+
+#include "brick/replica/stream/limits.h"
+#include "brick/replica/tree/item_codec.h"
+
+namespace voldfs::replica {
+
+namespace {
+
+// The first syncs a change, and the second finds its dirty-region record unused.
+constexpr unsigned kCheckpointsToClean = 2;
+
+}  // namespace
+
+Result<void> Sequencer::begin_term(uint64_t term) {
+  const TreeState before = copy_.journal().state();
+  const Position first{term, before.position.index + 1};
+  if (auto begun = copy_.journal().begin_term(first); !begun) return begun;
+  copy_.tree().begin_term(term);
+  ResendBuffer& buffer = copy_.buffer();
+  if (before.condition == Condition::kExact) {
+    if (buffer.last() != before.position) buffer.reset(before.position);
+    buffer.append(first, {struct_bytes(RecordHeader{first, RecordKind::kTerm, 0, 0, 0})});
+  } else {
+    buffer.reset(first);
+  }
+  const std::lock_guard lock(mutex_);
+  last_ = first;
+  checkpoints_due_ = kCheckpointsToClean;
+  return {};
+}
+
+Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t data_bytes) {
+  if (items.empty()) return changes_.enter();
+  await_room(data_bytes);
+  Journal& journal = copy_.journal();
+  for (;;) {
+    // Inside the barrier, so that no checkpoint discards the records between this look and the change.
+    const Ticket ticket = changes_.enter();
+    if (journal.is_covered(items)) {
+      const std::lock_guard lock(mutex_);
+      if (data_bytes != 0) reserved_bytes_.emplace(ticket, data_bytes);
+      return ticket;
+    }
+    changes_.leave(ticket);
+    const std::vector<Item> wider = journal.widen(items);
+    if (const auto covered = sync_everywhere(RecordKind::kCover, wider, {}, [&] { return journal.cover(wider); });
+        !covered) {
+      commits_.release_room(data_bytes);
+      return fail(covered.error());
+    }
+  }
+}
+
+void Sequencer::await_room(size_t data_bytes) {
+  if (const int64_t slowdown_us = slowdown_us_.load(); slowdown_us != 0)
+    std::this_thread::sleep_for(std::chrono::microseconds(slowdown_us) * (1 + data_bytes / kSlowdownBytes));
+  if (data_bytes == 0) return;
+  while (copy_.tree().unwritten_bytes() > kUnwrittenBytesMax && !commits_.is_closed())
+    std::this_thread::sleep_for(std::chrono::milliseconds(kRecheckMs));
+  commits_.reserve_room(data_bytes);
+}
+
+void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) {
+  add(RecordKind::kUpdate, items, head, data);
+  if (data.size() >= kEagerBytes) commits_.flush();
+}
+
+void Sequencer::end(Ticket ticket) {
+  changes_.leave(ticket);
+  std::unique_lock lock(mutex_);
+  const auto reserved = reserved_bytes_.extract(ticket);
+  lock.unlock();
+  if (reserved) commits_.release_room(reserved.mapped());
+}
+
+Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
+                        std::span<const std::byte> data) {
+  const std::lock_guard lock(mutex_);
+  ++last_.index;
+  copy_.journal().append(last_, kind == RecordKind::kUpdate ? items : std::span<const Item>());
+  if (!items.empty()) checkpoints_due_ = kCheckpointsToClean;
+  if (kind == RecordKind::kCheckpoint && checkpoints_due_ != 0) --checkpoints_due_;
+  if (is_cut_) return last_;
+  encoded_items_.clear();
+  if (!items.empty()) encode_items(items, encoded_items_);
+  const RecordHeader header{last_, kind, static_cast<uint32_t>(encoded_items_.size()),
+                            static_cast<uint32_t>(head.size() + data.size()), 0};
+  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data});
+  return last_;
+}
+
+Result<void> Sequencer::sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) {
+  // A reader may have seen a change that has no position yet, and expects its fsync to cover that too.
+  changes_.await_entered();
+  return sync_everywhere(RecordKind::kSync, {}, struct_bytes(SyncRecord{inode, scope, {}}), local);
+}
+
+Result<void> Sequencer::sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
+                                        const std::function<Result<void>()>& local) {
+  const Ticket change = changes_.enter();
+  const Position position = add(kind, items, body);
+  changes_.leave(change);
+  commits_.flush();
+
+  const Ticket sync = syncs_.enter();
+  const Result<void> synced = local();
+  syncs_.leave(sync);
+  // The other two say that this kind of inode cannot be synced.
+  if (!synced && synced.error().code != EINVAL && synced.error().code != EBADF)
+    note_failure(synced.error(), Condition::kLostCache, {});
+  // If the term ends first, no reply leaves here, and the secondaries finish their syncs before the next term.
+  if (synced) commits_.await_synced(position.index);
+  return synced;
+}
+
+void Sequencer::disk_failed(Error error, std::span<const Item> items) {
+  note_failure(error, Condition::kInexact, items);
+}
+
+void Sequencer::note_failure(Error error, Condition at_best, std::span<const Item> items) {
+  if (copy_.is_exact()) spdlog::warn("primary_disk_failed error={}", error.code);
+  copy_.journal().invalidate(at_best, items);
+  failed_();
+}
+
+Position Sequencer::settled_position() {
+  changes_.await_entered();
+  const std::lock_guard lock(mutex_);
+  return last_;
+}
+
+Position Sequencer::freeze() {
+  changes_.freeze();
+  return settled_position();
+}
+
+Position Sequencer::checkpoint(Position released) {
+  changes_.freeze();
+  const CheckpointRecord record{copy_.tree().next_key(), released};
+  const Position position = add(RecordKind::kCheckpoint, {}, struct_bytes(record));
+  copy_.begin_checkpoint(position, record, {});
+  changes_.thaw();
+  commits_.flush();
+  return position;
+}
+
+bool Sequencer::needs_checkpoint() const {
+  const std::lock_guard lock(mutex_);
+  return checkpoints_due_ != 0;
+}
+
+void Sequencer::cut() {
+  commits_.close();
+  is_cut_ = true;
+}
+
+}  // namespace voldfs::replica

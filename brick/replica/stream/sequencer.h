@@ -1,0 +1,71 @@
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <map>
+#include <mutex>
+
+#include "brick/replica/stream/barrier.h"
+#include "brick/replica/stream/commit_tracker.h"
+#include "brick/replica/stream/local_copy.h"
+#include "brick/replica/tree/update_sink.h"
+
+namespace voldfs::replica {
+
+// Puts the changes of a primary into one order: it gives each a position, logs it, and appends it to the resend buffer.
+// Lives for a term. Any thread.
+class Sequencer final : public UpdateSink {
+ public:
+  // `failed` is called by the thread that has met an error of the disk, before its request goes on.
+  Sequencer(LocalCopy& copy, CommitTracker& commits, std::function<void()> failed)
+      : copy_(copy), commits_(commits), failed_(std::move(failed)) {}
+
+  // Opens the term; call it first. Unless the copy was exact, no other replica can continue without a heal.
+  Result<void> begin_term(uint64_t term);
+
+  Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) override;
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override;
+  void end(Ticket ticket) override;
+  Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
+  void disk_failed(Error error, std::span<const Item> items) override;
+
+  // Waits for the changes under way, and returns a position that includes them.
+  Position settled_position();
+  // No record is added until thaw().
+  Position freeze();
+  void thaw() { changes_.thaw(); }
+  // `released`: every replica has completed a checkpoint there or later.
+  Position checkpoint(Position released);
+  // Whether the dirty-region logs hold records that a further checkpoint would discard.
+  bool needs_checkpoint() const;
+  // Each change waits for the sum of all that was added.
+  void add_slowdown(int64_t microseconds) { slowdown_us_ += microseconds; }
+
+  // Ends the stream here, as a kill would. Later changes are only logged, and the copy needs a heal if there are any.
+  void cut();
+  // For how long the oldest change or sync has waited for the disk.
+  int64_t disk_wait_ms() const { return std::max(changes_.oldest_age_ms(), syncs_.oldest_age_ms()); }
+
+ private:
+  Position add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
+               std::span<const std::byte> data = {});
+  Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
+                               const std::function<Result<void>()>& local);
+  void await_room(size_t data_bytes);
+  void note_failure(Error error, Condition at_best, std::span<const Item> items);
+
+  LocalCopy& copy_;
+  CommitTracker& commits_;
+  const std::function<void()> failed_;
+  Barrier changes_, syncs_;
+  std::atomic<int64_t> slowdown_us_{0};
+  std::atomic<bool> is_cut_{false};
+
+  mutable std::mutex mutex_;  // taken before the journal's and the buffer's
+  Position last_;             // guarded by mutex_, as all below
+  std::vector<std::byte> encoded_items_;
+  std::map<Ticket, size_t> reserved_bytes_;
+  unsigned checkpoints_due_ = 0;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,37 @@
+#include "brick/replica/stream/stream_sender.h"
+
+#include "brick/base/clock.h"
+#include "brick/replica/stream/limits.h"
+
+namespace voldfs::replica {
+
+Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& buffer, CommitTracker& commits,
+                  const std::function<void()>& news) {
+  int64_t sent_ms = 0, heard_ms = boottime_ms();
+  ReportHead last;
+  for (;;) {
+    const auto slice = buffer.read(cursor);
+    if (!slice) return Error(ENOBUFS);
+    if (!slice->bytes.empty() || boottime_ms() - sent_ms >= kReportEveryMs) {
+      if (const auto sent = link.send(kStreamRecords, {struct_bytes(commits.trim()), slice->bytes}); !sent)
+        return sent.error();
+      sent_ms = boottime_ms();
+    }
+
+    // All reports are taken before more is sent. Otherwise both ends could wait in a send.
+    auto message = link.receive(slice->has_more ? 0 : kReportEveryMs);
+    for (; message; message = link.receive(0)) {
+      auto report = parse_report(*message);
+      if (!report) return report.error();
+      heard_ms = boottime_ms();
+      const bool is_news = report->checkpointed != last.checkpointed || report->is_stopping != last.is_stopping;
+      last = static_cast<const ReportHead&>(*report);
+      commits.take_report(link.peer(), std::move(*report));
+      if (is_news) news();
+    }
+    if (message.error().code != EAGAIN) return message.error();
+    if (boottime_ms() - heard_ms > kStreamSilenceMs) return Error(ETIMEDOUT);
+  }
+}
+
+}  // namespace voldfs::replica

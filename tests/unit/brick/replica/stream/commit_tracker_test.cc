@@ -1,0 +1,144 @@
+#include "brick/replica/stream/commit_tracker.h"
+
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <future>
+
+#include "brick/replica/stream/barrier.h"
+#include "brick/replica/stream/limits.h"
+
+namespace voldfs::replica {
+namespace {
+
+// A slow machine can make this true by mistake, but never false.
+bool still_waits(const auto& future) {
+  return future.wait_for(std::chrono::milliseconds(40)) == std::future_status::timeout;
+}
+
+class IdleLink final : public Link {
+ public:
+  const Id& peer() const override { return voter_; }
+  Result<void> send(uint16_t, std::initializer_list<std::span<const std::byte>>) override { return {}; }
+  Result<Message> receive(int64_t) override { return fail(EAGAIN); }
+  void wake() override {}
+  void shut_down() override {}
+
+ private:
+  const Id voter_ = Id::random();
+};
+
+class CommitTrackerTest : public testing::Test {
+ protected:
+  CommitTrackerTest() {
+    store_view({first_.peer(), second_.peer()});
+    EXPECT_TRUE(commits_.attach(first_, kLast) && commits_.attach(second_, kLast));
+  }
+
+  void store_view(std::vector<Id> secondaries, std::span<const Id> joining = {}) {
+    View view;
+    view.primary = kRootId;
+    view.in_sync = std::move(secondaries);
+    view.in_sync.push_back(view.primary);
+    view.min_in_sync = 2;
+    commits_.set_awaited(view, joining);
+  }
+  void report(const Link& link, uint64_t applied, std::vector<uint64_t> syncing = {}, uint64_t unwritten = 0) {
+    Report report{{}, std::move(syncing)};
+    report.applied = applied;
+    report.unwritten_bytes = unwritten;
+    commits_.take_report(link.peer(), report);
+  }
+  std::future<bool> commit(uint64_t index) {
+    return std::async(std::launch::async, [this, index] { return commits_.await_commit(index); });
+  }
+
+  static constexpr Position kLast{1, 4};
+  IdleLink first_, second_;
+  std::atomic<bool> has_lease_{true};
+  ResendBuffer buffer_{kLast};
+  CommitTracker commits_{buffer_, [this] { return has_lease_.load(); }};
+};
+
+TEST_F(CommitTrackerTest, Reply_WaitsForEveryReplicaInSync) {
+  auto reply = commit(5);
+  report(first_, 5);
+  report(second_, 4);
+  EXPECT_TRUE(still_waits(reply));
+  report(second_, 5);
+  EXPECT_TRUE(reply.get());
+}
+
+TEST_F(CommitTrackerTest, Reply_WaitsForALostReplica_UntilAViewExcludesIt) {
+  auto reply = commit(5);
+  report(first_, 5);
+  commits_.detach(second_.peer());
+  EXPECT_TRUE(still_waits(reply));
+  store_view({first_.peer()});
+  EXPECT_TRUE(reply.get());
+}
+
+TEST_F(CommitTrackerTest, Reply_WaitsForTheLease) {
+  has_lease_ = false;
+  auto reply = commit(0);
+  EXPECT_TRUE(still_waits(reply));
+  EXPECT_FALSE(commits_.is_serving());
+  has_lease_ = true;
+  EXPECT_TRUE(reply.get());
+}
+
+TEST_F(CommitTrackerTest, Reply_BelowTheMinimum_NeverLeaves) {
+  store_view({});
+  auto reply = commit(0);
+  EXPECT_TRUE(still_waits(reply));
+  commits_.close();
+  EXPECT_FALSE(reply.get());
+}
+
+TEST_F(CommitTrackerTest, Joiner_IsAwaitedBeforeAnyViewNamesIt_ButOnlyWhileItStreams) {
+  store_view({first_.peer()});
+  ASSERT_TRUE(commits_.begin_awaiting(second_.peer()));
+  store_view({first_.peer()}, {&second_.peer(), 1});
+  auto reply = commit(5);
+  report(first_, 5);
+  EXPECT_TRUE(still_waits(reply));
+  commits_.detach(second_.peer());
+  store_view({first_.peer()});
+  EXPECT_TRUE(reply.get());
+  EXPECT_FALSE(commits_.begin_awaiting(second_.peer()));
+}
+
+TEST_F(CommitTrackerTest, Sync_WaitsForItself_AndNotForAnEarlierOne) {
+  auto synced = std::async(std::launch::async, [this] { return commits_.await_synced(6); });
+  report(first_, 6);
+  report(second_, 6, {5, 6});
+  EXPECT_TRUE(still_waits(synced));
+  EXPECT_TRUE(commit(6).get());
+  report(second_, 6, {5});
+  EXPECT_TRUE(synced.get());
+}
+
+TEST_F(CommitTrackerTest, Writer_WaitsWhileASecondaryHasTooMuchUnwritten) {
+  report(first_, 4, {}, kUnwrittenBytesMax + 1);
+  auto room = std::async(std::launch::async, [this] { commits_.reserve_room(1); });
+  EXPECT_TRUE(still_waits(room));
+  report(first_, 4);
+  room.get();
+}
+
+TEST(StreamBarrier, Freeze_WaitsForWhatIsUnderWay_AndKeepsTheRestOut) {
+  Barrier barrier;
+  const uint64_t first = barrier.enter(), second = barrier.enter();
+  auto frozen = std::async(std::launch::async, [&] { barrier.freeze(); });
+  barrier.leave(second);
+  EXPECT_TRUE(still_waits(frozen));
+  barrier.leave(first);
+  frozen.get();
+  auto later = std::async(std::launch::async, [&] { return barrier.enter(); });
+  EXPECT_TRUE(still_waits(later));
+  barrier.thaw();
+  EXPECT_GT(later.get(), second);
+}
+
+}  // namespace
+}  // namespace voldfs::replica
