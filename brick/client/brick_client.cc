@@ -10,13 +10,13 @@ namespace voldfs::client {
 
 BrickClient::Impl::Impl(BrickAddress address_in, std::shared_ptr<const ClientOptions> options_in,
                         Notifications notifications_in)
-    : address(std::move(address_in)),
-      options(std::move(options_in)),
+    : options(std::move(options_in)),
+      locator(std::move(address_in), *options),
       notifications(std::move(notifications_in)),
       on_brick_down(options->on_brick_down),
       down_timeout_ms(options->down_timeout_ms),
       pool(options->connections_max),
-      control(address, *options, notifications,
+      control(locator, *options, notifications,
               {.idle =
                    [this] {
                      pool.close_idle(boottime_ms() - options->idle_close_ms);
@@ -50,7 +50,7 @@ Result<void> BrickClient::Impl::fence_slots(const Standing& standing) {
 // The brick carries it out behind the one before, closes what that has opened, and from then on refuses it, wherever it
 // still is.
 Result<void> BrickClient::Impl::fence_slot(Slot& slot, const Standing& standing) {
-  auto connection = Connection::open(address.now(), *options, ConnectionKind::kRequests, standing.session);
+  auto connection = locator.open(ConnectionKind::kRequests, standing.session);
   if (!connection && connection.error().code == EUSERS) pool.give_one_up();  // or the brick stays down for this client
   if (!connection) return fail(connection.error());
   if ((*connection)->welcome().incarnation != standing.incarnation) return fail(ECONNRESET);
@@ -72,8 +72,8 @@ BrickClient::BrickClient(BrickAddress address, std::shared_ptr<const ClientOptio
 
 BrickClient::~BrickClient() { impl_->control.stop(); }
 
-BrickAddress BrickClient::address() const { return impl_->address.now(); }
-void BrickClient::move_to(BrickAddress address) { impl_->address.set(std::move(address)); }
+BrickAddress BrickClient::address() const { return impl_->locator.address(); }
+void BrickClient::move_to(BrickAddress address) { impl_->locator.move_to(std::move(address)); }
 bool BrickClient::is_up() const { return impl_->control.is_up(); }
 int64_t BrickClient::down_for_ms() const { return impl_->control.down_for_ms(); }
 void BrickClient::leave_unfinished() { impl_->control.leave_unfinished(); }

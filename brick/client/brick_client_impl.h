@@ -17,8 +17,8 @@ struct BrickClient::Impl {
   Result<void> fence_slots(const Standing& standing);
   Result<void> fence_slot(Slot& slot, const Standing& standing);
 
-  MovingAddress address;
   const std::shared_ptr<const ClientOptions> options;
+  Locator locator;
   const Notifications notifications;
   std::atomic<OnBrickDown> on_brick_down;
   std::atomic<uint32_t> down_timeout_ms;

@@ -1,7 +1,6 @@
 #include "brick/client/control.h"
 
 #include <poll.h>
-#include <signal.h>
 #include <spdlog/spdlog.h>
 #include <sys/eventfd.h>
 #include <sys/socket.h>
@@ -9,10 +8,10 @@
 
 #include <algorithm>
 #include <chrono>
-#include <system_error>
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/client/background_thread.h"
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
 
@@ -24,10 +23,10 @@ constexpr uint32_t kTickMs = 250;  // between two looks at the idle connections
 
 }  // namespace
 
-Control::Control(const MovingAddress& where, const ClientOptions& options, const Notifications& notifications,
+Control::Control(Locator& locator, const ClientOptions& options, const Notifications& notifications,
                  Callbacks callbacks)
-    : where_(where),
-      address_(where.now()),
+    : locator_(locator),
+      address_(locator.address()),
       options_(options),
       notifications_(notifications),
       callbacks_(std::move(callbacks)),
@@ -36,15 +35,7 @@ Control::Control(const MovingAddress& where, const ClientOptions& options, const
 }
 
 bool Control::start() {
-  // Signals are the application's: none is to land on this thread.
-  sigset_t all, before;
-  ::sigfillset(&all);
-  ::pthread_sigmask(SIG_SETMASK, &all, &before);
-  try {
-    thread_ = std::thread([this] { run(); });
-  } catch (const std::system_error&) {  // the system has none left
-  }
-  ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
+  thread_ = start_background_thread([this] { run(); });
   return thread_.joinable();
 }
 
@@ -62,6 +53,11 @@ Result<Standing> Control::standing() {
 bool Control::is_up() const {
   std::lock_guard lock(mutex_);
   return state_ == State::kUp;
+}
+
+bool Control::is_failing_over() const {
+  std::lock_guard lock(mutex_);
+  return state_ == State::kFailingOver;
 }
 
 int64_t Control::down_for_ms() const {
@@ -114,14 +110,17 @@ void Control::run() {
     changed_.wait(lock, [this] { return wanted_ || stopping_; });
   }
   uint32_t backoff_ms = kBackoffFirstMs;
+  missed_since_ms_ = boottime_ms();
   while (sleep(0)) {
     if (auto connected = connect(); !connected) {
       go_down(connected.error());
+      look_for_map(connected.error());
       back_off(backoff_ms);
       continue;
     }
     backoff_ms = kBackoffFirstMs;
     serve();
+    missed_since_ms_ = heartbeat_sent_ms_ != 0 ? heartbeat_sent_ms_ : boottime_ms();
     connection_.reset();
   }
 }
@@ -132,7 +131,19 @@ bool Control::sleep(uint32_t milliseconds) {
   return !stopping_;
 }
 
+// The brick may be out of reach only by our map: it has gained or lost its replicas, or has others.
+void Control::look_for_map(Error why_not_connected) {
+  const bool is_replicated = locator_.is_replicated();
+  const bool is_converted = why_not_connected.code == (is_replicated ? EOPNOTSUPP : int{wire::kNotPrimary});
+  if ((!is_replicated && !is_converted) || boottime_ms() < next_map_look_ms_) return;
+  met_map(locator_.map_version(), 0);
+  if (!tell_map_.exchange(false) && !is_converted) return;
+  next_map_look_ms_ = boottime_ms() + kMapLookMs;
+  if (notifications_.map_changed) notifications_.map_changed(address_.ordinal);
+}
+
 void Control::back_off(uint32_t& milliseconds) {
+  if (locator_.is_replicated()) milliseconds = kBackoffFirstMs;  // the search for the primary sets the pace
   sleep(milliseconds);
   milliseconds = std::min(milliseconds * 2, kBackoffLastMs);
 }
@@ -146,13 +157,20 @@ void Control::lose_connection() {
 }
 
 void Control::go_down(Error error) {
+  const bool is_final = error.code == wire::kAddressRefused || options_.cancel.stop_requested();
+  const bool is_replicated = locator_.is_replicated();
+  const bool may_fail_over = is_replicated && !is_final && boottime_ms() - missed_since_ms_ < kSetDownMs;
   bool was_up, is_news;
   {
     std::lock_guard lock(mutex_);
+    if (may_fail_over && down_since_ms_ == 0) {
+      state_ = State::kFailingOver;
+      return;
+    }
     was_up = state_ != State::kDown;
     is_news = was_up || why_down_ != error;
     state_ = State::kDown;
-    if (down_since_ms_ == 0) down_since_ms_ = boottime_ms();
+    if (down_since_ms_ == 0) down_since_ms_ = is_replicated ? missed_since_ms_ : boottime_ms();
     why_down_ = error;
   }
   changed_.notify_all();
@@ -175,9 +193,10 @@ Result<void> Control::connect() {
     session = standing_.session != gone_session_ ? standing_.session : 0;
   }
   if (std::exchange(may_have_cached_, false)) drop_cached();
+  if (auto found = locator_.find_primary(); !found) return found;
   const int64_t asked_ms = boottime_ms();
   if (options_.secret_source) first_secret_ = options_.secret_source->candidates(address_.brick).front();
-  auto connection = Connection::open(where_.now(), options_, ConnectionKind::kControl, session);
+  auto connection = locator_.open(ConnectionKind::kControl, session);
   // EAGAIN says in standing() that nothing is known yet. Here it is a brick that cannot end our last session, because
   // its disk hangs: nobody is served by it.
   if (!connection) return fail(connection.error().code == EAGAIN ? Error(EBUSY) : connection.error());
@@ -218,6 +237,7 @@ Result<void> Control::connect() {
     std::lock_guard lock(mutex_);
     state_ = State::kUp;
     down_since_ms_ = 0;
+    why_down_ = Error(EAGAIN);
   }
   changed_.notify_all();
   return {};
@@ -275,7 +295,7 @@ Result<void> Control::heartbeat() {
 
 // Until the connection is lost, the session is gone, or the end.
 void Control::serve() {
-  const int64_t lease_ms = connection_->welcome().lease_ms;
+  const int64_t silence_max_ms = locator_.is_replicated() ? kSetDownMs : connection_->welcome().lease_ms;
   int64_t next_tick_ms = 0;
   for (;;) {
     {
@@ -291,9 +311,10 @@ void Control::serve() {
       callbacks_.idle();
       next_tick_ms = boottime_ms() + kTickMs;  // behind it: what has come meanwhile is read first
     }
-    if (heartbeat_sent_ms_ != 0 && now - heartbeat_sent_ms_ > lease_ms) {
+    if (heartbeat_sent_ms_ != 0 && now - heartbeat_sent_ms_ > silence_max_ms) {
       spdlog::warn("brick_silent brick={} ordinal={} for_ms={}", address_.brick.hex(), address_.ordinal,
                    now - heartbeat_sent_ms_);
+      missed_since_ms_ = heartbeat_sent_ms_;
       go_down(Error(ETIMEDOUT));
       callbacks_.on_down();
       return;
@@ -338,6 +359,7 @@ void Control::heartbeat_answered(const wire::Reply& answer) {
   const auto body = answer.body<wire::HeartbeatBody>();
   if (body && body->grants_ms != 0) renew_lease(heartbeat_sent_ms_, body->grants_ms);
   heartbeat_sent_ms_ = 0;
+  locator_.trust_until(next_heartbeat_ms_ + kSilenceMs);
 }
 
 void Control::drop_cached() {

@@ -10,26 +10,9 @@
 
 #include "brick/client/ack_queue.h"
 #include "brick/client/connection.h"
+#include "brick/client/locator.h"
 
 namespace voldfs::client {
-
-// A BrickAddress that can be changed while others read it. Any thread.
-class MovingAddress {
- public:
-  explicit MovingAddress(BrickAddress address) : address_(std::move(address)) {}
-  BrickAddress now() const {
-    const std::lock_guard lock(mutex_);
-    return address_;
-  }
-  void set(BrickAddress address) {
-    const std::lock_guard lock(mutex_);
-    address_ = std::move(address);
-  }
-
- private:
-  mutable std::mutex mutex_;
-  BrickAddress address_;  // guarded by mutex_
-};
 
 // The session that requests may be sent in.
 struct Standing {
@@ -50,7 +33,7 @@ class Control {
     // the connection is made once more.
     std::function<Result<void>(const Standing&)> settle;
   };
-  Control(const MovingAddress& where, const ClientOptions& options, const Notifications& notifications,
+  Control(Locator& locator, const ClientOptions& options, const Notifications& notifications,
           Callbacks callbacks);
   ~Control() { stop(); }
 
@@ -58,6 +41,8 @@ class Control {
   // when the last attempt failed. Asks for a session if nobody did before.
   Result<Standing> standing();
   bool is_up() const;
+  // A replica set has no primary, but does not count as down yet. standing() says EAGAIN.
+  bool is_failing_over() const;
   // Since the brick was last there, or was first looked for. 0: it is there, or nobody has looked yet.
   int64_t down_for_ms() const;
   // Waits until standing() may have changed, at most so long.
@@ -79,7 +64,7 @@ class Control {
   void stop();  // says kBye when connected
 
  private:
-  enum class State { kNew, kDown, kReclaiming, kUp };
+  enum class State { kNew, kFailingOver, kDown, kReclaiming, kUp };
 
   bool start();  // the thread; false: not now
   void run();
@@ -98,11 +83,12 @@ class Control {
   void drop_cached();
   void lose_connection();  // whether the brick is down, the next attempt to connect shows
   void go_down(Error error);
+  void look_for_map(Error why_not_connected);
   void back_off(uint32_t& milliseconds);
   void say_bye();
   bool sleep(uint32_t milliseconds);  // false: stopping
 
-  const MovingAddress& where_;
+  Locator& locator_;
   const BrickAddress address_;  // for its id and ordinal, which stay
   const ClientOptions& options_;
   const Notifications& notifications_;
@@ -134,12 +120,14 @@ class Control {
   int64_t names_end_ms_ = 0;          // the last lease_end_ms_ of a brick that recalls names
   Secret first_secret_;               // that connection_ was tried with
   int64_t next_secret_look_ms_ = 0;
+  int64_t next_map_look_ms_ = 0;
+  int64_t missed_since_ms_ = 0;  // when the brick last failed to answer after it was up, or was first looked for
   uint64_t sequence_ = 0;
   const std::shared_ptr<AckQueue> acks_ = std::make_shared<AckQueue>();
   uint64_t connection_number_ = 0;  // in acks_
   const unique_fd wake_;            // eventfd
   std::atomic<std::thread::id> thread_id_;
-  std::thread thread_;  // guarded by mutex_ until stopping_
+  std::jthread thread_;  // guarded by mutex_ until stopping_
 };
 
 }  // namespace voldfs::client

@@ -149,7 +149,7 @@ Result<void> PendingCall::State::take_slot(Patience patience) {
 
 Result<void> PendingCall::State::ensure_connection(const Standing& standing) {
   if (slot->connection && slot->epoch == standing.epoch) return {};
-  auto connection = Connection::open(brick.address.now(), *brick.options, ConnectionKind::kRequests, standing.session);
+  auto connection = brick.locator.open(ConnectionKind::kRequests, standing.session);
   if (!connection && connection.error().code == wire::kSessionGone) brick.control.session_gone(standing.session);
   if (!connection) return fail(connection.error());
   // A brick that has restarted behind our back: nothing may go there before everything was reclaimed.
@@ -254,11 +254,14 @@ bool PendingCall::State::gives_up() {
 // After an attempt that came to nothing. An error ends the call.
 Result<void> PendingCall::State::await_better_times() {
   if (brick.control.is_this_thread()) return fail(EHOSTDOWN);  // reclaiming: the next connection starts it over
+  if (brick.options->cancel.stop_requested()) return fail(caller.only_if_up ? EHOSTDOWN : EIO);
+  const OnBrickDown on_brick_down = brick.on_brick_down.load(std::memory_order_relaxed);
+  const bool is_failing_over = brick.control.is_failing_over();
   const auto standing = brick.control.standing();
   // What may have happened is given up while the brick is away alone: when it comes back, what was known of it is
   // dropped, and the slot settled, before others go on.
-  const bool is_away = !standing && standing.error().code != EAGAIN;
-  if ((!maybe_done || is_away || is_done_with(request)) && gives_up()) return fail(EINTR);
+  const bool is_absent = !standing && (standing.error().code != EAGAIN || is_failing_over);
+  if ((!maybe_done || is_absent || is_done_with(request)) && gives_up()) return fail(EINTR);
   if (standing) {
     // The brick is there, or not yet known to be down. The first time it is tried again at once.
     down_since_ms = 0;
@@ -268,8 +271,10 @@ Result<void> PendingCall::State::await_better_times() {
   }
   const int64_t now = boottime_ms();
   if (down_since_ms == 0) down_since_ms = now;
-  const OnBrickDown on_brick_down = brick.on_brick_down.load(std::memory_order_relaxed);
-  const uint32_t timeout_ms = brick.down_timeout_ms.load(std::memory_order_relaxed);
+  // No primary is to be expected of a volume that is stopped.
+  const bool is_away = on_brick_down == OnBrickDown::kStopped ? is_absent : standing.error().code != EAGAIN;
+  int64_t timeout_ms = brick.down_timeout_ms.load(std::memory_order_relaxed);
+  if (timeout_ms != 0 && !is_away && brick.locator.is_replicated()) timeout_ms = std::max(timeout_ms, kSetDownMs);
   const bool is_patient = on_brick_down == OnBrickDown::kWait && brick.control.down_for_ms() < caller.patience_ms;
   const bool is_refused = standing.error().code == wire::kAddressRefused;
   if (caller.only_if_up && is_away && (!is_patient || is_refused)) return fail(EHOSTDOWN);

@@ -1,0 +1,70 @@
+#pragma once
+
+#include <condition_variable>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+#include <thread>
+
+#include "brick/client/connection.h"
+#include "brick/client/view_poller.h"
+
+namespace voldfs::client {
+
+// Knows where a brick is served now, and makes every connection of a session to it.
+//
+// A replica set is served by its primary. Whenever that is not trusted, a thread of this class searches: it has all
+// replicas polled for their views. As soon as one knows of a newer term, every connection is cut, whatever it is
+// blocked in. A plain brick needs no thread. Any thread; the mutex is a leaf.
+class Locator {
+ public:
+  Locator(BrickAddress address, const ClientOptions& options);
+
+  BrickAddress address() const;  // as BrickClient::address()
+  void move_to(BrickAddress address);
+  bool is_replicated() const;
+
+  // As Connection::open(). kNotPrimary also if none is known.
+  Result<std::unique_ptr<Connection>> open(ConnectionKind kind, uint64_t session) const;
+
+  // Begins a search, and waits up to kPrimaryWaitMs for a replica that serves in the newest term. The search goes on
+  // until trust_until(). kNotPrimary: replicas answer, but none serves. Otherwise the errors of ViewPoller::Report.
+  // Succeeds at once for a plain brick.
+  Result<void> find_primary();
+  // The primary has answered. Ends the search; the next begins at this boottime_ms(), unless it answers again.
+  void trust_until(int64_t until_ms);
+  // The highest that a search has met.
+  uint64_t map_version() const;
+
+ private:
+  // What was heard last of one replica.
+  struct Heard {
+    uint64_t term = 0;       // stays while it is away, so that an older primary is not followed
+    Error error{ETIMEDOUT};  // of this search; kNotPrimary if it has answered
+  };
+
+  void watch(const std::stop_token& stop);
+  void search(const BrickAddress& set, uint64_t number, const std::stop_token& stop);
+  // REQUIRES, these three: mutex_ is held.
+  void start_watch();
+  void note(size_t index, const Result<ViewPoller::Answer>& answer);
+  Error why_not_found() const;
+
+  const ClientOptions& options_;
+  mutable std::mutex mutex_;  // guards all below
+  std::condition_variable_any changed_;
+  BrickAddress address_;
+  BrickAddress endpoint_;      // the plain brick, or the primary that was found last
+  bool is_deposed_ = false;    // endpoint_ is not of term_
+  bool is_confirmed_ = false;  // endpoint_ has said that it serves, and find_primary() has not returned that yet
+  uint64_t term_ = 0;          // the newest in heard_
+  std::stop_source cut_;       // of the connections of term_
+  std::map<Id, Heard> heard_;  // by the id in the map
+  uint64_t map_version_ = 0;
+  int64_t trusted_until_ms_ = INT64_MAX;
+  uint64_t search_ = 0;  // a search ends when this changes
+  std::jthread watch_;   // last: it uses the others
+};
+
+}  // namespace voldfs::client

@@ -1,0 +1,58 @@
+#include "brick/client/view_poller.h"
+
+#include <algorithm>
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+
+#include "brick/base/clock.h"
+#include "brick/client/background_thread.h"
+#include "brick/client/connection.h"
+
+namespace voldfs::client {
+namespace {
+
+Result<ViewPoller::Answer> ask_for_view(Connection& connection, uint32_t timeout_ms) {
+  const auto reply = connection.ask_within(wire::Request(wire::Op::kViewGet), timeout_ms);
+  if (!reply) return fail(is_unreachable(reply.error()) ? reply.error() : Error(EOPNOTSUPP));
+  return reply->body<wire::ViewBody>().map([&](const wire::ViewBody& view) {
+    return ViewPoller::Answer{view, reply->header.map_version};
+  });
+}
+
+void sleep_unless_stopped(int64_t milliseconds, const std::stop_token& stop) {
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  std::condition_variable_any().wait_for(lock, stop, std::chrono::milliseconds(milliseconds), [] { return false; });
+}
+
+}  // namespace
+
+ViewPoller::ViewPoller(const BrickAddress& set, const ClientOptions& options, Report report)
+    : options_(options), report_(std::move(report)) {
+  for (size_t i = 0; i < set.replicas.size(); ++i) {
+    threads_.push_back(start_background_thread(
+        [this, i, replica = set.of_replica(i)](const std::stop_token& stop) { poll(i, replica, stop); }));
+  }
+}
+
+bool ViewPoller::has_all_threads() const {
+  return std::ranges::all_of(threads_, [](const std::jthread& thread) { return thread.joinable(); });
+}
+
+void ViewPoller::poll(size_t index, const BrickAddress& replica, const std::stop_token& stop) const {
+  ::pthread_setname_np(::pthread_self(), "view_poll");
+  const int64_t begin_ms = boottime_ms();
+  Result<std::unique_ptr<Connection>> connection = fail(ENOTCONN);
+  while (!stop.stop_requested()) {
+    if (!connection) connection = Connection::open(replica, options_, ConnectionKind::kAsk, 0, stop);
+    const Result<Answer> answer =
+        connection ? ask_for_view(**connection, options_.connect_timeout_ms) : fail(connection.error());
+    if (!answer) connection = fail(answer.error());
+    report_(index, answer);
+    const int64_t pause_ms = (boottime_ms() - begin_ms) / kViewPollDivisor;
+    sleep_unless_stopped(std::clamp(pause_ms, kViewPollFirstMs, kViewPollLastMs), stop);
+  }
+}
+
+}  // namespace voldfs::client
