@@ -101,7 +101,7 @@ Explained<void> reach_root(const Namespace& ns, uint32_t wait_ms) {
         continue;
       }
       why = fmt::format("brick {} at {}: {}", ordinal, subvolume->endpoint(), wire::connect_error_text(up.error()));
-      if (up.error().code == wire::kAddressRefused)
+      if (up.error().code == wire::kAddressRefused || up.error().code == ECANCELED)
         return explain(fmt::format("Volume {} cannot be mounted from here; {}.", map->name, why));
       const bool on_its_way = up.error().code == ETIMEDOUT && boottime_ms() < begin + kRootHomeMs;
       if (ordinal == map->root_home && on_its_way) break;

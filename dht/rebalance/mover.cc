@@ -22,6 +22,7 @@ Mover::Mover(Brick brick, client::ClientOptions client)
 
 Mover::~Mover() {
   ask_to_stop();
+  stop_limit_.enforce();
   thread_.join();
 }
 
@@ -56,6 +57,7 @@ void Mover::run() {
     while (sleep(kRecoveryPauseMax, version) && is_done) {
     }
   }
+  stop_limit_.note_ended();
 }
 
 bool Mover::work(const std::string& map_json) {
@@ -65,6 +67,7 @@ bool Mover::work(const std::string& map_json) {
   if (!map || !has_part_in(*map)) return true;
   VolumeOptions options;
   options.client = client_;
+  options.client.cancel = stop_limit_.token_for(*map);
   options.client.client = wire::client_without_cache();  // so nobody waits for it when this process has died
   options.on_brick_down = client::OnBrickDown::kError;
   const auto volume = Volume::open(std::move(*map), brick_.secret, std::move(options), kMoverMountWaitMs);

@@ -12,6 +12,7 @@
 #include "brick/client/brick_client.h"
 #include "dht/map/volume_map.h"
 #include "dht/node/location.h"
+#include "dht/repair/stop_limit.h"
 
 namespace voldfs::dht {
 
@@ -48,6 +49,7 @@ class Mover {
   std::mutex mutex_;
   std::condition_variable changed_;
   std::atomic<bool> stop_ = false;
+  StopLimit stop_limit_;
   std::thread thread_;
 };
 

@@ -45,6 +45,7 @@ void Maintenance::ask_to_stop() {
 
 void Maintenance::stop() {
   ask_to_stop();
+  stop_limit_.enforce();
   if (thread_.joinable()) thread_.join();
 }
 
@@ -61,6 +62,7 @@ void Maintenance::run() {
   if (owes_root_ || root_owner_.is_due()) look();
   while (sleep(options_.look_ms)) look();
   leave();
+  stop_limit_.note_ended();
 }
 
 void Maintenance::look() {
@@ -95,6 +97,7 @@ Explained<void> Maintenance::mount() {
   if (!map) return explain(map.error());
   VolumeOptions options;
   options.client = options_.client;
+  options.client.cancel = stop_limit_.token_for(*map);
   // So nobody waits for it when this process has died.
   options.client.client = wire::client_without_cache();
   options.client.on_brick_down = client::OnBrickDown::kError;

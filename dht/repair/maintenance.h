@@ -12,6 +12,7 @@
 
 #include "dht/repair/housework.h"
 #include "dht/repair/root_owner.h"
+#include "dht/repair/stop_limit.h"
 #include "dht/volume.h"
 
 namespace voldfs::dht {
@@ -57,7 +58,7 @@ class Maintenance {
   // Has the thread begin nothing new. Returns at once.
   void ask_to_stop();
   // Returns when the thread has ended: a request on its way to a brick that is frozen takes as long as that brick's
-  // lease.
+  // lease, unless the volume is replicated.
   void stop();
 
   bool has_mounted() const { return mounted_.load(); }  // at the moment; for tests
@@ -80,6 +81,7 @@ class Maintenance {
   std::condition_variable changed_;
   std::atomic<bool> stop_ = false;
   std::atomic<bool> mounted_ = false;
+  StopLimit stop_limit_;
 
   // The thread's own.
   std::unique_ptr<Volume> volume_;

@@ -15,7 +15,7 @@ DataStamp stamp_of(const dht::Grants::Delivery& delivery, const Id& file, const 
 }  // namespace
 
 KernelPages::KernelPages(const wire::Attr& as_opened, const dht::Grant& grant, const dht::Grant& verified)
-    : size_(as_opened), dropped_(DataStamp::of(as_opened, grant)) {
+    : size_(as_opened, grant), dropped_(DataStamp::of(as_opened, grant)) {
   verified_.grant = verified;
 }
 
@@ -36,8 +36,8 @@ bool KernelPages::are_as_new_as(const dht::Grants::Delivery& delivery, const Id&
 }
 
 // The recall of an append may still be on its way. The last page has zeros where the file goes on now.
-void KernelPages::note_told(const wire::Attr& attr) {
-  if (size_.note_told(attr)) dropped_ = {};
+void KernelPages::note_told(const wire::Attr& attr, std::span<const dht::Grant> grants) {
+  if (size_.note_told(attr, grants.empty() ? dht::Grant{} : grants.front())) dropped_ = {};
 }
 
 KernelPages::BeforeRead KernelPages::before_read(const dht::Grants::Delivery& delivery, const Id& file,
@@ -45,7 +45,7 @@ KernelPages::BeforeRead KernelPages::before_read(const dht::Grants::Delivery& de
                                                  int64_t asked_ms) {
   constexpr uint32_t kStep = 1'000, kSecond = 1'000'000'000;
   std::lock_guard lock(mutex_);
-  note_told(attr);
+  note_told(attr, grants);
   const bool is_pinned = attr.flags & wire::kAttrPinned;
   if (!is_pinned && are_as_new_as(delivery, file, stamp_of(delivery, file, attr, grants))) return BeforeRead::kNothing;
   if (may_wait && (asked_ms < overtaken_ms_ || !size_.needs_answers()))
@@ -75,7 +75,7 @@ bool KernelPages::tell(const dht::Grants::Delivery& delivery, const Id& file, bo
   const int64_t now = boottime_ms();
   std::lock_guard lock(mutex_);
   is_new_ = false;
-  note_told(attr);
+  note_told(attr, grants);
   if (!stamp.grant.may_be_kept) return false;
   if (delivery.seconds(file, {&told_, 1}) == 0) told_ = stamp.grant, settled_ms_ = now + kKernelSettleMs;
   if (is_open && !are_as_new_as(delivery, file, stamp) && has_reader_) return false;  // the next read is to ask

@@ -106,7 +106,7 @@ class KernelPages {
   // These REQUIRE mutex_.
   // Whether no page is older than `now`, which is what the brick has just told.
   bool are_as_new_as(const dht::Grants::Delivery& delivery, const Id& file, const DataStamp& now);
-  void note_told(const wire::Attr& attr);
+  void note_told(const wire::Attr& attr, std::span<const dht::Grant> grants);
 
   // Longer than a request of the kernel is on its way to us, on a busy machine too.
   static constexpr int64_t kOnItsWayMs = 10'000;

@@ -6,9 +6,10 @@
 
 namespace voldfs::fuse {
 
-KernelSize::KernelSize(const wire::Attr& as_opened)
+KernelSize::KernelSize(const wire::Attr& as_opened, const dht::Grant& grant)
     : size_(as_opened.size),
       changed_(as_opened.ctime, as_opened.ctime_ns),
+      changed_by_(grant),
       access_(as_opened.mode, as_opened.uid, as_opened.gid) {}
 
 // Of one time there may be two answers, for a write sets it before the size. A file that has grown is believed in spite
@@ -19,13 +20,17 @@ bool KernelSize::is_overtaken(const wire::Attr& attr, int64_t now_ms) const {
   return changed < changed_ && (attr.size <= size_ || now_ms < needs_answers_until_ms_);
 }
 
-bool KernelSize::note_told(const wire::Attr& attr) {
+bool KernelSize::note_told(const wire::Attr& attr, const dht::Grant& grant) {
   const Time changed(attr.ctime, attr.ctime_ns);
   const Access access(attr.mode, attr.uid, attr.gid);
   const int64_t now = boottime_ms();
   std::lock_guard lock(mutex_);
   if (attr.size != size_) is_exact_ = false, resized_ms_ = now;
-  if (is_overtaken(attr, now)) return false;  // the kernel ignores it, as a rule
+  // Each copy of a file has its own ctime. After a move or a reconnect, another copy may be answering.
+  const bool is_other_copy =
+      grant.brick != 0 && (grant.brick != changed_by_.brick || grant.generation > changed_by_.generation);
+  if (!is_other_copy && is_overtaken(attr, now)) return false;  // the kernel ignores it, as a rule
+  if (grant.brick != 0) changed_by_ = grant;
   if (changed != changed_) changed_ms_ = now;
   if (attr.size < size_ || access != access_) needs_answers_until_ms_ = now + kKernelSettleMs;
   const bool has_grown = attr.size > std::max(size_, written_);

@@ -5,6 +5,7 @@
 #include <tuple>
 
 #include "brick/wire/types.h"
+#include "dht/lease/grant.h"
 
 namespace voldfs::fuse {
 
@@ -16,10 +17,11 @@ inline constexpr int64_t kKernelSettleMs = 100;
 // permissions, cannot. Any thread; the mutex is a leaf.
 class KernelSize {
  public:
-  explicit KernelSize(const wire::Attr& as_opened);
+  KernelSize(const wire::Attr& as_opened, const dht::Grant& grant);
 
   // Call for all attributes that the kernel is to get. True: another mount has made the file longer.
-  bool note_told(const wire::Attr& attr);
+  // `grant` came with them, or is empty.
+  bool note_told(const wire::Attr& attr, const dht::Grant& grant);
   // Whether the kernel must not be made to ignore answers: lately the file has shrunk, or got other permissions.
   bool needs_answers() const;
   bool is_exact() const;                 // the kernel surely has the size that was told last
@@ -43,6 +45,7 @@ class KernelSize {
   bool is_exact_ = false;
   uint64_t written_ = 0;    // how far this mount has written
   Time changed_;            // the latest ctime that was told
+  dht::Grant changed_by_;   // the answer that it was in
   int64_t changed_ms_ = 0;  // when first, by CLOCK_BOOTTIME
   int64_t resized_ms_ = 0;  // when it was last told of another size than size_
   Access access_;

@@ -24,6 +24,7 @@
 #include "brick/base/command_line.h"
 #include "brick/base/descriptors.h"
 #include "brick/base/metrics_server.h"
+#include "brick/client/limits.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel_inode.h"
 #include "fuse/daemon/guard.h"
@@ -138,7 +139,9 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job) {
   if (job.space.is_own())
     if (auto apart = check_hides_nothing(job.directory, found->map); !apart) return explain(std::move(apart.error()));
   const bool from_copy = found->from_copy;
-  auto volume = open_volume(job, std::move(*found), from_copy ? kMountWaitCopyMs : kMountWaitMs);
+  // The named server may just have died, so that the copy is all there is, and its sets are still electing.
+  const uint32_t copy_wait_ms = kMountWaitCopyMs + (found->map.is_replicated() ? uint32_t{client::kSetDownMs} : 0);
+  auto volume = open_volume(job, std::move(*found), from_copy ? copy_wait_ms : kMountWaitMs);
   if (volume || !from_copy) return volume;
   found = find_volume(job.source, job.options, Copies::kNot);
   if (!found) return explain(volume.error() + " And " + found.error());

@@ -36,7 +36,9 @@ ServerMatch match_of(const std::vector<NamedHost>& servers, const std::string& n
 
 ServerMatch match_bricks(const std::vector<NamedHost>& servers, const dht::VolumeMap& map) {
   ServerMatch best = ServerMatch::kNone;
-  for (const dht::BrickEntry& brick : map.bricks) best = std::max(best, match_of(servers, brick.node, brick.host));
+  for (const dht::BrickEntry& brick : map.bricks) {
+    for (const ReplicaEntry& each : brick.members()) best = std::max(best, match_of(servers, each.node, each.host));
+  }
   return best;
 }
 

@@ -45,11 +45,13 @@ std::string default_log_file(const std::string& directory) {
 Explained<void> check_hides_nothing(const std::string& directory, const dht::VolumeMap& map) {
   if (directory == "/") return explain("the root directory cannot be a mount point");
   if (holds_brick(directory)) return explain("mount point " + directory + " is a brick; choose another directory");
-  for (const dht::BrickEntry& brick : map.bricks) {
-    const bool is_above = lies_in(brick.path, directory);
-    if ((is_above || lies_in(directory, brick.path)) && holds_brick(brick.path))
-      return explain("mount point " + directory + (is_above ? " would hide" : " lies in") + " the brick " + brick.path +
-                     "; choose another directory");
+  for (const dht::BrickEntry& entry : map.bricks) {
+    for (const ReplicaEntry& brick : entry.members()) {
+      const bool is_above = lies_in(brick.path, directory);
+      if ((is_above || lies_in(directory, brick.path)) && holds_brick(brick.path))
+        return explain("mount point " + directory + (is_above ? " would hide" : " lies in") + " the brick " +
+                       brick.path + "; choose another directory");
+    }
   }
   return {};
 }

@@ -106,6 +106,13 @@ TEST_F(KernelPagesTest, Read_ShorterThanTheKernelHasMadeIt_IsToldAnotherTimeEach
   EXPECT_FALSE(pages_.size().may_extend(attr_.size + 1));
 }
 
+TEST_F(KernelPagesTest, Read_CutAtANewPrimaryWhoseClockIsBehind_HasShrunk) {
+  grants_.dropped(kBrick);
+  attr_.size -= 10, attr_.ctime -= 3600;
+  EXPECT_EQ(read(), kOtherTime);
+  EXPECT_FALSE(pages_.size().may_extend(attr_.size + 1));
+}
+
 TEST_F(KernelPagesTest, Stat_OvertakenByAReadOfALongerFile_HasNotShrunkIt) {
   const wire::Attr older = attr_;
   attr_.size += 10, attr_.ctime += 1;

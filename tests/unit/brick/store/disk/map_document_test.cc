@@ -24,5 +24,14 @@ TEST(MapGrowth, IsNotKeptByAMapThatHasLostAGeneration) {
   EXPECT_FALSE(replaced.is_growth_kept_by(before));
 }
 
+TEST(MapGrowth, IsNotKeptByAMapWithAnEarlierReplicaSet) {
+  MapDocument before;
+  before.bricks.push_back({Id::random(), 1, "/brick", 0});
+  MapDocument changed = before;
+  changed.bricks.front().set_version = 1;
+  EXPECT_TRUE(before.is_growth_kept_by(changed));
+  EXPECT_FALSE(changed.is_growth_kept_by(before));
+}
+
 }  // namespace
 }  // namespace voldfs::store
