@@ -66,7 +66,7 @@ std::vector<BrickUse> Volume::brick_use() const {
   std::vector<BrickUse> all;
   for (const SubvolumeId ordinal : parts_->topology.all_ordinals())
     if (const Subvolume* subvolume = parts_->topology.subvolume(ordinal))
-      all.push_back({ordinal, subvolume->is_up(), subvolume->round_trips()});
+      all.push_back({ordinal, subvolume->is_up(), subvolume->round_trips(), subvolume->primary()});
   return all;
 }
 

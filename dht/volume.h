@@ -26,6 +26,7 @@ struct BrickUse {
   uint16_t ordinal = 0;
   bool up = false;
   uint64_t round_trips = 0;
+  std::string primary{};  // HOST:PORT, of a replica set that is up
 };
 
 class Volume {

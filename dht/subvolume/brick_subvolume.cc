@@ -49,6 +49,7 @@ class BrickSubvolume final : public Subvolume {
     const client::BrickAddress address = brick_.address();
     return endpoint_text(address.host, address.port);
   }
+  std::string primary() const override { return is_up() && !brick_.address().replicas.empty() ? endpoint() : ""; }
 
   void reconfigure(const BrickEntry& entry) override { brick_.move_to(address_of(entry)); }
   void set_on_down(client::OnBrickDown how, uint32_t down_timeout_ms) override {

@@ -43,8 +43,10 @@ std::string status_document(const Mount& mount) {
         {{"opens", counters.opens}, {"refused", counters.refused}, {"files", counters.backing_ids}});
   }
   out["bricks"] = nlohmann::json::array();
-  for (const dht::BrickUse& brick : mount.volume->brick_use())
+  for (const dht::BrickUse& brick : mount.volume->brick_use()) {
     out["bricks"].push_back({{"ordinal", brick.ordinal}, {"up", brick.up}, {"round_trips", brick.round_trips}});
+    if (!brick.primary.empty()) out["bricks"].back()["primary"] = brick.primary;
+  }
   return out.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
 }
 
