@@ -168,6 +168,7 @@ class BrickCheck {
   }
 
   void index() {
+    if (awaits_index_rebuild(scan_)) find(Severity::kNote, "index", "/.voldfs/index", "is rebuilt by the next primary");
     for (const IndexEntry& entry : compare_index(scan_)) {
       const std::string path = "/.voldfs/index/" + entry.id.hex().substr(0, 2) + "/" + entry.id.hex();
       if (entry.expected.empty()) {
@@ -220,15 +221,26 @@ std::string read_target(int dot, const Id& id) {
 
 // Rule 6 of disk-format.md: the kernel says ESTALE of a directory that it could not read, too.
 bool is_gone(const BrickScan& scan, const store::Handles& handles, const IndexEntry& entry) {
+  if (scan.is_replica()) return scan.whole;
   auto fd = handles.open_index_text(entry.target, O_RDONLY | O_DIRECTORY);
   if (!fd) return scan.whole && (fd.error().code == ESTALE || fd.error().code == EINVAL);
   auto id = store::get_id(fd->get());
   return id ? *id != entry.id : id.error().code == ENODATA;
 }
 
+std::string expected_target(const BrickScan& scan, const ScannedDirectory& directory) {
+  if (!scan.is_replica()) return directory.index_text;
+  return "key:" + std::to_string(directory.key.term) + ':' + std::to_string(directory.key.serial);
+}
+
 }  // namespace
 
+bool awaits_index_rebuild(const BrickScan& scan) {
+  return scan.is_replica() && read_target(scan.dot.get(), kRootId).empty();
+}
+
 std::vector<IndexEntry> compare_index(const BrickScan& scan) {
+  if (awaits_index_rebuild(scan)) return {};
   const std::array<uint8_t, 16> no_key{};  // the index has no MACs
   const store::Handles handles(scan.root.get(), no_key);
   std::map<Id, IndexEntry> entries;
@@ -248,7 +260,8 @@ std::vector<IndexEntry> compare_index(const BrickScan& scan) {
     auto& entry = entries[directory->id];
     entry.id = directory->id;
     // Of several with one id it is the one that the index knows.
-    if (entry.expected.empty() || directory->index_text == entry.target) entry.expected = directory->index_text;
+    const std::string target = expected_target(scan, *directory);
+    if (entry.expected.empty() || target == entry.target) entry.expected = target;
   }
   std::vector<IndexEntry> all;
   for (auto& [id, entry] : entries) {

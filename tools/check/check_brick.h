@@ -19,5 +19,7 @@ struct IndexEntry {
   std::string expected;  // empty: the directory is gone, the entry is left over
 };
 std::vector<IndexEntry> compare_index(const BrickScan& scan);
+// A primary rebuilds an index that lacks the root. Only it can, because only it gives keys to directories.
+bool awaits_index_rebuild(const BrickScan& scan);
 
 }  // namespace voldfs::check

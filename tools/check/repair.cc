@@ -28,6 +28,7 @@ Result<void> write_index(const BrickScan& scan, const IndexEntry& entry) {
     if (::unlinkat(dot, path.c_str(), 0) < 0 && errno != ENOENT) return fail_errno();
     return {};
   }
+  if (scan.is_replica()) return write_index(scan, {kRootId, {}, {}});  // see awaits_index_rebuild()
   if (::mkdirat(dot, "index", 0700) < 0 && errno != EEXIST) return fail_errno();
   if (::mkdirat(dot, bucket.c_str(), 0700) < 0 && errno != EEXIST) return fail_errno();
   const std::string fresh = "tmp/index-" + hex;

@@ -107,10 +107,11 @@ Result<wire::Link> link_to(const BrickScan& scan, const ScannedEntry& object) {
   link.state = wire::LinkState::kCommitted;
   link.type = static_cast<wire::ObjectType>(IFTODT(object.mode));
   if (object.directory != nullptr) return link;
-  const auto named = store::NamingTxns::open(scan.dot.get(), store::boot_of(scan.root.get(), {}));
+  const Id boot = scan.view ? scan.view->boot : store::boot_of(scan.root.get(), {});
+  const auto named = store::NamingTxns::open(scan.dot.get(), boot);
   if (!named) return fail(named.error());
   link.txn = (*named)->find(object.dir->id, object.name, link.object);
-  if (scan.key.size() < kHandleKeySize) return link;  // it is found by its path
+  if (scan.is_replica() || scan.key.size() < kHandleKeySize) return link;  // it is found by its path
   const auto dir = open_scanned(scan, *object.dir);
   if (!dir) return fail(dir.error());
   const auto handle =

@@ -10,6 +10,9 @@
 #include <functional>
 
 #include "brick/base/listing.h"
+#include "brick/replica/log/journal.h"
+#include "brick/replica/tree/key_map.h"
+#include "brick/replica/view/voter.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/entry/named_copy.h"
@@ -51,6 +54,14 @@ size_t hash_attributes(int fd, const struct stat& attr) {
     sum += hash(std::string(xattr.name).append(1, '\0').append(value));
   }
   return sum;
+}
+
+// Not through replica::Tree, which writes to the inode index when it reads a key.
+store::InodeKey read_inode_key(int fd) {
+  store::InodeKey key;
+  const auto value = store::read_xattr(fd, replica::kXattrKey);
+  if (value && value->size() >= sizeof key) std::memcpy(&key, value->data(), sizeof key);
+  return key;
 }
 
 // Walks the tree depth first with a descriptor for each directory on the way.
@@ -107,6 +118,7 @@ class Walk {
     struct stat attr;
     if (::fstat(fd, &attr) == 0) directory->inode = attr.st_ino, directory->attributes = hash_attributes(fd, attr);
     if (auto text = handles_.index_text(fd)) directory->index_text = *text;
+    if (scan_.is_replica()) directory->key = read_inode_key(fd);
     if (auto id = store::get_id(fd)) directory->id = *id;
     if (auto raw = store::read_xattr(fd, store::kXattrDir)) {
       auto record = store::decode_directory(*raw, directory->id);
@@ -253,6 +265,21 @@ bool owes_scrub(const BrickScan& scan) {
   return state && state->starts_with(kUnclean) && state->compare(kUnclean.size(), boot.size(), boot) != 0;
 }
 
+void read_replica_folder(BrickScan& scan) {
+  const auto damaged = [&scan](const std::string& why) {
+    scan.find(Severity::kError, "replica", "/.voldfs/replica", why);
+  };
+  const unique_fd folder(::openat(scan.dot.get(), "replica", kOpenDirectory));
+  const auto view = folder ? replica::Voter::read_view(folder.get()) : fail_errno();
+  if (!view) return damaged(std::string("has no readable view: ") + std::strerror(view.error().code));
+  scan.view = *view;
+  if (scan.identity.is_witness) return;
+  const auto state = replica::Journal::peek(folder.get(), store::boot_of(scan.root.get(), {}));
+  if (!state) return damaged("has no readable logs: " + state.error());
+  scan.tree_state = *state;
+  scan.owes_scrub = (scan.view && scan.view->owes_scrub) || state->condition == replica::Condition::kLostCache;
+}
+
 Explained<void> take_lock(BrickScan& scan) {
   scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!scan.lock) scan.lock.reset(::openat(scan.dot.get(), "lock", O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
@@ -275,7 +302,8 @@ Explained<void> read_dot(BrickScan& scan, bool is_locked) {
     return explain(scan.path + " is not a brick: it has no .voldfs/brick.json. If it was one: voldctl brick init.");
   scan.identity = **identity;
   if (auto locked = is_locked ? Explained<void>() : take_lock(scan); !locked) return locked;
-  scan.owes_scrub = owes_scrub(scan);
+  if (scan.is_replica()) read_replica_folder(scan);
+  else scan.owes_scrub = owes_scrub(scan);
   if (auto key = store::read_small_file(scan.dot.get(), "key")) scan.key.assign(key->begin(), key->end());
   if (auto text = store::read_small_file(scan.dot.get(), "map.json")) {
     auto map = dht::VolumeMap::parse(*text);

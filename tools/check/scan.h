@@ -13,7 +13,10 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
+#include "brick/replica/view/position.h"
+#include "brick/replica/view/view.h"
 #include "brick/store/disk/identity.h"
+#include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/entry/mover_files.h"
 #include "brick/wire/types.h"
@@ -53,7 +56,8 @@ struct ScannedDirectory {
   bool bad_record = false;
   size_t attributes = 0;  // a hash of what copies have from home: mode, owner, users' attributes
   uint64_t inode = 0;
-  std::string index_text;   // what its entry of the index should be (store::Handles)
+  store::InodeKey key;      // on a replica, where the index holds keys
+  std::string index_text;   // its handle, which the index of a plain brick holds (store::Handles)
   std::string path_in_dot;  // of one in .voldfs/parked or .voldfs/backup: where, from .voldfs
   std::vector<std::unique_ptr<ScannedEntry>> entries;
 
@@ -82,7 +86,10 @@ struct BrickScan {
   Findings findings;        // of the scan itself: what could not be read
   bool whole = true;        // everything could be read: what is not here is not on the brick
   bool owes_scrub = false;  // its host went down while it served, and no scrub has mended it since
+  std::optional<replica::View> view;  // the newest that a replica has stored
+  replica::TreeState tree_state;      // of a data replica
 
+  bool is_replica() const { return !identity.replica.is_none(); }
   const ScannedDirectory& root_directory() const { return *directories.front(); }
   const ScannedDirectory* directory(const Id& id) const;
   std::span<const ScannedEntry* const> links(const Id& id) const;  // that an object has in the tree

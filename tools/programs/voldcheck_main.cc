@@ -1,5 +1,6 @@
 #include <gflags/gflags.h>
 
+#include <algorithm>
 #include <cstdio>
 #include <iostream>
 
@@ -9,12 +10,14 @@
 #include "tools/check/check_volume.h"
 #include "tools/check/export.h"
 #include "tools/check/repair.h"
+#include "tools/check/replicas.h"
 #include "tools/check/report.h"
 
 DEFINE_string(map, "", "Volume map file. Empty: the newest map on the named bricks");
 DEFINE_bool(json, false, "Print the findings as one JSON document");
 DEFINE_bool(strict, false, "Count pending findings, which interrupted operations leave, as errors");
 DEFINE_bool(repair, false, "Repair the findings, and check again. No file's data is deleted");
+DEFINE_bool(compare, false, "Also compare the named replicas of each brick, data included");
 DEFINE_string(export, "", "Copy the files of the bricks into this new directory, and check nothing");
 
 namespace voldfs::check {
@@ -39,14 +42,49 @@ Explained<dht::VolumeMap> find_map(const Scans& scans) {
   return *newest;
 }
 
-Findings check(const Scans& scans, const dht::VolumeMap& map) {
-  Findings findings = check_all(scans, map);
-  if (FLAGS_repair) repair(scans, map, findings);
+void append(Findings& findings, const Findings& more) { findings.insert(findings.end(), more.begin(), more.end()); }
+
+Explained<Findings> check_and_compare(const Selection& selection, const dht::VolumeMap& map) {
+  Findings findings = check_all(selection.bricks, map);
+  append(findings, check_other_replicas(selection));
+  if (!FLAGS_compare) return findings;
+  const auto differences = compare_sets(selection);
+  if (!differences) return differences;
+  append(findings, *differences);
+  return findings;
+}
+
+Explained<Findings> check_and_repair(const Selection& selection, const dht::VolumeMap& map) {
+  Findings findings = check_all(selection.bricks, map), of_others = check_other_replicas(selection);
+  const auto is_left_to_heal = [](const Finding& each) {
+    return each.severity == Severity::kError && each.kind != "replica" && each.kind != "secret" && each.kind != "map";
+  };
+  // The repair of a replica costs a full heal, so it needs a reason.
+  const bool has_replicas = std::ranges::any_of(selection.bricks, &BrickScan::is_replica);
+  if (!has_replicas || !is_clean(findings, true) || std::ranges::any_of(of_others, is_left_to_heal)) {
+    const auto notes = prepare_sets_for_repair(selection);
+    if (!notes) return notes;
+    repair(selection.bricks, map, findings);
+    append(findings, *notes);
+    for (Finding& finding : of_others)
+      if (is_left_to_heal(finding)) finding.severity = Severity::kPending;
+  }
+  append(findings, of_others);
+  return findings;
+}
+
+Explained<Findings> export_best(Selection& selection, const dht::VolumeMap& map) {
+  const Findings warnings = fall_back_on_outdated(selection);
+  if (selection.bricks.empty()) return explain("a witness has no files to export.");
+  auto findings = export_files(selection.bricks, map, FLAGS_export);
+  if (findings) append(*findings, warnings);
   return findings;
 }
 
 int run(const std::vector<std::string>& paths) {
   if (paths.empty()) return complain("name the brick directories to check (voldcheck --help).");
+  if (FLAGS_compare && (FLAGS_repair || !FLAGS_export.empty()))
+    return complain("--compare goes neither with --repair nor with --export.");
   Scans scans;
   for (const std::string& path : paths) {
     auto scan = scan_brick(path);
@@ -55,16 +93,13 @@ int run(const std::vector<std::string>& paths) {
   }
   auto map = find_map(scans);
   if (!map) return complain(map.error());
-  Findings findings;
-  if (!FLAGS_export.empty()) {
-    auto exported = export_files(scans, *map, FLAGS_export);
-    if (!exported) return complain(exported.error());
-    findings = std::move(*exported);
-  } else {
-    findings = check(scans, *map);
-  }
-  std::cout << (FLAGS_json ? to_json(findings, FLAGS_strict) : to_text(findings));
-  return is_clean(findings, FLAGS_strict) ? kClean : kFindings;
+  Selection selection = select_bricks(std::move(scans), *map);
+  const auto findings = !FLAGS_export.empty() ? export_best(selection, *map)
+                        : FLAGS_repair        ? check_and_repair(selection, *map)
+                                              : check_and_compare(selection, *map);
+  if (!findings) return complain(findings.error());
+  std::cout << (FLAGS_json ? to_json(*findings, FLAGS_strict) : to_text(*findings));
+  return is_clean(*findings, FLAGS_strict) ? kClean : kFindings;
 }
 
 }  // namespace
@@ -73,7 +108,7 @@ int run(const std::vector<std::string>& paths) {
 int main(int argc, char** argv) {
   voldfs::parse_command_line(
       "checks the bricks of a stopped volume against the disk format.\n"
-      "  voldcheck [--map=FILE] [--strict] [--json] [--repair] BRICKDIR...\n"
+      "  voldcheck [--map=FILE] [--strict] [--json] [--repair | --compare] BRICKDIR...\n"
       "  voldcheck --export=DIR BRICKDIR...\n"
       "Exit status: 0 no errors, 1 errors remain, 2 the check could not run.",
       &argc, &argv);
