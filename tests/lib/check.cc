@@ -8,6 +8,7 @@
 namespace voldfs::test {
 
 std::string check_bricks(Cluster& cluster) {
+  if (std::string errors = cluster.is_replicated() ? cluster.check() : ""; !errors.empty()) return errors;
   std::vector<std::unique_ptr<check::BrickScan>> scans;
   std::string wrong;
   const auto add = [&wrong](const check::Findings& findings) {

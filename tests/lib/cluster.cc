@@ -12,6 +12,7 @@
 
 #include "brick/client/connection.h"
 #include "fuse/coherence/kernel_inode.h"
+#include "tests/lib/embedded_replicas.h"
 #include "tests/lib/mount.h"
 
 namespace voldfs::test {
@@ -71,10 +72,17 @@ dht::Target Cluster::enlist_brick() {
   entry.host = "127.0.0.1";
   Loopback reserved = bind_loopback();
   entry.port = reserved.port;
-  entry.path = brick_path(entry.ordinal);
+  entry.path = directory_ / ("b" + std::to_string(entry.ordinal));
   map_.bricks.push_back(entry);
   std::filesystem::create_directory(entry.path);
-  bricks_.push_back({entry.path, std::move(reserved), {}, nullptr});
+  bricks_.push_back({entry.path, std::move(reserved), {}, nullptr, nullptr});
+  if (is_replicated()) {
+    replica::ReplicaOptions options;
+    options.server = server_options(entry.ordinal);
+    options.election_timeout_ms = options_.election_timeout_ms;
+    bricks_.back().replicas = std::make_unique<EmbeddedReplicas>(entry, options_.replicas, std::move(options));
+    map_.bricks.back().replicas = bricks_.back().replicas->entries();
+  }
   return {entry.ordinal, entry.id, entry.weight};
 }
 
@@ -97,34 +105,50 @@ void Cluster::change_map(const std::function<void(dht::VolumeMap&)>& change) {
   tell_map();
 }
 
-void Cluster::tell_map() {
-  const std::string text = map_.to_json();
+Result<std::vector<std::byte>> Cluster::ask(uint16_t ordinal, uint16_t port, wire::Op op,
+                                            const std::string& text) const {
   client::ClientOptions options;
   options.client = Id::random();
   options.volume = map_.volume;
   options.secret = secret_;
+  client::BrickAddress address;
+  address.brick = map_.brick(ordinal)->id;
+  address.ordinal = ordinal;
+  address.host = map_.brick(ordinal)->host;
+  address.port = port;
+  return client::ask(address, options, op, std::as_bytes(std::span(text)));
+}
+
+nlohmann::json Cluster::command(uint16_t ordinal, size_t replica, const nlohmann::json& request) const {
+  const auto answer =
+      ask(ordinal, replicas(ordinal).entries().at(replica).port, wire::Op::kReplicaCommand, request.dump());
+  if (!answer) return {{"error", "no answer: error " + std::to_string(answer.error().code)}};
+  const auto* text = reinterpret_cast<const char*>(answer->data());
+  return nlohmann::json::parse(text, text + answer->size());
+}
+
+void Cluster::tell_map() {
+  const std::string text = map_.to_json();
   for (const dht::BrickEntry& brick : map_.bricks) {
-    if (!serves(brick.ordinal)) continue;
-    client::BrickAddress address;
-    address.brick = brick.id;
-    address.ordinal = brick.ordinal;
-    address.host = brick.host;
-    address.port = brick.port;
-    if (!client::ask(address, options, wire::Op::kMapPut, std::as_bytes(std::span(text))))
-      abort_test("a brick does not take the new map");
+    const auto tell = [&](uint16_t port) {
+      if (!ask(brick.ordinal, port, wire::Op::kMapPut, text)) abort_test("a brick does not take the new map");
+    };
+    if (!is_replicated() && serves(brick.ordinal)) tell(brick.port);
+    for (size_t i = 0; is_replicated() && i < replicas(brick.ordinal).size(); ++i)
+      if (replicas(brick.ordinal).is_running(i)) tell(replicas(brick.ordinal).entries()[i].port);
   }
 }
 
 void Cluster::start_all() {
+  for (const Brick& brick : bricks_)
+    if (brick.replicas) brick.replicas->start_all();  // the sets form side by side
   for (uint16_t ordinal = 1; ordinal <= count(); ++ordinal) start(ordinal, true);
 }
 
-void Cluster::start(uint16_t ordinal, bool init, bool is_lost) {
-  Brick& brick = bricks_.at(ordinal - 1);
+server::BrickServerOptions Cluster::server_options(uint16_t ordinal) const {
+  const Brick& brick = bricks_.at(ordinal - 1);
   server::BrickServerOptions options;
   options.store.path = brick.path;
-  options.store.init = init;
-  options.store.is_lost = is_lost;
   options.store.map_file = map_file();
   options.store.brick = map_.bricks.at(ordinal - 1).id;
   options.store.min_free_percent = 0;
@@ -132,6 +156,22 @@ void Cluster::start(uint16_t ordinal, bool init, bool is_lost) {
   options.store.boot = brick.boot;
   options.port = brick.reserved.port;
   options.lease_ms = options_.lease_ms;
+  return options;
+}
+
+void Cluster::start(uint16_t ordinal, bool init, bool is_lost) {
+  Brick& brick = bricks_.at(ordinal - 1);
+  if (brick.replicas) {
+    const auto& listed = map_.brick(ordinal)->replicas;
+    for (size_t i = 0; i < brick.replicas->size(); ++i)
+      if (!brick.replicas->is_running(i) && std::ranges::count(listed, brick.replicas->entries()[i]) != 0)
+        brick.replicas->start(i);
+    if (!brick.replicas->await_settled()) abort_test("a set does not settle:\n" + brick.replicas->describe());
+    return;
+  }
+  server::BrickServerOptions options = server_options(ordinal);
+  options.store.init = init;
+  options.store.is_lost = is_lost;
   auto server = server::BrickServer::start(std::move(options));
   if (!server) abort_test(server.error());
   brick.server = std::move(*server);
@@ -160,14 +200,30 @@ std::unique_ptr<dht::Volume> Cluster::mount_for_mover() {
   return std::move(*volume);
 }
 
-server::BrickServer& Cluster::brick(uint16_t ordinal) { return *bricks_.at(ordinal - 1).server; }
+server::BrickServer& Cluster::brick(uint16_t ordinal) {
+  if (is_replicated()) return *replicas(ordinal).at(replicas(ordinal).primary()).server();
+  return *bricks_.at(ordinal - 1).server;
+}
+
+bool Cluster::serves(uint16_t ordinal) const {
+  return is_replicated() ? replicas(ordinal).find_primary().has_value() : bricks_.at(ordinal - 1).server != nullptr;
+}
+
 std::filesystem::path Cluster::brick_path(uint16_t ordinal) const {
+  if (is_replicated()) return replicas(ordinal).path(replicas(ordinal).last_primary());
   return directory_ / ("b" + std::to_string(ordinal));
 }
 
-void Cluster::stop(uint16_t ordinal) { bricks_.at(ordinal - 1).server.reset(); }
+void Cluster::stop(uint16_t ordinal) {
+  bricks_.at(ordinal - 1).server.reset();
+  if (!is_replicated()) return;
+  EmbeddedReplicas& set = replicas(ordinal);
+  const size_t primary = set.find_primary().value_or(set.last_primary());
+  for (size_t i = 1; i <= set.size(); ++i) set.stop((primary + i) % set.size());
+}
 
 void Cluster::kill(uint16_t ordinal) {
+  if (is_replicated()) return replicas(ordinal).kill(replicas(ordinal).primary());
   brick(ordinal).kill();
   bricks_.at(ordinal - 1).server.reset();
 }
@@ -178,12 +234,14 @@ void Cluster::restart(uint16_t ordinal) {
 }
 
 void Cluster::reboot_host(uint16_t ordinal) {
+  if (is_replicated()) replicas(ordinal).crash_host(replicas(ordinal).primary());
   if (bricks_.at(ordinal - 1).server) kill(ordinal);
   bricks_.at(ordinal - 1).boot = Id::random();
   start(ordinal, false);
 }
 
 void Cluster::lose_disk(uint16_t ordinal) {
+  if (is_replicated()) return replicas(ordinal).wipe(replicas(ordinal).primary()), start(ordinal, true);
   if (bricks_.at(ordinal - 1).server) kill(ordinal);
   const auto permissions = std::filesystem::status(brick_path(ordinal)).permissions();
   std::filesystem::remove_all(brick_path(ordinal));
@@ -201,9 +259,19 @@ void Cluster::delay_operation(uint16_t ordinal, wire::Op op, uint32_t delay_ms) 
 
 std::string Cluster::check() {
   std::vector<std::string> arguments{"--map=" + map_file().string()};
+  if (is_replicated()) arguments.emplace_back("--compare");
   for (const dht::BrickEntry& brick : map_.bricks) {
+    const bool is_gone = brick.state == dht::BrickState::kGone;
+    if (is_replicated() && !is_gone) {
+      start(brick.ordinal, false);
+      if (!replicas(brick.ordinal).await_idle()) return "a set stays busy:\n" + replicas(brick.ordinal).describe();
+      replicas(brick.ordinal).kill_all();
+      for (const ReplicaEntry& entry : brick.replicas)
+        if (!entry.is_leaving) arguments.push_back(entry.path);
+      continue;
+    }
     stop(brick.ordinal);
-    if (brick.state != dht::BrickState::kGone) arguments.push_back(brick.path);
+    if (!is_gone) arguments.push_back(brick.path);
   }
   const std::filesystem::path log = directory_ / "voldcheck.log";
   Process voldcheck("voldcheck", arguments, log);

@@ -12,8 +12,11 @@
 #include "dht/components.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/private_directory.h"
+#include "tests/lib/replica_set.h"
 
 namespace voldfs::test {
+
+class EmbeddedReplicas;
 
 inline const dht::Caller kRoot{};
 
@@ -31,6 +34,10 @@ class Cluster {
     uint32_t down_timeout_ms = 10'000;  // requests to a brick that is down fail after this
     uint32_t lease_ms = 10'000;
     bool adopt = false;  // the bricks have files already (epoch 0); see brick_path()
+    // Each brick is a replica set. brick(), brick_path(), kill() and reboot_host() then mean its primary, stop() all its
+    // replicas, and restart() starts those that are down and waits until the set has settled.
+    Replicas replicas = Replicas::kNone;
+    uint32_t election_timeout_ms = 2'500;
   };
 
   // Ends the process with a message if the cluster cannot be had: there is nothing to test then.
@@ -49,7 +56,11 @@ class Cluster {
   // Bricks are named by ordinal, 1 to count().
   uint16_t count() const { return static_cast<uint16_t>(bricks_.size()); }
   server::BrickServer& brick(uint16_t ordinal);
-  bool serves(uint16_t ordinal) const { return bricks_.at(ordinal - 1).server != nullptr; }
+  bool serves(uint16_t ordinal) const;
+  bool is_replicated() const { return options_.replicas != Replicas::kNone; }
+  EmbeddedReplicas& replicas(uint16_t ordinal) const { return *bricks_.at(ordinal - 1).replicas; }
+  // Sends a kReplicaCommand. Returns the answer, which has the key "error" if there is none.
+  nlohmann::json command(uint16_t ordinal, size_t replica, const nlohmann::json& request) const;
   std::filesystem::path brick_path(uint16_t ordinal) const;
   void stop(uint16_t ordinal);
   void kill(uint16_t ordinal);
@@ -70,7 +81,8 @@ class Cluster {
   void fail_operation(uint16_t ordinal, wire::Op op, int error);
   void delay_operation(uint16_t ordinal, wire::Op op, uint32_t delay_ms);
 
-  // Stops the bricks and has voldcheck read them. Returns what is wrong; empty: nothing.
+  // Stops the bricks and has voldcheck read them. Returns what is wrong; empty: nothing. Replicas of the map are first
+  // started and left to heal, and then compared too.
   std::string check();
 
   // A name in the directory of which the brick is the authority: "PREFIX0", "PREFIX1", ...
@@ -82,7 +94,10 @@ class Cluster {
     Loopback reserved;  // its port, also while it is down
     Id boot;            // none: the machine's
     std::unique_ptr<server::BrickServer> server;
+    std::unique_ptr<EmbeddedReplicas> replicas;  // instead of the server
   };
+  server::BrickServerOptions server_options(uint16_t ordinal) const;
+  Result<std::vector<std::byte>> ask(uint16_t ordinal, uint16_t port, wire::Op op, const std::string& text) const;
   void start(uint16_t ordinal, bool init, bool is_lost = false);
   void tell_map();
   dht::Target enlist_brick();  // in the map, without a layout

@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "brick/client/connection.h"
+#include "dht/map/brick_address.h"
 #include "tests/lib/eventually.h"
 
 namespace voldfs::test {
@@ -85,11 +86,7 @@ void EndlessRebalance::begin_task() {
 std::vector<dht::Progress> EndlessRebalance::poll() {
   std::vector<dht::Progress> reports;
   for (const dht::BrickEntry& brick : map_.bricks) {
-    client::BrickAddress address;
-    address.brick = brick.id;
-    address.ordinal = brick.ordinal;
-    address.host = brick.host;
-    address.port = brick.port;
+    const client::BrickAddress address = dht::address_of(brick);
     if (uint64_t& told = told_versions_.at(brick.ordinal - 1U); told != map_.version) {
       const std::string text = map_.to_json();
       if (client::ask(address, client_, wire::Op::kMapPut, std::as_bytes(std::span(text)))) told = map_.version;

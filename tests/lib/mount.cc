@@ -34,6 +34,7 @@
 #include "tests/lib/endless_rebalance.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/replica_processes.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/time_scale.h"
 
@@ -135,7 +136,7 @@ bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
 }
 
 Process::Process(const std::string& program, const std::vector<std::string>& arguments,
-                 const std::filesystem::path& log, size_t descriptors) {
+                 const std::filesystem::path& log, size_t descriptors, const std::string& network) {
   const std::string path = (programs() / program).string();
   std::vector<char*> argv = {const_cast<char*>(path.c_str())};
   for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
@@ -147,6 +148,7 @@ Process::Process(const std::string& program, const std::vector<std::string>& arg
   ::prctl(PR_SET_PDEATHSIG, SIGKILL);
   if (::getppid() != parent) ::_exit(1);
   ::setsid();
+  if (!network.empty() && ::setns(::open(network.c_str(), O_RDONLY | O_CLOEXEC), CLONE_NEWNET) != 0) ::_exit(1);
   const rlimit limit{descriptors, descriptors};
   if (descriptors != 0 && ::setrlimit(RLIMIT_NOFILE, &limit) != 0) ::_exit(1);
   if (descriptors != 0) ::prctl(PR_CAPBSET_DROP, CAP_SYS_RESOURCE);  // by which it would have more
@@ -235,12 +237,15 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
     entry.ordinal = static_cast<uint16_t>(i + 1);
     entry.unix_socket = brick.unix_socket = directory_ / ("brick" + std::to_string(i + 1) + ".sock");
     entry.node = "local", entry.host = "127.0.0.1", entry.port = brick.reserved.port, entry.path = brick.path;
+    if (is_replicated()) add_replicas(i, entry);
     targets.push_back({entry.ordinal, entry.id, entry.weight});
     map.bricks.push_back(std::move(entry));
   }
   map.layouts.emplace_back(1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
   std::ofstream(map_file()) << map.to_json();
   if (auto made = dht::make_secret(map_file().string() + ".secret"); !made) give_up(made.error());
+  for (const Brick& brick : bricks_)
+    if (brick.replicas) brick.replicas->start_all();  // the sets form side by side
   for (size_t i = 0; i < options.bricks; i++) start_brick(i);
   if (options.rebalances || environment("VOLDFS_TEST_REBALANCE", 0) != 0)
     rebalance_ = std::make_unique<EndlessRebalance>(std::move(map), map_file());
@@ -270,8 +275,32 @@ void MountedVolume::make_disk(const std::filesystem::path& at, uint64_t mib) {
   disks_.push_back(at);
 }
 
+void MountedVolume::add_replicas(size_t index, dht::BrickEntry& entry) {
+  ReplicaProcesses::Options options{volume_, options_.brick_flags, options_.brick_descriptors, options_.hosts};
+  options.flags.push_back("--map=" + map_file().string());
+  bricks_[index].replicas = std::make_unique<ReplicaProcesses>(entry, options_.replicas, *spawner_, std::move(options));
+  entry.replicas = replicas(index).entries();
+  entry.host = entry.replicas.front().host;
+  if (index >= options_.disk_mib.size() || options_.disk_mib[index] == 0) return;
+  for (size_t i = 1; i < entry.replicas.size(); i++) make_disk(entry.replicas[i].path, options_.disk_mib[index]);
+}
+
+std::filesystem::path MountedVolume::brick_path(size_t index) const {
+  return is_replicated() ? replicas(index).path(replicas(index).last_primary()) : bricks_[index].path;
+}
+
+Process& MountedVolume::brick(size_t index) {
+  if (!is_replicated()) return *bricks_[index].process;
+  return replicas(index).process(replicas(index).last_primary());  // the same one for SIGSTOP and SIGCONT
+}
+
 void MountedVolume::start_brick(size_t index) {
   Brick& brick = bricks_[index];
+  if (brick.replicas) {
+    brick.replicas->start_all();
+    if (!brick.replicas->await_settled()) give_up("a set does not settle:\n" + brick.replicas->describe() + logs());
+    return;
+  }
   std::vector<std::string> flags{"--path=" + brick.path.string(), "--map=" + map_file().string(), "--init",
                                  "--listen=127.0.0.1:" + std::to_string(brick.reserved.port),
                                  "--unix=" + brick.unix_socket};
@@ -286,14 +315,29 @@ void MountedVolume::start_brick(size_t index) {
 
 // ss(8) needs a kernel with CONFIG_INET_DIAG_DESTROY, and cannot cut unix sockets.
 void MountedVolume::cut_connections(size_t index) {
-  const Brick& brick = bricks_[index];
-  const Output cut = shell("ss --kill --tcp --numeric --no-header dport = " + std::to_string(brick.reserved.port));
+  const ReplicaEntry* const primary = is_replicated() ? &replicas(index).entries()[replicas(index).primary()] : nullptr;
+  const uint16_t port = primary ? primary->port : bricks_[index].reserved.port;
+  const Output cut = shell("ss --kill --tcp --numeric --no-header dport = " + std::to_string(port));
   EXPECT_EQ(cut.code, 0) << cut;
   connections_cut_ = connections_cut_.value_or(0) + static_cast<size_t>(std::ranges::count(cut.out, '\n')) +
-                     shut_down_accepted(brick.process->pid(), brick.unix_socket);
+                     shut_down_accepted(brick(index).pid(), primary ? primary->unix_socket : bricks_[index].unix_socket);
 }
 
-void MountedVolume::kill_brick(size_t index) { bricks_[index].process->kill_hard(); }
+void MountedVolume::kill_brick(size_t index) {
+  if (is_replicated()) replicas(index).kill(replicas(index).primary());
+  else brick(index).kill_hard();
+}
+
+void MountedVolume::take_down(size_t index) {
+  if (is_replicated()) replicas(index).kill_all();
+  else brick(index).kill_hard();
+}
+
+void MountedVolume::stop_brick(size_t index) {
+  for (size_t i = 0; is_replicated() && i < replicas(index).size(); i++)
+    if (i != replicas(index).last_primary()) replicas(index).stop(i);
+  EXPECT_EQ(brick(index).terminate(kStartMs), 0);
+}
 
 void MountedVolume::stop_rebalance() { rebalance_.reset(); }
 
@@ -301,9 +345,14 @@ int MountedVolume::check_bricks(bool may_have_orphans) {
   stop_rebalance();
   is_checked_ = true;
   std::vector<std::string> arguments{"--map=" + map_file().string()};
+  if (is_replicated()) arguments.emplace_back("--compare");
+  for (size_t i = 0; is_replicated() && i < bricks_.size(); i++) replicas(i).start_all();
   for (size_t i = 0; i < bricks_.size(); i++) {
-    kill_brick(i);
-    arguments.push_back(brick_path(i).string());
+    EXPECT_TRUE(!is_replicated() || replicas(i).await_idle()) << replicas(i).describe() << logs();
+    take_down(i);
+    arguments.push_back(bricks_[i].path);
+    for (size_t other = 1; is_replicated() && other < replicas(i).size(); other++)
+      arguments.push_back(replicas(i).path(other));
   }
   const std::filesystem::path log = directory_ / "voldcheck.log";
   Process check("voldcheck", arguments, log);
@@ -320,13 +369,23 @@ int MountedVolume::check_bricks(bool may_have_orphans) {
 }
 
 std::filesystem::path MountedVolume::mount(const std::string& options, const std::string& source) {
+  return options_.hosts ? mount_on(options_.hosts->size() - 1, options) : start_mount(options, source, "");
+}
+
+// By TCP, because it sees the unix sockets of all hosts.
+std::filesystem::path MountedVolume::mount_on(size_t host, const std::string& options) {
+  return start_mount("transport=tcp" + (options.empty() ? "" : "," + options), "", options_.hosts->namespace_file(host));
+}
+
+std::filesystem::path MountedVolume::start_mount(const std::string& options, const std::string& source,
+                                                 const std::string& network) {
   Mount mount;
   mount.path = directory_ / ("mnt" + std::to_string(mounts_.size() + 1));
   std::filesystem::create_directory(mount.path);
   std::vector<std::string> arguments = {"--foreground", source.empty() ? map_file().string() : source, mount.path};
   if (const std::string all = mount_options(options); !all.empty()) arguments.insert(arguments.begin(), {"-o", all});
   const std::filesystem::path log = directory_ / (mount.path.filename().string() + ".log");
-  mount.process = std::make_unique<Process>("voldfs", arguments, log);
+  mount.process = std::make_unique<Process>("voldfs", arguments, log, 0, network);
   // It looks itself whether the mount works, and gives up if a brick is killed meanwhile.
   const auto is_ready = [&] { return is_fuse(mount.path) && contents(log).find("mount_begun") != std::string::npos; };
   if (!wait_until(kStartMs, [&] { return is_ready() || !mount.process->is_running(); }) || !mount.process->is_running())
@@ -343,6 +402,7 @@ void MountedVolume::end(Mount& mount) {
 }
 
 nlohmann::json MountedVolume::brick_status(size_t index) const {
+  if (is_replicated()) return replicas(index).brick_status(replicas(index).primary());
   client::BrickAddress address;
   address.host = "127.0.0.1";
   address.port = bricks_[index].reserved.port;

@@ -13,20 +13,23 @@
 #include "brick/base/id.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/private_directory.h"
+#include "tests/lib/replica_set.h"
 #include "tests/lib/spawner.h"
 
 namespace voldfs::test {
 
 class EndlessRebalance;
+class Hosts;
+class ReplicaProcesses;
 
 // A process of the test's own: killed by its pid when this object goes, and by the kernel when the test dies. One
 // thread.
 class Process {
  public:
   // Looks for the program in the build's directory of programs. Output goes to the file.
-  // `descriptors`: that it may have; 0: as many as the test.
+  // `descriptors`: that it may have; 0: as many as the test. `network`: the file of its network namespace.
   Process(const std::string& program, const std::vector<std::string>& arguments, const std::filesystem::path& log,
-          size_t descriptors = 0);
+          size_t descriptors = 0, const std::string& network = "");
   ~Process();
   Process(const Process&) = delete;
   Process& operator=(const Process&) = delete;
@@ -65,7 +68,7 @@ class Child {
 // A volume of real voldbrick processes on directories of its own, with any number of mounts by real voldfs processes in
 // the test's private mount namespace. Bricks listen on a unix socket too: mounts are local ones unless `transport=tcp`.
 // At its end voldcheck(8) looks at the bricks, and fails the test if they are not as they should, unless it has failed
-// already. Needs root and /dev/fuse. One thread, the one that made it.
+// already. It also compares the replicas, if there are any. Needs root and /dev/fuse. One thread, the one that made it.
 class MountedVolume {
  public:
   struct Options {
@@ -82,6 +85,10 @@ class MountedVolume {
     std::function<void(size_t index, const std::filesystem::path&)> fill{};
     // Files and directories move between the bricks all the time. VOLDFS_TEST_REBALANCE=1 turns it on for every test.
     bool rebalances = false;
+    // Each brick is a replica set, and what is said of a brick below means its primary. Each replica gets a disk.
+    Replicas replicas = replicas_of_environment();
+    // Replica N of each set runs on host N, and mounts on the last host. It outlives the volume.
+    const Hosts* hosts = nullptr;
   };
   explicit MountedVolume(size_t bricks = 2) : MountedVolume(Options{.bricks = bricks}) {}
   explicit MountedVolume(const Options& options);
@@ -91,13 +98,18 @@ class MountedVolume {
 
   // Mounts the volume; returns the directory. `options`: of -o. `source`: instead of the map's file.
   std::filesystem::path mount(const std::string& options = "", const std::string& source = "");
+  std::filesystem::path mount_on(size_t host, const std::string& options = "");  // of Options::hosts
   void unmount(size_t index);  // in the order of mount()
   Process& client(size_t index) { return *mounts_[index].process; }
-  std::filesystem::path brick_path(size_t index) const { return bricks_[index].path; }
+  std::filesystem::path brick_path(size_t index) const;
   std::filesystem::path disk_memory() const { return directory_ / "memory"; }
-  Process& brick(size_t index) { return *bricks_[index].process; }
-  void kill_brick(size_t index);
-  void start_brick(size_t index);  // also after a kill
+  Process& brick(size_t index);
+  void kill_brick(size_t index);   // with replicas, another one takes over
+  void take_down(size_t index);    // kills all its replicas
+  void stop_brick(size_t index);   // stops all its replicas in order
+  void start_brick(size_t index);  // also after a kill; waits until its set has settled
+  bool is_replicated() const { return options_.replicas != Replicas::kNone; }
+  ReplicaProcesses& replicas(size_t index) const { return *bricks_[index].replicas; }
   // REQUIRES: Options::rebalances.
   const EndlessRebalance& rebalance() const { return *rebalance_; }
   // Does nothing if none runs. check_bricks() calls it.
@@ -124,6 +136,7 @@ class MountedVolume {
     Loopback reserved;  // its port, also while it is down
     std::string unix_socket;
     std::unique_ptr<Process> process;
+    std::unique_ptr<ReplicaProcesses> replicas;  // instead of the process
   };
   struct Mount {
     std::filesystem::path path;
@@ -131,6 +144,8 @@ class MountedVolume {
   };
 
   void make_disk(const std::filesystem::path& at, uint64_t mib);
+  void add_replicas(size_t index, dht::BrickEntry& entry);
+  std::filesystem::path start_mount(const std::string& options, const std::string& source, const std::string& network);
   void end(Mount& mount);
 
   const Options options_;

@@ -9,6 +9,7 @@
 
 #include "brick/base/keyring.h"
 #include "brick/client/connection.h"
+#include "dht/map/brick_address.h"
 #include "dht/map/map_file.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
@@ -29,8 +30,7 @@ class MountAccess : public testing::Test {
     ++map_.version;
     const std::string text = map_.to_json();
     for (const dht::BrickEntry& brick : map_.bricks) {
-      ASSERT_TRUE(client::ask({brick.id, brick.ordinal, brick.host, brick.port, brick.unix_socket}, {},
-                              wire::Op::kMapPut, std::as_bytes(std::span(text))));
+      ASSERT_TRUE(client::ask(dht::address_of(brick), {}, wire::Op::kMapPut, std::as_bytes(std::span(text))));
     }
   }
   static void install(const std::string& path, const std::string& text) {

@@ -74,7 +74,7 @@ class StuckClientFault : public testing::Test {
       const uint64_t locks = volume_.requests(0, "setlk");
       ASSERT_TRUE(wait_until(kKillWaitMs, [&] { return volume_.requests(0, "setlk") > locks + 20; })) << volume_.logs();
       for (size_t brick = 0; brick < 2; brick++) ::kill(volume_.brick(brick).pid(), SIGKILL);
-      for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+      for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
       is_stuck = has_stuck_thread(volume_.client(0).pid());
       if (!is_stuck) start_bricks();
     }

@@ -164,7 +164,7 @@ TEST_F(LimitsFault, ManyPagesWaitForABrick_AnothersAreRead) {
   for (size_t i = 0; i < kReaders; ++i) files.push_back(open(of_brick[0][i]));
   const unique_fd other = open(of_brick[1][0]);
   const unique_fd direct(::open((cold / of_brick[0][0]).c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
-  volume.kill_brick(0);
+  volume.take_down(0);
   std::atomic<size_t> done = 0;
   std::vector<std::thread> readers;
   ssize_t read_directly = 0;
@@ -194,7 +194,7 @@ TEST_F(LimitsFault, ManyLockedFilesOfABrickAreClosed_AnothersAreRead) {
     ASSERT_EQ(fails(::flock(files.back().get(), LOCK_EX)), 0) << i;
   }
   const unique_fd other(::open((cold / of_brick[1][0]).c_str(), O_RDONLY | O_CLOEXEC));
-  volume.kill_brick(0);
+  volume.take_down(0);
   const uint64_t before = volume.requests(1, "release");
   files.clear();
   EXPECT_TRUE(wait_until(20'000, [&] { return volume.requests(1, "release") >= before + fuse::kBackgroundMax; }));
@@ -222,7 +222,7 @@ TEST_F(LimitsFault, RequestsOfOneCpuAtOnce_OneWaitsForABrick_AnothersIsAnswered)
     const std::string name = "missing" + std::to_string(i);
     missing[map.layouts[0].place(kRootId, name) == map.bricks[0].ordinal ? 0 : 1].push_back(name);
   }
-  volume.kill_brick(0);
+  volume.take_down(0);
   const auto looks = [&cold](const std::string& name) {
     cpu_set_t first;
     CPU_ZERO(&first);
@@ -258,7 +258,7 @@ TEST_F(LimitsFault, MoreWaitForABrickThanMay_AnothersAreServed) {
     return ::pread(fd.get(), buffer.data(), buffer.size(), 0) == 10;
   };
   ASSERT_TRUE(reads(file) && reads(other));
-  volume.kill_brick(0);
+  volume.take_down(0);
   std::atomic<unsigned> done = 0, refused = 0;
   std::vector<std::thread> readers;
   for (unsigned i = 0; i < fuse::kWorkersMax; ++i) readers.emplace_back([&] { ++(reads(file) ? done : refused); });
@@ -326,7 +326,7 @@ TEST_F(LimitsFault, BrickStaysDown_CostsItsOwnFilesAlone) {
     ASSERT_EQ(fails(::rename(before.c_str(), renamed(d % 2 ? dir(0) : "", d).c_str())), 0);
   }
   const fs::path other = volume.mount("on-brick-down=error");  // it knows nothing yet
-  volume.kill_brick(0);
+  volume.take_down(0);
   for (int d = 0; d < kDirs; ++d) {
     struct stat stat {};
     const fs::path path = other / fs::relative(renamed(d % 2 ? dir(0) : "", d), mount);

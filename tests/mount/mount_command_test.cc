@@ -110,7 +110,7 @@ TEST(MountCommand, CtrlCWhileItWaitsForBricks_NothingIsMountedLater) {
   MountedVolume volume;
   const std::filesystem::path where = volume.directory() / "here";
   std::filesystem::create_directory(where);
-  for (size_t brick = 0; brick < 2; brick++) volume.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume.take_down(brick);
   AtTerminal terminal(volume, where);
   ASSERT_TRUE(wait_until(kCommandWaitMs, [&] { return terminal.has_child(); }));
   terminal.press_ctrl_c();
@@ -142,7 +142,7 @@ TEST(MountCommand, KilledWhileItEnds_ABrickDown_IsGone) {
   const std::string path = volume.mount();
   const int fd = ::open((path + "/f").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600);
   ASSERT_GE(fd, 0);
-  for (size_t brick = 0; brick < 2; brick++) volume.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume.take_down(brick);
   const pid_t client = volume.client(0).pid();
   const auto is_asking = [client] {  // by a process of its own
     for (const auto& task : std::filesystem::directory_iterator("/proc/" + std::to_string(client) + "/task"))
@@ -189,7 +189,7 @@ TEST(MountCommand, RemountAndRestart_InodeNumbers_Stay) {
   EXPECT_EQ(numbers(volume.mount()), before);
   for (size_t mount = 0; mount < 2; ++mount) volume.unmount(mount);
   for (size_t brick = 0; brick < 2; ++brick) {
-    EXPECT_EQ(volume.brick(brick).terminate(kCommandWaitMs), 0);
+    volume.stop_brick(brick);
     volume.start_brick(brick);
   }
   EXPECT_EQ(numbers(volume.mount()), before);

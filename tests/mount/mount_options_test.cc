@@ -125,7 +125,7 @@ TEST(MountOptions, LogFileAndLevel_SayWhereItLogsAndWhat) {
 TEST(MountOptionsFault, BrickTimeout_EndsTheWaitForABrick) {
   MountedVolume volume(1);
   const fs::path mount = volume.mount("brick-timeout=2");
-  volume.kill_brick(0);
+  volume.take_down(0);
   const auto begin = std::chrono::steady_clock::now();
   EXPECT_EQ(error_for_others(mount / "f"), EIO);
   EXPECT_GT(std::chrono::steady_clock::now() - begin, std::chrono::seconds(1));

@@ -130,7 +130,7 @@ TEST_F(SignalFault, Handled_WhileABrickIsDown_NoCallFails) {
 
 TEST_F(SignalFault, Deadly_WhileABrickIsDown_TheProcessGoes) {
   ASSERT_EQ(::mkdir((mount_ + "/d").c_str(), 0755), 0);
-  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   // Until it has heard of both, the mount knows by itself that nothing is in the new directory.
   ASSERT_TRUE(wait_until(kDeadlineMs, [&] {
     const std::string logs = volume_.logs();
@@ -154,7 +154,7 @@ TEST_F(SignalFault, Deadly_AskingForABirthTimeWhileABrickIsDown_TheProcessGoes) 
   std::ofstream(path) << "something";
   const int fd = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
   ASSERT_GE(fd, 0);
-  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   Child child([&] {
     struct statx attributes {};
     while (::statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &attributes) == 0) {
@@ -180,7 +180,7 @@ class LockSignalFault : public SignalFault {
 
   void SetUp() override { ASSERT_TRUE(file_ && other_); }
   void kill_bricks() {
-    for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+    for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   }
   void start_bricks() {
     for (size_t brick = 0; brick < 2; brick++) volume_.start_brick(brick);
@@ -284,7 +284,7 @@ TEST_F(SignalFault, Deadly_WithACallUnderWayWhenTheBrickGoes_TheProcessGoes) {
     const uint64_t before = shared->calls;
     ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return shared->calls > before + 1000; })) << volume_.logs();
   }
-  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   for (const auto& child : children) child->signal(SIGKILL);  // all first, for they wait for each other's pages
   for (size_t i = 0; i < children.size(); i++) EXPECT_EQ(children[i]->wait(kDeadlineMs), 256) << "call " << i;
   if (HasFailure())
@@ -330,7 +330,7 @@ TEST_F(SignalFault, Deadly_WithAChangeUnderWayWhenTheBrickGoes_TheProcessGoesAnd
     }));
   const uint64_t before = shared->calls;
   ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return shared->calls > before + 500; })) << volume_.logs();
-  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   for (const auto& child : children)
     child->signal(SIGKILL);  // one may hold the directory's lock that another waits for
   for (size_t i = 0; i < children.size(); i++) EXPECT_EQ(children[i]->wait(kDeadlineMs), 256) << "call " << i;
@@ -359,7 +359,7 @@ TEST_F(SignalFault, Deadly_AfterTheBrickHasMadeTheName_TheNameIsNotMissing) {
   EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
     return is_symlink(volume_.brick_path(0) / "made") || is_symlink(volume_.brick_path(1) / "made");
   }));
-  for (size_t brick = 0; brick < 2; brick++) volume_.kill_brick(brick);
+  for (size_t brick = 0; brick < 2; brick++) volume_.take_down(brick);
   ASSERT_EQ(::kill(volume_.client(1).pid(), SIGCONT), 0);
   child.signal(SIGKILL);
   EXPECT_NE(child.wait(kDeadlineMs), -1);

@@ -103,7 +103,7 @@ class Stress : public testing::TestWithParam<Mounts> {
     volume_.stop_rebalance();
     std::vector<std::string> arguments{"--map=" + volume_.map_file().string()};
     for (size_t i = 0; i < kBricks; i++) {
-      EXPECT_EQ(volume_.brick(i).terminate(kStressWaitMs), 0);
+      volume_.stop_brick(i);
       arguments.push_back(volume_.brick_path(i).string());
     }
     Process check("voldcheck", arguments, volume_.directory() / "voldcheck.log");

@@ -1,0 +1,84 @@
+#include "tests/lib/hosts.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <sched.h>
+#include <unistd.h>
+
+#include <cstdio>
+#include <cstdlib>
+#include <thread>
+
+#include "tests/lib/programs.h"
+
+namespace voldfs::test {
+namespace {
+
+unique_fd make_network_namespace() {
+  unique_fd made;
+  std::thread([&made] {
+    if (::unshare(CLONE_NEWNET) == 0) made.reset(::open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC));
+    if (made) return;
+    std::perror("no network namespace");
+    std::abort();
+  }).join();
+  return made;
+}
+
+std::string file_of_namespace(const unique_fd& fd) { return fmt::format("/proc/{}/fd/{}", ::getpid(), fd.get()); }
+
+}  // namespace
+
+Hosts::Hosts(size_t count) : router_(make_network_namespace()) {
+  constexpr const char* kRouter = "192.0.2.254";
+  run_in_namespace(router_, "cd /proc/sys/net/ipv4; echo 1 >ip_forward; echo 0 | tee conf/*/rp_filter");
+  for (size_t host = 0; host < count; ++host) {
+    hosts_.push_back(make_network_namespace());
+    run_in_namespace(router_, fmt::format("ip link add host{0} type veth peer name uplink netns {1};"
+                                          "ip address add {2} peer {3} dev host{0}; ip link set host{0} up",
+                                          host, namespace_file(host), kRouter, address(host)));
+    run_in_namespace(hosts_.back(), fmt::format("ip link set lo up; ip address add {0} peer {1} dev uplink;"
+                                                "ip link set uplink up; ip route add default via {1}",
+                                                address(host), kRouter));
+  }
+}
+
+std::string Hosts::address(size_t host) { return fmt::format("192.0.2.{}", host + 1); }
+
+std::string Hosts::namespace_file(size_t host) const { return file_of_namespace(hosts_.at(host)); }
+
+void Hosts::drop(size_t from, size_t to) { add_rule(fmt::format("iif host{} to {}", from, address(to))); }
+
+void Hosts::drop(size_t from, size_t to, uint16_t port) {
+  add_rule(fmt::format("iif host{} to {} ipproto 6 dport {}", from, address(to), port));
+}
+
+void Hosts::isolate(size_t host) {
+  add_rule(fmt::format("iif host{}", host));
+  add_rule("to " + address(host));
+}
+
+void Hosts::reconnect_all() {
+  std::string script;
+  for (; rules_ > 0; --rules_) script += fmt::format("ip rule delete priority {};", rules_);
+  run_in_namespace(router_, script);
+}
+
+void Hosts::reset_connections(size_t host, uint16_t port) {
+  EXPECT_NE(run_in_namespace(hosts_.at(host), fmt::format("ss --kill --tcp --numeric --no-header sport = {}", port)),
+            "");
+}
+
+std::string Hosts::run_in_namespace(const unique_fd& fd, const std::string& script) {
+  Output output;
+  spawner_.run([&] { output = run_program({"nsenter", "--net=" + file_of_namespace(fd), "sh", "-ec", script}); });
+  EXPECT_EQ(output.code, 0) << script << "\n" << output;
+  return output.out;
+}
+
+void Hosts::add_rule(const std::string& selector) {
+  run_in_namespace(router_, fmt::format("ip rule add priority {} {} blackhole", ++rules_, selector));
+}
+
+}  // namespace voldfs::test
