@@ -12,6 +12,7 @@ inline constexpr uint32_t kElectionTimeoutMsDefault = 2'500;
 struct Patience {
   int64_t silence_ms = kElectionTimeoutMsDefault;  // then a secondary is removed
 
+  int64_t recovery_ms() const { return silence_ms / 5; }    // for all to answer again when a lease is back
   int64_t stall_ms() const { return 4 * silence_ms; }       // without a report: the same
   int64_t disk_hang_ms() const { return 12 * silence_ms; }  // in one call: removal, or a handover
   // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
@@ -24,14 +25,12 @@ inline constexpr unsigned kRemovalsWithoutProbation = 2;
 inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
 inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join
 inline constexpr int64_t kDiskLookMs = 500;
-inline constexpr int64_t kCheckpointEveryMs = 30'000;
+inline constexpr int64_t kCheckpointLookMs = 500;
 inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary
 
 // Between two attempts, doubled up to the last.
 inline constexpr int64_t kRedialFirstMs = 20, kRedialLastMs = 500;
 inline constexpr int64_t kHealRetryFirstMs = 250, kHealRetryLastMs = 30'000;
-
-inline constexpr size_t kJoinLagBytes = size_t{8} << 20;  // a replica that is further behind is not yet waited for
 
 inline constexpr int64_t kVerifyEverySeconds = int64_t{30} * 24 * 3600;
 inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether that is due

@@ -69,6 +69,8 @@ Id Membership::indispensable_full_member() const {
 
 void Membership::run() {
   ::pthread_setname_np(::pthread_self(), "membership");
+  int64_t looked_ms = boottime_ms(), acts_from_ms = 0;
+  bool had_lease = false;
   for (int64_t pause_ms = 0; wakeup_.wait(pause_ms);) {
     const VoterState voter = term_.context.voter.state();
     if (!term_.lasts_in(voter)) return term_.commits.close();
@@ -78,12 +80,50 @@ void Membership::run() {
     stored_ = *voter.led;
     reachable_ = voter.reachable;
     follow_map(goal);
+    if (should_abdicate(voter)) {
+      spdlog::warn("primary_abdicates term={} reason=\"its disk fails or hangs\"", stored_.term);
+      term_.sequencer.cut();
+      return term_.context.voter.resign(successor_among(goal));
+    }
     // Without a lease it is this replica that is cut off, or was frozen.
     const bool has_lease = term_.context.voter.has_lease(stored_.term);
-    if (!has_lease) watching_since_ms_ = boottime_ms();
-    const bool may_act = has_lease && !voter.is_proposing && !term_.commits.is_closed();
+    const int64_t now_ms = boottime_ms();
+    had_lease |= has_lease;
+    if ((had_lease && !has_lease) || now_ms - looked_ms > patience_.silence_ms) {
+      watching_since_ms_ = now_ms;
+      acts_from_ms = now_ms + patience_.recovery_ms();
+    }
+    looked_ms = now_ms;
+    const bool may_act = has_lease && now_ms >= acts_from_ms && !voter.is_proposing && !term_.commits.is_closed();
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
   }
+}
+
+// Decided here, because every other thread of the primary may hang with the disk.
+bool Membership::should_abdicate(const VoterState& voter) const {
+  if (voter.can_store && term_.context.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience_.disk_hang_ms())
+    return false;
+  return std::ranges::any_of(members_, [this](const Member& member) {
+    const MemberState state = assess(member);
+    return state.is_in_sync && state.health != Health::kFailed;
+  });
+}
+
+Id Membership::best_successor() const {
+  const SetGoal goal = goal_of(*term_.context.directory);
+  const std::lock_guard lock(mutex_);
+  return successor_among(goal);
+}
+
+Id Membership::successor_among(const SetGoal& goal) const {
+  Id leaving;
+  for (const Member& member : members_) {
+    const MemberState state = assess(member);
+    if (!state.can_succeed()) continue;
+    if (goal.stays(state.peer.voter)) return state.peer.voter;
+    leaving = state.peer.voter;
+  }
+  return leaving;
 }
 
 void Membership::follow_map(const SetGoal& goal) {
@@ -111,7 +151,8 @@ bool Membership::step(const SetGoal& goal) {
     const MemberState& state = states.emplace_back(assess(member));
     const Id& voter = state.peer.voter;
     if (state.is_in_sync) {
-      facts.health[voter] = state.health;
+      const bool may_be_better = state.health == Health::kNeedsHeal && !term_.is_sound();
+      facts.health[voter] = may_be_better ? Health::kPending : state.health;
     } else if (may_join(member, state) && (state.follower.is_awaited || term_.commits.begin_awaiting(voter))) {
       facts.health[voter] = state.health;
       joining.push_back(voter);
@@ -128,6 +169,7 @@ bool Membership::step(const SetGoal& goal) {
   const auto full = std::ranges::find_if(states, is_full);
   if (full != states.end() && std::ranges::count_if(states, is_usable) + 1 < stored_.min_in_sync) {
     full_member_ = full->peer.voter;
+    term_.sequencer.cut();
     term_.context.review_role();
     return false;
   }
@@ -149,7 +191,8 @@ void Membership::note_changes(Member& member, const MemberState& state) {
   if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms;
   if (state.in_sync_for_ms >= patience_.stable_ms()) member.removals = 0;
   if (!state.is_in_sync && std::exchange(member.in_sync_since_ms, 0) != 0) {
-    const bool was_orderly = state.follower.report.is_stopping != 0;
+    const bool was_orderly =
+        state.follower.report.is_stopping != 0 || state.peer.phase == PeerState::Phase::kUnavailable;
     spdlog::log(was_orderly ? spdlog::level::info : spdlog::level::warn, "replica_removed replica={} orderly={}",
                 member.replica.uuid(), was_orderly);
     member.removed_ms = now_ms;
@@ -168,11 +211,10 @@ void Membership::note_changes(Member& member, const MemberState& state) {
 bool Membership::may_join(const Member& member, const MemberState& state) const {
   const Report& report = state.follower.report;
   const bool was_just_removed = member.in_sync_since_ms != 0;
-  if (was_just_removed || state.health < Health::kPending || !term_.context.copy.is_exact()) return false;
+  if (was_just_removed || state.health < Health::kPending || !term_.is_sound()) return false;
   if (state.peer.phase != PeerState::Phase::kStreaming || report.checkpointed < state.peer.join_checkpoint)
     return false;
   if (state.follower.is_awaited || !term_.commits.is_serving()) return true;
-  if (term_.context.copy.buffer().bytes_after(report.applied) > kJoinLagBytes) return false;
   if (member.removals <= kRemovalsWithoutProbation) return true;
   const unsigned doublings = std::min(member.removals - kRemovalsWithoutProbation - 1, 16U);
   return boottime_ms() - std::max(state.peer.phase_began_ms, member.removed_ms) >=

@@ -43,6 +43,8 @@ class Membership {
 
   // In the map's order of preference.
   std::vector<MemberState> members() const;
+  // The most preferred secondary that could take over now, or none.
+  Id best_successor() const;
   // A secondary without room that the minimum does not let go. It should become the primary, where the request fails
   // with an ordinary error. None: there is no such.
   Id indispensable_full_member() const;
@@ -62,6 +64,8 @@ class Membership {
   void run();
   // REQUIRES: mutex_ is held
   bool step(const SetGoal& goal);  // whether a replica is about to join
+  bool should_abdicate(const VoterState& voter) const;
+  Id successor_among(const SetGoal& goal) const;
   void follow_map(const SetGoal& goal);
   void note_changes(Member& member, const MemberState& state);
   bool may_join(const Member& member, const MemberState& state) const;

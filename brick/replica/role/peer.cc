@@ -61,13 +61,16 @@ int64_t Peer::attempt() {
   if (greeting.condition == Condition::kExact) {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) {
       stream(*opened->link, *cursor);
-      return redial_ms_ = kRedialFirstMs;
+      if (term_.commits.follower(voter).report.applied > greeting.position.index) redial_ms_ = kRedialFirstMs;
+      return next_redial_ms();
     }
   }
   opened->link.reset();
   enter(PeerState::Phase::kNeedsHeal);
   // It is awaited until a stored view excludes it, and not again before it streams.
-  return term_.commits.follower(voter).is_awaited ? kRedialLastMs : try_heal(voter);
+  if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;
+  std::unique_lock turn(term_.healing, std::defer_lock);
+  return greeting.condition == Condition::kUnusable || turn.try_lock() ? try_heal(voter) : next_redial_ms();
 }
 
 void Peer::stream(Link& link, ResendBuffer::Cursor cursor) {
@@ -85,7 +88,7 @@ void Peer::stream(Link& link, ResendBuffer::Cursor cursor) {
 
 int64_t Peer::try_heal(const Id& voter) {
   LocalCopy& copy = term_.context.copy;
-  if (!copy.is_exact()) return kRedialLastMs;  // the term is about to end
+  if (!term_.is_sound()) return kRedialLastMs;  // the term is about to end
   const auto opened = opener_.open(replica_, LinkKind::kHeal);
   if (!opened || !opened->is_accepted() || opened->link->peer() != voter) return next_redial_ms();
   spdlog::info("heal_begins replica={} condition={} position={}", replica_.uuid(),

@@ -66,15 +66,12 @@ std::optional<Retirement> Primary::due_retirement() const {
 
   const Patience& patience = context_.patience;
   const Id successor = best_successor();
-  const bool is_disk_ok =
-      voter.can_store && context_.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience.disk_hang_ms();
-  if (successor.is_none()) {
-    // Only a new term gives a tree a position again, from which others can be healed.
-    if (is_disk_ok && !context_.copy.is_exact() && boottime_ms() - began_ms_ > patience.stall_ms())
-      return Retirement{"its disk has failed"};
-    return std::nullopt;
+  if (!term_.is_sound()) {
+    if (!successor.is_none()) return Retirement{"its disk has failed", successor, true};
+    // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
+    const bool is_due = context_.disk.is_ok() && boottime_ms() - began_ms_ > patience.stall_ms();
+    return is_due ? std::optional(Retirement{"its disk has failed"}) : std::nullopt;
   }
-  if (!is_disk_ok || !context_.copy.is_exact()) return Retirement{"its disk has failed", successor, true};
 
   const SetGoal goal = goal_of(*context_.directory);
   if (voter.is_proposing || !has_all_in_sync(*voter.led, goal) || !goal.stays(successor)) return std::nullopt;
@@ -92,18 +89,8 @@ void Primary::request_retirement(const Retirement& retirement) {
     const std::lock_guard lock(retirement_mutex_);
     if (!requested_) requested_ = retirement;
   }
+  withhold_replies();
   context_.review_role();
-}
-
-Id Primary::best_successor() const {
-  const SetGoal goal = goal_of(*context_.directory);
-  Id leaving;
-  for (const MemberState& member : membership_.members()) {
-    if (!member.can_succeed()) continue;
-    if (goal.stays(member.peer.voter)) return member.peer.voter;
-    leaving = member.peer.voter;
-  }
-  return leaving;
 }
 
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
@@ -121,8 +108,8 @@ void Primary::disk_failed() {
 
 void Primary::checkpoint_periodically() {
   ::pthread_setname_np(::pthread_self(), "checkpoints");
-  for (int64_t pause_ms = 0; checkpoint_wakeup_.wait(pause_ms); pause_ms = kCheckpointEveryMs) {
-    if (!term_.sequencer.needs_checkpoint() || context_.copy.is_checkpointing()) continue;
+  for (int64_t pause_ms = 0; checkpoint_wakeup_.wait(pause_ms); pause_ms = kCheckpointLookMs) {
+    if (!term_.sequencer.is_checkpoint_due() || context_.copy.is_checkpointing()) continue;
     const std::vector<MemberState> members = membership_.members();
     Position released = members.empty() ? Position{} : context_.copy.checkpointed();
     for (const MemberState& member : members)

@@ -44,10 +44,10 @@ class Primary final : public server::ReplicaSet {
   std::optional<Retirement> due_retirement() const;
   // The first request wins.
   void request_retirement(const Retirement& retirement);
-  // The most preferred secondary that could take over now, or none.
-  Id best_successor() const;
+  Id best_successor() const { return membership_.best_successor(); }
 
   uint64_t term() const { return term_.first_view.term; }
+  bool has_failed() const { return term_.sequencer.has_failed(); }
   Position first_position() const { return first_position_; }
   Membership& membership() { return membership_; }
   Verifier& verifier() { return verifier_; }

@@ -29,6 +29,8 @@ void RoleSwitch::wake() {
 
 TreeState RoleSwitch::candidacy() const {
   const bool stands_back = boottime_ms() < stands_back_until_ms_.load();
+  const auto leading = primary();
+  if (leading && leading->has_failed()) return {};  // until its term has ended, and the journal knows
   if (is_stopping_.load() || stands_back || !context_.disk.is_ok()) return {};
   return context_.copy.journal().state();
 }
@@ -59,26 +61,23 @@ void RoleSwitch::run(Gateway& gateway) {
   ::pthread_setname_np(::pthread_self(), "role");
   const store::RootScope root;
   uint64_t last_term = 0;
-  Id successor;
   for (; !is_stopping_.load(); wakeup_.wait(is_stopping_.load() ? 0 : kRoleTickMs)) {
-    successor = {};
     const VoterState voter = context_.voter.state();
     if (!voter.led || voter.led->term == last_term) continue;
     last_term = voter.led->term;
-    const Condition elected_as = context_.copy.journal().state().condition;
     secondary_.suspend();
     // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
     const Condition condition = context_.copy.journal().state().condition;
-    if (condition == Condition::kUnusable || condition < elected_as) context_.voter.resign({});
-    else successor = lead(gateway, voter);
+    if (condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});
+    else lead(gateway, voter);
     secondary_.resume();
   }
-  if (!is_killed_.load()) await_removal(!successor.is_none());
+  if (!is_killed_.load()) await_removal();
   secondary_.suspend();
 }
 
-// One term. Returns the successor.
-Id RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
+// One term.
+void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   ++elections_won_;
   const auto primary = std::make_shared<Primary>(context_, *elected.led);
   spdlog::info("primary_begins term={} condition={}", primary->term(),
@@ -109,7 +108,6 @@ Id RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   companion.reset();
   primary->stop();
   set_primary(nullptr);
-  return retirement.successor;
 }
 
 Retirement RoleSwitch::await_retirement(Primary& primary) {
@@ -121,15 +119,15 @@ Retirement RoleSwitch::await_retirement(Primary& primary) {
 }
 
 // Otherwise the others would wait for this replica until they find it silent. Its vote may be needed meanwhile.
-void RoleSwitch::await_removal(bool has_handed_over) {
+void RoleSwitch::await_removal() {
   const int64_t deadline_ms = boottime_ms() + context_.patience.silence_ms;
   for (; boottime_ms() < deadline_ms; wakeup_.wait(kRoleTickMs)) {
     const VoterState voter = context_.voter.state();
-    if (voter.led) return context_.voter.resign({});
+    if (voter.led) context_.voter.resign({});
     if (!voter.view || !voter.view->is_in_sync(context_.self())) return;
-    if (!has_handed_over && !secondary_.has_link()) return;
-    const bool is_needed = voter.view->in_sync.size() <= voter.view->min_in_sync;
-    if (is_needed && voter.view->primary != context_.self()) return;
+    const View& view = *voter.view;
+    if (std::ranges::none_of(voter.reachable, [&](const Id& other) { return view.is_in_sync(other); })) return;
+    if (view.primary != context_.self() && view.in_sync.size() <= view.min_in_sync) return;
   }
 }
 

@@ -37,9 +37,9 @@ class RoleSwitch {
 
  private:
   void run(Gateway& gateway);
-  Id lead(Gateway& gateway, const VoterState& elected);
+  void lead(Gateway& gateway, const VoterState& elected);
   Retirement await_retirement(Primary& primary);
-  void await_removal(bool has_handed_over);
+  void await_removal();
   void set_primary(std::shared_ptr<Primary> primary);
 
   Context& context_;

@@ -9,7 +9,7 @@ namespace voldfs::replica {
 // A position names one tree only while the primary's copy is exact.
 std::optional<Position> StreamHealHost::freeze() {
   const Position position = term_.sequencer.freeze();
-  if (!term_.commits.is_closed() && term_.context.copy.is_exact()) return position;
+  if (!term_.commits.is_closed() && term_.is_sound()) return position;
   thaw();
   return std::nullopt;
 }

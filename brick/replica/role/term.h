@@ -20,10 +20,15 @@ struct Term {
   // Whether the voter still leads in this term.
   bool lasts_in(const VoterState& state) const { return state.led && state.led->term == first_view.term; }
 
+  // Whether others may be healed from this copy.
+  bool is_sound() const { return !sequencer.has_failed() && context.copy.is_exact() && context.disk.is_ok(); }
+
   Context& context;
   const View first_view;
   CommitTracker commits;
   Sequencer sequencer;
+  // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time.
+  std::mutex healing;
   std::atomic<uint64_t> attempts{0};  // Opening::attempt
 };
 

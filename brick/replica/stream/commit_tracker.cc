@@ -57,13 +57,17 @@ bool CommitTracker::await_synced(uint64_t index) {
 
 void CommitTracker::reserve_room(size_t bytes) {
   std::unique_lock lock(mutex_);
-  const auto has_room = [this](const Entry& follower) {
-    return follower.report.unwritten_bytes <= kUnwrittenBytesMax &&
-           buffer_.bytes_after(follower.report.applied) + reserved_bytes_ <= kBacklogMax;
+  const auto holds_writers = [this, bytes](const auto& entry) {
+    const Entry& follower = entry.second;
+    const bool catches_up = follower.is_streaming && boottime_ms() - follower.progressed_ms < kCatchUpMs &&
+                            boottime_ms() - follower.disk_moved_ms < kCatchUpMs;
+    if (!follower.is_awaited && !catches_up) return false;
+    return (bytes != 0 && follower.report.unwritten_bytes > kUnwrittenBytesMax) ||
+           buffer_.bytes_after(follower.report.applied) + reserved_bytes_ > kBacklogMax;
   };
-  while (!is_closed_ && !all_awaited(has_room)) {
+  while (!is_closed_ && std::ranges::any_of(followers_, holds_writers)) {
     wake_senders();
-    changed_.wait(lock);  // for the next report
+    changed_.wait_for(lock, std::chrono::milliseconds(kRecheckMs));
   }
   reserved_bytes_ += bytes;
 }

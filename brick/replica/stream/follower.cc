@@ -98,8 +98,6 @@ Result<void> Follower::apply_update(Applier& applier, const RecordView& record, 
   }
   spdlog::warn("update_failed position={} error={}", to_string(record.header.position), applied.error().code);
   journal.invalidate(Condition::kInexact, items);
-  // No log need name the entry that leads to an inode which is missing here.
-  if (applied.error().code == ESTALE) journal.demand_full_heal();
   return fail(EUCLEAN);
 }
 

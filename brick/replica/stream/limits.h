@@ -13,12 +13,18 @@ inline constexpr size_t kSpareChunksMax = 6;            // kept for reuse
 // Beyond either, writers wait.
 inline constexpr size_t kBacklogMax = kChunksMax / 2 * kChunkBytes;  // that an awaited secondary has not applied
 inline constexpr uint64_t kUnwrittenBytesMax = uint64_t{256} << 20;  // in the page cache of one replica
+inline constexpr int64_t kCatchUpMs = 1'000;  // without progress, one that is not awaited holds up no writer
 
 inline constexpr size_t kEagerBytes = size_t{64} << 10;  // so much data is sent before a reply waits for it
 inline constexpr int64_t kReportEveryMs = 250;           // a secondary reports at least this often
 inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end closes the link
 inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
 inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary; further syncs queue
+
+// After a kill, all that was written since the last checkpoints is compared. So they follow a large write at once.
+inline constexpr int64_t kCheckpointEveryMs = 30'000;
+inline constexpr uint64_t kBurstBytes = uint64_t{16} << 20;
+inline constexpr int64_t kBurstEndMs = 2'000;
 
 // While a heal does not gain on the writers, each change and each kSlowdownBytes take this long, doubled with each
 // level.

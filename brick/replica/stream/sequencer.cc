@@ -5,6 +5,7 @@
 #include <chrono>
 #include <thread>
 
+#include "brick/base/clock.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"
 
@@ -60,8 +61,7 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
 void Sequencer::await_room(size_t data_bytes) {
   if (const int64_t slowdown_us = slowdown_us_.load(); slowdown_us != 0)
     std::this_thread::sleep_for(std::chrono::microseconds(slowdown_us) * (1 + data_bytes / kSlowdownBytes));
-  if (data_bytes == 0) return;
-  while (copy_.tree().unwritten_bytes() > kUnwrittenBytesMax && !commits_.is_closed())
+  while (data_bytes != 0 && copy_.tree().unwritten_bytes() > kUnwrittenBytesMax && !commits_.is_closed())
     std::this_thread::sleep_for(std::chrono::milliseconds(kRecheckMs));
   commits_.reserve_room(data_bytes);
 }
@@ -84,8 +84,14 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   const std::lock_guard lock(mutex_);
   ++last_.index;
   copy_.journal().append(last_, kind == RecordKind::kUpdate ? items : std::span<const Item>());
-  if (!items.empty()) checkpoints_due_ = kCheckpointsToClean;
-  if (kind == RecordKind::kCheckpoint && checkpoints_due_ != 0) --checkpoints_due_;
+  if (!items.empty()) {
+    checkpoints_due_ = kCheckpointsToClean;
+    changed_ms_ = boottime_ms();
+    dirty_bytes_ += data.size();
+  } else if (kind == RecordKind::kCheckpoint) {
+    checkpointed_ms_ = boottime_ms();
+    if (checkpoints_due_ != 0 && --checkpoints_due_ == 0) dirty_bytes_ = 0;
+  }
   if (is_cut_) return last_;
   encoded_items_.clear();
   if (!items.empty()) encode_items(items, encoded_items_);
@@ -124,9 +130,9 @@ void Sequencer::disk_failed(Error error, std::span<const Item> items) {
 }
 
 void Sequencer::note_failure(Error error, Condition at_best, std::span<const Item> items) {
-  if (copy_.is_exact()) spdlog::warn("primary_disk_failed error={}", error.code);
+  if (!has_failed_.exchange(true)) spdlog::warn("primary_disk_failed error={}", error.code);
+  failed_();  // first, so that no update is streamed on top of a change that none describes
   copy_.journal().invalidate(at_best, items);
-  failed_();
 }
 
 Position Sequencer::settled_position() {
@@ -150,9 +156,12 @@ Position Sequencer::checkpoint(Position released) {
   return position;
 }
 
-bool Sequencer::needs_checkpoint() const {
+bool Sequencer::is_checkpoint_due() const {
   const std::lock_guard lock(mutex_);
-  return checkpoints_due_ != 0;
+  const int64_t now_ms = boottime_ms();
+  const bool has_burst_ended = dirty_bytes_ >= kBurstBytes && now_ms - changed_ms_ >= kBurstEndMs;
+  return checkpoints_due_ != 0 &&
+         (checkpointed_ms_ == 0 || has_burst_ended || now_ms - checkpointed_ms_ >= kCheckpointEveryMs);
 }
 
 void Sequencer::cut() {

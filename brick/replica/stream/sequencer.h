@@ -36,13 +36,14 @@ class Sequencer final : public UpdateSink {
   void thaw() { changes_.thaw(); }
   // `released`: every replica has completed a checkpoint there or later.
   Position checkpoint(Position released);
-  // Whether the dirty-region logs hold records that a further checkpoint would discard.
-  bool needs_checkpoint() const;
+  // Whether the dirty-region logs hold records that a checkpoint would discard, and it is time for that.
+  bool is_checkpoint_due() const;
   // Each change waits for the sum of all that was added.
   void add_slowdown(int64_t microseconds) { slowdown_us_ += microseconds; }
 
   // Ends the stream here, as a kill would. Later changes are only logged, and the copy needs a heal if there are any.
   void cut();
+  bool has_failed() const { return has_failed_.load(); }
   // For how long the oldest change or sync has waited for the disk.
   int64_t disk_wait_ms() const { return std::max(changes_.oldest_age_ms(), syncs_.oldest_age_ms()); }
 
@@ -59,13 +60,15 @@ class Sequencer final : public UpdateSink {
   const std::function<void()> failed_;
   Barrier changes_, syncs_;
   std::atomic<int64_t> slowdown_us_{0};
-  std::atomic<bool> is_cut_{false};
+  std::atomic<bool> is_cut_{false}, has_failed_{false};
 
   mutable std::mutex mutex_;  // taken before the journal's and the buffer's
   Position last_;             // guarded by mutex_, as all below
   std::vector<std::byte> encoded_items_;
   std::map<Ticket, size_t> reserved_bytes_;
   unsigned checkpoints_due_ = 0;
+  int64_t changed_ms_ = 0, checkpointed_ms_ = 0;
+  uint64_t dirty_bytes_ = 0;  // written since no checkpoint was due
 };
 
 }  // namespace voldfs::replica
