@@ -9,6 +9,7 @@
 
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/state/session.h"
+#include "brick/store/disk/handle.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"
@@ -130,6 +131,9 @@ Result<void> op_open(Call& call) {
     return fail(entry.error());
   }
   entry->open = opened->number;
+  // The client's handle may be from before the brick got or lost its replicas.
+  if (wire::ObjectRef& file = entry->object; reclaim)
+    file.handle = call.store.handles().make(opened->object.fd(), file.id, entry->type).value_or(file.handle);
   call.reply.set_body(*entry);
   if (body->flags & wire::kOpenWithContent) add_content(call, *entry);
   return {};

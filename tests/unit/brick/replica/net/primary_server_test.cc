@@ -146,7 +146,7 @@ TEST_F(PrimaryServer, Changes_WaitForTheLastSession_AndLocksOnlyForHolders) {
   start_server(grants_never_end());
   ASSERT_TRUE(early.connect() && early.heartbeat());
   EXPECT_TRUE(test::eventually([&] { return early.call(lock(early, file)).has_value(); }));
-  early.send(server::create_request("other"));
+  early.send({Op::kOpen, wire::OpenBody{file.object, O_RDWR | O_TRUNC, 0}});
   EXPECT_EQ(ETIMEDOUT, error_of(early.receive(kTicksMs)));
   ASSERT_TRUE(late.connect() && late.heartbeat());
   EXPECT_TRUE(early.receive());
