@@ -23,9 +23,11 @@ class Bounds(NamedTuple):
     attempts: int
     changes: int
     renames: int = 0
+    replicas: int = 0  # only of the views
 
     def __str__(self) -> str:
-        return " ".join(f"{name}={value}" for name, value in self._asdict().items())
+        return " ".join(f"{name}={value}" for name, value in self._asdict().items()
+                        if value or name not in self._field_defaults)
 
 
 class Plan(NamedTuple):
@@ -59,6 +61,16 @@ PLANS = {
         slow=[Bounds(1, 2, 1, 1), Bounds(2, 1, 1, 1)],
         # The change log dies with the mover, and each brick's own hold hides what it has yet to apply.
         unneeded="FORGET_CLAIMS APPLY_ALL_FIRST"),
+    "views": Plan(
+        quick={
+            Bounds(1, 1, 1, replicas=3): "COMMIT LEASE WAIT_FOR_ADDED WAIT_FOR_REMOVED HEAL_FIRST SUCCESSION DIRECTION "
+                                         "FENCE NEWEST_VIEW REFUSE_OLDER BOUND BOUND_AT_START MAJORITY JOINT "
+                                         "JOINT_LEASE SYNC_VIEW NEW_BOOT",
+            Bounds(1, 2, 0, replicas=3): "ONE_PROMISE SYNC_PROMISE",
+            Bounds(0, 2, 1, replicas=3): "ALONE_IS_QUORUM",
+            Bounds(0, 2, 2, replicas=2): "ONE_AT_A_TIME STORE_FIRST",
+        },
+        slow=[Bounds(1, 3, 2, replicas=2), Bounds(0, 1, 2, replicas=3), Bounds(1, 1, 1, replicas=4)]),
 }
 
 
@@ -70,7 +82,8 @@ class Verifier:
         self.hash_bits = 25 if optimize else 20
         for source in MODELS.glob("*.pml"):
             shutil.copy(source, work)
-        text = (MODELS / "attempt_state.pml").read_text() + (MODELS / f"{model}.pml").read_text()
+        text = (MODELS / f"{model}.pml").read_text()
+        text += "".join((MODELS / name).read_text() for name in re.findall(r'^#include "(.+)"', text, re.MULTILINE))
         self.rules = dict(re.findall(r"^#define RULE_(\w+) (\d+)", text, re.MULTILINE))
         subprocess.run(["spin", "-a", f"{model}.pml"], cwd=work, check=True)
         subprocess.run(["gcc", "-O2" if optimize else "-Og", "-w", "-DSAFETY", "-DNOREDUCE", "-DNOFAIR",
@@ -131,12 +144,14 @@ def main() -> int:
     parser.add_argument("model", choices=PLANS)
     mode = parser.add_mutually_exclusive_group()
     mode.add_argument("--slow", action="store_true", help="check the larger bounds instead")
-    mode.add_argument("--bounds", type=parse_bounds, metavar="FAULTS,ATTEMPTS,CHANGES[,RENAMES]",
+    mode.add_argument("--bounds", type=parse_bounds, metavar="FAULTS,ATTEMPTS,CHANGES[,RENAMES[,REPLICAS]]",
                       help="search once, and print the counterexample if there is one")
     parser.add_argument("--without", metavar="RULE", help="with --bounds: take this rule out")
     options = parser.parse_args()
     if options.without and not options.bounds:
         parser.error("--without needs --bounds")
+    if options.model == "views" and options.bounds and not 1 <= options.bounds.replicas <= 4:
+        parser.error("the views need 1 to 4 REPLICAS")
     if not shutil.which("spin"):
         sys.exit("spin is missing: run tools/install-deps")
     plan = PLANS[options.model]

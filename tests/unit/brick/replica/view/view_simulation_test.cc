@@ -125,10 +125,12 @@ void repair_node(SimulatedSet& set, int node) {
   set.start(node);
 }
 
-void inject_fault(SimulatedSet& set, AbstractData& data) {
+constexpr int kFaultKinds = 14;
+
+void inject_fault(SimulatedSet& set, AbstractData& data, int kind) {
   const int other = set.pick(set.size());
   const int node = set.primary() != SimulatedSet::kNobody && set.pick(2) == 0 ? set.primary() : set.pick(set.size());
-  switch (set.pick(22)) {
+  switch (kind) {
     case 0: set.end(node); break;
     case 1:
       set.end(node, set.pick(2) == 0 ? Condition::kExact : Condition::kInexact);
@@ -149,13 +151,18 @@ void inject_fault(SimulatedSet& set, AbstractData& data) {
       set.network().delay_max_ms = 1 << set.pick(10);
       break;
     case 10:
-    case 11:
       if (set.is_running(node)) set.resign(node, set.pick(set.size() + 1) - 1);
       break;
+    case 11: change_voters_at_random(set, node); break;
     case 12:
-    case 13:
-    case 14: change_voters_at_random(set, node); break;
-    default: repair_node(set, other);
+      change_voters_at_random(set, node);
+      set.run(set.pick(100));
+      set.isolate(node);
+      break;
+    default:
+      set.isolate(node);
+      set.end(other);
+      set.start(other);
   }
 }
 
@@ -168,9 +175,13 @@ void simulate(uint64_t seed) {
   AbstractData data(set, std::max(2, size - set.pick(2)));
   for (int node = 0; node < size; ++node) set[node].clock_percent = 90 + set.pick(21);
   set.start_all();
-  const int steps_per_fault = 2 + set.pick(12);
+  // With all kinds of faults at once, the set would seldom have a primary to lose.
+  std::vector<int> kinds(2 + set.pick(6));
+  for (int& kind : kinds) kind = set.pick(kFaultKinds);
+  const int steps_per_fault = 3 + set.pick(30);
   while (set.now_ms() < 60000 && !testing::Test::HasFailure()) {
-    if (set.pick(steps_per_fault) == 0) inject_fault(set, data);
+    if (set.pick(steps_per_fault) == 0) inject_fault(set, data, kinds[set.pick(static_cast<int>(kinds.size()))]);
+    if (set.pick(steps_per_fault) == 0) repair_node(set, set.pick(size));
     set.run(kStepMs);
     data.step();
   }
@@ -192,7 +203,7 @@ void simulate_seeds(uint64_t count) {
   for (uint64_t i = 0; i < count && !testing::Test::HasFailure(); ++i) simulate(first + i);
 }
 
-TEST(ViewSimulation, RandomFaults_OneLeaseAndNoLoss_AndTheSetRecovers) { simulate_seeds(18); }
+TEST(ViewSimulation, RandomFaults_OneLeaseAndNoLoss_AndTheSetRecovers) { simulate_seeds(30); }
 TEST(ViewSimulationSlow, RandomFaults_OneLeaseAndNoLoss_AndTheSetRecovers) { simulate_seeds(600); }
 
 }  // namespace
