@@ -26,8 +26,11 @@ constexpr uint32_t kReplicatedFlags =
 
 bool is_file_or_directory(mode_t mode) { return S_ISREG(mode) || S_ISDIR(mode); }
 
-// Both hold a checksum of the inode's number.
-bool is_local_xattr(std::string_view name) { return name == kXattrKey || name == "security.evm"; }
+// The first two hold a checksum of the inode's number. The others are second names that XFS lists for the ACLs.
+bool is_local_xattr(std::string_view name) {
+  return name == kXattrKey || name == "security.evm" || name == "trusted.SGI_ACL_FILE" ||
+         name == "trusted.SGI_ACL_DEFAULT";
+}
 
 Result<uint32_t> read_all_flags(int fd) {
   int flags = 0;

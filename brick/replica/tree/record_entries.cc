@@ -70,8 +70,11 @@ bool is_current(Recorder& recorder, const EntryPlace& place, const Occupant& occ
 
 // Returns `cause`. Only the directory's new mtime remains.
 tl::unexpected<Error> undo_create(RecordedChange& change, const EntryPlace& place, Error cause) {
-  if (::unlinkat(place.dir.fd, place.name, 0) != 0 && ::unlinkat(place.dir.fd, place.name, AT_REMOVEDIR) != 0)
-    return change.diverged(cause);
+  const auto removed = while_unprotected(place.dir.fd, [&] {
+    const int done = ::unlinkat(place.dir.fd, place.name, 0);
+    return call_result(done != 0 && errno == EISDIR ? ::unlinkat(place.dir.fd, place.name, AT_REMOVEDIR) : done);
+  });
+  if (!removed) return change.diverged(removed.error());
   const auto recorded = change.record({.op = TreeUpdate::Op::kSetStat}, {place.dir});
   return recorded ? change.failed(cause) : fail(cause);
 }

@@ -1,0 +1,50 @@
+#include "brick/replica/tree/update_codec.h"
+
+#include <gtest/gtest.h>
+
+#include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/key_map.h"
+
+namespace voldfs::replica {
+namespace {
+
+TEST(UpdateCodec, Allocate_HasItsDocumentedBytesAndNoOtherLength) {
+  const PostImage image{{4, 5}, {6, 7, 8, 9, 10, 11, {12, 13}, {14, 15}}};
+  auto bytes =
+      encode_update_head({.op = TreeUpdate::Op::kAllocate, .argument = 1, .offset = 2, .size = 3, .inodes = {image}});
+  const std::vector<uint64_t> words{0x1'0000'010d, 2, 3, 4, 5, 0x7'0000'0006, 0x9'0000'0008, 10, 11, 12, 13, 14, 15};
+  EXPECT_TRUE(std::ranges::equal(bytes, std::as_bytes(std::span(words))));
+  EXPECT_EQ(encode_update_head(decode_update(bytes).value()), bytes);
+  for (size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(decode_update(std::span(bytes).first(size)));
+  bytes.emplace_back();
+  EXPECT_FALSE(decode_update(bytes));
+}
+
+TEST(UpdateCodec, UpdateThatLeavesTheTreeOrLacksAPart_IsRefused) {
+  using enum TreeUpdate::Op;
+  const auto decodes = [](TreeUpdate::Op op, const std::string& name) {
+    return decode_update(encode_update_head({.op = op, .inodes = {{store::kDotKey}}, .name = name})).has_value();
+  };
+  EXPECT_TRUE(decodes(kUnlink, "settled"));
+  for (const char* name : {"", "..", "tmp/x", "secret", "replica"}) EXPECT_FALSE(decodes(kUnlink, name)) << name;
+  EXPECT_FALSE(decodes(kLink, "settled"));
+  EXPECT_FALSE(decodes(kRemoveXattr, kXattrKey));
+  EXPECT_FALSE(decodes(TreeUpdate::Op{99}, ""));
+}
+
+TEST(ItemCodec, List_DecodesOnlyAtTheEndsOfValidItems) {
+  const std::vector<Item> items{{Item::Kind::kEntry, {1, 2}, "ab"},
+                                {Item::Kind::kAttributes, {3, 4}},
+                                {Item::Kind::kData, {5, 6}, {}, 7, Item::kToEnd}};
+  std::vector<std::byte> bytes;
+  encode_items(items, bytes);
+  ASSERT_EQ(bytes.size(), 70U);
+  EXPECT_EQ(decode_items(bytes).value(), items);
+  for (size_t size = 1; size < bytes.size(); ++size)
+    EXPECT_EQ(decode_items(std::span(bytes).first(size)).has_value(), size == 20 || size == 37) << size;
+  bytes[19] = std::byte{'/'};
+  EXPECT_FALSE(decode_items(bytes));
+}
+
+}  // namespace
+}  // namespace voldfs::replica
