@@ -16,7 +16,7 @@ ALLOWED = {
     "store/disk/brick_directory.cc": "ftruncate openat pwrite",  # lock
     "store/disk/keyring_files.cc": "unlinkat",
     "store/disk/reserve.cc": "fallocate fsync ftruncate mkdirat mknodat openat unlinkat",
-    "store/disk/service_record.cc": "fsync ftruncate pwrite syncfs utimensat",  # state
+    "store/disk/service_record.cc": "fsync ftruncate pwrite syncfs unlinkat utimensat",  # state, and on a plain brick
     "store/store_init.cc": "futimens mkdirat unlinkat utimensat",  # before the brick is a replica
     "store/tables/damage_watch.cc": "msync",  # changed
 }

@@ -21,7 +21,7 @@ struct Item {
 
   Kind kind = Kind::kAttributes;
   InodeKey inode;
-  std::string name{};
+  std::string name{};  // empty with kEntry: all entries
   uint64_t begin = 0, end = 0;
 
   auto operator<=>(const Item&) const = default;

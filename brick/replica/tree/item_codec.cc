@@ -12,7 +12,8 @@ bool take_item(std::span<const std::byte>& in, Item& item) {
   uint8_t name_size = 0;
   switch (item.kind) {
     case Item::Kind::kEntry:
-      return encoding::take(in, name_size) && encoding::take_text(in, name_size, item.name) && is_entry_name(item.name);
+      return encoding::take(in, name_size) && encoding::take_text(in, name_size, item.name) &&
+             (item.name.empty() || is_entry_name(item.name));
     case Item::Kind::kAttributes: return true;
     case Item::Kind::kData:
       return encoding::take(in, item.begin) && encoding::take(in, item.end) && item.begin <= item.end;

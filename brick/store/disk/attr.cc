@@ -14,6 +14,15 @@ namespace voldfs::store {
 
 namespace {
 
+// A former secondary has its mtimes from the primary's clock, and its ctimes from its own. If that was a little behind,
+// a directory's mtime would pass for one that a user has set ahead (wire::is_set_ahead).
+void hide_clock_skew(struct statx& seen) {
+  constexpr int64_t kSkewMax_s = 2;
+  const statx_timestamp &mtime = seen.stx_mtime, &ctime = seen.stx_ctime;
+  const bool is_ahead = mtime.tv_sec != ctime.tv_sec ? mtime.tv_sec > ctime.tv_sec : mtime.tv_nsec > ctime.tv_nsec;
+  if (is_ahead && mtime.tv_sec - ctime.tv_sec <= kSkewMax_s) seen.stx_ctime = mtime;
+}
+
 Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
   struct statx s;
   for (;;) {
@@ -21,6 +30,7 @@ Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
     if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
       return fail_errno();
     if (!KeepTimes::correct(s, ended)) continue;
+    if (S_ISDIR(s.stx_mode) && disk().is_replicated()) hide_clock_skew(s);
     apply_kept_ctime(fd, name, s);
     return wire::to_attr(s);
   }

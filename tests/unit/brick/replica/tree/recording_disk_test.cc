@@ -6,10 +6,12 @@
 #include <thread>
 
 #include "brick/replica/tree/applier.h"
+#include "brick/store/disk/attr.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/wire/status.h"
+#include "brick/wire/statx.h"
 #include "tests/lib/failing_call.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/tree/random_changes.h"
@@ -210,6 +212,15 @@ TEST_F(RecordingDiskTest, Handles_AreValidOnEveryReplicaAndStaleOnAPlainBrick) {
   const store::DiskScope plain(nullptr);
   EXPECT_EQ(errno_of(here.open(keyed, O_RDONLY)), wire::kStaleHandle);
   EXPECT_EQ(errno_of(here.open_index_text("key:0:1", O_RDONLY)), ESTALE);
+}
+
+TEST_F(RecordingDiskTest, MtimeFromAClockThatIsALittleAhead_DoesNotCountAsSetByAUser) {
+  const store::DiskScope scope(&disk);
+  for (const time_t ahead_s : {1, 3600}) {
+    const std::array<timespec, 2> times{{{0, UTIME_OMIT}, {::time(nullptr) + ahead_s, 0}}};
+    ASSERT_EQ(::futimens(primary.root(), times.data()), 0);
+    EXPECT_EQ(wire::is_set_ahead(store::get_attr(primary.root()).value()), ahead_s == 3600);
+  }
 }
 
 class RecordingDiskSlow : public testing::TestWithParam<const char*> {};
