@@ -22,12 +22,12 @@ Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntr
 Id voter_in(const Json& directory) { return Id::parse(text_in(directory, "voter")).value_or(Id{}); }
 
 // The rest of a sentence about a plain brick that cannot become a replica now. Empty: it can.
-std::string conversion_obstacle(const Volume& volume, const Id& brick, const Json& live, const Json& directory) {
+std::string conversion_obstacle(const Volume& volume, const Json& live, const Json& directory) {
   if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
   if (!voter_in(directory).is_none())
     return "is still a replica of its former set. Let it start as a plain brick first.";
   if (!volume.map.started) return "";
-  if (member_of(live, "online") != true || !volume.ready.contains(brick)) return "does not answer. Bring it up.";
+  if (member_of(live, "online") != true) return "does not answer. Bring it up.";
   if (member_of(live, "adopting") == true) return "is still adopting its files. Try again later.";
   if (count_in(live, "pinned_files").value_or(0) != 0)
     return "has files that a mount on its server writes directly, past any replica. Unmount the volume there.";
@@ -67,7 +67,7 @@ Explained<void> ReplicaPlanner::check_conversion(const Draft& draft) const {
   const auto directories = bricks_.describe(draft.state, draft.volume, plain);
   for (const BrickInstance& brick : plain) {
     const std::string obstacle =
-        conversion_obstacle(draft.volume, brick.id, serving_entry(brick, draft.live), directories.at(brick.id));
+        conversion_obstacle(draft.volume, serving_entry(brick, draft.live), directories.at(brick.id));
     if (!obstacle.empty()) return explain(fmt::format("Nothing was changed: brick {} {}", name_of(brick), obstacle));
   }
   return {};

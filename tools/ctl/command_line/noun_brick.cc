@@ -11,6 +11,7 @@
 #include "tools/ctl/command.h"
 #include "tools/ctl/glusterfs_brick.h"
 #include "tools/ctl/progress.h"
+#include "tools/ctl/replica_init.h"
 #include "tools/ctl/volume_root.h"
 
 // voldctl brick: brick directories of this machine.
@@ -18,7 +19,8 @@ namespace voldfs::ctl {
 namespace {
 
 struct InitArguments {
-  std::string path, map, brick;
+  std::string path, map, brick, replica;
+  bool first_replica = false;
 };
 
 Explained<Report> init(const InitArguments& arguments) {
@@ -32,6 +34,12 @@ Explained<Report> init(const InitArguments& arguments) {
       return explain("\"" + arguments.brick + "\" is not a brick's id: 32 hexadecimal digits, see `voldctl map show`.");
     options.brick = *id;
   }
+  if (!arguments.replica.empty()) {
+    options.replica = Id::parse(arguments.replica).value_or(Id{});
+    if (options.replica.is_none())
+      return explain(quote_for_message(arguments.replica) + " is not a replica's id: see `voldctl map show`.");
+  }
+  if (arguments.first_replica || names_replica(options)) return init_replica(options, arguments.first_replica);
   // An empty brick of a volume that has files is one whose disk is lost.
   const bool is_new = !std::filesystem::exists(options.path + "/.voldfs/brick.json") && !holds_files(options.path);
   Explained<FoundRoot> found;
@@ -131,6 +139,9 @@ void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<con
       ->type_name("FILE");
   verb->add_option("--brick", arguments->brick, "Id of the brick in the map (default: the one with this path)")
       ->type_name("ID");
+  verb->add_option("--replica", arguments->replica, "Id of the replica in the map (default: the one with this path)")
+      ->type_name("ID");
+  verb->add_flag("--first-replica", arguments->first_replica, "Begin a new replica set with this directory");
   verb->callback([&chosen, arguments] { chosen.action = [=] { return init(*arguments); }; });
 
   const auto which = std::make_shared<std::string>();

@@ -125,6 +125,18 @@ TEST_F(GlusterfsBrick, FileWithoutAName_IsKept) {
   EXPECT_EQ("data", content);
 }
 
+TEST_F(GlusterfsBrick, HealedReplica_IsCleaned_ButNotAnArbiter) {
+  const std::string file = brick_ + "/dir/file", healed(12, '\0');
+  ASSERT_EQ(::lsetxattr(file.c_str(), "trusted.afr.dirty", healed.data(), healed.size(), 0), 0);
+  for (const auto& entry : fs::recursive_directory_iterator(brick_)) {
+    if (fs::is_regular_file(entry.symlink_status())) fs::resize_file(entry, 0);
+  }
+  EXPECT_THAT(refusal(), HasSubstr("arbiter"));
+  fs::resize_file(file, 1);
+  EXPECT_TRUE(remove_glusterfs(brick_).value().is_replica);
+  EXPECT_LT(::lgetxattr(file.c_str(), "trusted.afr.dirty", nullptr, 0), 0);
+}
+
 TEST_F(GlusterfsBrick, NotOneWholeCopyOfEachFile_IsRefusedAndStaysAsItIs) {
   for (const char* attribute : {"trusted.afr.dirty", "trusted.ec.size", "trusted.glusterfs.shard.block-size"}) {
     set(brick_ + "/dir/file", attribute);

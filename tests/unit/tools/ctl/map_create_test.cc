@@ -40,6 +40,22 @@ TEST_F(MapCreate, Ports_LowestFreeOfEachHost) {
   EXPECT_EQ(map->bricks[3].port, 24200);
 }
 
+TEST_F(MapCreate, Replicas_FormSetsWithSpreadPrimaries) {
+  NewVolume volume = volume_of({});
+  volume.shape = {2, 1};
+  for (const char* path : {"/a", "/b"}) {
+    for (const char* host : {"127.0.0.2", "127.0.0.3", "127.0.0.4"}) volume.bricks.push_back({host, path, 0});
+  }
+  const auto map = make_map(volume);
+  ASSERT_TRUE(map) << map.error();
+  ASSERT_EQ(map->bricks.size(), 2U);
+  EXPECT_EQ(map->bricks[1].host, "127.0.0.3");
+  EXPECT_TRUE(map->bricks[1].replicas.at(2).is_witness);
+  EXPECT_EQ(dht::ReplicaShape::of(*map), volume.shape);
+  volume.bricks.pop_back();
+  EXPECT_FALSE(make_map(volume));
+}
+
 TEST_F(MapCreate, NoPortLeft_Refused) {
   NewVolume volume = volume_of({{"127.0.0.2", "/a", 0}, {"127.0.0.2", "/b", 0}});
   volume.port_base = 65535;
