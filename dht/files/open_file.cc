@@ -99,6 +99,10 @@ Result<uint32_t> OpenFile::reclaim_at(const Address& at, const Caller& caller) {
   if (!reply) return fail(reply.error());
   const auto entry = reply->body<wire::EntryBody>();
   if (!entry) return fail(entry.error());
+  // A brick that has gained replicas gives a new handle, which is also valid at its next primary.
+  const wire::Handle& handle = entry->object.handle;
+  if (handle.size != 0 && handle.type != at.object.handle.type && node_->location().brick == at.brick)
+    node_->set_location({at.brick, handle});
   durability_->note_brick(at.brick, rpc_.last_verifier(durability_->brick()));
   durability_->note(reply->header.verifier, false);
   return entry->open;

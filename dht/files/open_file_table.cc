@@ -107,7 +107,10 @@ void OpenFileTable::follow_later(const wire::Link& copy) {
 }
 
 Result<void> OpenFileTable::find_again(OpenFile& file, const Caller& caller) {
-  if (!topology_.map()->task) return fail(ESTALE);
+  // A handle changes when its file moves, or when its brick gains or loses replicas.
+  const auto map = topology_.map();
+  const BrickEntry* brick = map->brick(file.brick());
+  if (!map->task && (brick == nullptr || brick->set_version == 0)) return fail(ESTALE);
   if (auto found = relocate_(file.node(), caller); !found) return found;
   const Location location = file.node()->location();
   if (location.brick == file.brick()) return file.reopen(caller);
