@@ -102,3 +102,40 @@ tests:
         eval_time: 2m
         exp_samples:
           - {labels: '{alertname="VoldfsQuorumLost",job="voldfs"}', value: 1}
+
+  - name: Replica sets that are down, degraded, and out of one node's reach
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_set_serving{ordinal="1"}', values: 0+0x20}
+      - {series: 'voldfs_cluster_set_in_sync{ordinal="1"}', values: 0+0x20}
+      - {series: 'voldfs_cluster_set_data_replicas{ordinal="1"}', values: 3+0x20}
+      - {series: 'voldfs_cluster_set_in_sync{ordinal="2"}', values: 2+0x20}
+      - {series: 'voldfs_cluster_set_data_replicas{ordinal="2"}', values: 3+0x20}
+      - {series: 'voldfs_cluster_set_serving{ordinal="3",instance="1"}', values: 0+0x20}
+      - {series: 'voldfs_cluster_set_serving{ordinal="3",instance="2"}', values: 1+0x20}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing",ordinal="2"}', eval_time: 14m, exp_samples: []}
+      - expr: count by (alertname, ordinal) (ALERTS{alertstate="firing"})
+        eval_time: 16m
+        exp_samples:
+          - {labels: '{alertname="VoldfsReplicaSetDown",ordinal="1"}', value: 1}
+          - {labels: '{alertname="VoldfsReplicaSetDegraded",ordinal="2"}', value: 1}
+
+  - name: What replicas report of their set
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_info{brick="a",volume="vol",ordinal="1"}', values: 1+0x9}
+      - {series: 'voldfs_cluster_brick_info{brick="b",volume="vol",ordinal="2"}', values: 1+0x9}
+      - {series: 'voldfs_replica_heal_failing{brick="a",volume="id"}', values: 1+0x9}
+      - {series: 'voldfs_replica_heal_failing{brick="b",volume="id"}', values: 0+0x9}
+      - {series: 'voldfs_replica_verification_differences{brick="b",volume="id"}', values: 0 0 2+0x7}
+      - {series: 'voldfs_replica_elections_total{brick="a",replica="x"}', values: 0+1x9}
+      - {series: 'voldfs_replica_elections_total{brick="b",replica="y"}', values: 0 1+0x8}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 1m, exp_samples: []}
+      - expr: count by (alertname, ordinal) (ALERTS{alertstate="firing",volume="vol"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="VoldfsHealFailing",ordinal="1"}', value: 1}
+          - {labels: '{alertname="VoldfsPrimaryFlapping",ordinal="1"}', value: 1}
+          - {labels: '{alertname="VoldfsReplicasDiffer",ordinal="2"}', value: 1}

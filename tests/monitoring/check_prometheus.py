@@ -84,10 +84,16 @@ def every_query_of_grafana_has_data(cluster, prometheus):
         expect(selector, choices, {GRAFANA_VARIABLES["$" + variable["name"]]})
     joined = prometheus.query(re.search(r".* group_left .*", (SOURCE / "docs/monitoring.md").read_text())[0])
     expect("the manual's join", {each["volume"] for each in joined}, {"vol"})
+    copies = (f"{node.address}:{cluster.work}/copy{number}" for number, node in enumerate(cluster.nodes))
+    cluster.change("volume", "create", "copies", "replica", "3", *copies, "force")
+    cluster.change("volume", "start", "copies")
     with cluster.traffic():
         for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
             query, legend = target["expr"], set(re.findall(r"{{(\w+)}}", target["legendFormat"]))
+            if re.search("voldfs_(replica|cluster_set)_", query):
+                query = query.replace("$volume", "copies")
             await_value(query, lambda: {legend <= set(each) for each in prometheus.query(query)}, {True})
+    cluster.change("volume", "stop", "copies")
 
 
 def uncommitted_removal_is_noticed(cluster, prometheus):

@@ -52,7 +52,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is down.
-          description: Its files cannot be used. voldctl volume status and the log of the brick give the reason.
+          description: Without replicas, its files cannot be used. voldctl volume status and its log give the reason.
 
       - alert: VoldfsDiskFaulty
         expr: max by (job, volume, host, path) (voldfs_cluster_brick_disk_faulty) == 1
@@ -109,6 +109,60 @@ groups:
           summary: >-
             Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is full and uses its reserve.
           description: When the reserve runs out, new names that hash to this brick fail. Remove files from it.
+
+  - name: voldfs-replicas
+    rules:
+      - alert: VoldfsReplicaSetDown
+        expr: |
+          max by (job, volume, ordinal) (voldfs_cluster_set_serving) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} does not serve.
+          description: Its files cannot be used. Bring its replicas back; voldctl volume heal VOLUME info lists them.
+
+      - alert: VoldfsReplicaSetDegraded
+        expr: |
+          max by (job, volume, ordinal) (voldfs_cluster_set_in_sync > 0)
+          < max by (job, volume, ordinal) (voldfs_cluster_set_data_replicas)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} has too few copies in sync.
+          description: Stop no other server. voldctl volume heal VOLUME info shows the progress of the heal.
+
+      - alert: VoldfsHealFailing
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) voldfs_replica_heal_failing > 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A heal in set {{ $labels.ordinal }} of volume {{ $labels.volume }} keeps failing.
+          description: voldctl volume heal VOLUME info gives the error.
+
+      - alert: VoldfsReplicasDiffer
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) voldfs_replica_verification_differences > 0
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: The copies in set {{ $labels.ordinal }} of volume {{ $labels.volume }} differ.
+          description: voldctl volume heal VOLUME info names the files. Choose a copy with verify source BRICK.
+
+      - alert: VoldfsPrimaryFlapping
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) sum by (job, brick) (
+              max by (job, brick, replica) (increase(voldfs_replica_elections_total[15m]))
+            ) > 5
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: The primary of set {{ $labels.ordinal }} of volume {{ $labels.volume }} keeps changing.
+          description: Each change pauses the clients. Check the network, the disks and the replicas' logs.
 
   - name: voldfs-tasks
     rules:

@@ -50,7 +50,10 @@ Explained<Json> Collector::poll_overview() {
   if (!reading) return explain(reading.error());
   Json overview = overview_of(*reading);
   Json health = Json::array({reading->quorum, overview.at("nodes")});
-  for (const Json& brick : overview.at("bricks")) health.push_back(brick.at("state"));
+  for (const Json& brick : overview.at("bricks")) {
+    health.push_back(brick.at("state"));
+    if (brick.contains("replica")) health.push_back(brick.at("replica").at("joined"));
+  }
   for (const Json& task : overview.at("tasks")) health.push_back(task.at("state"));
   if (!health_.is_null() && health != health_) doctor_.refresh();
   health_ = std::move(health);

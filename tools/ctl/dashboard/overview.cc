@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/cluster/volume_text.h"
 
@@ -36,18 +37,30 @@ const char* brick_state_word(const Json& live, bool is_started) {
   return live.empty() || is_unsure(live) ? "silent" : "down";
 }
 
-Json overview_of_brick(const std::string& volume, bool is_started, const Json& entry, const Json& live) {
+// `entry` is an instance of `whole`.
+Json overview_of_brick(const std::string& volume, bool is_started, const Json& whole, const Json& entry,
+                       const Json& live) {
   Json brick = {{"id", entry.at("id")},
                 {"volume", volume},
                 {"host", entry.at("node")},
                 {"path", entry.at("path")},
-                {"leaving", entry.value("state", "") == "leaving"},
+                {"leaving", whole.value("state", "") == "leaving" || entry.value("leaving", false)},
                 {"state", brick_state_word(live, is_started)},
                 {"trouble", live.value("trouble", "")},
                 {"device", live.value("file_system", Json::object()).value("device", "")}};
   for (const char* key : {"total_bytes", "free_bytes", "total_inodes", "free_inodes"})
     brick[key] = live.value(key, uint64_t{0});
   return brick;
+}
+
+Json overview_of_replica(const Json& whole, const Json& replica, const Json& answers) {
+  const mgmt::ReplicaReport primary = mgmt::SetStatus::of(instance_ids(whole), answers).primary;
+  const bool is_arbiter = replica.value("witness", false);
+  return {{"set", whole.at("id")},
+          {"set_serves", primary.serves},
+          {"arbiter", is_arbiter},
+          {"joined", (is_arbiter ? primary.voters : primary.in_sync).contains(instance_id(replica))},
+          {"role", role_text(whole, replica, answers)}};
 }
 
 // A client has a session with each brick. Its entry is from the first session that uses the network, if one does.
@@ -87,11 +100,13 @@ Json overview_of(const Reading& reading) {
     const bool is_started = volume.at("started");
     overview["volumes"].push_back({{"name", name}, {"started", is_started}});
     std::map<std::string, Json> clients;
-    for (const Json& entry : volume.at("map").at("bricks")) {
-      if (is_gone(entry)) continue;
-      const Json live = answers.value(entry.at("id").get<std::string>(), Json::object());
-      overview["bricks"].push_back(overview_of_brick(name, is_started, entry, live));
-      if (live.contains("clients")) merge_sessions(name, live.at("clients"), clients);
+    for (const Json& whole : volume.at("map").at("bricks")) {
+      for (const Json& entry : instances_of(whole)) {
+        const Json live = answers.value(entry.at("id").get<std::string>(), Json::object());
+        Json& brick = overview["bricks"].emplace_back(overview_of_brick(name, is_started, whole, entry, live));
+        if (is_started && whole.contains("replicas")) brick["replica"] = overview_of_replica(whole, entry, answers);
+        if (live.contains("clients")) merge_sessions(name, live.at("clients"), clients);
+      }
     }
     for (auto& [id, client] : clients) overview["clients"].push_back(std::move(client));
     if (const auto task = task_of(volume, answers)) overview["tasks"].push_back(overview_of_task(name, *task));

@@ -10,8 +10,10 @@ const TONES = {
   'error': 'bad', 'warning': 'warn',
 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;  // events give the names too
-const BAD_EVENTS = ['brick.down', 'brick.disk-failed', 'peer.silent', 'quorum.lost'];
-const GOOD_EVENTS = ['brick.up', 'brick.disk-ok', 'peer.answers', 'quorum.regained', 'volume.task-completed'];
+const BAD_EVENTS = ['brick.down', 'brick.disk-failed', 'peer.silent', 'quorum.lost', 'replica.degraded',
+  'replica.heal-failing', 'replica.differences'];
+const GOOD_EVENTS = ['brick.up', 'brick.disk-ok', 'peer.answers', 'quorum.regained', 'volume.task-completed',
+  'replica.healed'];
 
 /** @param {keyof typeof TONES} state */
 const stateBadge = (state) => badge({text: state, tone: TONES[state]});

@@ -22,12 +22,29 @@ const isNearlyFull = (brick) => Math.max(spaceUsed(brick) || 0, inodesUsed(brick
 /** @param {Brick} brick a device such as "tmpfs" names no single file system */
 const fileSystemOf = (brick) => brick.device.startsWith('/') ? `${brick.host}:${brick.device}` : brick.id;
 
+/** @param {Brick} brick */
+const isOutOfSync = ({state, replica}) => state === 'up' && replica?.set_serves === true && !replica.joined;
+
+/** @param {Brick} brick */
+const isServed = (brick) => brick.replica ? brick.replica.set_serves : isOnline(brick);
+
+/**
+ * Keeps the fullest copy of each replica set, because that one limits it.
+ * @param {Brick[]} bricks
+ */
+function oneCopyEach(bricks) {
+  const copies = bricks.filter((brick) => isOnline(brick) && !brick.replica?.arbiter);
+  copies.sort((a, b) => b.free_bytes - a.free_bytes);
+  return [...new Map(copies.map((brick) => [brick.replica?.set ?? brick.id, brick])).values()];
+}
+
 /**
  * Counts each file system once. Bricks on one device with different sizes have quotas of their own.
  * @type {(bricks: Brick[]) => Space}
  */
 export function spaceOf(bricks) {
-  const distinct = [...new Map(bricks.map((brick) => [`${fileSystemOf(brick)} ${brick.total_bytes}`, brick])).values()];
+  const copies = oneCopyEach(bricks);
+  const distinct = [...new Map(copies.map((brick) => [`${fileSystemOf(brick)} ${brick.total_bytes}`, brick])).values()];
   return {
     total_bytes: distinct.reduce((sum, brick) => sum + brick.total_bytes, 0),
     free_bytes: distinct.reduce((sum, brick) => sum + brick.free_bytes, 0),
@@ -39,14 +56,17 @@ export function brickHealth(brick) {
   if (brick.state === 'stopped') return {text: 'stopped', tone: 'idle'};
   if (brick.state !== 'up') return {text: brick.state, tone: 'bad'};
   if (brick.leaving) return {text: 'leaving', tone: 'accent'};
+  if (!isServed(brick)) return {text: 'not serving', tone: 'bad'};
+  if (isOutOfSync(brick)) return {text: 'out of sync', tone: 'warn'};
   return isNearlyFull(brick) ? {text: 'nearly full', tone: 'warn'} : {text: 'up', tone: 'good'};
 }
 
 /** @type {(volume: Volume & {bricks: Brick[]}) => Verdict} */
 export function volumeHealth({started, bricks}) {
   if (!started) return {text: 'stopped', tone: 'idle'};
-  if (bricks.every((brick) => brick.state === 'up')) return {text: 'up', tone: 'good'};
-  return {text: bricks.some(isOnline) ? 'degraded' : 'down', tone: 'bad'};
+  if (!bricks.every(isServed)) return {text: bricks.some(isServed) ? 'degraded' : 'down', tone: 'bad'};
+  if (bricks.every((brick) => brick.state === 'up' && !isOutOfSync(brick))) return {text: 'up', tone: 'good'};
+  return {text: 'degraded', tone: bricks.every((brick) => brick.replica) ? 'warn' : 'bad'};
 }
 
 /**
@@ -64,6 +84,9 @@ export function clusterHealth({about, nodes, bricks}, findings) {
   add(bricks.filter((brick) => brick.state === 'down'), 'brick', 'down', 'bad');
   add(bricks.filter((brick) => brick.state === 'silent'), 'brick', 'silent', 'bad');
   add(bricks.filter((brick) => brick.state === 'faulty'), 'disk', 'faulty', 'bad');
+  const setsDown = new Set(bricks.flatMap(({replica}) => replica && !replica.set_serves ? [replica.set] : []));
+  add([...setsDown], 'replica set', 'down', 'bad');
+  add(bricks.filter(isOutOfSync), 'replica', 'out of sync', 'warn');
   if (about.from_files) faults.push({text: 'No voldmgmt', tone: 'warn'});
   else if (!about.quorum) faults.push({text: 'No quorum', tone: 'bad'});
   add(bricks.filter(isNearlyFull), 'brick', 'nearly full', 'warn');

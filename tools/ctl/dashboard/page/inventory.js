@@ -43,7 +43,8 @@ const VOLUME_COLUMNS = [
 const nameOf = (brick) => `${brick.host}:${brick.path}`;
 
 /** @param {Brick} brick */
-const nameAndTrouble = (brick) => element('div', nameOf(brick), element('div.muted', brick.trouble));
+const nameAndTrouble = (brick) =>
+  element('div', nameOf(brick), element('div.muted', brick.trouble || brick.replica?.role || ''));
 
 /** @type {Column<Brick & Rates>[]} */
 const BRICK_COLUMNS = [

@@ -30,7 +30,11 @@ interface ClusterEvent { time: string; node: string; type: string; data: Record<
 /** The totals are 0 if they are not known. */
 interface Space { total_bytes: number; free_bytes: number }
 
+/** `joined`: it is in sync, or as an arbiter has its vote. */
+interface Replica { set: string; set_serves: boolean; arbiter: boolean; joined: boolean; role: string }
+
 interface Brick extends Space {
+  replica?: Replica;
   id: string; volume: string; host: string; path: string;
   state: 'up' | 'faulty' | 'down' | 'silent' | 'stopped';
   leaving: boolean; trouble: string; device: string;
