@@ -28,7 +28,7 @@ def check_missing_features(node):
         ("volume quota vol enable", 2, "no quotas"),
         ("volume heal vol info", 234, "nothing to heal"),
         ("volume geo-replication status", 2, "no geo-replication"),
-        ("volume create r replica 2 node1:/srv/r node2:/srv/r", 0, "`replica`"),
+        ("volume create r disperse 2 node1:/srv/r node2:/srv/r", 0, "`disperse`"),
         ("volume create r transport rdma node1:/srv/r", 0, "only the transport tcp"),
         ("volume status vol mem", 0, "no status of mem"),
         ("volume set all cluster.brick-multiplex on", 0, "Name a volume"),

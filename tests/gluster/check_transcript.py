@@ -1,5 +1,5 @@
 #!/usr/bin/env -S python3 -B
-"""check_transcript.py BUILD [--glusterfs|--record]: voldfs's `gluster` answers as transcript.txt says.
+"""check_transcript.py BUILD FILE [--glusterfs|--record]: voldfs's `gluster` answers as the transcript FILE says.
 
 With --glusterfs, GlusterFS itself must answer so. With --record, its answers are written to the file.
 
@@ -20,12 +20,12 @@ from xml.etree import ElementTree
 
 import nodes
 
-TRANSCRIPT = Path(__file__).with_name("transcript.txt")
 DECLARATION = '<?xml version="1.0" encoding="UTF-8" standalone="yes"?>\n'
 UUID = r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 
 # What only one of the two prints. docs/glusterfs.md lists it.
-PRESET_OPTIONS = "storage.fips-mode-rchecksum|transport.address-family|nfs.disable"
+PRESET_OPTIONS = "storage.fips-mode-rchecksum|transport.address-family|nfs.disable|" \
+                 "cluster.granular-entry-heal|performance.client-io-threads|cluster.self-heal-daemon"
 OMITTED_LINES = rf"voldfs: |Welcome to gluster|({PRESET_OPTIONS}): | *(Block Size|No. of Reads|No. of Writes):"
 
 MEASURED_FIELDS = "TCP Port|Pid|File System|Device|Mount Options|Inode Size|Disk Space Free|Total Disk Space|" \
@@ -105,12 +105,12 @@ def play(script, build):
 
 
 def main():
-    if len(sys.argv) < 2 or sys.argv[2:] not in ([], ["--glusterfs"], ["--record"]):
+    if len(sys.argv) < 3 or sys.argv[3:] not in ([], ["--glusterfs"], ["--record"]):
         sys.exit(__doc__)
-    build, *mode = sys.argv[1:]
+    build, transcript, *mode = sys.argv[1:]
     if mode:
         nodes.install("glusterfs-server")
-    expected = TRANSCRIPT.read_text().splitlines()
+    expected = Path(transcript).read_text().splitlines()
     actual = []
     try:
         actual.extend(play([line for line in expected if not line.startswith(" ")], None if mode else build))
@@ -118,9 +118,9 @@ def main():
         print(*actual[-40:], sep="\n")
         raise
     if mode == ["--record"]:
-        TRANSCRIPT.write_text("\n".join(actual) + "\n")
+        Path(transcript).write_text("\n".join(actual) + "\n")
     elif actual != expected:
-        sys.exit("\n".join(difflib.unified_diff(expected, actual, TRANSCRIPT.name, "this run", lineterm="")))
+        sys.exit("\n".join(difflib.unified_diff(expected, actual, transcript, "this run", lineterm="")))
 
 
 main()

@@ -8,9 +8,11 @@
 #include "dht/map/volume_map.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/instances.h"
+#include "tools/ctl/cluster/ok_to_stop.h"
 #include "tools/ctl/cluster/option_verbs.h"
 #include "tools/ctl/cluster/profile_verbs.h"
 #include "tools/ctl/cluster/replica_changes.h"
+#include "tools/ctl/cluster/replica_verbs.h"
 #include "tools/ctl/cluster/secret_verbs.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/cluster/task_text.h"
@@ -236,7 +238,6 @@ struct Elsewhere {
 };
 constexpr Elsewhere kElsewhere[] = {
     {"statedump", "see `voldctl get-state`, `voldctl volume status NAME clients` and /metrics, voldmgmt(8)"},
-    {"heal", "there is one copy of each file, and nothing to heal. voldcheck(8) examines a brick"},
     {"sync", "there is nothing to synchronize: all nodes have the same log, and a node that has lost it gets it back"},
     {"clear-locks", "locks end with the mount that holds them: see `voldctl volume status NAME clients`"},
     {"quota", "voldfs has no quotas of its own; those of the file systems below the bricks count"},
@@ -269,6 +270,22 @@ struct Words {
   std::string name, word;
   Arguments rest;
 };
+
+// `verb` is that of add_volume_commands().
+void add_replica_verbs(CLI::App& volume, const auto& verb) {
+  verb("heal", "NAME [info [summary]|full|verify]: show or retry heals, or compare the replicas", "!", "", "ARGUMENTS",
+       [](const Place& p, const Words& w) { return heal_volume(p, w.name, w.rest); });
+  verb("ok-to-stop", "NODE: tell whether all volumes stay available without that node", "", "NODE", "",
+       [](const Place& p, const Words& w) { return ok_to_stop(p, w.word); });
+  verb("hand-over", "NAME FROM [TO]: make another replica the primary of its set", "!", "", "BRICK",
+       [](const Place& p, const Words& w) { return hand_over(p, w.name, w.rest); });
+  verb("min-in-sync", "NAME 1: serve with one copy until the other replicas are back", "!", "COUNT", "",
+       [](const Place& p, const Words& w) { return lower_min_in_sync(p, w.name, w.word); });
+  const auto force = std::make_shared<bool>(false);
+  verb("promote", "NAME BRICK --force: revive a set from one replica, which can lose data", "!", "BRICK", "",
+       [force](const Place& p, const Words& w) { return promote_replica(p, w.name, w.word, *force); });
+  volume.get_subcommand("promote")->add_flag("--force", *force, "Accept the loss of all that this replica lacks");
+}
 
 }  // namespace
 
@@ -348,6 +365,7 @@ void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Pl
   verb("secret", "NAME: print the secret that a client keeps in /etc/voldfs/secrets/NAME", "!", "", "",
        [](const Place& p, const Words& w) { return secret(p, w.name); });
   verb("map", "NAME: print the map", "!", "", "", [](const Place& p, const Words& w) { return map(p, w.name); });
+  add_replica_verbs(*volume, verb);
 }
 
 }  // namespace voldfs::ctl

@@ -11,6 +11,8 @@ using Handler = Explained<Answer>(Context& context, const Arguments& arguments);
 
 Handler peer_probe, peer_detach, peer_status, pool_list;                                 // peers.cc
 Handler volume_create, volume_start, volume_stop, volume_delete, add_brick, log_rotate;  // volume_changes.cc
+Handler volume_replace_brick, volume_reset_brick;                                        // volume_changes.cc
+Handler volume_heal;                                                                     // heal.cc
 Handler volume_list, volume_info;                                                        // volume_info.cc
 Handler volume_status;                                                                   // volume_status.cc
 Handler volume_get, volume_set, volume_reset;                                            // options.cc

@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/host_names.h"
 #include "tools/ctl/gluster/volume_view.h"
@@ -17,7 +18,7 @@ Explained<void> check_bricks_started(const Json& result) {
   return {};
 }
 
-// Runs `create` or `add-brick`.
+// Runs a verb that names new bricks.
 Explained<void> place_bricks(Context& context, const std::string& verb, const Arguments& arguments) {
   const auto before = read_cluster(context.place, false);
   if (!before) return explain(before.error());
@@ -48,11 +49,23 @@ Explained<Answer> change_state(Context& context, const std::string& verb, const 
   return answer;
 }
 
+// `replace-brick` and `reset-brick`.
+Explained<Answer> renew_replica(Context& context, const std::string& verb, const Arguments& arguments,
+                                const char* if_plain) {
+  const auto volume = context.volume(arguments[0]);
+  if (!volume) return explain(volume.error());
+  if (shape_in(volume->at("map")).is_plain()) return explain(if_plain);
+  const std::string step = arguments.back() == "force" ? "commit force" : arguments.back();
+  if (const auto placed = place_bricks(context, verb, arguments); !placed) return explain(placed.error());
+  const std::string sentence = fmt::format("{} {} operation successful", verb, step);
+  return Answer{fmt::format("volume {}: success: {}\n", verb, sentence), cli_output(0, 0, sentence)};
+}
+
 }  // namespace
 
 Explained<Answer> volume_create(Context& context, const Arguments& arguments) {
-  if (arguments.size() > 2 && arguments[1] == "transport" && arguments[2] != "tcp")
-    return explain("voldfs has only the transport tcp.");
+  const auto last = arguments.end() - 1, transport = std::find(arguments.begin() + 1, last, "transport");
+  if (transport != last && transport[1] != "tcp") return explain("voldfs has only the transport tcp.");
   if (const auto placed = place_bricks(context, "create", arguments); !placed) return explain(placed.error());
   const std::string& name = arguments[0];
   Answer answer{fmt::format("volume create: {}: success: please start the volume to access data\n", name)};
@@ -75,6 +88,16 @@ Explained<Answer> volume_delete(Context& context, const Arguments& arguments) {
 Explained<Answer> add_brick(Context& context, const Arguments& arguments) {
   if (const auto placed = place_bricks(context, "add-brick", arguments); !placed) return explain(placed.error());
   return plain_answer("volume add-brick: success\n", "volAddBrick", "Add Brick successful");
+}
+
+Explained<Answer> volume_replace_brick(Context& context, const Arguments& arguments) {
+  return renew_replica(context, "replace-brick", arguments,
+                       "GlusterFS refuses this on a Distribute volume. Use voldctl volume replace-brick.");
+}
+
+Explained<Answer> volume_reset_brick(Context& context, const Arguments& arguments) {
+  return renew_replica(context, "reset-brick", arguments,
+                       "To give a brick an empty disk, use voldctl volume replace-brick.");
 }
 
 Explained<Answer> log_rotate(Context& context, const Arguments& arguments) {

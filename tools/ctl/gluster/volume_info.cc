@@ -1,5 +1,6 @@
 #include <fmt/format.h>
 
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
 
@@ -18,31 +19,49 @@ VolumeState state_of_volume(const Json& volume) {
   return {2, "Stopped"};
 }
 
+// Tools cut the list into sets of equal size, so a replica that is being replaced is left out.
+std::vector<BrickView> configured_bricks(const Json& volume) {
+  std::vector<BrickView> bricks = brick_views(volume);
+  std::erase_if(bricks, [](const BrickView& brick) { return brick.is_leaving_set; });
+  return bricks;
+}
+
+int volume_type_code(const dht::ReplicaShape& shape, size_t sets) {
+  constexpr int kDistribute = 0, kReplicate = 2, kDistributedReplicate = 7;
+  if (shape.is_plain()) return kDistribute;
+  return sets == 1 ? kReplicate : kDistributedReplicate;
+}
+
 std::string info_text(const std::string& name, const Json& volume) {
-  const std::vector<BrickView> bricks = brick_views(volume);
+  const std::vector<BrickView> bricks = configured_bricks(volume);
   std::string text = fmt::format(
-      " \nVolume Name: {}\nType: Distribute\nVolume ID: {}\nStatus: {}\nSnapshot Count: 0\nNumber of Bricks: {}\n"
+      " \nVolume Name: {}\nType: {}\nVolume ID: {}\nStatus: {}\nSnapshot Count: 0\nNumber of Bricks: {}\n"
       "Transport-type: tcp\nBricks:\n",
-      name, volume_id(volume), state_of_volume(volume).text, bricks.size());
-  for (size_t i = 0; i < bricks.size(); ++i) text += fmt::format("Brick{}: {}\n", i + 1, bricks[i].name());
+      name, type_text(volume.at("map")), volume_id(volume), state_of_volume(volume).text,
+      brick_count_text(volume.at("map")));
+  for (size_t i = 0; i < bricks.size(); ++i)
+    text += fmt::format("Brick{}: {}{}\n", i + 1, bricks[i].name(), bricks[i].is_arbiter ? " (arbiter)" : "");
   text += "Options Reconfigured:\n";
   for (const auto& [key, value] : reconfigured_options(volume)) text += fmt::format("{}: {}\n", key, value);
   return text;
 }
 
 void append_info(XmlElement& element, const std::string& name, const Json& volume) {
-  const std::vector<BrickView> bricks = brick_views(volume);
+  const std::vector<BrickView> bricks = configured_bricks(volume);
   const VolumeState state = state_of_volume(volume);
+  const dht::ReplicaShape shape = shape_in(volume.at("map"));
+  const size_t sets = bricks.size() / shape.size();
   element.add("name", name).add("id", volume_id(volume)).add("status", state.code).add("statusStr", state.text);
-  element.add("snapshotCount", 0).add("brickCount", bricks.size()).add("distCount", bricks.size());
-  element.add("replicaCount", 1).add("arbiterCount", 0).add("disperseCount", 0).add("redundancyCount", 0);
-  element.add("type", 0).add("typeStr", "Distribute").add("transport", 0);
+  element.add("snapshotCount", 0).add("brickCount", bricks.size()).add("distCount", sets);
+  element.add("replicaCount", shape.size()).add("arbiterCount", shape.witnesses);
+  element.add("disperseCount", 0).add("redundancyCount", 0);
+  element.add("type", volume_type_code(shape, sets)).add("typeStr", type_text(volume.at("map"))).add("transport", 0);
   XmlElement& brick_list = element.open("bricks");
   for (const BrickView& brick : bricks) {
     XmlElement& entry = brick_list.open("brick");
     entry.attributes.emplace_back("uuid", brick.peer_id);
     entry.text = brick.name();
-    entry.add("name", brick.name()).add("hostUuid", brick.peer_id).add("isArbiter", 0);
+    entry.add("name", brick.name()).add("hostUuid", brick.peer_id).add("isArbiter", brick.is_arbiter);
   }
   const auto options = reconfigured_options(volume);
   XmlElement& option_list = element.add("optCount", options.size()).open("options");

@@ -144,12 +144,13 @@ void show_tasks(const std::string& name, const Json& tasks, std::string& text, X
   text += list.children.empty() ? "There are no active volume tasks\n \n" : " \n";
 }
 
-void show_bricks(const std::string& name, const Json& status, const std::string& kind, std::string& text,
+void show_bricks(const std::string& name, const Json& status, const StatusQuery& query, std::string& text,
                  XmlElement& volume) {
+  const std::string& kind = query.kind;
   text += (kind == "clients" ? "Client connections for volume " : "Status of volume: ") + name + "\n";
   if (kind.empty())
     text += fmt::format("{:<{}} TCP Port  RDMA Port  Online  Pid\n{}", "Gluster process", kProcessWidth, kLongRule);
-  const std::vector<BrickView> views = brick_views(status.at("volumes").at(name));
+  const std::vector<BrickView> views = brick_views(status.at("volumes").at(name), query.brick);
   volume.add("nodeCount", views.size());
   for (const BrickView& view : views) {
     const LiveBrick brick{view, status.at("bricks").value(view.id, Json::object())};
@@ -184,7 +185,7 @@ Explained<Answer> volume_status(Context& context, const Arguments& arguments) {
       continue;
     }
     XmlElement& element = list.open("volume").add("volName", name);
-    if (query->kind != "tasks") show_bricks(name, *status, query->kind, answer.text, element);
+    if (query->kind != "tasks") show_bricks(name, *status, *query, answer.text, element);
     if (query->kind == "tasks" || (query->kind.empty() && query->brick.empty()))
       show_tasks(name, status->at("tasks").at(name), answer.text, element.open("tasks"));
   }

@@ -2,18 +2,20 @@
 
 #include "brick/base/id.h"
 #include "mgmt/state/option_aliases.h"
+#include "tools/ctl/cluster/instances.h"
 
 namespace voldfs::ctl::gluster {
 
 std::string volume_id(const Json& volume) { return volume.at("map").at("volume").at("id"); }
 
-std::vector<BrickView> brick_views(const Json& volume) {
+std::vector<BrickView> brick_views(const Json& volume, const std::string& only) {
   const Json owners = volume.value("owners", Json::object());
   std::vector<BrickView> views;
-  for (const Json& brick : volume.at("map").at("bricks")) {
-    if (is_gone(brick)) continue;
+  for (const Json& brick : instances_in(volume.at("map"))) {
+    if (!only.empty() && !is_named(brick, only)) continue;
     const std::string id = brick.at("id");
-    views.push_back({id, brick.at("node"), brick.at("path"), owners.value(id, Id{}.uuid()), brick.at("port")});
+    views.push_back({id, brick.at("node"), brick.at("path"), owners.value(id, Id{}.uuid()), brick.at("port"),
+                     brick.value("witness", false), brick.value("leaving", false)});
   }
   return views;
 }

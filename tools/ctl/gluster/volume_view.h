@@ -13,13 +13,15 @@ struct BrickView {
   std::string id, host, path;
   std::string peer_id;  // zeros where only the map is left, which does not tell
   int port = 0;
+  bool is_arbiter = false;
+  bool is_leaving_set = false;
 
   std::string name() const { return host + ":" + path; }
 };
 
 std::string volume_id(const Json& volume);
-// Without those that have been removed.
-std::vector<BrickView> brick_views(const Json& volume);
+// Each replica is a brick. Without those that have been removed. `only`: a HOST:/PATH; empty: all.
+std::vector<BrickView> brick_views(const Json& volume, const std::string& only = "");
 
 // Ansible takes each line of `volume info` that begins with "brick" for a brick, so such keys get this prefix.
 inline constexpr std::string_view kOwnKeyPrefix = "voldfs.";
