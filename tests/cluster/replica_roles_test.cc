@@ -1,0 +1,243 @@
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <future>
+#include <nlohmann/json.hpp>
+
+#include "tests/lib/cluster.h"
+#include "tests/lib/embedded_replicas.h"
+#include "tests/lib/eventually.h"
+
+// How the replicas of one set join, leave and change their roles.
+namespace voldfs::test {
+namespace {
+
+class ReplicaRolesFault : public testing::Test {
+ protected:
+  void found(Replicas replicas) {
+    cluster_.emplace(Cluster::Options{.bricks = 1, .down_timeout_ms = 60'000, .replicas = replicas});
+    volume_ = cluster_->mount();
+    put("first");
+  }
+  void expect_equal_replicas() {
+    volume_.reset();
+    EXPECT_EQ(cluster_->check(), "");
+  }
+
+  EmbeddedReplicas& set() { return cluster_->replicas(1); }
+  // A file that has its name as content.
+  void put(const std::string& name) {
+    const auto made = volume_->create(volume_->root(), name, 0644, O_RDWR | O_EXCL, kRoot);
+    ASSERT_EQ(code(made), 0);
+    EXPECT_EQ(code(volume_->write(made->file, 0, std::as_bytes(std::span(name)), 0, kRoot)), 0);
+    EXPECT_EQ(code(volume_->fsync(made->file, false, kRoot)), 0);
+    volume_->release(made->file, kRoot);
+  }
+  std::string on_disk(size_t replica, const std::string& name) {
+    std::string content;
+    std::ifstream(set().path(replica) / name) >> content;
+    return content;
+  }
+  // As a disk does it: size and time stay.
+  void corrupt(size_t replica) {
+    const auto path = set().path(replica) / "first";
+    const auto time = std::filesystem::last_write_time(path);
+    std::fstream(path, std::ios::in | std::ios::out) << "worst";
+    std::filesystem::last_write_time(path, time);
+  }
+  std::string refusal(size_t replica, const nlohmann::json& command) {
+    return cluster_->command(1, replica, command).value("error", "");
+  }
+  nlohmann::json verify(const nlohmann::json& command = {{"command", "verify"}}) {
+    const size_t primary = set().primary();
+    EXPECT_EQ(refusal(primary, command), "");
+    nlohmann::json result;
+    EXPECT_TRUE(eventually([&] { return (result = set().status(primary)["verification"])["running"] == false; }));
+    EXPECT_EQ(result["error"], "");
+    return result["differences"];
+  }
+  std::string id(size_t replica) { return set().entries()[replica].id.uuid(); }
+  void list_in_map(const std::vector<ReplicaEntry>& entries) {
+    cluster_->change_map([&](dht::VolumeMap& map) { map.bricks.front().set_replicas(entries); });
+  }
+
+  std::optional<Cluster> cluster_;
+  std::unique_ptr<dht::Volume> volume_;
+};
+
+TEST_F(ReplicaRolesFault, AcknowledgedFile_IsOnEveryDataReplica_AndNotOnTheWitness) {
+  found(Replicas::kArbiter);
+  EXPECT_EQ(on_disk(0, "first"), "first");
+  EXPECT_EQ(on_disk(1, "first"), "first");
+  EXPECT_FALSE(std::filesystem::exists(set().path(2) / "first"));
+  set().kill(set().primary());
+  put("second");
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, StoppedSecondary_ContinuesWithoutAHeal) {
+  found(Replicas::kThree);
+  const size_t away = set().secondary();
+  const nlohmann::json heals = set().peer_status(away)["heals"];
+  set().stop(away);
+  put("second");
+  EXPECT_GT(set().peer_status(away)["items_pending"], 0);
+  set().start(away);
+  ASSERT_TRUE(set().await_settled());
+  EXPECT_EQ(set().peer_status(away)["heals"], heals);
+  EXPECT_EQ(on_disk(away, "second"), "second");
+}
+
+TEST_F(ReplicaRolesFault, KilledSecondary_IsHealedFromTheLogs) {
+  found(Replicas::kThree);
+  const size_t away = set().secondary();
+  set().kill(away);
+  put("second");
+  set().start(away);
+  ASSERT_TRUE(set().await_settled());
+  EXPECT_EQ(set().peer_status(away)["heal"]["full"], false);
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, Handover_KeepsTheFormerPrimaryWithoutAHeal) {
+  found(Replicas::kThree);
+  ASSERT_EQ(refusal(0, {{"command", "hand-over"}, {"to", id(2)}}), "");
+  ASSERT_TRUE(eventually([&] { return set().find_primary() == 2; }));
+  put("second");
+  ASSERT_TRUE(set().await_settled());
+  EXPECT_EQ(set().peer_status(0)["heals"], 0);
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, TwoReplicas_RestartInTurn) {
+  found(Replicas::kTwo);
+  for (const std::string name : {"second", "third"}) {
+    const size_t primary = set().primary();
+    set().stop(primary);
+    put(name);
+    set().start(primary);
+    ASSERT_TRUE(set().await_settled());
+  }
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, AllHostsCrash_OneIsElectedAndHealsTheOthers) {
+  found(Replicas::kThree);
+  volume_.reset();
+  for (size_t replica = 0; replica < 3; ++replica) set().crash_host(replica);
+  set().start_all();
+  ASSERT_TRUE(set().await_settled());
+  EXPECT_EQ(on_disk(set().primary(), "first"), "first");
+  EXPECT_EQ(set().peer_status(set().secondary())["heal"]["full"], false);
+}
+
+TEST_F(ReplicaRolesFault, WipedPrimary_ReturnsAsABlankReplica) {
+  found(Replicas::kThree);
+  set().wipe(0);
+  set().start(0);
+  put("second");
+  ASSERT_TRUE(set().await_settled());
+  EXPECT_EQ(set().peer_status(0)["heal"]["full"], true);
+  EXPECT_EQ(on_disk(0, "first"), "first");
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, LeavingPrimary_HandsOverWhenItsReplacementHasJoined) {
+  found(Replicas::kThree);
+  set().add();
+  std::vector<ReplicaEntry> entries = set().entries();
+  entries.front().is_leaving = true;
+  std::swap(entries.front(), entries.back());
+  list_in_map(entries);
+  set().start(3);
+  ASSERT_TRUE(eventually([&] { return set().status(3)["settled"] == true; })) << set().describe();
+  EXPECT_THAT(set().status(3)["view"]["voters"].get<std::vector<std::string>>(),
+              testing::UnorderedElementsAre(id(1), id(2), id(3)));
+  put("second");
+  EXPECT_EQ(on_disk(3, "first") + on_disk(3, "second"), "firstsecond");
+  EXPECT_EQ(on_disk(0, "second"), "");
+}
+
+TEST_F(ReplicaRolesFault, BelowTheMinimum_NothingIsServedUntilItIsLowered) {
+  found(Replicas::kThree);
+  cluster_->change_map([](dht::VolumeMap& map) { map.options["cluster.min-in-sync"] = "3"; });
+  ASSERT_TRUE(eventually([&] { return set().status(0)["view"]["min_in_sync"] == 3; }));
+  set().stop(2);
+  auto written = std::async(std::launch::async, [&] { put("second"); });
+  EXPECT_TRUE(eventually([&] { return !set().find_primary(); }));
+  EXPECT_EQ(written.wait_for(std::chrono::milliseconds(300)), std::future_status::timeout);
+  EXPECT_EQ(refusal(0, {{"command", "min-in-sync"}, {"value", 2}}), "");
+  written.get();
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, ForcedPromotion_ServesAlone_AndLeavesTheFilesOfTheOthers) {
+  found(Replicas::kThree);
+  EXPECT_THAT(refusal(2, {{"command", "promote"}}), testing::HasSubstr("has a primary"));
+  set().stop(2);
+  put("second");
+  volume_.reset();
+  set().kill_all();
+  set().start(2);
+  ASSERT_EQ(refusal(2, {{"command", "promote"}}), "");
+  ASSERT_EQ(set().primary(), 2);
+  set().start(0);
+  EXPECT_TRUE(eventually([&] { return set().status(0)["superseded"] == true; }));
+  volume_ = cluster_->mount();
+  put("third");
+  EXPECT_EQ(on_disk(0, "second") + on_disk(0, "third"), "second");
+}
+
+TEST_F(ReplicaRolesFault, Verification_RepairsTheOddCopy_AlsoThatOfThePrimary) {
+  found(Replicas::kThree);
+  EXPECT_TRUE(verify().empty());
+  for (const size_t odd : {set().secondary(), set().primary()}) {
+    corrupt(odd);
+    const nlohmann::json differences = verify();
+    ASSERT_EQ(differences.size(), 1);
+    EXPECT_EQ(differences[0]["replica"], id(odd));
+    ASSERT_TRUE(eventually([&] { return on_disk(odd, "first") == "first"; }));
+    ASSERT_TRUE(set().await_settled());
+  }
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {
+  found(Replicas::kTwo);
+  corrupt(0);
+  EXPECT_EQ(verify().at(0)["repaired"], false);
+  EXPECT_EQ(verify({{"command", "verify"}, {"source", id(1)}}).at(0)["repaired"], true);
+  EXPECT_TRUE(eventually([&] { return on_disk(0, "first") == "first"; }));
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, BadCommand_GetsASentence) {
+  found(Replicas::kArbiter);
+  using testing::HasSubstr;
+  EXPECT_THAT(refusal(0, nlohmann::json::array()), HasSubstr("\"command\""));
+  EXPECT_THAT(refusal(0, {{"command", "melt"}}), HasSubstr("does not know"));
+  EXPECT_THAT(refusal(0, {{"command", "min-in-sync"}, {"value", 0}}), HasSubstr("1 or more"));
+  EXPECT_THAT(refusal(0, {{"command", "hand-over"}, {"to", id(2)}}), HasSubstr("not in sync"));
+  EXPECT_THAT(refusal(1, {{"command", "heal"}}), HasSubstr("not the primary"));
+  EXPECT_THAT(refusal(2, {{"command", "promote"}}), HasSubstr("no files"));
+}
+
+TEST_F(ReplicaRolesFault, FurtherReplica_InADirectoryWithFiles_IsRefused) {
+  found(Replicas::kTwo);
+  const ReplicaEntry entry = set().add();
+  list_in_map(set().entries());
+  std::ofstream(set().path(2) / "precious") << "precious";
+  replica::ReplicaOptions options;
+  options.server.store.path = entry.path;
+  options.server.store.init = true;
+  options.server.store.map_file = set().path(0) / ".voldfs/map.json";
+  const auto started = replica::Replica::start(options);
+  ASSERT_FALSE(started);
+  EXPECT_THAT(started.error(), testing::HasSubstr("has files"));
+  EXPECT_FALSE(std::filesystem::exists(set().path(2) / ".voldfs"));
+}
+
+}  // namespace
+}  // namespace voldfs::test
