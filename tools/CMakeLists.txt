@@ -29,5 +29,8 @@ voldfs_unity(bench_driver)
 voldfs_use_pch(bench_driver pch_common)
 set_target_properties(bench_driver PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 target_link_libraries(bench_driver PRIVATE voldfs_base gflags)
+add_library(slow_sync SHARED benchmark/replica/slow_sync.c)
+target_compile_definitions(slow_sync PRIVATE _GNU_SOURCE)
+set_target_properties(slow_sync PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 include(ctl/gluster/gluster.cmake)

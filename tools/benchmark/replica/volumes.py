@@ -1,0 +1,224 @@
+"""One set of three replicas, of voldfs and of GlusterFS, both in the clear. The mount is on the caller's host."""
+
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import time
+from abc import ABC, abstractmethod
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from ..network.volumes import DISK_GIB, PORT_BASE, Machine, set_map_option
+from ..rebalance.files import WrongResult
+from .switch import Switch, address
+
+REPLICAS = 3
+NAMES = ("voldfs", "glusterfs")
+HOSTS = 1 + REPLICAS * len(NAMES)  # each volume has its own, so that an outage of one leaves the other alone
+HEAL_MAX_S = 1800
+POLL_S = 0.02
+
+
+class Place(NamedTuple):
+    machine: Machine
+    switch: Switch
+    work: str
+    root_fd: int  # of the directory for the disks' images
+    programs: str
+    mount_options: str  # of voldfs
+    sync_delay_s: float
+
+
+class Volume(ABC):
+    """Its replicas are named by their hosts."""
+
+    def __init__(self, name: str, place: Place) -> None:
+        self.name, self.place, self.machine = name, place, place.machine
+        self.mount = f"{place.work}/{name}"
+        self.hosts = [1 + REPLICAS * NAMES.index(name) + number for number in range(REPLICAS)]
+        self._peak_mib = 0.0
+
+    @abstractmethod
+    def serve(self, bricks: list[str]) -> None:
+        """Creates and starts the volume. Each brick is HOST:/PATH."""
+
+    @abstractmethod
+    def mount_command(self) -> list[str]: ...
+
+    @abstractmethod
+    def pid(self, host: int) -> int: ...
+
+    @abstractmethod
+    def restart_replica(self, host: int) -> None: ...
+
+    @abstractmethod
+    def is_healed(self) -> bool: ...
+
+    def leader(self) -> int:
+        """The host whose silence costs most."""
+        return self.hosts[0]
+
+    def counters(self) -> dict[str, int]:
+        return {}
+
+    def brick(self, host: int) -> str:
+        return f"{self.mount}-disk{host}/brick"
+
+    def start(self) -> None:
+        for host in self.hosts:
+            self.machine.fresh_ext4(self.place.root_fd, os.path.dirname(self.brick(host)), DISK_GIB)
+        self.serve([f"{address(host)}:{self.brick(host)}" for host in self.hosts])
+        os.mkdir(self.mount)
+        self.attach()
+
+    def start_server(self, host: int, *command: str) -> None:
+        if self.place.sync_delay_s:
+            command = ("env", f"LD_PRELOAD={self.place.programs}/libslow_sync.so",
+                       f"BENCH_SYNC_DELAY_US={round(self.place.sync_delay_s * 1e6)}", *command)
+        with self.place.switch.on(host):
+            self.machine.start(*command, log=f"{self.mount}-host{host}.log")
+
+    def attach(self) -> None:
+        """Returns once a new file reaches all replicas."""
+        self.await_heal()
+        self.machine.run(*self.mount_command())
+
+        def reaches_all() -> bool:
+            probe = Path(self.mount, "probe")
+            probe.touch()
+            found = all(Path(self.brick(host), probe.name).exists() for host in self.hosts)
+            probe.unlink()
+            return found
+
+        self.machine.wait_for("a file on all replicas", reaches_all)
+
+    def make_cold(self) -> None:
+        self.machine.unmount(self.mount)
+        self.machine.drop_caches()
+        self.attach()
+
+    def await_heal(self) -> None:
+        deadline = time.monotonic() + HEAL_MAX_S
+        while not self.is_healed():
+            if time.monotonic() > deadline:
+                raise WrongResult(f"the heal has not ended within {HEAL_MAX_S} s")
+            time.sleep(POLL_S)
+
+    def stop_replica(self, host: int) -> None:
+        self.peak_mib()
+        pid = self.pid(host)
+        os.kill(pid, signal.SIGTERM)
+        os.waitpid(pid, 0)  # the benchmark is the parent of daemons too
+
+    def peak_mib(self) -> float:
+        """The most resident memory that any replica's process has had."""
+        for host in self.hosts:
+            (kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{self.pid(host)}/status").read_text())
+            self._peak_mib = max(self._peak_mib, int(kib) / 1024)
+        return self._peak_mib
+
+
+class Voldfs(Volume):
+    def flags(self, host: int) -> list[str]:
+        return [f"--path={self.brick(host)}", f"--map={self.mount}.json"]
+
+    def serve(self, bricks: list[str]) -> None:
+        voldctl, map_file = f"{self.place.programs}/voldctl", Path(f"{self.mount}.json")
+        self.machine.run(voldctl, "map", "create", f"--out={map_file}", f"--replica={REPLICAS}", "--unix-dir", "",
+                         f"--port-base={PORT_BASE}", self.name, *bricks)
+        set_map_option(map_file, "transport.encryption", "off")
+        for host in self.hosts:
+            os.mkdir(self.brick(host))
+            first = ["--first-replica"] if host == self.hosts[0] else []
+            self.machine.run(voldctl, "brick", "init", *self.flags(host), *first)
+            self.restart_replica(host)
+        self.machine.wait_for("the replicas", self.is_healed)
+
+    def restart_replica(self, host: int) -> None:
+        replicas = json.loads(Path(f"{self.mount}.json").read_text())["bricks"][0]["replicas"]
+        (port,) = (replica["port"] for replica in replicas if replica["host"] == address(host))
+        self.start_server(host, f"{self.place.programs}/voldbrick", *self.flags(host),
+                          f"--listen={address(host)}:{port}")
+
+    def mount_command(self) -> list[str]:
+        options = ",".join(filter(None, (f"log-file={self.mount}.log", self.place.mount_options)))
+        return [f"{self.place.programs}/mount.voldfs", f"{self.mount}.json", self.mount, "-o", options]
+
+    def pid(self, host: int) -> int:
+        return int(Path(self.brick(host), ".voldfs/lock").read_text())
+
+    def metrics(self, host: int) -> dict[str, str]:
+        """Those named voldfs_replica_*, without that prefix. Empty: the replica does not answer."""
+        with self.place.switch.on(host), suppress(ConnectionError), socket.socket(socket.AF_UNIX) as connection:
+            if name := re.search(r"@(voldfs/brick/\S+)", Path("/proc/thread-self/net/unix").read_text()):
+                connection.connect("\0" + name[1])
+                connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
+                return dict(re.findall(r"^voldfs_replica_(\w+)\{.*\} (\S+)$", connection.makefile().read(), re.M))
+        return {}
+
+    def leader(self) -> int:
+        return max(self.hosts, key=lambda host: self.metrics(host).get("serving") == "1")
+
+    def is_healed(self) -> bool:
+        whole = {"serving": "1", "set_in_sync": str(REPLICAS), "set_min_in_sync": "2"}
+        return any(whole.items() <= self.metrics(host).items() for host in self.hosts)
+
+
+class Gluster(Volume):
+    """Each host has a glusterd with a mount namespace of its own, in which its directories are below `state`."""
+
+    DIRECTORIES = {"lib": "/var/lib/glusterd", "log": "/var/log/glusterfs", "run": "/run"}
+
+    def state(self, host: int) -> Path:
+        return Path(f"{self.mount}-state{host}")
+
+    def cli(self, host: int, *arguments: str) -> list[str]:
+        return ["gluster", "--mode=script", f"--glusterd-sock={self.state(host)}/run/glusterd.socket",
+                f"--log-file={self.state(host)}/log/cli.log", *arguments]
+
+    def insist(self, host: int, *arguments: str) -> None:
+        """For commands that fail until the daemons have found each other."""
+        def succeeds() -> bool:
+            return subprocess.run(self.cli(host, *arguments), check=False, capture_output=True).returncode == 0
+
+        self.machine.wait_for(f"gluster {' '.join(arguments)}", succeeds)
+
+    def serve(self, bricks: list[str]) -> None:
+        for host in self.hosts:
+            script = ""
+            for name, directory in self.DIRECTORIES.items():
+                (self.state(host) / name).mkdir(parents=True)
+                script += f"mount --bind {self.state(host)}/{name} {directory}; "
+            self.start_server(host, "unshare", "--mount", "sh", "-ec", script + "exec glusterd --no-daemon")
+        for host in self.hosts[1:]:
+            self.insist(self.hosts[0], "peer", "probe", address(host))
+        self.insist(self.hosts[0], "volume", "create", self.name, "replica", str(REPLICAS), *bricks, "force")
+        self.insist(self.hosts[0], "volume", "start", self.name)
+
+    def mount_command(self) -> list[str]:
+        return ["mount", "-t", "glusterfs", "-o", f"log-file={self.mount}.log",
+                f"{address(self.hosts[1])}:/{self.name}", self.mount]
+
+    def pid(self, host: int) -> int:
+        (file,) = self.state(host).glob(f"run/gluster/vols/{self.name}/*.pid")
+        return int(file.read_text())
+
+    def restart_replica(self, host: int) -> None:
+        self.insist(host, "volume", "start", self.name, "force")
+        self.insist(host, "volume", "heal", self.name)
+
+    def is_healed(self) -> bool:
+        """Reads the index that `heal info` reads, because that command would slow the heal."""
+        for host in self.hosts:
+            with suppress(FileNotFoundError), os.scandir(f"{self.brick(host)}/.glusterfs/indices/xattrop") as index:
+                if any(not entry.name.startswith("xattrop-") for entry in index):
+                    return False
+        return True
+
+
+def make(name: str, place: Place) -> Volume:
+    return Voldfs(name, place) if name == "voldfs" else Gluster(name, place)
