@@ -1,0 +1,55 @@
+#pragma once
+
+#include <array>
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+#include <thread>
+#include <vector>
+
+#include "tests/mount/register_history.h"
+
+namespace voldfs::test {
+
+// A writer and a reader on each mount, which record what they see of three shared registers: a file's bytes, an
+// extended attribute, and a symbolic link that renames replace. The writers also append to one file, and make and
+// remove directories. Any error fails the test. One thread controls it.
+class HistoryClients {
+ public:
+  // For a mount that may be cut off, which would lose the writes that it has gathered.
+  static constexpr const char* kMountOptions = "write-behind=off";
+
+  explicit HistoryClients(const std::vector<std::filesystem::path>& mounts);
+
+  // Waits until the writer of that mount has done each of its changes several more times. False: the time is over.
+  [[nodiscard]] bool await_progress(size_t mount) const;
+  // The longest round of that writer since the last call.
+  std::chrono::milliseconds take_longest_pause(size_t mount);
+  // Stops the clients. Each register must have been linearizable, and each append must be there once and in order.
+  void check();
+
+ private:
+  enum Register : uint8_t { kBytes, kAttribute, kLink, kRegisters };
+  struct Client {
+    std::filesystem::path directory;
+    std::atomic<uint64_t> rounds = 0;
+    std::atomic<int64_t> longest_ns = 0;
+  };
+
+  void write_until_stopped(size_t index, const std::stop_token& stop);
+  void read_until_stopped(size_t index, const std::stop_token& stop);
+  void record(Register which, bool is_write, uint64_t value, int64_t begin_ns);
+  void check_appends() const;
+
+  std::vector<Client> clients_;
+  std::atomic<uint64_t> last_value_ = 0;
+  std::mutex mutex_;
+  std::array<std::vector<RegisterAccess>, kRegisters> histories_;  // guarded by mutex_
+  std::vector<std::jthread> threads_;
+};
+
+}  // namespace voldfs::test

@@ -1,0 +1,196 @@
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <optional>
+#include <random>
+#include <string>
+#include <tuple>
+
+#include "brick/base/unique_fd.h"
+#include "tests/lib/files.h"
+#include "tests/lib/seed.h"
+#include "tests/lib/time_scale.h"
+#include "tests/mount/history_clients.h"
+#include "tests/mount/replicated_site.h"
+
+// One server of a replica set fails while clients work. They must see nothing but a pause.
+namespace voldfs::test {
+namespace {
+
+struct NamedOutage {
+  const char* name;
+  Outage outage;
+};
+constexpr std::array<NamedOutage, 13> kOutages{{{"Stopped", Outage::kStop},
+                                                {"Killed", Outage::kKill},
+                                                {"Frozen", Outage::kFreeze},
+                                                {"CutOff", Outage::kCutOff},
+                                                {"CutFromReplicas", Outage::kCutFromReplicas},
+                                                {"CutFromOne", Outage::kCutFromOne},
+                                                {"Unheard", Outage::kUnheard},
+                                                {"Deaf", Outage::kDeaf},
+                                                {"CannotDial", Outage::kCannotDial},
+                                                {"CannotBeDialed", Outage::kCannotBeDialed},
+                                                {"PowerCut", Outage::kPowerCut},
+                                                {"DiskError", Outage::kDiskError},
+                                                {"DiskLost", Outage::kDiskLost}}};
+
+class ReplicaOutageFault : public testing::Test {
+ protected:
+  static constexpr size_t kOutside = 0;  // the mount on a host without a replica
+  static constexpr size_t kMounts = 3;
+  static constexpr uint64_t kColdBytes = uint64_t{48} << 20;
+
+  void start(Replicas replicas) {
+    site_.emplace(replicas);
+    outside_ = site_->volume().mount();
+    if (is_measured()) write_cold_file();
+    // A mount that is cut off together with the primary would show a split brain.
+    const auto beside = [this](size_t host) { return site_->volume().mount_on(host, HistoryClients::kMountOptions); };
+    clients_.emplace(std::vector{outside_, beside(set().primary()), beside(set().secondary())});
+    await_all_clients();
+  }
+  void TearDown() override {
+    if (clients_) clients_->check();
+  }
+
+  // The clients must go on both during the outage and after it.
+  void survive(Outage outage, size_t victim) {
+    clients_->take_longest_pause(kOutside);
+    site_->inflict(outage, victim);
+    EXPECT_TRUE(clients_->await_progress(kOutside)) << set().describe();
+    const int64_t pause_ms = clients_->take_longest_pause(kOutside).count();
+    site_->restore();
+    await_all_clients();
+    const nlohmann::json heal = set().peer_status(victim).value("heal", nlohmann::json::object());
+    const uint64_t bytes_read = heal.value("bytes_read", uint64_t{0});
+    fmt::print("{} at replica {}: pause {} ms; its last heal read {} KiB\n",
+               std::ranges::find(kOutages, outage, &NamedOutage::outage)->name, victim, pause_ms, bytes_read >> 10);
+    if (!is_measured()) return;
+    EXPECT_LT(pause_ms, (outage == Outage::kStop ? 1'000 : 8'000) * time_scale());
+    EXPECT_EQ(heal.value("full", false), outage == Outage::kDiskLost) << heal;
+    EXPECT_LT(bytes_read, outage == Outage::kDiskLost ? 3 * kColdBytes : kColdBytes / 3) << heal;
+  }
+
+  // Whether the length of a pause and the cost of a heal count.
+  virtual bool is_measured() const { return false; }
+  ReplicaProcesses& set() { return site_->set(); }
+
+  std::optional<ReplicatedSite> site_;
+  std::filesystem::path outside_;
+  std::optional<HistoryClients> clients_;
+
+ private:
+  void await_all_clients() {
+    for (size_t mount = 0; mount < kMounts; ++mount) EXPECT_TRUE(clients_->await_progress(mount)) << "mount " << mount;
+  }
+  // No heal has a reason to read it. The restart saves the wait for two checkpoints.
+  void write_cold_file() {
+    EXPECT_EQ(write_file(outside_ / "cold", kColdBytes), 0);
+    site_->volume().stop_brick(0);
+    site_->restore();
+  }
+};
+
+class ReplicaOutageFaultSlow : public ReplicaOutageFault {
+ protected:
+  bool is_measured() const override { return true; }
+};
+
+TEST_F(ReplicaOutageFault, Primary_CutOffWithAMount_HistoriesAreLinearizable) {
+  start(Replicas::kThree);
+  survive(Outage::kCutOff, set().primary());
+}
+
+TEST_F(ReplicaOutageFault, PrimaryBesideAnArbiter_LosesPower_NothingIsLost) {
+  start(Replicas::kArbiter);
+  survive(Outage::kPowerCut, set().primary());
+}
+
+class EachOutageFaultSlow : public ReplicaOutageFaultSlow, public testing::WithParamInterface<NamedOutage> {};
+
+TEST_P(EachOutageFaultSlow, PrimaryOfThree) {
+  start(Replicas::kThree);
+  survive(GetParam().outage, set().primary());
+}
+
+TEST_P(EachOutageFaultSlow, SecondaryOfThree) {
+  start(Replicas::kThree);
+  survive(GetParam().outage, set().secondary());
+}
+
+TEST_P(EachOutageFaultSlow, PrimaryBesideAnArbiter) {
+  start(Replicas::kArbiter);
+  survive(GetParam().outage, set().primary());
+}
+
+TEST_P(EachOutageFaultSlow, SecondaryOfTwo) {
+  start(Replicas::kTwo);
+  survive(GetParam().outage, set().secondary());
+}
+
+INSTANTIATE_TEST_SUITE_P(Replica, EachOutageFaultSlow, testing::ValuesIn(kOutages),
+                         [](const auto& each) { return std::string(each.param.name); });
+
+TEST_F(ReplicaOutageFaultSlow, Servers_RebootInTurn_EachPauseIsShort) {
+  for (const Replicas replicas : {Replicas::kThree, Replicas::kArbiter, Replicas::kTwo}) {
+    start(replicas);
+    for (size_t victim = 0; victim < set().size(); ++victim) survive(Outage::kStop, victim);
+    clients_->check();
+    clients_.reset();
+  }
+}
+
+TEST_F(ReplicaOutageFaultSlow, Primary_DiesWithAMountThatWritesAndLocks_PauseIsShort) {
+  start(Replicas::kThree);
+  const size_t victim = set().primary();
+  const std::filesystem::path doomed = site_->volume().mount_on(victim);
+  const unique_fd file(::open((doomed / "held").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
+  ASSERT_EQ(fails(::flock(file.get(), LOCK_EX)), 0);
+  ASSERT_EQ(::write(file.get(), "x", 1), 1);
+  site_->inflict(Outage::kFreeze, victim);
+  site_->volume().client(kMounts).kill_hard();
+  survive(Outage::kPowerCut, victim);
+}
+
+// A replica that fails again and again has to wait before it rejoins, so nothing is measured.
+using ReplicaChaosFaultSlow = ReplicaOutageFault;
+
+TEST_F(ReplicaChaosFaultSlow, Servers_FailAtRandom_HistoriesAreLinearizable) {
+  std::mt19937_64 random(begin_with_seed());
+  start(Replicas::kThree);
+  for (uint64_t round = environment("VOLDFS_ROUNDS", 8); round > 0 && !HasFailure(); --round) {
+    const Outage outage = kOutages.at(random() % kOutages.size()).outage;
+    survive(outage, random() % 3 == 0 ? set().secondary() : set().primary());
+  }
+}
+
+TEST_F(ReplicaChaosFaultSlow, AllProcesses_KilledAtOnce_NothingIsLost) {
+  start(Replicas::kThree);
+  for (uint64_t round = environment("VOLDFS_ROUNDS", 4); round > 0 && !HasFailure(); --round) {
+    set().kill_all();
+    site_->restore();
+    EXPECT_TRUE(clients_->await_progress(kOutside));
+  }
+}
+
+TEST_F(ReplicaOutageFaultSlow, Link_Flaps_NoHealIsNeeded) {
+  start(Replicas::kThree);
+  const size_t victim = set().secondary();
+  const nlohmann::json heals = set().peer_status(victim).at("heals");
+  for (int flap = 0; flap < 5; ++flap) {
+    site_->reset_connections(victim);
+    EXPECT_TRUE(clients_->await_progress(kOutside));
+  }
+  EXPECT_TRUE(set().await_settled());
+  EXPECT_EQ(set().peer_status(victim).at("heals"), heals);
+}
+
+}  // namespace
+}  // namespace voldfs::test

@@ -1,0 +1,18 @@
+# The mount tests run once more on replica 3 (docs/testing.md). The lists hold GoogleTest's patterns.
+set(excluded
+  # These have replicas of their own, or no volume.
+  "Replica*" "ArbiterCheck.*" "RegisterHistory.*"
+  # Longer runs of the others.
+  "*Slow.*"
+  # A replicated volume has no passthrough.
+  "*Passthrough*" "SharedDescriptors*" "*/Parity.*Daemon"
+  # These change, fill or replace the disk of one brick by hand.
+  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*FullDisk*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*")
+set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
+
+list(JOIN excluded : excluded)
+list(JOIN quick : quick)
+voldfs_discover_kind(mount_tests "${quick}" mount.replicated 180
+  VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)
+voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 600
+  VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)
