@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
-"""tidy.py BUILD FILE...: runs clang-tidy for tools/lint, and prints the findings in the files given.
+"""tidy.py [--batched] BUILD FILE...: runs clang-tidy for tools/lint, and prints the findings in the files given.
 
 clang-tidy spends most of its time on the library headers that every file includes. So the files of one CMake target
 are checked together, in a batch. A batch can only clear a file: whatever is reported comes from a run on one file.
+Each file must also compile alone, unless --batched is given.
 BUILD has a compile command for each source. The current directory is the top of the source tree.
 """
 
@@ -23,6 +24,7 @@ BATCH_FILES_MAX = 16
 ANALYZER_NODES_MAX = 20_000
 # This check looks only at the main file, so it is made by the run that shows that a file compiles alone.
 CHECK_OF_MAIN_FILE = "misc-unused-using-decls"
+USING_DECLARATION = re.compile(rb"\busing\s+[\w:]+\s*[;,]")
 # The static analyzer follows paths in included sources only if the main file has this in its name.
 BATCH_PREFIX = "UnifiedSource"
 
@@ -128,13 +130,14 @@ class Tidy:
             return self.cleared(files[:len(files) // 2]) | self.cleared(files[len(files) // 2:])
         return {file for file in files if not any(file == other or includes(file, other) for other in outcome.faulty)}
 
-    def check(self) -> bool:
+    def check(self, is_batched: bool) -> bool:
         """Prints what is found. Returns whether that is nothing."""
         batches = self.batches()
         clean = True
         with ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
             cleared = {file for files in pool.map(self.cleared, batches) for file in files}
-            runs = [pool.submit(self.check_file, file, file in cleared) for batch in batches for file in batch]
+            runs = [pool.submit(self.check_file, file, file in cleared) for batch in batches for file in batch
+                    if not is_batched or file not in cleared or USING_DECLARATION.search(file.read_bytes())]
             for run in runs:
                 print(run.result(), end="", flush=True)
                 clean = clean and not run.result()
@@ -142,6 +145,7 @@ class Tidy:
 
 
 if __name__ == "__main__":
-    if len(sys.argv) < 3:
+    paths = [Path(argument).resolve() for argument in sys.argv[1:] if argument != "--batched"]
+    if len(paths) < 2:
         sys.exit(__doc__)
-    sys.exit(0 if Tidy(Path(sys.argv[1]).resolve(), [Path(file).resolve() for file in sys.argv[2:]]).check() else 1)
+    sys.exit(0 if Tidy(paths[0], paths[1:]).check("--batched" in sys.argv) else 1)
