@@ -97,7 +97,9 @@ void HistoryClients::read_until_stopped(size_t index, const std::stop_token& sto
 
     std::array<char, 32> target{};
     begin = history_time_ns();
-    ASSERT_GT(::readlink((directory / "link").c_str(), target.data(), target.size() - 1), 0) << errno;
+    const ssize_t size = ::readlink((directory / "link").c_str(), target.data(), target.size() - 1);
+    if (size < 0 && errno == ESTALE) continue;  // replaced twice within the call; this happens without replicas too
+    ASSERT_GT(size, 0) << errno;
     record(kLink, false, std::stoull(target.data()), begin);
   }
 }
