@@ -1,0 +1,305 @@
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <signal.h>
+
+#include <atomic>
+#include <string>
+#include <vector>
+
+#include "brick/base/brick_processes.h"
+#include "brick/base/unique_fd.h"
+#include "tests/lib/managed_volume.h"
+
+namespace voldfs::test {
+namespace {
+
+using testing::HasSubstr;
+
+// Three nodes, and the volume "vol" with a tree of files. In a command, "1:a" is the directory "a" of nodes_[1].
+class ReplicaLifeFault : public ManagedVolume {
+ protected:
+  void SetUp() override {
+    ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+    join_all();
+  }
+  // The fixture checks the bricks that it finds, so those that have left the volume are put aside.
+  void TearDown() override {
+    const std::string map = attempt("map vol").out;
+    for (const Node& node : nodes_) {
+      for (const char* name : {"a", "b"}) {
+        if (fs::exists(node.brick(name)) && map.find(node.brick(name)) == std::string::npos)
+          put_aside(node.brick(name));
+      }
+    }
+  }
+
+  const Node& node_of(const std::string& brick) const { return nodes_.at(std::stoul(brick)); }
+  std::string path(const std::string& brick) const { return node_of(brick).brick(brick.substr(2)); }
+  Output attempt(const std::string& line) const {
+    std::vector<std::string> words = {"volume"};
+    std::istringstream stream(line);
+    for (std::string word; stream >> word;)
+      words.push_back(word[1] == ':' ? spec(node_of(word), word.substr(2)) : word);
+    return ctl(nodes_[0], words);
+  }
+  // Exit status 3 only says that something is late; the tests wait for it themselves.
+  std::string volume(const std::string& line) const {
+    const Output output = attempt(line);
+    EXPECT_THAT(output.code, testing::AnyOf(0, 3)) << line << "\n" << output;
+    return output.out + output.err;
+  }
+  void expect_refused(const std::string& line, const std::string& sentence) const {
+    const Output output = attempt(line);
+    EXPECT_EQ(output.code, 1) << line << "\n" << output;
+    EXPECT_THAT(output.err, HasSubstr(sentence));
+  }
+  static std::string in(const fs::path& directory, const std::string& line) {
+    const Output output = shell("set -e; cd " + directory.string() + "; " + line);
+    EXPECT_EQ(output.code, 0) << line << "\n" << output;
+    return output.out;
+  }
+  static std::string tree(const fs::path& root) {
+    return in(root, "find . -name .voldfs -prune -o -type f -print | sort | xargs -r md5sum");
+  }
+  void start_and_fill(const std::string& bricks) {
+    volume("create vol " + bricks + " force");
+    volume("start vol");
+    ASSERT_TRUE(settles());
+    mnt_ = mount("vol", "transport=tcp");
+    in(mnt_, "for d in . a a/b; do mkdir -p $d; for i in $(seq 8); do seq $i 900 > $d/f$i; done; done; ln f1 a/link");
+    tree_ = tree(mnt_);
+  }
+  static bool is_settled(const Json& brick, const Json& map, const Json& bricks) {
+    bool settled = false;
+    for (const Json& instance : brick.value("replicas", Json::array({brick}))) {
+      const Json live = bricks.value(instance.at("id").get<std::string>(), Json::object());
+      if (instance.value("leaving", false) || live.value("map_version", Json()) != map.at("version")) return false;
+      settled |=
+          brick.contains("replicas") ? live.value("/replica/settled"_json_pointer, false) : !live.contains("replica");
+    }
+    return settled;
+  }
+  testing::AssertionResult settles() const {
+    const bool settled = wait_until(kDeadlineMs, [&] {
+      const Json status = attempt("status vol --json").json();
+      const Json& map = status.at("volumes").at("vol").at("map");
+      return std::ranges::all_of(map.at("bricks"), [&](const Json& brick) {
+        return brick.at("state") == "gone" || is_settled(brick, map, status.at("bricks"));
+      });
+    });
+    return settled ? testing::AssertionSuccess() : testing::AssertionFailure() << attempt("status vol");
+  }
+  // The mount has lost nothing, and what it writes now reaches these bricks.
+  void expect_copies(const std::vector<std::string>& bricks) {
+    ASSERT_TRUE(settles());
+    EXPECT_EQ(tree(mnt_), tree_);
+    in(mnt_, "echo more >> a/f2");
+    tree_ = tree(mnt_);
+    for (const std::string& brick : bricks) EXPECT_EQ(tree(path(brick)), tree_) << brick;
+  }
+  static bool comes_to_say(const std::function<Output()>& command, const std::string& text) {
+    return wait_until(kDeadlineMs, [&] { return command().out.find(text) != std::string::npos; });
+  }
+  void expect_said(const std::string& noun, const std::string& text) const {
+    EXPECT_TRUE(comes_to_say([&] { return ctl(nodes_[0], {noun}); }, text)) << text << "\n" << ctl(nodes_[0], {noun});
+  }
+  std::string put_aside(const std::string& directory) {
+    std::string aside = top_ + "/aside" + std::to_string(++asides_);
+    fs::rename(directory, aside);
+    return aside;
+  }
+  // The brick's disk goes away, so that it is not started again. Returns where it is now.
+  std::string lose(const std::string& brick) {
+    std::string aside = put_aside(path(brick));
+    if (const auto server = process_of_brick(aside)) ::kill(*server, SIGKILL);
+    EXPECT_TRUE(eventually([&] { return !process_of_brick(aside); }));
+    return aside;
+  }
+
+  std::string tree_;
+  int asides_ = 0;
+};
+using ReplicaLifeFaultSlow = ReplicaLifeFault;
+
+TEST_F(ReplicaLifeFault, Create_ChecksItsWordsAndBricks) {
+  expect_refused("create vol replica 4 0:a 1:a 2:a 0:b force", "`replica 3`");
+  expect_refused("create vol replica 3x 0:a 1:a 2:a force", "takes a number");
+  expect_refused("create vol 0:a 1:a replica 2 force", "before the bricks");
+  expect_refused("create vol replica 3 0:a 1:a force", "multiple of 3");
+  in(top_, "mkdir -p " + path("0:c/d") + " " + path("1:c/d"));
+  expect_refused("create vol replica 2 0:c 1:c force", "both hold files");
+  EXPECT_THAT(volume("create vol replica 2 transport tcp 0:a 1:a 0:b 1:b force"),
+              testing::AllOf(HasSubstr("does not stay available"), HasSubstr("same disk")));
+  volume("add-brick vol replica 3 arbiter 1 2:a 2:b force");
+  EXPECT_THAT(volume("info vol"), testing::AllOf(HasSubstr("Type: Distributed-Replicate"), HasSubstr("2 x (2 + 1) = 6"),
+                                                 HasSubstr(path("2:b") + " (arbiter)")));
+  expect_refused("remove-brick vol replica 2 2:a 2:b force", "not started");
+}
+
+TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 2:a 0:a 1:a"));
+  EXPECT_THAT(volume("status vol"), testing::ContainsRegex("primary.*in sync.*in sync"));
+  kill_node(nodes_[2]);
+  lose("2:a");
+  expect_said("events", "replica.failover");
+  expect_said("events", "replica.degraded");
+  fs::create_directory(path("2:a"));
+  const std::string map = "--map=" + nodes_[0].state() + "/maps/vol.json";
+  EXPECT_THAT(ctl(nodes_[0], {"brick", "init", "--path=" + path("2:a"), map, "--first-replica"}).err,
+              HasSubstr("exists already"));
+  expect_said("doctor", "cannot be reached by its primary");
+  expect_refused("remove-brick vol replica 1 0:a 1:a force", "down or not in sync");
+  expect_refused("reset-brick vol 0:a start", "would stop serving");
+  volume("replace-brick vol 2:a 1:b commit force");
+  run(nodes_[0], {"peer", "detach", nodes_[2].address});
+  expect_copies({"0:a", "1:a", "1:b"});
+  expect_said("events", "replica.healed");
+}
+
+TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
+  EXPECT_THAT(volume("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b"}));
+  volume("add-brick vol replica 3 2:a force");
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b", "2:a"}));
+  volume("remove-brick vol replica 1 0:a 2:a force");
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:b"}));
+  EXPECT_THAT(volume("info vol"), HasSubstr("Type: Distribute\n"));
+  EXPECT_TRUE(eventually([&] { return brick_pid(path("0:a")) == 0 && brick_pid(path("2:a")) == 0; }));
+  volume("add-brick vol replica 3 arbiter 1 1:b 2:b force");
+  expect_copies({"0:b", "1:b"});
+  EXPECT_EQ(tree(path("2:b")), "");
+}
+
+TEST_F(ReplicaLifeFaultSlow, FileOpenInALocalMount_IsNeverWrittenPastTheReplicas) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
+  const fs::path file = mount("vol", "", "local") / "f1";
+  unique_fd opened(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+  const auto is_pinned = [&] {
+    return attempt("status vol --json").json().at("bricks").front().value("pinned_files", 0) != 0;
+  };
+  if (is_pinned()) {  // the kernel has passthrough
+    expect_refused("add-brick vol replica 2 1:a force", "Unmount");
+    opened.reset();
+    ASSERT_TRUE(wait_until(kDeadlineMs, std::not_fn(is_pinned)));
+  }
+  volume("add-brick vol replica 2 1:a force");
+  ASSERT_TRUE(settles());
+  if (!opened) opened.reset(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+  ASSERT_EQ(::write(opened.get(), "new", 3), 3);
+  ASSERT_EQ(::fsync(opened.get()), 0);
+  EXPECT_THAT(read_text(path("1:a/f1")), testing::StartsWith("new"));
+}
+
+TEST_F(ReplicaLifeFaultSlow, AdoptedFiles_OutliveEveryDiskOfTheirSet) {
+  in(top_, "mkdir -p " + path("1:a/old") + "; echo kept > " + path("1:a/old/file"));
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 arbiter 1 0:a 1:a 2:a"));
+  EXPECT_EQ(read_text(mnt_ / "old/file"), "kept\n");
+  expect_refused("reset-brick vol 1:a 1:a commit force", "is running");
+  volume("reset-brick vol 1:a start");
+  EXPECT_THAT(volume("reset-brick vol 1:a 1:a commit"), HasSubstr("still the old replica"));
+  ASSERT_TRUE(settles());
+  volume("reset-brick vol 1:a start");
+  put_aside(path("1:a"));
+  volume("reset-brick vol 1:a 1:a commit force");
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "1:a"}));
+  volume("replace-brick vol 0:a 0:b commit force");
+  volume("replace-brick vol 2:a 2:b commit force");
+  expect_copies({"0:b", "1:a"});
+}
+
+TEST_F(ReplicaLifeFaultSlow, Sets_AreAddedRebalancedAndRemoved) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  volume("set vol cluster.rebal-throttle aggressive");
+  volume("add-brick vol replica 3 0:b 1:b 2:b force");
+  ASSERT_TRUE(settles());
+  const auto completes = [&] {
+    return wait_until(kDeadlineMs, [&] {
+      return attempt("rebalance vol status --json").json().at("task").at("state") == "completed";
+    });
+  };
+  volume("rebalance vol start");
+  ASSERT_TRUE(completes());
+  EXPECT_NE(tree(path("2:b")), "");
+  expect_refused("remove-brick vol 0:a start", "whole replica sets");
+  volume("remove-brick vol 0:a 1:a 2:a start");
+  lose("0:a");  // the next primary goes on
+  ASSERT_TRUE(completes());
+  volume("remove-brick vol 0:a 1:a 2:a commit");
+  expect_copies({"0:b", "1:b", "2:b"});
+}
+
+TEST_F(ReplicaLifeFaultSlow, LostSet_IsGivenUp) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:a 1:a 1:b 2:b"));
+  lose("1:b");
+  expect_refused("remove-brick vol 1:b 2:b force", "is up");
+  lose("2:b");
+  volume("remove-brick vol 1:b 2:b force");
+  ASSERT_TRUE(comes_to_say([&] { return attempt("info vol"); }, "1 x 2 = 2"));
+  put_aside(path("0:a.stand-in-2-1"));
+  EXPECT_EQ(tree(mnt_), tree(path("1:a")));
+}
+
+TEST_F(ReplicaLifeFaultSlow, AfterAForcedPromotion_TheOthersAreAddedAgain) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 1:a 0:a 2:a"));
+  lose("2:a");
+  const std::string aside = lose("1:a");
+  expect_refused("replace-brick vol 2:a 2:b commit force", "promote");
+  volume("promote vol 0:a --force");
+  EXPECT_EQ(tree(mnt_), tree_);
+  fs::rename(aside, path("1:a"));
+  expect_said("doctor", "left behind");
+  volume("replace-brick vol 2:a 2:b commit force");
+  volume("reset-brick vol 1:a start");
+  put_aside(path("1:a"));
+  volume("reset-brick vol 1:a 1:a commit force");
+  expect_copies({"0:a", "1:a", "2:b"});
+}
+
+TEST_F(ReplicaLifeFaultSlow, OptionsSecretsAndRestores_ReachEveryReplica) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:a 1:a"));
+  run(nodes_[0], {"backup", top_ + "/backup"});
+  volume("add-brick vol replica 3 2:a force");
+  run(nodes_[0], {"restore", top_ + "/backup"});
+  ASSERT_TRUE(settles());
+  for (const char* line : {"profile vol info", "set vol cluster.min-in-sync 3", "set vol transport.encryption required",
+                           "rotate-secret vol", "log rotate vol", "status vol clients", "stop vol", "delete vol"})
+    EXPECT_EQ(attempt(line).code, 0) << line;
+  run(nodes_[0], {"backup", top_ + "/found", "--from-bricks", path("1:a")});
+  run(nodes_[0], {"restore", top_ + "/found"});
+  volume("start vol");
+  mnt_ = mount("vol", "", "fresh");
+  expect_copies({"0:a", "1:a", "2:a"});
+  for (Node& node : nodes_) kill_node(node);
+  EXPECT_THAT(volume("status vol --json"), HasSubstr("\"min_in_sync\": 3"));
+}
+
+TEST_F(ReplicaLifeFaultSlow, RollingRestart_GivesAWriterNoError) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  std::string written;
+  std::atomic<int> lines = 0;
+  std::jthread writer([&](const std::stop_token& stop) {
+    const unique_fd log(::open((mnt_ / "log").c_str(), O_WRONLY | O_CREAT | O_APPEND | O_SYNC | O_CLOEXEC, 0644));
+    for (; !stop.stop_requested(); ++lines) {
+      const std::string line = std::to_string(lines) + "\n";
+      ASSERT_EQ(::write(log.get(), line.data(), line.size()), std::ssize(line)) << errno;
+      written += line;
+    }
+  });
+  for (Node& node : nodes_) {
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return ctl(node, {"volume", "ok-to-stop", node.address}).code == 0; }));
+    kill_node(node);
+    const pid_t server = brick_pid(node.brick("a"));
+    ASSERT_TRUE(server != 0 && ::kill(server, SIGTERM) == 0);
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return brick_pid(node.brick("a")) == 0; }));
+    EXPECT_TRUE(wait_until(kDeadlineMs, [&, before = lines.load()] { return lines > before + 10; }));
+    run(node, {"--conf-dir=" + node.conf(), "brick", "start", node.brick("a")});
+    start_node(node);
+  }
+  EXPECT_TRUE(settles());
+  writer = {};
+  for (const Node& node : nodes_) EXPECT_TRUE(read_text(node.brick("a/log")) == written) << node.address;
+}
+
+}  // namespace
+}  // namespace voldfs::test
