@@ -57,28 +57,34 @@ void HistoryClients::write_until_stopped(size_t index, const std::stop_token& st
   const std::string own = client.directory / std::to_string(index);
   const unique_fd bytes(::open((client.directory / "bytes").c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC));
   const unique_fd appended(::open((client.directory / "appended").c_str(), O_WRONLY | O_APPEND | O_CLOEXEC));
+  // Notes the time since the call before has returned.
+  auto timed = [&client, last = history_time_ns()](auto result) mutable {
+    const int64_t now = history_time_ns();
+    if (now - last > client.longest_ns) client.longest_ns = now - last;
+    last = now;
+    return result;
+  };
   for (RegisterBlock block; !stop.stop_requested(); ++client.rounds) {
-    const int64_t round_begin = history_time_ns();
-    const uint64_t value = block.value = ++last_value_;
-    ASSERT_EQ(::pwrite(bytes.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
-    record(kBytes, true, value, round_begin);
-
     int64_t begin = history_time_ns();
-    ASSERT_EQ(fails(::setxattr(attribute.c_str(), kRegisterXattr, &value, sizeof value, 0)), 0);
+    const uint64_t value = block.value = ++last_value_;
+    ASSERT_EQ(timed(::pwrite(bytes.get(), &block, sizeof block, 0)), kRegisterBlockSize) << errno;
+    record(kBytes, true, value, begin);
+
+    begin = history_time_ns();
+    ASSERT_EQ(timed(fails(::setxattr(attribute.c_str(), kRegisterXattr, &value, sizeof value, 0))), 0);
     record(kAttribute, true, value, begin);
 
     // Each of these fails if it or the one before it is done twice or not at all.
-    ASSERT_EQ(fails(::mkdir(own.c_str(), S_IRWXU)), 0);
-    ASSERT_EQ(fails(::rmdir(own.c_str())), 0);
-    ASSERT_EQ(fails(::symlink(std::to_string(value).c_str(), own.c_str())), 0);
+    ASSERT_EQ(timed(fails(::mkdir(own.c_str(), S_IRWXU))), 0);
+    ASSERT_EQ(timed(fails(::rmdir(own.c_str()))), 0);
+    ASSERT_EQ(timed(fails(::symlink(std::to_string(value).c_str(), own.c_str()))), 0);
     begin = history_time_ns();
-    ASSERT_EQ(fails(::rename(own.c_str(), link.c_str())), 0);
+    ASSERT_EQ(timed(fails(::rename(own.c_str(), link.c_str()))), 0);
     record(kLink, true, value, begin);
 
     const std::string line = fmt::format("{} {}\n", index, client.rounds.load());
-    ASSERT_EQ(::write(appended.get(), line.data(), line.size()), std::ssize(line)) << errno;
-    ASSERT_EQ(value % kRoundsOfASync == 0 ? fails(::fsync(appended.get())) : 0, 0);
-    if (const int64_t took = history_time_ns() - round_begin; took > client.longest_ns) client.longest_ns = took;
+    ASSERT_EQ(timed(::write(appended.get(), line.data(), line.size())), std::ssize(line)) << errno;
+    ASSERT_EQ(timed(value % kRoundsOfASync == 0 ? fails(::fsync(appended.get())) : 0), 0);
   }
 }
 
@@ -125,8 +131,9 @@ void HistoryClients::check() {
   threads_.clear();
   for (const Register which : {kBytes, kAttribute, kLink}) {
     EXPECT_GT(histories_.at(which).size(), last_value_) << "nothing was read";
-    EXPECT_EQ(find_linearizability_violation(histories_.at(which)), "") << "register " << int{which};
+    EXPECT_EQ(find_stale_read(histories_.at(which)), "") << "register " << int{which};
   }
+  EXPECT_EQ(find_linearizability_violation(histories_[kBytes]), "");
   check_appends();
 }
 

@@ -20,16 +20,17 @@ namespace voldfs::test {
 // remove directories. Any error fails the test. One thread controls it.
 class HistoryClients {
  public:
-  // For a mount that may be cut off, which would lose the writes that it has gathered.
-  static constexpr const char* kMountOptions = "write-behind=off";
+  // The recall of a name from a busy kernel may take 3.5 s without any fault, which would count as a pause.
+  static constexpr const char* kMountOptions = "entry-timeout=0,negative-timeout=0";
 
   explicit HistoryClients(const std::vector<std::filesystem::path>& mounts);
 
   // Waits until the writer of that mount has done each of its changes several more times. False: the time is over.
   [[nodiscard]] bool await_progress(size_t mount) const;
-  // The longest round of that writer since the last call.
+  // The longest call of that writer since this was last asked.
   std::chrono::milliseconds take_longest_pause(size_t mount);
-  // Stops the clients. Each register must have been linearizable, and each append must be there once and in order.
+  // Stops the clients. The bytes must have been linearizable, no read of the cached registers stale, and each append
+  // must be there once and in order.
   void check();
 
  private:

@@ -52,4 +52,24 @@ std::string find_linearizability_violation(std::span<const RegisterAccess> histo
   return "";
 }
 
+std::string find_stale_read(std::span<const RegisterAccess> history) {
+  std::map<uint64_t, RegisterAccess> writes{{0, {}}};
+  std::map<int64_t, int64_t> latest_begin{{0, 0}};  // of the writes that have ended by a time
+  for (const RegisterAccess& write : history) {
+    if (!write.is_write) continue;
+    writes[write.value] = write;
+    latest_begin[write.end] = std::max(latest_begin[write.end], write.begin);
+  }
+  int64_t latest = 0;
+  for (auto& [end, begin] : latest_begin) begin = latest = std::max(latest, begin);
+  for (const RegisterAccess& read : history) {
+    const auto write = writes.find(read.value);
+    if (write == writes.end() || read.end < write->second.begin)
+      return fmt::format("{} was read at {}, when nobody had written it", read.value, read.end);
+    if (write->second.end < std::prev(latest_begin.lower_bound(read.begin))->second)
+      return fmt::format("{} was read at {}, after a later write had returned", read.value, read.begin);
+  }
+  return "";
+}
+
 }  // namespace voldfs::test

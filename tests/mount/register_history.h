@@ -18,4 +18,8 @@ struct RegisterAccess {
 // Memories").
 std::string find_linearizability_violation(std::span<const RegisterAccess> history);
 
+// The weaker test for reads from a cache: none may see a value that a completed write has replaced. While a write is
+// under way, one client may see the new value before another stops seeing the old one.
+std::string find_stale_read(std::span<const RegisterAccess> history);
+
 }  // namespace voldfs::test

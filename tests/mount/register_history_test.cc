@@ -45,6 +45,13 @@ TEST_F(RegisterHistory, FaultsOfAFailover_AreFound) {
   EXPECT_FALSE(passes({read(7, 1, 2)}));
 }
 
+TEST_F(RegisterHistory, CachedRead_IsStaleOnceALaterWriteHasReturned) {
+  EXPECT_EQ(find_stale_read(History{write(1, 1, 9), read(1, 2, 3), read(0, 4, 5)}), "");
+  EXPECT_NE(find_stale_read(History{write(1, 1, 3), read(0, 4, 5)}), "");
+  EXPECT_NE(find_stale_read(History{write(1, 1, 2), write(2, 3, 4), write(3, 1, 5), read(1, 6, 7)}), "");
+  EXPECT_NE(find_stale_read(History{read(1, 1, 2), write(1, 3, 4)}), "");
+}
+
 TEST_F(RegisterHistory, RandomHistories_AreJudgedAsByASearchOfAllOrders) {
   constexpr int kHistories = 3'000;
   constexpr uint64_t kWrites = 3, kReads = 3;

@@ -49,10 +49,12 @@ class ReplicaOutageFault : public testing::Test {
 
   void start(Replicas replicas) {
     site_.emplace(replicas);
-    outside_ = site_->volume().mount();
+    outside_ = site_->volume().mount(HistoryClients::kMountOptions);
     if (is_measured()) write_cold_file();
-    // A mount that is cut off together with the primary would show a split brain.
-    const auto beside = [this](size_t host) { return site_->volume().mount_on(host, HistoryClients::kMountOptions); };
+    // A mount that is cut off together with the primary would show a split brain. It would lose gathered writes.
+    const auto beside = [this](size_t host) {
+      return site_->volume().mount_on(host, std::string("write-behind=off,") + HistoryClients::kMountOptions);
+    };
     clients_.emplace(std::vector{outside_, beside(set().primary()), beside(set().secondary())});
     await_all_clients();
   }
