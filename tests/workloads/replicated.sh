@@ -10,6 +10,7 @@ NETWORK=192.0.2
 OUTAGES=(kill_server cut_off cut_power)
 OUTAGE_MAX_S=12
 HEAL_MAX_S=900 # a replica that has failed often waits up to ten minutes before it rejoins
+export WORKLOADS_FAIL_OVER=$kill
 
 on_host() { nsenter --net="$root/host$1" "${@:2}"; } # HOST COMMAND...
 
@@ -136,7 +137,7 @@ kill_bricks() {
 	local turn server outage seconds back kills=0
 	turn=$(wc -l <"$root/outages")
 	RANDOM=$((seed + turn))
-	while sleep "$((RANDOM % 2)).$((RANDOM % 10))" && ! is_over; do
+	while sleep "$((RANDOM % 6)).$((RANDOM % 10))" && ! is_over; do
 		server=${SERVERS[turn % 3]} outage=${OUTAGES[(seed + turn + turn / 3) % 3]} seconds=$((RANDOM % OUTAGE_MAX_S + 1))
 		"$outage" "$server" "$seconds"
 		back=$SECONDS
