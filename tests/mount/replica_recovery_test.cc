@@ -200,7 +200,10 @@ TEST_F(ReplicaRecoveryFaultSlow, Image_OneMebibyteChanges_HealCostsLittleAndHole
   for (off_t i = 1; i <= kPieces; ++i)
     ASSERT_EQ(write_synced("image", std::string(kMebibyte, 'a'), i * kStride - kMebibyte), 0);
   const size_t primary = set().primary(), away = set().secondary();
+  // The restart saves the wait for two checkpoints. After the kill the resend buffer cannot stand in for a heal.
   site_->inflict(Outage::kStop, away);
+  site_->restore();
+  site_->inflict(Outage::kKill, away);
   ASSERT_EQ(write_synced("image", std::string(kMebibyte, 'b'), 80 * kStride - kMebibyte / 2), 0);
   const uint64_t before = io_bytes(primary);
   site_->restore();
