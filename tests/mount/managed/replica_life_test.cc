@@ -242,6 +242,7 @@ TEST_F(ReplicaLifeFaultSlow, LostSet_IsGivenUp) {
 
 TEST_F(ReplicaLifeFaultSlow, AfterAForcedPromotion_TheOthersAreAddedAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 1:a 0:a 2:a"));
+  in(mnt_, "find . -type f | xargs sync");  // unsynced writes would be reported as possibly lost
   lose("2:a");
   const std::string aside = lose("1:a");
   expect_refused("replace-brick vol 2:a 2:b commit force", "promote");
