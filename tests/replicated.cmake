@@ -2,12 +2,15 @@
 set(excluded
   # These have replicas of their own, or no volume.
   "Replica*" "ArbiterCheck.*" "RegisterHistory.*"
-  # Longer runs of the others.
-  "*Slow.*"
+  # Longer runs of the others, and the sizes of a plain brick's process.
+  "*AgreementSlow.*" "CrashFaultSlow.*" "*ObservedChangesSlow.*" "*TwoMountsSlow.*" "ScaleSlow.*" "*.Brick_*StaysSmall"
   # A replicated volume has no passthrough.
-  "*Passthrough*" "SharedDescriptors*" "*/Parity.*Daemon"
+  "*Passthrough*" "SharedDescriptors*" "*/Parity*Daemon" "DirectIoLocal.*"
+  # Replicas write O_DIRECT data through their page caches.
+  "*/DirectIoAtBrick.*Aligned_*" "*/DirectIoAtBrick.FlagIs*"
   # These change, fill or replace the disk of one brick by hand.
-  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*FullDisk*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*")
+  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*FullDisk*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
+  "*/NoIoUring.*")
 set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
 
 list(JOIN excluded : excluded)
