@@ -5,12 +5,12 @@ set(excluded
   # Longer runs of the others, and the sizes of a plain brick's process.
   "*AgreementSlow.*" "CrashFaultSlow.*" "*ObservedChangesSlow.*" "*TwoMountsSlow.*" "ScaleSlow.*" "*.Brick_*StaysSmall"
   # A replicated volume has no passthrough.
-  "*Passthrough*" "SharedDescriptors*" "*/Parity*Daemon" "DirectIoLocal.*"
+  "*Passthrough*" "*/Parity*Daemon" "DirectIoLocal.*"
   # Replicas write O_DIRECT data through their page caches.
   "*/DirectIoAtBrick.*Aligned_*" "*/DirectIoAtBrick.FlagIs*"
   # These change, fill or replace the disk of one brick by hand.
   "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*FullDisk*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
-  "*/NoIoUring.*")
+  "*/NoIoUring.*" "SharedDescriptorsFault.*")
 set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
 
 list(JOIN excluded : excluded)
