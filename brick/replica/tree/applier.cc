@@ -1,7 +1,9 @@
 #include "brick/replica/tree/applier.h"
 
 #include <fcntl.h>
+#include <spdlog/spdlog.h>
 
+#include "brick/base/listing.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/encoding.h"
 #include "brick/replica/tree/system_call.h"
@@ -91,9 +93,28 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Po
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
 }
 
+// A heal leaves holes in the files that a primary maps. With their blocks, stores into them succeed on a full disk, and
+// this replica can map them as they are if it becomes primary.
+void allocate_mapped_files(int dot) {
+  const store::RootScope root;
+  std::vector<std::string> paths = names_in(dot, "sessions").value_or(std::vector<std::string>());
+  for (std::string& path : paths) path.insert(0, "sessions/");
+  paths.emplace_back("settled");
+  paths.emplace_back("named");
+  for (const std::string& path : paths) {
+    const unique_fd fd(::openat(dot, path.c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
+    const off_t size = fd ? ::lseek(fd.get(), 0, SEEK_END) : -1;
+    if (size == 0 || (size > 0 && ::fallocate(fd.get(), 0, 0, size) == 0)) continue;
+    if (errno != ENOENT) spdlog::warn("mapped_file_unallocated file={} error={}", path, errno);
+  }
+}
+
 }  // namespace
 
-Applier::Applier(Tree& tree) : tree_(tree), descriptors_(std::make_unique<DescriptorCache>(tree)) {}
+Applier::Applier(Tree& tree) : tree_(tree), descriptors_(std::make_unique<DescriptorCache>(tree)) {
+  allocate_mapped_files(tree.dot());
+}
+
 Applier::~Applier() = default;
 
 Result<void> Applier::apply(std::span<const std::byte> update) {

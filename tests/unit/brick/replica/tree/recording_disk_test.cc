@@ -187,6 +187,13 @@ TEST_F(RecordingDiskTest, MappedStores_ArriveAndMayOutliveTheFile) {
   apply();
 }
 
+TEST_F(RecordingDiskTest, MappedFileWithHoles_NewApplierAllocatesIt) {
+  const unique_fd healed = make_inode(secondary.dot(), "named", {.mode = S_IFREG | 0600}, {}).value();
+  ASSERT_EQ(::ftruncate(healed.get(), 1 << 20), 0);
+  const Applier after_heal(secondary.tree());
+  EXPECT_GE(store::get_attr(healed.get())->blocks * S_BLKSIZE, 1U << 20);
+}
+
 TEST_F(RecordingDiskTest, Handles_AreValidOnEveryReplicaAndStaleOnAPlainBrick) {
   const store::Handles here(primary.root(), Id::random().bytes), there(secondary.root(), Id::random().bytes);
   const Id id = Id::random();
