@@ -8,7 +8,7 @@ namespace voldfs::fuse {
 
 inline constexpr size_t kPayloadMax = 1u << 20;  // of one read, write or page of a directory
 inline constexpr unsigned kBackgroundMax = 256;  // read-ahead, asynchronous direct requests, mappings' pages in flight
-inline constexpr unsigned kReadaheadKib = 1024;  // of the mount, when its sysfs file can be written
+inline constexpr unsigned kReadaheadKib = 2048;  // two reads in flight, if the mount's sysfs file can be written
 
 // Names in the kernel (name_table.h). Validity and margin together are the longest that a recall takes.
 inline constexpr int64_t kNameValidityMaxMs = 3'000;
