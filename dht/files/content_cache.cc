@@ -13,10 +13,11 @@ namespace voldfs::dht {
 ContentCache::ContentCache(Rpc& rpc, const Grants& grants)
     : rpc_(rpc),
       grants_(grants),
-      reports_({.together = 256, .waiting = 1024}, [this](SubvolumeId brick, const std::vector<Id>& files) {
-        report(brick, files);
-        return true;
-      }) {}
+      reports_({.together = 256, .waiting = 1024, .interval = std::chrono::milliseconds(25)},
+               [this](SubvolumeId brick, const std::vector<Id>& files) {
+                 report(brick, files);
+                 return true;
+               }) {}
 
 bool ContentCache::has_room() const {
   const std::lock_guard lock(mutex_);

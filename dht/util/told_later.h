@@ -10,11 +10,12 @@
 #include <utility>
 #include <vector>
 
+#include "brick/base/clock.h"
 #include "dht/util/later.h"
 
 namespace voldfs::dht {
 
-// Sends bricks what no operation waits for: many things in one request, a few milliseconds late at most, or once the
+// Sends bricks what no operation waits for: many things in one request, some milliseconds late at most, or once the
 // brick is back. Any thread.
 template <class Thing>
 class ToldLater {
@@ -24,6 +25,7 @@ class ToldLater {
   struct Limits {
     size_t together;  // most things in one request
     size_t waiting;   // each time this many have gathered, add() sends them itself, blocking
+    std::chrono::milliseconds interval{0};  // at least, between two sendings in the background
   };
   ToldLater(Limits limits, Tell tell) : limits_(limits), tell_(std::move(tell)) {}
 
@@ -32,7 +34,8 @@ class ToldLater {
       std::lock_guard lock(mutex_);
       auto& waiting = waiting_[brick];
       waiting.push_back(thing);
-      if (waiting.size() % limits_.waiting != 0) return schedule(kDelay);
+      const std::chrono::milliseconds since(boottime_ms() - told_ms_);
+      if (waiting.size() % limits_.waiting != 0) return schedule(std::max(kDelay, limits_.interval - since));
     }
     tell(brick);
   }
@@ -43,6 +46,7 @@ class ToldLater {
     {
       std::lock_guard lock(mutex_);
       scheduled_ = false;
+      told_ms_ = boottime_ms();
       for (const auto& [brick, things] : waiting_)
         if (!things.empty()) bricks.push_back(brick);
     }
@@ -96,6 +100,7 @@ class ToldLater {
   std::mutex mutex_;                                // before Later's
   std::map<uint16_t, std::vector<Thing>> waiting_;  // guarded by mutex_; by brick
   bool scheduled_ = false;                          // guarded by mutex_
+  int64_t told_ms_ = 0;                             // guarded by mutex_
   Later later_;
 };
 

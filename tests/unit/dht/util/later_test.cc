@@ -47,6 +47,21 @@ TEST(ToldLater, NoThreadToBeHad_IsToldWithTheNextOne) {
   things.stop();
 }
 
+TEST(ToldLater, SoonAfterASending_WaitsForTheInterval) {
+  constexpr std::chrono::milliseconds kInterval{50};
+  std::promise<int64_t> told;
+  auto told_ms = told.get_future();
+  ToldLater<int> things({.together = 8, .waiting = 8, .interval = kInterval}, [&](uint16_t, const std::vector<int>&) {
+    told.set_value(boottime_ms());
+    return true;
+  });
+  const int64_t before_ms = boottime_ms();
+  things.tell_all();
+  things.add(1, 1);
+  ASSERT_EQ(told_ms.wait_for(std::chrono::seconds(20)), std::future_status::ready);
+  EXPECT_GE(told_ms.get() - before_ms, kInterval.count());
+}
+
 TEST(Later, StartedByAThreadThatKeepsToOneCpu_RunsOnAll) {
   const auto count_cpus = [] {
     cpu_set_t cpus{};
