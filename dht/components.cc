@@ -43,6 +43,7 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
 
 // First the threads that send requests by themselves end. Then the subvolumes end, whose threads call the members.
 Components::~Components() {
+  list_ahead.stop();
   open_ahead.stop();
   writes.stop();
   contents.stop();

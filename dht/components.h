@@ -7,6 +7,7 @@
 #include "dht/files/open_ahead.h"
 #include "dht/files/open_file_table.h"
 #include "dht/files/write_behind.h"
+#include "dht/listing/list_ahead.h"
 #include "dht/names/namespace.h"
 
 namespace voldfs::dht {
@@ -40,6 +41,7 @@ struct Components {
   WriteBehind writes;
   ContentCache contents{rpc, coherence.grants()};
   OpenAhead open_ahead{names};
+  ListAhead list_ahead{names};
   // Bytes of the pages that open directories keep for their next read. A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
 };

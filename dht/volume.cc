@@ -277,14 +277,20 @@ Result<void> Volume::read_directory(DirStream& stream, uint64_t cookie, uint32_t
                                     const std::function<bool(const ListedEntry&)>& take) {
   const uint64_t since = parts_->writes.now();
   std::vector<Scans::File> files;
+  std::vector<std::string> subdirectories;
+  // The kernel begins each listing with attributes. Who wants names alone needs nothing fetched ahead.
+  if (cookie == 0 && attr_room != 0) parts_->list_ahead.entered(*stream.directory());
   auto done = stream.read(cookie, attr_room, caller, [&](const ListedEntry& listed) {
     const bool is_outdated = listed.has_attr && may_be_outdated(*parts_, *listed.entry.node, since);
     if (!(is_outdated ? take({listed.name, listed.cookie, listed.inode, listed.type, false, {}}) : take(listed)))
       return false;
     if (listed.type == wire::ObjectType::kFile) files.push_back({listed.name, listed.inode});
+    if (listed.type == wire::ObjectType::kDirectory && listed.name != "." && listed.name != "..")
+      subdirectories.push_back(listed.name);
     return true;
   });
   parts_->open_ahead.scans().listed(stream.directory()->id(), cookie == 0, std::move(files));
+  parts_->list_ahead.listed(stream.directory(), std::move(subdirectories));
   return done;
 }
 

@@ -8,6 +8,7 @@
 #include <tuple>
 
 #include "dht/cache/merged_attr.h"
+#include "dht/listing/list_ahead.h"
 #include "dht/names/lost_subdirectories.h"
 #include "dht/route/lost_home.h"
 #include "dht/names/volume_lookup.h"
@@ -177,6 +178,7 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
     if (auto allowed = await_consent(caller); !allowed) return allowed;
   if (cookie == 0 || order_.empty()) {
     if (auto started = start(caller); !started) return started;
+    attrs_ahead_ = cookie == 0 && attr_room != 0 && has_remote_brick(ns_.topology, dir_) ? kAttrsAheadMax : 0;
     if (cookie > kDotDotCookie && record_.epoch > std::max(epoch_at_open_, uint32_t{1})) {
       order_.clear();
       return fail(wire::kEpochOld);
@@ -313,7 +315,7 @@ Result<DirStream::Step> DirStream::read_brick(size_t at, uint64_t position, uint
     Page& page = have->second;
     while (page.next < page.entries.size()) {
       ListedEntry listed;
-      auto shown = list(ordinal, page, page.entries[page.next], patient, listed);
+      auto shown = list(ordinal, page, page.entries[page.next], attr_room != 0, patient, listed);
       if (!shown) return failed(shown.error());
       if (*shown && !take(listed)) return Step::kFull;
       if (*shown) patient.only_if_up = false;
@@ -339,7 +341,7 @@ bool DirStream::may_change_atime(uint16_t ordinal) const {
 wire::ReaddirBody DirStream::page_request(uint16_t ordinal, uint64_t position, uint32_t size,
                                           uint32_t attr_room) const {
   if (attr_room != 0) size = std::min(size, std::clamp(attr_room, kAttrPageMin, kPageSize));
-  const uint32_t flags = (attr_room != 0 ? wire::kReaddirAttr : 0) |
+  const uint32_t flags = (attr_room != 0 || attrs_ahead_ != 0 ? wire::kReaddirAttr : 0) |
                          (leaves_trace(ordinal) ? 0 : wire::kReaddirKeepAtime) |
                          (may_change_atime(ordinal) ? wire::kReaddirTellAfter : 0);
   // Names are not attributes: an older copy of the directory lists as well.
@@ -377,6 +379,7 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
   const bool ahead = caller.only_if_up && (attr_room == 0 || (at == 0 && position == 0));
   std::vector<uint16_t> ordinals = ahead ? ahead_of(at) : std::vector<uint16_t>();
   const bool may_be_known = are_names_at_authorities(ns_, *dir_);
+  if (!may_be_known) attrs_ahead_ = 0;
   const auto is_known = [&](uint16_t ordinal) { return may_be_known && take_known(ordinal, attr_room, caller); };
   std::erase_if(ordinals, is_known);
   if (position != 0 || !is_known(wanted)) ordinals.push_back(wanted);
@@ -387,14 +390,22 @@ Result<void> DirStream::fetch(size_t at, uint64_t position, uint32_t attr_room, 
                                                  : page_request(ordinal, 0, first_page_size(ordinal), attr_room));
   };
   Result<void> result;
+  const OwnChangeWatch own_changes(ns_.nodes, *dir_);
   for (Answer& answer : ns_.rpc.ask(ordinals, make, caller)) {
     auto accepted = accept(answer, answer.ordinal == wanted ? position : 0);
     if (!accepted && answer.ordinal == wanted) result = accepted;  // the others are asked again in their turn
+    if (accepted) keep_attributes(pages_.at(answer.ordinal), own_changes);
   }
   if (!may_be_known || are_names_at_authorities(ns_, *dir_)) return result;
   pages_.clear();  // one of the answers is the first to say that its brick is unclean
   if (auto restored = restore_subdirectories(ns_, dir_, caller); !restored) return restored;
   return fetch(at, position, attr_room, caller);
+}
+
+void DirStream::keep_attributes(const Page& page, const OwnChangeWatch& own_changes) {
+  if (attrs_ahead_ == 0) return;
+  attrs_ahead_ -= std::min(attrs_ahead_, page.entries.size());
+  ns_.look_ahead.keep(dir_, page.entries, page.grant, own_changes);
 }
 
 // Makes the brick's page of what it has listed before. False: it has to be asked.
@@ -423,7 +434,8 @@ bool DirStream::are_known(uint16_t ordinal, std::span<const DirentView> entries)
   return std::ranges::all_of(entries, [&](const DirentView& entry) {
     const bool is_file =
         entry.header.kind == wire::EntryKind::kObject && entry.header.type != wire::ObjectType::kDirectory;
-    return !is_file || ns_.cache.entries.find(dir_, entry.name) || ns_.topology.hashed(record_, entry.name) != ordinal;
+    return !is_file || ns_.cache.entries.find(dir_, entry.name) || ns_.look_ahead.has(dir_, entry.name) ||
+           ns_.topology.hashed(record_, entry.name) != ordinal;
   });
 }
 
@@ -519,13 +531,19 @@ Result<bool> DirStream::is_name(uint16_t ordinal, const DirentView& entry, const
 }
 
 // False: the entry is not to be shown.
-Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentView& entry, const Caller& caller,
-                             ListedEntry& out) {
+Result<bool> DirStream::list(uint16_t ordinal, const Page& page, const DirentView& entry, bool with_attr,
+                             const Caller& caller, ListedEntry& out) {
   auto shown = is_name(ordinal, entry, caller, out);
   if (!shown || !*shown) return shown;
   out.name = entry.name;
   out.cookie = cookie_of(ordinal, entry.header.position);
-  if (!out.has_attr) return true;
+  out.has_attr &= with_attr;
+  if (!out.has_attr) {
+    auto ahead = with_attr ? ns_.look_ahead.take(dir_, entry.name) : std::nullopt;
+    out.has_attr = ahead && ahead->node->id() == entry.header.id;
+    if (out.has_attr) out.entry = std::move(*ahead);
+    return true;
+  }
   wire::EntryBody body{};
   body.kind = wire::EntryKind::kObject;
   body.type = out.type;

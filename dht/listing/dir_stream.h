@@ -39,6 +39,11 @@ class DirStream {
   // Of the pages that all streams of a mount keep between two reads. Beyond it a read asks for its page again.
   static constexpr size_t kKeptBytesMax = 16u << 20;
 
+  // The kernel asks for attributes only with the first page, unless the process looks at files between two pages. find,
+  // tar and rm read all names first. So remote bricks are asked for the attributes of about this many entries anyway,
+  // and LookAhead keeps them for the lookups.
+  static constexpr size_t kAttrsAheadMax = 2048;
+
   // As Volume::read_directory.
   Result<void> read(uint64_t cookie, uint32_t attr_room, const Caller& caller,
                     const std::function<bool(const ListedEntry&)>& take);
@@ -70,6 +75,7 @@ class DirStream {
   bool are_known(uint16_t ordinal, std::span<const DirentView> entries) const;
   std::optional<Answer> take_next(uint16_t ordinal, uint64_t position);
   Result<void> accept(Answer& answer, uint64_t position);
+  void keep_attributes(const Page& page, const OwnChangeWatch& own_changes);
   void note_access(const wire::Reply& reply, const wire::DirAfter& after);
   void fetch_next(uint16_t ordinal, uint32_t attr_room);
   wire::ReaddirBody page_request(uint16_t ordinal, uint64_t position, uint32_t size, uint32_t attr_room) const;
@@ -78,7 +84,7 @@ class DirStream {
   // Whether this brick notes the time of access. One is enough: the latest of all bricks' times counts.
   bool leaves_trace(uint16_t ordinal) const { return ordinal == record_.home; }
   bool may_change_atime(uint16_t ordinal) const;  // by being read now
-  Result<bool> list(uint16_t ordinal, const Page& page, const DirentView& entry, const Caller& caller,
+  Result<bool> list(uint16_t ordinal, const Page& page, const DirentView& entry, bool with_attr, const Caller& caller,
                     ListedEntry& out);
   Result<bool> is_name(uint16_t ordinal, const DirentView& entry, const Caller& caller, ListedEntry& out);
   std::vector<std::string> find_copies(const Caller& caller) const;
@@ -99,6 +105,7 @@ class DirStream {
   std::map<uint16_t, Page> pages_;  // at most one a brick
   std::optional<NextPage> next_;
   int credit_ = kCreditMax;  // one less for a page that was fetched ahead in vain, one more for one that was used
+  size_t attrs_ahead_ = 0;   // what is left of kAttrsAheadMax
   size_t kept_bytes_ = 0;    // its part of all_kept_bytes_
   std::map<uint16_t, uint64_t> ends_;                // of bricks that were read to the end: the position there
   uint64_t changes_ = 0;                             // the directory's, at the start

@@ -31,6 +31,30 @@ bool LookAhead::fetch_part(const NodePtr& dir, std::string_view name, const Call
   return true;
 }
 
+void LookAhead::fetch_listing(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  const auto part = dir->directory().attrs.of(ordinal);
+  if (!part || part->attr.size > kListingBytesMax || dir->record().epoch == 0) return;
+  Page first;
+  if (!cache_.listings.find(*dir, ordinal)) fetch_page(dir, ordinal, first, caller);
+}
+
+bool LookAhead::is_current(const NodePtr& dir, std::string_view name, const Told& told) const {
+  if (nodes_.find(told.object.id) || topology_.hashed(dir, name) != told.brick) return false;
+  const Grants::Delivery delivery(grants_);
+  return delivery.seconds(dir->id(), {&told.grant, 1}) > 0 && delivery.seconds(told.object.id, {&told.grant, 1}) > 0;
+}
+
+bool LookAhead::has(const NodePtr& dir, std::string_view name) {
+  std::unique_lock lock(mutex_);
+  const auto table = std::ranges::find(tables_, dir->id(), &Table::dir);
+  if (table == tables_.end()) return false;
+  const auto found = table->entries.find(std::string(name));
+  if (found == table->entries.end()) return false;
+  const Told told = found->second;
+  lock.unlock();
+  return is_current(dir, name, told);
+}
+
 std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) {
   std::optional<Told> told;
   {
@@ -41,13 +65,7 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
     if (found.empty()) return std::nullopt;
     told = found.mapped();
   }
-  if (nodes_.find(told->object.id) || topology_.hashed(dir, name) != told->brick) return std::nullopt;
-  {
-    const Grants::Delivery delivery(grants_);
-    if (delivery.seconds(dir->id(), {&told->grant, 1}) == 0 ||
-        delivery.seconds(told->object.id, {&told->grant, 1}) == 0)
-      return std::nullopt;
-  }
+  if (!is_current(dir, name, *told)) return std::nullopt;
   wire::EntryBody body{};
   body.kind = wire::EntryKind::kObject;
   body.type = told->type;
@@ -65,8 +83,10 @@ std::optional<Entry> LookAhead::take(const NodePtr& dir, std::string_view name) 
 
 void LookAhead::forget(const NodePtr& dir, std::string_view name) {
   std::lock_guard lock(mutex_);
-  for (Table& table : tables_)
-    if (table.dir == dir->id()) table.entries.erase(std::string(name));
+  const auto table = std::ranges::find(tables_, dir->id(), &Table::dir);
+  if (table == tables_.end()) return;
+  table->entries.erase(std::string(name));
+  if (table->entries.empty()) tables_.erase(table);
 }
 
 Result<void> LookAhead::changed(const Change& change) {
@@ -169,21 +189,28 @@ bool LookAhead::fetch_page(const NodePtr& dir, uint16_t ordinal, Page& page, Cal
   dir->directory().names.use([&](KnownNames& names) {
     for (const DirentView& entry : *entries) names.has(entry.name);
   });
+  keep(dir, *entries, page.grant, own_changes);
+  return true;
+}
+
+void LookAhead::keep(const NodePtr& dir, std::span<const DirentView> entries, const Grant& grant,
+                     const OwnChangeWatch& own_changes) {
+  if (!grant.may_be_kept) return;
+  const uint16_t ordinal = grant.brick;
   Table found{dir->id(), {}};
-  for (const DirentView& entry : *entries)
+  for (const DirentView& entry : entries)
     if (is_plain(dir, ordinal, entry))
       found.entries.emplace(entry.name,
-                            Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, page.grant});
+                            Told{ordinal, {entry.header.id, entry.handle}, entry.header.type, entry.attr, grant});
   std::lock_guard lock(mutex_);
   // Under the lock: who makes a node from now on calls forget() behind this.
   std::erase_if(found.entries, [&](const auto& named) { return nodes_.find(named.second.object.id) != nullptr; });
-  if (found.entries.empty() || own_changes.has_seen_any()) return true;
+  if (found.entries.empty() || own_changes.has_seen_any()) return;
   Table& table = table_of(dir->id());
-  if (table.entries.size() + found.entries.size() > kEntriesMax) return true;
+  if (table.entries.size() + found.entries.size() > kEntriesMax) return;
   for (const auto& [name, newer] : found.entries) table.entries.erase(name);
   table.entries.merge(found.entries);
   while (count_entries() > kAllEntriesMax) tables_.pop_back();
-  return true;
 }
 
 LookAhead::Table& LookAhead::table_of(const Id& dir) {

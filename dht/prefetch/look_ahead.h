@@ -5,6 +5,7 @@
 #include <list>
 #include <mutex>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -54,6 +55,12 @@ class LookAhead final : public CacheListener {
 
   // Empty: a brick has to be asked.
   std::optional<Entry> take(const NodePtr& dir, std::string_view name);
+  bool has(const NodePtr& dir, std::string_view name);  // whether take() would answer now
+  // Fetches the brick's part of a directory that is about to be listed, blocking, unless it is large or known.
+  void fetch_listing(const NodePtr& dir, uint16_t ordinal, const Caller& caller);
+  // Keeps the plain files of a page with attributes. `own_changes`: made before the page was asked for.
+  void keep(const NodePtr& dir, std::span<const DirentView> entries, const Grant& grant,
+            const OwnChangeWatch& own_changes);
   // Fetches the part of the name's brick, blocking, if that is worth it and the brick is not down. False: it has not.
   bool fetch_part(const NodePtr& dir, std::string_view name, const Caller& caller);
   // Call when a lookup has cost a request.
@@ -90,9 +97,11 @@ class LookAhead final : public CacheListener {
   static constexpr uint8_t kBackOffsMax = 2;
   // Sizes of a directory on one brick: that is fetched on a guess (a block of ext4); that a lookup waits for at all.
   static constexpr uint64_t kSmallBytes = 4096, kPartBytesMax = 32u << 10;
+  static constexpr uint64_t kListingBytesMax = 16u << 10;  // the same, that fits one page as a rule
   static constexpr uint64_t kPartWorthIt = 20;  // above kWorthIt, so that the thread does not fetch the same
   static constexpr int kPagesMax = 32;          // of one brick: the directory may have grown since its size was told
 
+  bool is_current(const NodePtr& dir, std::string_view name, const Told& told) const;
   bool is_worth_fetching(const NodePtr& dir, uint16_t ordinal);  // true once
   std::optional<uint64_t> entries_expected(const NodePtr& dir) const;
   void fetch(const NodePtr& dir);
