@@ -98,8 +98,8 @@ class LookAhead final : public CacheListener {
   // Sizes of a directory on one brick: that is fetched on a guess (a block of ext4); that a lookup waits for at all.
   static constexpr uint64_t kSmallBytes = 4096, kPartBytesMax = 32u << 10;
   static constexpr uint64_t kListingBytesMax = 16u << 10;  // the same, that fits one page as a rule
-  static constexpr uint64_t kPartWorthIt = 20;  // above kWorthIt, so that the thread does not fetch the same
-  static constexpr int kPagesMax = 32;          // of one brick: the directory may have grown since its size was told
+  static constexpr uint64_t kPartWorthIt = 20;             // above kWorthIt, so that the thread does not fetch the same
+  static constexpr int kPagesMax = 32;  // of one brick: the directory may have grown since its size was told
 
   bool is_current(const NodePtr& dir, std::string_view name, const Told& told) const;
   bool is_worth_fetching(const NodePtr& dir, uint16_t ordinal);  // true once
