@@ -89,17 +89,10 @@ class ControlLane {
     return boottime_ms() - record_began_ms_ > wire::kTlsControlRecordMs ? fail(EBADMSG) : plain;
   }
 
-  bool await_commit() {
-    ++session_->stalled_controls;
-    const bool is_committed = server_.await_commit();
-    --session_->stalled_controls;
-    return is_committed;
-  }
-
   // The next primary must know that the session has locks. A recall only takes something away, and needs no commit.
   bool send_notifications() {
     const std::vector<std::string> frames = session_->notifications().take(token_);
-    if (std::ranges::any_of(frames, tells_of_lock) && !await_commit()) return false;
+    if (std::ranges::any_of(frames, tells_of_lock) && !server_.await_commit_for(*session_)) return false;
     for (const std::string& frame : frames) {
       if (!send(frame.data(), frame.size())) return false;
     }
@@ -154,7 +147,7 @@ class ControlLane {
       session_->notifications().attach();
       session_->notifications().give_up();
       server_.sessions.end(session_);
-      if (!await_commit()) return false;
+      if (!server_.await_commit_for(*session_)) return false;
     } else {
       return refuse();
     }

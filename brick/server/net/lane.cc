@@ -24,6 +24,10 @@ bool may_change(const Operation* operation) {
 
 int64_t deadline_in(int64_t milliseconds) { return monotonic_us() + milliseconds * 1000; }
 
+bool await_commit(const ServerState& server, Session* session) {
+  return session != nullptr && session->to_reclaim() ? server.await_commit_for(*session) : server.await_commit();
+}
+
 }  // namespace
 
 Lane::~Lane() {
@@ -92,7 +96,7 @@ bool Lane::welcome(const Authenticated& client) {
     server_.leases.forget(session->id());  // a client drops everything before it connects for control
   }
   complete_header(server_, {}, 0, reply);
-  if (!server_.await_commit()) return false;
+  if (!await_commit(server_, session.get())) return false;
   const Result<void> outcome = joined ? Result<void>() : fail(joined.error());
   RequestChannel channel(socket_.get(), client.tls.get());
   if (!channel.answer(client.request, outcome, reply, deadline_in(kHandshakeMs)) || !outcome) return false;
@@ -152,7 +156,7 @@ void Lane::serve_requests(Stream& stream) {
       if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
     }
     give_back_payloads(reply);
-    if (!server_.await_commit() || server_.killed.load(std::memory_order_relaxed)) return;
+    if (!await_commit(server_, session_.get()) || server_.killed.load(std::memory_order_relaxed)) return;
     drop_request();
     send_deadline_us_ = peer_.trusted ? deadline_in(kSendMs) : 0;  // of others TCP sees to it (listener.cc)
     stream.begin_send(gather(reply), std::move(reply.descriptor));

@@ -19,6 +19,8 @@ GracePeriod::GracePeriod(ServerState& server, int64_t length_ms, std::optional<i
 void GracePeriod::advance() {
   if (!lasts_) return;
   looked_ms_ = boottime_ms();
+  const auto is_held_up = [](const auto& session) { return session->to_reclaim() && session->stalls.load() != 0; };
+  if (std::ranges::any_of(server_.sessions.all(), is_held_up)) server_.reclaimed_ms.store(looked_ms_);
   if (is_over(looked_ms_)) {
     spdlog::info("grace_ended all_reclaimed={}", server_.sessions.all_reclaimed());
     lasts_ = false;

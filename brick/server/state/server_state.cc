@@ -16,6 +16,14 @@ uint64_t ServerState::notify(const std::shared_ptr<Session>& session, wire::Op o
   return 0;
 }
 
+bool ServerState::await_commit_for(Session& session) const {
+  if (set == nullptr) return true;
+  ++session.stalls;
+  const bool is_committed = set->await_commit();
+  --session.stalls;
+  return is_committed;
+}
+
 bool ServerState::wait_out_grace() {
   if (!holds_changes.load()) return true;
   std::unique_lock lock(grace_mutex);

@@ -46,6 +46,8 @@ struct ServerState {
   // As ReplicaSet's.
   bool await_commit() const { return set == nullptr || set->await_commit(); }
   bool is_serving() const { return set == nullptr || set->is_serving(); }
+  // For a wait that keeps the client from being heard or from reclaiming. Its time does not run out meanwhile.
+  bool await_commit_for(Session& session) const;
 
   // Tells every session that the store's map has become newer.
   void spread_map();

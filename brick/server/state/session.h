@@ -105,8 +105,8 @@ class Session {
 
   // Counted against kConnectionsPerSessionMax.
   std::atomic<uint32_t> connections{0};
-  // Control connections that wait for the replica set. They hear no heartbeats, so housekeeping renews the session.
-  std::atomic<uint32_t> stalled_controls{0};
+  // Threads in ServerState::await_commit_for().
+  std::atomic<uint32_t> stalls{0};
   std::atomic<uint64_t> requests{0}, microseconds{0}, bytes_in{0}, bytes_out{0};
 
  private:

@@ -228,7 +228,7 @@ size_t Sessions::expire() {
   size_t ended = 0;
   for (const auto& session : all()) {
     if (was_stopped) session->touch();
-    if (session->stalled_controls.load() != 0) session->renew();
+    if (session->stalls.load() != 0) session->renew();
     if (session->lease_end() > now) {
       session->save_lease();
       continue;

@@ -140,6 +140,18 @@ TEST_F(PrimaryServer, NotServing_EndsNeitherSessionsNorGrace) {
   EXPECT_TRUE(test::eventually([&] { return is_over() && server_->sessions() == 0; }));
 }
 
+TEST_F(PrimaryServer, ReclaimThatWaitsForASecondary_ProlongsTheGrace) {
+  RawSession session = connect();
+  const wire::EntryBody file = create(session, "file");
+  first_.options.store.grace_ms = 2'000;
+  start_server(grants_are_over());
+  ASSERT_TRUE(session.connect());
+  set_.commits = false;
+  session.send({Op::kOpen, wire::OpenBody{file.object, O_RDWR, file.open}}, wire::kRequestFlagReclaim);
+  EXPECT_EQ(ETIMEDOUT, error_of(session.receive(2'000 + kTicksMs)));
+  EXPECT_EQ(true, nlohmann::json::parse(server_->status())["grace"]);
+}
+
 TEST_F(PrimaryServer, Changes_WaitForTheLastSession_AndLocksOnlyForHolders) {
   RawSession early = connect(), late = connect();
   const wire::EntryBody file = create(early, "file");
