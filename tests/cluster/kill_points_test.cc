@@ -38,9 +38,18 @@ Id tree_lock_of(const wire::Request& request) {
   return body.acquire != 0 ? body.txn : Id{};
 }
 
+std::string point_name(const testing::TestParamInfo<Point>& info) {
+  return operations_of_steps()[std::get<0>(info.param)].title + "_" + to_string(std::get<1>(info.param));
+}
+
 class KillPointsFaultSlow : public testing::TestWithParam<Point>, protected StepPoints {
  protected:
-  KillPointsFaultSlow() : StepPoints({.bricks = 3, .grace_ms = 200, .down_timeout_ms = 60'000}) {}
+  explicit KillPointsFaultSlow(Replicas replicas = Replicas::kNone)
+      : StepPoints({.bricks = 3,
+                    .grace_ms = 200,
+                    .down_timeout_ms = 60'000,
+                    .replicas = replicas,
+                    .election_timeout_ms = 1'000}) {}
 
   // The operation, with the death at its request number `at`. Bricks are killed by this thread, at a request of which
   // the victim's waits for the end. The tree lock is asked for until it is free: that counts as one request.
@@ -62,7 +71,7 @@ class KillPointsFaultSlow : public testing::TestWithParam<Point>, protected Step
         cluster_.brick(ordinal).faults().dial(static_cast<wire::Op>(request.header().op)).cut_after = 1;
       op = request.header().op;
       asked = ordinal;
-      while (death == Death::kBrickBefore && !killed) std::this_thread::yield();
+      while (death == Death::kBrickBefore && !killed) std::this_thread::sleep_for(std::chrono::milliseconds(1));
       return {};
     };
     int result = 0;
@@ -118,10 +127,30 @@ INSTANTIATE_TEST_SUITE_P(Every, KillPointsFaultSlow,
                          testing::Combine(testing::Range<size_t>(0, operations_of_steps().size()),
                                           testing::Values(Death::kClient, Death::kBrickBefore, Death::kBrickAfter,
                                                           Death::kBoth)),
-                         [](const testing::TestParamInfo<Point>& info) {
-                           return operations_of_steps()[std::get<0>(info.param)].title + "_" +
-                                  to_string(std::get<1>(info.param));
-                         });
+                         point_name);
+
+// The same with a failover in place of the restart. That takes seconds, so one operation stands for each kind.
+class FailoverPointsFaultSlow : public KillPointsFaultSlow {
+ protected:
+  FailoverPointsFaultSlow() : KillPointsFaultSlow(Replicas::kThree) {}
+};
+
+std::vector<Point> failover_points() {
+  const std::pair<std::string, Death> chosen[] = {{"RenameReplaces", Death::kBrickAfter},
+                                                  {"Exchange", Death::kBoth},
+                                                  {"Link", Death::kBrickBefore},
+                                                  {"Rmdir", Death::kBrickAfter},
+                                                  {"RenameDirectoryToAnotherParent", Death::kBrickAfter}};
+  std::vector<Point> points;
+  for (size_t i = 0; i < operations_of_steps().size(); ++i)
+    for (const auto& [title, death] : chosen)
+      if (operations_of_steps()[i].title == title) points.emplace_back(i, death);
+  return points;
+}
+
+TEST_P(FailoverPointsFaultSlow, AtEachRequest_OldOrNew) { run_all(operations_of_steps()[std::get<0>(GetParam())]); }
+
+INSTANTIATE_TEST_SUITE_P(Some, FailoverPointsFaultSlow, testing::ValuesIn(failover_points()), point_name);
 
 }  // namespace
 }  // namespace voldfs::test
