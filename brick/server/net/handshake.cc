@@ -70,6 +70,8 @@ bool Handshake::finish_tls() {
   SocketStream transport(socket_);
   const auto proved = TlsStream(transport, *client_.tls).shake_hands(deadline_us_);
   if (proved) return true;
+  // A client asks all replicas at once, and hangs up on the others when it has found the primary.
+  if (directory_.is_replica() && (proved.error().code == ECONNRESET || proved.error().code == EPIPE)) return false;
   has_refused_ = true;
   log_refusal(peer_, client_, proved.error());
   return false;
