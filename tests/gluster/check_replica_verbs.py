@@ -67,7 +67,7 @@ def refuse_bad_commands(node: Node) -> None:
     volume(node, "hand-over vol node1:/elsewhere", 1, "not a brick")
     volume(node, f"hand-over vol {BRICKS[0]} {BRICKS[0]}", 1, "not another data replica")
     volume(node, "min-in-sync vol 0", 2, "the arguments are")
-    volume(node, "min-in-sync vol 1", 1, "Every replica is in sync")
+    volume(node, "min-in-sync vol 1", 1, "Every set serves")
     volume(node, f"promote vol {BRICKS[1]} --force", 1, "needs no promotion")
     volume(node, "h vol info split-brain", 0, "No file")
 
@@ -97,10 +97,21 @@ def hand_over_and_cut_off(node2: Node, node3: Node) -> None:
     volume(node3, "heal vol info summary", 0, "2 of 3")
     volume(node3, "ok-to-stop node1", 1, "would keep 1 of its copies")
     volume(node3, "ok-to-stop node2")
+
+
+def serve_while_a_heal_fails(node1: Node, node2: Node, node3: Node) -> None:
+    node3.output("truncate -s 8G /srv/mnt/large")
+    kill_brick(node2)
+    node2.output("ip link set eth0 up; trap '' XFSZ; ulimit -S -f 4000000; voldctl brick start /srv/b")
+    node3.until("voldctl volume heal vol info | grep -q failed:")
+    volume(node3, "heal vol info", 0, "large")
+    kill_brick(node1)
+    eventually("a new primary", lambda: the_set(node3)["primary"] == BRICKS[2])
+    await_state(node3, "down")
     volume(node3, "min-in-sync vol 1")
-    assert the_set(node3)["min_in_sync"] == 1
-    volume(node3, "ok-to-stop node1", 1, "needs a majority")
-    node2.output("ip link set eth0 up")
+    append_through_open_file(node3, "one-copy")
+    node1.output("voldctl brick start /srv/b")
+    node2.output("prlimit --fsize=unlimited --pid $(pidof voldbrick)")
     volume(node3, "heal vol")
     await_state(node3, "healthy")
     assert the_set(node3)["min_in_sync"] == 2
@@ -129,10 +140,11 @@ def main() -> None:
             refuse_bad_commands(node2)
             verify_and_repair(node2, node3)
             hand_over_and_cut_off(node2, node3)
+            serve_while_a_heal_fails(node1, node2, node3)
             promote_the_last(node1, node2, node3)
         except AssertionError:
             for node in cluster:
-                print(node.name, node.run("tail -n 15 /var/log/*.log /var/log/voldfs/*.log").stdout)
+                print(node.name, node.run("tail -n 10 /var/log/*.log /var/log/voldfs/*.log").stdout)
             raise
 
 

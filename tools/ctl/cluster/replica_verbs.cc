@@ -14,7 +14,7 @@ constexpr const char* kPromotionRisk =
     "succeeded. If other replicas of the set still run elsewhere, or come back while this one is out of reach, both "
     "sides accept changes, and these cannot be merged.";
 constexpr const char* kLowMinimumRisk =
-    "Until the other replicas are back, changes may be on one disk only, and are lost with it.";
+    "Until another replica is in sync, changes may be on one disk only, and are lost with it.";
 
 // Runs `work` on the volume, and puts the verb's title before its refusal, or with `says_success` also its text.
 Explained<Report> run_on_replicas(const Place& place, const char* verb, const std::string& name, bool says_success,
@@ -113,16 +113,12 @@ Explained<Report> move_primary(ReplicatedVolume& volume, const Arguments& bricks
 
 Explained<Report> serve_with_one_copy(ReplicatedVolume& volume) {
   std::vector<dht::BrickEntry> sets = volume.sets();
-  std::erase_if(sets, [&](const dht::BrickEntry& set) { return volume.status_of(set.id).primary.is_settled; });
-  if (sets.empty())
-    return explain("Every replica is in sync. For a lasting change, set the option cluster.min-in-sync.");
+  const auto serves = [&](const dht::BrickEntry& set) { return volume.status_of(set.id).primary.serves; };
+  std::erase_if(sets, serves);
+  if (sets.empty()) return explain("Every set serves. For a lasting change, set the option cluster.min-in-sync.");
   auto report = command_sets(volume, sets, {{"command", "min-in-sync"}, {"value", 1}});
   if (!report) return report;
-  const auto is_lowered = [&](const dht::BrickEntry& set) {
-    const mgmt::ReplicaReport primary = volume.status_of(set.id).primary;
-    return primary.serves && (primary.min_in_sync == 1 || primary.is_settled);
-  };
-  if (report->exit_code == kExitDone && !volume.await([&] { return std::ranges::all_of(sets, is_lowered); }))
+  if (report->exit_code == kExitDone && !volume.await([&] { return std::ranges::all_of(sets, serves); }))
     mark_incomplete(*report, "Not every set serves yet. A set also needs a majority of its replicas running.");
   return report;
 }
