@@ -23,7 +23,8 @@ const isNearlyFull = (brick) => Math.max(spaceUsed(brick) || 0, inodesUsed(brick
 const fileSystemOf = (brick) => brick.device.startsWith('/') ? `${brick.host}:${brick.device}` : brick.id;
 
 /** @param {Brick} brick */
-const isOutOfSync = ({state, replica}) => state === 'up' && replica?.set_serves === true && !replica.joined;
+const isOutOfSync = ({state, replica}) =>
+  state === 'up' && replica !== undefined && replica.set_serves && !replica.joined;
 
 /** @param {Brick} brick */
 const isServed = (brick) => brick.replica ? brick.replica.set_serves : isOnline(brick);
@@ -33,9 +34,9 @@ const isServed = (brick) => brick.replica ? brick.replica.set_serves : isOnline(
  * @param {Brick[]} bricks
  */
 function oneCopyEach(bricks) {
-  const copies = bricks.filter((brick) => isOnline(brick) && !brick.replica?.arbiter);
+  const copies = bricks.filter((brick) => isOnline(brick) && !(brick.replica && brick.replica.arbiter));
   copies.sort((a, b) => b.free_bytes - a.free_bytes);
-  return [...new Map(copies.map((brick) => [brick.replica?.set ?? brick.id, brick])).values()];
+  return [...new Map(copies.map((brick) => [brick.replica ? brick.replica.set : brick.id, brick])).values()];
 }
 
 /**

@@ -44,7 +44,7 @@ const nameOf = (brick) => `${brick.host}:${brick.path}`;
 
 /** @param {Brick} brick */
 const nameAndTrouble = (brick) =>
-  element('div', nameOf(brick), element('div.muted', brick.trouble || brick.replica?.role || ''));
+  element('div', nameOf(brick), element('div.muted', brick.trouble || (brick.replica ? brick.replica.role : '')));
 
 /** @type {Column<Brick & Rates>[]} */
 const BRICK_COLUMNS = [
