@@ -23,6 +23,8 @@ inline constexpr uint64_t kBytesPerLogBlock = uint64_t{2} << 20;
 
 // Regions, and keys, in one report of the target. The rest comes with later ones.
 inline constexpr size_t kReportEntriesMax = 4096;
+// An empty staging folder that is larger is made anew.
+inline constexpr int64_t kEmptyStagingBytesMax = int64_t{64} << 10;
 
 // Updates are frozen after a round that was this small, in inodes, entries and blocks, or this short.
 inline constexpr uint64_t kSmallRoundCost = 256;

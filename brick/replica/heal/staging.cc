@@ -25,10 +25,24 @@ Result<InodeKey> key_or_none(const Tree& tree, int dir, const char* name) {
 }  // namespace
 
 Result<void> Staging::open() {
+  return open_folder().and_then([&] { return list(); }).map([&](std::vector<InodeKey> left) {
+    recent_ = std::move(left);
+  });
+}
+
+Result<void> Staging::open_folder() {
   if (::mkdirat(tree_.folder(), kStagingFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
   folder_.reset(::openat(tree_.folder(), kStagingFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-  if (!folder_) return fail_errno();
-  return list().map([&](std::vector<InodeKey> left) { recent_ = std::move(left); });
+  return folder_ ? Result<void>() : fail_errno();
+}
+
+// A directory on ext4 never shrinks, and each round would read all of it.
+Result<void> Staging::replace_if_large() {
+  struct stat status {};
+  if (::fstat(folder_.get(), &status) != 0) return fail_errno();
+  if (status.st_size <= kEmptyStagingBytesMax) return {};
+  folder_.reset();
+  return ::unlinkat(tree_.folder(), kStagingFolder, AT_REMOVEDIR) == 0 ? open_folder() : fail_errno();
 }
 
 Result<void> Staging::put(int dir, const char* name, const InodeKey& key) {
@@ -89,6 +103,7 @@ Result<std::vector<InodeKey>> Staging::list() {
     if (!listed || !result) return fail(listed ? result.error() : listed.error());
   }
   recent_.clear();
+  if (const auto small = keys.empty() ? replace_if_large() : Result<void>(); !small) return fail(small.error());
   return keys;
 }
 

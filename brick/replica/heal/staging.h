@@ -30,6 +30,8 @@ class Staging {
   Result<std::vector<InodeKey>> list();
 
  private:
+  Result<void> open_folder();
+  Result<void> replace_if_large();  // requires that it is empty
   Result<void> remove(int dir, const char* name, const InodeKey& key);
   Result<void> put_entries(int dir, const InodeKey& key);
 

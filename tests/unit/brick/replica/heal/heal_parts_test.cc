@@ -62,6 +62,34 @@ TEST(PatchBatch, StepThatDoesNotFitItsInode_IsRejected) {
     EXPECT_FALSE(decodes(S_IFDIR, {.kind = kEntry, .name = name}));
 }
 
+TEST(HealMessages, RandomDamage_IsRejectedOrWithinBounds) {
+  using enum PatchStep::Kind;
+  std::vector<std::byte> state;
+  encode_state({{.mode = S_IFREG, .size = 1000}, 0, {}, {{"user.a", "b"}}}, state);
+  VarintWriter patches;
+  PatchStep{.kind = kInode, .data = state, .inode = {{1, 1}}}.encode(patches);
+  for (const auto kind : {kData, kHole, kCompare, kGone}) PatchStep{kind, 200, 900, state}.encode(patches);
+  const VarintWriter report =
+      HealReport{{{Region::Kind::kData, {1, 1}, {}, {}, 5, UINT64_MAX}}, true, {{1, 2}}, {{7}}}.encode();
+
+  std::mt19937_64 random(test::begin_with_seed());
+  const auto damaged = [&](const VarintWriter& message) {
+    std::vector<std::byte> bytes(message.bytes().begin(), message.bytes().end());
+    for (int i = 0; i < 2; ++i) bytes[random() % bytes.size()] = static_cast<std::byte>(random());
+    return bytes;
+  };
+  for (int i = 0; i < 3000; ++i) {
+    const std::vector<std::byte> bytes = damaged(patches);
+    for (const Patch& patch : PatchBatch::decode(bytes).value_or(PatchBatch()).patches) {
+      for (const PatchStep& step : patch.steps)
+        ASSERT_TRUE(step.begin <= step.end && step.end <= patch.state.stat.size);
+    }
+    for (const Region& region : HealReport::decode(damaged(report)).value_or(HealReport()).regions) {
+      ASSERT_LE(region.begin, region.end);
+    }
+  }
+}
+
 TEST(HealChannel, BusyOwner_KeepsTheLinkAlive) {
   const LinkPair links = make_link_pair().value();
   const HealChannel busy(*links.first, 10);

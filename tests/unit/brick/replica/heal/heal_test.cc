@@ -3,6 +3,7 @@
 
 #include <fstream>
 
+#include "brick/replica/heal/limits.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
@@ -206,6 +207,18 @@ TEST_F(Heal, ManySmallFiles_TakeFewRoundTrips) {
   const HealOutcome outcome = heal_and_compare();
   EXPECT_LT(outcome.requests, 20U + static_cast<unsigned>(files) / 200);
   EXPECT_LT(outcome.bytes_sent, uint64_t{4300} * static_cast<unsigned>(files));
+}
+
+using HealSlow = Heal;
+
+TEST_F(HealSlow, RemovedDirectoryWithMoreFilesThanAReportHolds_LeavesNothing) {
+  std::filesystem::create_directory(source.path("dir"));
+  for (size_t i = 0; i < kReportEntriesMax + 100; ++i) source.overwrite("dir/" + std::to_string(i), 0, "");
+  join_and_leave();
+  rename("dir", "gone");
+  std::filesystem::remove_all(source.path("gone"));
+  heal_and_compare();
+  EXPECT_LE(stat_of(target.path(".voldfs/replica/staging")).st_size, kEmptyStagingBytesMax);
 }
 
 TEST_F(Heal, FileRenamedBehindAFullHeal_IsNotMissed) {

@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "brick/replica/tree/item_codec.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 #include "tests/unit/brick/replica/tree/random_changes.h"
@@ -31,14 +32,14 @@ class Verification : public HealFixture {
     std::string lines;
     for (const Difference& difference : *found) {
       lines += difference.path + " " + difference.what + " " + testing::PrintToString(difference.copies) + "\n";
-      suspects.insert(suspects.end(), difference.items.begin(), difference.items.end());
+      encode_items(difference.items, suspects);
     }
     return lines;
   }
 
   void repair_target() {
     primary->drop(target);
-    target.journal().invalidate(Condition::kInexact, suspects);
+    target.journal().invalidate(Condition::kInexact, decode_items(suspects).value());
     EXPECT_FALSE(heal_and_compare().is_full);
     EXPECT_EQ(run(), "");
   }
@@ -51,7 +52,7 @@ class Verification : public HealFixture {
 
   JournaledTree third;
   VerifyProgress progress;
-  std::vector<Item> suspects;
+  std::vector<std::byte> suspects;  // as they are sent to the replica
 };
 
 TEST_F(Verification, WhatEachReplicaHasOfItsOwn_IsNoDifference) {
