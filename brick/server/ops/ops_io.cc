@@ -49,7 +49,7 @@ uint64_t size_or_zero(const store::Object& file) {
 
 // A replicated brick takes no new blocks below min-free, because a secondary that cannot apply a write leaves the set.
 // No `offset`: at the file's end.
-Result<void> check_room_for(const Call& call, const store::Object& file, std::optional<uint64_t> offset,
+Result<void> check_room_for(const Call& call, const store::Object& file, const std::optional<uint64_t>& offset,
                             uint64_t size) {
   if (!call.store.is_replicated() || call.store.has_room_for_data(size)) return {};
   return store::is_allocated(file.fd(), offset ? *offset : size_or_zero(file), size) ? Result<void>() : fail(ENOSPC);
@@ -97,7 +97,8 @@ Result<void> op_write(Call& call) {
   auto file = find_file(call, body->object, body->open, O_RDWR);
   if (!file) return fail(file.error());
   const store::WriteHow how = write_how(*body, *file);
-  const auto offset = how.append ? std::nullopt : std::optional(body->offset);
+  std::optional offset(body->offset);
+  if (how.append) offset.reset();
   if (auto room = check_room_for(call, *file, offset, body->size); !room) return room;
   auto caller = store::Credentials::of(call.request.header);
   caller.plain = (body->flags & wire::kIoKillPrivileges) != 0;
