@@ -41,8 +41,9 @@ Result<void> FilePatcher::clear(const Extent& wanted) {
       return ::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),
                          static_cast<off_t>(present->end - present->begin)) == 0;
     };
-    if (present->kind != Extent::Kind::kHole && !allocate(FALLOC_FL_PUNCH_HOLE)) return fail_errno();
-    if (wanted.kind == Extent::Kind::kPreallocated && !allocate(0)) return fail_errno();
+    // Blocks are zeroed in place, because a full disk would not give them back after a punch.
+    const int preallocate = present->kind == Extent::Kind::kHole ? 0 : FALLOC_FL_ZERO_RANGE;
+    if (!allocate(wanted.kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : preallocate)) return fail_errno();
   }
   return {};
 }

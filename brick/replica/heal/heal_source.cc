@@ -102,7 +102,7 @@ class HealRounds {
       return false;
     }
     if (nameless_ > 0 && !has_searched_names_) {
-      spdlog::warn("heal compares all directories, because no log has the names of some inodes count={}", nameless_);
+      spdlog::warn("heal_compares_all_directories inodes_without_name={}", nameless_);
       has_searched_names_ = true;
       add({Region::Kind::kMetadata, store::kRootKey, kEndOfKeys});
       return false;
@@ -157,7 +157,7 @@ class HealRounds {
       } else if (const auto regions = journal_.changes().read(cursor_)) {
         for (const Region& region : *regions) add(region);
       } else {
-        spdlog::warn("heal compares everything, because the change log is incomplete errno={}", regions.error().code);
+        spdlog::warn("change_log_incomplete error={}", regions.error().code);
         compare_everything();
       }
     } while (!work_.is_half_full() || condense(end_block));

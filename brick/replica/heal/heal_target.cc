@@ -90,7 +90,7 @@ class HealTarget {
   }
 
   static HealReport give_up_log(Error error) {
-    spdlog::warn("heal compares everything, because the change log is incomplete errno={}", error.code);
+    spdlog::warn("change_log_incomplete error={}", error.code);
     return {{Region::all_from(store::kRootKey)}};
   }
 

@@ -46,6 +46,8 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   const auto inode = open_linked(tree_, work.key);
   // The target loses a removed inode together with its last name.
   if (!inode) return inode.error().code == ESTALE ? Result<void>() : fail(inode.error());
+  if (journal_.has_failed_sync())
+    ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
   encode_state(inode->state, subject->state);
   if (auto selected = pipeline_.select(subject); !selected) return selected;
@@ -75,6 +77,10 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
 Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name) {
   auto inode = identify_entry(tree_, fd, name, MissingKey::kGive);
   if (!inode) return fail(inode.error());
+  // An inode whose index record could not be restored would pass for removed, and stay empty on the target.
+  const auto is_unindexed = [&] { return tree_.open_inode(inode->key, O_PATH) == fail(ESTALE); };
+  if (!inode->key.is_none() && is_unindexed() && tree_.key_at(fd, name) == inode->key && is_unindexed())
+    return fail(EUCLEAN);
   // An old inode may only just have got its key, and a power loss can take that like a new name.
   if (journal_.is_new(inode->key)) {
     const Item entry{Item::Kind::kEntry, dir->key};

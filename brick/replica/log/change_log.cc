@@ -91,7 +91,7 @@ void ChangeLog::release_before(const Position& position) {
   if (layout_.slots.size() == segments) return;
   const uint64_t slots = std::max(kSegmentsMin, std::ranges::max(layout_.slots) + 1);
   if (::ftruncate(file_.get(), static_cast<off_t>(slots * layout_.segment_blocks * kLogBlockBytes)) != 0) {
-    spdlog::warn("cannot shrink the change log errno={}", errno);
+    spdlog::warn("change_log_not_shrunk error={}", errno);
   }
 }
 
@@ -177,7 +177,7 @@ void ChangeLog::write_open_block() {
   if (number / layout_.segment_blocks == layout_.first_segment + layout_.slots.size()) add_segment();
   if (const auto written = write_block(file_.get(), address_of(number), open_block_.bytes()); !written) {
     if (layout_.first_block < number) {
-      spdlog::warn("cannot write the change log, so the next heal compares everything errno={}", written.error().code);
+      spdlog::warn("change_log_unwritten error={}", written.error().code);
     }
     layout_.first_block = layout_.end_block;
   }

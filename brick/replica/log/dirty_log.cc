@@ -85,7 +85,7 @@ Result<void> DirtyLog::load() {
   }
   // A killed process may have written records that it has not synced.
   if (!is_damaged) return records_.empty() ? Result<void>() : sync_data(file_.get());
-  spdlog::warn("the dirty-region log is damaged, and stands for the whole tree until the next checkpoint");
+  spdlog::warn("dirty_log_damaged effect=\"it stands for the whole tree until the next checkpoint\"");
   return write_dirty_table(file_.get(), table);
 }
 

@@ -68,7 +68,7 @@ Result<void> Journal::recover() {
   const int folder = tree_.folder();
   auto file = JournalFile::open(folder, O_RDWR);
   if (!file && is_journal_lost(file.error())) {
-    spdlog::warn("the replica's journal is damaged or absent, so the replica needs a full heal");
+    spdlog::warn("journal_damaged effect=\"the replica needs a full heal\"");
     file = create_journal_files(folder, {}).and_then([&] { return JournalFile::open(folder, O_RDWR); });
   }
   if (!file) return fail(file.error());
@@ -163,7 +163,7 @@ void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
   for (const Item& item : suspects) changes_->append(Region::of(item));
   if (const auto stored = commit(); !stored) {
     // The stored header is not marked as closed, so a restart leads to a heal all the same.
-    spdlog::warn("cannot store that the replica needs a heal errno={}", stored.error().code);
+    spdlog::warn("journal_unwritten error={}", stored.error().code);
   }
 }
 

@@ -11,6 +11,8 @@ namespace voldfs::replica {
 
 namespace {
 
+constexpr int64_t kHealStallHangs = 20;  // one step of a heal may remove a whole tree
+
 Id voter_for(const std::vector<Id>& voters, const Id& replica) {
   const auto found = std::ranges::find_if(voters, [&](const Id& voter) { return is_same_replica(voter, replica); });
   return found == voters.end() ? Id{} : *found;
@@ -101,6 +103,10 @@ void Membership::run() {
 
 // Decided here, because every other thread of the primary may hang with the disk.
 bool Membership::should_abdicate(const VoterState& voter) const {
+  // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
+  const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > patience_.stall_ms();
+  const auto can_succeed = [this](const Member& member) { return assess(member).can_succeed(); };
+  if (may_restart && !term_.is_sound() && std::ranges::none_of(members_, can_succeed)) return true;
   if (voter.can_store && term_.context.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience_.disk_hang_ms())
     return false;
   return std::ranges::any_of(members_, [this](const Member& member) {
@@ -205,6 +211,17 @@ void Membership::note_changes(Member& member, const MemberState& state) {
   if (is_reachable && !was_reachable) member.peer.wake();
   const int64_t quiet_ms = now_ms - std::max(state.follower.reported_ms, state.peer.phase_began_ms);
   if (state.follower.is_streaming && quiet_ms > (is_reachable ? patience_.stall_ms() : patience_.silence_ms))
+    member.peer.reconnect();
+  watch_heal(member, state.peer);
+}
+
+// A target whose disk hangs keeps its link alive, and would keep the others from being healed.
+void Membership::watch_heal(Member& member, const PeerState& peer) const {
+  if (peer.phase != PeerState::Phase::kHealing) return;
+  const HealProgress& progress = *peer.heal.progress;
+  const uint64_t work = progress.items_done.load() + progress.bytes_read.load() + progress.round.load();
+  if (std::exchange(member.heal_work, work) != work) member.heal_moved_ms = boottime_ms();
+  if (boottime_ms() - std::max(member.heal_moved_ms, peer.phase_began_ms) > kHealStallHangs * patience_.disk_hang_ms())
     member.peer.reconnect();
 }
 

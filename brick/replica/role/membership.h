@@ -59,6 +59,8 @@ class Membership {
     int64_t removed_ms = 0;
     unsigned removals = 0;  // since it was last stable
     bool was_reachable = false;
+    uint64_t heal_work = 0;
+    int64_t heal_moved_ms = 0;
   };
 
   void run();
@@ -68,6 +70,7 @@ class Membership {
   Id successor_among(const SetGoal& goal) const;
   void follow_map(const SetGoal& goal);
   void note_changes(Member& member, const MemberState& state);
+  void watch_heal(Member& member, const PeerState& peer) const;
   bool may_join(const Member& member, const MemberState& state) const;
   MemberState assess(const Member& member) const;
   Health health_of(const MemberState& state) const;

@@ -4,13 +4,10 @@
 
 #include <algorithm>
 
-#include "brick/base/clock.h"
-
 namespace voldfs::replica {
 
 Primary::Primary(Context& context, const View& elected)
     : context_(context),
-      began_ms_(boottime_ms()),
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
       term_(context, elected, [this] { disk_failed(); }),
       disk_(context.copy.tree(), term_.sequencer),
@@ -66,12 +63,8 @@ std::optional<Retirement> Primary::due_retirement() const {
 
   const Patience& patience = context_.patience;
   const Id successor = best_successor();
-  if (!term_.is_sound()) {
-    if (!successor.is_none()) return Retirement{"its disk has failed", successor, true};
-    // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
-    const bool is_due = context_.disk.is_ok() && boottime_ms() - began_ms_ > patience.stall_ms();
-    return is_due ? std::optional(Retirement{"its disk has failed"}) : std::nullopt;
-  }
+  if (successor.is_none()) return std::nullopt;
+  if (!term_.is_sound()) return Retirement{"its disk has failed", successor, true};
 
   const SetGoal goal = goal_of(*context_.directory);
   if (voter.is_proposing || !has_all_in_sync(*voter.led, goal) || !goal.stays(successor)) return std::nullopt;

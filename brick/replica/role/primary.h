@@ -64,7 +64,6 @@ class Primary final : public server::ReplicaSet {
   void checkpoint_periodically();
 
   Context& context_;
-  const int64_t began_ms_;
   const Position first_position_;
   Term term_;
   RecordingDisk disk_;

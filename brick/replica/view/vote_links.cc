@@ -119,7 +119,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
     if (message->type != (is_outgoing ? kReplyType : kRequestType)) continue;  // of a later version
     const Result<Heartbeat> heartbeat = decode_heartbeat(message->payload);
     if (!heartbeat) {
-      if (!std::exchange(has_warned, true)) spdlog::warn("malformed heartbeat ignored replica={}", link.peer().hex());
+      if (!std::exchange(has_warned, true)) spdlog::warn("heartbeat_malformed replica={}", link.peer().hex());
     } else if (is_outgoing) {
       handlers_.on_reply(link.peer(), *heartbeat);
     } else {

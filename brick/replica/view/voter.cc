@@ -236,12 +236,12 @@ class Voter::Impl {
     });
     if (!written) {
       if (is_retry) return;
-      spdlog::warn("cannot write the view file, so this replica does not vote error=\"{}\"",
+      spdlog::warn("view_unwritten effect=\"this replica does not vote\" error=\"{}\"",
                    std::generic_category().message(written.error().code));
     } else if (record.is_superseded()) {
-      spdlog::warn("another replica was promoted by force; this one keeps its files and stays out of the set");
+      spdlog::warn("replica_superseded reason=\"another was promoted by force; this one keeps its files\"");
     } else if (record.view && is_new_view) {
-      spdlog::info("view stored {}", to_string(*record.view));
+      spdlog::info("view_stored {}", to_string(*record.view));
     }
   }
 
