@@ -1,6 +1,7 @@
 #include "dht/cache/metadata_cache.h"
 
 #include "dht/cache/merged_attr.h"
+#include "dht/cache/speculation.h"
 
 namespace voldfs::dht {
 
@@ -28,7 +29,8 @@ Result<Entry> MetadataCache::entry_from(const wire::EntryBody& body, const NodeP
     entry.node->set_location({ordinal, body.object.handle});
   }
   if (binding && !entry.pinned && (body.attr.flags & wire::kAttrNoXattrs)) entry.node->state().note_no_xattrs(grant);
-  if (dir && entry.node->id() != kRootId) entry.node->set_name(dir, name);
+  const bool keeps_name = SpeculationScope::is_active() && entry.node->name().parent;
+  if (dir && !keeps_name && entry.node->id() != kRootId) entry.node->set_name(dir, name);
   return entry;
 }
 

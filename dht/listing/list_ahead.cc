@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "dht/cache/speculation.h"
 #include "dht/names/name_ops.h"
 #include "dht/node/refs.h"
 
@@ -61,6 +62,7 @@ void ListAhead::fetch(const NodePtr& parent, Subdirectory& next) {
   next.fetched = std::make_shared<NodePtr>();
   const std::weak_ptr<NodePtr> fetched = next.fetched;
   run(ns_.topology.hashed(parent, next.name), fetched, [this, parent, name = next.name, fetched](NodePtr& node) {
+    const SpeculationScope speculation;
     Caller quick;
     quick.only_if_up = quick.fails_if_held = true;
     const auto found = lookup(ns_, parent, name, quick, nullptr);
