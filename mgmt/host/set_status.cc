@@ -102,7 +102,8 @@ bool SetStatus::has_current_primary() const {
 
 bool SetStatus::can_spare(const Id& replica) const {
   const ReplicaReport own = report(replica);
-  if (!own.answers() || is_superseded(replica)) return true;
+  if (!own.answers()) return has_current_primary();  // otherwise it may have the only current copy
+  if (is_superseded(replica)) return true;
   if (!primary.serves) return !(primary.answers() ? primary : own).in_sync.contains(replica);  // a heal needs it
   const auto others_in = [&](const std::set<Id>& ids) {
     return static_cast<size_t>(

@@ -5,11 +5,14 @@
 #include <sys/stat.h>
 
 #include <filesystem>
+#include <nlohmann/json.hpp>
 
 #include "brick/base/former_use.h"
 #include "brick/base/input_file.h"
-#include "brick/base/json_limits.h"
+#include "brick/base/json_input.h"
 #include "brick/base/listing.h"
+#include "brick/base/secret_text.h"
+#include "brick/client/ask_replicas.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
@@ -35,6 +38,8 @@ Explained<std::optional<store::Identity>> identity_at(const std::string& path) {
 struct Listed {
   Id brick;
   ReplicaEntry replica;
+  Id volume;
+  std::vector<ReplicaEntry> set;
 };
 
 // The replica of the given map that the options mean.
@@ -48,7 +53,27 @@ Explained<Listed> find_replica(const store::StoreOptions& options) {
   if (!place) return explain(place.error());
   if (place->replica == nullptr)
     return explain("The brick " + options.path + " has no replicas in " + options.map_file + ".");
-  return Listed{place->brick->id, *place->replica};
+  return Listed{place->brick->id, *place->replica, map->volume, place->brick->replicas};
+}
+
+// Whether a replica that answers knows a view. A secret that cannot be read is reported when the replica is made.
+bool has_set_begun(const store::StoreOptions& options, const Listed& listed) {
+  constexpr uint32_t kAskSetMs = 2'000;
+  const auto secret = read_secret_text(options.map_file + ".secret");
+  if (!secret) return false;
+  client::ClientOptions asking;
+  asking.volume = listed.volume;
+  asking.client = Id::random();
+  asking.secret = *secret;
+  asking.connect_timeout_ms = kAskSetMs;
+  client::BrickAddress address;
+  address.brick = listed.brick;
+  for (const ReplicaEntry& each : listed.set)
+    address.replicas.push_back({each.id, each.host, each.port, "", each.is_witness});
+  return std::ranges::any_of(client::ask_replicas(address, asking, wire::Op::kStatus), [](const auto& answer) {
+    return answer && parse_json_or_null({reinterpret_cast<const char*>(answer->data()), answer->size()}, kSmallJson)
+                         .contains(nlohmann::json::json_pointer("/replica/view/term"));
+  });
 }
 
 // A brick that has served may hold files outside of its tree.
@@ -122,6 +147,9 @@ Explained<void> init_replica(const store::StoreOptions& options, bool is_first) 
   if (!listed) return explain(listed.error());
   const ReplicaEntry& entry = listed->replica;
   if (is_first && entry.is_witness) return explain("An arbiter stores no files: make a data replica the first one.");
+  if (is_first && has_set_begun(options, *listed))
+    return explain(
+        "Nothing was changed: the replica set exists already. An empty directory joins it as a further replica.");
   if (!is_first && has_data(options.path)) {
     return explain("The directory " + options.path +
                    " has files, which a heal would remove. Empty it, or make it the first replica of its set.");

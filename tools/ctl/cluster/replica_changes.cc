@@ -23,7 +23,7 @@ constexpr std::chrono::milliseconds kSetsPoll{200};
 constexpr const char* kOlderNodesWarning = "From now on, an older voldmgmt cannot join this cluster.";
 constexpr const char* kConversionWarning =
     "Older releases of voldfs cannot use a replicated volume: their mounts wait or fail with EIO. The bricks stop for "
-    "the switch, and start again by themselves. Unmount the volume on its own servers first.";
+    "the switch, and start again by themselves. Unmount the volume everywhere first.";
 
 // What a command is still waiting for.
 struct Outstanding {
