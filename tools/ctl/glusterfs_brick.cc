@@ -227,9 +227,10 @@ Explained<void> remove_store(const std::string& brick, GlusterfsRemains& remains
   if (!root) return failed(brick, errno);
   const MtimeGuard times(root.get());
   // Where a heal keeps directories for a while. One that is not empty stays, for its owner to look at.
-  for (const auto& entry : fs::directory_iterator(brick, error)) {
-    if (entry.path().filename().string().starts_with(".glusterfs-anonymous-inode-")) ::rmdir(entry.path().c_str());
-  }
+  const auto names = names_in(root.get());
+  if (!names) return failed(brick, names.error().code);
+  for (const std::string& name : *names)
+    if (name.starts_with(".glusterfs-anonymous-inode-")) ::unlinkat(root.get(), name.c_str(), AT_REMOVEDIR);
   std::vector<fs::path> handles;
   for (fs::directory_iterator first(store, error), end; !error && first != end; first.increment(error)) {
     if (!is_hex_folder(first->path())) continue;

@@ -261,7 +261,7 @@ TEST(OpInfo, Once_IsAsThePageSays) {
 TEST(OpInfo, EveryOperation_IsFoundByItsNumber) {
   for (const OpInfo& info : all_op_infos()) EXPECT_EQ(&info, op_info(info.op));
   EXPECT_EQ(nullptr, op_info(static_cast<Op>(0)));
-  EXPECT_EQ(nullptr, op_info(static_cast<Op>(10)));
+  EXPECT_EQ(nullptr, op_info(static_cast<Op>(15)));
   EXPECT_EQ(nullptr, op_info(static_cast<Op>(60'000)));
 }
 
