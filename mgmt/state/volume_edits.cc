@@ -55,7 +55,8 @@ uint32_t format_of_map(const dht::VolumeMap& map) {
 }
 
 Explained<dht::ReplicaShape> shape_at(const Json& command) {
-  const Json replica = command.at("replica"), arbiter = command.value("arbiter", Json(0));
+  const Json& replica = command.at("replica");
+  const Json arbiter = command.value("arbiter", Json(0));
   if (!replica.is_number_integer() || !arbiter.is_number_integer()) return explain("A count is a whole number.");
   return dht::ReplicaShape::from_counts(replica.get<size_t>(), arbiter.get<size_t>());
 }

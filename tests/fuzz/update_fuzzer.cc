@@ -5,6 +5,7 @@
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/update_codec.h"
 
+// NOLINTNEXTLINE(readability-identifier-naming): libFuzzer gives the name
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace voldfs::replica;
   const auto input = std::as_bytes(std::span(data, size));

@@ -147,7 +147,8 @@ class TreeComparison {
     std::ranges::set_union(wanted->names, found->names, std::back_inserter(names));
     for (const std::string& below : names)
       if (depth != 0 || below != ".voldfs")
-        compare_entry({wanted->fd.get(), found->fd.get()}, below, (depth == 0 ? path : path + '/') + below, depth + 1);
+        compare_entry({wanted->fd.get(), found->fd.get()}, below,
+                      std::string(path).append(depth == 0 ? "" : "/").append(below), depth + 1);
   }
 
   std::optional<off_t> first_difference(const ComparedInode& wanted, const ComparedInode& found,

@@ -241,7 +241,7 @@ class Voter::Impl {
     } else if (record.is_superseded()) {
       spdlog::warn("replica_superseded reason=\"another was promoted by force; this one keeps its files\"");
     } else if (record.view && is_new_view) {
-      spdlog::info("view_stored {}", to_string(*record.view));
+      spdlog::info("view_stored view=\"{}\"", to_string(*record.view));
     }
   }
 
