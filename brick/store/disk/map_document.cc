@@ -136,9 +136,4 @@ const MapDocument::Brick* MapDocument::brick(const Id& id) const {
   return found == bricks.end() ? nullptr : &*found;
 }
 
-const MapDocument::Brick* MapDocument::brick_at(const std::string& path) const {
-  auto found = std::find_if(bricks.begin(), bricks.end(), [&](const Brick& brick) { return brick.path == path; });
-  return found == bricks.end() ? nullptr : &*found;
-}
-
 }  // namespace voldfs::store

@@ -53,7 +53,6 @@ struct MapDocument {
   // from an older backup does not, and directories could not be read by it.
   bool is_growth_kept_by(const MapDocument& later) const;
   const Brick* brick(const Id& id) const;  // null: not in the map
-  const Brick* brick_at(const std::string& path) const;
 };
 
 }  // namespace voldfs::store
