@@ -234,6 +234,8 @@ Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset,
 }
 
 Result<void> Volume::fsync(const OpenFilePtr& file, bool data_only, const Caller& caller) {
+  if (const auto synced = parts_->writes.send_with_sync(file, data_only))
+    return synced->and_then([&] { return file->take_loss(); }).and_then([&] { return fsync_names(file, caller); });
   return write_back(file, caller).and_then([&] { return sync_file(parts_->names, file, data_only, caller); });
 }
 

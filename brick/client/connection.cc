@@ -18,6 +18,7 @@
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
 #include "brick/wire/frame.h"
+#include "brick/wire/hints.h"
 #include "brick/wire/proof.h"
 #include "brick/wire/view.h"
 
@@ -204,7 +205,8 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
   hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
-                   (local_ ? wire::kFeatureDescriptors : 0) | (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
+                   wire::kFeatureHints | (local_ ? wire::kFeatureDescriptors : 0) |
+                   (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
   // Nothing is proved yet, and a status such as kSessionGone would make the client give up its locks.
   if (!greeted) return fail(greeted.error().is_errno() ? greeted.error() : Error(EPROTO));
@@ -214,7 +216,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   if (challenge->version != wire::kVersion) return fail(EPROTONOSUPPORT);
 
   passes_descriptors_ = local_ && (challenge->features & wire::kFeatureDescriptors) != 0;
-  takes_directories_ = (challenge->features & wire::kFeatureDirectories) != 0;
+  features_ = challenge->features;
 
   const auto welcomed = authenticate(attempt, hello, *challenge, greeted->data);
   if (!welcomed) return fail(welcomed.error());

@@ -42,7 +42,7 @@ class Connection {
   const wire::WelcomeBody& welcome() const { return welcome_; }
   int fd() const { return socket_.get(); }
   bool passes_descriptors() const { return passes_descriptors_; }
-  bool takes_directories() const { return takes_directories_; }  // wire::kRequestFlagBringsDirectories
+  bool has_feature(uint64_t feature) const { return (features_ & feature) != 0; }  // wire::kFeature*
   // Of a further message, besides what the socket holds.
   bool has_input() const { return received_ != 0 || (tls_ && tls_->has_input()); }
   bool is_encrypted() const { return tls_ != nullptr; }
@@ -103,7 +103,8 @@ class Connection {
   bool has_previous_secret_ = false;
   wire::WelcomeBody welcome_{};
   bool has_timeouts_ = true;  // of the socket's calls
-  bool passes_descriptors_ = false, takes_directories_ = false;
+  bool passes_descriptors_ = false;
+  uint64_t features_ = 0;
   uint16_t last_op_ = 0;
   bool may_get_descriptor_ = false;  // with the reply to the last request
   unique_fd descriptor_;             // that came with the message being received

@@ -7,6 +7,7 @@
 #include "brick/base/clock.h"
 #include "brick/client/brick_client_impl.h"
 #include "brick/wire/access.h"
+#include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::client {
@@ -183,8 +184,9 @@ Result<void> PendingCall::State::try_send(Patience patience) {
     return connected;
   }
   wire::RequestHeader& header = request.header();
-  if ((header.flags & wire::kRequestFlagBringsDirectories) && !slot->connection->takes_directories())
+  if ((header.flags & wire::kRequestFlagBringsDirectories) && !slot->connection->has_feature(wire::kFeatureDirectories))
     return end(fail(maybe_done ? wire::kUnsettled : EOPNOTSUPP));  // an older brick
+  if (!slot->connection->has_feature(wire::kFeatureHints)) header.flags &= static_cast<uint16_t>(~wire::kRequestHints);
   if (sent_count++ == 0) {
     header.slot = slot->number;
     header.sequence = ++slot->sequence;

@@ -1,11 +1,13 @@
 #include "brick/wire/message.h"
 
+#include "brick/wire/hints.h"
+
 namespace voldfs::wire {
 
 namespace {
 
 constexpr uint16_t kRequestFlags = kRequestFlagResend | kRequestFlagReclaim | kRequestFlagTakesDescriptor |
-                                   kRequestFlagBringsDirectories | kRequestFlagUnfinished;
+                                   kRequestFlagBringsDirectories | kRequestFlagUnfinished | kRequestHints;
 constexpr uint16_t kReplyFlags = kReplyFlagReplayed | kReplyFlagDirectories | kReplyFlagDescriptor | kReplyFlagUnclean |
                                  kReplyFlagNewHere | kReplyFlagRequests | kReplyFlagWriteGrant | kReplyFlagContent;
 constexpr size_t kXattrPrefix = sizeof(uint16_t) + sizeof(uint32_t);

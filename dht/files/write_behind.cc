@@ -116,6 +116,11 @@ Result<void> WriteBehind::flush(const Node& dir, std::string_view name, const Ca
   return {};
 }
 
+std::optional<Result<void>> WriteBehind::send_with_sync(const OpenFilePtr& file, bool data_only) {
+  const BufferPtr buffer = find(file->node()->id());
+  return buffer && buffer->file() == file ? buffer->send_with_sync(data_only) : std::nullopt;
+}
+
 // In this order, because a batch is stamped before it leaves its buffer.
 bool WriteBehind::may_lack_writes(const Node& node, uint64_t since) const {
   if (!node.is_file()) return false;

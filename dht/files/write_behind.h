@@ -39,6 +39,8 @@ class WriteBehind final : public CacheListener {
   Result<void> flush(const Node& node, const Caller& caller);
   // The same by name, before a rename. It also fails if the data is lost.
   Result<void> flush(const Node& dir, std::string_view name, const Caller& caller);
+  // As WriteBuffer::send_with_sync(), if the file's buffer is this open's.
+  std::optional<Result<void>> send_with_sync(const OpenFilePtr& file, bool data_only);
   // Runs a change of the file after all that is gathered. Nothing is gathered meanwhile.
   template <class Act>
   auto bypass(const Node& node, const Caller& caller, const Act& act) -> decltype(act()) {

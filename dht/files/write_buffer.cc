@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "brick/client/limits.h"
+#include "brick/wire/hints.h"
 #include "dht/files/file_call.h"
 
 namespace voldfs::dht {
@@ -143,14 +144,18 @@ void WriteBuffer::send_in_background() {
     context_.senders.run(grant_.brick, [self = shared_from_this(), next] { self->send(next, false); });
 }
 
-Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up) {
+Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, uint16_t hints) {
   if (is_lost_) return fail(EIO);
   Caller writer;
   writer.uid = file_->opener().uid, writer.gid = file_->opener().gid;
   writer.only_if_up = only_if_up;
   writer.interrupted = &context_.is_stopping;
   writer.revoked = &is_lost_;
-  const auto make = [&batch](const wire::ObjectRef& object, uint32_t open) { return batch.request(object, open); };
+  const auto make = [&](const wire::ObjectRef& object, uint32_t open) {
+    wire::Request request = batch.request(object, open);
+    request.header().flags |= hints;
+    return request;
+  };
   return call_file(context_.rpc, file_, true, make, writer);
 }
 
@@ -163,8 +168,8 @@ void WriteBuffer::report_loss(Error error) {
 }
 
 // No other thread changes a batch that is sent.
-void WriteBuffer::send(Queue::iterator queued, bool only_if_up) {
-  const auto reply = call(queued->batch, only_if_up);
+std::optional<wire::Reply> WriteBuffer::send(Queue::iterator queued, bool only_if_up, uint16_t hints) {
+  auto reply = call(queued->batch, only_if_up, hints);
   const bool is_put_off = only_if_up && !reply && reply.error().code == EHOSTDOWN;
   if (!reply && !is_put_off) report_loss(reply.error());
   context_.written(file_->node()->id());
@@ -180,6 +185,8 @@ void WriteBuffer::send(Queue::iterator queued, bool only_if_up) {
   lock.unlock();
   progress_.notify_all();
   for (const auto& done : due) done();
+  if (!reply) return std::nullopt;
+  return std::move(*reply);
 }
 
 Result<void> WriteBuffer::await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done) {
@@ -205,6 +212,31 @@ Result<void> WriteBuffer::flush(const Caller& caller) {
     lock.lock();
   }
   return await(lock, caller, [&] { return queue_.empty() || queue_.front().number > last; });
+}
+
+// Reads and recalls wait for a batch. So it carries no sync of earlier writes, which could take long.
+std::optional<Result<void>> WriteBuffer::send_with_sync(bool data_only) {
+  Durability& durability = file_->durability();
+  const uint64_t begun = durability.begin_sync() + 1;  // the batch is one more write
+  if (!durability.is_clean() || file_->sync_failed() || file_->lock_lost()) return std::nullopt;
+  Lock lock(mutex_);
+  if (queue_.size() != 1) return std::nullopt;
+  seal();
+  const auto only = claim_next();
+  if (only == queue_.end()) return std::nullopt;
+  lock.unlock();
+
+  const auto reply = send(only, true, data_only ? wire::kRequestFlagDataSync : wire::kRequestFlagSync);
+  if (!reply) return std::nullopt;
+  const auto synced = reply->body<wire::SyncReply>();
+  if (!synced) return std::nullopt;  // an older brick
+  if (const Error error(static_cast<int>(synced->status)); error.code != 0) {
+    if (!error.is_errno()) return std::nullopt;
+    file_->set_sync_failed();
+    return fail(error);
+  }
+  if (reply->asked_brick == file_->brick()) durability.end_sync(begun, reply->header.verifier);
+  return Result<void>();
 }
 
 void WriteBuffer::drain(std::function<void()> done) {

@@ -49,6 +49,9 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   // Waits until all that is gathered has been written or lost; the open hears of a loss. An error says that the caller
   // has given up waiting for a brick that is down. The data is still sent then.
   Result<void> flush(const Caller& caller);
+  // If one unsent batch is all that the disk lacks of the file, sends it together with an fsync, and returns the result
+  // of that. Nothing: the file is still to be flushed and synced.
+  std::optional<Result<void>> send_with_sync(bool data_only);
   // Stops gathering, and calls `done` when nothing is left: at once, or from another thread.
   void drain(std::function<void()> done);
   // Sends what is due. False: it is empty, and gathers no more.
@@ -80,8 +83,9 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   void drop_spares();
   Result<void> await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done);
 
-  void send(Queue::iterator queued, bool only_if_up);
-  Result<wire::Reply> call(const WriteBatch& batch, bool only_if_up);
+  // `hints`: wire::kRequestHints. No reply: the batch is lost, or waits for its brick.
+  std::optional<wire::Reply> send(Queue::iterator queued, bool only_if_up, uint16_t hints = 0);
+  Result<wire::Reply> call(const WriteBatch& batch, bool only_if_up, uint16_t hints);
   void report_loss(Error error);
 
   WriteContext& context_;

@@ -9,6 +9,7 @@
 #include <sstream>
 #include <string>
 #include <thread>
+#include <utility>
 
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
@@ -25,6 +26,7 @@ class WriteBackTap {
     volume.components().rpc.before_request = [state = state_](uint16_t, const wire::Request& request) -> Result<void> {
       const auto op = static_cast<wire::Op>(request.header().op);
       if (op == wire::Op::kWrite || op == wire::Op::kSetattr) ++state->through;
+      if (op == wire::Op::kFsync) ++state->syncs;
       if (op != wire::Op::kWriteBack) return {};
       ++state->batches;
       state->is_held.wait(true);
@@ -40,11 +42,12 @@ class WriteBackTap {
   }
   int batches() const { return state_->batches; }
   int through() const { return state_->through; }
+  int syncs() const { return state_->syncs; }
 
  private:
   struct State {
     std::atomic<bool> is_held = false;
-    std::atomic<int> batches = 0, through = 0;
+    std::atomic<int> batches = 0, through = 0, syncs = 0;
   };
   const std::shared_ptr<State> state_ = std::make_shared<State>();
 };
@@ -80,6 +83,19 @@ class WriteBehind : public testing::Test {
     }));
     ASSERT_EQ(write(0, data), 0);
     ASSERT_TRUE(eventually([&] { return tap_.batches() > 0; }));
+  }
+  // Of a new file whose fsync has travelled with its batch. On a slow machine a batch may leave before.
+  std::pair<dht::OpenFilePtr, int> write_and_sync_at_once(bool data_only) {
+    std::pair<dht::OpenFilePtr, int> synced;
+    EXPECT_TRUE(eventually([&] {
+      const auto file = create_to_gather(*writer_, Id::random().hex());
+      file->node()->set_name_durable(0);
+      const int before = tap_.syncs();
+      EXPECT_EQ(gather(*writer_, file, 0, "data"), 0);
+      synced = {file, code(writer_->fsync(file, data_only, kRoot))};
+      return tap_.syncs() == before;
+    }));
+    return synced;
   }
   // Runs a request that has to wait for the batch.
   template <class Ask>
@@ -161,6 +177,47 @@ TEST_F(WriteBehind, SynchronousAndDirectWrites_GoThrough_AfterWhatIsGathered) {
     ASSERT_EQ(write(0, "G", flag), 0);
     EXPECT_EQ(on_disk(), "Gathered");
   }
+}
+
+TEST_F(WriteBehind, FsyncOfOneBatch_TravelsWithIt) {
+  for (const bool data_only : {false, true}) {
+    const auto [file, error] = write_and_sync_at_once(data_only);
+    EXPECT_EQ(error, 0);
+    EXPECT_TRUE(file->durability().is_clean());
+    EXPECT_EQ(content_through(*writer_, file), "data");
+  }
+}
+
+TEST_F(WriteBehind, FsyncThatFailsWithItsBatch_IsReported_AndTheOpenStaysFailed) {
+  cluster_.fail_operation(1, wire::Op::kFsync, ENOSPC);
+  const auto [file, error] = write_and_sync_at_once(false);
+  EXPECT_EQ(error, ENOSPC);
+  cluster_.fail_operation(1, wire::Op::kFsync, 0);
+  EXPECT_EQ(code(writer_->fsync(file, false, kRoot)), EIO);
+}
+
+TEST_F(WriteBehind, FsyncThatIsPutOffWithItsBatch_IsSentAgain) {
+  cluster_.fail_operation(1, wire::Op::kFsync, wire::kGrace);
+  ASSERT_EQ(write(0, "data"), 0);
+  auto synced = std::async(std::launch::async, [&] { return code(writer_->fsync(file_, false, kRoot)); });
+  EXPECT_TRUE(eventually([&] { return tap_.syncs() > 0; }));
+  EXPECT_FALSE(file_->durability().is_clean());
+  cluster_.fail_operation(1, wire::Op::kFsync, 0);
+  EXPECT_EQ(synced.get(), 0);
+  EXPECT_TRUE(file_->durability().is_clean());
+}
+
+TEST_F(WriteBehind, FsyncOfEarlierWritesToo_HoldsUpNoReader) {
+  ASSERT_EQ(write(0, "first"), 0);
+  ASSERT_EQ(code(writer_->write_back(file_, kRoot)), 0);
+  server::Faults& faults = cluster_.brick(1).faults();
+  faults.dial(wire::Op::kFsync).hold_before = 1;
+  ASSERT_EQ(write(0, "second"), 0);
+  auto synced = std::async(std::launch::async, [&] { return code(writer_->fsync(file_, false, kRoot)); });
+  EXPECT_TRUE(eventually([&] { return faults.held == 1; }));
+  EXPECT_EQ(content_through(*writer_, file_), "second");
+  faults.release = true;
+  EXPECT_EQ(synced.get(), 0);
 }
 
 TEST_F(WriteBehind, OtherMountsLookup_WaitsForTheData) {

@@ -8,6 +8,7 @@
 #include <string>
 
 #include "brick/base/unique_fd.h"
+#include "tests/lib/eventually.h"
 #include "tests/mount/two_mounts.h"
 
 // Write-behind as applications meet it.
@@ -22,11 +23,11 @@ class GatheredWrites : public testing::Test {
   uint64_t write_lines(const std::string& options, int flags) {
     const std::filesystem::path mounted = volume_.mount(kTcp + options);
     fd_.reset(::open((mounted / "log").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | flags, 0644));
-    const auto trips = [&] { return volume_.mount_status(0)["bricks"][0]["round_trips"].get<uint64_t>(); };
     const uint64_t before = trips();
     for (size_t i = 0; i < kLines; ++i) EXPECT_EQ(::write(fd_.get(), "x\n", 2), 2);
     return trips() - before;
   }
+  uint64_t trips() { return volume_.mount_status(0)["bricks"][0]["round_trips"].get<uint64_t>(); }
   uintmax_t lines_on_brick() const { return std::filesystem::file_size(volume_.brick_path(0) / "log") / 2; }
 
   MountedVolume volume_{1};
@@ -50,6 +51,16 @@ TEST_F(GatheredWrites, UnlockFsyncAndClose_WaitForTheBrick) {
     ASSERT_EQ(call(fd_.get()), 0);
     EXPECT_EQ(lines_on_brick(), ++lines);
   }
+}
+
+TEST_F(GatheredWrites, WriteAndFsync_TakeOneRoundTrip) {
+  write_lines("", 0);
+  EXPECT_TRUE(eventually([&] {  // on a slow machine a batch may leave before the fsync
+    const uint64_t before = trips();
+    EXPECT_EQ(::write(fd_.get(), "x\n", 2), 2);
+    EXPECT_EQ(::fsync(fd_.get()), 0);
+    return trips() == before + 1;
+  }));
 }
 
 TEST_F(GatheredWrites, BricksCounters_ShowThemAsWrites_AndASmallFileAsRead) {

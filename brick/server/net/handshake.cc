@@ -7,6 +7,7 @@
 #include "brick/server/net/request_channel.h"
 #include "brick/server/state/limits.h"
 #include "brick/wire/access.h"
+#include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/view.h"
 
@@ -16,7 +17,7 @@ namespace {
 
 // Those that a connection from `peer` has. Writes to a descriptor would not reach the other replicas.
 uint64_t features_of(const Peer& peer, bool is_replica) {
-  return wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall |
+  return wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureHints |
          (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }
 

@@ -16,6 +16,7 @@
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
 #include "brick/server/ops/write_gate.h"
+#include "brick/wire/hints.h"
 
 namespace voldfs::server {
 
@@ -171,10 +172,10 @@ bool may_be_batched(const wire::RequestView& request) {
   return body && body->phase == wire::RemovePhase::kMember;
 }
 
-int run_in_batch(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
-                 wire::ReplyBuilder& reply) {
+// Runs a request that another one has carried, in that one's slot. REQUIRES: its operation is known.
+int run_nested(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
+               wire::ReplyBuilder& reply) {
   const Operation* operation = find_operation(request.op());
-  if (operation == nullptr || !may_be_batched(request)) return EPERM;
   if (!has_the_right_shape(*operation, request.header)) return EPROTO;
   const int64_t begin_us = monotonic_us();
   SlotNote nowhere;
@@ -182,6 +183,25 @@ int run_in_batch(ServerState& server, const std::shared_ptr<Session>& session, c
   const int status = run(server, session, *operation, request, nowhere, none, reply);
   server.metrics.operation(operation->op).add(status, monotonic_us() - begin_us, request.header.data_size, 0);
   return status;
+}
+
+int run_in_batch(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
+                 wire::ReplyBuilder& reply) {
+  return may_be_batched(request) ? run_nested(server, session, request, reply) : EPERM;
+}
+
+// Runs the kFsync that a kWriteBack asks for. As a request of its own, it holds none of the write's buffers and locks.
+void sync_if_asked(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& write_back,
+                   wire::ReplyBuilder& reply) {
+  const uint16_t flags = write_back.header.flags;
+  const auto written = write_back.as<wire::WriteBackBody>();
+  if (!written || !(flags & (wire::kRequestFlagSync | wire::kRequestFlagDataSync))) return;
+  const uint32_t how = flags & wire::kRequestFlagSync ? 0 : wire::kFsyncDataOnly;
+  wire::Request sync(wire::Op::kFsync, wire::IoBody{written->object, written->open, how, 0, 0, 0});
+  sync.header().slot = write_back.header.slot;
+  wire::ReplyBuilder own;
+  const int status = run_nested(server, session, wire::view_request(sync.header(), sync.body().data()), own);
+  reply.set_body(wire::SyncReply{static_cast<uint32_t>(status), 0});
 }
 
 // The requests that are the payload of another one, in its slot. Others may have to be waited for, and the payload's
@@ -314,6 +334,7 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
   const int status = operation.op == wire::Op::kBatch
                          ? run_batch(server, session, request, payloads, reply)
                          : run_with_directories(server, session, operation, request, note, payloads, reply);
+  if (status == 0 && operation.op == wire::Op::kWriteBack) sync_if_asked(server, session, request, reply);
   if (operation.once) {
     complete_header(server, request, status, reply);
     if (to_be_sent_again(status)) {
