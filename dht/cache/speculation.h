@@ -4,8 +4,9 @@
 
 namespace voldfs::dht {
 
-// Marks the thread's lookups as made ahead of the application. The kernel does not order those with this mount's
-// renames, so their replies must not change the name of a known node.
+// Marks the thread's lookups and opens as made ahead of the application. They recall no write grant, and fail with
+// wire::kHeld instead. The kernel does not order them with this mount's renames, so their replies must not change the
+// name of a known node. REQUIRES: Caller::fails_if_held.
 class SpeculationScope {
  public:
   SpeculationScope() : was_active_(std::exchange(flag(), true)) {}

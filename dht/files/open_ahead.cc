@@ -3,6 +3,7 @@
 #include <chrono>
 #include <utility>
 
+#include "dht/cache/speculation.h"
 #include "dht/names/name_ops.h"
 
 namespace voldfs::dht {
@@ -37,6 +38,7 @@ void OpenAhead::opened(const Node& node, uint32_t flags, const Caller& caller) {
 
 // The application meets any error by its own request.
 void OpenAhead::fetch(const NodePtr& dir, const std::string& name, uint32_t flags, const Caller& opener) {
+  const SpeculationScope speculation;
   const auto found = lookup(ns_, dir, name, opener, nullptr);
   if (!found || !found->node->is_file() || found->lost || found->node->state().is_open()) return;
   const NodePtr& node = found->node;

@@ -5,6 +5,8 @@
 #include <thread>
 #include <cstring>
 
+#include "brick/wire/hints.h"
+#include "dht/cache/speculation.h"
 #include "dht/util/by_id.h"
 #include "brick/wire/steps.h"
 
@@ -34,6 +36,13 @@ tl::unexpected<Error> refuse_for_gone(wire::Reply& refusal) {
   return fail(wire::kDirAbsent);
 }
 
+// Not the changes by which a lookup finishes the work of others.
+bool is_speculative(const wire::Request& request) {
+  const auto op = static_cast<wire::Op>(request.header().op);
+  return SpeculationScope::is_active() &&
+         (op == wire::Op::kLookup || op == wire::Op::kGetattr || op == wire::Op::kOpen);
+}
+
 }  // namespace
 
 BeforeRequest& BeforeRequest::operator=(Hook hook) {
@@ -56,6 +65,7 @@ Result<void> BeforeRequest::operator()(SubvolumeId ordinal, const wire::Request&
 Result<void> Rpc::prepare(SubvolumeId ordinal, wire::Request& request) {
   if (auto go = before_request(ordinal, request); !go) return go;
   request.header().map_version = topology_.map()->version;
+  if (is_speculative(request)) request.header().flags |= wire::kRequestFlagSpeculative;
   return {};
 }
 

@@ -4,6 +4,7 @@
 #include <atomic>
 #include <fstream>
 #include <future>
+#include <map>
 #include <memory>
 #include <random>
 #include <sstream>
@@ -225,9 +226,44 @@ TEST_F(WriteBehind, OtherMountsLookup_WaitsForTheData) {
   EXPECT_EQ(behind_batch([&] { return look_up(*other_).attr.size; }), 8U);
 }
 
-TEST_F(WriteBehind, OtherMountsListing_WaitsForTheData) {
+TEST_F(WriteBehind, OtherMountsListing_RecallsNothing_AndHasTheOtherFilesAttributes) {
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(writer_->mknod(writer_->root(), std::to_string(i), S_IFREG | i, 0, kRoot));
   hold_back("gathered");
-  EXPECT_EQ(behind_batch([&] { return listed_size(*other_); }), 8);
+  std::map<std::string, uint32_t> modes, expected{{".", 0}, {"..", 0}, {"file", 0}};
+  for (int i = 0; i < 8; ++i) expected[std::to_string(i)] = S_IFREG | i;
+  const auto stream = other_->open_directory(other_->root(), kRoot).value();
+  EXPECT_TRUE(other_->read_directory(*stream, 0, 4096, kRoot, [&](const dht::ListedEntry& listed) {
+    return modes.emplace(listed.name, listed.has_attr ? listed.entry.attr.mode : 0).second;
+  }));
+  EXPECT_EQ(modes, expected);
+  EXPECT_EQ(behind_batch([&] { return look_up(*other_).attr.size; }), 8U);
+}
+
+TEST_F(WriteBehind, OtherMountsOpenAhead_RecallsNothing) {
+  std::vector<dht::Scans::File> files;
+  for (uint64_t i = 0; i < dht::Scans::kInOrderMin; ++i) {
+    files.push_back({std::to_string(i), i + 1});
+    ASSERT_TRUE(other_->mknod(other_->root(), files.back().name, S_IFREG, 0, kRoot));
+  }
+  files.push_back({"file", files.size() + 1});
+  hold_back("gathered");
+  const auto was_asked = std::make_shared<std::atomic<bool>>(false);
+  other_->components().rpc.before_request = [was_asked](uint16_t, const wire::Request& request) {
+    if (request.name() == "file") *was_asked = true;
+    return Result<void>();
+  };
+  dht::OpenAhead& ahead = other_->components().open_ahead;
+  ahead.scans().listed(kRootId, true, files);
+  for (size_t i = 0; i < dht::Scans::kInOrderMin; ++i)
+    ahead.opened(*other_->lookup(other_->root(), files[i].name, kRoot).value().node, O_RDONLY, kRoot);
+  EXPECT_TRUE(eventually([&] { return *was_asked && ahead.size() == 0; }));
+  EXPECT_EQ(behind_batch([&] { return look_up(*other_).attr.size; }), 8U);
+}
+
+TEST_F(WriteBehind, MoversListing_WaitsForTheData) {
+  const auto mover = cluster_.mount_for_mover();
+  hold_back("gathered");
+  EXPECT_EQ(behind_batch([&] { return listed_size(*mover); }), 8);
 }
 
 TEST_F(WriteBehind, OtherMountsTruncationByHandle_ComesAfterTheData) {

@@ -5,12 +5,14 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/store/disk/write_room.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/wire/hints.h"
 
 namespace voldfs::server {
 namespace {
@@ -75,6 +77,25 @@ bool grant_writes(ServerState& server, const std::shared_ptr<Session>& session,
          server.writes.grant(session, file->id, file->number, is_alone);
 }
 
+// Takes the attributes and handles of these files out of a page of kReaddir.
+void drop_attributes(std::vector<Id> files, wire::ReplyBuilder& reply) {
+  constexpr uint16_t kAttrBytes = sizeof(wire::Attr) + sizeof(wire::Handle);
+  std::ranges::sort(files);
+  std::byte* const page = reply.data_room.data();
+  uint32_t kept = 0;
+  for (uint32_t at = 0; at < reply.header.data_size;) {
+    wire::DirentHeader entry{};
+    std::memcpy(&entry, page + at, sizeof entry);
+    at += entry.size;
+    if (entry.with_attr && std::ranges::binary_search(files, entry.id)) entry.with_attr = 0, entry.size -= kAttrBytes;
+    const size_t rest = entry.size - sizeof entry;
+    std::memcpy(page + kept, &entry, sizeof entry);
+    std::memmove(page + kept + sizeof entry, page + at - rest, rest);
+    kept += entry.size;
+  }
+  reply.header.data_size = kept;
+}
+
 }  // namespace
 
 int recall_write_grants(ServerState& server, const Session& session, std::span<const Id> files) {
@@ -116,7 +137,8 @@ int WriteGate::pass(wire::ReplyBuilder& reply) {
     return accesses_[0] && accesses_[0]->may_write_back() ? 0 : static_cast<int>(wire::kGrantLost);
   // What is reclaimed reads no data, and must not wait: the client takes no recalls meanwhile.
   if (!to_recall_.empty() && !(request_.header.flags & wire::kRequestFlagReclaim)) {
-    const int refusal = recall_write_grants(server_, session_, to_recall_);
+    const bool is_speculative = request_.header.flags & wire::kRequestFlagSpeculative;
+    const int refusal = is_speculative ? int{wire::kHeld} : recall_write_grants(server_, session_, to_recall_);
     if (refusal == wire::kHeld) reply.set_body(wire::HeldBody{server_.store.identity().ordinal, {}});
     if (refusal != 0) return refusal;
   }
@@ -131,6 +153,11 @@ bool WriteGate::must_repeat(wire::ReplyBuilder& reply) {
   if (!awaits_reclaims_)
     std::erase_if(to_recall_, [&](const Id& file) { return !server_.writes.was_granted(session_.id(), file, since_); });
   if (to_recall_.empty()) return false;
+  // A recall costs a silent holder its data, and a mount may never use these attributes. A mover needs them all.
+  if (request_.op() == wire::Op::kReaddir && !wire::caches_nothing(session_.client())) {
+    drop_attributes(std::exchange(to_recall_, {}), reply);
+    return false;
+  }
   reply.header.grant_ms = 0;
   if (++runs_ == kGateRunsMax) return false;
   reply.header = {};

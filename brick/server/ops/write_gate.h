@@ -20,7 +20,8 @@ class WriteGate {
   // Call before each run of the request. Blocks until the data is here. Returns 0, or the status to refuse it with.
   int pass(wire::ReplyBuilder& reply);
   // Call after a run that has succeeded. A lookup or a listing learns only then which files it has reached. True: the
-  // reply may lack gathered writes, and the request has to run again.
+  // reply may lack gathered writes, and the request has to run again. A mount's listing loses the attributes of those
+  // files instead.
   bool must_repeat(wire::ReplyBuilder& reply);
 
  private:
