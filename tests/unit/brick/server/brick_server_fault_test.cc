@@ -146,8 +146,9 @@ class BrickServerZombieFault : public testing::Test {
     std::atomic<bool> is_made = false;
     std::thread maker([&] {
       Result<wire::Reply> made;
+      // kUnsettled: it was sent in the old session, over an idle connection that the client did not know to be cut.
       do made = client_->call(create_request("file"), kRoot);
-      while (!made && made.error().code == EIO);
+      while (!made && (made.error().code == EIO || made.error().code == wire::kUnsettled));
       EXPECT_TRUE(made) << made.error().code;
       is_made = true;
     });
