@@ -6,9 +6,11 @@
 
 #include "brick/base/clock.h"
 #include "brick/client/brick_client_impl.h"
+#include "brick/client/listing_order.h"
 #include "brick/wire/access.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
+#include "brick/wire/view.h"
 
 namespace voldfs::client {
 
@@ -217,6 +219,8 @@ Result<void> PendingCall::State::receive() {
     drop_connection();
     return received;
   }
+  if (header.op == static_cast<uint16_t>(wire::Op::kReaddir) && slot->connection->has_feature(wire::kFeatureReplicas))
+    reply.header.flags |= kReplyFlagHashOrder;
   down_since_ms = 0;
   brick.round_trips.fetch_add(1, std::memory_order_relaxed);
   brick.control.met_map(reply.header.map_version, header.map_version);

@@ -7,6 +7,7 @@
 #include <set>
 #include <tuple>
 
+#include "brick/client/listing_order.h"
 #include "dht/cache/merged_attr.h"
 #include "dht/listing/list_ahead.h"
 #include "dht/names/lost_subdirectories.h"
@@ -119,6 +120,7 @@ Result<void> DirStream::start(const Caller& caller) {
   pages_.clear();
   next_.reset();
   ends_.clear();
+  has_hash_order_.clear();
   names_.clear();
   copies_.reset();
   changes_ = dir_->directory().changes.count();
@@ -174,8 +176,10 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
   };
   if (attr_room != 0) pages_.clear();
   else next_.reset();
-  if (cookie == 0)
+  if (cookie == 0) {
     if (auto allowed = await_consent(caller); !allowed) return allowed;
+    map_at_start_ = ns_.topology.map();
+  }
   if (cookie == 0 || order_.empty()) {
     if (auto started = start(caller); !started) return started;
     attrs_ahead_ = cookie == 0 && attr_room != 0 && has_remote_brick(ns_.topology, dir_) ? kAttrsAheadMax : 0;
@@ -467,6 +471,15 @@ std::optional<Answer> DirStream::take_next(uint16_t ordinal, uint64_t position) 
   return Answer{.ordinal = ordinal, .status = {}, .reply = std::move(*reply)};
 }
 
+// ESTALE: the brick has gained or lost its replicas during the listing, so its positions mean something else. If the
+// listing has begun in a cache, the mount's or the kernel's, the map of that time tells what the brick was.
+Result<void> DirStream::check_order(const Answer& answer, uint64_t position) {
+  const bool is_hashed = answer.reply.header.flags & client::kReplyFlagHashOrder;
+  const BrickEntry* const brick = position != 0 ? map_at_start_->brick(answer.ordinal) : nullptr;
+  const auto first = has_hash_order_.try_emplace(answer.ordinal, brick ? !brick->replicas.empty() : is_hashed).first;
+  return first->second == is_hashed ? Result<void>() : fail(ESTALE);
+}
+
 Result<void> DirStream::accept(Answer& answer, uint64_t position) {
   Page page;
   page.start = position;
@@ -478,6 +491,7 @@ Result<void> DirStream::accept(Answer& answer, uint64_t position) {
     pages_[answer.ordinal] = std::move(page);
     return {};
   }
+  if (auto same = check_order(answer, position); !same) return same;
   const auto body = page_body(answer.reply);
   if (!body) return fail(body.error());
   page.end = body->page.position;

@@ -75,6 +75,7 @@ class DirStream {
   bool are_known(uint16_t ordinal, std::span<const DirentView> entries) const;
   std::optional<Answer> take_next(uint16_t ordinal, uint64_t position);
   Result<void> accept(Answer& answer, uint64_t position);
+  Result<void> check_order(const Answer& answer, uint64_t position);
   void keep_attributes(const Page& page, const OwnChangeWatch& own_changes);
   void note_access(const wire::Reply& reply, const wire::DirAfter& after);
   void fetch_next(uint16_t ordinal, uint32_t attr_room);
@@ -112,6 +113,8 @@ class DirStream {
   wire::BrickSet noted_{};                           // whose grants the observer has, since the start
   bool has_shown_ = false;                           // this read has brought an entry
   std::unordered_map<std::string, uint16_t> names_;  // that others may have too: what was listed, and of which brick
+  std::map<uint16_t, bool> has_hash_order_;          // of the bricks that have answered since the start
+  std::shared_ptr<const VolumeMap> map_at_start_ = ns_.topology.map();  // or at the open
   // Listed in the place of a brick that is down and is not waited for, see list_copies(). Its position is the index.
   struct Copies {
     uint16_t instead_of;
