@@ -316,6 +316,34 @@ TEST_F(Adoption, Directory_OnSeveralBricks_HasOneHomeForEverybody) {
   EXPECT_EQ(check_bricks(cluster_), "");
 }
 
+// A slow mount still unites a directory while another makes its backup the way to a subdirectory's.
+TEST_F(Adoption, Directory_UnitedLateAtItsBackup_StaysTheWayToWhatIsBelow) {
+  const auto with_backup_on_third = [&](const Id& parent) {
+    for (int i = 0;; ++i)
+      if (cluster_.map().layout(0)->rank(parent, std::to_string(i), 2) == std::vector<uint16_t>{1, 3})
+        return std::to_string(i);
+  };
+  const std::string name = with_backup_on_third(kRootId);
+  fs::create_directory(cluster_.brick_path(1) / name);
+  put_files();
+  auto slow = cluster_.mount(), fast = cluster_.mount();
+  const auto dir = fast->lookup(fast->root(), name, kRoot).value();
+  const std::string below = with_backup_on_third(dir.node->id());
+  fs::create_directory(cluster_.brick_path(1) / name / below);
+  wire::MaterializeBody late{dir.node->record(), dir.attr};
+  late.record.role = wire::kRoleBackup;
+  int late_requests = 0;
+  fast->components().rpc.before_request = [&](uint16_t ordinal, const wire::Request& request) -> Result<void> {
+    if (ordinal != 3 || request.header().op != static_cast<uint16_t>(wire::Op::kDirUnite)) return {};
+    ++late_requests;
+    EXPECT_EQ(code(slow->components().rpc.call(3, wire::Request(wire::Op::kDirUnite, late, name), kRoot)), 0);
+    return {};
+  };
+  EXPECT_EQ(code(fast->lookup(dir.node, below, kRoot)), 0);
+  EXPECT_GT(late_requests, 0);
+  fast->components().rpc.before_request = nullptr;
+}
+
 // Another brings the parts together between the two questions of a lookup: to the authority, and to the others.
 TEST_F(Adoption, Directory_BroughtTogetherDuringALookup_IsThere) {
   std::string name;

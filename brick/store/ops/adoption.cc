@@ -53,7 +53,9 @@ Result<wire::DirRecord> join(Directory& dir, const wire::DirRecord& wanted) {
     const wire::DirRecord before = record;
     if (is_found(before) || (wanted.role & wire::kRoleHome) || wanted.change >= before.change) record = wanted;
     record.subdirectories = before.subdirectories;
-    if (!is_found(before)) record.role = (wanted.role | before.role) & static_cast<uint8_t>(~wire::kRoleSkeleton);
+    if (!is_found(before)) record.role = wanted.role | before.role;
+    // A backup stays the way to what is below it, or it would count as lying outside of the tree.
+    if (record.role & (wire::kRoleHome | wire::kRoleMember)) record.role &= static_cast<uint8_t>(~wire::kRoleSkeleton);
     if ((before.role & wire::kRoleFound) && !is_found(wanted)) record.role &= static_cast<uint8_t>(~wire::kRoleFound);
     record.state = wire::DirState::kLive;
     record.txn = {};
