@@ -7,6 +7,7 @@
 #include "brick/base/metrics_server.h"
 #include "brick/replica/commands.h"
 #include "brick/replica/net/dialer.h"
+#include "brick/replica/role/restore_guard.h"
 #include "brick/replica/role/setup.h"
 #include "brick/replica/status.h"
 #include "brick/store/disk/boot.h"
@@ -35,6 +36,8 @@ class Replica::Impl {
   ReplicaParts parts() { return {*directory_, access_, *voter_, copy_.get(), roles_.get()}; }
 
  private:
+  Explained<void> refuse_if_restored();
+  RestoreGuard::Progress progress() const;
   wire::ViewBody view();
   void serve_link(LinkKind kind, Link& link);
   void follow_map();
@@ -49,6 +52,7 @@ class Replica::Impl {
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
   std::unique_ptr<Voter> voter_;
+  std::unique_ptr<RestoreGuard> restore_guard_;
   std::optional<Context> context_;
   std::unique_ptr<RoleSwitch> roles_;
   std::atomic<bool> has_roles_{false};  // the voter calls back before
@@ -61,6 +65,7 @@ Explained<void> Replica::Impl::open() {
   const store::Identity& identity = directory_->identity();
   folder_.reset(::openat(directory_->dot(), kReplicaFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!folder_) return explain(directory_->complaint("cannot open .voldfs/replica", Error::from_errno()));
+  if (auto checked = refuse_if_restored(); !checked) return checked;
   if (!identity.is_witness) {
     if (auto fit = store::probe_for_existing_brick(directory_->dot(), directory_->path()); !fit) return fit;
     const Id boot = store::boot_of(directory_->root(), options_.server.store.boot);
@@ -80,6 +85,7 @@ Explained<void> Replica::Impl::open() {
   });
   if (!voter) return explain(voter.error());
   voter_ = std::move(*voter);
+  restore_guard_->watch([this] { return progress(); });
   if (copy_) {
     context_.emplace(
         Context{directory_, access_, *copy_, *voter_, disk_, dial, patience_, [this] { role_wakeup_.notify(); }});
@@ -87,6 +93,23 @@ Explained<void> Replica::Impl::open() {
     has_roles_ = true;
   }
   return {};
+}
+
+Explained<void> Replica::Impl::refuse_if_restored() {
+  auto guard = RestoreGuard::open(folder_.get());
+  if (!guard && guard.error().code == ESTALE) {
+    return explain(directory_->complaint(
+        "was restored from a backup or copied, so it has forgotten votes and changes. Move the directory aside, and add "
+        "an empty one with `voldctl volume reset-brick`."));
+  }
+  if (!guard) return explain(directory_->complaint("cannot read .voldfs/replica/marker", guard.error()));
+  restore_guard_ = std::move(*guard);
+  return {};
+}
+
+RestoreGuard::Progress Replica::Impl::progress() const {
+  const std::optional<View> newest = voter_->state().view;
+  return {voter_->promised(), newest ? newest->stamp() : ViewStamp{}, copy_ ? copy_->journal().state() : TreeState{}};
 }
 
 Explained<void> Replica::Impl::listen() {
@@ -121,6 +144,7 @@ void Replica::Impl::stop(bool is_killed) {
   if (roles_) roles_->stop(is_killed);
   if (voter_) voter_->stop();
   if (gateway_) gateway_->stop();
+  restore_guard_.reset();
   if (!copy_) return;
   copy_->await_checkpoints();
   if (is_killed) return;

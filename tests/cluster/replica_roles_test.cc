@@ -9,6 +9,7 @@
 #include "tests/lib/cluster.h"
 #include "tests/lib/embedded_replicas.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/programs.h"
 
 // How the replicas of one set join, leave and change their roles.
 namespace voldfs::test {
@@ -61,6 +62,30 @@ class ReplicaRolesFault : public testing::Test {
   std::string id(size_t replica) { return set().entries()[replica].id.uuid(); }
   void list_in_map(const std::vector<ReplicaEntry>& entries) {
     cluster_->change_map([&](dht::VolumeMap& map) { map.bricks.front().set_replicas(entries); });
+  }
+  // $d is the replica's directory.
+  void run_at(size_t replica, const std::string& script) {
+    const Output output = shell("set -e; d=" + set().path(replica).string() + "; " + script);
+    ASSERT_EQ(output.code, 0) << output;
+  }
+  void expect_restore_refused(size_t replica, const std::string& restore) {
+    SCOPED_TRACE(restore);
+    set().stop(replica);
+    run_at(replica, "rm -rf $d.backup; cp -a $d $d.backup");
+    set().start(replica);
+    put(Id::random().hex());
+    set().stop(replica);
+    run_at(replica, restore);
+    replica::ReplicaOptions options;
+    options.server.store.path = set().path(replica);
+    for (int attempt = 0; attempt < 2; ++attempt) {
+      const auto started = replica::Replica::start(options);
+      ASSERT_FALSE(started);
+      EXPECT_THAT(started.error(), testing::HasSubstr("was restored from a backup"));
+    }
+    set().wipe(replica);
+    set().start(replica);
+    ASSERT_TRUE(set().await_settled());
   }
 
   std::optional<Cluster> cluster_;
@@ -211,6 +236,33 @@ TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministr
   EXPECT_EQ(verify({{"command", "verify"}, {"source", id(1)}}).at(0)["repaired"], true);
   EXPECT_TRUE(eventually([&] { return on_disk(0, "first") == "first"; }));
   expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, BackupCopiedOverAReplica_IsRefused) {
+  found(Replicas::kTwo);
+  expect_restore_refused(1, "cp -a $d.backup/. $d");
+}
+
+using ReplicaRolesFaultSlow = ReplicaRolesFault;
+
+TEST_F(ReplicaRolesFaultSlow, ReplicaOrWitnessRestoredInAnyWay_IsRefused) {
+  found(Replicas::kArbiter);
+  for (const size_t replica : {1U, 2U}) {
+    for (const char* restore : {"rm -r $d; cp -a $d.backup $d", "rsync -aHX --delete $d.backup/ $d",
+                                "rsync -aHX --inplace $d.backup/ $d", "rm $d/.voldfs/replica/marker/*"})
+      ASSERT_NO_FATAL_FAILURE(expect_restore_refused(replica, restore));
+  }
+  expect_equal_replicas();
+}
+
+TEST_F(ReplicaRolesFault, MissingRestoreMarker_IsMadeAndFollowsTheChanges) {
+  found(Replicas::kTwo);
+  set().stop(1);
+  run_at(1, "mv $d/.voldfs/replica/marker $d/.voldfs/replica/marker.new");
+  set().start(1);
+  const auto marker = std::filesystem::directory_iterator(set().path(1) / ".voldfs/replica/marker")->path();
+  put("second");
+  EXPECT_TRUE(eventually([&] { return !std::filesystem::exists(marker); }));
 }
 
 TEST_F(ReplicaRolesFault, BadCommand_GetsASentence) {

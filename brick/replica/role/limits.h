@@ -25,6 +25,7 @@ inline constexpr unsigned kRemovalsWithoutProbation = 2;
 inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
 inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join
 inline constexpr int64_t kDiskLookMs = 500;
+inline constexpr int64_t kMarkerLookMs = 500;
 inline constexpr int64_t kCheckpointLookMs = 500;
 inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary
 
