@@ -9,7 +9,8 @@ set(excluded
   # Replicas write O_DIRECT data through their page caches.
   "*/DirectIoAtBrick.*Aligned_*" "*/DirectIoAtBrick.FlagIs*"
   # These change, fill or replace the disk of one brick by hand.
-  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*FullDisk*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
+  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
+  "FullDisk.*" "FullDiskFault.BrickBelow*" "FullDiskFault.Fallocate*" "FullDiskFault.*User*"
   "*/NoIoUring.*" "SharedDescriptorsFault.*")
 set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
 

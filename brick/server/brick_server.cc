@@ -181,7 +181,9 @@ Explained<void> BrickServer::Impl::load() {
   }
   if (auto loaded = load_movers(state); !loaded)
     return explain(store->directory().complaint("cannot read .voldfs/mover", loaded.error()));
-  disk_monitor = std::make_unique<DiskMonitor>(options.store.path, store->dot(), reserve, !options.primary);
+  // A new primary serves at once, unless its first requests need the reserve.
+  const bool looks_first = !options.primary || reserve.is_needed();
+  disk_monitor = std::make_unique<DiskMonitor>(options.store.path, store->dot(), reserve, looks_first);
   const auto elected_ms = options.primary ? std::optional(options.primary->elected_ms) : std::nullopt;
   grace = std::make_unique<GracePeriod>(state, options.store.grace_ms, elected_ms);
   return {};

@@ -14,6 +14,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/replica_processes.h"
 
 // Bricks that are full, or nearly.
 namespace voldfs::test {
@@ -90,6 +91,14 @@ void make_room(const fs::path& brick) {
     if (entry.path().filename().string().starts_with("fill")) fs::remove(entry.path());
 }
 
+// Of both bricks, with all their replicas.
+void on_each_disk(const MountedVolume& volume, const std::function<void(const fs::path& brick)>& act) {
+  for (size_t i = 0; i < 2; ++i) {
+    if (!volume.is_replicated()) act(volume.brick_path(i));
+    for (size_t n = 0; volume.is_replicated() && n < volume.replicas(i).size(); ++n) act(volume.replicas(i).path(n));
+  }
+}
+
 bool happened_or_not(int error) { return error == 0 || error == ENOSPC; }
 
 // What does not fit has not happened; what is there stays as it is.
@@ -133,11 +142,13 @@ void fill_and_try(const std::function<void(const fs::path& brick)>& fill,
   const fs::path mount = volume.mount();
   ASSERT_EQ(fails(::mkdir((mount / "d").c_str(), 0755)), 0);
   for (int i = 0; i < 20; ++i) ASSERT_EQ(write_file(mount / "d" / ("old" + std::to_string(i)), 1000), 0);
-  for (size_t i = 0; i < 2; ++i) fill(volume.brick_path(i));
+  on_each_disk(volume, fill);
   for (int i = 0; i < 20; ++i) try_all(mount / "d", std::to_string(i));
   EXPECT_EQ(does_not_fit(mount / "d"), ENOSPC);
   restart(volume, mount / "d");
-  for (size_t i = 0; i < 2; ++i) make_room(volume.brick_path(i));
+  on_each_disk(volume, make_room);
+  // A primary learns of that room with the next reports of its secondaries.
+  if (volume.is_replicated()) wait_until(20'000, [&] { return write_file(mount / "d/again", 100'000) == 0; });
   ASSERT_EQ(write_file(mount / "d/again", 100'000), 0);
   std::error_code error;
   fs::remove_all(mount / "d", error);

@@ -15,6 +15,7 @@ namespace voldfs::replica {
 PatchApplier::PatchApplier(Tree& tree, Journal& journal, size_t work_max)
     : tree_(tree),
       journal_(journal),
+      reserve_(tree.dot()),
       recorder_(journal, work_max),
       staging_(tree, recorder_),
       directories_(tree, recorder_, staging_),
@@ -90,8 +91,8 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
   if (!patched) return patched;
-  patched = patch_attributes(patch, *inode, file.has_changed());
-  return patched ? patched : postpone_if_full({Item::Kind::kAttributes, patch.key}, patched.error());
+  return change_or_postpone({Item::Kind::kAttributes, patch.key},
+                            [&] { return patch_attributes(patch, *inode, file.has_changed()); });
 }
 
 // Updates the list of what is needed.
@@ -113,12 +114,14 @@ Result<void> PatchApplier::patch_file(const Patch& patch, FilePatcher& file, Hea
   using enum PatchStep::Kind;
   if (auto resized = file.resize(patch.state.stat.size); !resized) return resized;
   for (const PatchStep& step : patch.steps) {
-    Result<void> done;
-    if (step.kind == kCompare) report.hashes.push_back(file.hash(step.begin, step.end));
-    if (step.kind == kData) done = file.write(step.begin, step.data);
-    if (step.kind == kHole) done = file.clear({Extent::Kind::kHole, step.begin, step.end});
-    if (step.kind == kPreallocated) done = file.clear({Extent::Kind::kPreallocated, step.begin, step.end});
-    if (!done) done = postpone_if_full({Item::Kind::kData, patch.key, {}, step.begin, step.end}, done.error());
+    if (step.kind == kCompare) {
+      report.hashes.push_back(file.hash(step.begin, step.end));
+      continue;
+    }
+    auto done = change_or_postpone({Item::Kind::kData, patch.key, {}, step.begin, step.end}, [&] {
+      if (step.kind == kData) return file.write(step.begin, step.data);
+      return file.clear({step.kind == kHole ? Extent::Kind::kHole : Extent::Kind::kPreallocated, step.begin, step.end});
+    });
     if (!done) return done;
   }
   report.bytes_read += file.bytes_read();
@@ -127,8 +130,8 @@ Result<void> PatchApplier::patch_file(const Patch& patch, FilePatcher& file, Hea
 
 Result<void> PatchApplier::patch_directory(const Patch& patch, int dir) {
   for (const PatchStep& step : patch.steps) {
-    auto done = directories_.apply(patch.key, dir, step);
-    if (!done) done = postpone_if_full({Item::Kind::kEntry, patch.key, step.name}, done.error());
+    auto done = change_or_postpone({Item::Kind::kEntry, patch.key, step.name},
+                                   [&] { return directories_.apply(patch.key, dir, step); });
     if (!done) {
       failed_.name = step.name;
       return done;
@@ -147,9 +150,10 @@ Result<void> PatchApplier::patch_attributes(const Patch& patch, const LinkedInod
   return write_state(inode.fd.get(), patch.state);
 }
 
-// Removals later in the round may make room, or lower a link count. A second failure is final.
-Result<void> PatchApplier::postpone_if_full(const Item& item, Error error) {
-  if (is_retrying_ || !(store::is_full(error) || error.code == EMLINK)) return fail(error);
+// Removals later in the round may make room, or lower a link count. The second try may use the reserve, and is final.
+Result<void> PatchApplier::change_or_postpone(const Item& item, const SecondaryReserve::Change& change) {
+  if (is_retrying_) return reserve_.run(SecondaryReserve::Purpose::kUpkeep, change);
+  if (auto done = change(); done || !(store::is_full(done.error()) || done.error().code == EMLINK)) return done;
   postponed_.add(Region::of(item));
   return {};
 }

@@ -7,6 +7,7 @@
 
 #include "brick/replica/heal/directory_patcher.h"
 #include "brick/replica/heal/file_patcher.h"
+#include "brick/replica/tree/secondary_reserve.h"
 
 namespace voldfs::replica {
 
@@ -33,10 +34,11 @@ class PatchApplier {
   Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
   Result<void> patch_directory(const Patch& patch, int dir);
   Result<void> patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged);
-  Result<void> postpone_if_full(const Item& item, Error error);
+  Result<void> change_or_postpone(const Item& item, const SecondaryReserve::Change& change);
 
   Tree& tree_;
   const Journal& journal_;
+  SecondaryReserve reserve_;
   HealRecorder recorder_;
   Staging staging_;
   DirectoryPatcher directories_;

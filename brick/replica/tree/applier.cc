@@ -6,6 +6,7 @@
 #include "brick/base/listing.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/encoding.h"
+#include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/credentials.h"
@@ -93,8 +94,18 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Po
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
 }
 
-// A heal leaves holes in the files that a primary maps. With their blocks, stores into them succeed on a full disk, and
-// this replica can map them as they are if it becomes primary.
+Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& update,
+                                 const SecondaryReserve::Change& call) {
+  using enum TreeUpdate::Op;
+  using enum SecondaryReserve::Purpose;
+  constexpr uint64_t kRecordBytesMax = 4096;  // more is a user's data, which must leave room for removals
+  reserve.refill();
+  if (update.op != kWrite && update.op != kStore && update.op != kAllocate) return reserve.run(kUpkeep, call);
+  return reserve.run_repeatable(update.size > kRecordBytesMax ? kNewName : kUpkeep, call);
+}
+
+// A power loss can leave holes in the files that a primary maps, and heal takes a short one for zeros. With all their
+// blocks, this replica can map them as they are if it becomes primary on a full disk.
 void allocate_mapped_files(int dot) {
   const store::RootScope root;
   std::vector<std::string> paths = names_in(dot, "sessions").value_or(std::vector<std::string>());
@@ -111,8 +122,12 @@ void allocate_mapped_files(int dot) {
 
 }  // namespace
 
-Applier::Applier(Tree& tree) : tree_(tree), descriptors_(std::make_unique<DescriptorCache>(tree)) {
+Applier::Applier(Tree& tree)
+    : tree_(tree),
+      descriptors_(std::make_unique<DescriptorCache>(tree)),
+      reserve_(std::make_unique<SecondaryReserve>(tree.dot())) {
   allocate_mapped_files(tree.dot());
+  reserve_->refill();
 }
 
 Applier::~Applier() = default;
@@ -122,7 +137,8 @@ Result<void> Applier::apply(std::span<const std::byte> update) {
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
-  if (auto repeated = repeat_call(tree_, *descriptors_, *decoded); !repeated || decoded->op == kStore) return repeated;
+  auto repeated = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
+  if (!repeated || decoded->op == kStore) return repeated;
   const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
   for (const PostImage& image : decoded->inodes)
     if (auto applied = apply_post_image(tree_, *descriptors_, image, with_atime); !applied) return applied;

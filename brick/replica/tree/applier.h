@@ -11,6 +11,7 @@
 namespace voldfs::replica {
 
 class DescriptorCache;
+class SecondaryReserve;
 
 // Repeats a primary's updates on the tree of a secondary. It keeps some inodes open, so destroy it before anything else
 // changes the tree. One thread at a time.
@@ -28,6 +29,7 @@ class Applier {
  private:
   Tree& tree_;
   const std::unique_ptr<DescriptorCache> descriptors_;
+  const std::unique_ptr<SecondaryReserve> reserve_;
 };
 
 // Succeeds if the inode is gone. Any thread.

@@ -314,12 +314,21 @@ TEST_F(Heal, TargetWithoutRoom_FailsNamingTheFileAndLaterSucceeds) {
   mkdir("dir");
   join_and_leave();
   fill_target();
-  write("dir/large", 4 * kMiB);
+  write("dir/large", 16 * kMiB);  // more than the reserve
   EXPECT_EQ(primary->heal(target).error, "On the other replica: Cannot write /dir/large: No space left on device.");
   target.restart();
   EXPECT_EQ(target.journal().state().condition, Condition::kUnusable);
   std::filesystem::remove(target.path(".voldfs/ballast"));
   EXPECT_FALSE(heal_and_compare().is_full);
+}
+
+TEST_F(Heal, FullTarget_PaysFromItsReserve) {
+  join_and_leave();
+  fill_target();
+  write("missed", 3 * kMiB);
+  heal_and_compare();
+  for (int i = 0; i < 100; ++i) mkdir("streamed" + std::to_string(i));
+  expect_equal_trees();
 }
 
 TEST_F(Heal, SteadyWriters_DoNotKeepItFromEnding) {

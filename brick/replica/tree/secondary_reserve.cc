@@ -1,0 +1,30 @@
+#include "brick/replica/tree/secondary_reserve.h"
+
+#include "brick/base/clock.h"
+
+namespace voldfs::replica {
+
+void SecondaryReserve::refill() {
+  constexpr int64_t kRefillEveryMs = 500;
+  if (boottime_ms() < next_refill_ms_) return;
+  reserve_.refill();
+  next_refill_ms_ = boottime_ms() + kRefillEveryMs;
+}
+
+Result<void> SecondaryReserve::run(Purpose purpose, const Change& change) {
+  return reserve_.is_needed() ? run_with_loan(purpose, change) : change();
+}
+
+Result<void> SecondaryReserve::run_repeatable(Purpose purpose, const Change& change) {
+  const Result<void> done = change();
+  return done || done.error().code != ENOSPC || !reserve_.is_supported() ? done : run_with_loan(purpose, change);
+}
+
+// It takes the largest loan that the primary may have had.
+Result<void> SecondaryReserve::run_with_loan(Purpose purpose, const Change& change) {
+  refill();  // the first call finds what the disk holds
+  const store::Reserve::Loan loan(reserve_, purpose, store::Reserve::kFailuresMax);
+  return change();
+}
+
+}  // namespace voldfs::replica
