@@ -3,11 +3,13 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <tuple>
 
 #include "brick/base/clock.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_maker.h"
+#include "brick/replica/heal/read_check.h"
 #include "brick/replica/heal/timed_freeze.h"
 #include "brick/replica/log/change_log.h"
 
@@ -31,7 +33,9 @@ class HealRounds {
         maker_(tree, journal, pipeline_, progress, options.listing_bytes) {}
 
   Explained<void> run() {
-    const auto healed = begin().and_then([&] { return converge(); });
+    auto healed = begin();
+    if (healed && options_.reads_first) healed = read_first();
+    if (healed) healed = converge();
     if (slow_level_ > 0) host_.slow_writers(0);
     if (healed) return {};
     if (channel_.failure().empty()) {
@@ -66,6 +70,23 @@ class HealRounds {
     VarintWriter request;
     request.number(static_cast<uint64_t>(start)).position(cursor_.since);
     return pipeline_.ask(HealMessage::kBegin, request).map([&](bool has_more) { has_target_log_ = has_more; });
+  }
+
+  // Goes through the work of the first round, and leaves it to be done.
+  Result<void> read_first() {
+    while (has_target_log_) {  // it is sent only once
+      if (auto loaded = load_slice(cursor_.block); !loaded) return loaded;
+    }
+    auto before = std::tuple(work_, cursor_, sweep_start_);
+    const uint64_t end_block = journal_.changes().seal();
+    ReadCheck check(tree_, journal_, channel_, progress_);
+    do {
+      if (auto read = load_slice(end_block).and_then([&] { return check.read_all(work_); }); !read) return read;
+    } while (cursor_.block < end_block);
+    std::tie(work_, cursor_, sweep_start_) = std::move(before);
+    progress_.items_done = 0;
+    checkpointed_ms_ = boottime_ms();
+    return {};
   }
 
   Result<void> converge() {

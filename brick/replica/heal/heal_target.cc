@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
+#include <utility>
 
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/limits.h"
@@ -35,6 +36,11 @@ class HealTarget {
                            VarintWriter().history(journal_.history()).bookmark(journal_.bookmark()).bytes());
     }
     if (has_begun_ == (request.type == HealMessage::kBegin)) return channel_.reject_message();
+    // The copy stays usable while the primary only reads its log.
+    const bool changes = request.type != HealMessage::kBegin && request.type != HealMessage::kReadLog;
+    if (changes && !std::exchange(is_changing_, true)) {
+      if (auto begun = journal_.begin_heal().and_then([&] { return applier_.open(); }); !begun) return begun;
+    }
     const auto report = answer(request);
     return report ? channel_.send(HealMessage::kReply, report->encode().bytes()) : fail(report.error());
   }
@@ -60,9 +66,6 @@ class HealTarget {
     const auto start = static_cast<HealStart>(reader.number(static_cast<uint64_t>(HealStart::kSinceBookmark)));
     const Position since = reader.position();
     if (!reader.is_complete()) return channel_.reject_message();
-    if (const auto begun = journal_.begin_heal().and_then([&] { return applier_.open(); }); !begun) {
-      return fail(begun.error());
-    }
     has_begun_ = true;
     cursor_.block = end_block_ = journal_.changes().seal();
     if (start == HealStart::kNothing) return HealReport{};
@@ -119,7 +122,7 @@ class HealTarget {
   Journal& journal_;
   HealChannel channel_;
   PatchApplier applier_;
-  bool has_begun_ = false, has_finished_ = false;
+  bool has_begun_ = false, is_changing_ = false, has_finished_ = false;
   ChangeLog::Cursor cursor_;
   uint64_t end_block_ = 0;  // of our log when the heal began
 };

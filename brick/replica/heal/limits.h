@@ -33,6 +33,9 @@ inline constexpr uint32_t kSlowLevelMax = 12;
 // So many last rounds may take too long before the heal fails.
 inline constexpr int kFreezesMax = 10;
 
+// While the primary only reads, it notices within this time that the heal is cancelled.
+inline constexpr int64_t kLinkCheckMs = 50;
+
 // Verification.
 inline constexpr size_t kProbesMax = 512;  // in one request
 inline constexpr uint64_t kProbeBytes = uint64_t{4} << 20;

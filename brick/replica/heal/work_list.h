@@ -56,7 +56,7 @@ class WorkList {
   void add_to_inode(const InodeKey& key, const Region& region);
   Result<void> expand(const Tree& tree, KeyRanges& ranges);
 
-  const size_t size_max_;
+  size_t size_max_;
   std::map<InodeKey, InodeWork> inodes_;
   size_t inodes_size_ = 0;
   std::array<KeyRanges, 3> ranges_{{{Region::Kind::kMetadata}, {Region::Kind::kHeads}, {Region::Kind::kWhole}}};

@@ -331,6 +331,20 @@ TEST_F(Heal, FullTarget_PaysFromItsReserve) {
   expect_equal_trees();
 }
 
+TEST_F(Heal, ReadingFirst_CoversBothLogsAndLosesNoWork) {
+  write("suspect", kMiB);
+  join_and_leave();
+  target.overwrite("suspect", 0, "wrong");
+  const Item suspect{Item::Kind::kData, target.tree().key_at(target.root(), "suspect").value(), {}, 0, kMiB};
+  target.journal().invalidate(Condition::kInexact, {&suspect, 1});
+  write_files("missed", 20, 4096);
+  const HealOptions options{.freeze_ms = 60'000, .work_max = 8, .reads_first = true};
+  const auto only_logs = [](HealMessage type) { return type != HealMessage::kPatches; };
+  EXPECT_GE(primary->heal(target, options, only_logs).bytes_read, kMiB + size_t{20} * 4096);
+  EXPECT_EQ(target.journal().state().condition, Condition::kInexact);
+  EXPECT_FALSE(heal_and_compare(options).is_full);
+}
+
 TEST_F(Heal, SteadyWriters_DoNotKeepItFromEnding) {
   const uint64_t seed = test::begin_with_seed();
   std::atomic<int> changes = 0;
