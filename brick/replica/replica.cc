@@ -121,7 +121,7 @@ Explained<void> Replica::Impl::listen() {
       .link = [this](LinkKind kind, Link& link) { serve_link(kind, link); },
       .map_changed = [this] { follow_map(); },
   };
-  auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers));
+  auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), patience_.stall_ms());
   if (!gateway) return explain(gateway.error());
   gateway_ = std::move(*gateway);
   if (roles_) roles_->start(*gateway_);

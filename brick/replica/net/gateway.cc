@@ -37,9 +37,9 @@ std::jthread start_periodic(const char* name, int64_t period_ms, std::function<v
 class Gateway::Impl {
  public:
   Impl(server::BrickServerOptions options, store::BrickDirectory& directory, server::AccessControl& access,
-       Handlers handlers)
+       Handlers handlers, int64_t secret_grace_ms)
       : options_(std::move(options)),
-        context_{directory, access, std::move(handlers), [this] { heed_map(); }},
+        context_{directory, access, std::move(handlers), [this] { heed_map(); }, secret_grace_ms},
         relay_(directory, access),
         maps_heeded_(directory.maps_taken()) {}
 
@@ -150,9 +150,9 @@ void Gateway::Impl::heed_map() {
 
 Explained<std::unique_ptr<Gateway>> Gateway::start(const server::BrickServerOptions& options,
                                                    store::BrickDirectory& directory, server::AccessControl& access,
-                                                   Handlers handlers) {
+                                                   Handlers handlers, int64_t secret_grace_ms) {
   std::unique_ptr<Gateway> gateway(
-      new Gateway(std::make_unique<Impl>(options, directory, access, std::move(handlers))));
+      new Gateway(std::make_unique<Impl>(options, directory, access, std::move(handlers), secret_grace_ms)));
   if (auto started = gateway->impl_->start(); !started) return explain(started.error());
   return gateway;
 }

@@ -26,10 +26,11 @@ class Gateway {
     std::function<void()> map_changed;          // one call at a time
   };
 
-  // `directory` and `access` outlive the gateway.
+  // `directory` and `access` outlive the gateway. A link outlasts its secret by `secret_grace_ms`, because the replicas
+  // do not all learn of a new one at the same moment.
   static Explained<std::unique_ptr<Gateway>> start(const server::BrickServerOptions& options,
                                                    store::BrickDirectory& directory, server::AccessControl& access,
-                                                   Handlers handlers);
+                                                   Handlers handlers, int64_t secret_grace_ms = 0);
   ~Gateway();  // stop(), if nobody did
   Gateway(const Gateway&) = delete;
   Gateway& operator=(const Gateway&) = delete;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "brick/base/clock.h"
 #include "brick/replica/net/socket_link.h"
 #include "brick/wire/op_info.h"
 
@@ -149,7 +150,16 @@ void GatewayConnection::cut() {
 
 void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
   std::unique_lock lock(mutex_);
-  if (phase_ != Phase::kLink || policy.keeps(info_)) return;  // a query looks by itself
+  if (phase_ != Phase::kLink) return;  // a query looks by itself
+  if (info_.secret == policy.keyring.current || info_.secret == policy.keyring.previous) secret_ended_ms_ = 0;
+  else if (secret_ended_ms_ == 0) secret_ended_ms_ = boottime_ms();
+  server::ConnectionInfo judged = info_;
+  // Unlike a mount, a replica need not be told that its secret has become the previous one.
+  if (secret_ended_ms_ == 0 || boottime_ms() - secret_ended_ms_ < context_.secret_grace_ms) {
+    judged.secret = policy.keyring.current;
+    judged.has_previous_secret = false;
+  }
+  if (policy.keeps(judged)) return;
   lock.unlock();
   cut();
 }

@@ -17,6 +17,7 @@ struct GatewayContext {
   server::AccessControl& access;
   const Gateway::Handlers handlers;
   const std::function<void()> heed_map;  // after a map was put
+  const int64_t secret_grace_ms;
   std::mutex server_mutex{};
   server::BrickServer* server = nullptr;  // guarded by server_mutex
 };
@@ -33,7 +34,7 @@ class GatewayConnection {
 
   Phase phase() const;
   void cut();
-  // If a handshake would now have another outcome.
+  // Cuts a link that the policy would not admit as it is.
   void cut_unless_kept(const server::AccessPolicy& policy);
 
  private:
@@ -52,6 +53,7 @@ class GatewayConnection {
   unique_fd socket_;          // only serve() changes it, and reads it without the lock
   Phase phase_ = Phase::kHandshake;
   server::ConnectionInfo info_;
+  int64_t secret_ended_ms_ = 0;  // 0: the secret of info_ counts
 };
 
 }  // namespace voldfs::replica

@@ -69,6 +69,10 @@ Id Membership::indispensable_full_member() const {
   return full_member_;
 }
 
+bool Membership::has_promotable_member() const {
+  return std::ranges::any_of(members(), [](const MemberState& member) { return member.peer.is_promotable; });
+}
+
 void Membership::run() {
   ::pthread_setname_np(::pthread_self(), "membership");
   int64_t looked_ms = boottime_ms(), acts_from_ms = 0;
@@ -140,7 +144,8 @@ void Membership::follow_map(const SetGoal& goal) {
     const auto known = std::ranges::find(members_, entry.id, &Member::replica);
     if (known != members_.end()) wanted.splice(wanted.end(), members_, known);
     else if (std::ranges::count(former_, entry.id, &Member::replica) == 0)
-      wanted.emplace_back(term_, entry.id, [this] { wake(); });
+      wanted.emplace_back(
+          term_, entry.id, [this] { wake(); }, [this] { return has_promotable_member(); });
   }
   for (Member& member : members_) member.peer.stop();
   former_.splice(former_.end(), members_);

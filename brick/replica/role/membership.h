@@ -51,7 +51,8 @@ class Membership {
 
  private:
   struct Member {
-    Member(Term& term, const Id& id, std::function<void()> news) : replica(id), peer(term, id, std::move(news)) {}
+    Member(Term& term, const Id& id, std::function<void()> news, std::function<bool()> has_spare)
+        : replica(id), peer(term, id, std::move(news), std::move(has_spare)) {}
 
     const Id replica;
     Peer peer;
@@ -64,6 +65,7 @@ class Membership {
   };
 
   void run();
+  bool has_promotable_member() const;
   // REQUIRES: mutex_ is held
   bool step(const SetGoal& goal);  // whether a replica is about to join
   bool should_abdicate(const VoterState& voter) const;

@@ -10,10 +10,14 @@
 
 namespace voldfs::replica {
 
-Peer::Peer(Term& term, const Id& replica, std::function<void()> news)
-    : term_(term), replica_(replica), news_(std::move(news)), opener_(term), state_{replica}, thread_([this] {
-        run();
-      }) {}
+Peer::Peer(Term& term, const Id& replica, std::function<void()> news, std::function<bool()> has_spare)
+    : term_(term),
+      replica_(replica),
+      news_(std::move(news)),
+      has_spare_(std::move(has_spare)),
+      opener_(term),
+      state_{replica},
+      thread_([this] { run(); }) {}
 
 Peer::~Peer() {
   stop();
@@ -35,6 +39,7 @@ void Peer::run() {
   const store::RootScope root;
   while (wakeup_.wait(attempt())) {
   }
+  detach();
   has_stopped_ = true;
 }
 
@@ -48,22 +53,20 @@ int64_t Peer::attempt() {
     return next_redial_ms();
   }
   const Id voter = opened->link->peer();
+  if (attached_ && attached_->peer() != voter) enter(PeerState::Phase::kAway);
   const Greeting& greeting = opened->greeting;
   {
     const std::lock_guard lock(mutex_);
     state_.voter = voter;
     state_.is_full |= greeting.is_full != 0;
+    state_.is_promotable = opened->is_accepted() && greeting.condition != Condition::kUnusable;
   }
   if (!opened->is_accepted()) {
     enter(PeerState::Phase::kUnavailable);
     return next_redial_ms();
   }
   if (greeting.condition == Condition::kExact) {
-    if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) {
-      stream(*opened->link, *cursor);
-      if (term_.commits.follower(voter).report.applied > greeting.position.index) redial_ms_ = kRedialFirstMs;
-      return next_redial_ms();
-    }
+    if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();
   enter(PeerState::Phase::kNeedsHeal);
@@ -73,7 +76,10 @@ int64_t Peer::attempt() {
   return greeting.condition == Condition::kUnusable || turn.try_lock() ? try_heal(voter) : next_redial_ms();
 }
 
-void Peer::stream(Link& link, ResendBuffer::Cursor cursor) {
+int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
+  attached_ = opened.link;
+  Link& link = *opened.link;
+  const int64_t began_ms = boottime_ms();
   if (!term_.commits.follower(link.peer()).is_awaited) {
     const Position checkpoint = term_.sequencer.checkpoint({});
     const std::lock_guard lock(mutex_);
@@ -81,9 +87,21 @@ void Peer::stream(Link& link, ResendBuffer::Cursor cursor) {
   }
   enter(PeerState::Phase::kStreaming);
   const Error end = send_stream(link, cursor, term_.context.copy.buffer(), term_.commits, news_);
-  term_.commits.detach(link.peer());
-  enter(PeerState::Phase::kAway);
+  link.shut_down();
   spdlog::info("stream_ended replica={} error={}", replica_.uuid(), end.code);
+  const FollowerState follower = term_.commits.follower(link.peer());
+  const bool has_lasted = boottime_ms() - began_ms >= kRedialLastMs;
+  if (has_lasted || follower.report.applied > opened.greeting.position.index) redial_ms_ = kRedialFirstMs;
+  // A new secret or another encryption ends all links at once. The set keeps serving, because a replica counts as away
+  // only if the next attempt fails. Replies wait for it either way.
+  if (has_lasted && follower.is_awaited) return 0;
+  enter(PeerState::Phase::kAway);
+  return next_redial_ms();
+}
+
+void Peer::detach() {
+  if (attached_) term_.commits.detach(attached_->peer());
+  attached_.reset();
 }
 
 int64_t Peer::try_heal(const Id& voter) {
@@ -99,14 +117,18 @@ int64_t Peer::try_heal(const Id& voter) {
     if (state_.heal.progress) state_.earlier_heals_sent_bytes += state_.heal.progress->bytes_sent.load();
     state_.heal = {progress, boottime_ms(), 0, state_.heal.error};
     state_.is_full = false;
+    state_.is_promotable = false;
   }
   enter(PeerState::Phase::kHealing);
   StreamHealHost host(term_, {voter});
-  const auto healed = heal(copy.tree(), copy.journal(), *opened->link, host, *progress);
+  // A read error halfway would leave the set without any whole copy.
+  const HealOptions options{.reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
+  const auto healed = heal(copy.tree(), copy.journal(), *opened->link, host, *progress, options);
   {
     const std::lock_guard lock(mutex_);
     state_.heal.ended_ms = boottime_ms();
     state_.heal.error = healed ? "" : healed.error();
+    state_.is_promotable = healed.has_value();
     if (healed) ++state_.heals;
   }
   if (!healed) {
@@ -122,8 +144,10 @@ int64_t Peer::try_heal(const Id& voter) {
 }
 
 void Peer::enter(PeerState::Phase phase) {
+  if (phase != PeerState::Phase::kStreaming) detach();
   {
     const std::lock_guard lock(mutex_);
+    if (phase == PeerState::Phase::kAway) state_.is_promotable = false;
     if (std::exchange(state_.phase, phase) == phase) return;
     state_.phase_began_ms = boottime_ms();
   }

@@ -26,6 +26,7 @@ struct PeerState {
   Phase phase = Phase::kAway;
   int64_t phase_began_ms = 0;
   bool is_full = false;        // it needs the heal because its disk had no room for an update
+  bool is_promotable = false;  // it answers, and has a whole copy, which may be outdated
   Position join_checkpoint{};  // that it must complete before it joins
   Heal heal{};
   uint64_t heals = 0, earlier_heals_sent_bytes = 0;
@@ -35,8 +36,8 @@ struct PeerState {
 // waits until the replica is not awaited any more, and heals it. Any thread.
 class Peer {
  public:
-  // `news` is called when the view may have to change.
-  Peer(Term& term, const Id& replica, std::function<void()> news);
+  // `news` is called when the view may have to change. `has_spare`: whether another secondary is promotable.
+  Peer(Term& term, const Id& replica, std::function<void()> news, std::function<bool()> has_spare);
   ~Peer();
   Peer(const Peer&) = delete;
   Peer& operator=(const Peer&) = delete;
@@ -53,7 +54,8 @@ class Peer {
  private:
   void run();
   int64_t attempt();  // returns the pause before the next one
-  void stream(Link& link, ResendBuffer::Cursor cursor);
+  int64_t stream(const OpenLink& opened, ResendBuffer::Cursor cursor);
+  void detach();
   int64_t try_heal(const Id& voter);
   void enter(PeerState::Phase phase);
   int64_t next_redial_ms();
@@ -61,10 +63,12 @@ class Peer {
   Term& term_;
   const Id replica_;
   const std::function<void()> news_;
+  const std::function<bool()> has_spare_;
   LinkOpener opener_;
   Wakeup wakeup_;
   std::atomic<bool> has_stopped_{false};
   int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
+  std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 
   mutable std::mutex mutex_;  // a leaf
   PeerState state_;           // guarded by mutex_

@@ -1,0 +1,86 @@
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/mount.h>
+#include <sys/stat.h>
+
+#include <filesystem>
+#include <string>
+
+#include "tests/lib/eventually.h"
+#include "tests/lib/files.h"
+#include "tests/mount/replicated_site.h"
+
+// A replica set whose disks are all full, or whose primary cannot read a file.
+namespace voldfs::test {
+namespace {
+
+class ReplicaDisksFaultSlow : public testing::Test {
+ protected:
+  static constexpr size_t kLarge = size_t{24} << 20;
+
+  ReplicaProcesses& set() { return site_.set(); }
+  bool has_heal_failed(size_t primary, size_t replica) {
+    for (const auto& peer : set().status(primary).value("peers", nlohmann::json::array())) {
+      if (peer.at("id") == set().entries()[replica].id.uuid() && peer.contains("heal"))
+        return peer["heal"]["error"].get<std::string>().starts_with("Cannot read /");
+    }
+    return false;
+  }
+  void make_directories(const std::string& prefix) {
+    for (int i = 0; i < 40; ++i) ASSERT_EQ(fails(::mkdir((mount_ / (prefix + std::to_string(i))).c_str(), 0755)), 0);
+  }
+
+  ReplicatedSite site_{Replicas::kThree, 128};
+  const std::filesystem::path mount_ = site_.volume().mount();
+};
+
+TEST_F(ReplicaDisksFaultSlow, PrimaryCannotReadAFile_OneOtherCopyStaysPromotable) {
+  ASSERT_EQ(set().primary(), 0);
+  ASSERT_EQ(write_file(mount_ / "bad", 100), 0);
+  site_.inflict(Outage::kDiskLost, 1);
+  site_.inflict(Outage::kKill, 2);
+  site_.remount_disks();
+  // Heal cannot read through a mount point.
+  const std::filesystem::path bad = set().path(0) / "bad";
+  ASSERT_EQ(fails(::mount("/dev/null", bad.c_str(), nullptr, MS_BIND, nullptr)), 0);
+  set().start_all();
+  EXPECT_TRUE(eventually([&] { return has_heal_failed(0, 1) && has_heal_failed(0, 2); }));
+  EXPECT_EQ(set().status(2)["condition"], "inexact");
+
+  set().stop(0);
+  set().start(0);
+  EXPECT_TRUE(eventually([&] { return has_heal_failed(0, 2); }));
+  EXPECT_EQ(set().status(2)["condition"], "inexact");
+
+  // The half-healed one dies, and holds up nobody.
+  set().kill(1);
+  ASSERT_EQ(fails(::umount2(bad.c_str(), MNT_DETACH)), 0);
+  ASSERT_EQ(set().primary(), 0);
+  site_.restore();
+}
+
+TEST_F(ReplicaDisksFaultSlow, AllAreFull_TheSetServesHealsAndLetsFilesBeRemoved) {
+  ASSERT_EQ(write_file(mount_ / "large", kLarge), 0);
+  const nlohmann::json view = set().status(set().primary())["view"];
+  for (size_t i = 0; i < set().size(); ++i) site_.fill_disk(i);
+  EXPECT_EQ(write_file(mount_ / "more", kLarge), ENOSPC);
+  ASSERT_NO_FATAL_FAILURE(make_directories("streamed"));
+  ASSERT_EQ(set().status(set().primary())["view"], view);
+
+  site_.inflict(Outage::kKill, set().primary());
+  ASSERT_NO_FATAL_FAILURE(make_directories("missed"));
+  site_.restore();
+  ASSERT_EQ(fails(::unlink((mount_ / "large").c_str())), 0);
+  EXPECT_TRUE(eventually([&] { return write_file(mount_ / "more", kLarge / 8) == 0; }));
+
+  for (size_t i = 0; i < set().size(); ++i) site_.fill_disk(i);
+  ASSERT_NO_FATAL_FAILURE(make_directories("unsynced"));
+  for (size_t i = 0; i < set().size(); ++i) site_.inflict(Outage::kFreeze, i);
+  for (size_t i = 0; i < set().size(); ++i) site_.inflict(Outage::kPowerCut, i);
+  site_.restore();
+  EXPECT_EQ(fails(::unlink((site_.volume().mount() / "more").c_str())), 0);
+}
+
+}  // namespace
+}  // namespace voldfs::test
