@@ -5,7 +5,9 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include <chrono>
 #include <cstring>
+#include <thread>
 
 #include "brick/base/id.h"
 #include "brick/base/listing.h"
@@ -43,10 +45,14 @@ Result<KernelHandle> name_to_handle(int at, const char* name, int& mount_id) {
 Result<unique_fd> open_by_handle(int root, const KernelHandle& handle, int flags) {
   if (handle.size == 0 || handle.size > handle.bytes.size()) return fail(ESTALE);
   HandleArgument argument{handle.size, handle.type, handle.bytes};
-  auto fd = open_result(::open_by_handle_at(root, argument.get(), flags | O_NOFOLLOW | O_CLOEXEC));
-  // ENOMEM: the inode's number has just been given to a new file (fs/inode.c, iget_locked).
-  if (!fd && (fd.error().code == ENOMEM || fd.error().code == ENOENT)) return fail(ESTALE);
-  return fd;
+  for (unsigned tries = 1;; ++tries) {
+    auto fd = open_result(::open_by_handle_at(root, argument.get(), flags | O_NOFOLLOW | O_CLOEXEC));
+    if (!fd && fd.error().code == ENOENT) return fail(ESTALE);
+    // ENOMEM also comes while the inode's number is being given to a new file (fs/inode.c, iget_locked). Only another
+    // try tells that from a lack of memory, in which the inode must not pass for removed.
+    if (fd || fd.error().code != ENOMEM || tries == kHandleTriesMax) return fd;
+    std::this_thread::sleep_for(std::chrono::milliseconds(1));
+  }
 }
 
 Result<unique_fd> open_index_folder(int folder) {

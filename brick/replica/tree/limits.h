@@ -11,6 +11,7 @@ inline constexpr size_t kOpenIndexTablesMax = 16;    // the least recently used 
 inline constexpr size_t kKeyCacheSlots = 4096;       // an inode displaces another with the same slot
 inline constexpr size_t kAppliedInodesOpenMax = 64;  // the least recently used one is closed
 inline constexpr size_t kFileLockStripes = 1024;
+inline constexpr unsigned kHandleTriesMax = 10'000;  // to open an inode, 1 ms apart; then ENOMEM
 
 inline constexpr size_t kRecordedWriteMax = size_t{1} << 20;  // a larger write is short
 inline constexpr size_t kUpdateDataMax = size_t{256} << 10;   // a larger write becomes several updates
