@@ -20,7 +20,8 @@ namespace voldfs::test {
 namespace {
 
 constexpr std::chrono::milliseconds kMoverPoll{40};
-constexpr std::chrono::seconds kTaskTimeMax{2};       // a task never completes while a file is open by passthrough
+// A task never completes while a file is open by passthrough, so it is cut. The next gets longer if nothing has moved.
+constexpr std::chrono::seconds kTaskTimeMin{2}, kTaskTimeMax{8};
 constexpr std::chrono::seconds kLastTaskTimeMax{90};  // it may wait for the session of a killed mount
 
 bool have_movers_ended(const std::vector<dht::Progress>& reports) {
@@ -61,8 +62,9 @@ void EndlessRebalance::run(const std::stop_token& stop) {
   sigset_t all;
   ::sigfillset(&all);
   ::pthread_sigmask(SIG_BLOCK, &all, nullptr);  // the test's signals are for its own threads
-  for (;; begin_task()) {
-    const auto until = std::chrono::steady_clock::now() + kTaskTimeMax * time_scale();
+  for (auto task_time = kTaskTimeMin;; begin_task()) {
+    const uint64_t moves_before = moves_;
+    const auto until = std::chrono::steady_clock::now() + task_time * time_scale();
     std::vector<dht::Progress> reports;
     do {
       reports = poll();
@@ -71,6 +73,8 @@ void EndlessRebalance::run(const std::stop_token& stop) {
     } while (!stop.stop_requested() && !have_movers_ended(reports) && std::chrono::steady_clock::now() < until);
     for (const dht::Progress& report : reports) moves_ += report.files, flips_ += report.directories;
     if (stop.stop_requested()) return;
+    if (moves_ != moves_before) task_time = kTaskTimeMin;
+    else if (!have_movers_ended(reports)) task_time = std::min(2 * task_time, kTaskTimeMax);
   }
 }
 
