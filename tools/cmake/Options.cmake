@@ -40,11 +40,13 @@ if(VOLDFS_WERROR)
   add_compile_options(-Werror)
 endif()
 
-# With this option the address sanitizer makes the same checks by calls instead of inline code. Such code takes 40% less time
-# to compile, and 40% more to run.
+# For the tests' own code and what is not on the data path. The address sanitizer makes the same checks by calls instead of
+# inline code, which takes 40% less time to compile, and 40% more to run. The other sanitizer leaves pointers to it, which
+# saves another third.
 set(VOLDFS_OUTLINE_CHECKS)
 if(VOLDFS_SANITIZE MATCHES address AND CMAKE_CXX_COMPILER_ID STREQUAL GNU)
-  set(VOLDFS_OUTLINE_CHECKS --param=asan-instrumentation-with-call-threshold=0)
+  set(VOLDFS_OUTLINE_CHECKS --param=asan-instrumentation-with-call-threshold=0
+    -fno-sanitize=null,alignment,vptr,pointer-overflow,object-size)
 endif()
 
 # For what is not on the data path: less time to compile (nlohmann/json, CLI11).
