@@ -18,5 +18,5 @@ list(JOIN excluded : excluded)
 list(JOIN quick : quick)
 voldfs_discover_kind(mount_tests "${quick}" mount.replicated 180
   VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)
-voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 600
+voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 1800
   VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)

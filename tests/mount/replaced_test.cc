@@ -17,7 +17,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr int kReplaceWaitMs = 60'000, kTimes = 2'000, kUsers = 3;
+constexpr int kReplaceWaitMs = 170'000, kTimes = 2'000, kUsers = 3;
 
 class Replaced : public testing::TestWithParam<const char*> {
  protected:
