@@ -16,7 +16,6 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr auto kSlotTimeout = std::chrono::seconds(10);
-constexpr bool kOffersReplicas = true;  // whether a volume can get replicas
 
 }  // namespace
 
@@ -76,8 +75,6 @@ Json CommandHandler::execute(const Json& command) {
   const std::string op = command.at("op");
   const Executor executor = find_executor(op);
   if (!executor) return refused_command("There is no command \"" + op + "\".");
-  if (!kOffersReplicas && (op == "volume-create-replicated" || op == "volume-add-replicas"))
-    return refused_command("Nothing was changed. There is no `replica` in this version of voldfs.");
   if (op == "webhook-add") {
     if (auto url = parse_webhook_url(command.value("url", "")); !url) return refused_command(url.error());
   }
