@@ -139,12 +139,13 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
     note(scrubbed);
   }
   if ((chores.adopted || is_adopting_) && is_complete && !stop_) {
-    is_adopting_ = true;
-    brick_.adopted_done();  // what is met from here on counts again
     auto adopted = housework.adopt();
     note(adopted);
     if (adopted && !*adopted) note(Result<void>(fail(EAGAIN)));
-    is_adopting_ = !adopted || !*adopted;
+    // The brick reports "adopting" until a walk has succeeded. One more walk takes what was met during that one.
+    const bool is_done = adopted && *adopted;
+    if (is_done && chores.adopted) brick_.adopted_done();
+    is_adopting_ = !is_done || chores.adopted;
   }
   // What has no name before the scrub may have one behind it.
   if (is_complete && is_scrubbed && !stop_) note(look_for_orphans(housework, chores.clients_died));

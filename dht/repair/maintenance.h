@@ -35,7 +35,7 @@ class Maintenance {
     std::function<Chores()> chores;
     std::function<std::string()> map;  // the newest that the brick has met
     std::vector<uint8_t> secret;
-    std::function<void()> adopted_done;  // called before adoption begins: what is found later counts
+    std::function<void()> adopted_done;  // called after a walk that has succeeded; one more follows
     std::function<void()> scrub_begins;
     std::function<void(bool is_whole)> scrubbed;  // what Housework::scrub() has returned
     std::function<void(std::vector<Id> unnamed)> scrub_unfinished;

@@ -335,10 +335,12 @@ TEST(MaintenanceOfAdopted, CutShort_IsTakenUpAgain) {
   std::atomic<int> looks = 0;
   brick.chores = [&looks, chores = brick.chores] { return ++looks, chores(); };
   const dht::Maintenance maintenance(std::move(brick), quick_options());
-  ASSERT_TRUE(wait_until(20'000, [&] { return !cluster.brick(1).chores(0).adopted; }));
+  ASSERT_TRUE(wait_until(20'000, [&] { return maintenance.has_mounted(); }));
   ASSERT_TRUE(wait_until(20'000, [&, before = looks.load()] { return looks > before; }));  // it has tried
+  EXPECT_TRUE(cluster.brick(1).chores(0).adopted);
   cluster.fail_operation(2, wire::Op::kReaddir, 0);
   EXPECT_TRUE(wait_until(20'000, [&] { return cluster.mount()->root()->record().epoch == 1; }));
+  EXPECT_TRUE(wait_until(20'000, [&] { return !cluster.brick(1).chores(0).adopted; }));
 }
 
 }  // namespace
