@@ -50,7 +50,7 @@ Explained<Id> peer_of(ClusterState& state, const dht::BrickEntry& brick) {
   return peer.id;
 }
 
-// Whether the backup's `volume` has this instance of a later map, in the same directory. A brick's own id moves to
+// Whether `volume` has this instance of another of its maps, in the same directory. A brick's own id moves to
 // another directory with a stand-in, and with the last replica of a set.
 bool is_placed_in(const Volume& volume, const BrickInstance& instance) {
   if (!volume.owners.contains(instance.id)) return false;
@@ -130,9 +130,30 @@ Explained<void> keep_brick(ClusterState& backup, const Volume& original, Volume&
     volume.owners[id] = *owner;
     // Unless it is known that the brick is still to be made, a directory that is missing is an unmounted disk.
     if (!present || !present->owners.contains(id) || present->ready.contains(id)) volume.ready.insert(id);
-    if (present && present->converting.contains(id)) volume.converting.insert(id);
   }
   return {};
+}
+
+// Null: the state does not have it.
+const Volume* volume_with_id(const ClusterState& state, const Id& id) {
+  for (const auto& [name, volume] : state.volumes) {
+    if (volume->map.volume == id) return volume.get();
+  }
+  return nullptr;
+}
+
+// `present` is the cluster's own record of `volume`, or null.
+void keep_instance_state(Volume& volume, const BrickInstance& instance, const Volume* present) {
+  const Id& id = instance.id;
+  if (present && is_placed_in(*present, instance)) {
+    if (present->ready.contains(id)) volume.ready.insert(id);
+    if (present->converting.contains(id)) volume.converting.insert(id);
+    else if (present->ready.contains(id)) volume.converting.erase(id);
+    if (present->offline.contains(id)) volume.offline.insert(id);
+  } else if (instance.is_founder()) {
+    volume.ready.insert(id);
+    volume.converting.insert(id);  // until its node reports that the directory is a replica
+  }
 }
 
 }  // namespace
@@ -228,8 +249,7 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
   const auto is_it = [&](const auto& entry) { return entry.second->map.volume == grown.volume; };
   const auto kept = std::ranges::find_if(backup.volumes, is_it);
   if (kept == backup.volumes.end() || !is_further(grown, kept->second->map)) return {};
-  const auto found = std::ranges::find_if(known.volumes, is_it);
-  const Volume* present = found != known.volumes.end() ? found->second.get() : nullptr;
+  const Volume* present = volume_with_id(known, grown.volume);
   const Volume& original = *kept->second;
   if (!std::ranges::all_of(original.map.bricks, [&](const dht::BrickEntry& each) { return grown.brick(each.id); }))
     return explain("Nothing was changed: volume " + kept->first + " has other bricks than in the backup.");
@@ -237,10 +257,6 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
   volume->map.bricks.clear();
   for (const dht::BrickEntry& brick : grown.bricks) {
     if (auto done = keep_brick(backup, original, *volume, grown, brick, known, present); !done) return done;
-  }
-  // A founder that has been initialized since the backup must not found its set again on an empty disk.
-  for (const BrickInstance& instance : instances_of(volume->map)) {
-    if (instance.is_founder() && (!present || present->ready.contains(instance.id))) volume->ready.insert(instance.id);
   }
   if (grown.task && grown.task != original.map.task) {
     volume->map.task = grown.task;
@@ -255,6 +271,17 @@ Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, c
                    read.error());
   kept->second = std::move(volume);
   return {};
+}
+
+void keep_instance_states(ClusterState& backup, const ClusterState& known) {
+  for (auto& [name, volume] : backup.volumes) {
+    const Volume* present = volume_with_id(known, volume->map.volume);
+    auto kept = std::make_shared<Volume>(*volume);
+    kept->offline.clear();
+    for (const BrickInstance& instance : instances_of(kept->map)) keep_instance_state(*kept, instance, present);
+    move_root_home(*kept);
+    volume = std::move(kept);
+  }
 }
 
 }  // namespace voldfs::mgmt

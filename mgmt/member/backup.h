@@ -34,4 +34,8 @@ void keep_secrets_of_bricks(ClusterState& backup, int64_t made, const Json& secr
 // `known`: the present state, whose peers and volumes come first.
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known);
 
+// Brings up to date which instances of the backup are made, converting or offline. Call it after keep_growth(). A
+// founder that `known` does not have counts as made, so that it never founds its set again on an empty disk.
+void keep_instance_states(ClusterState& backup, const ClusterState& known);
+
 }  // namespace voldfs::mgmt

@@ -175,6 +175,7 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
   }
   ClusterState wanted = backup;
   keep_secrets(wanted, *known);
+  keep_instance_states(wanted, *known);
   wanted.peers.clear();
   wanted.retired.insert(known->retired.begin(), known->retired.end());
   for (const auto& [id, peer] : backup.peers) {
@@ -231,6 +232,7 @@ Explained<Json> BackupService::begin_anew(ClusterState& backup, int64_t made, co
   const Json found = look_for_bricks(own_bricks);
   keep_secrets_of_bricks(backup, made, found.value("secrets", Json::object()));
   if (auto kept = keep_growth_of_bricks(backup, found, ClusterState()); !kept) return explain(kept.error());
+  keep_instance_states(backup, ClusterState());
   {
     const auto held = lifecycle_.lock();
     if (auto begun = lifecycle_.seed(held, backup, *self, command_id); !begun) return explain(begun.error());

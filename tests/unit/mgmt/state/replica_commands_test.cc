@@ -87,6 +87,12 @@ class ReplicaCommandsTest : public ClusterStateTest {
   }
   void drop(size_t set) { expect_ok(give("drop-replicas", {{"brick", volume().map.bricks.at(set).id.uuid()}})); }
   Json detach(unsigned node) { return state_.apply(command("peer-remove", {{"peer", peer(node).at("id")}})); }
+  // What a restore of `backup` gives, when the bricks have the present map.
+  VolumePtr restored(ClusterState backup, const ClusterState& known) const {
+    EXPECT_TRUE(keep_growth(backup, volume().map, known));
+    keep_instance_states(backup, known);
+    return backup.volume("vol");
+  }
 
   Json event_;
 };
@@ -177,6 +183,7 @@ TEST_F(ReplicaCommandsTest, LastReplica_BecomesThePlainBrick_AlsoAfterARestore) 
   expect_ok(give("add-replicas", {{"replica", 3}, {"arbiter", 1}, {"bricks", places({"1/a", "2/a"})}}));
   ClusterState replicated = plain;
   ASSERT_TRUE(keep_growth(replicated, volume().map, state_));
+  keep_instance_states(replicated, state_);
   EXPECT_EQ(replicated.to_json().at("volumes"), state_.to_json().at("volumes"));
   expect_refused(remove(1, {"0/a", "1/a"}), "including its arbiter");
   expect_refused(remove(1, {"2/a"}), "name 2 of each set");
@@ -190,6 +197,37 @@ TEST_F(ReplicaCommandsTest, LastReplica_BecomesThePlainBrick_AlsoAfterARestore) 
     ASSERT_TRUE(keep_growth(*backup, volume().map, ClusterState()));
     EXPECT_EQ(backup->to_json().at("volumes"), state_.to_json().at("volumes"));
   }
+}
+
+TEST_F(ReplicaCommandsTest, Restore_OfAnEarlyBackup_FoundsNoSetAgain) {
+  expect_ok(give("create-replicated", {{"replica", 2}, {"bricks", places({"0/a", "1/a"})}}));
+  const ClusterState early = state_;
+  EXPECT_TRUE(restored(early, state_)->ready.empty());
+  EXPECT_EQ(restored(early, ClusterState())->ready, std::set{volume().map.bricks[0].id});
+  for (const BrickInstance& each : instances_of(volume().map)) expect_ok(report_made(each.id, true));
+  EXPECT_EQ(restored(early, state_)->ready, volume().ready);
+}
+
+TEST_F(ReplicaCommandsTest, Restore_KeepsAFounderConverting_UntilItIsKnownToBeAReplica) {
+  start(1, 0, {"0/a"});
+  const ClusterState plain = state_;
+  expect_ok(give("add-replicas", {{"replica", 2}, {"bricks", places({"1/a"})}}));
+  const ClusterState converting = state_;
+  const Id founder = volume().map.bricks[0].id;
+  for (const ClusterState& known : {state_, plain, ClusterState()})
+    EXPECT_EQ(restored(plain, known)->converting, std::set{founder});
+  expect_ok(report_made(founder, true));
+  EXPECT_TRUE(restored(converting, state_)->converting.empty());
+}
+
+TEST_F(ReplicaCommandsTest, Restore_NeitherStopsNorStartsAReplica) {
+  start(3, 0, {"0/a", "1/a", "2/a"});
+  expect_ok(give("set-replica-offline", {{"old", id("0/a")}, {"offline", true}}));
+  const ClusterState backup = state_;
+  expect_ok(give("set-replica-offline", {{"old", id("0/a")}, {"offline", false}}));
+  expect_ok(give("set-replica-offline", {{"old", id("1/a")}, {"offline", true}}));
+  EXPECT_EQ(restored(backup, state_)->offline, volume().offline);
+  EXPECT_TRUE(restored(backup, ClusterState())->offline.empty());
 }
 
 TEST_F(ReplicaCommandsTest, RemovedSet_FreesItsNodes_AndTheRootMoves) {
