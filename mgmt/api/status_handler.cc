@@ -18,7 +18,7 @@ namespace voldfs::mgmt {
 namespace {
 
 // The timeouts use most of the second, so that a brick on a busy machine is not reported as down.
-constexpr int kStatusMs = 850, kAskPeerMs = 800;
+constexpr int kStatusMs = 800;
 constexpr uint32_t kBrickTimeoutMs = 650;
 constexpr int64_t kFindPidsMinMs = 120;                       // for finding the processes of bricks that have timed out
 constexpr auto kPeerSilent = std::chrono::milliseconds(250);  // after this, a peer's bricks are asked directly
@@ -161,7 +161,7 @@ StatusHandler::PeerStatus StatusHandler::peer_status(const ClusterState& state, 
   const int64_t until = boottime_ms() + kStatusMs - printing;
   auto called = std::async(std::launch::async, [&] {
     return node_.peers().call(peer, "GET", "/v1/local/bricks" + (only ? "?volume=" + *only : ""), nullptr,
-                              kAskPeerMs - printing);
+                              kStatusMs - printing);
   });
   std::optional<Explained<Json>> answer;
   if (called.wait_for(kPeerSilent) == std::future_status::ready) answer = called.get();

@@ -36,6 +36,8 @@ namespace {
 constexpr int kAnswerMs = 950;
 // After which it is looked what can be said without the daemon.
 constexpr auto kSilent = std::chrono::milliseconds(250);
+// That look ends when a daemon that waits for a silent host answers, so that it does not hold up the answer.
+constexpr int64_t kFallbackMs = 800;
 constexpr int64_t kAskBricksMs = 650, kAskBricksMinMs = 100;
 constexpr int kStateMs = 800;
 // To take a large answer apart and to print it belongs to that second: it is waited for less long.
@@ -336,7 +338,9 @@ static Explained<Reading> ask_or_read(const Place& place, const std::string& pat
   auto asked = std::async(std::launch::async, [&] { return ask_daemon(place, path, timeout_ms); });
   // Large files take their time, and bricks to answer: both are seen to before the daemon is given up.
   std::optional<Explained<Reading>> without;
-  if (asked.wait_for(kSilent) != std::future_status::ready) without = read_files(place, wanted);
+  Wanted meanwhile = wanted;
+  meanwhile.until_ms = std::min(wanted.until_ms, boottime_ms() + kFallbackMs);
+  if (asked.wait_for(kSilent) != std::future_status::ready) without = read_files(place, meanwhile);
   Json json = asked.get();
   if (json.is_null()) return without ? std::move(*without) : read_files(place, wanted);
   Reading reading = reading_of(json);
