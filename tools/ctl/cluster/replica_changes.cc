@@ -1,10 +1,12 @@
 #include "tools/ctl/cluster/replica_changes.h"
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include <algorithm>
 #include <charconv>
 #include <chrono>
+#include <iostream>
 #include <map>
 #include <thread>
 
@@ -20,10 +22,10 @@ namespace {
 constexpr int64_t kSetsTimeoutMs = 30'000;
 constexpr std::chrono::milliseconds kSetsPoll{200};
 
-constexpr const char* kOlderNodesWarning = "From now on, an older voldmgmt cannot join this cluster.";
+constexpr const char* kOlderNodesWarning = "After this change, an older voldmgmt cannot join this cluster.";
 constexpr const char* kConversionWarning =
     "Older releases of voldfs cannot use a replicated volume: their mounts wait or fail with EIO. The bricks stop for "
-    "the switch, and start again by themselves. Unmount the volume everywhere first.";
+    "the switch, and start again by themselves. The volume must not be mounted anywhere.";
 
 // What a command is still waiting for.
 struct Outstanding {
@@ -70,7 +72,7 @@ void look_at_set(const Reading& reading, const Json& brick, Outstanding& left) {
 
 void look_at_removal(const Reading& reading, const Json& brick, Outstanding& left) {
   for (const Json& replica : instances_of(brick)) {
-    if (replica.value("leaving", false)) left.add(replica, "it goes when its set has released it");
+    if (replica.value("leaving", false)) left.add(replica, "it is still leaving; see voldctl doctor");
   }
   const Json& live = reading.live(brick);
   if (live.at("online") != true || live.contains("replica") != brick.contains("replicas"))
@@ -86,22 +88,28 @@ Arguments shape_warnings(const Place& place, const dht::ReplicaShape& shape) {
   return warnings;
 }
 
-bool agrees_to(const Place& place, const Arguments& warnings) {
-  return warnings.empty() || confirm(place, fmt::format("{}\nDo you want to continue?", fmt::join(warnings, "\n")));
+// Tells the warnings before `change` runs: as a question if `asks`, or else on the terminal. In a script they become
+// notes, because it may parse the output.
+Explained<Report> change_after_warning(const Place& place, const std::string& verb, const Arguments& warnings,
+                                       bool asks, const std::function<Explained<Report>()>& change) {
+  if (warnings.empty()) return change();
+  const std::string text = fmt::format("{}", fmt::join(warnings, "\n"));
+  if (asks && !place.script)
+    return confirm(place, text + "\nDo you want to continue?") ? change() : declined("volume " + verb);
+  const bool has_reader = !place.quiet() && ::isatty(STDERR_FILENO) != 0;
+  if (has_reader) std::cerr << text << '\n';
+  auto report = change();
+  if (report && !has_reader) add_note(*report, text);
+  return report;
 }
 
-// Asks first. In a script the warnings become notes.
 Explained<Report> reshape(const Place& place, const std::string& verb, const std::string& op, const Json& volume,
                           const dht::ReplicaShape& shape, Json fields, const Arguments& warnings) {
-  if (!agrees_to(place, warnings)) return declined("volume " + verb);
   const Json& identity = volume.at("map").at("volume");
   const std::string name = identity.at("name");
   fields.update({{"volume_id", identity.at("id")}, {"replica", shape.size()}, {"arbiter", shape.witnesses}});
-  auto report = changed(verb, name, change_volume(place, op, name, std::move(fields)));
-  for (const std::string& warning : warnings) {
-    if (report && place.script) add_note(*report, warning);
-  }
-  return report;
+  return change_after_warning(place, verb, warnings, /*asks=*/true,
+                              [&] { return changed(verb, name, change_volume(place, op, name, fields)); });
 }
 
 Explained<Report> stop_replica(const Place& place, const std::string& name, const std::string& text) {
@@ -150,16 +158,12 @@ Explained<std::optional<dht::ReplicaShape>> take_shape(const std::string& verb, 
 // Only `replica 2` asks, and `force` answers, because scripts for gluster expect that.
 Explained<Report> create_replicated(const Place& place, const std::string& name, const dht::ReplicaShape& shape,
                                     const Arguments& bricks, bool force) {
-  const Arguments warnings = shape_warnings(place, shape);
-  const bool asks = shape.size() == 2 && !force && !place.script;
-  if (asks && !agrees_to(place, warnings)) return declined("volume create");
+  const bool asks = shape.size() == 2 && !force;
   const Json fields = {{"bricks", bricks}, {"force", force}, {"replica", shape.size()}, {"arbiter", shape.witnesses}};
-  auto report = changed("create", name, change_volume(place, "create-replicated", name, fields),
-                        ": please start the volume to access data");
-  for (const std::string& warning : warnings) {
-    if (report && !asks) add_note(*report, warning);
-  }
-  return report;
+  return change_after_warning(place, "create", shape_warnings(place, shape), asks, [&] {
+    return changed("create", name, change_volume(place, "create-replicated", name, fields),
+                   ": please start the volume to access data");
+  });
 }
 
 Explained<Report> add_replicas(const Place& place, const Json& volume, const dht::ReplicaShape& shape,
