@@ -1,6 +1,7 @@
 #include "mgmt/host/set_status.h"
 
 #include <algorithm>
+#include <tuple>
 
 #include "mgmt/host/status_fields.h"
 
@@ -38,6 +39,7 @@ ReplicaReport ReplicaReport::of(const Json& live) {
   report.has_view = view.is_object();
   report.generation = count_in(view, "generation").value_or(0);
   report.term = count_in(view, "term").value_or(0);
+  report.number = count_in(view, "number").value_or(0);
   report.min_in_sync = count_in(view, "min_in_sync").value_or(0);
   report.primary = reported_id(member_of(view, "primary"));
   for (const Json& id : member_of(view, "in_sync")) report.in_sync.insert(reported_id(id));
@@ -102,8 +104,9 @@ bool SetStatus::has_current_primary() const {
 
 bool SetStatus::can_spare(const Id& replica) const {
   const ReplicaReport own = report(replica);
-  if (!own.answers()) return has_current_primary();  // otherwise it may have the only current copy
-  if (is_superseded(replica)) return true;
+  if (!own.answers() && !has_current_primary()) return false;  // it may have the only current copy
+  const bool is_running = own.answers() || primary.peer(replica).is_reachable;
+  if (!is_running || is_superseded(replica)) return true;
   if (!primary.serves) return !(primary.answers() ? primary : own).in_sync.contains(replica);  // a heal needs it
   const auto others_in = [&](const std::set<Id>& ids) {
     return static_cast<size_t>(
@@ -111,6 +114,14 @@ bool SetStatus::can_spare(const Id& replica) const {
   };
   const bool keeps_quorum = primary.voters.size() <= 2 || 2 * others_in(primary.voters) > primary.voters.size();
   return keeps_quorum && !primary.is_changing_voters && others_in(primary.in_sync) >= primary.min_in_sync;
+}
+
+Id SetStatus::more_current_than(const Id& replica) const {
+  const auto age = [](const ReplicaReport& each) { return std::tuple(each.generation, each.term, each.number); };
+  const auto newest = std::ranges::max_element(reports, {}, age);
+  if (newest == reports.end() || newest->in_sync.contains(replica)) return {};
+  const auto found = std::ranges::find_if(newest->in_sync, [&](const Id& id) { return report(id).has_view; });
+  return found == newest->in_sync.end() ? Id{} : *found;
 }
 
 bool SetStatus::is_superseded(const Id& replica) const {

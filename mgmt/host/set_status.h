@@ -27,7 +27,7 @@ struct ReplicaReport {
 
   // The newest view that it has stored. A blank replica has none.
   bool has_view = false;
-  uint64_t generation = 0, term = 0, min_in_sync = 0;
+  uint64_t generation = 0, term = 0, number = 0, min_in_sync = 0;
   Id primary;
   std::set<Id> in_sync, voters;
   bool is_changing_voters = false;
@@ -56,6 +56,8 @@ struct SetStatus {
   bool has_current_primary() const;
   // Whether the set serves as before while this replica is stopped.
   bool can_spare(const Id& replica) const;
+  // Another replica that answers and is in sync in the newest view, if that view excludes this one. Otherwise none.
+  Id more_current_than(const Id& replica) const;
   // Whether a forced promotion has left this replica behind.
   bool is_superseded(const Id& replica) const;
 };

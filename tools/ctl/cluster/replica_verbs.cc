@@ -131,6 +131,10 @@ Explained<Report> force_promotion(ReplicatedVolume& volume, const std::string& b
   if (status.primary.serves) return explain("The set serves, and needs no promotion. hand-over moves its primary.");
   if (status.primary.answers() && status.primary.id != replica->id)
     return explain("Another replica is the primary, and has the newest files. Promote that one, or turn it off first.");
+  for (const ReplicaEntry& other : set_holding(volume, *replica).replicas) {
+    if (other.id == status.more_current_than(replica->id))
+      return explain(mgmt::name_of(other) + " is up and has newer files. Promote that one, or turn it off first.");
+  }
   if (!force) {
     return explain(fmt::format("Nothing was changed. {} Make sure that the other servers stay off, and add --force.",
                                kPromotionRisk));
