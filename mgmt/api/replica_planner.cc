@@ -2,6 +2,11 @@
 
 #include <fmt/format.h>
 
+#include <chrono>
+#include <thread>
+
+#include "brick/base/clock.h"
+#include "mgmt/host/conversion.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/util/refusals.h"
@@ -9,6 +14,24 @@
 namespace voldfs::mgmt {
 
 namespace {
+
+// umount(8) returns before the mount's daemon has ended its sessions.
+constexpr int64_t kUnmountMs = 2'000;
+constexpr std::chrono::milliseconds kUnmountPoll{100};
+
+// Renews `live` while it waits.
+Explained<void> check_unmounted(const Volume& volume, Json& live) {
+  for (const int64_t until = boottime_ms() + kUnmountMs;; live = ask_volume(volume)) {
+    const std::string mounts = list_mounts(volume.map, live);
+    if (mounts.empty()) return {};
+    if (boottime_ms() >= until)
+      return explain(fmt::format(
+          "Nothing was changed: volume {} is mounted on {}. Unmount it everywhere for the switch between plain and "
+          "replicated bricks, and give the command again. A mount that has died counts for 20 s.",
+          volume.map.name, mounts));
+    std::this_thread::sleep_for(kUnmountPoll);
+  }
+}
 
 Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntry& brick, const SetStatus& set) {
   if (set.has_current_primary()) return {};
@@ -26,11 +49,14 @@ std::string conversion_obstacle(const Volume& volume, const Json& live, const Js
   if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
   if (!voter_in(directory).is_none())
     return "is still a replica of its former set. Let it start as a plain brick first.";
-  if (!volume.map.started) return "";
+  if (!volume.map.started) {
+    if (member_of(directory, "has_sessions") != true) return "";
+    return "was stopped while it had clients. Start the volume, unmount it everywhere, and give the command again.";
+  }
   if (member_of(live, "online") != true) return "does not answer. Bring it up.";
   if (member_of(live, "adopting") == true) return "is still adopting its files. Try again later.";
   if (count_in(live, "pinned_files").value_or(0) != 0)
-    return "has files that a mount on its server writes directly, past any replica. Unmount the volume there.";
+    return "has files that a program on its server still has open for writing, past any replica. End that program.";
   return "";
 }
 
@@ -61,9 +87,11 @@ Explained<void> ReplicaPlanner::plan_addition(Draft& draft) const {
   return check_conversion(draft);
 }
 
-Explained<void> ReplicaPlanner::check_conversion(const Draft& draft) const {
+Explained<void> ReplicaPlanner::check_conversion(Draft& draft) const {
   std::vector<BrickInstance> plain = instances_of(draft.volume.map);
   std::erase_if(plain, [](const BrickInstance& each) { return each.is_replica; });
+  if (plain.empty()) return {};
+  if (auto unmounted = check_unmounted(draft.volume, draft.live); !unmounted) return unmounted;
   const auto directories = bricks_.describe(draft.state, draft.volume, plain);
   for (const BrickInstance& brick : plain) {
     const std::string obstacle =
@@ -112,7 +140,8 @@ Explained<void> ReplicaPlanner::plan_removal(Draft& draft, const std::vector<Bri
                       name_of(replica), draft.volume.map.name));
     }
   }
-  return {};
+  if (std::ranges::none_of((*after)->map.bricks, is_becoming_plain)) return {};
+  return check_unmounted(draft.volume, draft.live);
 }
 
 Explained<void> ReplicaPlanner::plan_stop(Draft& draft, const BrickInstance& replica) {

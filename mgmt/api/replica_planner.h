@@ -33,7 +33,7 @@ class ReplicaPlanner {
   static Explained<void> plan_removal(Draft& draft, const std::vector<BrickInstance>& named);
   static Explained<void> plan_stop(Draft& draft, const BrickInstance& replica);
   Explained<void> plan_replacement(Draft& draft, const BrickInstance& old) const;
-  Explained<void> check_conversion(const Draft& draft) const;
+  Explained<void> check_conversion(Draft& draft) const;
   Explained<void> validate(Draft& draft) const;
 
   const Node& node_;

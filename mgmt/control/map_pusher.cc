@@ -4,6 +4,7 @@
 #include <xxhash.h>
 
 #include "brick/base/clock.h"
+#include "mgmt/host/conversion.h"
 
 namespace voldfs::mgmt {
 
@@ -32,7 +33,7 @@ bool MapPusher::push(const Volume& volume, const BrickInstance& brick, pid_t pid
   if (in_flight_.contains(brick.id)) return false;  // if that map is older, this one follows
   if (is_same && last.of_other_kind) return false;
   if (is_same && boottime_ms() < last.ended_ms + kPushRetryMs) return false;
-  last = {pid, fingerprint, false, 0, false};
+  last = {.pid = pid, .fingerprint = fingerprint, .awaits_unmount = awaits_unmount(brick.id, pid)};
   start(volume, brick, is_same);
   return false;
 }
@@ -46,11 +47,10 @@ void MapPusher::start(const Volume& volume, const BrickInstance& brick, bool is_
     if (push.contact.brick.set_version != 0) {
       const Json status = ask_bricks({push.contact}, kPushTimeoutMs).front();
       if (!status.value("online", false)) return fail(EHOSTDOWN);
-      // A mount that holds a file of the plain brick would go on writing to it, past the replicas.
-      if (push.contact.brick.is_replica && !status.contains("replica") && status.value("pinned_files", 0U) != 0)
-        return fail(EBUSY);
-      push.of_other_kind = status.contains("replica") != push.contact.brick.is_replica;
-      if (push.of_other_kind) return fail(ERESTART);
+      if (status.contains("replica") != push.contact.brick.is_replica) {
+        push.of_other_kind = !is_brick_in_use(status);
+        return fail(push.of_other_kind ? ERESTART : EBUSY);
+      }
     }
     const auto result = push_map(push.contact, push.map, kPushTimeoutMs);
     // A brick cannot listen at the new address before this node has moved there.
@@ -74,6 +74,7 @@ bool MapPusher::collect() {
     last.accepted = result.has_value();
     last.at_old_address = push.at_old_address;
     last.of_other_kind = push.of_other_kind;
+    last.awaits_unmount = !result && result.error().code == EBUSY;
     if (!result && !push.is_retry && result.error().code == ESTALE)
       spdlog::error(
           "map_refused_by_brick brick={} reason=\"it has a newer map, or one that is no ancestor of this cluster's\"",
@@ -100,6 +101,11 @@ bool MapPusher::listens_at_old_address(const Id& brick, pid_t pid) const {
 bool MapPusher::is_of_other_kind(const Id& brick, pid_t pid) const {
   const auto last = last_.find(brick);
   return last != last_.end() && last->second.pid == pid && last->second.of_other_kind;
+}
+
+bool MapPusher::awaits_unmount(const Id& brick, pid_t pid) const {
+  const auto last = last_.find(brick);
+  return last != last_.end() && last->second.pid == pid && last->second.awaits_unmount;
 }
 
 }  // namespace voldfs::mgmt

@@ -35,6 +35,8 @@ class MapPusher {
   bool listens_at_old_address(const Id& brick, pid_t pid) const;
   // Whether it was found to serve a plain brick where the map has a replica, or the reverse. It is not sent that map.
   bool is_of_other_kind(const Id& brick, pid_t pid) const;
+  // Whether it is of the other kind, but was in use. Then is_of_other_kind() is false, and it is asked again later.
+  bool awaits_unmount(const Id& brick, pid_t pid) const;
 
  private:
   struct LastPush {
@@ -44,6 +46,7 @@ class MapPusher {
     int64_t ended_ms = 0;
     bool at_old_address = false;
     bool of_other_kind = false;
+    bool awaits_unmount = false;
   };
   // The push's thread uses this until `result` is ready.
   struct InFlight {

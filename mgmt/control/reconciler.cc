@@ -45,10 +45,13 @@ bool is_initialized(const BrickInstance& brick) {
   return brick.is_replica ? is_same_replica(voter_at(brick.path), brick.id) : is_brick(brick.path);
 }
 
-// A founder that was a plain brick is initialized only on that brick. On an empty disk it would found an empty set.
-bool needs_init(const Volume& volume, const BrickInstance& brick) {
-  const bool is_due = volume.converting.contains(brick.id) ? is_brick(brick.path) : !volume.ready.contains(brick.id);
-  return is_due && !is_initialized(brick);
+// The flags that make the directory what the map says. A founder that was a plain brick never gets --init, because the
+// flag file may be read after a reboot without the disk, and would then found an empty set.
+const char* init_flags(const Volume& volume, const BrickInstance& brick) {
+  const bool is_converting = volume.converting.contains(brick.id);
+  if ((volume.ready.contains(brick.id) && !is_converting) || is_initialized(brick)) return "";
+  if (!brick.is_founder()) return "--init\n";
+  return is_converting || is_brick(brick.path) ? "--convert\n" : "--init\n--first_replica\n";
 }
 
 std::string path_in_conf(const std::string& conf) {
@@ -316,8 +319,7 @@ std::string Reconciler::conf_text(const Volume& volume, const BrickInstance& bri
   if (node_.options().map_port) conf += "--map_port=" + std::to_string(node_.options().map_port) + "\n";
   if (const std::string log = supervisor_.log_of(brick.id); !log.empty()) conf += "--log_file=" + log + "\n";
   // Not a moment longer than needed: whoever starts the brick next may find another disk there.
-  if (needs_init(volume, brick)) conf += brick.is_founder() ? "--init\n--first_replica\n" : "--init\n";
-  return conf;
+  return conf + init_flags(volume, brick);
 }
 
 void Reconciler::run_brick(const Volume& volume, const BrickInstance& brick) {
@@ -372,6 +374,9 @@ std::string Reconciler::bring_up(const Volume& volume, const BrickInstance& bric
     supervisor_.bring_down(brick.id, server, brick.path);
     return "The brick " + brick.path + " is moving to its new address, " + endpoint_of(brick) + ".";
   }
+  if (server && pusher_.awaits_unmount(brick.id, *server))
+    return "The brick " + brick.path + " switches between plain and replicated when it has no mount. Unmount those " +
+           "that this lists: voldctl volume status " + volume.map.name + " clients.";
   if (server && pusher_.is_of_other_kind(brick.id, *server)) {  // it converts its directory when it starts
     supervisor_.bring_down(brick.id, server, brick.path);
     stopping_since_ms_[brick.id] = boottime_ms();

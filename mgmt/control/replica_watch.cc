@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "mgmt/host/brick_questions.h"
+#include "mgmt/host/conversion.h"
 
 namespace voldfs::mgmt {
 
@@ -62,6 +63,8 @@ void ReplicaWatch::look(const ClusterState& state) {
       data["volume"] = volumes[i]->map.name;
       events_.seen(type, std::move(data));
     }
+    // Only a primary that serves knows its mounts.
+    if (is_becoming_plain(brick) && (!now.serves || is_brick_in_use(answers[i]))) continue;
     if (volumes[i] != changed && drop_released(state, *volumes[i], brick, now)) changed = volumes[i];
   }
 }

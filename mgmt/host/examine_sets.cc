@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "mgmt/host/conversion.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
@@ -61,6 +62,10 @@ Json examine_sets(const ClusterState& state, const Json& bricks) {
       if (volume->map.started && !brick.replicas.empty())
         examine_set(name, brick, SetStatus::of(brick, bricks), findings);
     }
+    if (std::ranges::none_of(volume->map.bricks, is_becoming_plain)) continue;
+    if (const std::string mounts = list_mounts(volume->map, bricks); !mounts.empty())
+      findings.push_back(finding("warning", "bricks", "Volume " + name + " waits for its switch to plain bricks.",
+                                 "Unmount it on " + mounts + "."));
   }
   return findings;
 }

@@ -10,6 +10,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <array>
 #include <bit>
 #include <filesystem>
@@ -17,6 +18,7 @@
 
 #include "brick/base/former_use.h"
 #include "brick/base/json_input.h"
+#include "brick/base/listing.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/status_fields.h"
@@ -56,6 +58,13 @@ uint64_t ext4_inode_size(int directory) {
   return std::bit_ceil<uint64_t>(kExt4BaseInodeSize + room.fe_length);
 }
 
+// A brick that stops keeps the files of the sessions that have not ended.
+bool has_sessions(const std::string& path) {
+  const auto names = names_in(AT_FDCWD, (path + "/.voldfs/sessions").c_str());
+  if (!names) return names.error().code != ENOENT;
+  return std::ranges::any_of(*names, [](const std::string& name) { return !name.starts_with('.'); });
+}
+
 // Null if neither the directory nor the one above it can be opened.
 nlohmann::json describe_directory(const std::string& path, const std::string& boot) {
   const bool exists = ::access(path.c_str(), F_OK) == 0;
@@ -70,6 +79,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
                           {"disk", boot + " " + std::to_string(st.st_dev)},
                           {"holds_files", exists && holds_files(path)},
                           {"is_brick", ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0},
+                          {"has_sessions", has_sessions(path)},
                           {"voter", voter_at(path).uuid()}};
   if (kind.f_type == EXT4_SUPER_MAGIC)
     facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory.get())}});

@@ -1,6 +1,6 @@
 #!/usr/bin/env -S python3 -B
-"""check_replica_verbs.py BUILD: a mount lives through conversions and failovers, and the verbs that talk to the
-replicas work with every voldmgmt dead."""
+"""check_replica_verbs.py BUILD: conversions need the volume unmounted, a mount lives through failovers, and the verbs
+that talk to the replicas work with every voldmgmt dead."""
 
 import json
 import sys
@@ -41,23 +41,38 @@ def kill_brick(node: Node) -> None:
     node.until("! pidof voldbrick")
 
 
-def convert_under_a_mount(node1: Node, node3: Node) -> None:
+def warn_before_locking_out(node: Node) -> None:
+    """The bricks are on no peer, so the cluster refuses every command that gets that far."""
+    create = "voldctl volume create vol replica 3 node1:/srv/x node2:/srv/x 10.9.0.9:/srv/x"
+    warning, refusal = "an older voldmgmt cannot join", "not a peer"
+    shown = node.run(f"script -qec '{create}' /dev/null").stdout
+    assert "(y/n)" not in shown and 0 <= shown.find(warning) < shown.find(refusal), shown
+    scripted = node.run(create).stderr
+    assert "(y/n)" not in scripted and refusal in scripted, scripted
+
+
+def convert(node1: Node, node3: Node, words: str) -> None:
+    volume(node1, words, 1, f"is mounted on {node3.address}")
+    node3.output("umount /srv/mnt")
+    volume(node1, words)
+    node3.output("voldfs node1:/vol /srv/mnt && grep -qx plain /srv/mnt/log")
+
+
+def convert_and_mount(node1: Node, node3: Node) -> None:
     node1.output("gluster peer probe node2 && gluster peer probe node3")
+    warn_before_locking_out(node1)
     volume(node1, f"create vol {BRICKS[0]} force")
     volume(node1, "start vol")
     volume(node1, "ok-to-stop node1", 1, "the only copy")
     volume(node1, "heal vol info", 1, "nothing to heal")
     node3.until("voldfs node1:/vol /srv/mnt")
+    node3.output("echo plain >/srv/mnt/log")
+    for verb, count, path in (("add", 3, "/srv/first"), ("remove", 1, "/srv/first"), ("add", 3, "/srv/b")):
+        convert(node1, node3, f"{verb}-brick vol replica {count} node2:{path} node3:{path} force")
+        if count > 1:
+            await_state(node1, "healthy")
     node3.output(f"mkfifo /run/lines; setsid bash -c '{WRITER}' &>/var/log/writer.log &")
-    append_through_open_file(node3, "plain")
-    for path in ("/srv/first", "/srv/b"):
-        added = f"node2:{path} node3:{path}"
-        volume(node1, f"add-brick vol replica 3 {added} force")
-        await_state(node1, "healthy")
-        append_through_open_file(node3, "replicated" + path)
-        if path != "/srv/b":
-            volume(node1, f"remove-brick vol replica 1 {added} force")
-            append_through_open_file(node3, "plain-again")
+    append_through_open_file(node3, "replicated")
 
 
 def refuse_bad_commands(node: Node) -> None:
@@ -134,7 +149,7 @@ def main() -> None:
     with nodes.started(3, sys.argv[1]) as cluster:
         node1, node2, node3 = cluster
         try:
-            convert_under_a_mount(node1, node3)
+            convert_and_mount(node1, node3)
             for node in cluster:
                 node.kill_daemon()
             refuse_bad_commands(node2)

@@ -38,6 +38,7 @@ DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the
 DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless the path identifies the replica");
 DEFINE_bool(first_replica, false,
             "With --init: this directory has the brick's files, and founds its replica set. Give it only once");
+DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is no brick");
 DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
               "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
@@ -263,6 +264,7 @@ int main(int argc, char** argv) {
   const auto replica = voldfs::Id::parse(FLAGS_replica);
   if (!FLAGS_replica.empty() && !replica) return usage("--replica is no id.");
   if (FLAGS_first_replica && !FLAGS_init) return usage("--first_replica needs --init.");
+  if (FLAGS_convert && FLAGS_init) return usage("--convert and --init exclude each other.");
   if (::geteuid() != 0) {
     std::fprintf(stderr, "voldbrick: it must run as root: it makes files for all users.\n");
     return kExitRefused;
@@ -297,6 +299,10 @@ int main(int argc, char** argv) {
   options.lease_ms = FLAGS_lease_ms;
   options.watches_damage = FLAGS_maintenance;  // nobody else would scrub
   options.heed_options = heed_log_level;
+  if (FLAGS_convert) {
+    if (const auto converted = voldfs::replica::convert_brick(options.store); !converted)
+      return refuse(converted.error());
+  }
   const auto is_replica = voldfs::replica::prepare_directory(options.store);
   if (!is_replica) return refuse(is_replica.error());
   return *is_replica ? serve_replica(options, ends) : serve_brick(options, ends);

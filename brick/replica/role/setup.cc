@@ -13,6 +13,7 @@
 #include "brick/base/listing.h"
 #include "brick/base/secret_text.h"
 #include "brick/client/ask_replicas.h"
+#include "brick/replica/role/open_writers.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
@@ -88,6 +89,17 @@ Result<void> remove_replica_files(const store::BrickDirectory& directory) {
   return error ? fail(error.value()) : Result<void>();
 }
 
+Explained<void> check_convertible(const store::BrickDirectory& directory) {
+  if (directory.replicas().empty())
+    return explain(directory.complaint("has a later map, in which it has no replicas: give it the volume's newest."));
+  const auto file = find_file_with_writer(directory.root());
+  if (!file) return {};
+  return explain(directory.complaint(fmt::format(
+      "cannot become a replica while {:?} is open for writing, because those writes would reach no other replica. End the "
+      "program that has it open, and unmount the volume on this server.",
+      *file)));
+}
+
 Result<void> make_replica(store::BrickDirectory& directory, const ReplicaEntry& entry, bool is_first, const Id& boot) {
   store::Identity identity = directory.identity();
   identity.replica = make_voter_id(entry.id);
@@ -161,9 +173,20 @@ Explained<void> init_replica(const store::StoreOptions& options, bool is_first) 
   if (auto made = store::Store::init(own); !made) return made;
   const auto directory = store::BrickDirectory::open(own);
   if (!directory) return explain(directory.error());
+  if (*identity) {
+    if (auto fit = check_convertible(**directory); !fit) return fit;
+  }
   if (const auto made = make_replica(**directory, entry, is_first, options.boot); !made)
     return explain((*directory)->complaint("cannot become a replica", made.error()));
   return {};
+}
+
+Explained<void> convert_brick(const store::StoreOptions& options) {
+  const store::RootScope root;
+  const auto identity = identity_at(options.path);
+  if (!identity) return explain(identity.error());
+  if (!*identity) return explain("The directory " + options.path + " is no brick to convert. Is its disk mounted?");
+  return init_replica(options, /*is_first=*/true);
 }
 
 Explained<bool> prepare_directory(const store::StoreOptions& options) {

@@ -3,10 +3,12 @@
 #include <signal.h>
 
 #include <atomic>
+#include <iostream>
 #include <string>
 #include <vector>
 
 #include "brick/base/brick_processes.h"
+#include "brick/base/clock.h"
 #include "brick/base/unique_fd.h"
 #include "tests/lib/managed_volume.h"
 
@@ -97,6 +99,14 @@ class ReplicaLifeFault : public ManagedVolume {
     tree_ = tree(mnt_);
     for (const std::string& brick : bricks) EXPECT_EQ(tree(path(brick)), tree_) << brick;
   }
+  // Gives a command that switches between plain and replicated bricks.
+  std::string convert(const std::string& line) {
+    unmount(mnt_);
+    std::string said = volume(line);
+    EXPECT_TRUE(settles());
+    mnt_ = mount("vol", "transport=tcp");
+    return said;
+  }
   static bool comes_to_say(const std::function<Output()>& command, const std::string& text) {
     return wait_until(kDeadlineMs, [&] { return command().out.find(text) != std::string::npos; });
   }
@@ -158,37 +168,115 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
 
 TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
-  EXPECT_THAT(volume("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
+  EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b"}));
   volume("add-brick vol replica 3 2:a force");
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b", "2:a"}));
-  volume("remove-brick vol replica 1 0:a 2:a force");
+  convert("remove-brick vol replica 1 0:a 2:a force");
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:b"}));
   EXPECT_THAT(volume("info vol"), HasSubstr("Type: Distribute\n"));
   EXPECT_TRUE(eventually([&] { return brick_pid(path("0:a")) == 0 && brick_pid(path("2:a")) == 0; }));
-  volume("add-brick vol replica 3 arbiter 1 1:b 2:b force");
+  convert("add-brick vol replica 3 arbiter 1 1:b 2:b force");
   expect_copies({"0:b", "1:b"});
   EXPECT_EQ(tree(path("2:b")), "");
 }
 
-TEST_F(ReplicaLifeFaultSlow, FileOpenInALocalMount_IsNeverWrittenPastTheReplicas) {
+TEST_F(ReplicaLifeFaultSlow, Conversion_UnderAMount_IsRefused) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
-  const fs::path file = mount("vol", "", "local") / "f1";
-  unique_fd opened(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
-  const auto is_pinned = [&] {
-    return attempt("status vol --json").json().at("bricks").front().value("pinned_files", 0) != 0;
-  };
-  if (is_pinned()) {  // the kernel has passthrough
-    expect_refused("add-brick vol replica 2 1:a force", "Unmount");
-    opened.reset();
-    ASSERT_TRUE(wait_until(kDeadlineMs, std::not_fn(is_pinned)));
-  }
-  volume("add-brick vol replica 2 1:a force");
-  ASSERT_TRUE(settles());
-  if (!opened) opened.reset(::open(file.c_str(), O_WRONLY | O_CLOEXEC));
+  const std::string add = "add-brick vol replica 2 1:a force";
+  expect_refused(add, "is mounted on 127.");
+  volume("stop vol");
+  expect_refused(add, "stopped while it had clients");
+  volume("start vol");
+  ASSERT_TRUE(eventually([&] { return create_error(mnt_ / "back") == 0; }));
+  unmount(mnt_);
+  ASSERT_TRUE(comes_to_say([&] { return attempt("status vol clients"); }, "connected : 0"));
+  for (const char* line : {"stop vol", add.c_str(), "start vol"}) volume(line);
+  mnt_ = mount("vol");
+  ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "1:a"}));
+  expect_refused("remove-brick vol replica 1 1:a force", "is mounted on 127.");
+  unmount(mnt_);
+  volume("stop vol");
+  in(top_, (programs() / "voldcheck").string() + " --compare " + path("0:a") + " " + path("1:a"));
+}
+
+// The open file stands for one of passthrough, whose mount has died before the brick's last start.
+TEST_F(ReplicaLifeFaultSlow, Conversion_WaitsForAnUnknownWriter_AndNeedsItsDisk) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
+  unmount(mnt_);
+  const std::string id = attempt("map vol").json().at("bricks").at(0).at("id");
+  unique_fd opened(::open(path("0:a/a/b/f1").c_str(), O_WRONLY | O_CLOEXEC));
+  ASSERT_TRUE(comes_to_say([&] { return attempt("status vol clients"); }, "connected : 0"));
+  for (const char* line : {"stop vol", "add-brick vol replica 2 1:a force", "start vol"}) volume(line);
+  const auto is_logged = [&](const char* text) { return logs().find(text) != std::string::npos; };
+  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return is_logged("a/b/f1\" is open for writing"); }));
+
+  kill_node(nodes_[0]);
+  const std::string aside = lose("0:a");
+  fs::create_directory(path("0:a"));
+  const std::string flags = " --flagfile=" + nodes_[0].conf() + "/bricks/" + id + ".conf";
+  EXPECT_EQ(shell("timeout 30 " + (programs() / "voldbrick").string() + flags).code, 1);
+  EXPECT_TRUE(is_logged("no brick to convert"));
+  ASSERT_TRUE(fs::is_empty(path("0:a")));
+  fs::rename(aside, path("0:a"));
+
   ASSERT_EQ(::write(opened.get(), "new", 3), 3);
-  ASSERT_EQ(::fsync(opened.get()), 0);
-  EXPECT_THAT(read_text(path("1:a/f1")), testing::StartsWith("new"));
+  opened.reset();
+  start_node(nodes_[0]);
+  ASSERT_TRUE(settles());
+  EXPECT_THAT(read_text(path("1:a/a/b/f1")), testing::StartsWith("new"));
+}
+
+TEST_F(ReplicaLifeFaultSlow, MountThatComesAfterTheCommand_HoldsUpTheSwitch) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:a 0:b"));
+  unmount(mnt_);
+  kill_node(nodes_[0]);  // so that the replicas do not hear of it yet
+  const std::string leaving = spec(nodes_[0], "a");
+  EXPECT_THAT(ctl(nodes_[1], {"volume", "remove-brick", "vol", "replica", "1", leaving, "force"}).err,
+              HasSubstr("still leaving"));
+  mnt_ = mount("vol");
+  unique_fd nameless(::open(mnt_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600));
+  ASSERT_EQ(::write(nameless.get(), "kept", 4), 4);
+  start_node(nodes_[0]);
+  expect_said("doctor", "Unmount it on");
+  EXPECT_FALSE(wait_until(5'000, [&] { return brick_pid(path("0:a")) == 0; }));
+  EXPECT_EQ(::fsync(nameless.get()), 0);
+  nameless.reset();
+  unmount(mnt_);
+  ASSERT_TRUE(settles());
+  mnt_ = mount("vol");
+  expect_copies({"0:b"});
+}
+
+TEST_F(ReplicaLifeFaultSlow, SetWithoutAMajority_GoesBackToAPlainBrick) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 1:a 0:a 2:a"));
+  lose("2:a");
+  lose("1:a");
+  const std::string remove = "remove-brick vol replica 1 1:a 2:a force";
+  expect_refused(remove, "promote");
+  volume("promote vol 0:a --force");
+  unmount(mnt_);
+  ASSERT_TRUE(wait_until(kDeadlineMs, [&] { return attempt(remove).code != 1; }));
+  ASSERT_TRUE(settles());
+  mnt_ = mount("vol");
+  expect_copies({"0:a"});
+}
+
+// The best of several tries counts, because the machine may be busy.
+TEST_F(ReplicaLifeFaultSlow, HealInfo_WithASilentHost_AnswersWithinASecond) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  const pid_t silent = brick_pid(path("2:a"));
+  ASSERT_TRUE(silent != 0 && ::kill(silent, SIGSTOP) == 0);
+  freeze(nodes_[2]);
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+    const int64_t begun = boottime_ms();
+    const int code = attempt("heal vol info").code;
+    const int64_t took_ms = boottime_ms() - begun;
+    std::cout << "heal info took " << took_ms << " ms\n";
+    return code == 0 && took_ms < 1'000;
+  }));
+  for (const pid_t each : {silent, nodes_[2].pid}) ::kill(each, SIGCONT);
+  expect_copies({"0:a", "1:a", "2:a"});
 }
 
 TEST_F(ReplicaLifeFaultSlow, AdoptedFiles_OutliveEveryDiskOfTheirSet) {

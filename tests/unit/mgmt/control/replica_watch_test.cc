@@ -2,6 +2,7 @@
 
 #include <gmock/gmock.h>
 
+#include "mgmt/host/conversion.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/host/set_placement.h"
 
@@ -86,6 +87,42 @@ TEST_F(ReplicaSetTest, Changes_GiveEventsOnce_AndFindings) {
   before = status().primary;
   said(1)["view"]["in_sync"].push_back(id(0).uuid());
   EXPECT_EQ(events_since(before), "replica.healed a:/x;");
+}
+
+TEST_F(ReplicaSetTest, ReplicaThatOnlyItsPrimaryReaches_IsStillNeeded) {
+  said(1)["view"]["in_sync"].erase(0);
+  live_.erase(id(2).uuid());
+  EXPECT_FALSE(status().can_spare(id(2)));
+  said(1)["peers"][1]["reachable"] = false;
+  EXPECT_TRUE(status().can_spare(id(2)));
+}
+
+TEST_F(ReplicaSetTest, StaleReplica_YieldsToACurrentOneThatAnswers) {
+  live_.erase(id(1).uuid());
+  EXPECT_EQ(status().more_current_than(id(0)), Id{});
+  said(2)["view"]["in_sync"].erase(0);
+  said(2)["view"]["number"] = 1;
+  EXPECT_EQ(status().more_current_than(id(0)), id(2));
+  EXPECT_EQ(status().more_current_than(id(2)), Id{});
+  live_.erase(id(2).uuid());
+  EXPECT_EQ(status().more_current_than(id(0)), Id{});
+}
+
+TEST_F(ReplicaSetTest, Mounts_HoldUpTheSwitchToAPlainBrick) {
+  Json& primary = live_[id(1).uuid()];
+  primary["listen"] = "192.0.2.1:24200";
+  primary["clients"].push_back({{"client", Id::random_adopted().hex()}, {"host", "192.0.2.2:1"}});
+  EXPECT_FALSE(is_brick_in_use(primary));
+  EXPECT_TRUE(is_brick_in_use({{"pinned_files", 1}}));
+  for (const char* host : {"pid:7", "192.0.2.3:1"})
+    primary["clients"].push_back({{"client", Id::random().hex()}, {"host", host}});
+  EXPECT_EQ(mounts_of(primary).size(), 2U);
+  brick_.replicas[0].is_leaving = true;
+  EXPECT_THAT(findings(), testing::Not(HasSubstr("Unmount")));
+  brick_.replicas[2].is_leaving = true;
+  EXPECT_THAT(findings(), testing::AllOf(HasSubstr("192.0.2.1 (client "), HasSubstr("192.0.2.3 (client ")));
+  said(1)["serves"] = false;
+  EXPECT_THAT(findings(), testing::Not(HasSubstr("Unmount")));
 }
 
 TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
