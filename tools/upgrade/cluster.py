@@ -95,6 +95,7 @@ class Cluster:
         self.map = work / "map.json"
         self.added_brick = work / "added-brick"  # of the first node, once the volume has grown
         self.is_grown = False
+        self.copies = 1  # of each brick of the volume
 
     def join(self, replace: bool = False) -> None:
         """Takes the other nodes into the cluster of the first. With `replace` each takes its former place."""
@@ -128,7 +129,7 @@ class Cluster:
     def await_bricks(self, volume: str = VOLUME, online: bool = True) -> None:
         def settled() -> None:
             bricks = self.first.ask("volume", "status", volume)["bricks"]
-            count = NODES + (self.is_grown and volume == VOLUME)
+            count = (NODES + self.is_grown) * self.copies if volume == VOLUME else NODES
             expect("which bricks are online", [brick["online"] for brick in bricks.values()], [online] * count)
 
         eventually(settled)

@@ -8,7 +8,7 @@ import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from upgrade import access, checks, coherence, growth, interfaces, rebalance, tree
+from upgrade import access, checks, coherence, growth, interfaces, rebalance, replication, tree
 from upgrade.builds import Build
 from upgrade.checks import Failed, eventually, expect
 from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
@@ -64,6 +64,7 @@ class Scenario:
         self.restore_deleted_volume()
         self.restrict_access()
         self.move_files()
+        self.replicate()
         self.finish()
 
     def set_up_release(self) -> None:
@@ -244,7 +245,7 @@ class Scenario:
             self.verify_files()
 
     def move_files(self) -> None:
-        """Comes last, because no old program can read the volume's map afterwards."""
+        """Comes late, because no old program can read the volume's map afterwards."""
         mount = self.mounts[1]
         with self.step("the grown volume is rebalanced, which locks out an old mount") as notes:
             mount.unmount()
@@ -258,11 +259,29 @@ class Scenario:
             expect("the map's format", self.cluster.first.volumes()[VOLUME]["map"]["format"], 2)
             self.verify_files()
 
+    def replicate(self) -> None:
+        with self.step("the conversion to replica 2 is refused while the volume is mounted"):
+            replication.expect_refusal(self.cluster)
+        with self.step("the unmounted volume is converted, and keeps its files"):
+            for mount in self.mounts:
+                mount.unmount()
+            replication.convert(self.cluster)
+            for mount in self.mounts:
+                mount.mount(self.new)
+            self.verify_files()
+        with self.step("the new replicas become the primaries, and fresh mounts read the same files from them"):
+            for mount in self.mounts:
+                mount.unmount()
+            replication.serve_from_copies(self.cluster)
+            for mount in self.mounts:
+                mount.mount(self.new)
+            self.verify_files()
+
     def finish(self) -> None:
-        with self.step("voldcheck finds the bricks sound"):
+        with self.step("voldcheck finds the bricks sound, and their replicas equal"):
             self.stop_volume()
-            checks.run(self.new.bin / "voldcheck", *(node.brick for node in self.cluster.nodes),
-                       self.cluster.added_brick)
+            bricks = replication.plain_bricks(self.cluster)
+            checks.run(self.new.bin / "voldcheck", "--compare", *bricks, *map(replication.copy_of, bricks))
         with self.step("no daemon and no mount has logged an error"):
             errors = [f"{log.relative_to(self.work)}: {line}" for log in logs(self.work)
                       for line in log.read_text(errors="replace").splitlines() if ERROR_LINE.search(line)]
