@@ -2,6 +2,7 @@
 #include <fmt/format.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include <atomic>
@@ -84,6 +85,17 @@ TEST_F(ReplicaRecoveryFault, Site_LosesPower_SyncedDataIsKeptAndALossIsReported)
   EXPECT_TRUE(error == EIO || (error == 0 && read_text(fresh / "unsynced") == "recent")) << error;
   const nlohmann::json peer = set().peer_status(set().secondary());
   EXPECT_EQ(peer.at("heal").at("full"), false) << peer;
+}
+
+TEST_F(ReplicaRecoveryFault, PrimarysDiskFails_AReadOfMetadataComesFirst_AndGetsNoError) {
+  start(Replicas::kThree);
+  const unique_fd file = open("file");
+  ASSERT_EQ(fails(::fsetxattr(file.get(), "user.a", "kept", 4, 0)), 0);
+  site_->inflict(Outage::kDiskError, set().primary());
+  std::string value(4, ' ');
+  EXPECT_EQ(::fgetxattr(file.get(), "user.a", value.data(), value.size()), 4) << errno;
+  EXPECT_EQ(value, "kept");
+  site_->restore();
 }
 
 TEST_F(ReplicaRecoveryFaultSlow, Site_LosesPowerUnderAWriter_EveryDiskHasWhatWasSynced) {

@@ -4,6 +4,9 @@
 
 #include <algorithm>
 
+#include "brick/base/disk_health.h"
+#include "brick/store/disk/credentials.h"
+
 namespace voldfs::replica {
 
 Primary::Primary(Context& context, const View& elected)
@@ -89,6 +92,13 @@ void Primary::request_retirement(const Retirement& retirement) {
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
   const std::shared_lock lock(server_mutex_);
   if (server_) use(*server_);
+}
+
+// Reads of metadata bypass the RecordingDisk. The error alone does not suffice, because a damaged record gives EIO on
+// every replica.
+void Primary::check_disk() {
+  const store::RootScope root;
+  if (disk_health(context_.directory->dot()) != DiskHealth::kOk) disk_failed();
 }
 
 // The stream is cut before the request can note its error in its slot. Without a successor the client gets the error.

@@ -57,6 +57,7 @@ class Primary final : public server::ReplicaSet {
   bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<Room> least_room() const override { return term_.commits.least_room(); }
+  void check_disk() override;
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:

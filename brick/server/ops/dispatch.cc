@@ -27,6 +27,10 @@ bool to_be_sent_again(int status) {
   return status == wire::kGrace || status == wire::kSlotBusy || status == wire::kHeld;
 }
 
+bool may_be_disk_error(int status) {
+  return status == EIO || status == EROFS || status == EUCLEAN || status == EBADMSG || status == ESHUTDOWN;
+}
+
 bool has_the_right_shape(const Operation& operation, const wire::RequestHeader& header) {
   const bool brings = header.flags & wire::kRequestFlagBringsDirectories;
   if (brings && operation.reply_data) return false;
@@ -159,6 +163,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
     const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
+    if (server.set != nullptr && may_be_disk_error(status)) server.set->check_disk();
     if (status != 0 || !gate.must_repeat(reply)) return status;
   }
 }

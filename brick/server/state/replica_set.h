@@ -20,6 +20,9 @@ class ReplicaSet {
   virtual bool is_serving() const = 0;
   // Of the fullest secondary that is in sync, for bytes and for inodes each. Nothing: there is none.
   virtual std::optional<Room> least_room() const = 0;
+  // Call when a request has met an error that may be the disk's, before its slot notes that. If the file system has
+  // failed and another replica can take over, no further reply leaves.
+  virtual void check_disk() = 0;
   // The scrub that the view has asked for is complete.
   virtual void scrubbed() = 0;
 };
