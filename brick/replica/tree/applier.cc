@@ -97,7 +97,7 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Po
 Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& update,
                                  const SecondaryReserve::Change& call) {
   using enum TreeUpdate::Op;
-  using enum SecondaryReserve::Purpose;
+  using enum store::Reserve::Purpose;
   constexpr uint64_t kRecordBytesMax = 4096;  // more is a user's data, which must leave room for removals
   reserve.refill();
   if (update.op != kWrite && update.op != kStore && update.op != kAllocate) return reserve.run(kUpkeep, call);
