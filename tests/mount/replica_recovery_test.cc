@@ -98,6 +98,38 @@ TEST_F(ReplicaRecoveryFault, PrimarysDiskFails_AReadOfMetadataComesFirst_AndGets
   site_->restore();
 }
 
+TEST_F(ReplicaRecoveryFault, EachReplica_BecomesPrimary_CtimesStay) {
+  start(Replicas::kArbiter);
+  const auto ctimes = [&] {
+    const std::filesystem::path fresh = site_->volume().mount();
+    std::string text;
+    for (const char* name : {".", "dir", "dir/renamed", "linked", "symlink", "changed"}) {
+      struct stat stat {};
+      EXPECT_EQ(fails(::lstat((fresh / name).c_str(), &stat)), 0) << name;
+      text += fmt::format("{} {}.{:09}\n", name, stat.st_ctim.tv_sec, stat.st_ctim.tv_nsec);
+    }
+    return text;
+  };
+  for (const char* name : {"file", "linked", "changed"}) ASSERT_EQ(write_synced(name, name), 0);
+  std::filesystem::create_directory(mount_ / "dir");
+  std::filesystem::rename(mount_ / "file", mount_ / "dir/renamed");
+  std::filesystem::create_hard_link(mount_ / "linked", mount_ / "link");
+  std::filesystem::create_symlink("dir", mount_ / "symlink");
+  const std::string streamed = ctimes();
+  set().stop(set().primary());
+  EXPECT_EQ(ctimes(), streamed);
+
+  const size_t successor = set().primary();
+  ASSERT_EQ(write_synced("changed", "again"), 0);
+  const std::string healed = ctimes();
+  EXPECT_NE(healed, streamed);
+  set().wipe(1 - successor);
+  site_->restore();
+  set().stop(successor);
+  EXPECT_EQ(ctimes(), healed);
+  site_->restore();
+}
+
 TEST_F(ReplicaRecoveryFaultSlow, Site_LosesPowerUnderAWriter_EveryDiskHasWhatWasSynced) {
   start(Replicas::kThree);
   for (uint64_t round = environment("VOLDFS_ROUNDS", 3); round > 0 && !HasFailure(); --round) {

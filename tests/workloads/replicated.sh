@@ -10,7 +10,6 @@ NETWORK=192.0.2
 OUTAGES=(kill_server cut_off cut_power)
 OUTAGE_MAX_S=12
 HEAL_MAX_S=900 # a replica that has failed often waits up to ten minutes before it rejoins
-export WORKLOADS_FAIL_OVER=$kill
 
 on_host() { nsenter --net="$root/host$1" "${@:2}"; } # HOST COMMAND...
 

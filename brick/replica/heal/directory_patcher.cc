@@ -57,6 +57,7 @@ Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* n
   }
   const int inode = known->fd.get();
   if (wanted.type != S_IFDIR) {
+    recorder_.will_need_ctime(wanted.key);
     return staging_.take(wanted.key, inode, dir, name).and_then([&](bool was_staged) {
       return was_staged ? Result<void>() : names_.link(inode, dir, name);
     });

@@ -32,4 +32,10 @@ Result<void> HealRecorder::will_need(const Item& item) {
   return will_change(item);
 }
 
+void HealRecorder::will_need_ctime(const InodeKey& inode) {
+  const Region attributes = Region::of({Item::Kind::kAttributes, inode});
+  needed_.add(attributes);
+  journal_.changes().append(attributes);
+}
+
 }  // namespace voldfs::replica

@@ -30,7 +30,7 @@ class HealRounds {
         channel_(link, options.silence_ms),
         work_(options.work_max),
         pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add(region); }),
-        maker_(tree, journal, pipeline_, progress, options.listing_bytes) {}
+        maker_(tree, journal, pipeline_, progress, options.listing_bytes, (link.features() & kLinkCtimes) != 0) {}
 
   Explained<void> run() {
     auto healed = begin();

@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include "brick/replica/tree/encoding.h"
 #include "brick/replica/heal/limits.h"
 
 namespace voldfs::replica {
@@ -75,8 +76,10 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
       batch.gone.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kInode) {
       auto state = take_state(step.data);
-      if (!state || !step.data.empty()) return fail(EBADMSG);
-      batch.patches.push_back({step.inode.key, std::move(*state)});
+      Timestamp ctime;
+      const bool has_ctime = encoding::take(step.data, ctime);
+      if (!state || !step.data.empty() || !ctime.is_valid()) return fail(EBADMSG);
+      batch.patches.push_back({step.inode.key, std::move(*state), has_ctime ? std::optional(ctime) : std::nullopt});
     } else {
       if (batch.patches.empty() || !fits_patch(step, batch.patches.back())) return fail(EBADMSG);
       batch.patches.back().steps.push_back(std::move(step));

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -16,7 +17,7 @@ namespace voldfs::replica {
 // A fact about one of the primary's inodes.
 struct PatchStep {
   enum class Kind : uint8_t {
-    kInode = 1,         // the following steps are about `inode.key`, whose encoded state is `data`
+    kInode = 1,         // the following steps are about `inode.key`, whose encoded state and ctime are `data`
     kGone = 2,          // the primary lacks `inode.key`
     kEntry = 3,         // `name` leads to `inode`
     kListingBegin = 4,  // all entries of `part` follow
@@ -41,6 +42,7 @@ struct PatchStep {
 struct Patch {
   InodeKey key;
   InodeState state;
+  std::optional<Timestamp> ctime{};  // with kLinkCtimes
   std::vector<PatchStep> steps{};
 };
 

@@ -8,6 +8,7 @@
 #include "brick/base/user_text.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
@@ -91,8 +92,10 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
   if (!patched) return patched;
-  return change_or_postpone({Item::Kind::kAttributes, patch.key},
-                            [&] { return patch_attributes(patch, *inode, file.has_changed()); });
+  return change_or_postpone({Item::Kind::kAttributes, patch.key}, [&] {
+    const auto written = patch_attributes(patch, *inode, file.has_changed());
+    return written && patch.ctime ? tree_.ctimes().note(inode->fd.get(), {patch.key, *patch.ctime}) : written;
+  });
 }
 
 // Updates the list of what is needed.

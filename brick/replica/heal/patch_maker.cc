@@ -6,17 +6,20 @@
 #include <algorithm>
 
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/tree/ctime_table.h"
+#include "brick/replica/tree/encoding.h"
 #include "brick/replica/log/block_io.h"
 
 namespace voldfs::replica {
 
 PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress,
-                       uint64_t listing_bytes)
+                       uint64_t listing_bytes, bool sends_ctimes)
     : tree_(tree),
       journal_(journal),
       pipeline_(pipeline),
       progress_(progress),
       listing_bytes_(listing_bytes),
+      sends_ctimes_(sends_ctimes),
       buffer_(kHealChunkBytes) {}
 
 Result<void> PatchMaker::describe(const InodeWork& work) {
@@ -50,6 +53,11 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
   encode_state(inode->state, subject->state);
+  if (sends_ctimes_) {
+    const auto own = read_ctime(inode->fd.get());
+    if (!own) return fail(own.error());
+    encoding::put(subject->state, tree_.ctimes().translate(work.key, *own));
+  }
   if (auto selected = pipeline_.select(subject); !selected) return selected;
   if (S_ISDIR(inode->state.stat.mode)) return describe_directory(subject, inode->fd.get(), work);
   return describe_file(subject, *inode, work);

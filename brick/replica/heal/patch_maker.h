@@ -17,7 +17,8 @@ class PatchMaker {
     uint64_t gone = 0, alive = 0;  // at the primary
   };
 
-  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress, uint64_t listing_bytes);
+  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress, uint64_t listing_bytes,
+             bool sends_ctimes);
 
   Result<void> describe(const InodeWork& work);
   // Returns when the target has applied all that was described, and all that its answers called for.
@@ -45,6 +46,7 @@ class PatchMaker {
   PatchPipeline& pipeline_;
   HealProgress& progress_;
   const uint64_t listing_bytes_;
+  const bool sends_ctimes_;
   std::vector<std::byte> buffer_;
   InodeKey failed_;
 };

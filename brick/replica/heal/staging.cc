@@ -50,7 +50,10 @@ Result<void> Staging::put(int dir, const char* name, const InodeKey& key) {
   struct stat status {};
   if (!inode || ::fstat(inode.get(), &status) != 0) return fail_errno();
   const bool is_directory = S_ISDIR(status.st_mode);
-  if (!is_directory && (status.st_nlink > 1 || key.is_none())) return names_.unlink(inode.get(), dir, name, 0);
+  if (!is_directory && (status.st_nlink > 1 || key.is_none())) {
+    if (!key.is_none()) recorder_.will_need_ctime(key);
+    return names_.unlink(inode.get(), dir, name, 0);
+  }
   const auto moved = move_in(inode.get(), dir, name, key);
   if (moved || !store::is_full(moved.error())) return moved;
   // There is no room for the new name. If the inode is still wanted, it will be copied.

@@ -104,8 +104,13 @@ bool Journal::is_covered(std::span<const Item> items) { return dirty_->is_covere
 Result<void> Journal::cover(std::span<const Item> items) { return dirty_->cover(items); }
 std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->widen(items); }
 
-void Journal::append(Position position, std::span<const Item> items) {
+void Journal::append(Position position, std::span<const Item> items, std::span<const InodeCtime> ctimes) {
   for (const Item& item : items) changes_->append(Region::of(item));
+  // A change of a name moves a ctime that its items leave out, to save a sync of the dirty-region log for each file.
+  for (const InodeCtime& moved : ctimes) {
+    if (std::ranges::count(items, moved.key, &Item::inode) == 0)
+      changes_->append(Region::of({Item::Kind::kAttributes, moved.key}));
+  }
   changes_->advance(position);
   const std::lock_guard lock(mutex_);
   if (condition_ == Condition::kExact) history_.add(position);

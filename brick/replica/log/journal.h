@@ -11,6 +11,7 @@
 #include "brick/base/result.h"
 #include "brick/replica/log/history.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/tree/inode_state.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -56,7 +57,7 @@ class Journal {
   // The items, and what a sequential writer will change next.
   std::vector<Item> widen(std::span<const Item> items);
   // For every position in order, also for one without items.
-  void append(Position position, std::span<const Item> items);
+  void append(Position position, std::span<const Item> items, std::span<const InodeCtime> ctimes = {});
 
   // This replica becomes primary, and its tree as it is defines `first`.
   Result<void> begin_term(Position first);

@@ -29,6 +29,7 @@ Result<std::unique_ptr<Link>> open_link(std::unique_ptr<client::Connection> conn
   if (answer->status != 0) return fail(static_cast<int>(answer->status));
   if ((answer->features & ~opening.features) != 0) return fail(EPROTO);
   (*link)->set_peer(answer->from);
+  (*link)->set_features(answer->features);
   return std::move(*link);
 }
 

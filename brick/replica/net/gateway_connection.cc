@@ -127,6 +127,7 @@ Result<void> GatewayConnection::serve_link(server::Authenticated& client) {
   answer.status = checked ? 0 : static_cast<uint32_t>(checked.error().code);
   answer.kind = opening->kind;
   if (auto sent = send_opening(**link, answer); !sent) return sent;
+  (*link)->set_features(answer.features);
   if (checked) context_.handlers.link(opening->kind, **link);
   return checked;
 }

@@ -15,6 +15,9 @@ namespace voldfs::replica {
 // What a link is for. Each kind numbers its own message types.
 enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4 };
 
+inline constexpr uint64_t kLinkCtimes = 1;              // records and heals carry the primary's ctimes
+inline constexpr uint64_t kLinkFeatures = kLinkCtimes;  // that this program knows
+
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 
 struct Message {
@@ -28,7 +31,8 @@ class Link {
  public:
   virtual ~Link() = default;
 
-  virtual const Id& peer() const = 0;  // its voter id
+  virtual const Id& peer() const = 0;     // its voter id
+  virtual uint64_t features() const = 0;  // that both ends know
   // Sends the parts as one message. ETIMEDOUT: the peer has taken nothing for 30 s.
   virtual Result<void> send(uint16_t type, std::initializer_list<std::span<const std::byte>> parts) = 0;
   // EAGAIN: no whole message has come within `timeout_ms` (0: do not wait), or wake() was called. A part is kept.

@@ -7,8 +7,6 @@
 // The first message of a link in either direction (wire-protocol.md, "Links between replicas").
 namespace voldfs::replica {
 
-inline constexpr uint64_t kLinkFeatures = 0;  // that this program knows
-
 struct LinkOpening {
   Id from;            // the sender's voter id
   Id to;              // whom it means: a voter id, or an id of the map

@@ -22,6 +22,8 @@ class SocketLink final : public Link {
   const Id& peer() const override { return peer_; }
   // For the end that learns it from the first message.
   void set_peer(const Id& peer) { peer_ = peer; }
+  uint64_t features() const override { return features_; }
+  void set_features(uint64_t features) { features_ = features; }
   Result<void> send(uint16_t type, std::initializer_list<std::span<const std::byte>> parts) override;
   Result<Message> receive(int64_t timeout_ms) override;
   void wake() override;
@@ -42,6 +44,7 @@ class SocketLink final : public Link {
   const unique_fd wake_;  // eventfd
   const std::unique_ptr<wire::TlsSession> tls_;
   Id peer_;
+  uint64_t features_ = 0;
   std::atomic<bool> is_shut_down_{false};
   std::vector<std::byte> input_;
   size_t begin_ = 0, end_ = 0;  // of what input_ holds and receive() has not returned
@@ -49,6 +52,6 @@ class SocketLink final : public Link {
 
 // Both ends of a link within this process. The first is that of the replica `first`, so its peer() is `second`.
 using LinkPair = std::pair<std::unique_ptr<Link>, std::unique_ptr<Link>>;
-Result<LinkPair> make_link_pair(const Id& first = {}, const Id& second = {});
+Result<LinkPair> make_link_pair(const Id& first = {}, const Id& second = {}, uint64_t features = kLinkFeatures);
 
 }  // namespace voldfs::replica

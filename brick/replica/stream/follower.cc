@@ -88,12 +88,14 @@ Result<void> Follower::apply(Applier& applier, const RecordView& record) {
 }
 
 Result<void> Follower::apply_update(Applier& applier, const RecordView& record, std::span<const Item> items) {
+  const auto ctimes = decode_ctimes(record.ctimes);
+  if (!ctimes) return fail(ctimes.error());
   Journal& journal = copy_.journal();
   Result<void> applied = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
-  if (applied) applied = applier.apply(record.body);
+  if (applied) applied = applier.apply(record.body, *ctimes);
   is_full_ = !applied && (applied.error().code == ENOSPC || applied.error().code == EDQUOT);
   if (applied) {
-    journal.append(record.header.position, items);
+    journal.append(record.header.position, items, *ctimes);
     return {};
   }
   spdlog::warn("update_failed position={} error={}", to_string(record.header.position), applied.error().code);

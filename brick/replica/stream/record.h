@@ -5,6 +5,7 @@
 #include <cstring>
 #include <span>
 #include <type_traits>
+#include <vector>
 
 #include "brick/base/result.h"
 #include "brick/replica/tree/update_sink.h"
@@ -15,7 +16,7 @@ namespace voldfs::replica {
 
 enum class RecordKind : uint32_t {
   kTerm = 1,        // opens a term
-  kUpdate = 2,      // items; body: an update
+  kUpdate = 2,      // items; body: an update; ctimes
   kCover = 3,       // items that are about to change
   kSync = 4,        // body: SyncRecord
   kCheckpoint = 5,  // body: CheckpointRecord
@@ -26,7 +27,7 @@ struct RecordHeader {
   RecordKind kind;
   uint32_t items_size;
   uint32_t body_size;
-  uint32_t reserved;
+  uint32_t ctimes_size;
 };
 static_assert(sizeof(RecordHeader) == 32);
 
@@ -45,11 +46,15 @@ static_assert(sizeof(CheckpointRecord) == 32);
 
 struct RecordView {
   RecordHeader header;
-  std::span<const std::byte> items, body, whole;
+  std::span<const std::byte> items, body, ctimes, whole;
 };
 
 // Takes the first record off `bytes`. EPROTO: it is cut, too large or of an unknown kind.
 Result<RecordView> take_record(std::span<const std::byte>& bytes);
+// EPROTO: one is cut or malformed.
+Result<std::vector<InodeCtime>> decode_ctimes(std::span<const std::byte> bytes);
+// The records as a replica without kLinkCtimes takes them. EPROTO.
+Result<std::vector<std::byte>> strip_ctimes(std::span<const std::byte> records);
 
 template <class Struct>
 std::span<const std::byte> struct_bytes(const Struct& value) {

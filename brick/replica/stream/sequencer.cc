@@ -66,8 +66,9 @@ void Sequencer::await_room(size_t data_bytes) {
   commits_.reserve_room(data_bytes);
 }
 
-void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) {
-  add(RecordKind::kUpdate, items, head, data);
+void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
+                       std::span<const InodeCtime> ctimes) {
+  add(RecordKind::kUpdate, items, head, data, ctimes);
   if (data.size() >= kEagerBytes) commits_.flush();
 }
 
@@ -80,10 +81,10 @@ void Sequencer::end(Ticket ticket) {
 }
 
 Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-                        std::span<const std::byte> data) {
+                        std::span<const std::byte> data, std::span<const InodeCtime> ctimes) {
   const std::lock_guard lock(mutex_);
   ++last_.index;
-  copy_.journal().append(last_, kind == RecordKind::kUpdate ? items : std::span<const Item>());
+  copy_.journal().append(last_, kind == RecordKind::kUpdate ? items : std::span<const Item>(), ctimes);
   if (!items.empty()) {
     checkpoints_due_ = kCheckpointsToClean;
     changed_ms_ = boottime_ms();
@@ -96,8 +97,9 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   encoded_items_.clear();
   if (!items.empty()) encode_items(items, encoded_items_);
   const RecordHeader header{last_, kind, static_cast<uint32_t>(encoded_items_.size()),
-                            static_cast<uint32_t>(head.size() + data.size()), 0};
-  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data});
+                            static_cast<uint32_t>(head.size() + data.size()),
+                            static_cast<uint32_t>(ctimes.size_bytes())};
+  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data, std::as_bytes(ctimes)});
   return last_;
 }
 

@@ -24,7 +24,8 @@ class Sequencer final : public UpdateSink {
   Result<void> begin_term(uint64_t term);
 
   Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) override;
-  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override;
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
+              std::span<const InodeCtime> ctimes) override;
   void end(Ticket ticket) override;
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
@@ -49,7 +50,7 @@ class Sequencer final : public UpdateSink {
 
  private:
   Position add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-               std::span<const std::byte> data = {});
+               std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {});
   Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
                                const std::function<Result<void>()>& local);
   void await_room(size_t data_bytes);

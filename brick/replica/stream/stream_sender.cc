@@ -4,6 +4,16 @@
 #include "brick/replica/stream/limits.h"
 
 namespace voldfs::replica {
+namespace {
+
+Result<void> send_records(Link& link, uint64_t unneeded, std::span<const std::byte> records) {
+  const auto send = [&](std::span<const std::byte> bytes) {
+    return link.send(kStreamRecords, {struct_bytes(unneeded), bytes});
+  };
+  return link.features() & kLinkCtimes ? send(records) : strip_ctimes(records).and_then(send);
+}
+
+}  // namespace
 
 Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& buffer, CommitTracker& commits,
                   const std::function<void()>& news) {
@@ -13,8 +23,7 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
     const auto slice = buffer.read(cursor);
     if (!slice) return Error(ENOBUFS);
     if (!slice->bytes.empty() || boottime_ms() - sent_ms >= kReportEveryMs) {
-      if (const auto sent = link.send(kStreamRecords, {struct_bytes(commits.trim()), slice->bytes}); !sent)
-        return sent.error();
+      if (const auto sent = send_records(link, commits.trim(), slice->bytes); !sent) return sent.error();
       sent_ms = boottime_ms();
     }
 

@@ -10,6 +10,7 @@
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/disk.h"
 
 namespace voldfs::replica {
@@ -132,7 +133,7 @@ Applier::Applier(Tree& tree)
 
 Applier::~Applier() = default;
 
-Result<void> Applier::apply(std::span<const std::byte> update) {
+Result<void> Applier::apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes) {
   using enum TreeUpdate::Op;
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
@@ -142,6 +143,11 @@ Result<void> Applier::apply(std::span<const std::byte> update) {
   const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
   for (const PostImage& image : decoded->inodes)
     if (auto applied = apply_post_image(tree_, *descriptors_, image, with_atime); !applied) return applied;
+  for (const InodeCtime& inode : ctimes) {
+    auto noted = descriptors_->get(inode.key).and_then([&](int fd) { return tree_.ctimes().note(fd, inode); });
+    // A rename is applied by names, so it succeeds also if the moved inode's key is unknown here.
+    if (!noted && noted.error().code != ESTALE) return noted;
+  }
   return {};
 }
 

@@ -24,7 +24,7 @@ class Applier {
 
   // `update` need not be aligned. After any error its items have to be healed. EBADMSG: it is malformed. ESTALE: it
   // names an unknown key. EUCLEAN: the outcome differs from the primary's.
-  Result<void> apply(std::span<const std::byte> update);
+  Result<void> apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes = {});
 
  private:
   Tree& tree_;

@@ -96,6 +96,12 @@ Result<InodeStat> read_stat(int fd) {
                    .atime = {stat.st_atim.tv_sec, stat.st_atim.tv_nsec}};
 }
 
+Result<Timestamp> read_ctime(int fd) {
+  struct stat stat {};
+  if (::fstat(fd, &stat) != 0) return fail_errno();
+  return Timestamp{stat.st_ctim.tv_sec, stat.st_ctim.tv_nsec};
+}
+
 Result<uint32_t> read_flags(int fd) {
   return read_all_flags(fd).map([](uint32_t flags) { return flags & kReplicatedFlags; });
 }

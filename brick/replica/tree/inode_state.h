@@ -2,6 +2,7 @@
 
 #include <sys/stat.h>
 
+#include <compare>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -12,6 +13,7 @@
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
+#include "brick/replica/tree/item.h"
 
 // Reads and sets what replicas keep equal of an inode, apart from its data and names. A descriptor is as
 // Tree::open_inode() gives it: it has O_PATH only if it is of neither a file nor a directory. Changes are made as root,
@@ -21,8 +23,16 @@ namespace voldfs::replica {
 struct Timestamp {
   int64_t seconds = 0, nanoseconds = 0;
 
-  bool operator==(const Timestamp&) const = default;
+  auto operator<=>(const Timestamp&) const = default;
+  bool is_valid() const { return nanoseconds >= 0 && nanoseconds < 1'000'000'000; }
 };
+
+// The ctime that the primary reports for an inode.
+struct InodeCtime {
+  InodeKey key;
+  Timestamp ctime;
+};
+static_assert(sizeof(InodeCtime) == 32);
 
 // The part that stat(2) returns.
 struct InodeStat {
@@ -43,6 +53,7 @@ struct InodeState {
 };
 
 Result<InodeStat> read_stat(int fd);
+Result<Timestamp> read_ctime(int fd);  // the inode's own; see CtimeTable
 Result<InodeState> read_state(int fd);
 Result<uint32_t> read_flags(int fd);
 

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <xxhash.h>
 
+#include <bit>
 #include <chrono>
 #include <cstring>
 #include <thread>
@@ -21,10 +22,20 @@
 namespace voldfs::replica {
 namespace {
 
-constexpr char kIndexFolder[] = "inodes", kSaltFile[] = "salt";
+constexpr char kSaltFile[] = "salt";
 
 // The key and its checksum. No more fits beside the id into an inode of 256 bytes on ext4.
 using KeyAttribute = std::array<std::byte, sizeof(InodeKey) + sizeof(uint32_t)>;
+
+struct IndexRecord {
+  KernelHandle handle;
+  uint16_t file_type = 0;  // the S_IFMT bits
+
+  static IndexRecord decode(const KeyTable::Record& record) { return std::bit_cast<IndexRecord>(record); }
+  static KeyTable::Record encode(const KernelHandle& handle, mode_t mode) {
+    return std::bit_cast<KeyTable::Record>(IndexRecord{handle, static_cast<uint16_t>(mode & S_IFMT)});
+  }
+};
 
 // struct file_handle, with room for its flexible array.
 struct HandleArgument {
@@ -55,10 +66,6 @@ Result<unique_fd> open_by_handle(int root, const KernelHandle& handle, int flags
   }
 }
 
-Result<unique_fd> open_index_folder(int folder) {
-  return open_result(::openat(folder, kIndexFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-}
-
 Result<void> write_key_attribute(int fd, const KeyAttribute& value) {
   const auto write = [&] { return call_result(store::Disk::plain().setxattrat(fd, "", kXattrKey, value, 0)); };
   auto written = write();
@@ -70,8 +77,8 @@ Result<void> write_key_attribute(int fd, const KeyAttribute& value) {
 }  // namespace
 
 Result<void> KeyMap::create(int folder) {
-  if (::mkdirat(folder, kIndexFolder, S_IRWXU) != 0 && errno != EEXIST) return fail_errno();
-  const auto tables = open_index_folder(folder);
+  if (::mkdirat(folder, kTablesFolder, S_IRWXU) != 0 && errno != EEXIST) return fail_errno();
+  const auto tables = open_tables_folder(folder);
   if (!tables) return fail(tables.error());
   const auto names = names_in(tables->get());
   if (!names) return fail(names.error());
@@ -81,7 +88,7 @@ Result<void> KeyMap::create(int folder) {
 }
 
 Result<std::unique_ptr<KeyMap>> KeyMap::open(int root, int folder) {
-  auto tables = open_index_folder(folder);
+  auto tables = open_tables_folder(folder);
   if (!tables) return fail(tables.error());
   const auto salt = store::read_small_file(tables->get(), kSaltFile);
   if (!salt) return fail(salt.error());
@@ -141,7 +148,7 @@ Result<InodeKey> KeyMap::load(Slot& slot, int fd, const KernelHandle& handle) {
   if (slot.handle == handle) return slot.key;
   auto key = read_attribute(fd, handle);
   if (!key) return key;
-  const auto record = index_.get(*key);
+  const auto record = index_.get(*key).map(IndexRecord::decode);
   if (!record) return fail(record.error());
   if (record->handle != handle) {
     const auto is_taken = is_linked_with_key(record->handle, *key);
@@ -150,7 +157,7 @@ Result<InodeKey> KeyMap::load(Slot& slot, int fd, const KernelHandle& handle) {
     if (!stat) return fail(stat.error());
     if (stat->links == 0) return key;
     // A full disk must not keep the file from being removed. The next call tries again.
-    if (const auto put = index_.put(*key, {handle, static_cast<uint16_t>(stat->mode & S_IFMT)}); !put) {
+    if (const auto put = index_.put(*key, IndexRecord::encode(handle, stat->mode)); !put) {
       spdlog::warn("inode_record_unrestored key={}:{} error={}", key->term, key->serial, put.error().code);
       return key;
     }
@@ -164,20 +171,20 @@ Result<void> KeyMap::assign(Slot& slot, int fd, const KernelHandle& handle, cons
   const auto stat = read_stat(fd);
   if (!stat) return fail(stat.error());
   // The record comes first, because it means nothing without the attribute.
-  if (auto put = index_.put(key, {handle, static_cast<uint16_t>(stat->mode & S_IFMT)}); !put) return put;
+  if (auto put = index_.put(key, IndexRecord::encode(handle, stat->mode)); !put) return put;
   KeyAttribute value{};
   const uint32_t sum = checksum(handle, key);
   std::memcpy(value.data(), &key, sizeof key);
   std::memcpy(value.data() + sizeof key, &sum, sizeof sum);
   if (const auto written = write_key_attribute(fd, value); !written)
-    return index_.erase(key).and_then([&](const IndexRecord&) { return written; });
+    return index_.erase(key).and_then([&](const KeyTable::Record&) { return written; });
   slot.handle = handle;
   slot.key = key;
   return {};
 }
 
 Result<unique_fd> KeyMap::open_inode(const InodeKey& key, int flags, mode_t type) {
-  const auto record = index_.get(key);
+  const auto record = index_.get(key).map(IndexRecord::decode);
   if (!record) return fail(record.error());
   if (type != 0 && record->file_type != type) return fail(ESTALE);
   const bool is_special = record->file_type != S_IFREG && record->file_type != S_IFDIR;
@@ -220,7 +227,7 @@ Result<void> KeyMap::enroll(int fd, const InodeKey& key) {
   if (key.is_none()) return fail(EINVAL);
   const auto handle = handle_at(fd, "");
   if (!handle) return fail(handle.error());
-  const auto former = index_.get(key);
+  const auto former = index_.get(key).map(IndexRecord::decode);
   if (!former) return fail(former.error());
   evict(former->handle);
   Slot& slot = slot_of(*handle);
@@ -229,7 +236,7 @@ Result<void> KeyMap::enroll(int fd, const InodeKey& key) {
 }
 
 Result<void> KeyMap::forget(const InodeKey& key) {
-  return index_.erase(key).map([&](const IndexRecord& record) { evict(record.handle); });
+  return index_.erase(key).map([&](const KeyTable::Record& old) { evict(IndexRecord::decode(old).handle); });
 }
 
 }  // namespace voldfs::replica

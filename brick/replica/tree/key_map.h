@@ -8,12 +8,21 @@
 #include <memory>
 #include <mutex>
 
-#include "brick/replica/tree/inode_index.h"
+#include "brick/replica/tree/key_table.h"
 #include "brick/replica/tree/limits.h"
 
 namespace voldfs::replica {
 
 inline constexpr char kXattrKey[] = "trusted.voldfs.k";
+
+// A file handle of name_to_handle_at(2). It includes the inode's generation, so it never fits a later inode.
+struct KernelHandle {
+  uint8_t size = 0;  // 0: none
+  uint8_t type = 0;
+  std::array<uint8_t, 28> bytes{};
+
+  bool operator==(const KernelHandle&) const = default;
+};
 
 // Translates between inodes and keys for a Tree, whose methods say more. An inode's extended attribute decides what its
 // key is, and the index only helps to find the inode. The attribute has a checksum of the inode's handle and the
@@ -29,7 +38,7 @@ class KeyMap {
   Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
   Result<void> enroll(int fd, const InodeKey& key);
   Result<void> forget(const InodeKey& key);
-  InodeIndex& index() { return index_; }
+  KeyTable& index() { return index_; }
 
  private:
   // Caches one inode whose attribute and record agree. The mutex also covers the attribute of each inode that hashes to
@@ -56,7 +65,7 @@ class KeyMap {
 
   const int root_, mount_id_;
   const uint64_t salt_;
-  InodeIndex index_;
+  KeyTable index_;
   std::array<Slot, kKeyCacheSlots> slots_;
 };
 

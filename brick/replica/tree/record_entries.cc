@@ -165,7 +165,7 @@ Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_pa
     for (const Occupant* moved : {&*source, &*target})
       if (is_touched(*moved)) items.push_back({Item::Kind::kAttributes, moved->key});
     RecordedChange change(recorder, std::move(items));
-    if (auto begun = change.begin(target->key); !begun) return begun;
+    if (auto begun = change.begin_rename(source->inode(), target->key); !begun) return begun;
     if (!is_current(recorder, *from, *source) || !is_current(recorder, *to, *target)) continue;
     if (::renameat2(from->dir.fd, from->name, to->dir.fd, to->name, flags) != 0)
       return change.failed(Error::from_errno());

@@ -26,10 +26,13 @@ Result<void> record_pieces(RecordedChange& change, const KeyedInode& file, std::
   auto stat = read_stat(file.fd);
   if (!stat) return change.diverged(stat.error());
   if (stat->links == 0) return {};
+  const auto ctime = change.ctime_of(file);
+  if (!ctime) return fail(ctime.error());
   while (!data.empty()) {
     const auto piece = data.first(std::min(data.size(), kUpdateDataMax));
     stat->size = std::max(size_before, offset + piece.size());
-    change.append({.op = TreeUpdate::Op::kWrite, .offset = offset, .inodes = {{file.key, *stat}}, .data = piece});
+    change.append({.op = TreeUpdate::Op::kWrite, .offset = offset, .inodes = {{file.key, *stat}}, .data = piece},
+                  {&*ctime, 1});
     offset += piece.size();
     data = data.subspan(piece.size());
   }

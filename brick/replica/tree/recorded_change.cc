@@ -4,6 +4,8 @@
 
 #include <algorithm>
 
+#include "brick/replica/tree/ctime_table.h"
+
 namespace voldfs::replica {
 
 tl::unexpected<Error> Recorder::report(Error error, std::span<const Item> items) {
@@ -18,9 +20,18 @@ Result<InodeKey> Recorder::ensure_key(int fd) {
   return key ? key : report(key.error(), {});
 }
 
+// A ctime from a clock that is ahead of ours is not used, because the next change would take it back.
+Timestamp Recorder::reported_ctime(int at, const char* path, const Timestamp& own) {
+  if (own > began) return own;
+  const auto key = tree.key_at(at, path);
+  if (!key) return own;  // it has none yet, or has just lost that name
+  const Timestamp ctime = tree.ctimes().translate(*key, own);
+  return ctime > began ? own : ctime;
+}
+
 RecordedChange::~RecordedChange() {
   namespace_lock_ = {};
-  file_lock_ = {};
+  file_locks_ = {};
   if (ticket_) recorder_.sink.end(*ticket_);
 }
 
@@ -28,14 +39,28 @@ Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
   const auto ticket = recorder_.sink.begin(items_, data_bytes);
   if (!ticket) return fail(ticket.error());
   ticket_ = *ticket;
-  if (!file.is_none())
-    file_lock_ = std::unique_lock(recorder_.file_locks[store::InodeKeyHash()(file) % kFileLockStripes]);
+  const auto stripe_of = [](const InodeKey& key) {
+    return key.is_none() ? kFileLockStripes : store::InodeKeyHash()(key) % kFileLockStripes;
+  };
+  const auto [low, high] = std::minmax({stripe_of(file), stripe_of(moved_.key)});
+  if (low < kFileLockStripes) file_locks_[0] = std::unique_lock(recorder_.file_locks[low]);
+  if (high < kFileLockStripes && high != low) file_locks_[1] = std::unique_lock(recorder_.file_locks[high]);
   if (std::ranges::any_of(items_, [](const Item& item) { return item.kind != Item::Kind::kData; }))
     namespace_lock_ = std::unique_lock(recorder_.namespace_lock);
   return {};
 }
 
+Result<void> RecordedChange::begin_rename(const KeyedInode& moved, const InodeKey& replaced) {
+  moved_ = moved;
+  return begin(replaced);
+}
+
 Result<void> RecordedChange::record(TreeUpdate update, std::initializer_list<KeyedInode> inodes) {
+  std::vector<InodeCtime> ctimes;
+  const auto add_ctime = [&](const KeyedInode& inode) -> Result<void> {
+    if (inode.key.is_none() || std::ranges::count(ctimes, inode.key, &InodeCtime::key) != 0) return {};
+    return ctime_of(inode).map([&](const InodeCtime& ctime) { ctimes.push_back(ctime); });
+  };
   update.inodes.reserve(inodes.size());
   for (const KeyedInode& inode : inodes) {
     if (inode.key.is_none()) continue;
@@ -46,15 +71,22 @@ Result<void> RecordedChange::record(TreeUpdate update, std::initializer_list<Key
       // A record that stays leads to nothing.
       if (const auto forgotten = recorder_.tree.forget(inode.key); !forgotten)
         spdlog::warn("inode_record_kept key={}:{} error={}", inode.key.term, inode.key.serial, forgotten.error().code);
+    } else if (auto added = add_ctime(inode); !added) {
+      return added;
     }
     update.inodes.push_back({inode.key, *stat});
   }
-  append(update);
-  return {};
+  return add_ctime(moved_).map([&] { append(update, ctimes); });
 }
 
-void RecordedChange::append(const TreeUpdate& update) {
-  recorder_.sink.append(items_, encode_update_head(update), update.data);
+Result<InodeCtime> RecordedChange::ctime_of(const KeyedInode& inode) {
+  const auto own = read_ctime(inode.fd);
+  if (!own) return diverged(own.error());
+  return InodeCtime{inode.key, recorder_.reported_ctime(inode.fd, "", *own)};
+}
+
+void RecordedChange::append(const TreeUpdate& update, std::span<const InodeCtime> ctimes) {
+  recorder_.sink.append(items_, encode_update_head(update), update.data, ctimes);
 }
 
 tl::unexpected<Error> RecordedChange::diverged(Error error) {

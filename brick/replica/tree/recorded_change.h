@@ -14,17 +14,20 @@
 namespace voldfs::replica {
 
 // What the changes of one RecordingDisk share. The locks make the order of the updates one in which the system calls
-// could have run. A file's lock covers its data, attributes and link count. The namespace lock covers every change but
-// those of data, and is taken second. No lock of the store is taken under either.
+// could have run. A file's lock covers its data, attributes, ctime and link count. The namespace lock covers every
+// change but those of data, and is taken second. No lock of the store is taken under either.
 struct Recorder {
   Tree& tree;
   UpdateSink& sink;
+  const Timestamp began;  // by this host's clock
   std::array<std::mutex, kFileLockStripes> file_locks{};
   std::mutex namespace_lock{};
 
   // Returns `error`. Tells the sink first if it means that the disk has failed, and not just refused the call.
   tl::unexpected<Error> report(Error error, std::span<const Item> items);
   Result<InodeKey> ensure_key(int fd);
+  // See store::Disk::reported_ctime().
+  Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
 };
 
 struct KeyedInode {
@@ -42,12 +45,15 @@ class RecordedChange {
 
   // Locks `file` unless it is none, and the namespace if an item is not of data.
   Result<void> begin(const InodeKey& file, size_t data_bytes = 0);
+  // The same for a rename, which also locks the inode that it moves, and sends its ctime.
+  Result<void> begin_rename(const KeyedInode& moved, const InodeKey& replaced);
 
   // Appends `update` with the post-images of those `inodes` that have a key. An inode without links exists only on the
   // primary: if it is the first one, nothing is appended, and any other one is forgotten.
   Result<void> record(TreeUpdate update, std::initializer_list<KeyedInode> inodes);
   // Appends an update that has its post-images.
-  void append(const TreeUpdate& update);
+  void append(const TreeUpdate& update, std::span<const InodeCtime> ctimes);
+  Result<InodeCtime> ctime_of(const KeyedInode& inode);
 
   // Both return `error`: of a call that has failed, and of a change that was made but cannot be described.
   tl::unexpected<Error> failed(Error error) { return recorder_.report(error, items_); }
@@ -57,7 +63,9 @@ class RecordedChange {
   Recorder& recorder_;
   const std::vector<Item> items_;
   std::optional<UpdateSink::Ticket> ticket_;
-  std::unique_lock<std::mutex> file_lock_, namespace_lock_;
+  KeyedInode moved_;
+  std::array<std::unique_lock<std::mutex>, 2> file_locks_;  // in the order of their stripes
+  std::unique_lock<std::mutex> namespace_lock_;
 };
 
 }  // namespace voldfs::replica

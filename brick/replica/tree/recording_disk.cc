@@ -13,6 +13,12 @@
 namespace voldfs::replica {
 namespace {
 
+Timestamp time_of_day() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+  return {now.tv_sec, now.tv_nsec};
+}
+
 int with_errno(Error error) {
   errno = error.code;
   return -1;
@@ -49,7 +55,7 @@ int sync_everywhere(Recorder& recorder, int fd, SyncScope scope, const std::func
 
 }  // namespace
 
-RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink) : recorder_(new Recorder{tree, sink}) {}
+RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink) : recorder_(new Recorder{tree, sink, time_of_day()}) {}
 RecordingDisk::~RecordingDisk() = default;
 
 // O_TMPFILE needs no update: the secondaries learn of the file when it is linked.
@@ -190,7 +196,7 @@ void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::spa
   RecordedChange recorded(*recorder_, {});
   if (!recorded.begin({})) std::abort();  // a sink admits every change without items
   change();
-  recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes});
+  recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes}, {});
 }
 
 int RecordingDisk::fsync(int fd) {
@@ -209,6 +215,11 @@ int RecordingDisk::syncfs(int fd) {
 int RecordingDisk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
   const auto call = [&] { return Disk::sync_file_range(fd, offset, size, flags); };
   return flags & SYNC_FILE_RANGE_WAIT_AFTER ? sync_everywhere(*recorder_, fd, SyncScope::kData, call) : call();
+}
+
+timespec RecordingDisk::reported_ctime(int at, const char* path, const timespec& own) {
+  const Timestamp ctime = recorder_->reported_ctime(at, path, {own.tv_sec, own.tv_nsec});
+  return {ctime.seconds, ctime.nanoseconds};
 }
 
 bool RecordingDisk::is_replicated() const { return true; }

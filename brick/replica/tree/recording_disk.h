@@ -47,6 +47,7 @@ class RecordingDisk final : public store::Disk {
   int syncfs(int fd) override;
   int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) override;
 
+  timespec reported_ctime(int at, const char* path, const timespec& own) override;
   bool is_replicated() const override;
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;

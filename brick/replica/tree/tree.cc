@@ -11,6 +11,7 @@
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/write_back.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/id_folder.h"
 
 namespace voldfs::replica {
@@ -66,14 +67,18 @@ Explained<std::unique_ptr<Tree>> Tree::open(int root, int dot) {
     if (!key || *key != expected)
       return explain("The directory is a copy of a replica, and cannot take its place. Add an empty replica instead.");
   }
-  return std::unique_ptr<Tree>(new Tree(root, dot, std::move(*folder), std::move(*keys)));
+  auto tables = open_tables_folder(folder->get());
+  if (!tables) return unreadable(tables.error());
+  auto ctimes = std::make_unique<CtimeTable>(std::move(*tables));
+  return std::unique_ptr<Tree>(new Tree(root, dot, std::move(*folder), std::move(*keys), std::move(ctimes)));
 }
 
-Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys)
+Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, std::unique_ptr<CtimeTable> ctimes)
     : root_(root),
       dot_(dot),
       folder_(std::move(folder)),
       keys_(std::move(keys)),
+      ctimes_(std::move(ctimes)),
       write_back_(std::make_unique<WriteBack>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
 
 Tree::~Tree() = default;
@@ -88,7 +93,10 @@ Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) 
 
 Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
 Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
-Result<void> Tree::forget(const InodeKey& key) { return keys_->forget(key); }
+
+Result<void> Tree::forget(const InodeKey& key) {
+  return keys_->forget(key).and_then([&] { return ctimes_->forget(key); });
+}
 
 Result<std::vector<InodeKey>> Tree::keys_from(const InodeKey& first, size_t count) const {
   return keys_->index().keys_from(first, count);
@@ -103,7 +111,7 @@ Result<uint64_t> Tree::count_keys(const InodeKey& first, const InodeKey& limit) 
   const auto tables = keys_->index().list_tables();
   if (!tables) return fail(tables.error());
   uint64_t count = 0;
-  for (const InodeIndex::TableSize& table : *tables) {
+  for (const KeyTable::TableSize& table : *tables) {
     const InodeKey begin = std::max(first, InodeKey{table.limit.term, 1}), end = std::min(limit, table.limit);
     if (begin < end) count += std::min(end.serial - begin.serial, table.records_allocated);
   }

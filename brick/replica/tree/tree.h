@@ -14,6 +14,7 @@
 
 namespace voldfs::replica {
 
+class CtimeTable;
 class KeyMap;
 class WriteBack;
 
@@ -33,6 +34,7 @@ class Tree {
   int root() const { return root_; }
   int dot() const { return dot_; }
   int folder() const { return folder_.get(); }  // .voldfs/replica
+  CtimeTable& ctimes() const { return *ctimes_; }
 
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
@@ -69,12 +71,13 @@ class Tree {
   uint64_t unwritten_bytes() const;
 
  private:
-  Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys);
+  Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, std::unique_ptr<CtimeTable> ctimes);
   Result<InodeKey> take_key();
 
   const int root_, dot_;
   const unique_fd folder_;
   const std::unique_ptr<KeyMap> keys_;
+  const std::unique_ptr<CtimeTable> ctimes_;
   const std::unique_ptr<WriteBack> write_back_;
 
   mutable std::mutex mutex_;  // a leaf

@@ -6,6 +6,7 @@
 #include <span>
 
 #include "brick/base/result.h"
+#include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/item.h"
 
 namespace voldfs::replica {
@@ -25,9 +26,10 @@ class UpdateSink {
   // Waits until the dirty-region logs cover `items`, and until there is room for `data_bytes`. After an error nothing
   // may be changed. Without items it cannot fail, and waits only for a checkpoint or the last round of a heal.
   virtual Result<Ticket> begin(std::span<const Item> items, size_t data_bytes) = 0;
-  // Gives an update its position. The update is `head` followed by `data`. It does not wait.
-  virtual void append(std::span<const Item> items, std::span<const std::byte> head,
-                      std::span<const std::byte> data) = 0;
+  // Gives an update its position. The update is `head` followed by `data`. `ctimes` has each linked inode
+  // whose ctime it may have moved. It does not wait.
+  virtual void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
+                      std::span<const InodeCtime> ctimes) = 0;
   virtual void end(Ticket ticket) = 0;
 
   // Runs `local`, while the secondaries sync the same inode, and waits for all. Outside of any change. If `local`

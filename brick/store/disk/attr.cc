@@ -14,7 +14,7 @@ namespace voldfs::store {
 
 namespace {
 
-// A former secondary has its mtimes from the primary's clock, and its ctimes from its own. If that was a little behind,
+// A former secondary has its mtimes from the primary's clock, and some ctimes from its own. If that was a bit behind,
 // a directory's mtime would pass for one that a user has set ahead (wire::is_set_ahead).
 void hide_clock_skew(struct statx& seen) {
   constexpr int64_t kSkewMax_s = 2;
@@ -30,6 +30,8 @@ Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
     if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
       return fail_errno();
     if (!KeepTimes::correct(s, ended)) continue;
+    const timespec ctime = disk().reported_ctime(fd, name, {s.stx_ctime.tv_sec, s.stx_ctime.tv_nsec});
+    s.stx_ctime.tv_sec = ctime.tv_sec, s.stx_ctime.tv_nsec = static_cast<uint32_t>(ctime.tv_nsec);
     if (S_ISDIR(s.stx_mode) && disk().is_replicated()) hide_clock_skew(s);
     apply_kept_ctime(fd, name, s);
     return wire::to_attr(s);

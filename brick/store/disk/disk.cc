@@ -125,6 +125,7 @@ int Disk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
   return ::sync_file_range(fd, offset, size, flags);
 }
 
+timespec Disk::reported_ctime(int, const char*, const timespec& own) { return own; }
 bool Disk::is_replicated() const { return false; }
 Result<InodeKey> Disk::key_at(int, const char*) { return fail(EOPNOTSUPP); }
 Result<unique_fd> Disk::open_by_key(const InodeKey&, mode_t, int) { return fail(ESTALE); }

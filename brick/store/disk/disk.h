@@ -70,6 +70,9 @@ class Disk {
   virtual int syncfs(int fd);
   virtual int sync_file_range(int fd, off_t offset, off_t size, unsigned flags);
 
+  // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
+  // just returned. They differ where another replica was primary at the last change.
+  virtual timespec reported_ctime(int at, const char* path, const timespec& own);
   // Only a replicated disk has keys.
   virtual bool is_replicated() const;
   // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.

@@ -11,6 +11,7 @@
 #include <tuple>
 
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/xattr.h"
 
 namespace voldfs::store {
@@ -43,6 +44,7 @@ Result<void> save_times(int dir) {
   if (::fstat(dir, &now) != 0) return fail_errno();
   const std::lock_guard lock(saving_mutex(now.st_ino));
   if (::fstat(dir, &now) != 0) return fail_errno();
+  now.st_ctim = disk().reported_ctime(dir, "", now.st_ctim);
   const SavedTimes saved{now.st_ctim.tv_sec, now.st_mtim.tv_sec, static_cast<uint32_t>(now.st_ctim.tv_nsec),
                          static_cast<uint32_t>(now.st_mtim.tv_nsec)};
   const RootScope scope;

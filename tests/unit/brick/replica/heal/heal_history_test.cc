@@ -27,6 +27,12 @@ class RandomHealHistory {
     has_common_position_ = true;
   }
 
+  // A crash can lose the only log of a change that has moved nothing but a ctime.
+  void run_without_crashes(uint64_t steps) {
+    has_crashes_ = false;
+    run(steps);
+  }
+
   void run(uint64_t steps) {
     for (uint64_t step = 0; step < steps && !testing::Test::HasFailure(); ++step) {
       SCOPED_TRACE("step " + std::to_string(step));
@@ -127,7 +133,7 @@ class RandomHealHistory {
     primary_->drop(replica);
     if (&replica == leader_) primary_.reset();
     unsynced_[&replica].begun.reset();
-    switch (below(6)) {
+    switch (has_crashes_ ? below(6) : 0) {
       case 0:
         EXPECT_TRUE(replica.journal().close());
         unsynced_[&replica] = {{}, {term_ + 1, 0}, {}};
@@ -188,6 +194,8 @@ class RandomHealHistory {
     ASSERT_EQ(outcome.error, "");
     EXPECT_TRUE(!outcome.is_full || !has_common_position_ || term_ > kRunsMax / 2);
     ASSERT_EQ(describe_tree(leader_->tree()), describe_tree(target.tree()));
+    if (has_crashes_) return;
+    ASSERT_EQ(describe_ctimes(leader_->tree()), describe_ctimes(target.tree()));
   }
 
   std::mt19937_64 random_;
@@ -196,7 +204,7 @@ class RandomHealHistory {
   JournaledTree* leader_ = nullptr;
   std::unique_ptr<ScriptedPrimary> primary_;
   uint64_t term_ = 0;
-  bool has_common_position_ = false;
+  bool has_common_position_ = false, has_crashes_ = true;
 };
 
 TEST(HealHistory, RandomFailuresOnExt4_EndInEqualTrees) {
@@ -205,6 +213,10 @@ TEST(HealHistory, RandomFailuresOnExt4_EndInEqualTrees) {
 
 TEST(HealHistory, RandomFailuresOnXfs_EndInEqualTrees) {
   RandomHealHistory("xfs", test::begin_with_seed()).run(test::environment("VOLDFS_STEPS", 150));
+}
+
+TEST(HealHistory, RandomAbsencesAndElections_EndInEqualCtimes) {
+  RandomHealHistory("ext4", test::begin_with_seed()).run_without_crashes(test::environment("VOLDFS_STEPS", 80));
 }
 
 TEST(HealHistorySlow, ManyHistories_EndInEqualTrees) {

@@ -52,6 +52,24 @@ TEST_F(Heal, InodesWithoutKeysOnBothSides_TargetBecomesACopy) {
   EXPECT_EQ(read(target.path(".voldfs/state"), 0, 6), "target");
 }
 
+TEST_F(Heal, NamesChangedAndChangedBack_TargetLearnsTheCtimes) {
+  write_files("file", 2, 10);
+  join_and_leave();
+  rename("file0", "moved");
+  rename("moved", "file0");
+  ASSERT_EQ(disk().linkat(source.root(), "file1", source.root(), "link", 0), 0);
+  unlink("link");
+  EXPECT_FALSE(heal_and_compare().is_full);
+}
+
+TEST_F(Heal, TargetKnowsNoCtimes_GetsNone) {
+  write("file", 10);
+  primary->link_features = 0;
+  ASSERT_EQ(primary->heal(target).error, "");
+  expect_equal_trees();
+  EXPECT_FALSE(std::filesystem::exists(target.path(".voldfs/replica/inodes/1.ctime")));
+}
+
 TEST_F(Heal, FullHeal_SendsDataOnceAndKeepsHolesPreallocationAndAtime) {
   write("sparse", 20 * kMiB, 4 * kMiB);
   write("sparse", 4096, uint64_t{1} << 40);

@@ -25,6 +25,7 @@ class HookedLink : public Link {
 
   HookedLink(Link& link, Hook hook) : link_(link), hook_(std::move(hook)) {}
   const Id& peer() const override { return link_.peer(); }
+  uint64_t features() const override { return link_.features(); }
   Result<void> send(uint16_t type, std::initializer_list<std::span<const std::byte>> parts) override {
     const auto message = static_cast<HealMessage>(type);
     if (message != HealMessage::kAlive && hook_ && !hook_(message)) link_.shut_down();
@@ -89,7 +90,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   HealOutcome heal(JournaledTree& target, const HealOptions& options = {.freeze_ms = 60'000},
                    const HookedLink::Hook& hook = {}) {
     target_ = &target;
-    const LinkPair links = make_link_pair().value();
+    const LinkPair links = make_link_pair({}, {}, link_features).value();
     std::jthread healed([&] {
       if (!be_healed(target.tree(), target.journal(), *links.second, options)) links.second->shut_down();
     });
@@ -114,17 +115,18 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     EXPECT_TRUE(self_.journal().is_covered(items) || self_.journal().cover(self_.journal().widen(items)));
     return 0;
   }
-  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override {
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
+              std::span<const InodeCtime> ctimes) override {
     const std::lock_guard lock(mutex_);
     ++position_.index;
-    self_.journal().append(position_, items);
+    self_.journal().append(position_, items, ctimes);
     if (on_change) on_change(self_, items);
     for (auto& [follower, applier] : followers_) {
       std::vector<std::byte> update(head.begin(), head.end());
       update.insert(update.end(), data.begin(), data.end());
       EXPECT_TRUE(follower->journal().cover(items));
-      EXPECT_EQ(errno_of(applier.apply(update)), 0);
-      follower->journal().append(position_, items);
+      EXPECT_EQ(errno_of(applier.apply(update, ctimes)), 0);
+      follower->journal().append(position_, items, ctimes);
       if (on_change) on_change(*follower, items);
     }
   }
@@ -162,6 +164,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   bool await_applied() override { return true; }
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
+  uint64_t link_features = kLinkFeatures;
 
  private:
   JournaledTree& self_;
@@ -221,6 +224,7 @@ class HealFixture : public testing::Test {
     HealOutcome outcome = primary->heal(target, options, hook);
     EXPECT_EQ(outcome.error, "");
     expect_equal_trees();
+    EXPECT_EQ(describe_ctimes(source.tree()), describe_ctimes(target.tree()));
     return outcome;
   }
 

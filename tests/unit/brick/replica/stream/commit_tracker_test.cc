@@ -19,6 +19,7 @@ bool still_waits(const auto& future) {
 class IdleLink final : public Link {
  public:
   const Id& peer() const override { return voter_; }
+  uint64_t features() const override { return kLinkFeatures; }
   Result<void> send(uint16_t, std::initializer_list<std::span<const std::byte>>) override { return {}; }
   Result<Message> receive(int64_t) override { return fail(EAGAIN); }
   void wake() override {}

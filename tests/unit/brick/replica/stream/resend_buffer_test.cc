@@ -3,6 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "brick/replica/stream/limits.h"
+#include "brick/replica/tree/encoding.h"
 #include "brick/replica/stream/record.h"
 
 namespace voldfs::replica {
@@ -64,6 +65,23 @@ TEST_F(ResendBufferTest, Overflow_DropsTheOldest_AndASliceStaysWhole) {
   EXPECT_FALSE(buffer_.read(cursor));
   EXPECT_EQ(buffer_.bytes_after(0), kChunksMax * kChunkBytes);
   EXPECT_EQ(slice.bytes.back(), std::byte{11});
+}
+
+TEST(StreamRecord, Ctimes_AreDecodedOrStripped) {
+  const InodeCtime inode{{1, 2}, {3, 4}};
+  std::vector<std::byte> with, without;
+  for (uint64_t index = 1; index <= 2; ++index) {
+    encoding::put(with, RecordHeader{{1, index}, RecordKind::kUpdate, 5, 4, sizeof inode});
+    encoding::put(without, RecordHeader{{1, index}, RecordKind::kUpdate, 5, 4, 0});
+    for (auto* bytes : {&with, &without}) encoding::put_text(*bytes, "itemsbody");
+    encoding::put(with, inode);
+  }
+  EXPECT_EQ(strip_ctimes(with).value(), without);
+  std::span<const std::byte> rest = with;
+  const RecordView record = take_record(rest).value();
+  EXPECT_EQ(decode_ctimes(record.ctimes).value().at(0).ctime, inode.ctime);
+  EXPECT_FALSE(decode_ctimes(record.ctimes.first(31)));
+  EXPECT_FALSE(decode_ctimes(struct_bytes(InodeCtime{{1, 2}, {3, 1'000'000'000}})));
 }
 
 TEST(StreamRecord, Damaged_IsRefused) {

@@ -40,7 +40,7 @@ struct RecordedPair {
     for (const auto& update : updates) {
       const int op = static_cast<int>(update.bytes[0]);
       applied_ops.insert(op);
-      ASSERT_EQ(errno_of(applier.apply(update.bytes)), 0) << "operation " << op;
+      ASSERT_EQ(errno_of(applier.apply(update.bytes, update.ctimes)), 0) << "operation " << op;
     }
   }
   void expect_equal() {
@@ -60,6 +60,7 @@ struct RecordedPair {
       for (RandomChanges& user : users) running.emplace_back([&] { user.run(calls); });
       running.clear();
       expect_equal();
+      EXPECT_EQ(describe_ctimes(primary.tree()), describe_ctimes(secondary.tree()));
     }
     EXPECT_EQ(applied_ops.size(), 14U) << "every operation but kStore";
   }

@@ -15,6 +15,7 @@
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "tests/lib/private_directory.h"
 
 namespace voldfs::replica {
@@ -89,12 +90,23 @@ inline std::string describe_tree(const Tree& tree) {
   return out.str();
 }
 
+// A line for each path outside of `.voldfs`, with the ctime that the replica would report as primary.
+inline std::string describe_ctimes(const Tree& tree) {
+  std::ostringstream out;
+  walk_test_tree(tree.root(), "", ".", [&](int fd, const InodeStat&, const std::string& path) {
+    const Timestamp ctime = tree.ctimes().translate(tree.key_of(fd).value(), read_ctime(fd).value());
+    out << path << ' ' << ctime.seconds << '.' << ctime.nanoseconds << '\n';
+  });
+  return out.str();
+}
+
 // Keeps what a RecordingDisk hands over, and checks the order of its calls. Read the fields while no change runs.
 class CollectingSink : public UpdateSink {
  public:
   struct Appended {
     std::vector<Item> items;
     std::vector<std::byte> bytes;
+    std::vector<InodeCtime> ctimes;
   };
 
   Result<Ticket> begin(std::span<const Item> items, size_t) override {
@@ -104,8 +116,9 @@ class CollectingSink : public UpdateSink {
     under_way().emplace(items.begin(), items.end());
     return 0;
   }
-  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data) override {
-    Appended update{{items.begin(), items.end()}, {head.begin(), head.end()}};
+  void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
+              std::span<const InodeCtime> ctimes) override {
+    Appended update{{items.begin(), items.end()}, {head.begin(), head.end()}, {ctimes.begin(), ctimes.end()}};
     update.bytes.insert(update.bytes.end(), data.begin(), data.end());
     EXPECT_TRUE(under_way() == update.items);
     EXPECT_LE(update.bytes.size(), kUpdateMax);

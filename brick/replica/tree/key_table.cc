@@ -1,4 +1,4 @@
-#include "brick/replica/tree/inode_index.h"
+#include "brick/replica/tree/key_table.h"
 
 #include <fcntl.h>
 #include <sys/stat.h>
@@ -18,12 +18,14 @@
 namespace voldfs::replica {
 namespace {
 
-constexpr size_t kRecordsInBlock = 4096 / sizeof(IndexRecord);
+constexpr size_t kRecordsInBlock = 4096 / sizeof(KeyTable::Record);
 
-off_t record_offset(uint64_t serial) { return static_cast<off_t>(serial * sizeof(IndexRecord)); }
+bool is_absent_record(const KeyTable::Record& record) { return record == KeyTable::Record{}; }
+
+off_t record_offset(uint64_t serial) { return static_cast<off_t>(serial * sizeof(KeyTable::Record)); }
 
 // A change of credentials costs more than the write. So it is made only to reach the blocks that are kept for root.
-Result<void> write_index_record(int table, uint64_t serial, const IndexRecord& record) {
+Result<void> write_table_record(int table, uint64_t serial, const KeyTable::Record& record) {
   const auto write = [&] {
     return store::Disk::plain().write_all(table, std::as_bytes(std::span(&record, 1)), record_offset(serial));
   };
@@ -32,9 +34,8 @@ Result<void> write_index_record(int table, uint64_t serial, const IndexRecord& r
   return write();
 }
 
-Result<unique_fd> open_index_table(int folder, uint64_t term, bool create) {
+Result<unique_fd> open_table_file(int folder, const std::string& name, bool create) {
   constexpr int kFlags = O_RDWR | O_NOFOLLOW | O_NOATIME | O_CLOEXEC;
-  const std::string name = std::to_string(term);
   if (create) {
     const store::RootScope root;
     return open_result(::openat(folder, name.c_str(), kFlags | O_CREAT, 0600));
@@ -46,15 +47,15 @@ Result<unique_fd> open_index_table(int folder, uint64_t term, bool create) {
 
 // Appends the table's keys from `next` on, until `keys` has `count`.
 Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<InodeKey>& keys) {
-  std::array<IndexRecord, kRecordsInBlock> block{};
+  std::array<KeyTable::Record, kRecordsInBlock> block{};
   while (keys.size() < count) {
     const off_t offset = ::lseek(table, record_offset(next.serial), SEEK_DATA);
     if (offset < 0) return errno == ENXIO ? Result<void>() : fail_errno();
     const ssize_t size = ::pread(table, block.data(), sizeof block, offset);
     if (size < 0) return fail_errno();
-    next.serial = static_cast<uint64_t>(offset) / sizeof(IndexRecord);
-    for (size_t i = 0; i < static_cast<size_t>(size) / sizeof(IndexRecord) && keys.size() < count; ++i)
-      if (block[i].handle.size != 0) keys.push_back({next.term, next.serial + i});
+    next.serial = static_cast<uint64_t>(offset) / sizeof(KeyTable::Record);
+    for (size_t i = 0; i < static_cast<size_t>(size) / sizeof(KeyTable::Record) && keys.size() < count; ++i)
+      if (!is_absent_record(block[i])) keys.push_back({next.term, next.serial + i});
     if (size != sizeof block) break;
     next.serial += block.size();
   }
@@ -63,7 +64,7 @@ Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<In
 
 }  // namespace
 
-Result<InodeIndex::Table> InodeIndex::table_of(const InodeKey& key, bool create) {
+Result<KeyTable::Table> KeyTable::table_of(const InodeKey& key, bool create) {
   if (key.serial > kKeySerialMax) return create ? fail(EOVERFLOW) : Result<Table>();
   const std::lock_guard lock(tables_mutex_);
   const auto known = std::ranges::find_if(tables_, [&](const auto& table) { return table.first == key.term; });
@@ -71,65 +72,64 @@ Result<InodeIndex::Table> InodeIndex::table_of(const InodeKey& key, bool create)
     std::rotate(tables_.begin(), known, known + 1);
     return tables_.front().second;
   }
-  auto fd = open_index_table(folder_.get(), key.term, create);
+  auto fd = open_table_file(folder_.get(), name_of(key.term), create);
   if (!fd) return fd.error().code == ENOENT && !create ? Result<Table>() : fail(fd.error());
   if (tables_.size() == kOpenIndexTablesMax) tables_.pop_back();
   return tables_.emplace(tables_.begin(), key.term, std::make_shared<unique_fd>(std::move(*fd)))->second;
 }
 
-Result<IndexRecord> InodeIndex::get(const InodeKey& key) {
+Result<KeyTable::Record> KeyTable::get(const InodeKey& key) {
   const auto table = table_of(key, false);
   if (!table) return fail(table.error());
-  IndexRecord record;
+  Record record{};
   if (*table && ::pread((*table)->get(), &record, sizeof record, record_offset(key.serial)) < 0) return fail_errno();
   return record;
 }
 
-Result<void> InodeIndex::put(const InodeKey& key, const IndexRecord& record) {
+Result<void> KeyTable::put(const InodeKey& key, const Record& record) {
   const auto table = table_of(key, true);
   if (!table) return fail(table.error());
   const std::lock_guard lock(write_mutex_);
-  return write_index_record((*table)->get(), key.serial, record);
+  return write_table_record((*table)->get(), key.serial, record);
 }
 
-Result<IndexRecord> InodeIndex::erase(const InodeKey& key) {
+Result<KeyTable::Record> KeyTable::erase(const InodeKey& key) {
   const auto table = table_of(key, false);
   if (!table) return fail(table.error());
-  if (!*table) return IndexRecord();
+  if (!*table) return Record();
   const int fd = (*table)->get();
   const off_t block_offset = record_offset(key.serial - key.serial % kRecordsInBlock);
-  std::array<IndexRecord, kRecordsInBlock> block{};
+  std::array<Record, kRecordsInBlock> block{};
   const std::lock_guard lock(write_mutex_);
   const ssize_t size = ::pread(fd, block.data(), sizeof block, block_offset);
   if (size < 0) return fail_errno();
-  const IndexRecord old = std::exchange(block[key.serial % kRecordsInBlock], {});
-  if (old.handle.size == 0) return old;
+  const Record old = std::exchange(block[key.serial % kRecordsInBlock], {});
+  if (is_absent_record(old)) return old;
   // A short block is the last one, which the next key needs again.
-  const bool is_unused =
-      size == sizeof block && std::ranges::all_of(block, [](const IndexRecord& each) { return each.handle.size == 0; });
+  const bool is_unused = size == sizeof block && std::ranges::all_of(block, is_absent_record);
   if (is_unused && ::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, block_offset, sizeof block) == 0)
     return old;
-  return write_index_record(fd, key.serial, {}).map([&] { return old; });
+  return write_table_record(fd, key.serial, {}).map([&] { return old; });
 }
 
-Result<std::vector<InodeIndex::TableSize>> InodeIndex::list_tables() const {
+Result<std::vector<KeyTable::TableSize>> KeyTable::list_tables() const {
   const auto names = names_in(folder_.get());
   if (!names) return fail(names.error());
   std::vector<TableSize> tables;
   for (const std::string& name : *names) {
     uint64_t term = 0;
     std::from_chars(name.data(), name.data() + name.size(), term);
-    if (name != std::to_string(term)) continue;
+    if (name != name_of(term)) continue;
     struct stat stat {};
     if (::fstatat(folder_.get(), name.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
-    tables.push_back({{term, std::max<uint64_t>(1, stat.st_size / sizeof(IndexRecord))},
-                      stat.st_blocks * S_BLKSIZE / sizeof(IndexRecord)});
+    tables.push_back(
+        {{term, std::max<uint64_t>(1, stat.st_size / sizeof(Record))}, stat.st_blocks * S_BLKSIZE / sizeof(Record)});
   }
   std::ranges::sort(tables, {}, &TableSize::limit);
   return tables;
 }
 
-Result<std::vector<InodeKey>> InodeIndex::keys_from(const InodeKey& first, size_t count) {
+Result<std::vector<InodeKey>> KeyTable::keys_from(const InodeKey& first, size_t count) {
   const auto sizes = list_tables();
   if (!sizes) return fail(sizes.error());
   std::vector<InodeKey> keys;
@@ -141,6 +141,10 @@ Result<std::vector<InodeKey>> InodeIndex::keys_from(const InodeKey& first, size_
     if (const auto read = collect_keys((*table)->get(), next, count, keys); !read) return fail(read.error());
   }
   return keys;
+}
+
+Result<unique_fd> open_tables_folder(int folder) {
+  return open_result(::openat(folder, kTablesFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
 }
 
 }  // namespace voldfs::replica
