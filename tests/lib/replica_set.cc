@@ -23,7 +23,7 @@ template <class Condition>
 bool poll_replicas(const Condition& condition) {
   const auto check = [&condition] {
     if (condition()) return true;
-    std::this_thread::sleep_for(kStatusPoll);
+    std::this_thread::sleep_for(kStatusPoll * time_scale());
     return false;
   };
   return eventually(check, kSettleTimeMax);
