@@ -229,6 +229,21 @@ TEST_F(ReplicaRolesFault, Verification_RepairsTheOddCopy_AlsoThatOfThePrimary) {
   expect_equal_replicas();
 }
 
+TEST_F(ReplicaRolesFault, Verification_RepairsThePrimary_TheFileGetsANewCtime) {
+  found(Replicas::kThree);
+  const auto ctime = [&] {
+    const auto fresh = cluster_->mount();
+    const wire::Attr attr = fresh->lookup(fresh->root(), "first", kRoot).value().attr;
+    return std::pair(attr.ctime, attr.ctime_ns);
+  };
+  const size_t odd = set().primary();
+  corrupt(odd);
+  const auto before = ctime();
+  ASSERT_EQ(verify().size(), 1);
+  ASSERT_TRUE(eventually([&] { return on_disk(odd, "first") == "first"; }));
+  EXPECT_GT(ctime(), before);
+}
+
 TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {
   found(Replicas::kTwo);
   corrupt(0);

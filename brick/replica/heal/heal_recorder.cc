@@ -32,10 +32,13 @@ Result<void> HealRecorder::will_need(const Item& item) {
   return will_change(item);
 }
 
+void HealRecorder::will_change_ctime(const InodeKey& inode) {
+  journal_.changes().append(Region::of({Item::Kind::kAttributes, inode}));
+}
+
 void HealRecorder::will_need_ctime(const InodeKey& inode) {
-  const Region attributes = Region::of({Item::Kind::kAttributes, inode});
-  needed_.add(attributes);
-  journal_.changes().append(attributes);
+  needed_.add(Region::of({Item::Kind::kAttributes, inode}));
+  will_change_ctime(inode);
 }
 
 }  // namespace voldfs::replica

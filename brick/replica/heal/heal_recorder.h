@@ -20,7 +20,8 @@ class HealRecorder {
   Result<void> will_change(const Item& item);
   // Call before a change that leaves the item unlike the primary's. It is added to needed().
   Result<void> will_need(const Item& item);
-  // Call before an inode that stays gains or loses a name, which moves its ctime. It waits for no sync.
+  // The same two for a ctime, which is not worth a sync. It moves when the inode gains or loses a name.
+  void will_change_ctime(const InodeKey& inode);
   void will_need_ctime(const InodeKey& inode);
   // What the primary has yet to describe, although its own list may not have it.
   WorkList& needed() { return needed_; }

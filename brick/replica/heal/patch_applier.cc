@@ -94,7 +94,7 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   if (!patched) return patched;
   return change_or_postpone({Item::Kind::kAttributes, patch.key}, [&] {
     const auto written = patch_attributes(patch, *inode, file.has_changed());
-    return written && patch.ctime ? tree_.ctimes().note(inode->fd.get(), {patch.key, *patch.ctime}) : written;
+    return written && patch.ctime ? patch_ctime(inode->fd.get(), {patch.key, *patch.ctime}) : written;
   });
 }
 
@@ -151,6 +151,14 @@ Result<void> PatchApplier::patch_attributes(const Patch& patch, const LinkedInod
     if (auto logged = recorder_.will_change({Item::Kind::kAttributes, patch.key}); !logged) return logged;
   }
   return write_state(inode.fd.get(), patch.state);
+}
+
+Result<void> PatchApplier::patch_ctime(int fd, const InodeCtime& wanted) {
+  const auto own = read_ctime(fd);
+  if (!own) return fail(own.error());
+  if (tree_.ctimes().translate(wanted.key, *own) == wanted.ctime) return {};
+  recorder_.will_change_ctime(wanted.key);
+  return tree_.ctimes().note(fd, wanted);
 }
 
 // Removals later in the round may make room, or lower a link count. The second try may use the reserve, and is final.

@@ -34,6 +34,7 @@ class PatchApplier {
   Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
   Result<void> patch_directory(const Patch& patch, int dir);
   Result<void> patch_attributes(const Patch& patch, const LinkedInode& inode, bool is_logged);
+  Result<void> patch_ctime(int fd, const InodeCtime& wanted);
   Result<void> change_or_postpone(const Item& item, const SecondaryReserve::Change& change);
 
   Tree& tree_;

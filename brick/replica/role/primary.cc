@@ -16,6 +16,8 @@ Primary::Primary(Context& context, const View& elected)
       disk_(context.copy.tree(), term_.sequencer),
       membership_(term_),
       verifier_(term_, membership_, [this](const Id& successor, std::span<const Item> suspects) {
+        // Mounts and backups have read the wrong copy, and go by the ctime.
+        for (const Item& suspect : suspects) disk_.redate_at_secondaries(suspect.inode);
         request_retirement({"its copy differs", successor});
         context_.copy.journal().invalidate(Condition::kInexact, suspects);
       }) {}

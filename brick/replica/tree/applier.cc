@@ -95,6 +95,15 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Po
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
 }
 
+// An inode without a post-image, such as the one that a rename moves, need not be known here.
+Result<void> note_ctimes(Tree& tree, DescriptorCache& descriptors, std::span<const InodeCtime> ctimes) {
+  for (const InodeCtime& inode : ctimes) {
+    auto noted = descriptors.get(inode.key).and_then([&](int fd) { return tree.ctimes().note(fd, inode); });
+    if (!noted && noted.error().code != ESTALE) return noted;
+  }
+  return {};
+}
+
 Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& update,
                                  const SecondaryReserve::Change& call) {
   using enum TreeUpdate::Op;
@@ -139,16 +148,12 @@ Result<void> Applier::apply(std::span<const std::byte> update, std::span<const I
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
   auto repeated = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
-  if (!repeated || decoded->op == kStore) return repeated;
+  if (!repeated) return repeated;
+  if (decoded->op == kStore) return note_ctimes(tree_, *descriptors_, ctimes);
   const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
   for (const PostImage& image : decoded->inodes)
     if (auto applied = apply_post_image(tree_, *descriptors_, image, with_atime); !applied) return applied;
-  for (const InodeCtime& inode : ctimes) {
-    auto noted = descriptors_->get(inode.key).and_then([&](int fd) { return tree_.ctimes().note(fd, inode); });
-    // A rename is applied by names, so it succeeds also if the moved inode's key is unknown here.
-    if (!noted && noted.error().code != ESTALE) return noted;
-  }
-  return {};
+  return note_ctimes(tree_, *descriptors_, ctimes);
 }
 
 Result<void> sync_inode(Tree& tree, InodeKey inode, SyncScope scope) {

@@ -199,6 +199,12 @@ void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::spa
   recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes}, {});
 }
 
+void RecordingDisk::redate_at_secondaries(const InodeKey& inode) {
+  RecordedChange recorded(*recorder_, {});
+  if (!recorded.begin(inode)) std::abort();  // as above
+  recorded.append({.op = TreeUpdate::Op::kStore, .inodes = {{inode}}}, std::array{InodeCtime{inode, time_of_day()}});
+}
+
 int RecordingDisk::fsync(int fd) {
   return sync_everywhere(*recorder_, fd, SyncScope::kInode, [&] { return Disk::fsync(fd); });
 }

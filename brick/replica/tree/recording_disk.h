@@ -52,6 +52,9 @@ class RecordingDisk final : public store::Disk {
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;
 
+  // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
+  void redate_at_secondaries(const InodeKey& inode);
+
  private:
   const std::unique_ptr<Recorder> recorder_;
 };

@@ -62,6 +62,19 @@ TEST_F(Heal, NamesChangedAndChangedBack_TargetLearnsTheCtimes) {
   EXPECT_FALSE(heal_and_compare().is_full);
 }
 
+TEST_F(Heal, OnlyACtimeIsHealed_TargetPassesItOn) {
+  JournaledTree third;
+  write("file", 10);
+  join(third);
+  join_and_leave();
+  primary->drop(third);
+  ASSERT_EQ(disk().fchmod(open("file").get(), stat_of(source.path("file")).st_mode), 0);
+  heal_and_compare();
+  elect(target);
+  ASSERT_EQ(primary->heal(third).error, "");
+  EXPECT_EQ(describe_ctimes(source.tree()), describe_ctimes(third.tree()));
+}
+
 TEST_F(Heal, TargetKnowsNoCtimes_GetsNone) {
   write("file", 10);
   primary->link_features = 0;

@@ -8,6 +8,7 @@
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/write_back.h"
 #include "brick/store/disk/xattr.h"
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
 
 namespace voldfs::replica {
@@ -39,6 +40,15 @@ TEST_F(TreeKeysTest, LostRecord_IsRestoredWhenTheInodeIsMet) {
   reopen();
   EXPECT_EQ(errno_of(tree().open_inode(key, O_RDONLY)), ESTALE);
   EXPECT_EQ(tree().key_at(root(), "file").value(), key);
+  EXPECT_TRUE(tree().open_inode(key, O_RDONLY));
+}
+
+using TreeKeysSlow = TreeKeysTest;
+
+TEST_F(TreeKeysSlow, KernelLacksMemory_InodeDoesNotPassForRemoved) {
+  const InodeKey key = tree().ensure_key(make("file").get()).value();
+  test::with_failing_call({SYS_open_by_handle_at, ENOMEM},
+                          [&] { EXPECT_EQ(errno_of(tree().open_inode(key, O_RDONLY)), ENOMEM); });
   EXPECT_TRUE(tree().open_inode(key, O_RDONLY));
 }
 
