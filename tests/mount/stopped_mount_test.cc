@@ -7,12 +7,14 @@
 #include <unistd.h>
 
 #include <chrono>
+#include <filesystem>
 #include <functional>
 #include <future>
 #include <string>
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
+#include "tests/lib/programs.h"
 #include "tests/mount/two_mounts.h"
 
 // A call that begins when another mount's change has returned, and waits for a mount that was stopped before it. When
@@ -38,8 +40,17 @@ class WaitingCallFault : public testing::Test {
     }));
   }
 
+  // A worker that is stopped right after its reply takes that for late, and invalidates what it has told.
+  bool is_mount_idle() {
+    const std::string threads = "/proc/" + std::to_string(volume_.client(0).pid()) + "/task";
+    for (const auto& thread : std::filesystem::directory_iterator(threads))
+      if (read_text(thread.path() / "stat").find(") R ") != std::string::npos) return false;
+    return true;
+  }
+
   template <class Call>
   auto call_behind(const std::function<void()>& change, const Call& call) {
+    EXPECT_TRUE(wait_until(20'000, [this] { return is_mount_idle(); }));
     EXPECT_EQ(::kill(volume_.client(0).pid(), SIGSTOP), 0);
     siginfo_t stopped{};
     EXPECT_EQ(::waitid(P_PID, static_cast<id_t>(volume_.client(0).pid()), &stopped, WSTOPPED), 0);
