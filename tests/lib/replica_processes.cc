@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 #include <signal.h>
 
+#include <atomic>
 #include <cstdio>
 #include <cstdlib>
 #include <span>
@@ -31,6 +32,14 @@ Result<nlohmann::json> ask_replica_process(const Id& volume, const ReplicaEntry&
   return nlohmann::json::parse(text, text + answer->size());
 }
 
+// With VOLDFS_TEST_OLD_BRICK, every second start is of that program.
+std::string next_replica_program() {
+  static std::atomic<unsigned> starts = 0;
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): tests change the environment only before they start threads
+  const char* const old = std::getenv("VOLDFS_TEST_OLD_BRICK");
+  return old != nullptr && starts++ % 2 == 1 ? std::filesystem::absolute(old).string() : "voldbrick";
+}
+
 }  // namespace
 
 ReplicaProcesses::ReplicaProcesses(const dht::BrickEntry& brick, Replicas replicas, Spawner& spawner, Options options)
@@ -48,7 +57,7 @@ void ReplicaProcesses::launch(size_t index, bool is_first) {
   const std::string log = entry.path + ".log";
   const std::string network = options_.hosts != nullptr ? options_.hosts->namespace_file(index) : "";
   spawner_.run([&] {
-    processes_.at(index) = std::make_unique<Process>("voldbrick", flags, log, options_.descriptors, network);
+    processes_.at(index) = std::make_unique<Process>(next_replica_program(), flags, log, options_.descriptors, network);
   });
   if (wait_until(kReplicaWaitMs, [&] { return !is_running(index) || !status(index).empty(); }) && is_running(index))
     return;
