@@ -21,6 +21,7 @@
 #include "tests/lib/mount.h"
 #include "tests/lib/seed.h"
 #include "tests/mount/content_stress.h"
+#include "tests/mount/shrunk.h"
 
 // Applications work through two mounts until their files have moved VOLDFS_ROUNDS times. No voldmgmt runs.
 namespace voldfs::test {
@@ -144,7 +145,7 @@ TEST_F(Rebalancing, RecordLock_Contended_HasOneHolder) {
 
 TEST_F(Rebalancing, Listings_BesideChanges_ShowEachUntouchedNameOnce) {
   std::multiset<std::string> kept;
-  for (int i = 0; i < 150; ++i) ASSERT_EQ(write_file(path(0, *kept.insert(fmt::format("kept{}", i))), 1), 0);
+  for (int i = 0; i < shrunk(150); ++i) ASSERT_EQ(write_file(path(0, *kept.insert(fmt::format("kept{}", i))), 1), 0);
   work(2, [&](size_t worker, uint64_t number) {
     const std::filesystem::path passing = path(worker, fmt::format("passing{}.{}", worker, number));
     ASSERT_EQ(write_file(passing, 1), 0);

@@ -16,6 +16,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/seed.h"
+#include "tests/lib/time_scale.h"
 #include "tests/mount/content_stress.h"
 #include "tests/mount/tree_stress.h"
 
@@ -192,7 +193,7 @@ class StressFault : public Stress {
   static constexpr uint64_t kOperationsOfAFault = 20;
 
   StressFault() : Stress({"--lease_ms=" + std::to_string(kLeaseMs)}) {
-    time_ = std::max<std::chrono::milliseconds>(time_, std::chrono::milliseconds(2 * kLeaseMs));
+    time_ = std::max<std::chrono::milliseconds>(time_, std::chrono::milliseconds(2 * kLeaseMs) * time_scale());
   }
 
   // Nobody keeps a file that a mount passes through for writing, so that there is nothing to take back.
