@@ -191,7 +191,7 @@ class BrickClient {
   // death.
   void leave_unfinished();
 
-  // As ClientOptions has it, from now on; requests that wait already heed it within kInterruptMs.
+  // As ClientOptions has it, from now on; requests that wait already heed it at their next look (limits.h).
   void set_on_brick_down(OnBrickDown how, uint32_t down_timeout_ms);
 
   uint64_t round_trips() const;  // since the start, for metrics and tests

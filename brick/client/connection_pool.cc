@@ -46,6 +46,13 @@ Slot* ConnectionPool::acquire() {
   return take(idle_.empty() ? wire::kSlotsMax - 1 : connections_max_);
 }
 
+bool ConnectionPool::wait_if_exhausted(uint32_t timeout_ms) {
+  std::unique_lock lock(mutex_);
+  if (!idle_.empty() || made_ < slots_.size()) return false;
+  released_.wait_for(lock, std::chrono::milliseconds(timeout_ms), [this] { return !idle_.empty(); });
+  return true;
+}
+
 void ConnectionPool::release(Slot* slot) {
   slot->last_used_ms = boottime_ms();
   if (slot == reserved()) return;

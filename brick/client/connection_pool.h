@@ -34,6 +34,8 @@ class ConnectionPool {
   // while they want one at another, so a hard bound could make two wait for each other for ever. Null: all
   // wire::kSlotsMax are busy; ask again.
   Slot* acquire();
+  // If all wire::kSlotsMax are busy, waits at most so long for a release, and returns true.
+  bool wait_if_exhausted(uint32_t timeout_ms);
   void release(Slot* slot);
   // Releases a slot for which the brick lets in no connection, as it has too many: callers get all other idle slots
   // first.

@@ -173,7 +173,7 @@ void Control::go_down(Error error) {
     if (down_since_ms_ == 0) down_since_ms_ = is_replicated ? missed_since_ms_ : boottime_ms();
     why_down_ = error;
   }
-  changed_.notify_all();
+  if (is_news) changed_.notify_all();
   if (was_up)
     spdlog::warn("brick_down brick={} ordinal={} error={}", address_.brick.hex(), address_.ordinal, error.code);
   if (is_news && (error.code == EACCES || error.code == wire::kAddressRefused || error.code == wire::kTlsRequired)) {

@@ -1,4 +1,5 @@
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstring>
 #include <thread>
@@ -57,6 +58,22 @@ struct PendingCall::State {
 };
 
 namespace {
+
+// Counts a call of this process while it waits for a brick or a slot. Any thread.
+class Waiter {
+ public:
+  Waiter() { ++count; }
+  ~Waiter() { --count; }
+  Waiter(const Waiter&) = delete;
+  Waiter& operator=(const Waiter&) = delete;
+
+  // Until the call looks at its caller again. What it waits for wakes it earlier.
+  uint32_t timeout_ms() const { return timeout_ms_; }
+
+ private:
+  inline static std::atomic<uint32_t> count = 0;
+  const uint32_t timeout_ms_ = std::max(kInterruptMs, count * kLookSpacingMs);
+};
 
 // Whether nobody needs the answer but who is being killed, also while the brick is there: it changes nothing. A write
 // does, and could come behind one that somebody else makes after the kill.
@@ -271,6 +288,7 @@ Result<void> PendingCall::State::await_better_times() {
   if (standing) {
     // The brick is there, or not yet known to be down. The first time it is tried again at once.
     down_since_ms = 0;
+    if (const Waiter waiter; slot == nullptr && brick.pool.wait_if_exhausted(waiter.timeout_ms())) return {};
     const uint32_t pause = std::exchange(pause_ms, std::clamp(pause_ms * 2, kPollFirstMs, kPollLastMs));
     if (pause != 0) std::this_thread::sleep_for(std::chrono::milliseconds(pause));
     return {};
@@ -293,7 +311,8 @@ Result<void> PendingCall::State::await_better_times() {
     if (auto entered = brick.enter_wait(); !entered) return entered;
     waits = true;
   }
-  brick.control.wait(kInterruptMs);
+  const Waiter waiter;
+  brick.control.wait(waiter.timeout_ms());
   return {};
 }
 
