@@ -69,6 +69,11 @@ class Grants {
   // All of the brick's grants are void: it has restarted, or may have sent recalls that did not arrive.
   void dropped(uint16_t brick);
 
+  // A brick's write verifier has changed. Its files may have their old data back, under their new size and times.
+  void note_data_loss() { ++data_epoch_; }
+  // Equal attributes prove equal data only within one epoch. Losses are rare, so all bricks share it.
+  uint64_t data_epoch() const { return data_epoch_; }
+
   // Lives while a reply is handed to the kernel.
   class Delivery {
    public:
@@ -78,6 +83,7 @@ class Grants {
     double seconds(const Id& object, std::span<const Grant> grants) const;
     // Whether the kernel may cache names at all: every brick that has been reached recalls them one by one.
     bool recalls_names() const { return grants_.bricks_without_names_ == 0; }
+    uint64_t data_epoch() const { return grants_.data_epoch(); }
 
    private:
     const Grants& grants_;
@@ -111,6 +117,7 @@ class Grants {
   const Brick* find(uint16_t brick) const;  // REQUIRES: mutex_
   Brick& brick(uint16_t ordinal);           // REQUIRES: mutex_, alone
 
+  std::atomic<uint64_t> data_epoch_ = 0;
   mutable std::shared_mutex mutex_;
   std::array<std::unique_ptr<Brick>, wire::kOrdinalMax + 1> bricks_;  // guarded by mutex_
   size_t bricks_without_names_ = 0;                                   // guarded by mutex_

@@ -72,8 +72,12 @@ Result<void> Rpc::prepare(SubvolumeId ordinal, wire::Request& request) {
 void Rpc::note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller) {
   if (reply.header.magic != wire::kReplyMagic) return;  // nobody has answered
   topology_.note_unclean(ordinal, reply.header.flags & wire::kReplyFlagUnclean);
-  if (const uint64_t verifier = reply.header.verifier; verifier != 0 && verifier != last_verifier(ordinal))
+  const uint64_t verifier = reply.header.verifier, before = last_verifier(ordinal);
+  if (verifier != 0 && verifier != before) {
+    // In this order, so that no other reply with the new verifier passes in the old epoch.
+    if (before != 0) coherence_.grants().note_data_loss();
     verifiers_.at(ordinal) = verifier;
+  }
   if (topology_.has_gone_bricks()) leave_out_gone(topology_, reply);
   coherence_.replied(reply, caller.pid);
 }

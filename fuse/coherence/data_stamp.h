@@ -8,7 +8,7 @@
 namespace voldfs::fuse {
 
 // What a file looked like when its pages in the kernel's cache were last known to be its content. A change of size,
-// mtime or ctime since then means that they may not be.
+// mtime, ctime or epoch since then means that they may not be.
 struct DataStamp {
   uint64_t size = 0;
   int64_t mtime = 0, ctime = 0;
@@ -16,11 +16,12 @@ struct DataStamp {
   bool known = false;
   bool old_enough = false;  // so that a further change would show in its times
   dht::Grant grant;         // while it holds, nobody else has changed the file
+  uint64_t data_epoch = 0;  // dht::Grants
 
-  static DataStamp of(const wire::Attr& attr, const dht::Grant& grant) {
+  static DataStamp of(const wire::Attr& attr, const dht::Grant& grant, uint64_t data_epoch) {
     DataStamp stamp{attr.size,     attr.mtime,    attr.ctime,
                     attr.mtime_ns, attr.ctime_ns, attr.mode != 0 && !(attr.flags & wire::kAttrPinned),
-                    false,         grant};
+                    false,         grant,         data_epoch};
     timespec now{};
     ::clock_gettime(CLOCK_REALTIME, &now);
     stamp.old_enough = attr.ctime + kAgeMinS < now.tv_sec;
@@ -28,7 +29,7 @@ struct DataStamp {
   }
   bool is_as(const DataStamp& other) const {
     return known && other.known && size == other.size && mtime == other.mtime && mtime_ns == other.mtime_ns &&
-           ctime == other.ctime && ctime_ns == other.ctime_ns;
+           ctime == other.ctime && ctime_ns == other.ctime_ns && data_epoch == other.data_epoch;
   }
 
  private:
@@ -52,7 +53,7 @@ class SmallStamp {
 
  private:
   static constexpr uint64_t kOldEnough = 1;
-  uint64_t look_ = 0;  // a hash of size and times, but for its last bit; 0: not known
+  uint64_t look_ = 0;  // a hash of size, times and epoch, but for its last bit; 0: not known
   dht::Grant grant_;
 };
 

@@ -17,8 +17,9 @@ namespace {
 
 constexpr int64_t kFromStart = 0;
 
-DataStamp stamp_of(const dht::Entry& file) {
-  return DataStamp::of(file.attr, file.attr_grants.empty() ? dht::Grant{} : file.attr_grants.front());
+DataStamp stamp_of(const dht::Grants& grants, const dht::Entry& file) {
+  return DataStamp::of(file.attr, file.attr_grants.empty() ? dht::Grant{} : file.attr_grants.front(),
+                       grants.data_epoch());
 }
 
 }  // namespace
@@ -59,10 +60,11 @@ Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Ent
                                        now.attr_grants, may_wait, asked_ms);
   if (step == kOtherTime) now.attr_grants.clear();
   if (step == kNothing || step == kOtherTime) return {};
+  const DataStamp stamp = stamp_of(volume_.grants(), now);
   if (!link_.invalidate(*now.node, kFromStart)) return fail(EIO);
   if (step == kDropAndExtend)
     if (const auto extended = extend(file, now.attr.size, caller); !extended) return extended;
-  pages->note_dropped(stamp_of(now));
+  pages->note_dropped(stamp);
   return {};
 }
 
@@ -111,7 +113,7 @@ void KernelCaches::verify(const dht::OpenFilePtr& file, KernelPages& pages) {
   dht::Caller quick;
   quick.only_if_up = true;
   const auto found = volume_.getattr(file->node(), file, quick);
-  const DataStamp now = found ? stamp_of(*found) : DataStamp{};
+  const DataStamp now = found ? stamp_of(volume_.grants(), *found) : DataStamp{};
   // After an error the next read asks first, and fails unless it can drop the pages.
   if (pages.are_current(now) || link_.invalidate(*file->node(), kFromStart)) pages.note_verified(now);
 }

@@ -90,12 +90,12 @@ std::shared_ptr<KernelPages> KernelInode::pages() const {
   return content_ ? content_->pages : nullptr;
 }
 
-bool KernelInode::make_pages(const wire::Attr& as_opened, const dht::Grant& grant) {
+bool KernelInode::make_pages(const wire::Attr& as_opened, const DataStamp& stamp) {
   const std::lock_guard lock(content_mutex_);
   if (!content_) content_ = std::make_unique<Content>();
   if (content_->pages) return false;
   content_->pages =
-      std::make_shared<KernelPages>(as_opened, grant, data_stamp_.is_known() ? dht::Grant{} : data_stamp_.grant());
+      std::make_shared<KernelPages>(as_opened, stamp, data_stamp_.is_known() ? dht::Grant{} : data_stamp_.grant());
   has_pages_.store(true, std::memory_order_release);
   return true;
 }

@@ -56,7 +56,7 @@ class KernelInode final : public dht::Node {
 
   // Not null while the file is open through the daemon, rather than passed through.
   std::shared_ptr<KernelPages> pages() const;
-  bool make_pages(const wire::Attr& as_opened, const dht::Grant& grant);  // false: they exist
+  bool make_pages(const wire::Attr& as_opened, const DataStamp& stamp);  // false: they exist
   // What the file looked like when it was last opened.
   SmallStamp exchange_data_stamp(const SmallStamp& stamp);
   // The file has changed, so its next open cannot trust the stamp.

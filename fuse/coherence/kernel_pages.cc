@@ -9,13 +9,13 @@ namespace {
 // A file is on one brick. No grant: what is told may not be kept.
 DataStamp stamp_of(const dht::Grants::Delivery& delivery, const Id& file, const wire::Attr& attr,
                    std::span<const dht::Grant> grants) {
-  return DataStamp::of(attr, delivery.seconds(file, grants) > 0 ? grants.front() : dht::Grant{});
+  return DataStamp::of(attr, delivery.seconds(file, grants) > 0 ? grants.front() : dht::Grant{}, delivery.data_epoch());
 }
 
 }  // namespace
 
-KernelPages::KernelPages(const wire::Attr& as_opened, const dht::Grant& grant, const dht::Grant& verified)
-    : size_(as_opened, grant), dropped_(DataStamp::of(as_opened, grant)) {
+KernelPages::KernelPages(const wire::Attr& as_opened, const DataStamp& stamp, const dht::Grant& verified)
+    : size_(as_opened, stamp.grant), dropped_(stamp) {
   verified_.grant = verified;
 }
 

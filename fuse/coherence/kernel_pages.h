@@ -32,9 +32,9 @@ namespace voldfs::fuse {
 //     since they were read.
 class KernelPages {
  public:
-  // `as_opened`, `grant`: the file at an open while nobody else has it open. That open drops the older pages, except
+  // `as_opened`, `stamp`: the file at an open while nobody else has it open. That open drops the older pages, except
   // those known to be still the file's content: by the grant `verified` while it holds, or by note_verified().
-  KernelPages(const wire::Attr& as_opened, const dht::Grant& grant, const dht::Grant& verified = {});
+  KernelPages(const wire::Attr& as_opened, const DataStamp& stamp, const dht::Grant& verified = {});
   // Whether the pages from before the first open have surely gone, or need not. The kernel drops them behind the
   // answer.
   bool is_first_open_done() const;

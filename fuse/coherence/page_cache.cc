@@ -21,8 +21,8 @@ bool is_as_last_opened(const dht::Grants& grants, KernelInode& inode, const Smal
 
 bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
   KernelInode& inode = inode_of(*file.node());
-  const auto now = DataStamp::of(file.attr_at_open(), file.grant_at_open());
-  const bool was_closed = inode.make_pages(file.attr_at_open(), file.grant_at_open());
+  const auto now = DataStamp::of(file.attr_at_open(), file.grant_at_open(), grants.data_epoch());
+  const bool was_closed = inode.make_pages(file.attr_at_open(), now);
   const auto pages = inode.pages();
   const bool is_current =
       (was_closed || pages->is_first_open_done()) && is_as_last_opened(grants, inode, SmallStamp(now));

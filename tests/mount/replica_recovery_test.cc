@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include <atomic>
+#include <ctime>
 #include <filesystem>
 #include <future>
 #include <optional>
@@ -85,6 +86,29 @@ TEST_F(ReplicaRecoveryFault, Site_LosesPower_SyncedDataIsKeptAndALossIsReported)
   EXPECT_TRUE(error == EIO || (error == 0 && read_text(fresh / "unsynced") == "recent")) << error;
   const nlohmann::json peer = set().peer_status(set().secondary());
   EXPECT_EQ(peer.at("heal").at("full"), false) << peer;
+}
+
+// ext4 journals the times of an overwrite long before it writes the data.
+TEST_F(ReplicaRecoveryFault, Site_LosesAnOverwriteButKeepsItsTimes_AReaderDropsItsPages) {
+  start(Replicas::kThree);
+  const std::filesystem::path reader = site_->volume().mount();
+  for (const char* name : {"closed", "open"}) ASSERT_EQ(write_synced(name, "old"), 0);
+  for (const char* name : {"closed", "open"}) ASSERT_EQ(::pwrite(open(name).get(), "new", 3, 0), 3);
+  ASSERT_EQ(write_synced("commits-the-journal", "x"), 0);
+  ASSERT_TRUE(eventually([written = ::time(nullptr)] { return ::time(nullptr) > written + 2; }));  // times are trusted
+  const unique_fd held(::open((reader / "open").c_str(), O_RDONLY | O_CLOEXEC));
+  const auto read_held = [&held] {
+    std::string text(3, ' ');
+    EXPECT_EQ(::pread(held.get(), text.data(), text.size(), 0), 3) << errno;
+    return text;
+  };
+  ASSERT_EQ(read_held(), "new");
+  ASSERT_EQ(read_text(reader / "closed"), "new");
+  cut_all_power();
+  site_->restore();
+
+  EXPECT_EQ(read_held(), read_text(set().path(0) / "open"));
+  EXPECT_EQ(read_text(reader / "closed"), read_text(set().path(0) / "closed"));
 }
 
 TEST_F(ReplicaRecoveryFault, PrimarysDiskFails_AReadOfMetadataComesFirst_AndGetsNoError) {

@@ -37,6 +37,7 @@ class KernelPagesTest : public testing::Test {
     grants_.ask(kBrick).note(reply);
     return {dht::grant_of(reply)};
   }
+  DataStamp stamp(const wire::Attr& attr) { return DataStamp::of(attr, grant().front(), grants_.data_epoch()); }
   void change_by_another() {
     ++sequence_;
     recall();
@@ -49,7 +50,7 @@ class KernelPagesTest : public testing::Test {
     const dht::Grants::Delivery delivery(grants_);
     const auto step = pages_.before_read(delivery, kFile, told_, grants, true);
     if (step == kDropAndExtend) pages_.size().note_extended(told_.size);
-    if (step == kDrop || step == kDropAndExtend) pages_.note_dropped(DataStamp::of(told_, grants.front()));
+    if (step == kDrop || step == kDropAndExtend) pages_.note_dropped(stamp(told_));
     pages_.tell(delivery, kFile, true, told_, step == kOtherTime ? std::span<const dht::Grant>() : grants);
     return step;
   }
@@ -62,7 +63,7 @@ class KernelPagesTest : public testing::Test {
   uint64_t sequence_ = 1;
   dht::Grants grants_;
   wire::Attr attr_ = young_file(), told_{};
-  KernelPages pages_{attr_, grant().front()};
+  KernelPages pages_{attr_, stamp(attr_)};
 };
 
 TEST_F(KernelPagesTest, Read_NobodyElseHasChangedTheFile_DropsNothing) {
@@ -86,6 +87,20 @@ TEST_F(KernelPagesTest, Read_OvertakesTheRecallOfAChange_TheNextDrops) {
   EXPECT_EQ(read(), kNothing);
   recall();
   EXPECT_EQ(read(), kDropAndExtend);
+}
+
+TEST_F(KernelPagesTest, Read_OldFileAfterARestartOfItsBrick_DropsOnlyIfDataWasLost) {
+  attr_.ctime -= 60;
+  EXPECT_EQ(read(), kNothing);
+  grants_.dropped(kBrick);
+  EXPECT_EQ(read(), kNothing);
+
+  const SmallStamp closed(stamp(attr_));
+  grants_.dropped(kBrick);
+  grants_.note_data_loss();
+  EXPECT_FALSE(closed.is_as(SmallStamp(stamp(attr_))));
+  EXPECT_EQ(read(), kDropAndExtend);
+  EXPECT_EQ(read(), kNothing);
 }
 
 TEST_F(KernelPagesTest, Read_Pinned_DropsEachTime) {
@@ -157,7 +172,7 @@ TEST_F(KernelPagesTest, Read_OtherPermissions_IsToldAnotherTime_AndALaterOneDrop
 }
 
 TEST_F(KernelPagesTest, Stat_OvertakesTheRecallOfAChange_PagesFromBeforeItAreNotCurrent) {
-  pages_.note_verified(DataStamp::of(attr_, grant().front()));
+  pages_.note_verified(stamp(attr_));
   EXPECT_TRUE(pages_.are_current(dht::Grants::Delivery(grants_), kFile));
   ++sequence_;
   stat();
