@@ -120,7 +120,8 @@ TEST_P(KeptOpens, RemovedByAnyone_BrickKeepsNothing) {
                            [&] { return volume_.requests(0, "release") > closes; }));  // close(2) does not wait for it
     ASSERT_EQ(::unlink((mount + "/f").c_str()), 0) << std::strerror(errno);
     if (mount == a_) {
-      EXPECT_TRUE(nothing_is_kept_without_a_name());  // the brick heard first that it is not open
+      // The release is counted when it arrives, so the unlink may overtake it. An open that stays kept lasts longer.
+      EXPECT_TRUE(wait_until(1'000, [&] { return nothing_is_kept_without_a_name(); }));
     }
     EXPECT_EQ(read(a_ + "/f"), "errno " + std::to_string(ENOENT));
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] { return nothing_is_kept_without_a_name(); }));
