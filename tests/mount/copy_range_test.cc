@@ -41,6 +41,7 @@ class CopyRange : public testing::Test {
     std::string content(kSize, 0), found(kSize, 0);
     for (size_t i = 0; i < kSize; ++i) content[i] = static_cast<char>(i * 2'654'435'761u >> 24);
     ASSERT_EQ(::pwrite(from.get(), content.data(), kSize, 0), static_cast<ssize_t>(kSize));
+    ASSERT_EQ(::fsync(from.get()), 0);  // or gathered writes would count for the copy
     const uint64_t copies = asked("copy_range"), data = asked("read") + asked("write");
     for (size_t done = 0; done < kSize;) {
       const ssize_t size = ::copy_file_range(from.get(), nullptr, to.get(), nullptr, kSize - done, 0);

@@ -83,6 +83,12 @@ class Stress : public testing::TestWithParam<Mounts> {
   void change_content(const Around& around = ContentStress::Options().around);
   void change_tree(const Around& around = TreeStress::Options().around);
 
+  // A test goes on beyond its time until it has met what it is about. Some seeds begin with many refused operations.
+  bool needs_more(std::chrono::steady_clock::time_point end) const {
+    return !has_met_fault_() &&
+           std::chrono::steady_clock::now() < end + std::chrono::milliseconds(kStressWaitMs) * time_scale();
+  }
+
   // What the mounts do not show lies on the bricks: it must be right, and go with the files.
   void check_bricks() {
     check_offline();
@@ -130,6 +136,7 @@ class Stress : public testing::TestWithParam<Mounts> {
   const uint64_t seed_ = begin_with_seed();
   std::chrono::milliseconds time_{environment("VOLDFS_STRESS_SECONDS", kSecondsDefault) * 1000};
   uint32_t other_user_ = kStressUser;
+  std::function<bool()> has_met_fault_ = [] { return true; };
   MountedVolume volume_;
   std::vector<std::string> mounts_;
 };
@@ -141,11 +148,11 @@ void Stress::change_content(const Around& around) {
   uint64_t operations = 0;
   for (uint64_t file = 0;; file++) {
     const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
-    if (file > 0 && left.count() <= 0) break;
+    if (file > 0 && left.count() <= 0 && !needs_more(end)) break;
     ContentStress::Options options;
     for (const std::string& mount : mounts_) options.paths.push_back(mount + "/f" + std::to_string(file));
     options.seed = seed_ + file;
-    options.time = left;
+    options.time = left.count() > 0 ? left : time_;
     options.operations_max = kOperationsOfAFile;
     options.around = around;
     ContentStress stress(options);
@@ -164,6 +171,7 @@ void Stress::change_tree(const Around& around) {
   for (const std::string& mount : mounts_) options.mounts.push_back(mount + "/tree");
   options.seed = seed_;
   options.time = time_;
+  options.needs_more = [this, end = std::chrono::steady_clock::now() + time_] { return needs_more(end); };
   options.other_user = other_user_;
   options.others_read = GetParam().readers;
   options.around = around;
@@ -241,24 +249,28 @@ class StressFault : public Stress {
 };
 
 TEST_P(StressFault, Content_BricksKilledAndCutOff_IsWhatWasPutThere) {
+  has_met_fault_ = [this] { return recalls_ > 0 || pins_files(); };
   change_content(with_kills_and_cuts());
-  EXPECT_TRUE(recalls_ > 0 || pins_files());
+  EXPECT_TRUE(has_met_fault_());
 }
 
 TEST_P(StressFault, Tree_BricksKilledAndCutOff_IsAsOnTheLocalFileSystem) {
+  has_met_fault_ = [this] { return recalls_ > 0; };
   change_tree(with_kills_and_cuts());
-  EXPECT_GT(recalls_, 0u);
+  EXPECT_TRUE(has_met_fault_());
 }
 
 TEST_P(StressFault, Content_OthersFrozen_IsWhatWasPutThere) {
+  has_met_fault_ = [this] { return count("expiries") > 0 || pins_files(); };
   change_content(with_frozen_mounts());
-  EXPECT_TRUE(count("expiries") > 0 || pins_files());
+  EXPECT_TRUE(has_met_fault_());
 }
 
 TEST_P(StressFault, Tree_OthersFrozen_IsAsOnTheLocalFileSystem) {
   other_user_ = 0;  // his process would close the readers' files as it ends, and wait for their mounts
+  has_met_fault_ = [this] { return count("expiries") > 0; };
   change_tree(with_frozen_mounts());
-  EXPECT_GT(count("expiries"), 0u);
+  EXPECT_TRUE(has_met_fault_());
 }
 
 // With the kernel's own access to the bricks' files, through the daemon on their host, and as from another host.

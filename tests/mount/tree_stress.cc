@@ -255,7 +255,8 @@ std::string tree_of(const std::string& root) {
 
 std::string TreeStress::run() {
   const auto end = std::chrono::steady_clock::now() + options_.time;
-  while (failure_.empty() && operations_ < options_.operations_max && std::chrono::steady_clock::now() < end) {
+  while (failure_.empty() && operations_ < options_.operations_max &&
+         (std::chrono::steady_clock::now() < end || options_.needs_more())) {
     const Operation operation = make();
     const size_t through = random_() % options_.mounts.size();
     const std::string& mount = options_.mounts[through];

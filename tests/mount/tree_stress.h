@@ -19,6 +19,7 @@ class TreeStress {
     std::vector<std::string> mounts;  // the same directory of the volume, a mount each; empty, as `local`
     uint64_t seed = 0;
     std::chrono::milliseconds time{1000};
+    std::function<bool()> needs_more = [] { return false; };  // is asked before each operation beyond that time
     uint64_t operations_max = UINT64_MAX;
     size_t names = 6;              // of a directory
     uint64_t compare_every = 200;  // operations
