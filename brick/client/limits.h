@@ -14,7 +14,7 @@ inline constexpr uint32_t kPollFirstMs = 5;  // between two questions after kSlo
 inline constexpr uint32_t kPollLastMs = 100;
 inline constexpr int64_t kKilledMs = 500;     // between two looks at whether the caller is being killed
 inline constexpr uint32_t kInterruptMs = 50;  // between two looks at Caller::interrupted
-// Each call that waits adds this to the time between two looks of all of them. So a crowd costs no more CPU than a few.
+// A waiting call polls at this interval times the number of waiting calls, if that is longer. It bounds their CPU use.
 inline constexpr uint32_t kLookSpacingMs = 2;
 // Requests that wait for bricks that are down, of all clients of the process, for each keeps a thread; beyond: EIO.
 // Fewer than a mount has workers (fuse/protocol/limits.h), so that some are left for what needs none of these bricks.

@@ -83,7 +83,7 @@ class Stress : public testing::TestWithParam<Mounts> {
   void change_content(const Around& around = ContentStress::Options().around);
   void change_tree(const Around& around = TreeStress::Options().around);
 
-  // A test goes on beyond its time until it has met what it is about. Some seeds begin with many refused operations.
+  // Extends a test that has not met its fault yet, by kStressWaitMs at most. Some seeds need more operations.
   bool needs_more(std::chrono::steady_clock::time_point end) const {
     return !has_met_fault_() &&
            std::chrono::steady_clock::now() < end + std::chrono::milliseconds(kStressWaitMs) * time_scale();
