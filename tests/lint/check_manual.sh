@@ -1,6 +1,6 @@
 #!/bin/bash
 # check_manual.sh SOURCE BUILD: every noun and verb of voldctl, and every flag of the daemons, is in the manual; every
-# noun and verb is completed by bash; the manual pages have no errors.
+# noun and verb is completed by bash; the manual pages have no errors; all name the version of CMakeLists.txt.
 # shellcheck source=tests/lib/check.sh
 . "$(dirname "$0")/../lib/check.sh"
 
@@ -52,6 +52,17 @@ for daemon in voldmgmt voldbrick; do
 	while read -r flag; do
 		grep -q -- "--$flag" <<<"$page" || fail "$daemon --$flag is not in $daemon.8"
 	done <"$work/flags"
+done
+
+version=$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' "$build/CMakeCache.txt")
+for program in voldctl voldbrick voldmgmt voldfs voldcheck; do
+	[[ $("$build/bin/$program" --version) == "$program"*" $version"* ]] || fail "$program does not say $version"
+done
+[[ $(head -n 1 "$source/tools/packaging/changelog") == "voldfs ($version) "* ]] || fail "the changelog does not begin with $version"
+grep -q "^| $version |" "$source/docs/upgrading.md" || fail "upgrading.md does not list $version"
+! grep -rnoE 'voldfs_[0-9][0-9.]*_' "$source"/{README.md,docs} | grep -vF "voldfs_${version}_" || fail "a package is not $version"
+for page in "$build"/man/*.8; do
+	grep -q "^\.TH .* \"voldfs $version\"" "$page" || fail "$page does not say $version"
 done
 
 for page in "$source"/tools/packaging/man/*.8; do

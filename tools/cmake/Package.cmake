@@ -14,7 +14,11 @@ install(FILES README.md tools/packaging/copyright tools/packaging/changelog DEST
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY tools/monitoring DESTINATION ${CMAKE_INSTALL_DATADIR}/voldfs)
 file(GLOB manuals_8 CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tools/packaging/man/*.8)
-install(FILES ${manuals_8} DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
+foreach(page ${manuals_8})
+  cmake_path(GET page FILENAME name)
+  configure_file(${page} man/${name} @ONLY)
+  install(FILES ${CMAKE_BINARY_DIR}/man/${name} DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
+endforeach()
 install(FILES tools/completion/voldctl DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 
 set(CPACK_GENERATOR DEB)

@@ -16,7 +16,8 @@
 DEFINE_string(map, "", "Volume map file. Empty: the newest map on the named bricks");
 DEFINE_bool(json, false, "Print the findings as one JSON document");
 DEFINE_bool(strict, false, "Count pending findings, which interrupted operations leave, as errors");
-DEFINE_bool(repair, false, "Repair the findings, and check again. No file's data is deleted");
+DEFINE_bool(repair, false,
+            "Repair the findings, and check again. On a replica this makes the next heal delete what the primary lacks");
 DEFINE_bool(compare, false, "Also compare the named replicas of each brick, data included");
 DEFINE_string(export, "", "Copy the files of the bricks into this new directory, and check nothing");
 
