@@ -129,7 +129,7 @@ INSTANTIATE_TEST_SUITE_P(Every, KillPointsFaultSlow,
                                                           Death::kBoth)),
                          point_name);
 
-// The same with a failover in place of the restart. That takes seconds, so a few operations stand for all.
+// The same with a failover in place of the restart. That takes seconds, so one operation stands for each kind.
 class FailoverPointsFaultSlow : public KillPointsFaultSlow {
  protected:
   FailoverPointsFaultSlow() : KillPointsFaultSlow(Replicas::kThree) {}
@@ -138,7 +138,9 @@ class FailoverPointsFaultSlow : public KillPointsFaultSlow {
 std::vector<Point> failover_points() {
   const std::pair<std::string, Death> chosen[] = {{"RenameReplaces", Death::kBrickAfter},
                                                   {"Exchange", Death::kBoth},
-                                                  {"Rmdir", Death::kBrickAfter}};
+                                                  {"Link", Death::kBrickBefore},
+                                                  {"Rmdir", Death::kBrickAfter},
+                                                  {"RenameDirectoryToAnotherParent", Death::kBrickAfter}};
   std::vector<Point> points;
   for (size_t i = 0; i < operations_of_steps().size(); ++i)
     for (const auto& [title, death] : chosen)
