@@ -8,6 +8,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "mgmt/util/fault_point.h"
@@ -42,7 +43,8 @@ Explained<std::string> Supervisor::rotate_log(const Id& id, const std::string& p
 void Supervisor::reap(Brick& brick) {
   int status = 0;
   if (brick.child == 0 || ::waitpid(brick.child, &status, WNOHANG) != brick.child) return;
-  brick.child = 0;
+  const pid_t pid = std::exchange(brick.child, 0);
+  if (WIFSIGNALED(status)) spdlog::warn("brick_died pid={} signal={}", pid, WTERMSIG(status));
   if (brick.asked_ms != 0) return;  // as it was told to
   brick.delay_ms = std::min(std::max(kFirstDelayMs, brick.delay_ms * 2), kDelayMaxMs);
   brick.next_try_ms = boottime_ms() + brick.delay_ms;

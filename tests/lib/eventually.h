@@ -1,7 +1,10 @@
 #pragma once
 
+#include <gtest/gtest.h>
+
 #include <chrono>
 #include <thread>
+#include <type_traits>
 
 #include "tests/lib/time_scale.h"
 
@@ -16,6 +19,14 @@ bool eventually(Condition condition, std::chrono::milliseconds deadline = std::c
     std::this_thread::sleep_for(std::chrono::milliseconds(5));
   }
   return true;
+}
+
+// For EXPECT_TRUE, where a slow machine alone can exceed the limit. A rerun may pardon that (docs/testing.md).
+template <class Time, class Limit>
+testing::AssertionResult in_time(Time time, Limit limit) {
+  if (time < limit) return testing::AssertionSuccess();
+  if constexpr (std::is_arithmetic_v<Time>) return testing::AssertionFailure() << time << " is not below " << limit;
+  else return in_time(time / std::chrono::milliseconds(1), limit / std::chrono::milliseconds(1)) << " ms";
 }
 
 }  // namespace voldfs::test

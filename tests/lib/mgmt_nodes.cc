@@ -33,8 +33,9 @@ MgmtNodes::MgmtNodes() {
 }
 
 MgmtNodes::~MgmtNodes() {
-  if (HasFailure()) std::cerr << logs();
   for (Node& node : nodes_) kill_node(node);
+  expect_no_crash_of_bricks();
+  if (HasFailure()) std::cerr << logs();
   // What is left in the sandbox is of these nodes: bricks outlive their daemons.
   for (const auto& entry : fs::directory_iterator("/proc")) {
     const std::string name = entry.path().filename();
@@ -122,11 +123,25 @@ void MgmtNodes::freeze(const Node& node) {
   EXPECT_EQ(::waitid(P_PID, static_cast<id_t>(node.pid), &info, WSTOPPED | WEXITED | WNOWAIT), 0);
 }
 
+void MgmtNodes::reap(Node& node, int options) {
+  int status = 0;
+  if (::waitpid(node.pid, &status, options) == 0) return;
+  node.pid = 0;
+  EXPECT_FALSE(has_crashed(status)) << "voldmgmt on " << node.address;
+}
+
+void MgmtNodes::expect_no_crash_of_bricks() const {
+  std::istringstream lines(logs());
+  for (std::string line; std::getline(lines, line);) {
+    if (line.find("brick_died ") == std::string::npos) continue;
+    EXPECT_FALSE(has_crashed(W_EXITCODE(0, std::atoi(&line[line.rfind('=') + 1])))) << line;
+  }
+}
+
 void MgmtNodes::kill_node(Node& node) {
   if (node.pid == 0) return;
   ::kill(node.pid, SIGKILL);
-  ::waitpid(node.pid, nullptr, 0);
-  node.pid = 0;
+  reap(node, 0);
 }
 
 void MgmtNodes::reinstall(Node& node) {
@@ -139,7 +154,7 @@ void MgmtNodes::reinstall(Node& node) {
 }
 
 bool MgmtNodes::ended(Node& node) {
-  if (node.pid && ::waitpid(node.pid, nullptr, WNOHANG) == node.pid) node.pid = 0;
+  if (node.pid) reap(node, WNOHANG);
   return node.pid == 0;
 }
 

@@ -79,7 +79,9 @@ class MgmtNodes : public testing::Test {
   std::vector<Node> nodes_;
 
  private:
-  void check_bricks() const;  // that have been killed
+  static void reap(Node& node, int options);  // as waitpid(2) takes them; a crash fails the test
+  void expect_no_crash_of_bricks() const;     // by the logs of the daemons that have started them
+  void check_bricks() const;                  // that have been killed
 
   std::vector<std::string> flags_;
   bool fault_points_ = false;

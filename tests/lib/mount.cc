@@ -33,6 +33,7 @@
 #include "dht/map/volume_map.h"
 #include "tests/lib/endless_rebalance.h"
 #include "tests/lib/loopback.h"
+#include "tests/lib/machine.h"
 #include "tests/lib/programs.h"
 #include "tests/lib/replica_processes.h"
 #include "tests/lib/seed.h"
@@ -106,6 +107,14 @@ std::string contents(const std::filesystem::path& path) {
   return out.str();
 }
 
+// VOLDFS_TEST_DAEMONS names a directory with other builds of the two daemons, such as those with a sanitizer.
+std::string path_of_program(const std::string& program) {
+  const char* const daemons = ::getenv("VOLDFS_TEST_DAEMONS");
+  return (daemons && (program == "voldbrick" || program == "voldfs") ? daemons : programs()) / program;
+}
+
+std::string end_of(const std::string& text) { return text.substr(text.size() - std::min<size_t>(text.size(), 8192)); }
+
 bool is_fuse(const std::filesystem::path& path) {
   struct statfs found {};
   return ::statfs(path.c_str(), &found) == 0 && found.f_type == kFuseMagic;
@@ -126,6 +135,10 @@ std::string mount_options(const std::string& own) {
   return own.empty() ? given : given + ("," + own);
 }
 
+bool mounts_are_over_io_uring() {
+  return mount_options("").find("io-uring=off") == std::string::npos && kernel_has_fuse_over_io_uring();
+}
+
 bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
   const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(deadline_ms) * time_scale();
   while (!condition()) {
@@ -136,8 +149,9 @@ bool wait_until(int deadline_ms, const std::function<bool()>& condition) {
 }
 
 Process::Process(const std::string& program, const std::vector<std::string>& arguments,
-                 const std::filesystem::path& log, size_t descriptors, const std::string& network) {
-  const std::string path = (programs() / program).string();
+                 const std::filesystem::path& log, size_t descriptors, const std::string& network)
+    : log_(log) {
+  const std::string path = path_of_program(program);
   std::vector<char*> argv = {const_cast<char*>(path.c_str())};
   for (const std::string& argument : arguments) argv.push_back(const_cast<char*>(argument.c_str()));
   argv.push_back(nullptr);
@@ -165,6 +179,7 @@ bool Process::reap(int options) {
   if (pid_ < 0) return true;
   if (::waitpid(pid_, &status_, options) != pid_) return false;
   pid_ = -1;
+  EXPECT_FALSE(has_crashed(status_)) << "the end of " << log_ << ":\n" << end_of(contents(log_));
   return true;
 }
 

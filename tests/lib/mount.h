@@ -22,8 +22,8 @@ class EndlessRebalance;
 class Hosts;
 class ReplicaProcesses;
 
-// A process of the test's own: killed by its pid when this object goes, and by the kernel when the test dies. One
-// thread.
+// A process of the test's own: killed by its pid when this object goes, and by the kernel when the test dies. Its
+// crash fails the test. One thread.
 class Process {
  public:
   // Looks for the program in the build's directory of programs. Output goes to the file.
@@ -43,6 +43,7 @@ class Process {
  private:
   bool reap(int options);
 
+  const std::filesystem::path log_;
   pid_t pid_ = -1;
   int status_ = 0;
 };
@@ -164,6 +165,9 @@ class MountedVolume {
 
 // What a test mounts with: VOLDFS_TEST_MOUNT_OPTIONS, by which all are run on either transport, and its own options.
 std::string mount_options(const std::string& own);
+
+// Whether a mount with these options alone has to use io_uring on this machine.
+bool mounts_are_over_io_uring();
 
 // Resident memory of a process, KiB.
 uint64_t resident_kib(pid_t pid);

@@ -1,6 +1,7 @@
 #include "tests/lib/programs.h"
 
 #include <fcntl.h>
+#include <gtest/gtest.h>
 #include <poll.h>
 #include <signal.h>
 #include <sys/wait.h>
@@ -68,6 +69,7 @@ Output run_program(const std::vector<std::string>& arguments, const std::string&
   ::close(out[0]), ::close(err[0]);
   int status = 0;
   ::waitpid(pid, &status, 0);
+  EXPECT_FALSE(has_crashed(status)) << words[0] << "\n" << output.err;
   output.code = WIFEXITED(status) ? WEXITSTATUS(status) : -1;
   output.took = std::chrono::duration_cast<std::chrono::milliseconds>(std::chrono::steady_clock::now() - begun);
   return output;
@@ -75,6 +77,11 @@ Output run_program(const std::vector<std::string>& arguments, const std::string&
 
 Output shell(const std::string& line) {
   return run_program({"bash", "-c", "PATH=" + programs().string() + ":$PATH; " + line});
+}
+
+bool has_crashed(int status) {
+  const int number = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
+  return number == SIGABRT || number == SIGSEGV || number == SIGBUS || number == SIGILL || number == SIGFPE;
 }
 
 bool is_alive(pid_t pid) { return pid > 0 && ::kill(pid, 0) == 0; }

@@ -28,6 +28,9 @@ Output run_program(const std::vector<std::string>& arguments, const std::string&
 // The same for a shell's command line; the build's programs come first in its PATH.
 Output shell(const std::string& line);
 
+// Whether a process with this status of waitpid(2) has died of a fault of its own. Sanitizers end it by SIGABRT.
+bool has_crashed(int status);
+
 bool is_alive(pid_t pid);
 std::string read_text(const std::filesystem::path& path);
 

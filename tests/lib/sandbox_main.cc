@@ -16,6 +16,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/private_directory.h"
+#include "tests/lib/programs.h"
 
 // The main function of tests with whole nodes in them: each runs in namespaces of its own (mounts, network, processes),
 // so that it has every address of 127.0.0.0/8 with all its ports, /etc/voldfs and the like, and /sbin/mount.voldfs to
@@ -68,10 +69,14 @@ void become_init() {
   const pid_t tests = ::fork();
   if (tests < 0) die("fork");
   if (tests == 0) return;
-  for (;;) {
+  for (bool crashed = false;;) {
     int status = 0;
     const pid_t ended = ::wait(&status);
-    if (ended == tests) ::_exit(WIFEXITED(status) ? WEXITSTATUS(status) : 1);
+    if (voldfs::test::has_crashed(status)) {
+      std::fprintf(stderr, "sandbox: process %d has crashed with signal %d\n", ended, WTERMSIG(status));
+      crashed = true;
+    }
+    if (ended == tests) ::_exit(WIFEXITED(status) && !crashed ? WEXITSTATUS(status) : 1);
   }
 }
 

@@ -17,6 +17,7 @@
 #include <vector>
 
 #include "brick/base/unique_fd.h"
+#include "tests/lib/machine.h"
 #include "tests/lib/mount.h"
 #include "tests/mount/shrunk.h"
 
@@ -145,10 +146,10 @@ TEST_P(DirectIoAtBrick, FileHasNoNameAnyMore_IsAppendedToAndRead) {
 }
 
 TEST(DirectIoLocal, Aligned_AsksNoBrick) {
+  if (!kernel_has_passthrough()) GTEST_SKIP() << "no FUSE passthrough in this kernel";
   MountedVolume volume{1};
   const std::string path = volume.mount("passthrough=on") / "file";
   const unique_fd fd(::open(path.c_str(), O_CREAT | O_RDWR | O_DIRECT | O_CLOEXEC, 0644));
-  if (!volume.mount_status(0)["passthrough"]["on"]) GTEST_SKIP() << "the kernel has no passthrough";
   const auto round_trips = [&] { return volume.mount_status(0)["bricks"][0]["round_trips"].get<uint64_t>(); };
   const uint64_t before = round_trips();
   const auto block = block_of('a');

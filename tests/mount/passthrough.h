@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <string>
 
+#include "tests/lib/machine.h"
 #include "tests/lib/mount.h"
 
 namespace voldfs::test {
@@ -17,7 +18,8 @@ namespace voldfs::test {
 class Passthrough : public testing::Test {
  protected:
   void SetUp() override {
-    if (!volume_.mount_status(0)["passthrough"]["on"].get<bool>()) GTEST_SKIP() << "no FUSE passthrough in this kernel";
+    if (!kernel_has_passthrough()) GTEST_SKIP() << "no FUSE passthrough in this kernel";
+    ASSERT_TRUE(volume_.mount_status(0)["passthrough"]["on"].get<bool>());
   }
   uint64_t data_requests(size_t mount = 0) const {
     return volume_.requests(mount, "read") + volume_.requests(mount, "write");

@@ -105,10 +105,7 @@ TEST_F(Passthrough, Option_Off_DataGoesThroughTheDaemon) {
 }
 
 TEST_F(Passthrough, WithIoUring_BothAreInUse) {
-  std::string enabled;
-  std::ifstream("/sys/module/fuse/parameters/enable_uring") >> enabled;
-  const bool is_off = enabled != "Y" || ::getenv("VOLDFS_TEST_MOUNT_OPTIONS");
-  EXPECT_EQ(volume_.mount_status(0)["over_io_uring"].get<bool>(), !is_off);
+  EXPECT_EQ(volume_.mount_status(0)["over_io_uring"].get<bool>(), mounts_are_over_io_uring());
   ::close(make(a("f"), "text"));
   EXPECT_EQ(data_requests(), 0u);
 }

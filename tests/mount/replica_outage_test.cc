@@ -13,6 +13,7 @@
 #include <tuple>
 
 #include "brick/base/unique_fd.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/time_scale.h"
@@ -75,7 +76,7 @@ class ReplicaOutageFault : public testing::Test {
     fmt::print("{} at replica {}: pause {} ms; its last heal read {} KiB\n",
                std::ranges::find(kOutages, outage, &NamedOutage::outage)->name, victim, pause_ms, bytes_read >> 10);
     if (!is_measured()) return;
-    EXPECT_LT(pause_ms, (outage == Outage::kStop ? 1'000 : 8'000) * time_scale());
+    EXPECT_TRUE(in_time(pause_ms, (outage == Outage::kStop ? 1'000 : 8'000) * time_scale()));
     EXPECT_EQ(heal.value("full", false), outage == Outage::kDiskLost) << heal;
     EXPECT_LT(bytes_read, outage == Outage::kDiskLost ? 3 * kColdBytes : kColdBytes / 3) << heal;
   }

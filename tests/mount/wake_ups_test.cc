@@ -15,6 +15,7 @@
 #include "brick/base/clock.h"
 #include "fuse/protocol/limits.h"
 #include "tests/lib/cpus.h"
+#include "tests/lib/machine.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
 
@@ -35,7 +36,8 @@ bool is_polling(const std::filesystem::path& task) {
 class WakeUps : public testing::Test {
  protected:
   void SetUp() override {
-    if (!volume_.mount_status(0)["over_io_uring"].get<bool>()) GTEST_SKIP() << "not over io_uring";
+    if (!mounts_are_over_io_uring()) GTEST_SKIP() << "not over io_uring";
+    ASSERT_TRUE(volume_.mount_status(0)["over_io_uring"].get<bool>());
   }
   int threads_waiting_idle(size_t mount) {
     int count = 0;
@@ -51,7 +53,9 @@ class WakeUps : public testing::Test {
 };
 
 TEST_F(WakeUps, WorkersWaitIdle_UnlessThatIsSwitchedOff) {
-  if (!volume_.mount_status(0)["idle_wait"].get<bool>()) GTEST_SKIP() << "one CPU, or without CAP_SYS_NICE";
+  if (std::thread::hardware_concurrency() < 2 || !threads_can_wait_idle())
+    GTEST_SKIP() << "one CPU, or without CAP_SYS_NICE";
+  EXPECT_TRUE(volume_.mount_status(0)["idle_wait"].get<bool>());
   static_cast<void>(volume_.mount("idle-wait=off"));
   EXPECT_FALSE(volume_.mount_status(1)["idle_wait"].get<bool>());
   EXPECT_EQ(threads_waiting_idle(1), 0);

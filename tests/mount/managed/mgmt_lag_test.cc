@@ -4,6 +4,7 @@
 #include <future>
 
 #include "mgmt/net/http.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Nodes that are slow, and not dead: their disks, their bricks, or all of them.
@@ -162,7 +163,7 @@ TEST_F(MgmtLagFault, OwnDaemonFreezesWhileItTakesAChange_CommandEnds) {
   freeze_at(nodes_[0], "change.begin", nodes_[0], [](const Output& output) {
     EXPECT_EQ(output.code, 1) << output;
     EXPECT_NE(output.err.find("on all nodes alike. Given again, the command says which."), std::string::npos) << output;
-    EXPECT_LT(output.took, 60s);
+    EXPECT_TRUE(in_time(output.took, 60s));
   });
 }
 

@@ -9,6 +9,7 @@
 #include "dht/map/volume_map.h"
 #include "mgmt/net/http.h"
 #include "brick/base/brick_processes.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/loopback.h"
 #include "tests/mount/managed/mgmt_words.h"
 
@@ -230,7 +231,7 @@ TEST_F(MgmtStatusTest, Status_HostIsOff_ItsBricksAreNotCalledDown) {
   for (const char* kind : {"detail", "clients", "tasks"}) {
     const Output output = ctl(nodes_[0], {"volume", "status", "vol", kind});
     EXPECT_EQ(output.code, 3) << output;
-    EXPECT_LT(output.took, 4s) << kind;
+    EXPECT_TRUE(in_time(output.took, 4s)) << kind;
   }
 }
 

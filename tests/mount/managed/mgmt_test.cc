@@ -2,6 +2,7 @@
 
 #include "brick/base/id.h"
 #include "mgmt/net/http.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // Clusters that lose files, daemons and majorities.
@@ -167,7 +168,7 @@ TEST_F(MgmtFaultTest, Two_AllDaemonsKilled_ReadsAnswerAndBricksStay) {
     EXPECT_EQ(output.code, 3) << read[0] << output.err;
     EXPECT_NE(output.err.find("does not run"), std::string::npos) << output.err;
     EXPECT_FALSE(output.out.empty());
-    EXPECT_LT(std::chrono::steady_clock::now() - begun, 5s);  // of a loaded machine; a second otherwise
+    EXPECT_TRUE(in_time(std::chrono::steady_clock::now() - begun, 5s));  // of a loaded machine; a second otherwise
   }
   const Output change = ctl(nodes_[0], {"volume", "stop", "vol"});
   EXPECT_EQ(change.code, 1);

@@ -15,6 +15,7 @@
 #include <thread>
 
 #include "brick/base/metrics_server.h"
+#include "tests/lib/eventually.h"
 #include "tests/lib/managed_volume.h"
 
 // The field's second note, step by step: every management daemon is dead, and everything but changes goes on; then they
@@ -108,13 +109,13 @@ TEST_F(WithoutManagementFault, FieldNotes_InputAndOutputAndReads_GoOn) {
     EXPECT_EQ(read.code, 3) << arguments[1] << read;
     EXPECT_THAT(read.out, HasSubstr(wanted)) << read;
     EXPECT_THAT(read.err, HasSubstr("voldmgmt does not run")) << read;
-    EXPECT_LT(read.took, kReadMax) << arguments[1];
+    EXPECT_TRUE(in_time(read.took, kReadMax)) << arguments[1];
   }
   // And every one that changes says at once that it cannot.
   const Output change = ctl(nodes_[0], {"volume", "stop", "vol"});
   EXPECT_EQ(change.code, 1);
   EXPECT_THAT(change.err, HasSubstr("Nothing was changed"));
-  EXPECT_LT(change.took, kReadMax);
+  EXPECT_TRUE(in_time(change.took, kReadMax));
 
   // The daemons find the bricks that run, and adopt them.
   for (size_t node = 0; node < 2; ++node) start_node(nodes_[node]);

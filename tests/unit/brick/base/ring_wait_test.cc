@@ -15,6 +15,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/machine.h"
 
 namespace voldfs {
 namespace {
@@ -53,7 +54,7 @@ TEST(RingWait, NothingCompletes_TimesOut_AndLaterHasTheCompletion) {
 TEST(RingWait, Sleepers_DoNotCountAsWaitingForIo) {
   constexpr int kThreads = 200;  // far more than wait for the disks beside this test
   const unique_fd event(::eventfd(0, EFD_CLOEXEC));
-  if (!can_avoid_iowait(Polling(event).ring)) GTEST_SKIP() << "before kernel 6.15";
+  if (!test::kernel_is_at_least(6, 15)) GTEST_SKIP() << "before kernel 6.15";
   std::vector<std::atomic<pid_t>> ids(kThreads);
   std::vector<std::jthread> threads;
   for (auto& id : ids)

@@ -106,7 +106,7 @@ TEST_F(Failover, PrimaryFreezesInARequest_ItIsResentInItsSlot) {
   const int64_t begin_ms = boottime_ms();
   b_.lead(2);
   EXPECT_EQ(outcome(), b_.port());
-  EXPECT_LT(boottime_ms() - begin_ms, kSetDownMs - kSilenceMs);
+  EXPECT_TRUE(test::in_time(boottime_ms() - begin_ms, kSetDownMs - kSilenceMs));
   EXPECT_EQ(reclaims_, 1);
   EXPECT_EQ(b_.last_request().slot, a_.last_request().slot);
   EXPECT_EQ(b_.last_request().sequence, a_.last_request().sequence);

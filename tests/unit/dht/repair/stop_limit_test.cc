@@ -31,7 +31,7 @@ class StopLimitTest : public testing::Test {
     ASSERT_TRUE(test::eventually([this] { return replica_.is_frozen.load(); }));
     const int64_t begin_ms = boottime_ms();
     worker.reset();
-    EXPECT_LT(boottime_ms() - begin_ms, client::kSetDownMs - client::kSilenceMs);
+    EXPECT_TRUE(test::in_time(boottime_ms() - begin_ms, client::kSetDownMs - client::kSilenceMs));
   }
 
   FakeReplica replica_;

@@ -10,6 +10,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "tests/lib/machine.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -58,7 +59,8 @@ TEST(MachineLoad, IdleTime_IsToldByTheKernel) { EXPECT_GT(MachineLoad::idle_time
 class IdleWaitTest : public testing::Test {
  protected:
   void SetUp() override {
-    if (!IdleWait::is_possible()) GTEST_SKIP() << "without CAP_SYS_NICE, or the kernel does not count delays";
+    if (!test::threads_can_wait_idle()) GTEST_SKIP() << "without CAP_SYS_NICE, or the kernel does not count delays";
+    ASSERT_TRUE(IdleWait::is_possible());
   }
   static int policy() { return ::sched_getscheduler(0); }
   // Policy, nice value, CPUs and capabilities are a thread's own.

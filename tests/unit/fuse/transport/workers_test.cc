@@ -16,6 +16,7 @@
 
 #include "brick/base/clock.h"
 #include "fuse/protocol/limits.h"
+#include "tests/lib/eventually.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -168,7 +169,7 @@ TEST(Workers, SeveralWithRequestsThatDoNotEnd_AreWaitedForTogether) {
   }
   const int64_t begin_ms = boottime_ms();
   EXPECT_FALSE(Workers::wait(all, kWaitMs));
-  EXPECT_LT(boottime_ms() - begin_ms, 2 * kWaitMs);
+  EXPECT_TRUE(test::in_time(boottime_ms() - begin_ms, 2 * kWaitMs));
   for (Requests& each : requests) each.end();
   EXPECT_TRUE(Workers::wait(all, 0));
 }

@@ -2,6 +2,7 @@
 
 #include "brick/store/disk/service_record.h"
 #include "brick/store/tables/name_snapshots.h"
+#include "tests/lib/machine.h"
 #include "tests/unit/brick/replica/net/gateway_fixture.h"
 #include "tests/unit/brick/replica/net/raw_session.h"
 #include "tests/unit/brick/server/server_requests.h"
@@ -179,10 +180,10 @@ TEST_F(PrimaryServer, AbsentSession_KeepsItsLockAndUnlinkedFile_WhileChangesGoOn
 }
 
 TEST_F(PrimaryServer, LateWriter_ReclaimsOnlyWhatNobodyHasUsed_AndNothingAfterAFurtherFailover) {
+  if (!test::disk_has_room_for_write_grants(scratch_.path())) GTEST_SKIP() << "this disk has no room for write grants";
   RawSession late = connect();
   const wire::EntryBody written = create(late, "written"), seen = create(late, "seen"), idle = create(late, "idle");
-  if (!gets_write_grant(late, written)) GTEST_SKIP() << "this disk has no room for write grants";
-  ASSERT_TRUE(gets_write_grant(late, seen) && gets_write_grant(late, idle));
+  ASSERT_TRUE(gets_write_grant(late, written) && gets_write_grant(late, seen) && gets_write_grant(late, idle));
   start_server(grants_are_over());
   RawSession other = connect();
   ASSERT_TRUE(other.call({Op::kOpen, wire::OpenBody{written.object, O_RDWR | O_TRUNC, 0}}));

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "brick/server/state/limits.h"
+#include "tests/lib/eventually.h"
 #include "tests/unit/brick/server/raw_frames.h"
 #include "tests/unit/brick/server/running_brick.h"
 #include "tests/unit/brick/server/server_requests.h"
@@ -134,7 +135,7 @@ TEST_P(StalledPeers, OneThatTakesNoReply_BrickStopsInTime) {
   ask_for_much(member, file);
   const int64_t begin_ms = boottime_ms();
   brick.server->stop();
-  EXPECT_LT(boottime_ms(), begin_ms + kSendMs / 2);
+  EXPECT_TRUE(test::in_time(boottime_ms(), begin_ms + kSendMs / 2));
 }
 
 }  // namespace
