@@ -13,10 +13,10 @@ import sys
 import tempfile
 from pathlib import Path
 
-from upgrade import builds, sandbox, scenario
+from upgrade import builds, logs, sandbox, scenario
 from upgrade.checks import Failed
 
-RELEASE = "47598b0"
+RELEASES = ("47598b0", "e75e22b1")
 SOURCE = Path(__file__).resolve().parents[2]
 
 
@@ -27,8 +27,8 @@ def parse_arguments() -> argparse.Namespace:
                         help="take the new programs from DIR/bin (default: build the working tree in build/release)")
     old = parser.add_mutually_exclusive_group()
     old.add_argument("--old-build", type=Path, metavar="DIR", help="take the old programs from DIR/bin")
-    old.add_argument("--release", default=RELEASE, metavar="COMMIT",
-                     help="build the old programs from this commit, in build/released (default: %(default)s)")
+    old.add_argument("--release", metavar="COMMIT", help="build the old programs from this commit, in build/released "
+                     f"(default: {' and '.join(RELEASES)})")
     parser.add_argument("--root", type=Path, default=Path("/var/tmp"), metavar="DIR",
                         help="a directory on ext4 or xfs for the bricks (default: %(default)s)")
     options = parser.parse_args()
@@ -46,11 +46,19 @@ def check(options: argparse.Namespace) -> int:
         raise Failed("namespaces and mounts need root: sudo tools/upgrade-check")
     # A wrong --build is reported before the release takes minutes to build.
     given = builds.Build.at("new", options.build) if options.build else None
-    old = builds.Build.at("old", options.old_build or builds.build_release(SOURCE, options.release))
+    directories = [options.old_build] if options.old_build else [
+        builds.build_release(SOURCE, commit) for commit in ([options.release] if options.release else RELEASES)]
+    olds = [builds.Build.at("old", directory) for directory in directories]
     new = given or builds.Build.at("new", builds.build_working_tree(SOURCE))
-    print(f"old: {old.bin}\nnew: {new.bin}\nVOLDFS_SEED={options.seed}", flush=True)
-    with tempfile.TemporaryDirectory(prefix="upgrade-check-", dir=options.root.resolve()) as work:
-        return sandbox.run(lambda: scenario.run(old, new, Path(work), options.seed))
+    for old in olds:
+        print(f"old: {old.bin}\nnew: {new.bin}\nVOLDFS_SEED={options.seed}", flush=True)
+        for kind in scenario.of_release(old):
+            with tempfile.TemporaryDirectory(prefix="upgrade-check-", dir=options.root.resolve()) as name:
+                work = Path(name)
+                if sandbox.run(lambda: logs.shown_on_failure(work, lambda: kind(old, new, work, options.seed).play())):
+                    return 1
+    print("What was released keeps working.", flush=True)
+    return 0
 
 
 def main() -> int:

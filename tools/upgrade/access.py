@@ -4,8 +4,9 @@ import errno
 import os
 from typing import Any
 
+from upgrade.builds import Build
 from upgrade.checks import eventually, expect
-from upgrade.cluster import DONE, VOLUME, Cluster
+from upgrade.cluster import DONE, NODES, VOLUME, Cluster
 from upgrade.mounts import Mount
 
 NAMES = 24  # enough to reach every brick
@@ -19,14 +20,16 @@ def mounts_by_brick(cluster: Cluster) -> list[list[Any]]:
     return [mounts for mounts in lists if mounts]
 
 
-def expect_transports(cluster: Cluster, updated: int) -> None:
+def expect_transports(cluster: Cluster, updated: int, old: Build) -> None:
     """Needs an old and a new mount, each both local and over TCP."""
     def found() -> list[list[tuple[bool, str]]]:
         return [sorted((each["knows_tls"], each["transport"]) for each in mounts)
                 for mounts in mounts_by_brick(cluster)]
 
-    wanted = [(False, "tcp"), (False, "unix"), (True, "tls"), (True, "unix")]
-    eventually(lambda: expect("the mounts of the new bricks", found(), [wanted] * (updated + cluster.is_grown)))
+    of_new = [(True, "tls"), (True, "unix")]
+    wanted = sorted(([(False, "tcp"), (False, "unix")] if old.is_first_release else of_new) + of_new)
+    count = (updated if old.is_first_release else NODES) + cluster.is_grown
+    eventually(lambda: expect("the mounts of the bricks that know TLS", found(), [wanted] * count))
 
 
 def await_writes(mount: Mount, wanted: int) -> None:
@@ -43,8 +46,9 @@ def await_writes(mount: Mount, wanted: int) -> None:
 
 def check_options(cluster: Cluster, old: Mount, new: Mount) -> None:
     """Needs client.on-brick-down set to error."""
+    of_required = errno.EIO if old.build.is_first_release else 0
     for key, value, of_old, of_new in (("features.read-only", "on", errno.EROFS, errno.EROFS),
-                                       ("transport.encryption", "required", errno.EIO, 0)):
+                                       ("transport.encryption", "required", of_required, 0)):
         await_writes(old, 0)
         cluster.first.ctl("volume", "set", VOLUME, key, value)
         await_writes(old, of_old)
@@ -58,9 +62,10 @@ def rotate(cluster: Cluster, old: Mount) -> None:
         return {each["knows_tls"] for mounts in mounts_by_brick(cluster) for each in mounts if each["previous_secret"]}
 
     cluster.first.ctl("volume", "rotate-secret", VOLUME)
-    eventually(lambda: expect("whether the mounts with the previous secret are new", behind(), {False, True}))
+    stuck = {False} if old.build.is_first_release else set()
+    eventually(lambda: expect("whether the mounts with the previous secret can follow", behind(), stuck | {True}))
     cluster.secret.write_text(cluster.first.ctl("volume", "secret", VOLUME))
-    eventually(lambda: expect("whether the mounts with the previous secret are new", behind(), {False}))
+    eventually(lambda: expect("whether the mounts with the previous secret can follow", behind(), stuck))
     await_writes(old, 0)
     cluster.first.ctl("volume", "rotate-secret", VOLUME, "finish")
-    await_writes(old, errno.EIO)
+    await_writes(old, errno.EIO if stuck else 0)

@@ -14,13 +14,14 @@ PROGRAMS = ("voldmgmt", "voldbrick", "voldfs", "voldctl", "mount.voldfs", "voldc
 class Build:
     age: str  # "old" or "new"
     bin: Path
+    is_first_release: bool  # which has no growth, TLS or replicas
 
     @staticmethod
     def at(age: str, directory: Path) -> "Build":
         programs = directory.resolve() / "bin"
         if missing := [name for name in PROGRAMS if not os.access(programs / name, os.X_OK)]:
             raise Failed(f"{directory} is not a complete build: {programs} lacks {', '.join(missing)}")
-        return Build(age, programs)
+        return Build(age, programs, "rotate-secret" not in run(programs / "voldctl", "volume", "--help"))
 
 
 def build_programs(source: Path, directory: Path, *settings: str) -> Path:

@@ -36,7 +36,8 @@ class Node:
     def __init__(self, work: Path, number: int, build: Build) -> None:
         self.name, self.address = f"node{number}", f"127.0.0.{number + 1}"
         self.directory, self.brick = work / self.name, work / f"brick{number}"
-        self.directory.mkdir()
+        self.brick_name = f"{self.address}:{self.brick}"
+        self.directory.mkdir(exist_ok=True)
         self.start(build)
 
     def start(self, build: Build) -> None:
@@ -95,7 +96,8 @@ class Cluster:
         self.map = work / "map.json"
         self.added_brick = work / "added-brick"  # of the first node, once the volume has grown
         self.is_grown = False
-        self.copies = 1  # of each brick of the volume
+        self.is_one_set = False  # the nodes' bricks are replicas of each other
+        self.copies = 1  # of each brick of the volume, once it is converted
 
     def join(self, replace: bool = False) -> None:
         """Takes the other nodes into the cluster of the first. With `replace` each takes its former place."""
@@ -108,7 +110,8 @@ class Cluster:
         self.await_agreement()
 
     def create_volume(self, options: dict[str, str]) -> None:
-        self.first.ctl("volume", "create", VOLUME, *(f"{node.address}:{node.brick}" for node in self.nodes), "force")
+        kind = ("replica", str(NODES)) if self.is_one_set else ()
+        self.first.ctl("volume", "create", VOLUME, *kind, *(node.brick_name for node in self.nodes), "force")
         self.first.ctl("volume", "set", VOLUME, *(word for pair in options.items() for word in pair))
         self.first.ctl("volume", "start", VOLUME, statuses=DONE)
         self.await_bricks()
@@ -147,6 +150,8 @@ class Cluster:
 
     def name_on_each_brick(self, directory: str, prefix: str) -> list[str]:
         """Returns for each node a name that is hashed to its brick in `directory`, a path from the volume's root."""
+        if self.is_one_set:
+            return [f"{prefix}{number}" for number in range(NODES)]
         bricks = [*(node.brick for node in self.nodes), self.added_brick]
         copy = next(brick / directory for brick in bricks if (brick / directory).is_dir())
         identity = os.getxattr(copy, "trusted.voldfs.id")[:16].hex()

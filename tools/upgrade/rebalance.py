@@ -1,4 +1,4 @@
-"""Rebalances the grown volume, which locks out the mounts of the release."""
+"""Rebalances the grown volume, which locks out the mounts of the first release."""
 
 import json
 from pathlib import Path
@@ -21,14 +21,19 @@ def old_clients(cluster: Cluster) -> set[str]:
     return {client["client"] for brick in bricks for client in brick.get("clients", []) if not client["follows_moves"]}
 
 
-def rebalance(cluster: Cluster, old: Mount) -> int:
-    """Returns the number of files that have moved."""
-    first = cluster.first
-    first.ctl("volume", "set", VOLUME, "client.on-brick-down", "error", "cluster.rebal-throttle", "aggressive")
+def prepare_lock_out(cluster: Cluster, old: Mount) -> None:
+    """Makes the mount of the first release fail once it is locked out, and not wait."""
+    cluster.first.ctl("volume", "set", VOLUME, "client.on-brick-down", "error")
     cached = Path(f"{old.path}.maps/{VOLUME}.json")
     eventually(lambda: expect(f"what {old} does when a brick is down",
                               json.loads(cached.read_text())["options"]["client.on-brick-down"], "error"))
     eventually(lambda: expect("the number of mounts that are too old", len(old_clients(cluster)), 1))
+
+
+def rebalance(cluster: Cluster) -> int:
+    """Returns the number of files that have moved."""
+    first = cluster.first
+    first.ctl("volume", "set", VOLUME, "cluster.rebal-throttle", "aggressive")
     first.ctl("volume", "rebalance", VOLUME, "start")
     task = first.ask("volume", "rebalance", VOLUME, "status", "--watch", statuses=DONE)["task"]
     expect("the state of the rebalance", task["state"], "completed")

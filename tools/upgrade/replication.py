@@ -1,9 +1,9 @@
-"""Converts the volume that the old programs have made into a replicated one."""
+"""Converts the volume that the old programs have made into a replicated one, and moves the roles of replicas."""
 
 from pathlib import Path
 
 from upgrade.checks import Failed, eventually, expect
-from upgrade.cluster import DONE, NODES, VOLUME, Cluster
+from upgrade.cluster import DONE, NODES, VOLUME, Cluster, Node
 
 
 def plain_bricks(cluster: Cluster) -> list[Path]:
@@ -34,7 +34,8 @@ def expect_refusal(cluster: Cluster) -> None:
 def await_health(cluster: Cluster) -> None:
     def healthy() -> None:
         sets = cluster.first.ask("volume", "heal", VOLUME, "info")["sets"]
-        expect("the states of the sets", [each["state"] for each in sets], ["healthy"] * len(plain_bricks(cluster)))
+        count = 1 if cluster.is_one_set else len(plain_bricks(cluster))
+        expect("the states of the sets", [each["state"] for each in sets], ["healthy"] * count)
 
     eventually(healthy)
 
@@ -50,3 +51,19 @@ def serve_from_copies(cluster: Cluster) -> None:
     for index, brick in enumerate(plain_bricks(cluster)):
         cluster.first.ctl("volume", "hand-over", VOLUME, name_of(cluster, index, brick))
     await_health(cluster)
+
+
+def make_primary(cluster: Cluster, node: Node) -> None:
+    """For a volume of one set."""
+    nodes = {replica["id"]: each for replica in cluster.first.volumes()[VOLUME]["map"]["bricks"][0]["replicas"]
+             for each in cluster.nodes if replica["path"] == str(each.brick)}
+
+    def leads() -> None:
+        bricks = cluster.first.ask("volume", "status", VOLUME)["bricks"]
+        primaries = [nodes[key] for key, brick in bricks.items() if brick.get("replica", {}).get("role") == "primary"]
+        if len(primaries) == 1 and primaries != [node]:
+            cluster.first.ctl("volume", "hand-over", VOLUME, primaries[0].brick_name, node.brick_name)
+        expect("the primaries", [each.name for each in primaries], [node.name])
+
+    await_health(cluster)
+    eventually(leads)

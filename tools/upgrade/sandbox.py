@@ -66,10 +66,13 @@ def init(body: Callable[[], int], parent: int) -> int:
 
 
 def run(body: Callable[[], int]) -> int:
-    """Returns 0 if `body` does, and otherwise 1. The calling process cannot start another one afterwards."""
+    """Returns 0 if `body` does, and otherwise 1."""
     parent = os.getpid()
-    unshare(CLONE_NEWPID)
-    child = fork(lambda: init(body, parent))
+    with open("/proc/self/ns/pid") as own:
+        unshare(CLONE_NEWPID)
+        child = fork(lambda: init(body, parent))
+        if libc.setns(own.fileno(), CLONE_NEWPID) != 0:  # for later children
+            raise checks.Failed(f"setns: {os.strerror(ctypes.get_errno())}")
     try:
         return 0 if os.waitpid(child, 0)[1] == 0 else 1
     except BaseException:

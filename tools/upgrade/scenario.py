@@ -1,16 +1,14 @@
 """The steps of the check, in their order."""
 
 import contextlib
-import re
-import sys
+import random
 import time
-import traceback
 from collections.abc import Iterator
 from pathlib import Path
 
-from upgrade import access, checks, coherence, growth, interfaces, rebalance, replication, tree
+from upgrade import access, checks, coherence, growth, interfaces, logs, rebalance, replication, tree
 from upgrade.builds import Build
-from upgrade.checks import Failed, eventually, expect
+from upgrade.checks import eventually, expect
 from upgrade.cluster import DONE, VOLUME, Cluster, Node, terminate
 from upgrade.mounts import Mount
 from upgrade.workload import Workload
@@ -18,9 +16,6 @@ from upgrade.workload import Workload
 OPTIONS = {"brick.min-free": "0", "client.brick-down-timeout": "600", "client.on-brick-down": "wait",
            "user.owner": "the old release"}
 TRANSPORTS = ("auto", "tcp")
-ERROR_LINE = re.compile(r"^\S+ (error|critical) |\[(error|critical)\]")
-ROUTINE_LINE = re.compile(r"^\S+ info |\[info\]|^voldbrick: serving ")
-LOG_LINES_SHOWN = 6
 
 
 class Scenario:
@@ -51,12 +46,7 @@ class Scenario:
 
     def play(self) -> None:
         self.set_up_release()
-        with self.step("new mounts join the old ones, and run the workload too"):
-            self.add_mounts(self.new)
-        self.check_stage(0)
-        for updated, node in enumerate(self.cluster.nodes, start=1):
-            self.update(node)
-            self.check_stage(updated)
+        self.update_servers()
         # This order is needed. After a total loss, bricks refuse the map of a backup that is older than a restore.
         self.restore_after_total_loss()
         self.restore_in_running_cluster()
@@ -67,6 +57,14 @@ class Scenario:
         self.replicate()
         self.finish()
 
+    def update_servers(self) -> None:
+        with self.step("new mounts join the old ones, and run the workload too"):
+            self.add_mounts(self.new)
+        self.check_stage(0)
+        for updated, node in enumerate(self.cluster.nodes, start=1):
+            self.update(node)
+            self.check_stage(updated)
+
     def set_up_release(self) -> None:
         with self.step("the old programs make a cluster of three nodes and a volume with options"):
             self.cluster.join()
@@ -74,8 +72,8 @@ class Scenario:
             self.cluster.expect_options(self.options)
         with self.step("old mounts start the workload and write a tree") as notes:
             self.add_mounts(self.old)
-            tree.make(self.reference, self.seed)
-            tree.make(self.mounts[0].path / "tree", self.seed)
+            tree.make(self.reference, random.Random(self.seed))
+            tree.make(self.mounts[0].path / "tree", random.Random(self.seed))
             self.identities = tree.identities(self.mounts[0].path / "tree")
             self.verify_tree()
             self.workload.checkpoint()
@@ -124,11 +122,7 @@ class Scenario:
             self.set_option_through_each_node(f"new voldmgmt on {node.name}")
             expect("the brick's process", node.brick_pid(), brick)
             node.expect_brick_of(self.old)
-        if node is self.cluster.nodes[-1]:
-            self.grow()
-        else:
-            with self.step("add-brick is refused while a voldmgmt is old"):
-                growth.expect_refusal(self.cluster, self.new)
+        self.before_brick_update(node)
         with self.step(f"{node.name}: the brick is updated; every node sets an option"):
             terminate(brick)
             eventually(lambda: node.expect_brick_of(self.new))
@@ -140,12 +134,21 @@ class Scenario:
         for asked, build in pairings[node]:
             self.check_voldctl(asked, build)
 
+    def before_brick_update(self, node: Node) -> None:
+        if node is self.cluster.nodes[-1]:
+            self.grow()
+        elif self.old.is_first_release:
+            with self.step("add-brick is refused while a voldmgmt is old"):
+                growth.expect_refusal(self.cluster, self.new)
+
     def grow(self) -> None:
         with self.step("a brick is added beside an old brick; old and new mounts share the files on it") as notes:
             growth.grow(self.cluster, self.mounts)
             growth.check_files(self.cluster, old=self.mounts[0], new=self.mounts[-1])
             self.verify_tree()
             notes.append(f"{self.workload.checkpoint()} rounds")
+        if not self.old.is_first_release:
+            return
         with self.step("a rebalance is refused while a brick is old"):
             rebalance.expect_refusal(self.cluster)
         with self.step("an old voldmgmt cannot join any more"):
@@ -156,9 +159,9 @@ class Scenario:
         with self.step(f"{stage}: all mounts show the tree, every acknowledged change and the locks") as notes:
             notes.append(f"{self.workload.checkpoint()} rounds")
             self.verify_tree()
-        if updated:
-            with self.step(f"{stage}: a connection is encrypted where both ends are new"):
-                access.expect_transports(self.cluster, updated)
+        if updated and not self.cluster.is_one_set:
+            with self.step(f"{stage}: a connection is encrypted where both ends know TLS"):
+                access.expect_transports(self.cluster, updated, self.old)
         old_local, old_tcp, new_local, new_tcp = self.mounts
         one, other = ((old_local, new_tcp), (old_tcp, new_local))[updated % 2]
         with self.step(f"{stage}: {one.name} and {other.name} see each other's changes") as notes:
@@ -233,25 +236,29 @@ class Scenario:
 
     def restrict_access(self) -> None:
         mount = self.mounts[1]
-        with self.step("an old mount obeys features.read-only, and is locked out while encryption is required"):
+        with self.step("an old mount obeys features.read-only and transport.encryption"):
             self.cluster.first.ctl("volume", "set", VOLUME, "client.on-brick-down", "error")
             mount.unmount()
             mount.mount(self.old)
             access.check_options(self.cluster, old=mount, new=self.mounts[-1])
-        with self.step("the secret is rotated: new mounts follow, and an old one works until the period ends"):
+        with self.step("the secret is rotated: mounts follow, or work until the period ends if they cannot"):
             access.rotate(self.cluster, old=mount)
             mount.unmount()
             mount.mount(self.new)
             self.verify_files()
 
     def move_files(self) -> None:
-        """Comes late, because no old program can read the volume's map afterwards."""
+        """Comes late, because no program of the first release can read the volume's map afterwards."""
         mount = self.mounts[1]
-        with self.step("the grown volume is rebalanced, which locks out an old mount") as notes:
+        with self.step("the grown volume is rebalanced under an old mount") as notes:
             mount.unmount()
             mount.mount(self.old)
-            notes.append(f"{rebalance.rebalance(self.cluster, mount)} files moved")
-            rebalance.expect_locked_out(mount, self.old, self.new)
+            if self.old.is_first_release:
+                rebalance.prepare_lock_out(self.cluster, mount)
+            notes.append(f"{rebalance.rebalance(self.cluster)} files moved")
+            if self.old.is_first_release:
+                rebalance.expect_locked_out(mount, self.old, self.new)
+                notes.append("the mount is locked out")
             self.verify_files()
         with self.step("the old backup is restored, and the volume keeps its task"):
             self.cluster.first.ctl("restore", self.backup)
@@ -280,30 +287,39 @@ class Scenario:
     def finish(self) -> None:
         with self.step("voldcheck finds the bricks sound, and their replicas equal"):
             self.stop_volume()
-            bricks = replication.plain_bricks(self.cluster)
-            checks.run(self.new.bin / "voldcheck", "--compare", *bricks, *map(replication.copy_of, bricks))
+            checks.run(self.new.bin / "voldcheck", "--compare", *self.all_bricks())
         with self.step("no daemon and no mount has logged an error"):
-            errors = [f"{log.relative_to(self.work)}: {line}" for log in logs(self.work)
-                      for line in log.read_text(errors="replace").splitlines() if ERROR_LINE.search(line)]
-            if errors:
-                raise Failed("\n".join(errors))
+            logs.expect_none(self.work, logs.ERROR_LINE)
+
+    def all_bricks(self) -> list[Path]:
+        bricks = replication.plain_bricks(self.cluster)
+        return [*bricks, *map(replication.copy_of, bricks)]
 
 
-def logs(work: Path) -> list[Path]:
-    return sorted(log for pattern in ("*.log", "node*/*.log", "node*/log/*.log") for log in work.glob(pattern))
+class ReplicatedScenario(Scenario):
+    """The same update of a volume with one set of three replicas, in which old and new replicas lead each other."""
+
+    def play(self) -> None:
+        self.cluster.is_one_set = True
+        self.set_up_release()
+        self.update_servers()
+        self.workload.checkpoint(last=True)
+        self.update_mounts()
+        self.finish()
+
+    def before_brick_update(self, node: Node) -> None:
+        eventually(lambda: self.cluster.first.ctl("volume", "ok-to-stop", node.address))
+
+    def check_stage(self, updated: int) -> None:
+        with self.step("each replica is the primary for a while") as notes:
+            for node in self.cluster.nodes:
+                replication.make_primary(self.cluster, node)
+                notes.append(f"{self.workload.checkpoint()} rounds")
+        super().check_stage(updated)
+
+    def all_bricks(self) -> list[Path]:
+        return [node.brick for node in self.cluster.nodes]
 
 
-def run(old: Build, new: Build, work: Path, seed: int) -> int:
-    """Plays the scenario in the empty directory `work`. Returns the exit status."""
-    try:
-        Scenario(old, new, work, seed).play()
-    except Exception as error:
-        for log in logs(work):
-            lines = [line for line in log.read_text(errors="replace").splitlines() if not ROUTINE_LINE.search(line)]
-            if lines:
-                print(f"--- from {log.relative_to(work)}", *lines[-LOG_LINES_SHOWN:], sep="\n", file=sys.stderr)
-        reason = str(error) if isinstance(error, Failed) else traceback.format_exc()
-        print(f"upgrade-check: {reason}", file=sys.stderr, flush=True)
-        return 1
-    print("What was released keeps working.", flush=True)
-    return 0
+def of_release(old: Build) -> list[type[Scenario]]:
+    return [Scenario] if old.is_first_release else [Scenario, ReplicatedScenario]

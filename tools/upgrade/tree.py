@@ -22,8 +22,7 @@ def acl(user: int) -> bytes:
     return struct.pack("<I", 2) + b"".join(struct.pack("<HHI", *entry) for entry in entries)
 
 
-def make(root: Path, seed: int) -> None:
-    rng = random.Random(seed)
+def make(root: Path, rng: random.Random) -> None:
     for directory in ("plain", "links", "before/inner/deep", "renamed", "inherits", "empty"):
         (root / directory).mkdir(parents=True)
     os.setxattr(root / "inherits", "system.posix_acl_default", acl(1001))
