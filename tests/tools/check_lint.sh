@@ -51,4 +51,21 @@ expect_refusal "README.md is not C, C++, shell, Python or JavaScript" README.md
 touch ../outside.cc
 expect_refusal "../outside.cc is outside of" ../outside.cc
 
+expect_changed() { # CASE COMMIT FILE...
+	local listed
+	listed=$(tools/lint --list --since="$2" | sed -n 's/^changed //p' | xargs)
+	[[ $listed == "${*:3}" ]] || fail "$1: '$listed' instead of '${*:3}'"
+}
+touch fuse/{a.h,c.cc}
+echo '#include "fuse/a.h"' | tee fuse/b.cc >dht/cache/old.cc
+git add .
+tree=$(git write-tree)
+expect_changed "nothing has changed" "$tree"
+expect_changed "the clone lacks the commit" 1234567 fuse/{a.h,b.cc,c.cc}
+echo >fuse/a.h
+touch fuse/d.cc
+expect_changed "a header has changed, and a file is new" "$tree" fuse/{a.h,b.cc,d.cc}
+touch fuse/.clang-tidy
+expect_changed "the settings have changed" "$tree" fuse/{a.h,b.cc,c.cc,d.cc}
+
 exit $failed
