@@ -67,14 +67,18 @@ std::optional<Retirement> Primary::due_retirement() const {
     return Retirement{"a secondary is full", full, true};
 
   const Patience& patience = context_.patience;
+  const std::vector<MemberState> members = membership_.members();  // first, so the successor is not of an older view
   const Id successor = best_successor();
   if (successor.is_none()) return std::nullopt;
   if (!term_.is_sound()) return Retirement{"its disk has failed", successor, true};
 
   const SetGoal goal = goal_of(*context_.directory);
   if (voter.is_proposing || !has_all_in_sync(*voter.led, goal) || !goal.stays(successor)) return std::nullopt;
+  // The voter learns of a view before the membership does, and the replica that has just joined may be the best.
+  const auto is_behind = [&](const MemberState& each) { return !each.is_in_sync && goal.stays(each.peer.replica); };
+  if (std::ranges::any_of(members, is_behind)) return std::nullopt;
   if (!goal.stays(context_.self())) return Retirement{"it leaves the set", successor};
-  for (const MemberState& member : membership_.members()) {
+  for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
     if (is_preferred && member.in_sync_for_ms >= patience.stable_ms() && !verifier_.state().is_running)
       return Retirement{"another is preferred", successor};
