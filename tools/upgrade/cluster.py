@@ -36,9 +36,12 @@ class Node:
     def __init__(self, work: Path, number: int, build: Build) -> None:
         self.name, self.address = f"node{number}", f"127.0.0.{number + 1}"
         self.directory, self.brick = work / self.name, work / f"brick{number}"
-        self.brick_name = f"{self.address}:{self.brick}"
         self.directory.mkdir(exist_ok=True)
         self.start(build)
+
+    @property
+    def brick_name(self) -> str:
+        return f"{self.address}:{self.brick}"
 
     def start(self, build: Build) -> None:
         self.build = build
