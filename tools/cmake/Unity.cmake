@@ -7,15 +7,16 @@
 option(VOLDFS_UNITY "Compile the sources in batches" ON)
 set(VOLDFS_UNITY_MEAN_MAX 12)  # files in a batch, on average
 
-# voldfs_unity(TARGET [ALONE SOURCE...]): replaces the .cc files that TARGET has so far by batches.
+# voldfs_unity(TARGET [ALONE SOURCE...] [AS_ONE FOLDER...]): replaces the .cc files that TARGET has so far by batches.
 # A batch holds files of one folder, chosen by a hash of the file's name. A folder has a power of two of batches, so a
 # growing folder splits its batches and never brings two old files together.
 # ALONE: sources that stay objects of their own. A program takes whole objects from a library.
+# AS_ONE: folders, from the top of the tree, that count as one with all below them. The first that fits is taken.
 function(voldfs_unity target)
   if(NOT VOLDFS_UNITY)
     return()
   endif()
-  cmake_parse_arguments(arg "" "" "ALONE" ${ARGN})
+  cmake_parse_arguments(arg "" "" "ALONE;AS_ONE" ${ARGN})
   list(TRANSFORM arg_ALONE PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
   get_target_property(sources ${target} SOURCES)
   set(units)
@@ -27,6 +28,12 @@ function(voldfs_unity target)
     else()
       cmake_path(RELATIVE_PATH source BASE_DIRECTORY ${CMAKE_SOURCE_DIR})
       cmake_path(GET source PARENT_PATH folder)
+      foreach(top ${arg_AS_ONE})
+        if(folder MATCHES "^${top}/")
+          set(folder ${top})
+          break()
+        endif()
+      endforeach()
       list(APPEND folders ${folder})
       list(APPEND files_in_${folder} ${source})
     endif()
