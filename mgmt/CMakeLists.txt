@@ -1,3 +1,7 @@
+if(NOT VOLDFS_MGMT)
+  return()
+endif()
+
 # The management daemon needs libraft 0.22 and cpp-httplib, which tools/install-deps brings. Nothing of the data path
 # needs the daemon, so a machine without them builds everything else.
 pkg_check_modules(RAFT IMPORTED_TARGET raft>=0.22)

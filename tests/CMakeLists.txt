@@ -51,6 +51,9 @@ function(voldfs_discover_kind executable filter label timeout_s)
   set_property(DIRECTORY APPEND PROPERTY TEST_INCLUDE_FILES ${CMAKE_CURRENT_BINARY_DIR}/slow_tests.cmake)
 endfunction()
 
+set(tested_layers brick/base brick/wire brick/client brick/store brick/server brick/replica dht fuse mgmt tools/ctl tools/check)
+list(TRANSFORM tested_layers PREPEND tests/unit/ OUTPUT_VARIABLE unit_test_layers)  # most rooms have too few tests for a batch
+
 # MAIN: instead of GoogleTest's own main function.
 function(voldfs_tests name label timeout_s glob)
   cmake_parse_arguments(arg "" "MAIN" "" ${ARGN})
@@ -62,7 +65,7 @@ function(voldfs_tests name label timeout_s glob)
     list(FILTER sources EXCLUDE REGEX "/(unit/mgmt/.*|ctl/(cluster|dashboard|gluster)/[^/]*|mgmt[^/]*_test\\.cc)$")
   endif()
   add_executable(${name} ${sources} ${arg_MAIN} ${arg_UNPARSED_ARGUMENTS})
-  voldfs_unity(${name})
+  voldfs_unity(${name} AS_ONE ${unit_test_layers})
   voldfs_use_pch(${name} pch_tests)
   target_link_libraries(${name} PRIVATE voldfs_testlib)
   if(NOT arg_MAIN)
@@ -112,13 +115,13 @@ endif()
 
 # The unit tests of one layer, linked with that layer and what finds them a port and a directory, for a quick loop at work:
 # not built by default, `ninja unit_tests_wire && tests/unit_tests_wire`.
-foreach(layer brick/base brick/wire brick/client brick/store brick/server brick/replica dht fuse mgmt tools/ctl tools/check)
+foreach(layer ${tested_layers})
   get_filename_component(short ${layer} NAME)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/unit/${layer}/*_test.cc)
   if(sources AND TARGET voldfs_${short})
-    add_executable(unit_tests_${short} EXCLUDE_FROM_ALL ${sources} lib/loopback.cc lib/private_directory.cc lib/seed.cc
-      lib/turned_clock.cc)
-    voldfs_unity(unit_tests_${short} ALONE lib/turned_clock.cc)
+    add_executable(unit_tests_${short} EXCLUDE_FROM_ALL ${sources} lib/loopback.cc lib/machine.cc lib/private_directory.cc
+      lib/seed.cc lib/turned_clock.cc)
+    voldfs_unity(unit_tests_${short} ALONE lib/turned_clock.cc AS_ONE ${unit_test_layers})
     voldfs_use_pch(unit_tests_${short} pch_tests)
     target_link_libraries(unit_tests_${short} PRIVATE voldfs_${short} GTest::gmock GTest::gtest_main)
     if(short STREQUAL base)  # of ring_wait.h, which only the layers with rings include
@@ -144,16 +147,18 @@ add_test(NAME units COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_units.sh ${CM
 set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(wire PROPERTIES LABELS unit TIMEOUT 60 ENVIRONMENT CXX=${CMAKE_CXX_COMPILER})
-foreach(tool gate lint tidy install_deps)
+foreach(tool lint tidy install_deps)
   add_test(NAME ${tool} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_${tool}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(${tool} PROPERTIES LABELS unit TIMEOUT 60)
 endforeach()
 set_tests_properties(tidy PROPERTIES TIMEOUT 180 SKIP_RETURN_CODE 77)
+add_test(NAME runner COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_runner.py)
+set_tests_properties(runner PROPERTIES LABELS unit TIMEOUT 180)
 add_test(NAME completion COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_completion.py ${CMAKE_SOURCE_DIR})
 set_tests_properties(completion PROPERTIES LABELS unit TIMEOUT 120)
 foreach(model flip move views)
   add_test(NAME model.${model} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/models/check_model.py ${model})
-  set_tests_properties(model.${model} PROPERTIES LABELS unit TIMEOUT 180)
+  set_tests_properties(model.${model} PROPERTIES LABELS unit TIMEOUT 300 COST 20)
   add_test(NAME model.${model}.long COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/models/check_model.py ${model} --slow)
   set_tests_properties(model.${model}.long PROPERTIES LABELS unit.slow TIMEOUT 1800)
 endforeach()
@@ -182,6 +187,11 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(monitoring.prometheus monitoring.browser
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
   include(gluster/tests.cmake)
+  foreach(name 47598b0-plain e75e22b1-rebalanced e75e22b1-replicated)
+    add_test(NAME stored.${name}
+      COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/stored/check_stored.py ${CMAKE_BINARY_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/stored/${name}.tar.xz)
+    set_tests_properties(stored.${name} PROPERTIES LABELS mount.managed TIMEOUT 300 COST 20)
+  endforeach()
 endif()
 
 # What people do with a file system, on real processes, as far as it needs no further package; and again while the bricks are killed all

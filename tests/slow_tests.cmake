@@ -1,5 +1,5 @@
-# Gives the label "slow" to tests whose suite does not end in Slow. `tools/test --quick` leaves them out, and `tools/test` runs
-# them. ctest reads this file each time that it has listed tests into `discovered`. The patterns are regular expressions.
+# Gives the label "slow" to tests whose suite does not end in Slow. `tools/test --quick` leaves them out, and `tools/test` samples
+# some. ctest reads this file each time that it has listed tests into `discovered`. The patterns are regular expressions.
 
 # Further seeds and variants of long tests. At least one of each test stays quick.
 set(slow
@@ -47,6 +47,12 @@ foreach(test ${discovered})
   endforeach()
   if(is_slow)
     set_tests_properties("${test}" PROPERTIES LABELS slow)  # ctest adds it to the others
+  endif()
+  # Long tests start first, so that none runs alone at the end. A fresh build has no record of their times.
+  if(is_slow OR test MATCHES "Slow\\.|^mount_tests\\.(replicated|rebalancing)\\.")
+    set_tests_properties("${test}" PROPERTIES COST 30)
+  elseif(test MATCHES "^(mount|managed)_tests\\.")
+    set_tests_properties("${test}" PROPERTIES COST 3)
   endif()
 endforeach()
 unset(discovered)

@@ -1,0 +1,172 @@
+#!/usr/bin/python3 -B
+"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated]
+
+Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
+cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
+image because replicas know their files by inode.
+
+With --record, BUILD is that of a release, and ARCHIVE is written. The archive of a release never changes afterwards."""
+
+import argparse
+import json
+import os
+import random
+import re
+import signal
+import socket
+import sys
+import tempfile
+import uuid
+from pathlib import Path
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+from upgrade import growth, logs, rebalance, replication, sandbox, tree  # noqa: E402
+from upgrade.builds import Build  # noqa: E402
+from upgrade.checks import eventually, expect, run  # noqa: E402
+from upgrade.cluster import VOLUME, Cluster, terminate  # noqa: E402
+from upgrade.mounts import Mount  # noqa: E402
+
+WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
+RECORD = WORK / "record.json"
+OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
+# A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
+LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
+CLONE_NEWUTS = 0x04000000
+
+
+class Compressible(random.Random):
+    def randbytes(self, count):
+        return (super().randbytes(251) * (count // 251 + 1))[:count]
+
+
+def mount_image(image):
+    WORK.mkdir()
+    run("mount", "-o", "loop", image, WORK)
+
+
+def look(mount):
+    root = mount.path / "tree"
+    return json.loads(json.dumps({"tree": tree.snapshot(root), "identities": tree.identities(root)}))
+
+
+def bricks_of(cluster):
+    return [node.brick for node in cluster.nodes] + [cluster.added_brick] * cluster.is_grown
+
+
+def stop_management(cluster):
+    for node in cluster.nodes:
+        node.stop()
+
+
+def become_another_machine(scratch):
+    """The machine that records then finds the same differences as any other."""
+    sandbox.unshare(CLONE_NEWUTS)
+    socket.sethostname("server")
+    (scratch / "boot_id").write_text(f"{uuid.uuid4()}\n")
+    run("mount", "--bind", scratch / "boot_id", "/proc/sys/kernel/random/boot_id")
+
+
+def record(build, archive, scratch, kind):
+    become_another_machine(scratch)
+    run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-N", "8192", "-J", "size=4", scratch / "image", "1G")
+    mount_image(scratch / "image")
+    cluster = Cluster(WORK, build)
+    cluster.is_one_set = kind == "replicated"
+    cluster.join()
+    cluster.create_volume(OPTIONS)
+    mount = Mount(WORK, cluster, build, "tcp")
+    tree.make(mount.path / "tree", Compressible(1))
+    if kind == "rebalanced":
+        growth.grow(cluster, [mount])
+        rebalance.rebalance(cluster)
+        cluster.first.ctl("volume", "reset", VOLUME, "cluster.rebal-throttle")
+    cluster.expect_options(OPTIONS)
+    cluster.await_agreement()
+    cluster.first.ctl("backup", WORK / "backup.json")
+    volumes = cluster.first.volumes()
+    stop_management(cluster)
+    running = bricks_of(cluster)
+    if kind == "replicated":  # one replica misses the last changes, so the others' logs are needed
+        terminate(int((running.pop() / ".voldfs/lock").read_text()))
+    for number in range(tree.FILES):
+        (mount.path / f"tree/late{number}").write_text(f"written last, {number}")
+    (mount.path / "tree/sparse0").unlink()
+    os.chmod(mount.path / "tree/large", 0o600)
+    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, **look(mount)}))
+    mount.unmount()
+    for brick in running:
+        terminate(int((brick / ".voldfs/lock").read_text()))
+    for log in logs.find(WORK):
+        log.unlink()
+    mount.path.rmdir()
+    os.sync()
+    run("fstrim", WORK)
+    eventually(lambda: run("umount", WORK))  # the mount's process may still be ending
+    run("fallocate", "--dig-holes", scratch / "image")
+    run("tar", "--create", "--sparse", "--xz", f"--file={archive}", f"--directory={scratch}", "image")
+
+
+def is_part(old, new):
+    """A later release may add keys."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return all(key in new and is_part(value, new[key]) for key, value in old.items())
+    if isinstance(old, list) and isinstance(new, list):
+        return len(old) == len(new) and all(map(is_part, old, new))
+    return old == new
+
+
+def check(build, archive, scratch):
+    run("tar", "--extract", f"--file={archive}", f"--directory={scratch}")
+    mount_image(scratch / "image")
+    stored = json.loads(RECORD.read_text())
+    cluster = Cluster(WORK, build)
+    cluster.is_one_set, cluster.is_grown = stored["kind"] == "replicated", stored["kind"] == "rebalanced"
+    cluster.await_agreement()
+    volumes = cluster.first.volumes()
+    expect(f"whether the volumes are as stored:\n{stored['volumes']}\n{volumes}\n", is_part(stored["volumes"], volumes),
+           True)
+    cluster.await_bricks()
+    if cluster.is_one_set:  # the replica that was behind serves the files
+        replication.make_primary(cluster, cluster.nodes[-1])
+
+    stop_management(cluster)  # so that the mount goes by its stored map
+    mount = Mount(WORK, cluster, build, "tcp")
+    for what, found in look(mount).items():
+        expect(f"the stored {what}", found, stored[what])
+    tree.change(mount.path / "tree")
+    changed = look(mount)
+    mount.unmount()
+
+    for node in cluster.nodes:
+        node.start(build)
+    cluster.await_agreement()
+    cluster.first.ctl("volume", "set", VOLUME, "user.owner", "the next release")
+    cluster.first.ctl("restore", WORK / "backup.json")
+    cluster.expect_options(OPTIONS)
+    mount.mount(build)
+    expect("the changed tree", look(mount)["tree"], changed["tree"])
+    mount.unmount()
+    if cluster.is_one_set:
+        replication.await_health(cluster)
+    stop_management(cluster)
+    for brick in bricks_of(cluster):  # at once, or the last replicas would go on without the first
+        os.kill(int((brick / ".voldfs/lock").read_text()), signal.SIGKILL)
+    eventually(lambda: run(build.bin / "voldcheck", *["--compare"] * cluster.is_one_set, *bricks_of(cluster)))
+    logs.expect_none(WORK, logs.ERROR_LINE)
+    logs.expect_none(WORK, LOG_GIVEN_UP)
+
+
+def main():
+    parser = argparse.ArgumentParser(usage=__doc__)
+    parser.add_argument("build", type=Path)
+    parser.add_argument("archive", type=Path)
+    parser.add_argument("--record", choices=("plain", "rebalanced", "replicated"))
+    options = parser.parse_args()
+    with tempfile.TemporaryDirectory(prefix="voldfs-stored-", dir="/var/tmp") as scratch:
+        given = (Build.at("new", options.build), options.archive.resolve(), Path(scratch))
+        return sandbox.run(lambda: logs.shown_on_failure(
+            WORK, lambda: record(*given, options.record) if options.record else check(*given)))
+
+
+if __name__ == "__main__":
+    sys.exit(main())

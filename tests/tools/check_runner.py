@@ -1,0 +1,173 @@
+#!/usr/bin/python3 -B
+"""The parts of tools/test on a toy project of ctest: samples, pardons, sanitizers' reports, and shards."""
+
+import os
+import subprocess
+import sys
+import tempfile
+import unittest
+from pathlib import Path
+from unittest import mock
+
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+from testing import ctest, sample, shards, suite  # noqa: E402
+from testing.ctest import Failed  # noqa: E402
+from testing.report import Report  # noqa: E402
+
+# toy NAME CONDITION ACTION: counts its runs, and runs ACTION if CONDITION holds for the number n of the run.
+TOY = r"""#!/bin/bash
+cd "$(dirname "$0")"
+echo >>"runs/$1"
+n=$(wc -l <"runs/$1")
+late() { printf 'a.cc:1: Failure\nValue of: %s\n  Actual: false\nExpected: true\n' "${1-eventually([&] { f(); \})}"; }
+wrong() { printf 'a.cc:2: Failure\nExpected equality of these values:\n  read()\n  "text"\n'; }
+end() { printf '[  FAILED  ] A.B\n\n 1 FAILED TEST\n'; exit 1; }
+report() { log=${TSAN_OPTIONS##*log_path=}; echo "data race" >"${log//\'/}.voldbrick.$$"; }
+! (($2)) || eval "$3"
+"""
+
+
+class Toy(unittest.TestCase):
+    def setUp(self):
+        self.work = Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.enterContext(mock.patch.object(suite, "compile_targets"))
+        self.enterContext(mock.patch.object(suite, "fuse_over_io_uring"))
+        (self.work / "toy").write_text(TOY)
+        (self.work / "toy").chmod(0o755)
+        self.suite = suite.Suite("toy", self.work)
+
+    def project(self, **tests):
+        subprocess.run(["rm", "-rf", self.work / "runs"], check=True)
+        (self.work / "runs").mkdir()
+        (self.work / "CTestTestfile.cmake").write_text("".join(
+            f'add_test({name} {self.work}/toy {name} "{when}" [=[{action.replace(";", " &&")}]=])\n'
+            f"set_tests_properties({name} PROPERTIES SKIP_RETURN_CODE 77 TIMEOUT {1 if name == 'hangs' else 60})\n"
+            for name, (when, action) in tests.items()))
+        self.report = Report(4711)
+
+    def runs(self):
+        return {file.name: len(file.read_text()) for file in (self.work / "runs").iterdir()}
+
+    def passes(self, may_pardon=True):
+        try:
+            self.suite.check(self.report, [], may_pardon)
+            return True
+        except Failed:
+            return False
+
+
+SOUND = ("0", "true")
+
+
+class Pardon(Toy):
+    def test_missed_deadline_is_pardoned_and_named(self):
+        for wait in ("", "'set.await_idle()'", "'test::in_time(took, 4s)'", "'wait_until(5, is_up)'"):
+            self.project(sound=SOUND, slow=("n == 1", f"late {wait}; late; end"))
+            self.assertTrue(self.passes())
+            self.assertEqual(self.runs(), {"sound": 1, "slow": 11})
+            self.assertIn("FLAKY  slow", str(self.report))
+
+    def test_only_on_request(self):
+        self.project(slow=("n == 1", "late; end"))
+        self.assertFalse(self.passes(may_pardon=False))
+        self.assertEqual(self.runs(), {"slow": 1})
+
+    def test_nothing_else_is_run_again(self):
+        for action in ("wrong; end", "late; wrong; end", "late 'is_equal(a, b)'; end", "late; kill -SEGV $$", "exit 1",
+                       "late 'same(await_idle())'; end", "late; report; end", "report",
+                       "late; echo process 7 has crashed; end", "late; echo ERROR: AddressSanitizer; end"):
+            with self.subTest(action):
+                self.project(bad=("n == 1", action), slow=("n == 1", "late; end"))
+                self.assertFalse(self.passes())
+                self.assertEqual(self.runs(), {"bad": 1, "slow": 1})
+
+    def test_hang_is_not_run_again(self):
+        self.project(hangs=("n == 1", "late; exec tail -f /dev/null"))
+        self.assertFalse(self.passes())
+        self.assertEqual(self.runs(), {"hangs": 1})
+
+    def test_every_rerun_must_pass(self):
+        for again in ("late; end", "report", "exit 77"):
+            self.project(racy=("n % 10 == 1", f"if ((n == 1))\nthen late; end\nelse {again}\nfi"))
+            self.assertFalse(self.passes())
+            self.assertEqual(self.runs(), {"racy": 11})
+            self.assertIn("FAILED  racy", str(self.report))
+
+    def test_too_many(self):
+        self.project(**{name: ("n == 1", "late; end") for name in "abcdef"})
+        self.assertFalse(self.passes())
+        self.assertEqual(set(self.runs().values()), {1})
+
+    def test_skips_are_counted_and_a_missing_program_is_none(self):
+        self.project(sound=SOUND, lacks=("1", "echo no IPv6; exit 77"))
+        self.assertTrue(self.passes())
+        self.assertRegex(str(self.report), "1 passed, 0 failed, 1 skipped\n +1  skipped: no IPv6")
+        (self.work / "toy").unlink()
+        self.report = Report(1)
+        self.assertFalse(self.passes())
+        self.assertIn("0 passed, 2 failed, 0 skipped", str(self.report))
+
+    def test_no_test_is_a_failure(self):
+        self.project()
+        self.assertFalse(self.passes())
+
+
+class Sample(Toy):
+    def draw(self, text, seed):
+        (self.work / "samples.txt").write_text("sample one\n" + text)
+        return sample.draw(sample.read_samples(self.work / "samples.txt")["one"], self.suite.tests(), seed)
+
+    def test_seed_decides_and_just_those_run(self):
+        self.project(**{f"{kind}{number}": SOUND for kind in "abc" for number in range(10)})
+        rules = "0 any a0\n2 any ^a  # a comment\nall quick ^b\n"
+        draws = [{test.name for test in self.draw(rules, seed)} for seed in (1, 1, 2)]
+        self.assertEqual(draws[0], draws[1])
+        self.assertNotEqual(draws[0], draws[2])
+        self.assertEqual(sorted(name[0] for name in draws[0]), ["a"] * 2 + ["b"] * 10)
+        self.suite.check(self.report, ctest.select(self.draw(rules, 1), self.work), False)
+        self.assertEqual(set(self.runs()), draws[0] - {"a0"})
+
+    def test_bad_lines_are_refused(self):
+        self.project(a=SOUND)
+        for text in ("1 any renamed", "1 slow a", "-1 any a", "1 any (", "1 a"):
+            with self.assertRaisesRegex(Failed, "samples.txt:2: "):
+                self.draw(text, 1)
+
+
+class Shards(Toy):
+    def resume(self, count_max=None):
+        run = shards.Shards(self.work / "progress.json", self.report, "1234567", count_max)
+        run.tests(self.suite)
+        run.command("a command", self.work / "toy", "command", "0", "")
+        return run
+
+    def test_resumes_and_repeats_only_what_has_failed(self):
+        self.project(bad=("n == 1", "wrong; end"), **{f"t{number}": SOUND for number in range(30)})
+        with mock.patch.object(shards, "SHARD_S", 0), self.assertRaises(shards.OutOfShards):
+            self.resume(count_max=2)  # the build, and one batch
+        self.assertEqual(len(self.runs()), shards.FIRST_BATCH_TESTS)
+        self.resume()
+        last = self.resume()
+        self.assertFalse(last.has_failed())
+        self.assertEqual({name: runs for name, runs in self.runs().items() if runs != 1}, {"bad": 2})
+        self.assertEqual(len(self.runs()), 32)
+        self.assertIn("FAILED  bad", str(last))
+
+    def test_failure_stops_nothing(self):
+        for action in ("wrong; end", "report"):
+            (self.work / "progress.json").unlink(missing_ok=True)
+            self.project(bad=("1", action))
+            self.assertTrue(self.resume().has_failed())
+            self.assertTrue(self.resume().has_failed())
+            self.assertEqual(self.runs(), {"bad": 2, "command": 1})
+
+    def test_damaged_progress_is_refused(self):
+        self.project(a=SOUND)
+        (self.work / "progress.json").write_text("{")
+        with self.assertRaisesRegex(Failed, "--restart"):
+            self.resume()
+
+
+if __name__ == "__main__":
+    os.dup2(os.open(os.devnull, os.O_WRONLY), 1)  # the toy's failures; unittest writes to standard error
+    unittest.main()

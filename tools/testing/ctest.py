@@ -1,0 +1,70 @@
+"""Lists the tests of a build, and reads the results that ctest writes."""
+
+import json
+import re
+import subprocess
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Literal
+from xml.etree import ElementTree
+
+TESTS_FAILED = 8  # ctest's exit status when it has run to its end and tests have failed
+SKIP_REASON = re.compile(r": Skipped\n(.*)")
+
+
+class Failed(Exception):
+    """A step has failed. The text is shown to the user."""
+
+
+@dataclass(frozen=True)
+class Test:
+    number: int  # as `ctest -I` takes it
+    name: str
+    command: list[str]
+    properties: dict[str, Any]
+
+    @property
+    def is_slow(self) -> bool:
+        return any("slow" in label for label in self.properties.get("LABELS", []))
+
+
+@dataclass(frozen=True)
+class Result:
+    name: str
+    status: Literal["passed", "failed", "skipped"]
+    seconds: float
+    output: str
+
+    @property
+    def skip_reason(self) -> str:
+        found = SKIP_REASON.search(self.output)
+        return found[1] if found else self.output.strip().rpartition("\n")[2]
+
+
+def list_tests(directory: Path) -> list[Test]:
+    """Leaves out the tests of programs that are not built."""
+    listing = subprocess.run(["ctest", "--test-dir", directory, "--show-only=json-v1"], stdout=subprocess.PIPE)
+    if listing.returncode != 0:
+        raise Failed(f"ctest cannot list the tests in {directory}")
+    return [Test(number, each["name"], each["command"], {p["name"]: p["value"] for p in each.get("properties", [])})
+            for number, each in enumerate(json.loads(listing.stdout)["tests"], start=1) if "command" in each]
+
+
+def select(tests: Iterable[Test], directory: Path) -> list[str]:
+    """Returns the options that make ctest run these tests alone. The list is too long for a command line."""
+    file = directory / "selection.txt"
+    file.write_text(",".join(["0", "0", "0", *(str(test.number) for test in tests)]) + "\n")
+    return ["-I", str(file)]
+
+
+def read_results(junit: Path) -> list[Result]:
+    results = []
+    for case in ElementTree.parse(junit).iter("testcase"):
+        # ctest also calls a test skipped whose program it cannot find.
+        skips = case.find("skipped")
+        is_skipped = skips is not None and skips.get("message", "").startswith("SKIP_")
+        results.append(Result(case.attrib["name"],
+                              "passed" if case.get("status") == "run" else "skipped" if is_skipped else "failed",
+                              float(case.attrib["time"]), case.findtext("system-out", "")))
+    return results

@@ -1,0 +1,57 @@
+"""Draws the seeded samples that tests/samples.txt describes."""
+
+import hashlib
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from testing.ctest import Failed, Test
+
+
+@dataclass(frozen=True)
+class Rule:
+    place: str
+    count: int | None  # None: all
+    tier: str
+    pattern: re.Pattern[str]
+
+    def matches(self, test: Test) -> bool:
+        return self.tier in ("any", "slow" if test.is_slow else "quick") and bool(self.pattern.search(test.name))
+
+
+def read_samples(path: Path) -> dict[str, list[Rule]]:
+    samples: dict[str, list[Rule]] = {}
+    rules: list[Rule] | None = None
+    for number, line in enumerate(path.read_text().splitlines(), start=1):
+        place = f"{path}:{number}"
+        match line.partition("#")[0].split():
+            case []:
+                pass
+            case ["sample", name]:
+                rules = samples.setdefault(name, [])
+            case [count, "quick" | "slow" | "any" as tier, pattern] if (
+                    rules is not None and (count == "all" or count.isdecimal())):
+                try:
+                    rules.append(Rule(place, None if count == "all" else int(count), tier, re.compile(pattern)))
+                except re.error as error:
+                    raise Failed(f"{place}: bad regular expression: {error}") from error
+            case _:
+                raise Failed(f"{place}: expected 'sample NAME', and below it 'COUNT|all quick|slow|any REGEX'")
+    return samples
+
+
+def shuffled(tests: list[Test], seed: int) -> list[Test]:
+    """The order of two tests depends on the seed and their names alone, so a seed outlasts new tests and Pythons."""
+    return sorted(tests, key=lambda test: hashlib.sha256(f"{seed} {test.name}".encode()).digest())
+
+
+def draw(rules: list[Rule], tests: list[Test], seed: int) -> list[Test]:
+    """A test belongs to the first rule that matches it. A rule that matches nothing is an error."""
+    drawn: list[Test] = []
+    for rule in rules:
+        pool = [test for test in tests if rule.matches(test)]
+        if not pool:
+            raise Failed(f"{rule.place}: no test is left for this line")
+        tests = [test for test in tests if not rule.matches(test)]
+        drawn += shuffled(pool, seed)[:rule.count]
+    return drawn

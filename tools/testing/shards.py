@@ -1,0 +1,127 @@
+"""Runs long checks in shards, and remembers what has passed, so that a later run resumes."""
+
+import json
+import time
+from collections.abc import Callable
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from testing import ctest
+from testing.ctest import Failed, Result, Test
+from testing.report import Report, minutes
+from testing.sample import shuffled
+from testing.suite import Suite
+
+SHARD_S = 30 * 60
+BATCH_S = 8 * 60  # of one run of ctest: what an interruption loses, and by about what a shard misses its time
+FIRST_BATCH_TESTS = 24
+
+
+@dataclass
+class Shard:
+    commit: str
+    seconds: float = 0
+    checks: list[str] = field(default_factory=list)
+    passed: int = 0
+    skipped: int = 0
+    failed: list[str] = field(default_factory=list)
+
+    def __str__(self) -> str:
+        head = (f"{minutes(self.seconds)} at {self.commit}, {self.passed} passed, {len(self.failed)} failed, "
+                f"{self.skipped} skipped ({'; '.join(self.checks)})")
+        return "\n".join([head, *(f"  FAILED  {name}" for name in self.failed)])
+
+
+class OutOfShards(Exception):
+    """As many shards as were asked for have run."""
+
+
+class Shards:
+    """A failure stops nothing. What has failed is not remembered as done, so the next run repeats it."""
+
+    def __init__(self, file: Path, report: Report, commit: str, count_max: int | None) -> None:
+        self.file, self.report, self.commit = file, report, commit
+        try:
+            state = json.loads(file.read_text()) if file.exists() else {"done": {}, "shards": []}
+            self.done: dict[str, list[str]] = state["done"]  # by check: its tests, and its title when it is complete
+            self.shards = [Shard(**each) for each in state["shards"]]
+        except (ValueError, KeyError, TypeError) as error:
+            raise Failed(f"{file} is damaged ({error}); --restart begins anew") from error
+        self.first = len(self.shards)  # of this run
+        self.count_max = count_max
+
+    def has_failed(self) -> bool:
+        return any(shard.failed for shard in self.shards[self.first:])
+
+    def __str__(self) -> str:
+        return "\n".join(f"Shard {number}: {shard}" for number, shard in enumerate(self.shards, start=1))
+
+    def work(self, title: str, action: Callable[[Shard], None]) -> bool:
+        """Runs `action` as a part of the present shard, or of a new one. Returns False if it raises Failed."""
+        if len(self.shards) == self.first or self.shards[-1].seconds > SHARD_S - BATCH_S / 2:
+            if len(self.shards) - self.first == self.count_max:
+                raise OutOfShards
+            self.shards.append(Shard(self.commit))
+            print(f"==> shard {len(self.shards)}")
+        shard, begin = self.shards[-1], time.monotonic()
+        if title not in shard.checks:
+            shard.checks.append(title)
+        try:
+            action(shard)
+            return True
+        except Failed as error:
+            shard.failed.append(f"{title}: {error}")
+            return False
+        finally:
+            shard.seconds += time.monotonic() - begin
+            self.save()
+
+    def save(self) -> None:
+        partial = self.file.with_suffix(".partial")
+        partial.write_text(json.dumps({"done": self.done, "shards": [asdict(shard) for shard in self.shards]}))
+        partial.rename(self.file)
+
+    def command(self, title: str, *words: str | Path) -> None:
+        def run(shard: Shard) -> None:
+            self.report.command(title, *words)
+            shard.passed += 1
+            self.done[title] = [title]
+
+        if title not in self.done:
+            self.work(title, run)
+
+    def tests(self, suite: Suite, choose: Callable[[list[Test]], list[Test]] = list) -> None:
+        title = f"tests of {suite}"
+        done = self.done.setdefault(title, [])
+        chosen: list[Test] = []
+
+        def prepare(_shard: Shard) -> None:
+            suite.prepare(self.report)
+            chosen.extend(choose(suite.tests()))
+            if not chosen:
+                raise Failed("there are none")
+
+        if title in done or not self.work(title, prepare):
+            return
+        # Shuffled, so that one batch tells how long the next will take.
+        passed = set(done)
+        left, size = shuffled([test for test in chosen if test.name not in passed], self.report.seed), FIRST_BATCH_TESTS
+        while left:
+            batch, left, begin = left[:size], left[size:], time.monotonic()
+            self.work(title, lambda shard: self.run_batch(shard, suite, batch, done))
+            size = max(1, int(size * min(4, BATCH_S / (time.monotonic() - begin))))
+        if {test.name for test in chosen} <= set(done):
+            self.done[title] = [title]
+            self.save()
+
+    def run_batch(self, shard: Shard, suite: Suite, batch: list[Test], done: list[str]) -> None:
+        results: list[Result] = []
+        try:
+            with self.report.step(f"{len(batch)} tests of {suite}"):
+                suite.run(ctest.select(batch, suite.directory), results)
+        finally:
+            self.report.results += results
+            shard.passed += sum(result.status == "passed" for result in results)
+            shard.skipped += sum(result.status == "skipped" for result in results)
+            shard.failed += [f"{result.name} ({suite})" for result in results if result.status == "failed"]
+        done += [result.name for result in results if result.status != "failed"]  # not after a sanitizer's report

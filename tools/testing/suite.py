@@ -1,0 +1,132 @@
+"""The tests of one build, on this machine or in a guest: builds them, and runs some of them with ctest."""
+
+import contextlib
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from testing import ctest, guest, pardon
+from testing.ctest import Failed, Result, Test
+from testing.report import Report
+
+SOURCE = Path(__file__).resolve().parents[2]
+CPUS = len(os.sched_getaffinity(0))
+TESTS_PER_CPU = 3  # at a time; they wait more than they compute
+URING_SWITCH = Path("/sys/module/fuse/parameters/enable_uring")
+GUEST_QUICK_S, GUEST_S = 1800, 6 * 3600
+OUTPUT_KEPT_BYTES = 16 << 20  # of a failed test
+SANITIZER_OPTIONS = {
+    "ASAN_OPTIONS": "detect_stack_use_after_return=1:strict_string_checks=1",
+    "LSAN_OPTIONS": f"suppressions={SOURCE}/tests/lsan.supp:print_suppressions=0",
+    "UBSAN_OPTIONS": "print_stacktrace=1",
+    "TSAN_OPTIONS": f"second_deadlock_stack=1:suppressions={SOURCE}/tests/tsan.supp",
+}
+
+
+@contextlib.contextmanager
+def fuse_over_io_uring() -> Iterator[None]:
+    """Lets mounts use io_uring meanwhile, if the kernel can."""
+    if not Path("/dev/fuse").exists() and subprocess.run(["modprobe", "fuse"]).returncode != 0:
+        print("tools/test: no /dev/fuse: tests of a mount will fail")
+    is_switched = URING_SWITCH.exists() and URING_SWITCH.read_text() == "N\n" and os.access(URING_SWITCH, os.W_OK)
+    if is_switched:
+        URING_SWITCH.write_text("Y")
+    try:
+        yield
+    finally:
+        if is_switched:
+            URING_SWITCH.write_text("N")
+
+
+def compile_targets(report: Report, preset: str, build: Path, targets: tuple[str, ...]) -> None:
+    report.command(f"configure {preset}", "cmake", "--preset", preset, "-B", build, "--log-level=WARNING")
+    report.command(f"build {preset}: {' '.join(targets)}",
+                   "cmake", "--build", build, "--parallel", str(CPUS), "--target", *targets)
+
+
+@dataclass(frozen=True)
+class Suite:
+    preset: str
+    build: Path
+    targets: tuple[str, ...] = ("all",)
+    kernel: str | None = None
+    is_quick: bool = False  # the guest gets the quick selection
+    daemons: str | None = None  # the preset of voldbrick and voldfs, if it is another
+
+    def __str__(self) -> str:
+        return (self.preset + (f" with daemons of {self.daemons}" if self.daemons else "")
+                + (f" under kernel {self.kernel}" if self.kernel else ""))
+
+    @property
+    def directory(self) -> Path:
+        """Where ctest runs."""
+        return self.build / f"kernel-{self.kernel}" if self.kernel else self.build
+
+    def prepare(self, report: Report) -> None:
+        compile_targets(report, self.preset, self.build, self.targets)
+        if self.daemons:
+            compile_targets(report, self.daemons, SOURCE / "build" / self.daemons, ("voldbrick", "voldfs"))
+        if self.kernel:
+            guest.write_tests(ctest.list_tests(self.build), SOURCE / "tests/kernels.txt", self.kernel, self.is_quick,
+                              self.directory)
+
+    def tests(self) -> list[Test]:
+        return ctest.list_tests(self.directory)
+
+    def environment(self, sanitizer_logs: Path) -> dict[str, str]:
+        # A daemon's report must be seen even if its test passes, and even if the test then kills it.
+        own = f"abort_on_error=1:log_exe_name=1:log_path='{sanitizer_logs}/report'"
+        variables = {name: f"{os.environ.get(name, default)}:{own}" for name, default in SANITIZER_OPTIONS.items()}
+        if self.daemons:
+            variables["VOLDFS_TEST_DAEMONS"] = str(SOURCE / "build" / self.daemons / "bin")
+        return os.environ | variables
+
+    def command(self) -> list[str | Path]:
+        # The thread sanitizer of GCC 12 and clang 14 does not start under the address space randomization of newer
+        # kernels (vm.mmap_rnd_bits above 28).
+        has_tsan = "tsan" in (self.preset, self.daemons)
+        wrapper: list[str | Path] = ["setarch", "--addr-no-randomize"] if has_tsan else []
+        if not self.kernel:
+            return [*wrapper, "ctest", "--parallel", str(CPUS * TESTS_PER_CPU)]
+        return [SOURCE / "tools/on-kernel", f"--timeout={GUEST_QUICK_S if self.is_quick else GUEST_S}",
+                f"--read={self.build}", f"--write={self.directory}", self.kernel, *wrapper,
+                "sh", "-c", 'exec ctest --parallel "$(($(nproc) > 1 ? $(nproc) + 1 : 1))" "$@"', "-"]
+
+    def run(self, options: list[str], results: list[Result]) -> None:
+        """Appends to `results`. Raises Failed for a sanitizer's report, or if ctest has not run to its end."""
+        junit, sanitizer_logs = self.directory / "results.xml", self.directory / "sanitizer-reports"
+        junit.unlink(missing_ok=True)
+        if sanitizer_logs.exists():
+            shutil.rmtree(sanitizer_logs)
+        sanitizer_logs.mkdir()
+        sanitizer_logs.chmod(0o1777)  # tests act as other users
+        words = [*self.command(), "--test-dir", self.directory, "--output-on-failure", "--no-tests=error",
+                 "--output-junit", junit, "--test-output-size-failed", str(OUTPUT_KEPT_BYTES), *options]
+        with contextlib.nullcontext() if self.kernel else fuse_over_io_uring():
+            status = subprocess.run(words, env=self.environment(sanitizer_logs)).returncode
+        found = ctest.read_results(junit) if junit.exists() else []
+        results += found
+        if logs := sorted(sanitizer_logs.iterdir()):
+            for log in logs:
+                print(f"--- {log.name}\n{log.read_text(errors='replace')}")
+            raise Failed(f"sanitizers have reported on {len(logs)} process(es); see {sanitizer_logs}")
+        if status != (ctest.TESTS_FAILED if any(result.status == "failed" for result in found) else 0):
+            raise Failed(f"the tests have ended with status {status}")
+
+    def passes(self, name: str) -> bool:
+        results: list[Result] = []
+        self.run(ctest.select((test for test in self.tests() if test.name == name), self.directory), results)
+        return [result.status for result in results] == ["passed"]
+
+    def check(self, report: Report, options: list[str], may_pardon: bool) -> None:
+        """Raises Failed unless all tests pass or are pardoned."""
+        with report.step(f"tests of {self}"):
+            self.run(options, report.results)
+            failures = [result for result in report.results if result.status == "failed"]
+            if failures and may_pardon:
+                report.pardons = pardon.judge(failures, self.passes)
+            if failures and not report.pardons:
+                raise Failed(f"{len(failures)} test(s) have failed")
