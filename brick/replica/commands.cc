@@ -1,10 +1,15 @@
 #include "brick/replica/commands.h"
 
+#include <system_error>
+
 #include <spdlog/spdlog.h>
 
 #include <nlohmann/json.hpp>
 
 #include "brick/base/json_input.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/status.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
@@ -56,29 +61,67 @@ Explained<void> lower_minimum(Primary& primary, const nlohmann::json& command) {
   return {};
 }
 
-Explained<void> dispatch_command(const ReplicaParts& parts, std::string_view json) {
-  const auto command = parse_json(json, kSmallJson, "The command");
-  if (!command) return explain(command.error());
-  const auto field = command->find("command");
-  if (field == command->end() || !field->is_string()) return explain("The field \"command\" must be a text.");
-  const auto name = field->get<std::string>();
-  spdlog::info("replica_command command={:?}", name);
+// A heal does not search for the path of a file that it keeps silently.
+std::vector<QuarantineEntry> with_paths(const Tree& tree, std::vector<QuarantineEntry> entries) {
+  std::vector<InodeKey> keys;
+  for (const QuarantineEntry& entry : entries)
+    if (entry.path.empty()) keys.push_back(entry.inode);
+  const std::vector<std::string> paths = paths_of(tree, keys);
+  auto path = paths.begin();
+  for (QuarantineEntry& entry : entries)
+    if (entry.path.empty()) entry.path = *path++;
+  return entries;
+}
+
+Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool discards, const nlohmann::json& command) {
+  if (parts.copy == nullptr) return explain("An arbiter has no files, and no quarantine.");
+  const auto id = command.value("id", nlohmann::json(""));
+  if (!id.is_string()) return explain("The field \"id\" must be a text.");
+  const store::RootScope root;
+  Quarantine& quarantine = parts.copy->quarantine();
+  if (discards) {
+    const auto done = quarantine.discard(id.get<std::string>());
+    if (done) return nlohmann::json::object();
+    if (done.error().code == EBUSY) return explain("The entry is needed until the heal of its replica has ended.");
+    return explain("The entry cannot be discarded: " + std::generic_category().message(done.error().code) + ".");
+  }
+  nlohmann::json entries = nlohmann::json::array();
+  size_t bytes = 0;
+  for (const auto& entry : with_paths(parts.copy->tree(), quarantine.list(id.get<std::string>(), kEntriesListedMax))) {
+    if (bytes < kEntriesListedBytesMax) bytes += dump_json(entries.emplace_back(describe_entry(entry))).size();
+  }
+  return nlohmann::json{{"entries", std::move(entries)}};
+}
+
+Explained<void> change_roles(const ReplicaParts& parts, const std::string& name, const nlohmann::json& command) {
   if (name == "promote") return promote(parts);
   const std::shared_ptr<Primary> primary = parts.primary();
   if (!primary) return explain("This replica is not the primary of its set: try again.");
-  if (name == "verify") return start_verification(parts, *primary, *command);
-  if (name == "hand-over") return hand_over(parts, *primary, *command);
-  if (name == "min-in-sync") return lower_minimum(*primary, *command);
+  if (name == "verify") return start_verification(parts, *primary, command);
+  if (name == "hand-over") return hand_over(parts, *primary, command);
+  if (name == "min-in-sync") return lower_minimum(*primary, command);
   if (name != "heal") return explain("This voldbrick does not know the command \"" + name + "\": update it.");
   primary->membership().retry_heals();
   return {};
 }
 
+Explained<nlohmann::json> dispatch_command(const ReplicaParts& parts, std::string_view json) {
+  const auto command = parse_json(json, kSmallJson, "The command");
+  if (!command) return explain(command.error());
+  const auto field = command->find("command");
+  if (field == command->end() || !field->is_string()) return explain("The field \"command\" must be a text.");
+  const auto name = field->get<std::string>();
+  if (name == "list-quarantine") return manage_quarantine(parts, false, *command);
+  spdlog::info("replica_command command={:?}", name);
+  if (name == "discard") return manage_quarantine(parts, true, *command);
+  return change_roles(parts, name, *command).map([] { return nlohmann::json::object(); });
+}
+
 }  // namespace
 
 std::string run_command(const ReplicaParts& parts, std::string_view json) {
-  const Explained<void> done = dispatch_command(parts, json);
-  return done ? "{}" : dump_json({{"error", done.error()}});
+  const auto answer = dispatch_command(parts, json);
+  return dump_json(answer ? *answer : nlohmann::json{{"error", answer.error()}});
 }
 
 }  // namespace voldfs::replica

@@ -7,7 +7,7 @@
 
 namespace voldfs::replica {
 
-// Carries out an administrator's kReplicaCommand. Returns `{}`, or `{"error": SENTENCE}`. It does not wait for the
+// Carries out an administrator's kReplicaCommand. Returns an object, or `{"error": SENTENCE}`. It does not wait for the
 // effect, which the status shows.
 std::string run_command(const ReplicaParts& parts, std::string_view json);
 

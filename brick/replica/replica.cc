@@ -22,8 +22,7 @@ class Replica::Impl {
       : options_(std::move(options)),
         patience_{options_.election_timeout_ms},
         directory_(std::move(directory)),
-        access_(*directory_, options_.server.store.map_file),
-        disk_(directory_->dot(), patience_.disk_hang_ms()) {}
+        access_(*directory_, options_.server.store.map_file) {}
   ~Impl() { stop(false); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
@@ -47,10 +46,10 @@ class Replica::Impl {
   const Patience patience_;
   const std::shared_ptr<store::BrickDirectory> directory_;
   server::AccessControl access_;
-  DiskWatch disk_;
   Wakeup role_wakeup_;
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
+  std::optional<DiskWatch> disk_;
   std::unique_ptr<Voter> voter_;
   std::unique_ptr<RestoreGuard> restore_guard_;
   std::optional<Context> context_;
@@ -73,6 +72,9 @@ Explained<void> Replica::Impl::open() {
     if (!copy) return explain(copy.error());
     copy_ = std::move(*copy);
   }
+  disk_.emplace(directory_->dot(), patience_.disk_hang_ms(), [this] {
+    if (copy_) copy_->quarantine().expire();
+  });
   const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
   auto voter = Voter::start({
       .folder = folder_.get(),
@@ -88,7 +90,7 @@ Explained<void> Replica::Impl::open() {
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
     context_.emplace(
-        Context{directory_, access_, *copy_, *voter_, disk_, dial, patience_, [this] { role_wakeup_.notify(); }});
+        Context{directory_, access_, *copy_, *voter_, *disk_, dial, patience_, [this] { role_wakeup_.notify(); }});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }

@@ -1,6 +1,7 @@
 #include "brick/replica/status.h"
 
 #include <algorithm>
+#include <array>
 #include <nlohmann/json.hpp>
 
 #include "brick/base/clock.h"
@@ -91,6 +92,16 @@ Document describe_verification(const VerificationState& state, const SetGoal& go
           {"differences", std::move(differences)}};
 }
 
+Document describe_quarantine(const Quarantine::Summary& summary) {
+  const auto& newest = summary.newest_disputed;
+  return {{"disputed", summary.disputed.entries},
+          {"unexplained", summary.unexplained.entries},
+          {"bytes", summary.disputed.bytes + summary.unexplained.bytes},
+          {"disputed_bytes", summary.disputed.bytes},
+          {"disputed_bytes_max", summary.limit_bytes},
+          {"newest", newest ? describe_entry(*newest) : Document()}};
+}
+
 Document describe_replica(const ReplicaParts& parts, Primary* primary) {
   const SetGoal goal = goal_of(parts.directory);
   const VoterState voter = parts.voter.state();
@@ -106,6 +117,7 @@ Document describe_replica(const ReplicaParts& parts, Primary* primary) {
                       {"view", view ? describe_view(*view, goal) : Document()},
                       {"superseded", voter.is_superseded},
                       {"elections_won", parts.roles != nullptr ? parts.roles->elections_won() : 0}};
+  if (parts.copy != nullptr) replica["quarantine"] = describe_quarantine(parts.copy->quarantine().summary());
   if (leads) {
     const std::vector<MemberState> members = primary->membership().members();
     const auto current = static_cast<size_t>(std::ranges::count_if(members, &MemberState::can_succeed));
@@ -148,6 +160,18 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
 
 }  // namespace
 
+nlohmann::ordered_json describe_entry(const QuarantineEntry& entry) {
+  constexpr std::array kContents{"none", "ranges", "whole"};
+  return {{"id", entry.id},
+          {"disputed", entry.is_disputed},
+          {"path", entry.path},
+          {"time", entry.time},
+          {"reason", entry.reason},
+          {"healing", entry.is_open},
+          {"content", kContents.at(static_cast<size_t>(entry.content))},
+          {"bytes", entry.bytes}};
+}
+
 Id id_in_map(const SetGoal& goal, const Id& voter) {
   const ReplicaEntry* const entry = goal.find(voter);
   return entry != nullptr ? entry->id : voter;
@@ -178,6 +202,12 @@ std::string prometheus_document(const ReplicaParts& parts) {
          voter.view && voter.view->is_in_sync(identity.replica));
   expose(text, "elections_total", "Elections that it has won.",
          parts.roles != nullptr ? parts.roles->elections_won() : 0);
+  if (parts.copy != nullptr) {
+    const Quarantine::Summary kept = parts.copy->quarantine().summary();
+    expose(text, "quarantine_disputed", "Damaged or disputed copies that wait for the administrator.",
+           kept.disputed.entries);
+    expose(text, "quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
+  }
   if (!primary) return text.take();
   expose_set(text, parts, *primary, *voter.led, goal);
   std::string document = text.take();

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <nlohmann/json_fwd.hpp>
+
 #include <string>
 
 #include "brick/replica/parts.h"
@@ -9,6 +11,8 @@ namespace voldfs::replica {
 
 std::string status_document(const ReplicaParts& parts);
 std::string prometheus_document(const ReplicaParts& parts);
+
+nlohmann::ordered_json describe_entry(const QuarantineEntry& entry);
 
 // The id by which people know a voter. One that the map does not list keeps its own.
 Id id_in_map(const SetGoal& goal, const Id& voter);

@@ -18,12 +18,15 @@ constexpr uint32_t kAskReplicasMs = 700;  // all together; the watch has other t
 std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
                                                      const ReplicaReport& now) {
   std::vector<std::pair<std::string, Json>> events;
-  if (!before.has_view || now.primary != now.id) return events;
   for (const ReplicaEntry& replica : brick.replicas) {
     const auto add = [&](const char* type, Json data = Json::object()) {
       data.update({{"brick", brick.id.uuid()}, {"replica", name_of(replica)}, {"in_sync", now.in_sync.size()}});
       events.emplace_back(type, std::move(data));
     };
+    // Also at the first look, because the damage may be from a time without voldmgmt.
+    if (const auto& held = now.quarantine; replica.id == now.id && held.newest_id > before.quarantine.newest_id)
+      add("replica.damage", {{"path", held.newest_path}, {"reason", held.newest_reason}, {"disputed", held.disputed}});
+    if (!before.has_view || now.primary != now.id) continue;
     const bool was_in_sync = before.in_sync.contains(replica.id), is_in_sync = now.in_sync.contains(replica.id);
     if (was_in_sync && !is_in_sync && !replica.is_leaving) add("replica.degraded");
     if (!was_in_sync && is_in_sync && replica.id != now.id) add("replica.healed");

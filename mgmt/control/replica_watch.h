@@ -11,7 +11,7 @@
 
 namespace voldfs::mgmt {
 
-// The events between two reports of one replica, as type and data. Only the primary's reports give any. Pure.
+// The events between two reports of one replica, as type and data. Only the primary's tell of the set. Pure.
 std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
                                                      const ReplicaReport& now);
 

@@ -125,7 +125,7 @@ Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_
   return put ? Result<void>{} : fail(put.error());
 }
 
-Explained<void> command_replica(const BrickContact& replica, const json& command, uint32_t timeout_ms) {
+Explained<json> command_replica(const BrickContact& replica, const json& command, uint32_t timeout_ms) {
   const std::string text = command.dump(), name = replica.brick.node + ":" + replica.brick.path;
   const auto answer = client::ask(address_of(replica), options_of(replica, timeout_ms), wire::Op::kReplicaCommand,
                                   std::as_bytes(std::span(text)));
@@ -135,7 +135,7 @@ Explained<void> command_replica(const BrickContact& replica, const json& command
     return explain("Brick " + name + " does not answer: " + std::generic_category().message(answer.error().code) + ".");
   const json reply = parse_json_or_null({reinterpret_cast<const char*>(answer->data()), answer->size()}, kSmallJson);
   if (!reply.is_object()) return explain("The answer of brick " + name + " cannot be read.");
-  return reply.contains("error") ? explain(text_in(reply, "error")) : Explained<void>();
+  return reply.contains("error") ? explain(text_in(reply, "error")) : Explained<json>(reply);
 }
 
 }  // namespace voldfs::mgmt

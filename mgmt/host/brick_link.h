@@ -44,7 +44,7 @@ std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, 
 // ESTALE: its own is newer, or neither descends from the other.
 Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_t timeout_ms);
 
-// Gives a replica a command (kReplicaCommand). The error is its refusal, or says that it does not answer.
-Explained<void> command_replica(const BrickContact& replica, const nlohmann::json& command, uint32_t timeout_ms);
+// Gives a replica a command (kReplicaCommand). Returns its answer, an object. The error is its refusal, or says that it does not answer.
+Explained<nlohmann::json> command_replica(const BrickContact& replica, const nlohmann::json& command, uint32_t timeout_ms);
 
 }  // namespace voldfs::mgmt

@@ -34,6 +34,13 @@ ReplicaReport ReplicaReport::of(const Json& live) {
   report.is_primary = text_in(replica, "role") == "primary";
   report.serves = member_of(replica, "serves") == true;
   report.map_version = count_in(live, "map_version").value_or(0);
+  const Json &held = member_of(replica, "quarantine"), &newest = member_of(held, "newest");
+  report.quarantine = {count_in(held, "disputed").value_or(0),
+                       count_in(held, "bytes").value_or(0),
+                       count_in(held, "disputed_bytes_max").value_or(0),
+                       text_in(newest, "id"),
+                       text_in(newest, "path"),
+                       text_in(newest, "reason")};
 
   const Json& view = member_of(replica, "view");
   report.has_view = view.is_object();

@@ -21,9 +21,15 @@ struct ReplicaReport {
     std::string heal_error;
   };
 
+  struct Quarantine {
+    uint64_t disputed = 0, bytes = 0, disputed_bytes_max = 0;
+    std::string newest_id, newest_path, newest_reason;  // of the disputed entries
+  };
+
   Id id;  // none: no replica has answered
   bool is_primary = false, serves = false;
   uint64_t map_version = 0;
+  Quarantine quarantine;
 
   // The newest view that it has stored. A blank replica has none.
   bool has_view = false;

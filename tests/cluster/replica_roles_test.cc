@@ -43,6 +43,7 @@ class ReplicaRolesFault : public testing::Test {
   }
   // As a disk does it: size and time stay.
   void corrupt(size_t replica) {
+    set().expect_damage();
     const auto path = set().path(replica) / "first";
     const auto time = std::filesystem::last_write_time(path);
     std::fstream(path, std::ios::in | std::ios::out) << "worst";

@@ -11,6 +11,7 @@
 #include <utility>
 
 #include "tests/lib/eventually.h"
+#include "tests/lib/programs.h"
 
 namespace voldfs::test {
 namespace {
@@ -48,6 +49,16 @@ ReplicaSet::ReplicaSet(const dht::BrickEntry& brick, Replicas replicas) {
   if (replicas == Replicas::kNone) return;
   add();
   if (replicas != Replicas::kTwo) add(replicas == Replicas::kArbiter);
+}
+
+ReplicaSet::~ReplicaSet() {
+  for (size_t i = 0; i < size() && !expects_damage_; ++i) {
+    std::error_code is_absent;
+    for (const auto& file : std::filesystem::directory_iterator(path(i) / ".voldfs/quarantine", is_absent)) {
+      if (file.path().filename().string().starts_with("disputed-") && file.path().extension() == ".json")
+        ADD_FAILURE() << "a false alarm on replica " << i << ": " << read_text(file.path());
+    }
+  }
 }
 
 ReplicaEntry ReplicaSet::add(bool is_witness) {

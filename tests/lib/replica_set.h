@@ -25,7 +25,8 @@ class ReplicaSet {
  public:
   // The first replica is the brick itself. The directories of the others lie beside it.
   ReplicaSet(const dht::BrickEntry& brick, Replicas replicas);
-  virtual ~ReplicaSet() = default;
+  // Fails the test if a replica reports damage, unless expect_damage() was called.
+  virtual ~ReplicaSet();
   ReplicaSet(const ReplicaSet&) = delete;
   ReplicaSet& operator=(const ReplicaSet&) = delete;
 
@@ -34,6 +35,8 @@ class ReplicaSet {
   std::filesystem::path path(size_t index) const { return entries_.at(index).path; }
   // Reserves a directory and a port for one more. The test puts the entry into the map, and starts it.
   ReplicaEntry add(bool is_witness = false);
+
+  void expect_damage() { expects_damage_ = true; }
 
   // Returns once the replica answers. An empty directory is initialized.
   void start(size_t index);
@@ -73,7 +76,7 @@ class ReplicaSet {
 
   std::vector<ReplicaEntry> entries_;
   std::vector<Loopback> ports_;
-  bool is_founded_ = false;
+  bool is_founded_ = false, expects_damage_ = false;
   std::atomic<size_t> last_primary_ = 0;
 };
 

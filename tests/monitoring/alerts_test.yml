@@ -129,6 +129,8 @@ tests:
       - {series: 'voldfs_replica_heal_failing{brick="a",volume="id"}', values: 1+0x9}
       - {series: 'voldfs_replica_heal_failing{brick="b",volume="id"}', values: 0+0x9}
       - {series: 'voldfs_replica_verification_differences{brick="b",volume="id"}', values: 0 0 2+0x7}
+      - {series: 'voldfs_replica_quarantine_disputed{brick="a",volume="id"}', values: 0 0 1+0x7}
+      - {series: 'voldfs_replica_quarantine_disputed{brick="b",volume="id"}', values: 0+0x9}
       - {series: 'voldfs_replica_elections_total{brick="a",replica="x"}', values: 0+1x9}
       - {series: 'voldfs_replica_elections_total{brick="b",replica="y"}', values: 0 1+0x8}
     promql_expr_test:
@@ -138,4 +140,5 @@ tests:
         exp_samples:
           - {labels: '{alertname="VoldfsHealFailing",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsPrimaryFlapping",ordinal="1"}', value: 1}
+          - {labels: '{alertname="VoldfsReplicaDamaged",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsReplicasDiffer",ordinal="2"}', value: 1}

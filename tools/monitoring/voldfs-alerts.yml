@@ -152,6 +152,16 @@ groups:
           summary: The copies in set {{ $labels.ordinal }} of volume {{ $labels.volume }} differ.
           description: voldctl volume heal VOLUME info names the files. Choose a copy with verify source BRICK.
 
+      - alert: VoldfsReplicaDamaged
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) voldfs_replica_quarantine_disputed > 0
+          )
+        labels: {severity: warning}
+        annotations:
+          summary: A replica in set {{ $labels.ordinal }} of volume {{ $labels.volume }} has met damage.
+          description: voldctl volume quarantine VOLUME names the files. Check them and the disk, and discard the entries.
+
       - alert: VoldfsPrimaryFlapping
         expr: |
           max by (job, volume, ordinal) (

@@ -33,8 +33,8 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
   if (*present == wanted) return {};
   if (auto logged = recorder_.will_change({Item::Kind::kEntry, key, name}); !logged) return logged;
   if (present->type != 0) {
-    // With the right key it is a damaged copy, and is not worth keeping.
-    auto removed = staging_.put(dir, name, present->key == wanted.key ? InodeKey{} : present->key);
+    // With the right key it is a damaged copy, which no name will take back.
+    auto removed = staging_.put(key, dir, name, present->key == wanted.key ? InodeKey{} : present->key);
     if (!removed) return removed;
   }
   return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted);
@@ -74,7 +74,9 @@ Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* n
 Result<void> DirectoryPatcher::move_directory(const InodeKey& key, int inode, int dir, const char* name) {
   const auto origin = prepare_move(key, inode);
   if (!origin) return fail(origin.error());
-  return names_.rename(inode, origin->parent.get(), origin->name.c_str(), dir, name);
+  return names_.rename(inode, origin->parent.get(), origin->name.c_str(), dir, name).and_then([&] {
+    return staging_.release(key);
+  });
 }
 
 Result<DirectoryPatcher::Origin> DirectoryPatcher::prepare_move(const InodeKey& key, int dir) {

@@ -15,6 +15,7 @@ namespace voldfs::replica {
 Result<void> FilePatcher::resize(uint64_t size) {
   const uint64_t present = file_.state.stat.size;
   if (size == present) return {};
+  if (auto kept = salvage_.before_clearing(key_, file_, size, present); !kept) return kept;
   if (auto prepared = prepare_change(std::min(size, present), std::max(size, present)); !prepared) return prepared;
   return ::ftruncate(writable_.get(), static_cast<off_t>(size)) == 0 ? Result<void>() : fail_errno();
 }
@@ -25,6 +26,7 @@ Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data
     const auto present = read(offset, end);
     if (!present.empty() && std::memcmp(present.data(), data.data(), data.size()) == 0) return {};
   }
+  if (auto kept = salvage_.before_write(key_, file_, offset, data, buffer_); !kept) return kept;
   if (auto prepared = prepare_change(offset, end); !prepared) return prepared;
   return pwrite_fully(writable_.get(), data, offset).map([&] { tree_.note_written(key_, data.size()); });
 }
@@ -36,6 +38,7 @@ Result<void> FilePatcher::clear(const Extent& wanted) {
     if (!present) return fail(present.error());
     offset = present->end;
     if (present->kind == wanted.kind) continue;
+    if (auto kept = salvage_.before_clearing(key_, file_, present->begin, present->end); !kept) return kept;
     if (auto prepared = prepare_change(present->begin, present->end); !prepared) return prepared;
     const auto allocate = [&](int mode) {
       return ::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),

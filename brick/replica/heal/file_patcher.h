@@ -7,6 +7,7 @@
 
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/heal_recorder.h"
+#include "brick/replica/heal/salvage.h"
 
 namespace voldfs::replica {
 
@@ -15,9 +16,9 @@ namespace voldfs::replica {
 class FilePatcher {
  public:
   // `buffer` has kHealChunkBytes.
-  FilePatcher(Tree& tree, HealRecorder& recorder, const InodeKey& key, const LinkedInode& file,
+  FilePatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, const InodeKey& key, const LinkedInode& file,
               std::span<std::byte> buffer)
-      : tree_(tree), recorder_(recorder), key_(key), file_(file), buffer_(buffer) {}
+      : tree_(tree), recorder_(recorder), salvage_(salvage), key_(key), file_(file), buffer_(buffer) {}
 
   Result<void> resize(uint64_t size);
   Result<void> write(uint64_t offset, std::span<const std::byte> data);
@@ -35,6 +36,7 @@ class FilePatcher {
 
   Tree& tree_;
   HealRecorder& recorder_;
+  Salvage& salvage_;
   const InodeKey key_;
   const LinkedInode& file_;
   const std::span<std::byte> buffer_;

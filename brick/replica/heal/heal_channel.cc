@@ -75,7 +75,9 @@ tl::unexpected<Error> HealChannel::abort(const std::string& sentence) {
 }
 
 tl::unexpected<Error> HealChannel::abort(const std::string& action, Error error) {
-  return abort("Cannot " + action + ": " + std::generic_category().message(error.code) + ".");
+  const bool needs_fsck = error.code == EUCLEAN || error.code == EBADMSG;
+  return abort("Cannot " + action + ": " + std::generic_category().message(error.code) +
+               (needs_fsck ? ". The file system needs fsck." : "."));
 }
 
 tl::unexpected<Error> HealChannel::reject_message() { return abort("A message between the replicas is malformed."); }

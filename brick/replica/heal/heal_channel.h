@@ -29,6 +29,7 @@ enum class HealMessage : uint16_t {
   kRetry = 74,
   kFinish = 75,
   kProbes = 76,
+  kSeekLost = 77,  // with kLinkDisputes
 };
 
 // Carries requests and replies over a link. Each request gets its reply before the next is sent, so neither end sends

@@ -6,6 +6,7 @@
 #include <tuple>
 
 #include "brick/base/clock.h"
+#include "brick/replica/heal/explanations.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_maker.h"
@@ -27,10 +28,11 @@ class HealRounds {
         host_(host),
         progress_(progress),
         options_(options),
+        has_disputes_((link.features() & kLinkDisputes) != 0),
         channel_(link, options.silence_ms),
         work_(options.work_max),
         pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add(region); }),
-        maker_(tree, journal, pipeline_, progress, options.listing_bytes, (link.features() & kLinkCtimes) != 0) {}
+        maker_(tree, journal, pipeline_, progress, options.listing_bytes, link.features()) {}
 
   Explained<void> run() {
     auto healed = begin();
@@ -38,10 +40,7 @@ class HealRounds {
     if (healed) healed = converge();
     if (slow_level_ > 0) host_.slow_writers(0);
     if (healed) return {};
-    if (channel_.failure().empty()) {
-      const InodeKey& inode = maker_.failed_inode();
-      channel_.abort("read " + (inode.is_none() ? "/.voldfs" : path_of(tree_, inode)), healed.error());
-    }
+    if (channel_.failure().empty()) channel_.abort("read " + maker_.failed_path(), healed.error());
     return explain(channel_.failure());
   }
 
@@ -90,6 +89,7 @@ class HealRounds {
   }
 
   Result<void> converge() {
+    if (has_disputes_) explanations_left_ = kExplanationsSentMax;
     uint64_t previous_cost = UINT64_MAX;
     for (int freezes = 0; freezes < kFreezesMax;) {
       const int64_t start_ms = boottime_ms();
@@ -154,7 +154,32 @@ class HealRounds {
       }
     }
     sweep_start_ = kEndOfKeys;
-    return retry_postponed();
+    return retry_postponed().and_then([&] { return seek_lost(); });
+  }
+
+  // A round has removed the names of all inodes whose removal a crash has cut. If the target still has a name for one
+  // that is lost here, this copy is damaged. Without a better one in sync, the target's copy goes into its quarantine.
+  Result<void> seek_lost() {
+    const std::set<InodeKey> lost = maker_.take_lost();
+    std::vector<InodeKey> named;
+    for (auto next = lost.begin(); next != lost.end();) {
+      VarintWriter request;
+      request.number(0);
+      for (size_t count = 0; count < kReportEntriesMax && next != lost.end(); ++count) request.key(*next++);
+      if (const auto asked = pipeline_.ask(HealMessage::kSeekLost, request); !asked) return fail(asked.error());
+      for (const InodeKey& key : pipeline_.take_nameless())
+        if (named.size() < kReportEntriesMax) named.push_back(key);
+    }
+    if (named.empty() && lost.size() < kLostInodesMax) return {};
+    if (!named.empty() && host_.give_way(named)) return channel_.abort("The primary has lost files, and hands over.");
+    VarintWriter request;
+    request.number(1);
+    for (const InodeKey& key : named) request.key(key);
+    add({Region::Kind::kMetadata, store::kRootKey, kEndOfKeys});
+    return pipeline_.ask(HealMessage::kSeekLost, request)
+        .and_then([&](bool) { return work_off(kEndOfKeys, INT64_MAX); })
+        .and_then([&](bool) { return retry_postponed(); })
+        .map([&] { maker_.take_lost(); });  // that sweep has left no name of them
   }
 
   // The target postpones what does not fit on its disk, because the rest of the round may make room.
@@ -176,12 +201,22 @@ class HealRounds {
       } else if (cursor_.block >= end_block) {
         break;
       } else if (const auto regions = journal_.changes().read(cursor_)) {
-        for (const Region& region : *regions) add(region);
+        if (auto added = add_own(*regions); !added) return added;
       } else {
         spdlog::warn("change_log_incomplete error={}", regions.error().code);
         compare_everything();
       }
     } while (!work_.is_half_full() || condense(end_block));
+    return {};
+  }
+
+  Result<void> add_own(std::span<const Region> regions) {
+    for (const Region& region : regions) {
+      add(region);
+      if (explanations_left_ == 0 || !Explanations::is_exact(region)) continue;
+      --explanations_left_;
+      if (auto sent = pipeline_.add_explanation(region); !sent) return sent;
+    }
     return {};
   }
 
@@ -271,6 +306,7 @@ class HealRounds {
   HealHost& host_;
   HealProgress& progress_;
   const HealOptions options_;
+  const bool has_disputes_;
   HealChannel channel_;
   WorkList work_;
   PatchPipeline pipeline_;
@@ -281,6 +317,7 @@ class HealRounds {
   InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
   uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
   bool has_searched_names_ = false;
+  uint64_t explanations_left_ = 0;  // to be sent; none while the target must stay as it is
   uint32_t slow_level_ = 0;
   int64_t checkpointed_ms_ = boottime_ms();
 };

@@ -9,6 +9,7 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_applier.h"
 #include "brick/replica/log/change_log.h"
+#include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
 namespace {
@@ -16,13 +17,17 @@ namespace {
 // Answers the requests of one heal.
 class HealTarget {
  public:
-  HealTarget(Tree& tree, Journal& journal, Link& link, const HealOptions& options)
-      : journal_(journal), channel_(link, options.silence_ms), applier_(tree, journal, options.work_max) {}
+  HealTarget(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, const HealOptions& options)
+      : journal_(journal), channel_(link, options.silence_ms), applier_(tree, journal, quarantine, options.work_max) {}
 
   Explained<void> run() {
     while (!has_finished_) {
       const auto served = channel_.receive().and_then([&](const auto& request) { return serve(request); });
       if (served) continue;
+      if (applier_.is_out_of_room() && store::is_full(served.error())) {
+        channel_.abort("The quarantine has no room for the disputed copy of " + applier_.failed_path() +
+                       ". Free room on the disk, or discard entries with voldctl volume quarantine.");
+      }
       if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
       return explain(channel_.failure());
     }
@@ -57,6 +62,7 @@ class HealTarget {
       case HealMessage::kCollect: return applier_.collect();
       case HealMessage::kCheckpoint: return checkpoint(reader);
       case HealMessage::kRetry: return retry();
+      case HealMessage::kSeekLost: return seek_lost(reader);
       case HealMessage::kFinish: return finish(reader);
       default: return channel_.reject_message();
     }
@@ -110,6 +116,13 @@ class HealTarget {
     return synced.map([&] { return applier_.retry(); });
   }
 
+  Result<HealReport> seek_lost(VarintReader& reader) {
+    const bool is_final = reader.number(1) == 1;
+    std::vector<InodeKey> keys;
+    while (reader.has_more() && keys.size() < kReportEntriesMax) keys.push_back(reader.key());
+    return reader.is_complete() ? applier_.seek_lost(keys, is_final) : channel_.reject_message();
+  }
+
   Result<HealReport> finish(VarintReader& reader) {
     const Position position = reader.position();
     if (!reader.is_complete()) return channel_.reject_message();
@@ -129,8 +142,9 @@ class HealTarget {
 
 }  // namespace
 
-Explained<void> be_healed(Tree& tree, Journal& journal, Link& link, const HealOptions& options) {
-  return HealTarget(tree, journal, link, options).run();
+Explained<void> be_healed(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link,
+                          const HealOptions& options) {
+  return HealTarget(tree, journal, quarantine, link, options).run();
 }
 
 }  // namespace voldfs::replica

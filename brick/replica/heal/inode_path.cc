@@ -43,8 +43,13 @@ void search_paths(int root, const std::string& path, std::multimap<ino_t, std::s
 
 }  // namespace
 
+std::string known_path_of(const Tree& tree, int fd) {
+  const std::string root = cached_path(tree.root()), whole = cached_path(fd);
+  const std::string path = whole.starts_with(root + "/") ? whole.substr(root.size()) : "/";
+  return inode_number_at(tree.root(), "." + path) == inode_number_at(fd, "") ? escape_invalid_utf8(path) : "";
+}
+
 std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> keys) {
-  const std::string root = cached_path(tree.root());
   std::vector<std::string> paths(keys.size());
   std::multimap<ino_t, std::string*> wanted;
   for (size_t i = 0; i < keys.size(); ++i) {
@@ -53,10 +58,9 @@ std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> ke
       paths[i] = "the inode with the key " + std::to_string(keys[i].term) + "." + std::to_string(keys[i].serial);
       continue;
     }
+    paths[i] = known_path_of(tree, fd->get());
+    if (!paths[i].empty()) continue;
     const ino_t number = inode_number_at(fd->get(), "");
-    const std::string path = cached_path(fd->get());
-    paths[i] = path.starts_with(root + "/") ? path.substr(root.size()) : "/";
-    if (inode_number_at(tree.root(), "." + paths[i]) == number) continue;
     paths[i] = "inode " + std::to_string(number);
     wanted.emplace(number, &paths[i]);
   }
@@ -67,6 +71,10 @@ std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> ke
 }
 
 std::string path_of(const Tree& tree, const InodeKey& key) { return paths_of(tree, {&key, 1}).front(); }
+
+std::string path_below(const std::string& dir, const std::string& name) {
+  return name.empty() ? dir : dir + (dir.ends_with('/') ? "" : "/") + escape_invalid_utf8(name);
+}
 
 Result<std::string> name_in_parent(int parent, int dir) {
   const ino_t number = inode_number_at(dir, "");

@@ -23,6 +23,10 @@ inline constexpr uint64_t kBytesPerLogBlock = uint64_t{2} << 20;
 
 // Regions, and keys, in one report of the target. The rest comes with later ones.
 inline constexpr size_t kReportEntriesMax = 4096;
+// Lost inodes that one round asks the target for. Beyond that, all directories are compared, which meets the rest.
+inline constexpr size_t kLostInodesMax = 65'536;
+// Staged inodes whose former paths are remembered.
+inline constexpr size_t kLostNamesMax = 65'536;
 // An empty staging folder that is larger is made anew.
 inline constexpr int64_t kEmptyStagingBytesMax = int64_t{64} << 10;
 
@@ -35,6 +39,15 @@ inline constexpr int kFreezesMax = 10;
 
 // While the primary only reads, it notices within this time that the heal is cancelled.
 inline constexpr int64_t kLinkCheckMs = 50;
+
+// The quarantine. Without room for a disputed copy its heal waits, and any other copy is not kept.
+inline constexpr uint64_t kDisputedPercentMax = 10, kUnexplainedPercentMax = 2;  // of the disk
+inline constexpr uint64_t kDisputedEntriesMax = 10'000, kUnexplainedEntriesMax = 4'096;
+inline constexpr uint64_t kUnexplainedFreePercentMin = 10;  // of blocks and inodes; below it, such copies go
+inline constexpr int64_t kUnexplainedKeptSeconds = int64_t{7} * 24 * 3600;
+inline constexpr size_t kExpiredAtOnceMax = 256;
+inline constexpr uint64_t kKeptWholeBytesMax = uint64_t{4} << 20;  // of a larger file only the replaced ranges are kept
+inline constexpr uint64_t kExplanationsSentMax = uint64_t{1} << 20;  // records in one heal; the rest explains nothing
 
 // Verification.
 inline constexpr size_t kProbesMax = 512;  // in one request

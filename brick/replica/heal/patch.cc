@@ -16,7 +16,9 @@ PatchStep read_patch_step(VarintReader& reader) {
       step.inode.key = reader.key();
       step.data = reader.blob();
       break;
-    case kGone: step.inode.key = reader.key(); break;
+    case kGone:
+    case kLost: step.inode.key = reader.key(); break;
+    case kExplained: step.region = reader.region(); break;
     case kEntry:
       step.name = reader.entry_name();
       step.inode = {reader.key(), static_cast<uint32_t>(reader.number(S_IFMT)), reader.number(), reader.text()};
@@ -56,7 +58,9 @@ void PatchStep::encode(VarintWriter& writer) const {
   writer.number(static_cast<uint64_t>(kind));
   switch (kind) {
     case Kind::kInode: writer.key(inode.key).blob(data); break;
-    case Kind::kGone: writer.key(inode.key); break;
+    case Kind::kGone:
+    case Kind::kLost: writer.key(inode.key); break;
+    case Kind::kExplained: writer.region(region); break;
     case Kind::kEntry: writer.text(name).key(inode.key).number(inode.type).number(inode.rdev).text(inode.target); break;
     case Kind::kListingBegin:
     case Kind::kListingEnd: writer.number(part.number).number(part.count); break;
@@ -74,6 +78,10 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
     if (!reader.is_valid()) return fail(EBADMSG);
     if (step.kind == PatchStep::Kind::kGone) {
       batch.gone.push_back(step.inode.key);
+    } else if (step.kind == PatchStep::Kind::kLost) {
+      batch.lost.push_back(step.inode.key);
+    } else if (step.kind == PatchStep::Kind::kExplained) {
+      batch.explained.push_back(std::move(step.region));
     } else if (step.kind == PatchStep::Kind::kInode) {
       auto state = take_state(step.data);
       Timestamp ctime;

@@ -26,6 +26,9 @@ struct PatchStep {
     kHole = 7,
     kPreallocated = 8,
     kCompare = 9,  // asks for the hashes of their blocks
+    // With kLinkDisputes.
+    kExplained = 10,  // an update has changed `region`
+    kLost = 11,       // as kGone, but no update has removed it
   };
 
   Kind kind = Kind::kInode;
@@ -34,8 +37,9 @@ struct PatchStep {
   std::string name{};
   InodeIdentity inode{};
   ListingPart part{};
+  Region region{};
 
-  bool is_about_bytes() const { return kind >= Kind::kData; }
+  bool is_about_bytes() const { return kind >= Kind::kData && kind <= Kind::kCompare; }
   void encode(VarintWriter& writer) const;
 };
 
@@ -47,7 +51,8 @@ struct Patch {
 };
 
 struct PatchBatch {
-  std::vector<InodeKey> gone;
+  std::vector<Region> explained;
+  std::vector<InodeKey> gone, lost;
   std::vector<Patch> patches;
 
   // The steps borrow their data from `payload`. EBADMSG.

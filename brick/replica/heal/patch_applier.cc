@@ -5,7 +5,6 @@
 
 #include <algorithm>
 
-#include "brick/base/user_text.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -13,23 +12,28 @@
 
 namespace voldfs::replica {
 
-PatchApplier::PatchApplier(Tree& tree, Journal& journal, size_t work_max)
+PatchApplier::PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, size_t work_max)
     : tree_(tree),
       journal_(journal),
+      quarantine_(quarantine),
       reserve_(tree.dot()),
       recorder_(journal, work_max),
-      staging_(tree, recorder_),
+      salvage_(tree, quarantine, work_max),
+      staging_(tree, recorder_, salvage_),
       directories_(tree, recorder_, staging_),
       buffer_(kHealChunkBytes),
       postponed_(work_max) {}
 
 Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
   recorder_.expect(batch);
-  for (const InodeKey& key : batch.gone) {
-    unknown_.erase(key);
-    if (const auto discarded = staging_.discard(key); !discarded) {
-      failed_.inode = key;
-      return fail(discarded.error());
+  for (const Region& region : batch.explained) salvage_.explain(region);
+  for (const bool is_lost : {false, true}) {
+    for (const InodeKey& key : is_lost ? batch.lost : batch.gone) {
+      unknown_.erase(key);
+      if (const auto discarded = staging_.discard(key, is_lost); !discarded) {
+        failed_.inode = key;
+        return fail(discarded.error());
+      }
     }
   }
   HealReport report;
@@ -62,16 +66,30 @@ HealReport PatchApplier::retry() {
   return HealReport{.has_more = is_retrying_};
 }
 
+Result<HealReport> PatchApplier::seek_lost(std::span<const InodeKey> keys, bool is_final) {
+  HealReport report;
+  std::vector<Item> items;
+  for (const InodeKey& key : keys) {
+    const auto inode = open_linked(tree_, key);
+    if (!inode && inode.error().code != ESTALE) return fail(inode.error());
+    if (inode && is_final) items.push_back({Item::Kind::kAttributes, key});
+    else if (inode) report.nameless.push_back(key);
+  }
+  if (is_final)
+    open_disputes(tree_, quarantine_, items, "The primary has lost this file, and no other copy is in sync.");
+  return report;
+}
+
 Result<void> PatchApplier::finish() {
   if (recorder_.needed().size() > 0 || postponed_.size() > 0) return fail(EPROTO);
-  return staging_.discard_all();
+  return staging_.discard_all().and_then([&] { return salvage_.finish(); });
 }
 
 std::string PatchApplier::failed_path() const {
   if (failed_.inode.is_none()) return "/.voldfs/replica";
-  std::string path = path_of(tree_, failed_.inode);
-  if (!failed_.name.empty()) path += (path.ends_with('/') ? "" : "/") + escape_invalid_utf8(failed_.name);
-  return path;
+  if (const auto entry = quarantine_.find_open(failed_.inode); entry && !entry->path.empty())
+    return path_below(entry->path, failed_.name);  // it may be staged
+  return path_below(path_of(tree_, failed_.inode), failed_.name);
 }
 
 Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
@@ -88,7 +106,7 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
   if (journal_.has_failed_sync()) ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
-  FilePatcher file(tree_, recorder_, patch.key, *inode, buffer_);
+  FilePatcher file(tree_, recorder_, salvage_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
   if (!patched) return patched;

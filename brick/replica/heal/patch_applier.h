@@ -14,19 +14,24 @@ namespace voldfs::replica {
 // Makes the target's tree as the primary describes it, and keeps track of what it has yet to hear. One thread.
 class PatchApplier {
  public:
-  PatchApplier(Tree& tree, Journal& journal, size_t work_max);
-  Result<void> open() { return staging_.open(); }
+  PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, size_t work_max);
+  Result<void> open() {
+    return salvage_.open().and_then([&] { return staging_.open(); });
+  }
 
   // One for each of the primary's requests.
   Result<HealReport> apply(const PatchBatch& batch);
   Result<HealReport> collect();
   HealReport retry();
+  // Reports those that have a name here. With `is_final` their copies become disputed instead.
+  Result<HealReport> seek_lost(std::span<const InodeKey> keys, bool is_final);
   Result<void> finish();
 
   // The first inode for which something was postponed; kEndOfKeys: none.
   InodeKey first_postponed() const { return postponed_.first_key(); }
   // After an error: the path at which it has happened.
   std::string failed_path() const;
+  bool is_out_of_room() const { return salvage_.is_out_of_room(); }
 
  private:
   Result<void> apply(const Patch& patch, HealReport& report);
@@ -39,8 +44,10 @@ class PatchApplier {
 
   Tree& tree_;
   const Journal& journal_;
+  Quarantine& quarantine_;
   SecondaryReserve reserve_;
   HealRecorder recorder_;
+  Salvage salvage_;
   Staging staging_;
   DirectoryPatcher directories_;
   std::vector<std::byte> buffer_;

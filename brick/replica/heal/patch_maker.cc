@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/encoding.h"
@@ -13,13 +14,13 @@
 namespace voldfs::replica {
 
 PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress,
-                       uint64_t listing_bytes, bool sends_ctimes)
+                       uint64_t listing_bytes, uint64_t link_features)
     : tree_(tree),
       journal_(journal),
       pipeline_(pipeline),
       progress_(progress),
       listing_bytes_(listing_bytes),
-      sends_ctimes_(sends_ctimes),
+      link_features_(link_features),
       buffer_(kHealChunkBytes) {}
 
 Result<void> PatchMaker::describe(const InodeWork& work) {
@@ -39,21 +40,32 @@ Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
     const auto inode = open_linked(tree_, key);
     ++(inode ? count.alive : count.gone);
     if (inode) continue;
-    const auto told = blame(key, inode.error().code == ESTALE ? pipeline_.add_gone(key) : fail(inode.error()));
+    const auto is_lost = inode.error().code == ESTALE ? is_told_lost(key) : fail(inode.error());
+    const auto told = blame(key, is_lost.and_then([&](bool lost) { return pipeline_.add_gone(key, lost); }));
     if (!told) return fail(told.error());
   }
   return count;
 }
 
+Result<bool> PatchMaker::is_told_lost(const InodeKey& key) const {
+  return link_features_ & kLinkDisputes ? tree_.is_lost(key) : false;
+}
+
+// The target loses a removed inode together with its last name. It would keep a lost one, with outdated content.
+Result<void> PatchMaker::skip_absent(const InodeKey& key) {
+  return is_told_lost(key).map([&](bool is_lost) {
+    if (is_lost && lost_.size() < kLostInodesMax) lost_.insert(key);
+  });
+}
+
 Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   const auto inode = open_linked(tree_, work.key);
-  // The target loses a removed inode together with its last name.
-  if (!inode) return inode.error().code == ESTALE ? Result<void>() : fail(inode.error());
+  if (!inode) return inode.error().code == ESTALE ? skip_absent(work.key) : fail(inode.error());
   if (journal_.has_failed_sync())
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
   encode_state(inode->state, subject->state);
-  if (sends_ctimes_) {
+  if (link_features_ & kLinkCtimes) {
     const auto own = read_ctime(inode->fd.get());
     if (!own) return fail(own.error());
     encoding::put(subject->state, tree_.ctimes().translate(work.key, *own));
@@ -84,6 +96,7 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
 
 Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name) {
   auto inode = identify_entry(tree_, fd, name, MissingKey::kGive);
+  if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());
   // An inode whose index record could not be restored would pass for removed, and stay empty on the target.
   const auto is_unindexed = [&] { return tree_.open_inode(inode->key, O_PATH) == fail(ESTALE); };
@@ -139,7 +152,7 @@ Result<void> PatchMaker::follow_answers() {
 
 Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& comparison) {
   const auto file = open_linked(tree_, comparison.file->key);
-  if (!file) return file.error().code == ESTALE ? Result<void>() : fail(file.error());
+  if (!file) return file.error().code == ESTALE ? skip_absent(comparison.file->key) : fail(file.error());
   const auto chunk = read(file->fd.get(), comparison.begin, comparison.end);
   if (!chunk) return fail(chunk.error());
   for (size_t offset = 0; offset < chunk->size(); offset += kHealBlockBytes) {
@@ -161,6 +174,10 @@ Result<std::span<const std::byte>> PatchMaker::read(int fd, uint64_t begin, uint
   std::ranges::fill(bytes.subspan(*count), std::byte{0});
   progress_.bytes_read += *count;
   return bytes;
+}
+
+std::string PatchMaker::failed_path() const {
+  return failed_.is_none() ? "/.voldfs" : path_below(path_of(tree_, failed_), failed_name_);
 }
 
 Result<void> PatchMaker::blame(const InodeKey& key, Result<void> result) {

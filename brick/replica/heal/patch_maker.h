@@ -1,6 +1,8 @@
 #pragma once
 
 #include <memory>
+#include <set>
+#include <utility>
 #include <vector>
 
 #include "brick/replica/heal/extents.h"
@@ -18,20 +20,24 @@ class PatchMaker {
   };
 
   PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress, uint64_t listing_bytes,
-             bool sends_ctimes);
+             uint64_t link_features);
 
   Result<void> describe(const InodeWork& work);
   // Returns when the target has applied all that was described, and all that its answers called for.
   Result<void> settle();
   // Tells the target which of the inodes that it has reported as nameless it may delete.
   Result<Nameless> judge_nameless();
-  // After an error: the inode that could not be read, or none.
-  const InodeKey& failed_inode() const { return failed_; }
+  // The inodes that were to be described since the last call, and that are lost here (Tree::is_lost).
+  std::set<InodeKey> take_lost() { return std::exchange(lost_, {}); }
+  // After an error: the path that could not be read.
+  std::string failed_path() const;
 
  private:
   using Subject = std::shared_ptr<const PatchPipeline::Subject>;
 
   Result<void> describe_inode(const InodeWork& work);
+  Result<void> skip_absent(const InodeKey& key);
+  Result<bool> is_told_lost(const InodeKey& key) const;
   Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work);
   Result<void> describe_entry(const Subject& dir, int fd, const char* name);
   Result<void> describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work);
@@ -46,9 +52,11 @@ class PatchMaker {
   PatchPipeline& pipeline_;
   HealProgress& progress_;
   const uint64_t listing_bytes_;
-  const bool sends_ctimes_;
+  const uint64_t link_features_;
+  std::set<InodeKey> lost_;  // at most kLostInodesMax
   std::vector<std::byte> buffer_;
   InodeKey failed_;
+  std::string failed_name_;  // in failed_
 };
 
 }  // namespace voldfs::replica

@@ -28,8 +28,13 @@ Result<void> PatchPipeline::add(const std::shared_ptr<const Subject>& subject, c
   return {};
 }
 
-Result<void> PatchPipeline::add_gone(const InodeKey& key) {
-  return make_room().map([&] { append({.kind = PatchStep::Kind::kGone, .inode = {key}}); });
+Result<void> PatchPipeline::add_gone(const InodeKey& key, bool is_lost) {
+  using enum PatchStep::Kind;
+  return make_room().map([&] { append({.kind = is_lost ? kLost : kGone, .inode = {key}}); });
+}
+
+Result<void> PatchPipeline::add_explanation(const Region& region) {
+  return make_room().map([&] { append({.kind = PatchStep::Kind::kExplained, .region = region}); });
 }
 
 Result<void> PatchPipeline::drain() {
@@ -51,7 +56,7 @@ std::optional<PatchPipeline::Comparison> PatchPipeline::take_comparison() {
 void PatchPipeline::append(const PatchStep& step) {
   step.encode(encoded_);
   ++open_.steps;
-  ++cost_;
+  if (step.kind != PatchStep::Kind::kExplained) ++cost_;
 }
 
 Result<void> PatchPipeline::make_room() {

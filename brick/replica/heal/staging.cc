@@ -45,23 +45,37 @@ Result<void> Staging::replace_if_large() {
   return ::unlinkat(tree_.folder(), kStagingFolder, AT_REMOVEDIR) == 0 ? open_folder() : fail_errno();
 }
 
-Result<void> Staging::put(int dir, const char* name, const InodeKey& key) {
+Result<void> Staging::put(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key) {
+  const auto of_dir = dir_key.is_none() ? lost_names_.end() : lost_names_.find(staged_name(dir_key));
+  return put(salvage_.judge(dir_key, dir, name, key, of_dir == lost_names_.end() ? nullptr : &of_dir->second), dir,
+             name, key);
+}
+
+Result<void> Staging::put(const LostName& lost, int dir, const char* name, const InodeKey& key) {
   const unique_fd inode(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
   struct stat status {};
   if (!inode || ::fstat(inode.get(), &status) != 0) return fail_errno();
   const bool is_directory = S_ISDIR(status.st_mode);
-  if (!is_directory && (status.st_nlink > 1 || key.is_none())) {
+  if (!is_directory && status.st_nlink > 1) {
     if (!key.is_none()) recorder_.will_need_ctime(key);
     return names_.unlink(inode.get(), dir, name, 0);
   }
-  const auto moved = move_in(inode.get(), dir, name, key);
+  if (!is_directory && key.is_none()) return remove(lost, dir, name, key);
+  if (auto noted = salvage_.before_staging(lost, key); !noted) return noted;
+  const std::string staged = staged_name(key);
+  const auto moved = move_in(inode.get(), dir, name, key, staged);
+  if (moved && lost_names_.size() < kLostNamesMax) lost_names_[staged] = lost;
   if (moved || !store::is_full(moved.error())) return moved;
   // There is no room for the new name. If the inode is still wanted, it will be copied.
-  return remove(dir, name, key);
+  return remove(lost, dir, name, key);
 }
 
 Result<void> Staging::move_in(int inode, int dir, const char* name, const InodeKey& key) {
-  auto moved = names_.rename(inode, dir, name, folder_.get(), staged_name(key).c_str());
+  return move_in(inode, dir, name, key, staged_name(key));
+}
+
+Result<void> Staging::move_in(int inode, int dir, const char* name, const InodeKey& key, const std::string& staged) {
+  auto moved = names_.rename(inode, dir, name, folder_.get(), staged.c_str());
   if (moved && !key.is_none() && recent_.size() < kReportEntriesMax) recent_.push_back(key);
   return moved;
 }
@@ -71,18 +85,28 @@ Result<bool> Staging::take(const InodeKey& key, int inode, int dir, const char* 
   const auto found = key_or_none(tree_, folder_.get(), staged.c_str());
   if (!found) return fail(found.error());
   if (*found != key) return false;
-  return names_.rename(inode, folder_.get(), staged.c_str(), dir, name).map([] { return true; });
+  return names_.rename(inode, folder_.get(), staged.c_str(), dir, name).and_then([&] { return release(key); }).map([] {
+    return true;
+  });
 }
 
-Result<void> Staging::discard(const InodeKey& key) { return remove(folder_.get(), staged_name(key).c_str(), key); }
+Result<void> Staging::release(const InodeKey& key) {
+  lost_names_.erase(staged_name(key));
+  return salvage_.withdraw(key);
+}
 
+Result<void> Staging::discard(const InodeKey& key, bool is_lost) {
+  return remove_staged(staged_name(key), key, is_lost);
+}
+
+// The primary has these inodes, and no name for them.
 Result<void> Staging::discard_all() {
   for (;;) {
     const auto keys = list();
     if (!keys) return fail(keys.error());
     if (keys->empty()) return {};
     for (const InodeKey& key : *keys) {
-      if (auto discarded = discard(key); !discarded) return discarded;
+      if (auto discarded = discard(key, true); !discarded) return discarded;
     }
   }
 }
@@ -98,7 +122,7 @@ Result<std::vector<InodeKey>> Staging::list() {
       if (key && staged_name(*key) == entry.d_name) {
         keys.push_back(*key);
       } else {
-        result = key ? remove(folder_.get(), entry.d_name, *key) : fail(key.error());
+        result = key ? remove_staged(entry.d_name, *key, false) : fail(key.error());
         has_removed = true;
       }
       return result && keys.size() < kReportEntriesMax;
@@ -110,22 +134,39 @@ Result<std::vector<InodeKey>> Staging::list() {
   return keys;
 }
 
-Result<void> Staging::remove(int dir, const char* name, const InodeKey& key) {
+Result<void> Staging::remove_staged(const std::string& staged, const InodeKey& key, bool is_lost) {
+  const auto known = lost_names_.extract(staged);
+  LostName lost = known ? known.mapped() : salvage_.recall(key);
+  if (is_lost && lost.cause == LostName::Cause::kUpdate) lost.cause = LostName::Cause::kUnknown;
+  return remove(lost, folder_.get(), staged.c_str(), key);
+}
+
+Result<void> Staging::remove(const LostName& lost, int dir, const char* name, const InodeKey& key) {
   const unique_fd inode(::openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
   struct stat status {};
   if (!inode || ::fstat(inode.get(), &status) != 0) return errno == ENOENT ? Result<void>() : fail_errno();
   const bool is_directory = S_ISDIR(status.st_mode);
-  if (auto emptied = is_directory ? put_entries(inode.get(), key) : Result<void>(); !emptied) return emptied;
+  if (is_directory) {
+    if (auto emptied = put_entries(lost, inode.get(), key); !emptied) return emptied;
+    if (auto withdrawn = salvage_.withdraw(key); !withdrawn) return withdrawn;
+  } else if (status.st_nlink == 1) {
+    const auto kept = salvage_.keep_inode(lost, inode.get(), key, [&](int to_dir, const char* to) {
+      return names_.rename(inode.get(), dir, name, to_dir, to);
+    });
+    if (!kept || *kept) return kept.map([](bool) {});
+  }
   if (auto removed = names_.unlink(inode.get(), dir, name, is_directory ? AT_REMOVEDIR : 0); !removed) return removed;
   return !key.is_none() && (is_directory || status.st_nlink == 1) ? tree_.forget(key) : Result<void>();
 }
 
-Result<void> Staging::put_entries(int dir, const InodeKey& key) {
+Result<void> Staging::put_entries(const LostName& lost, int dir, const InodeKey& key) {
   if (auto logged = key.is_none() ? Result<void>() : recorder_.will_change({Item::Kind::kEntry, key}); !logged) {
     return logged;
   }
   return each_tree_name(dir, key, {}, [&](const char* name) {
-    return key_or_none(tree_, dir, name).and_then([&](const InodeKey& child) { return put(dir, name, child); });
+    return key_or_none(tree_, dir, name).and_then([&](const InodeKey& child) {
+      return put(salvage_.judge(key, dir, name, child, &lost), dir, name, child);
+    });
   });
 }
 

@@ -1,10 +1,13 @@
 #pragma once
 
+#include <map>
+#include <string>
 #include <utility>
 #include <vector>
 
 #include "brick/replica/heal/heal_recorder.h"
 #include "brick/replica/heal/name_changer.h"
+#include "brick/replica/heal/salvage.h"
 
 namespace voldfs::replica {
 
@@ -12,17 +15,21 @@ namespace voldfs::replica {
 // until they get another name or the primary is known to lack them. So a rename copies nothing. One thread.
 class Staging {
  public:
-  Staging(Tree& tree, HealRecorder& recorder) : tree_(tree), recorder_(recorder), names_(tree, recorder) {}
+  Staging(Tree& tree, HealRecorder& recorder, Salvage& salvage)
+      : tree_(tree), recorder_(recorder), salvage_(salvage), names_(tree, recorder) {}
   Result<void> open();
 
-  // Removes an entry, which the caller has logged. An inode without a key is not kept.
-  Result<void> put(int dir, const char* name, const InodeKey& key);
+  // Removes an entry, which the caller has logged. An inode without a key does not wait.
+  Result<void> put(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key);
   // As put(), but it keeps the inode or fails.
   Result<void> move_in(int inode, int dir, const char* name, const InodeKey& key);
   // Moves the inode to an entry. False: it is not here.
   Result<bool> take(const InodeKey& key, int inode, int dir, const char* name);
-  // Deletes the inode if it is here. A directory's entries are staged in turn.
-  Result<void> discard(const InodeKey& key);
+  // Call when a directory has got a name. It may have been here.
+  Result<void> release(const InodeKey& key);
+  // Deletes the inode if it is here, or gives it to the salvage. A directory's entries are staged in turn. `is_lost`:
+  // no update has removed it at the primary.
+  Result<void> discard(const InodeKey& key, bool is_lost);
   Result<void> discard_all();
 
   // Both give at most kReportEntriesMax keys. list() also deletes what has no key.
@@ -32,14 +39,19 @@ class Staging {
  private:
   Result<void> open_folder();
   Result<void> replace_if_large();  // requires that it is empty
-  Result<void> remove(int dir, const char* name, const InodeKey& key);
-  Result<void> put_entries(int dir, const InodeKey& key);
+  Result<void> put(const LostName& lost, int dir, const char* name, const InodeKey& key);
+  Result<void> move_in(int inode, int dir, const char* name, const InodeKey& key, const std::string& staged);
+  Result<void> remove_staged(const std::string& staged, const InodeKey& key, bool is_lost);
+  Result<void> remove(const LostName& lost, int dir, const char* name, const InodeKey& key);
+  Result<void> put_entries(const LostName& lost, int dir, const InodeKey& key);
 
   Tree& tree_;
   HealRecorder& recorder_;
+  Salvage& salvage_;
   NameChanger names_;
   unique_fd folder_;
   std::vector<InodeKey> recent_;
+  std::map<std::string, LostName> lost_names_;  // by staged name; at most kLostNamesMax, the rest is recalled
 };
 
 }  // namespace voldfs::replica

@@ -47,6 +47,16 @@ class RangeSet {
     return next != ranges_.begin() && value < std::prev(next)->second;
   }
 
+  // The parts of the range that are not in the set.
+  RangeSet gaps(const T& first, const T& limit) const {
+    RangeSet rest;
+    rest.add(first, limit);
+    auto next = ranges_.upper_bound(first);
+    if (next != ranges_.begin()) --next;
+    for (; next != ranges_.end() && next->first < limit; ++next) rest.remove(next->first, next->second);
+    return rest;
+  }
+
   bool empty() const { return ranges_.empty(); }
   size_t size() const { return ranges_.size(); }
   auto begin() const { return ranges_.begin(); }

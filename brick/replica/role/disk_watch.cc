@@ -9,7 +9,8 @@
 
 namespace voldfs::replica {
 
-DiskWatch::DiskWatch(int dot, int64_t hang_ms) : dot_(dot), hang_ms_(hang_ms), thread_([this] { run(); }) {}
+DiskWatch::DiskWatch(int dot, int64_t hang_ms, std::function<void()> tend)
+    : dot_(dot), hang_ms_(hang_ms), tend_(std::move(tend)), thread_([this] { run(); }) {}
 
 DiskWatch::~DiskWatch() {
   wakeup_.stop();
@@ -29,6 +30,7 @@ void DiskWatch::run() {
     looking_since_ms_ = 0;
     if (was_ok_.exchange(health == DiskHealth::kOk) && health != DiskHealth::kOk)
       spdlog::error("replica_disk_failed disk={} remedy=\"{}\"", voldfs::to_string(health), kDiskFaultRemedy);
+    if (health == DiskHealth::kOk) tend_();
   }
 }
 

@@ -2,6 +2,7 @@
 
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <thread>
 
 #include "brick/replica/role/wakeup.h"
@@ -11,8 +12,8 @@ namespace voldfs::replica {
 // Looks at the replica's file system from a thread of its own, so that nobody else hangs with it. Any thread.
 class DiskWatch {
  public:
-  // `dot` is borrowed. A look that takes `hang_ms` counts as a failure.
-  DiskWatch(int dot, int64_t hang_ms);
+  // `dot` is borrowed. A look that takes `hang_ms` counts as a failure. `tend` is called after each good one.
+  DiskWatch(int dot, int64_t hang_ms, std::function<void()> tend);
   ~DiskWatch();
   DiskWatch(const DiskWatch&) = delete;
   DiskWatch& operator=(const DiskWatch&) = delete;
@@ -25,6 +26,7 @@ class DiskWatch {
 
   const int dot_;
   const int64_t hang_ms_;
+  const std::function<void()> tend_;
   std::atomic<bool> was_ok_{true};
   std::atomic<int64_t> looking_since_ms_{0};  // 0: between two looks
   Wakeup wakeup_;

@@ -36,6 +36,8 @@ inline constexpr int64_t kHealRetryFirstMs = 250, kHealRetryLastMs = 30'000;
 inline constexpr int64_t kVerifyEverySeconds = int64_t{30} * 24 * 3600;
 inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether that is due
 inline constexpr size_t kDifferencesShownMax = 100;
-inline constexpr size_t kSuspectsMax = 4096;  // items that one verification repairs on a replica
+inline constexpr size_t kEntriesListedMax = 1000,
+                        kEntriesListedBytesMax = size_t{512} << 10;  // of the quarantine, in one answer
+inline constexpr size_t kSuspectsMax = 4096;                         // items that one verification repairs on a replica
 
 }  // namespace voldfs::replica

@@ -15,10 +15,11 @@ Result<OpenLink> LinkOpener::open(const Id& replica, LinkKind kind, std::span<co
   }
   const Opening opening{term_.first_view.lineage, term_.first_view.term, ++term_.attempts};
   if (const auto sent = link->send(kStreamOpening, {struct_bytes(opening), rest}); !sent) return fail(sent.error());
-  const auto payload = expect_message(*link, kStreamGreeting, term_.context.patience.stall_ms());
-  const auto greeting = payload.and_then(whole_struct<Greeting>);
+  auto payload = expect_message(*link, kStreamGreeting, term_.context.patience.stall_ms());
+  const auto greeting = payload ? take_struct<Greeting>(*payload) : fail(payload.error());
   if (!greeting) return fail(greeting.error());
-  return OpenLink{link, *greeting};
+  if (greeting->has_refused == 0) return payload->empty() ? Result<OpenLink>(OpenLink{link, *greeting}) : fail(EPROTO);
+  return whole_struct<InodeKey>(*payload).map([&](const InodeKey& key) { return OpenLink{link, *greeting, key}; });
 }
 
 void LinkOpener::cut() {

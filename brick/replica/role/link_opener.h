@@ -13,6 +13,7 @@ namespace voldfs::replica {
 struct OpenLink {
   std::shared_ptr<Link> link;
   Greeting greeting;
+  InodeKey obstacle{};  // with greeting.has_refused
 
   bool is_accepted() const { return greeting.answer == Greeting::Answer::kAccepted; }
 };

@@ -6,12 +6,22 @@
 #include <algorithm>
 
 #include "brick/base/clock.h"
+#include "brick/replica/stream/disputed_items.h"
+#include "brick/replica/stream/record.h"
 
 namespace voldfs::replica {
 
 namespace {
 
 constexpr int64_t kHealStallHangs = 20;  // one step of a heal may remove a whole tree
+
+// Of the record after `position`. The buffer keeps that for a replica that is awaited.
+std::vector<Item> items_after(const ResendBuffer& buffer, Position position) {
+  auto cursor = buffer.find(position);
+  auto slice = cursor ? buffer.read(*cursor) : std::nullopt;
+  const auto record = slice ? take_record(slice->bytes) : fail(ENOBUFS);
+  return record ? disputed_items(*record) : std::vector<Item>();
+}
 
 Id voter_for(const std::vector<Id>& voters, const Id& replica) {
   const auto found = std::ranges::find_if(voters, [&](const Id& voter) { return is_same_replica(voter, replica); });
@@ -67,6 +77,11 @@ std::vector<MemberState> Membership::members() const {
 Id Membership::indispensable_full_member() const {
   const std::lock_guard lock(mutex_);
   return full_member_;
+}
+
+std::optional<Defeat> Membership::defeat() const {
+  const std::lock_guard lock(mutex_);
+  return defeat_;
 }
 
 bool Membership::has_promotable_member() const {
@@ -169,6 +184,7 @@ bool Membership::step(const SetGoal& goal) {
       joining.push_back(voter);
     }
   }
+  if (!settle_dispute(states, facts)) return false;
   term_.commits.set_awaited(stored_, joining);
   auto state = states.begin();
   for (Member& member : members_) note_changes(member, *state++);
@@ -186,6 +202,29 @@ bool Membership::step(const SetGoal& goal) {
   }
   propose(goal, facts);
   return !joining.empty();
+}
+
+// Those that have refused an update stay in sync, and so unhealed, until it is known that they have lost.
+bool Membership::settle_dispute(std::span<const MemberState> states, SetFacts& facts) {
+  std::vector<Juror> jurors;
+  for (const MemberState& state : states) {
+    if (!state.is_in_sync) continue;
+    jurors.push_back({state.peer.voter, state.health == Health::kNeedsHeal ? state.peer.refusal : std::nullopt,
+                      state.follower.report.applied, state.health < Health::kPending});
+  }
+  const std::optional<Verdict> verdict = judge_dispute(jurors);
+  if (!verdict) return true;
+  if (verdict->loser == Verdict::Loser::kPrimary) {
+    term_.sequencer.cut();
+    defeat_ = {verdict->successor, items_after(term_.context.copy.buffer(), verdict->position)};
+    term_.context.review_role();
+    return false;
+  }
+  for (const Juror& juror : jurors) {
+    if (juror.refusal && (verdict->loser == Verdict::Loser::kUndecided || juror.refusal->position != verdict->position))
+      facts.health[juror.voter] = Health::kPending;
+  }
+  return true;
 }
 
 void Membership::propose(const SetGoal& goal, const SetFacts& facts) {

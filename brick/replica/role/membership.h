@@ -3,6 +3,8 @@
 #include <atomic>
 #include <list>
 #include <mutex>
+#include <optional>
+#include <span>
 #include <thread>
 #include <vector>
 
@@ -19,6 +21,12 @@ struct MemberState {
   int64_t in_sync_for_ms = 0;
 
   bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
+};
+
+// Secondaries have refused an update, and the primary's copy is the damaged one.
+struct Defeat {
+  Id successor;
+  std::vector<Item> items;  // of the update
 };
 
 // Keeps a primary's view in step with its secondaries and the map. It has a Peer for each of them, decides who is
@@ -48,6 +56,8 @@ class Membership {
   // A secondary without room that the minimum does not let go. It should become the primary, where the request fails
   // with an ordinary error. None: there is no such.
   Id indispensable_full_member() const;
+  // After a defeat the stream is cut, and the term has to end.
+  std::optional<Defeat> defeat() const;
 
  private:
   struct Member {
@@ -67,7 +77,8 @@ class Membership {
   void run();
   bool has_promotable_member() const;
   // REQUIRES: mutex_ is held
-  bool step(const SetGoal& goal);  // whether a replica is about to join
+  bool step(const SetGoal& goal);                                             // whether a replica is about to join
+  bool settle_dispute(std::span<const MemberState> states, SetFacts& facts);  // false: the primary has lost
   bool should_abdicate(const VoterState& voter) const;
   Id successor_among(const SetGoal& goal) const;
   void follow_map(const SetGoal& goal);
@@ -90,6 +101,7 @@ class Membership {
   int64_t watching_since_ms_;
   uint32_t lowered_minimum_ = 0;  // 0: none was asked for
   Id full_member_;
+  std::optional<Defeat> defeat_;
   std::thread thread_;
 };
 

@@ -4,6 +4,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/clock.h"
+#include "brick/replica/heal/probe.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/stream_sender.h"
 #include "brick/store/disk/credentials.h"
@@ -55,9 +56,16 @@ int64_t Peer::attempt() {
   const Id voter = opened->link->peer();
   if (attached_ && attached_->peer() != voter) enter(PeerState::Phase::kAway);
   const Greeting& greeting = opened->greeting;
+  std::optional<Refusal> refusal;
+  if (greeting.has_refused != 0) {
+    // An inode that cannot be read is as lost as one that is gone.
+    const auto is_lost = term_.context.copy.tree().is_lost(opened->obstacle);
+    refusal = {greeting.position, is_lost ? *is_lost : is_media_error(is_lost.error())};
+  }
   {
     const std::lock_guard lock(mutex_);
     state_.voter = voter;
+    state_.refusal = refusal;
     state_.is_full |= greeting.is_full != 0;
     state_.is_promotable = opened->is_accepted() && greeting.condition != Condition::kUnusable;
   }
@@ -65,7 +73,7 @@ int64_t Peer::attempt() {
     enter(PeerState::Phase::kUnavailable);
     return next_redial_ms();
   }
-  if (greeting.condition == Condition::kExact) {
+  if (greeting.condition == Condition::kExact && !refusal) {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();

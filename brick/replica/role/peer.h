@@ -3,10 +3,12 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <thread>
 
 #include "brick/replica/heal/heal_source.h"
+#include "brick/replica/role/dispute.h"
 #include "brick/replica/role/link_opener.h"
 #include "brick/replica/role/wakeup.h"
 
@@ -25,9 +27,10 @@ struct PeerState {
   Id voter{};  // none: it has not answered yet
   Phase phase = Phase::kAway;
   int64_t phase_began_ms = 0;
-  bool is_full = false;        // it needs the heal because its disk had no room for an update
-  bool is_promotable = false;  // it answers, and has a whole copy, which may be outdated
-  Position join_checkpoint{};  // that it must complete before it joins
+  bool is_full = false;              // it needs the heal because its disk had no room for an update
+  bool is_promotable = false;        // it answers, and has a whole copy, which may be outdated
+  Position join_checkpoint{};        // that it must complete before it joins
+  std::optional<Refusal> refusal{};  // by its last greeting
   Heal heal{};
   uint64_t heals = 0, earlier_heals_sent_bytes = 0;
 };

@@ -12,13 +12,15 @@ namespace voldfs::replica {
 Primary::Primary(Context& context, const View& elected)
     : context_(context),
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
-      term_(context, elected, [this] { disk_failed(); }),
+      term_(
+          context, elected, [this] { disk_failed(); },
+          [this](std::span<const InodeKey> lost) { return give_way(lost); }),
       disk_(context.copy.tree(), term_.sequencer),
       membership_(term_),
       verifier_(term_, membership_, [this](const Id& successor, std::span<const Item> suspects) {
         // Mounts and backups have read the wrong copy, and go by the ctime.
         for (const Item& suspect : suspects) disk_.redate_at_secondaries(suspect.inode);
-        request_retirement({"its copy differs", successor});
+        retire_damaged({"its copy differs", successor}, {suspects.begin(), suspects.end()}, kOutvotedReason);
         context_.copy.journal().invalidate(Condition::kInexact, suspects);
       }) {}
 
@@ -55,14 +57,25 @@ void Primary::stop() {
   if (checkpoint_thread_.joinable()) checkpoint_thread_.join();
   verifier_.stop();
   membership_.stop();
-  const std::lock_guard lock(server_mutex_);
-  server_.reset();
+  {
+    const std::lock_guard lock(server_mutex_);
+    server_.reset();
+  }
+  if (std::exchange(has_stopped_, true)) return;
+  // Only now, so that the successor does not wait for this replica's disk. No heal begins before stop() has returned.
+  if (const auto defeat = membership_.defeat())
+    context_.copy.concede(defeat->items, "A change did not fit the other copies, and they have prevailed.");
+  std::unique_lock lock(retirement_mutex_);
+  const auto concessions = std::move(concessions_);
+  lock.unlock();
+  for (const auto& [items, reason] : concessions) context_.copy.concede(items, reason);
 }
 
 std::optional<Retirement> Primary::due_retirement() const {
   const VoterState voter = context_.voter.state();
   if (!term_.lasts_in(voter)) return Retirement{"deposed"};
   if (const std::lock_guard lock(retirement_mutex_); requested_) return requested_;
+  if (const auto defeat = membership_.defeat()) return Retirement{"it is outvoted", defeat->successor, true};
   if (const Id full = membership_.indispensable_full_member(); !full.is_none())
     return Retirement{"a secondary is full", full, true};
 
@@ -95,16 +108,36 @@ void Primary::request_retirement(const Retirement& retirement) {
   context_.review_role();
 }
 
+void Primary::retire_damaged(const Retirement& retirement, std::vector<Item> items, const char* reason) {
+  {
+    const std::lock_guard lock(retirement_mutex_);
+    concessions_.emplace_back(std::move(items), reason);
+  }
+  request_retirement(retirement);
+}
+
+bool Primary::give_way(std::span<const InodeKey> lost) {
+  const Id successor = best_successor();
+  if (successor.is_none()) return false;
+  std::vector<Item> items;
+  items.reserve(lost.size());
+  for (const InodeKey& key : lost) items.push_back({Item::Kind::kAttributes, key});
+  retire_damaged({"it has lost files", successor}, std::move(items), "This copy had lost a file that another one has.");
+  return true;
+}
+
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
   const std::shared_lock lock(server_mutex_);
   if (server_) use(*server_);
 }
 
-// Reads of metadata bypass the RecordingDisk. The error alone does not suffice, because a damaged record gives EIO on
-// every replica.
-void Primary::check_disk() {
+// Reads of metadata bypass the RecordingDisk. EIO alone does not suffice, because a damaged record gives that on every
+// replica.
+void Primary::check_disk(bool is_corrupt, std::string_view name) {
   const store::RootScope root;
-  if (disk_health(context_.directory->dot()) != DiskHealth::kOk) disk_failed();
+  if (disk_health(context_.directory->dot()) != DiskHealth::kOk) return disk_failed();
+  // Only once in a while, so that the role does not circle if no replica can read the file.
+  if (is_corrupt && context_.copy.note_corruption(name, context_.patience.stable_ms())) disk_failed();
 }
 
 // The stream is cut before the request can note its error in its slot. Without a successor the client gets the error.

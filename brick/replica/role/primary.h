@@ -5,7 +5,10 @@
 #include <mutex>
 #include <optional>
 #include <shared_mutex>
+#include <string_view>
 #include <thread>
+#include <utility>
+#include <vector>
 
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/recording_disk.h"
@@ -57,11 +60,14 @@ class Primary final : public server::ReplicaSet {
   bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<Room> least_room() const override { return term_.commits.least_room(); }
-  void check_disk() override;
+  void check_disk(bool is_corrupt, std::string_view name) override;
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
   void disk_failed();
+  bool give_way(std::span<const InodeKey> lost);
+  // Ends the term. The items are conceded when it has.
+  void retire_damaged(const Retirement& retirement, std::vector<Item> items, const char* reason);
   void checkpoint_periodically();
 
   Context& context_;
@@ -72,9 +78,11 @@ class Primary final : public server::ReplicaSet {
   Verifier verifier_;
   Wakeup checkpoint_wakeup_;
   std::thread checkpoint_thread_;
+  bool has_stopped_ = false;
 
-  mutable std::mutex retirement_mutex_;  // a leaf
-  std::optional<Retirement> requested_;  // guarded by retirement_mutex_
+  mutable std::mutex retirement_mutex_;                                 // a leaf
+  std::optional<Retirement> requested_;                                 // guarded by retirement_mutex_
+  std::vector<std::pair<std::vector<Item>, const char*>> concessions_;  // likewise; with their reasons
 
   mutable std::shared_mutex server_mutex_;
   std::unique_ptr<server::BrickServer> server_;  // set and reset under server_mutex_

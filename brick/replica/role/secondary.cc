@@ -6,6 +6,7 @@
 
 #include "brick/replica/heal/heal_target.h"
 #include "brick/replica/heal/verify.h"
+#include "brick/replica/role/dispute.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/store/disk/credentials.h"
 
@@ -33,14 +34,17 @@ void Secondary::serve(LinkKind kind, Link& link) {
 void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) {
   LocalCopy& copy = context_.copy;
   if (kind == LinkKind::kStream) {
-    if (!greet(link, Greeting::Answer::kAccepted) || !copy.is_exact()) return;
-    const Error end = follower_.follow(link, [&] { return context_.voter.promised() == opening.term; });
+    const Follower::Refused* refused = follower_.refused();
+    if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
+    if (!greet(link, Greeting::Answer::kAccepted, refused) || !copy.is_exact() || refused != nullptr) return;
+    const Error end = follower_.follow(link, opening.term, [&] { return context_.voter.promised() == opening.term; });
     return spdlog::info("stream_ended primary={} error={}", link.peer().uuid(), end.code);
   }
   follower_.await_syncs();
   copy.await_checkpoints();
+  follower_.concede();
   if (!greet(link, Greeting::Answer::kAccepted)) return;
-  if (const auto healed = be_healed(copy.tree(), copy.journal(), link); !healed)
+  if (const auto healed = be_healed(copy.tree(), copy.journal(), copy.quarantine(), link); !healed)
     spdlog::warn("heal_failed primary={} reason=\"{}\"", link.peer().uuid(), healed.error());
 }
 
@@ -50,7 +54,7 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
   if (is_accepted && !suspects.empty()) {
     const auto items = decode_items(suspects);
     if (!items) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
-    context_.copy.journal().invalidate(Condition::kInexact, *items);
+    context_.copy.concede(*items, kOutvotedReason);
   }
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
   if (const auto verified = be_verified(context_.copy.tree(), link); !verified)
@@ -85,10 +89,12 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
   return Answer::kAccepted;
 }
 
-Result<void> Secondary::greet(Link& link, Greeting::Answer answer) {
+Result<void> Secondary::greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused) {
   const TreeState state = context_.copy.journal().state();
   const bool is_full = answer == Greeting::Answer::kAccepted && follower_.take_is_full();
-  return link.send(kStreamGreeting, {struct_bytes(Greeting{state.position, answer, state.condition, is_full, {}})});
+  const Greeting greeting{state.position, answer, state.condition, is_full, refused != nullptr, {}};
+  if (refused == nullptr) return link.send(kStreamGreeting, {struct_bytes(greeting)});
+  return link.send(kStreamGreeting, {struct_bytes(greeting), struct_bytes(refused->conflict.obstacle)});
 }
 
 void Secondary::suspend() {

@@ -29,7 +29,7 @@ class Secondary {
  private:
   Greeting::Answer admit(const Opening& opening, Link* writer);
   bool follows(const Opening& opening) const;
-  Result<void> greet(Link& link, Greeting::Answer answer);
+  Result<void> greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused = nullptr);
   void serve_writer(LinkKind kind, Link& link, const Opening& opening);
   void serve_verification(Link& link, const Opening& opening, std::span<const std::byte> suspects);
 

@@ -9,11 +9,14 @@ namespace voldfs::replica {
 
 // What the parts of a primary share during one term. Every member is for any thread.
 struct Term {
-  Term(Context& shared, View elected, std::function<void()> disk_failed)
+  using GiveWay = std::function<bool(std::span<const InodeKey> lost)>;  // as HealHost::give_way()
+
+  Term(Context& shared, View elected, std::function<void()> disk_failed, GiveWay gives_way)
       : context(shared),
         first_view(std::move(elected)),
         commits(context.copy.buffer(), [this] { return context.voter.has_lease(first_view.term); }),
-        sequencer(context.copy, commits, std::move(disk_failed)) {
+        sequencer(context.copy, commits, std::move(disk_failed)),
+        give_way(std::move(gives_way)) {
     commits.set_awaited(first_view, {});
   }
 
@@ -27,6 +30,7 @@ struct Term {
   const View first_view;
   CommitTracker commits;
   Sequencer sequencer;
+  const GiveWay give_way;
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time.
   std::mutex healing;
   std::atomic<uint64_t> attempts{0};  // Opening::attempt

@@ -4,6 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "brick/base/clock.h"
+#include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/store/disk/boot.h"
 
@@ -11,7 +12,10 @@ namespace voldfs::replica {
 
 Follower::Follower(LocalCopy& copy) : copy_(copy), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
 
-Error Follower::follow(Link& link, const std::function<bool()>& is_current) {
+Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& is_current) {
+  term_ = term;
+  may_refuse_ = (link.features() & kLinkDisputes) != 0;
+  refused_.reset();
   position_ = copy_.journal().state().position;
   if (copy_.buffer().last() != position_) copy_.buffer().reset(position_);
   set_link(&link);
@@ -91,16 +95,37 @@ Result<void> Follower::apply_update(Applier& applier, const RecordView& record, 
   const auto ctimes = decode_ctimes(record.ctimes);
   if (!ctimes) return fail(ctimes.error());
   Journal& journal = copy_.journal();
-  Result<void> applied = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
-  if (applied) applied = applier.apply(record.body, *ctimes);
-  is_full_ = !applied && (applied.error().code == ENOSPC || applied.error().code == EDQUOT);
-  if (applied) {
+  const Result<void> covered = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
+  const auto applied = covered.and_then([&] { return applier.apply(record.body, *ctimes); });
+  const int error = applied ? 0 : applied.error().code;
+  is_full_ = error == ENOSPC || error == EDQUOT;
+  if (applied && !*applied) {
     journal.append(record.header.position, items, *ctimes);
     return {};
   }
-  spdlog::warn("update_failed position={} error={}", to_string(record.header.position), applied.error().code);
-  journal.invalidate(Condition::kInexact, items);
+  const std::string position = to_string(record.header.position);
+  if (!applied) spdlog::warn("update_failed position={} error={}", position, error);
+  if (applied) {
+    spdlog::warn("update_refused position={}", position);
+    refused_ = {term_, position_, disputed_items(record), applied->value_or(Conflict{})};
+    if (!may_refuse_) concede();
+  } else if (error == ESTALE || error == ENOENT || error == EUCLEAN) {
+    copy_.concede(disputed_items(record),
+                  "This copy lacked what a change needed, or its outcome differed from the primary's.");
+  } else {
+    journal.invalidate(Condition::kInexact, items);
+  }
   return fail(EUCLEAN);
+}
+
+const Follower::Refused* Follower::refused() const {
+  return refused_ && refused_->position == copy_.journal().state().position && copy_.is_exact() ? &*refused_ : nullptr;
+}
+
+void Follower::concede() {
+  if (const Refused* lost = refused())
+    copy_.concede(lost->items, "A change did not fit this copy, and the primary's copy has prevailed.");
+  refused_.reset();
 }
 
 void Follower::start_sync(uint64_t index, std::function<Result<void>()> sync) {

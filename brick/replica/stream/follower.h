@@ -3,7 +3,9 @@
 #include <atomic>
 #include <functional>
 #include <mutex>
+#include <optional>
 #include <set>
+#include <vector>
 
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/local_copy.h"
@@ -23,14 +25,26 @@ class Follower {
   Follower& operator=(const Follower&) = delete;
 
   // Serves a kStream link, and returns why it has ended. ESTALE: `is_current` says that the term is over. EUCLEAN: the
-  // copy is not exact.
-  Error follow(Link& link, const std::function<bool()>& is_current);
+  // copy is not exact, or has refused an update.
+  Error follow(Link& link, uint64_t term, const std::function<bool()>& is_current);
   void await_syncs() { syncs_.await_idle(); }
   // Asks the primary to remove this replica.
   void announce_stop();
   bool is_stopping() const { return is_stopping_.load(); }
   // Whether the last update has failed for lack of room. It says so once.
   bool take_is_full() { return is_full_.exchange(false); }
+
+  // An update that has met a conflict. The copy stays exact until the primary has heard the other replicas.
+  struct Refused {
+    uint64_t term = 0;  // of the primary that has sent it
+    Position position;  // before the update
+    std::vector<Item> items;
+    Conflict conflict;
+  };
+  // These two are for the thread that may call follow(). Null: the copy has not stopped at a refused update.
+  const Refused* refused() const;
+  // The primary heals this replica, so a refusal has lost.
+  void concede();
 
  private:
   Error serve(Link& link, const std::function<bool()>& is_current);
@@ -49,6 +63,9 @@ class Follower {
   // Of the thread in follow().
   Position position_;
   int64_t reported_ms_ = 0;
+  uint64_t term_ = 0;
+  bool may_refuse_ = false;
+  std::optional<Refused> refused_;
 
   std::mutex mutex_;            // a leaf
   Link* link_ = nullptr;        // guarded by mutex_

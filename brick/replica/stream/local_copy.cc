@@ -1,6 +1,12 @@
 #include "brick/replica/stream/local_copy.h"
 
+#include <system_error>
+
 #include <spdlog/spdlog.h>
+
+#include "brick/base/clock.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/salvage.h"
 
 namespace voldfs::replica {
 
@@ -9,11 +15,45 @@ Explained<std::unique_ptr<LocalCopy>> LocalCopy::open(int root, int dot, const I
   if (!tree) return explain(tree.error());
   auto journal = Journal::open(**tree, host_boot);
   if (!journal) return explain(journal.error());
-  return std::make_unique<LocalCopy>(std::move(*tree), std::move(*journal));
+  auto quarantine = Quarantine::open(dot);
+  if (!quarantine) {
+    return explain("The folder .voldfs/quarantine cannot be read: " +
+                   std::generic_category().message(quarantine.error().code) + ". Check the brick's disk.");
+  }
+  return std::make_unique<LocalCopy>(std::move(*tree), std::move(*journal), std::move(*quarantine));
 }
 
-LocalCopy::LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal)
-    : tree_(std::move(tree)), journal_(std::move(journal)), buffer_(journal_->state().position) {}
+LocalCopy::LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal,
+                     std::unique_ptr<Quarantine> quarantine)
+    : tree_(std::move(tree)),
+      journal_(std::move(journal)),
+      quarantine_(std::move(quarantine)),
+      buffer_(journal_->state().position) {}
+
+void LocalCopy::concede(std::span<const Item> items, const std::string& reason) {
+  open_disputes(*tree_, *quarantine_, items, reason);  // first, because a heal may follow the invalidation at once
+  std::vector<Item> whole;
+  whole.reserve(items.size());
+  for (const Item& item : items)
+    whole.push_back({item.kind, item.inode, {}, 0, item.kind == Item::Kind::kData ? Item::kToEnd : 0});
+  journal_->invalidate(Condition::kInexact, whole);
+}
+
+bool LocalCopy::note_corruption(std::string_view name, int64_t pause_ms) {
+  {
+    const std::lock_guard lock(mutex_);
+    if (corrupt_ms_ && boottime_ms() - *corrupt_ms_ < pause_ms) return false;
+    corrupt_ms_ = boottime_ms();
+  }
+  QuarantineEntry entry{.is_disputed = true, .path = path_below("?", std::string(name))};
+  entry.reason = "The kernel has found damaged metadata. Stop this replica, and run fsck on its disk.";
+  spdlog::warn("copy_damaged path={:?} reason={:?}", entry.path, entry.reason);
+  const auto newest = quarantine_->summary().newest_disputed;
+  if (newest && newest->reason == entry.reason && newest->path == entry.path) return true;
+  if (const auto saved = quarantine_->has_room(true, {1, 0}) ? quarantine_->save(entry) : fail(EDQUOT); !saved)
+    spdlog::warn("dispute_unwritten error={}", saved.error().code);
+  return true;
+}
 
 void LocalCopy::begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done) {
   const auto checkpoint = journal_->begin_checkpoint(position, record.next_key);

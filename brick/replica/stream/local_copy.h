@@ -3,7 +3,12 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
 
+#include "brick/replica/heal/quarantine.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
@@ -17,12 +22,21 @@ class LocalCopy {
  public:
   // `root` and `dot` are borrowed. `host_boot` tells whether the page cache has lived on since the last run.
   static Explained<std::unique_ptr<LocalCopy>> open(int root, int dot, const Id& host_boot);
-  LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal);
+  LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal, std::unique_ptr<Quarantine> quarantine);
 
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
+  Quarantine& quarantine() { return *quarantine_; }
   ResendBuffer& buffer() { return buffer_; }
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
+
+  // Takes this copy of the items for damaged. A heal then compares their whole inodes, and keeps what it replaces.
+  // Syncs.
+  void concede(std::span<const Item> items, const std::string& reason);
+
+  // The kernel has found damaged metadata, at a file of that name if it is not empty. False: this was noted within
+  // the last `pause_ms` already.
+  bool note_corruption(std::string_view name, int64_t pause_ms);
 
   // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
   void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);
@@ -34,10 +48,12 @@ class LocalCopy {
  private:
   const std::unique_ptr<Tree> tree_;
   const std::unique_ptr<Journal> journal_;
+  const std::unique_ptr<Quarantine> quarantine_;
   ResendBuffer buffer_;
 
-  mutable std::mutex mutex_;  // a leaf
-  Position checkpointed_;     // guarded by mutex_
+  mutable std::mutex mutex_;           // a leaf
+  Position checkpointed_;              // guarded by mutex_
+  std::optional<int64_t> corrupt_ms_;  // guarded by mutex_
   TaskQueue checkpoints_{"checkpoint", 1};
 };
 

@@ -78,8 +78,41 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
   return fail(EBADMSG);
 }
 
+// None: the name is free, or its inode has no key.
+Result<InodeKey> occupant(Tree& tree, DescriptorCache& descriptors, const InodeKey& dir, const std::string& name) {
+  const auto key = descriptors.get(dir).and_then([&](int fd) { return tree.key_at(fd, name.c_str()); });
+  return !key && (key.error().code == ENOENT || key.error().code == ENODATA) ? InodeKey() : key;
+}
+
+uint64_t size_after(const TreeUpdate& update, uint64_t before) {
+  using enum TreeUpdate::Op;
+  if (update.op == kTruncate || update.op == kFailedCall) return update.inodes[0].stat.size;
+  const bool extends = update.op == kWrite || (update.op == kAllocate && !(update.argument & FALLOC_FL_KEEP_SIZE));
+  return extends ? std::max(before, update.offset + update.size) : before;
+}
+
+// The conflicts that the system call would not refuse by itself.
+Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
+  using enum TreeUpdate::Op;
+  const auto& inodes = update.inodes;
+  const auto expect_at = [&](const InodeKey& dir, const std::string& name, const InodeKey& wanted) {
+    return occupant(tree, descriptors, dir, name).map([&](const InodeKey& found) {
+      return found.is_none() || found == wanted ? std::nullopt : std::optional(Conflict{found});
+    });
+  };
+  if (update.op == kUnlink && inodes.size() == 2) return expect_at(inodes[0].key, update.name, inodes[1].key);
+  if (update.op == kRename && !(update.argument & RENAME_EXCHANGE))
+    return expect_at(inodes[1].key, update.new_name, inodes.size() > 2 ? inodes[2].key : InodeKey());
+  if (!S_ISREG(inodes[0].stat.mode)) return std::nullopt;  // kStore too
+  return descriptors.get(inodes[0].key).and_then(read_stat).map([&](const InodeStat& present) {
+    return size_after(update, present.size) == inodes[0].stat.size ? std::nullopt : std::optional(Conflict{});
+  });
+}
+
 // Sets what depends on the primary's clock and caller, and checks the rest.
-Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const PostImage& image, bool with_atime) {
+// A backup on the brick's disk may hold further links, so their count is checked only where the update changes it.
+Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const PostImage& image, bool with_atime,
+                              bool with_links) {
   if (image.stat.links == 0) {
     descriptors.drop(image.key);
     return tree.forget(image.key);
@@ -88,7 +121,7 @@ Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const Po
   const auto present = fd.and_then(read_stat);
   if (!present) return fail(present.error());
   if (((present->mode ^ image.stat.mode) & S_IFMT) || present->size != image.stat.size ||
-      present->links != image.stat.links)
+      (with_links ? present->links != image.stat.links : present->links == 0))
     return fail(EUCLEAN);
   const auto write = [&] { return write_stat(*fd, *present, image.stat, with_atime); };
   const auto written = write();
@@ -142,18 +175,27 @@ Applier::Applier(Tree& tree)
 
 Applier::~Applier() = default;
 
-Result<void> Applier::apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes) {
+Result<std::optional<Conflict>> Applier::apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes) {
   using enum TreeUpdate::Op;
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
-  auto repeated = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
-  if (!repeated) return repeated;
-  if (decoded->op == kStore) return note_ctimes(tree_, *descriptors_, ctimes);
+  if (auto conflict = find_conflict(tree_, *descriptors_, *decoded); !conflict || *conflict) return conflict;
+  auto done = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
+  if (!done && (done.error().code == EEXIST || done.error().code == ENOTEMPTY)) {
+    const bool makes_name = decoded->op == kCreate || decoded->op == kCreateWithState || decoded->op == kLink;
+    if (!makes_name) return Conflict{};
+    return occupant(tree_, *descriptors_, decoded->inodes[0].key, decoded->name).map([](const InodeKey& key) {
+      return std::optional(Conflict{key});
+    });
+  }
   const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
-  for (const PostImage& image : decoded->inodes)
-    if (auto applied = apply_post_image(tree_, *descriptors_, image, with_atime); !applied) return applied;
-  return note_ctimes(tree_, *descriptors_, ctimes);
+  for (const PostImage& image : decoded->inodes) {
+    if (done && decoded->op != kStore)
+      done = apply_post_image(tree_, *descriptors_, image, with_atime, S_ISDIR(decoded->inodes[0].stat.mode));
+  }
+  if (done) done = note_ctimes(tree_, *descriptors_, ctimes);
+  return done.map([] { return std::optional<Conflict>(); });
 }
 
 Result<void> sync_inode(Tree& tree, InodeKey inode, SyncScope scope) {

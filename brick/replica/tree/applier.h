@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <memory>
+#include <optional>
 #include <span>
 
 #include "brick/base/result.h"
@@ -13,6 +14,12 @@ namespace voldfs::replica {
 class DescriptorCache;
 class SecondaryReserve;
 
+// An update does not fit this copy: its name is taken, its directory is not empty, or its file has another size. Either
+// copy may be the damaged one.
+struct Conflict {
+  InodeKey obstacle{};  // the inode that is in the way, if there is one
+};
+
 // Repeats a primary's updates on the tree of a secondary. It keeps some inodes open, so destroy it before anything else
 // changes the tree. One thread at a time.
 class Applier {
@@ -22,9 +29,10 @@ class Applier {
   Applier(const Applier&) = delete;
   Applier& operator=(const Applier&) = delete;
 
-  // `update` need not be aligned. After any error its items have to be healed. EBADMSG: it is malformed. ESTALE: it
-  // names an unknown key. EUCLEAN: the outcome differs from the primary's.
-  Result<void> apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes = {});
+  // `update` need not be aligned. A conflict has changed nothing. After an error the update's items have to be healed.
+  // EBADMSG: it is malformed. ESTALE, ENOENT: this copy lacks what it changes. EUCLEAN: the outcome differs from the
+  // primary's.
+  Result<std::optional<Conflict>> apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes = {});
 
  private:
   Tree& tree_;

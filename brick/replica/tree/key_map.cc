@@ -198,6 +198,13 @@ Result<unique_fd> KeyMap::open_inode(const InodeKey& key, int flags, mode_t type
   return fd;
 }
 
+// A removal zeroes the record while it still holds the inode open. So the record is read last.
+Result<bool> KeyMap::is_lost(const InodeKey& key) {
+  const auto fd = open_inode(key, O_PATH, 0);
+  if (fd || fd.error().code != ESTALE) return fd.map([](const unique_fd&) { return false; });
+  return index_.get(key).map([](const KeyTable::Record& record) { return record != KeyTable::Record{}; });
+}
+
 Result<InodeKey> KeyMap::key_at(int at, const char* name) {
   const auto handle = handle_at(at, name);
   if (!handle) return fail(handle.error());

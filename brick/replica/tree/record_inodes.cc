@@ -129,7 +129,7 @@ Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset,
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
   const KeyedInode file{fd, *key};
-  RecordedChange change(recorder, {data_item(*key, offset, mode & kZeroing ? offset + size : offset)});
+  RecordedChange change(recorder, {data_item(*key, offset, offset + size)});
   if (auto begun = change.begin(*key); !begun) return begun;
   if (::fallocate(fd, mode, offset, size) == 0) {
     return change.record({.op = TreeUpdate::Op::kAllocate,

@@ -13,6 +13,17 @@
 namespace voldfs::replica {
 namespace {
 
+// An update that changes nothing, so it has no items. A copy of another size refuses it. A write could not tell that:
+// one past the end gives every copy the same size.
+Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
+  RecordedChange change(recorder, {});
+  if (auto begun = change.begin(file.key); !begun) return begun;
+  const auto stat = read_stat(file.fd);
+  if (!stat) return change.failed(stat.error());
+  if (stat->links != 0) change.append({.op = TreeUpdate::Op::kSetStat, .inodes = {{file.key, *stat}}}, {});
+  return {};
+}
+
 Timestamp time_of_day() {
   timespec now{};
   ::clock_gettime(CLOCK_REALTIME, &now);
@@ -238,6 +249,8 @@ Result<InodeKey> RecordingDisk::key_at(int at, const char* path) {
 Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, int flags) {
   auto fd = recorder_->tree.open_inode(key, flags, type);
   if (!fd) return recorder_->report(fd.error(), {});
+  if (S_ISREG(type) && (flags & O_ACCMODE) != O_RDONLY)
+    if (auto sent = record_size_check(*recorder_, {fd->get(), key}); !sent) return fail(sent.error());
   return fd;
 }
 

@@ -91,6 +91,8 @@ Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) 
   return keys_->open_inode(key, flags, type);
 }
 
+Result<bool> Tree::is_lost(const InodeKey& key) const { return keys_->is_lost(key); }
+
 Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
 Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
 

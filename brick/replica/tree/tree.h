@@ -42,6 +42,10 @@ class Tree {
   // `flags` are those of open(2). Only files and directories are opened with them, anything else with O_PATH. `type`:
   // the expected S_IFMT bits, or 0. ESTALE: there is no such inode.
   Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type = 0) const;
+  // Tells the two causes of ESTALE apart. False: the inode is there, or an update has removed it, or it never was here.
+  // True: its record leads to nothing. The disk cannot read the inode, or fsck or a person has removed it, or a crash
+  // has cut its removal. Only a name that still leads to it, here or on an exact replica, proves damage.
+  Result<bool> is_lost(const InodeKey& key) const;
   // Both restore the inode's record in the index if it was lost. ENODATA: the inode has no key, or one that was copied
   // or is from an earlier set.
   Result<InodeKey> key_of(int fd) const { return key_at(fd, ""); }

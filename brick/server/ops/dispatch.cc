@@ -163,7 +163,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
     const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
-    if (server.set != nullptr && may_be_disk_error(status)) server.set->check_disk();
+    if (server.set != nullptr && may_be_disk_error(status)) server.set->check_disk(status == EUCLEAN || status == EBADMSG, request.name);
     if (status != 0 || !gate.must_repeat(reply)) return status;
   }
 }

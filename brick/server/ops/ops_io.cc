@@ -65,7 +65,9 @@ Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
   // The file may grow by something else: another write, a truncation, or what a process with its descriptor appends.
   const uint64_t hash = XXH3_64bits(data.data(), data.size());
   std::memcpy(intent.name, &hash, sizeof hash);
-  intent.name_size = sizeof hash;
+  const size_t start = std::min<size_t>(data.size(), 64);
+  std::ranges::copy(data.first(start), reinterpret_cast<std::byte*>(intent.name) + sizeof hash);
+  intent.name_size = static_cast<uint16_t>(sizeof hash + start);
   if (call.server != nullptr && !call.server->pins.is_pinned(file.id())) intent.flags = kAppendsAlone;
   // How the next life finds the file; without it the append cannot be decided there.
   if (auto handle = call.store.handles().make(file.fd(), file.id(), file.type())) {

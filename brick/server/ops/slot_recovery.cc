@@ -217,6 +217,15 @@ bool is_there(int fd, const Intent& intent) {
   return size == static_cast<ssize_t>(intent.size) && std::memcmp(intent.name, &hash, sizeof hash) == 0;
 }
 
+// Whether the `size` bytes that are there begin as the append's data does. An older brick has not noted that.
+bool starts_alike(int fd, const Intent& intent, uint64_t size) {
+  const std::string noted = first_name(intent);
+  const std::string start = noted.substr(std::min(noted.size(), sizeof(uint64_t)), size);
+  std::string found(start.size(), '\0');
+  return ::pread(fd, found.data(), found.size(), static_cast<off_t>(intent.offset)) == std::ssize(found) &&
+         found == start;
+}
+
 // An append: its hash tells whether it is there, for others' data is not to pass for the client's. What is shorter is
 // answered as a short write, unless somebody may have appended without the brick.
 Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBuilder& reply) {
@@ -228,10 +237,11 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   auto attr = store::get_attr(fd->get());
   if (!attr) return unknown(intent, attr.error());
   if (attr->size <= intent.offset) return Outcome::kDidNot;
-  const bool is_part = (intent.flags & kAppendsAlone) && attr->size - intent.offset < intent.size;
+  const uint64_t grown = attr->size - intent.offset;
+  const bool is_part = (intent.flags & kAppendsAlone) && grown < intent.size && starts_alike(fd->get(), intent, grown);
   if (intent.name_size != 0 && !is_part && !is_there(fd->get(), intent)) return unknown(intent, Error(EIO));
   wire::WriteReply answer{};
-  answer.size = static_cast<uint32_t>(std::min(attr->size - intent.offset, intent.size));
+  answer.size = static_cast<uint32_t>(std::min(grown, intent.size));
   answer.offset = intent.offset;
   answer.attr = *attr;
   reply.set_body(answer);

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <string_view>
 
 #include "brick/store/disk/room.h"
 
@@ -21,8 +22,8 @@ class ReplicaSet {
   // Of the fullest secondary that is in sync, for bytes and for inodes each. Nothing: there is none.
   virtual std::optional<Room> least_room() const = 0;
   // Call when a request has met an error that may be the disk's, before its slot notes that. If the file system has
-  // failed and another replica can take over, no further reply leaves.
-  virtual void check_disk() = 0;
+  // failed or `is_corrupt`, and another replica can take over, no further reply leaves. `name`: the request's, if any.
+  virtual void check_disk(bool is_corrupt, std::string_view name) = 0;
   // The scrub that the view has asked for is complete.
   virtual void scrubbed() = 0;
 };

@@ -131,6 +131,31 @@ class ReplicaLifeFault : public ManagedVolume {
 };
 using ReplicaLifeFaultSlow = ReplicaLifeFault;
 
+TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDiscardedWithoutManagement) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  EXPECT_THAT(volume("quarantine vol"), HasSubstr("No replica that answers has anything"));
+  in(path("1:a"), "echo rot > a/f2");
+  in(mnt_, "echo more >> a/f2");
+  tree_ = tree(mnt_);
+  expect_said("events", "replica.damage");
+  expect_copies({"0:a", "1:a", "2:a"});
+  expect_said("doctor", "/a/f2");
+  EXPECT_THAT(volume("heal vol info"), HasSubstr("Damage on " + spec(nodes_[1], "a")));
+
+  for (Node& node : nodes_) kill_node(node);
+  EXPECT_THAT(volume("quarantine vol list"), HasSubstr("Kept: the whole file"));
+  const Json held = attempt("quarantine vol --json").json().at("bricks").at(1);
+  ASSERT_EQ(held.at("entries").size(), 1U);
+  const std::string id = held.at("entries")[0].at("id"), copy = held.at("folder").get<std::string>() + "/" + id;
+  EXPECT_EQ(read_text(copy), "rot\n");
+  expect_refused("quarantine vol discard " + id + " other", "Nothing was changed");
+  EXPECT_EQ(attempt("quarantine vol discard").code, 2);
+  EXPECT_THAT(volume("quarantine vol discard " + id), HasSubstr("Entries discarded: 1"));
+  EXPECT_FALSE(fs::exists(copy));
+  for (Node& node : nodes_) start_node(node);
+  EXPECT_THAT(volume("heal vol info"), testing::Not(HasSubstr("Damage")));
+}
+
 TEST_F(ReplicaLifeFault, Create_ChecksItsWordsAndBricks) {
   expect_refused("create vol replica 4 0:a 1:a 2:a 0:b force", "`replica 3`");
   expect_refused("create vol replica 3x 0:a 1:a 2:a force", "takes a number");

@@ -42,7 +42,8 @@ Json replica_heal_entry(const mgmt::SetStatus& set, const Json& replica, const J
                 {"condition", member_of(replica_status(bricks, id), "condition")},
                 {"position", member_of(replica_status(bricks, id), "position")},
                 {"items_pending", set.primary.answers() ? Json(set.primary.peer(id).items_pending) : Json()},
-                {"heal", nullptr}};
+                {"heal", nullptr},
+                {"quarantine", member_of(replica_status(bricks, id), "quarantine")}};
   for (const Json& peer : member_of(replica_status(bricks, set.primary.id), "peers")) {
     if (member_of(peer, "id") == id.uuid()) entry["heal"] = member_of(peer, "heal");
   }
@@ -132,6 +133,18 @@ std::string verification_text(const Json& set) {
   return text;
 }
 
+std::string damage_text(const Json& set) {
+  std::string text;
+  for (const Json& replica : set.at("replicas")) {
+    const Json& held = replica.at("quarantine");
+    if (reported_count(held, "disputed") == 0) continue;
+    text += fmt::format("Damage on {}: {} in its quarantine, last {}; see voldctl volume quarantine\n",
+                        replica.value("brick", ""), reported_count(held, "disputed"),
+                        reported_text(member_of(held, "newest"), "path"));
+  }
+  return text;
+}
+
 std::string in_sync_text(const Json& set) {
   if (set.at("primary").is_null()) return "?";
   return fmt::format("{} of {}", reported_count(set, "in_sync"), reported_count(set, "data_replicas"));
@@ -161,7 +174,7 @@ std::string heal_info_text(const Json& sets) {
             ? "no primary answers"
             : fmt::format("{} copies in sync, {} needed", in_sync_text(set), reported_count(set, "min_in_sync"));
     text += fmt::format("{}Set {}: {}; {}\n{}{}", text.empty() ? "" : "\n", reported_count(set, "ordinal"),
-                        set.value("state", ""), copies, table.text(), verification_text(set));
+                        set.value("state", ""), copies, table.text(), verification_text(set) + damage_text(set));
   }
   return text;
 }

@@ -11,6 +11,7 @@
 #include "tools/ctl/cluster/ok_to_stop.h"
 #include "tools/ctl/cluster/option_verbs.h"
 #include "tools/ctl/cluster/profile_verbs.h"
+#include "tools/ctl/cluster/quarantine_verbs.h"
 #include "tools/ctl/cluster/replica_changes.h"
 #include "tools/ctl/cluster/replica_verbs.h"
 #include "tools/ctl/cluster/secret_verbs.h"
@@ -275,6 +276,8 @@ struct Words {
 void add_replica_verbs(CLI::App& volume, const auto& verb) {
   verb("heal", "NAME [info [summary]|full|verify]: show or retry heals, or compare the replicas", "!", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return heal_volume(p, w.name, w.rest); });
+  verb("quarantine", "NAME [list|discard ID...|discard all]: show or remove the copies that heals have kept", "!", "",
+       "ARGUMENTS", [](const Place& p, const Words& w) { return manage_quarantine(p, w.name, w.rest); });
   verb("ok-to-stop", "NODE: tell whether all volumes stay available without that node", "", "NODE", "",
        [](const Place& p, const Words& w) { return ok_to_stop(p, w.word); });
   verb("hand-over", "NAME FROM [TO]: make another replica the primary of its set", "!", "", "BRICK",

@@ -54,7 +54,7 @@ Explained<mgmt::BrickInstance> ReplicatedVolume::replica_named(const std::string
                  ". Those that are: voldctl volume info " + name_ + ".");
 }
 
-Explained<void> ReplicatedVolume::command(const mgmt::BrickInstance& replica, const Json& command) {
+Explained<Json> ReplicatedVolume::ask(const mgmt::BrickInstance& replica, const Json& command) {
   if (contact_.secret.empty()) {
     const auto secrets = read_secrets(*place_);
     if (!secrets) return explain(secrets.error());

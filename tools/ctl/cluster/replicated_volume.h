@@ -24,7 +24,10 @@ class ReplicatedVolume {
   // By HOST:/PATH.
   Explained<mgmt::BrickInstance> replica_named(const std::string& text) const;
 
-  Explained<void> command(const mgmt::BrickInstance& replica, const Json& command);
+  Explained<Json> ask(const mgmt::BrickInstance& replica, const Json& command);
+  Explained<void> command(const mgmt::BrickInstance& replica, const Json& command) {
+    return ask(replica, command).map([](const Json&) {});
+  }
   Explained<void> command_primary(const dht::BrickEntry& set, const Json& command);
   // Reads the status again until `holds`, for about as long as a failover may take. False: it did not come to that.
   bool await(const std::function<bool()>& holds);

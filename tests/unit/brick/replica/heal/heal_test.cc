@@ -423,7 +423,7 @@ TEST_F(Heal, StalledLastRound_ThawsAndIsRepeated) {
 TEST_F(Heal, SilentPeer_EndsItWithoutAChange) {
   const LinkPair links = make_link_pair().value();
   const TreeState before = source.journal().state();
-  EXPECT_EQ(be_healed(source.tree(), source.journal(), *links.first, {.silence_ms = 20}),
+  EXPECT_EQ(be_healed(source.tree(), source.journal(), source.quarantine(), *links.first, {.silence_ms = 20}),
             explain("The other replica does not answer."));
   EXPECT_TRUE(source.journal().state() == before);
   HealProgress progress;

@@ -92,7 +92,8 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     target_ = &target;
     const LinkPair links = make_link_pair({}, {}, link_features).value();
     std::jthread healed([&] {
-      if (!be_healed(target.tree(), target.journal(), *links.second, options)) links.second->shut_down();
+      if (!be_healed(target.tree(), target.journal(), target.quarantine(), *links.second, options))
+        links.second->shut_down();
     });
     uint64_t requests = 0;
     HookedLink link(*links.first, [&](HealMessage type) {
@@ -125,7 +126,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
       std::vector<std::byte> update(head.begin(), head.end());
       update.insert(update.end(), data.begin(), data.end());
       EXPECT_TRUE(follower->journal().cover(items));
-      EXPECT_EQ(errno_of(applier.apply(update, ctimes)), 0);
+      EXPECT_EQ(outcome_of(applier.apply(update, ctimes)), 0);
       follower->journal().append(position_, items, ctimes);
       if (on_change) on_change(*follower, items);
     }
@@ -162,9 +163,11 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   }
   void slow_writers(uint32_t level) override { slow_level_ = level; }
   bool await_applied() override { return true; }
+  bool give_way(std::span<const InodeKey>) override { return has_successor; }
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
   uint64_t link_features = kLinkFeatures;
+  bool has_successor = false;
 
  private:
   JournaledTree& self_;

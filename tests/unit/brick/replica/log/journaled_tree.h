@@ -7,6 +7,7 @@
 #include <memory>
 #include <string>
 
+#include "brick/replica/heal/quarantine.h"
 #include "brick/replica/log/journal.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
 #include "tests/unit/brick/store/loop_disk.h"
@@ -26,6 +27,7 @@ class JournaledTree {
 
   Tree& tree() const { return *tree_; }
   Journal& journal() const { return *journal_; }
+  Quarantine& quarantine() const { return *quarantine_; }
   int root() const { return root_.get(); }
   std::string path(const std::string& below) const { return disk_.path() + "/" + below; }
 
@@ -64,6 +66,7 @@ class JournaledTree {
     const auto report = [](const std::string& sentence) { ADD_FAILURE() << sentence; };
     tree_ = Tree::open(root(), dot_.get()).or_else(report).value();
     journal_ = Journal::open(*tree_, boot_).or_else(report).value();
+    quarantine_ = Quarantine::open(dot_.get()).value();
   }
   void stop() {
     journal_.reset();
@@ -75,6 +78,7 @@ class JournaledTree {
   unique_fd root_, dot_;
   std::unique_ptr<Tree> tree_;
   std::unique_ptr<Journal> journal_;
+  std::unique_ptr<Quarantine> quarantine_;
 };
 
 }  // namespace voldfs::replica

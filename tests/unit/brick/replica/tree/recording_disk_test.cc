@@ -2,6 +2,8 @@
 
 #include <sys/sysmacros.h>
 
+#include <filesystem>
+#include <fstream>
 #include <set>
 #include <thread>
 
@@ -40,7 +42,7 @@ struct RecordedPair {
     for (const auto& update : updates) {
       const int op = static_cast<int>(update.bytes[0]);
       applied_ops.insert(op);
-      ASSERT_EQ(errno_of(applier.apply(update.bytes, update.ctimes)), 0) << "operation " << op;
+      ASSERT_EQ(outcome_of(applier.apply(update.bytes, update.ctimes)), 0) << "operation " << op;
     }
   }
   void expect_equal() {
@@ -163,14 +165,23 @@ TEST_F(RecordingDiskTest, ZeroingStopsHalfway_SecondaryGetsWhatWasDone) {
   expect_equal();
 }
 
-TEST_F(RecordingDiskTest, SecondaryDiffers_UpdateFails) {
+TEST_F(RecordingDiskTest, SecondaryDiffers_UpdateFailsOrIsRefusedWithoutAChange) {
   const unique_fd file = create("file");
   ASSERT_EQ(write(file, 1, 0), 1);
-  EXPECT_EQ(errno_of(applier.apply(sink.updates[1].bytes)), ESTALE);
-  ASSERT_EQ(errno_of(applier.apply(sink.updates[0].bytes)), 0);
-  EXPECT_EQ(errno_of(applier.apply(sink.updates[0].bytes)), EEXIST);
+  EXPECT_EQ(outcome_of(applier.apply(sink.updates[1].bytes)), ESTALE);
+  ASSERT_EQ(outcome_of(applier.apply(sink.updates[0].bytes)), 0);
+  EXPECT_EQ(outcome_of(applier.apply(sink.updates[0].bytes)), kConflict);
   ASSERT_EQ(::truncate((secondary.path() + "/file").c_str(), 9), 0);
-  EXPECT_EQ(errno_of(applier.apply(sink.updates[1].bytes)), EUCLEAN);
+  EXPECT_EQ(outcome_of(applier.apply(sink.updates[1].bytes)), kConflict);
+  EXPECT_EQ(std::ifstream(secondary.path() + "/file").get(), 0);
+}
+
+TEST_F(RecordingDiskTest, SecondaryHasAFurtherLinkOutside_TakesWrites) {
+  const unique_fd file = create("file");
+  ASSERT_EQ(write(file, 1, 0), 1);
+  ASSERT_EQ(outcome_of(applier.apply(sink.updates[0].bytes)), 0);
+  std::filesystem::create_hard_link(secondary.path() + "/file", secondary.path() + "/.voldfs/outside");
+  EXPECT_EQ(outcome_of(applier.apply(sink.updates[1].bytes)), 0);
 }
 
 TEST_F(RecordingDiskTest, MappedStores_ArriveAndMayOutliveTheFile) {

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "brick/base/listing.h"
+#include "brick/replica/tree/applier.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
@@ -23,6 +24,12 @@ namespace voldfs::replica {
 template <class T>
 int errno_of(const Result<T>& result) {
   return result ? 0 : result.error().code;
+}
+
+// Of Applier::apply(): 0, an errno, or kConflict.
+inline constexpr int kConflict = -1;
+inline int outcome_of(const Result<std::optional<Conflict>>& applied) {
+  return applied && *applied ? kConflict : errno_of(applied);
 }
 
 // Visits `name` in `dir` and everything below it, except for `.voldfs`.

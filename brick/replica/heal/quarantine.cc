@@ -1,0 +1,241 @@
+#include "brick/replica/heal/quarantine.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <chrono>
+#include <nlohmann/json.hpp>
+
+#include "brick/base/json_input.h"
+#include "brick/base/listing.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/log/block_io.h"
+#include "brick/replica/tree/inode_state.h"
+#include "brick/replica/tree/system_call.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+namespace {
+
+// The kind is in the name, so that it outlasts a description which a power loss has torn. The first sorts first.
+constexpr std::string_view kDisputedPrefix = "disputed-", kUnexplainedPrefix = "unexplained-";
+constexpr std::string_view kDescriptionSuffix = ".json";
+
+Result<void> write_description(int folder, const QuarantineEntry& entry) {
+  const std::string text = nlohmann::json{{"path", entry.path},
+                                          {"reason", entry.reason},
+                                          {"time", entry.time},
+                                          {"key", {entry.inode.term, entry.inode.serial}},
+                                          {"name", entry.name},
+                                          {"open", entry.is_open},
+                                          {"whole", entry.content == QuarantineEntry::Content::kWhole}}
+                               .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  const std::string name = entry.id + std::string(kDescriptionSuffix), partial = ".new-" + name;
+  const unique_fd file(::openat(folder, partial.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600));
+  if (!file) return fail_errno();
+  auto written = pwrite_fully(file.get(), std::as_bytes(std::span(text)), 0).and_then([&] {
+    return call_result(::renameat(folder, partial.c_str(), folder, name.c_str()));
+  });
+  if (!written) ::unlinkat(folder, partial.c_str(), 0);
+  return written;
+}
+
+QuarantineEntry read_quarantine_entry(int folder, const std::string& id) {
+  using enum QuarantineEntry::Content;
+  QuarantineEntry entry{.id = id, .is_disputed = id.starts_with(kDisputedPrefix)};
+  struct stat content {};
+  const bool has_content = ::fstatat(folder, id.c_str(), &content, AT_SYMLINK_NOFOLLOW) == 0;
+  entry.content = has_content ? kRanges : kNone;
+  entry.bytes = static_cast<uint64_t>(content.st_blocks) * S_BLKSIZE;
+  const auto text = store::read_small_file(folder, (id + std::string(kDescriptionSuffix)).c_str());
+  const nlohmann::json about = parse_json_or_null(text.value_or(""), kSmallJson);
+  try {
+    about.at("path").get_to(entry.path);
+    about.at("reason").get_to(entry.reason);
+    about.at("time").get_to(entry.time);
+    entry.inode = {about.at("key").at(0).get<uint64_t>(), about.at("key").at(1).get<uint64_t>()};
+    about.at("name").get_to(entry.name);
+    entry.is_open = entry.is_disputed && about.at("open").get<bool>();
+    if (has_content && about.at("whole").get<bool>()) entry.content = kWhole;
+  } catch (const nlohmann::json::exception&) {
+    entry.reason = "Its description cannot be read.";
+    entry.time = content.st_ctime;
+  }
+  return entry;
+}
+
+// Also of an immutable file.
+Result<void> unlink_if_present(int folder, const std::string& name) {
+  const unique_fd file(::openat(folder, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
+  if (!file) return errno == ENOENT ? Result<void>() : fail_errno();
+  return while_unprotected(file.get(), [&] { return call_result(::unlinkat(folder, name.c_str(), 0)); });
+}
+
+}  // namespace
+
+Result<std::unique_ptr<Quarantine>> Quarantine::open(int dot) {
+  const auto size = disk_bytes(dot);
+  if (!size) return fail(size.error());
+  std::unique_ptr<Quarantine> quarantine(new Quarantine(dot, *size));
+  if (const auto loaded = quarantine->load(); !loaded) return fail(loaded.error());
+  return quarantine;
+}
+
+Result<void> Quarantine::load() {
+  const unique_fd folder(::openat(dot_, kQuarantineFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  if (!folder) return errno == ENOENT ? Result<void>() : fail_errno();
+  return names_in(folder.get()).map([&](const std::vector<std::string>& names) {
+    for (std::string id : names) {
+      if (id.ends_with(kDescriptionSuffix)) id.resize(id.size() - kDescriptionSuffix.size());
+      if (!id.starts_with(kDisputedPrefix) && !id.starts_with(kUnexplainedPrefix)) continue;
+      const QuarantineEntry entry = read_quarantine_entry(folder.get(), id);
+      const std::lock_guard lock(mutex_);
+      remember(entry);
+    }
+  });
+}
+
+Result<unique_fd> Quarantine::open_folder() const {
+  if (::mkdirat(dot_, kQuarantineFolder, 0700) != 0 && errno != EEXIST) return fail_errno();
+  return open_result(::openat(dot_, kQuarantineFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+}
+
+Result<void> Quarantine::save(QuarantineEntry& entry) {
+  {
+    const std::lock_guard lock(mutex_);
+    const std::chrono::nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
+    if (entry.time == 0) entry.time = now / std::chrono::seconds(1);
+    for (bool needs_id = entry.id.empty(); needs_id; needs_id = entries_.contains(entry.id)) {
+      last_number_ = std::max<uint64_t>(last_number_ + 1, now.count());
+      entry.id = fmt::format("{}{:016x}", entry.is_disputed ? kDisputedPrefix : kUnexplainedPrefix, last_number_);
+    }
+    remember(entry);
+  }
+  return open_folder().and_then([&](const unique_fd& folder) { return write_description(folder.get(), entry); });
+}
+
+Result<void> Quarantine::discard(const std::string& id, bool also_open) {
+  {
+    const std::lock_guard lock(mutex_);
+    const auto found = entries_.find(id);
+    if (found == entries_.end()) return fail(ENOENT);
+    if (found->second.is_open && !also_open) return fail(EBUSY);
+  }
+  const store::RootScope root;
+  const std::string path = fmt::format("{}/{}", kQuarantineFolder, id);
+  return unlink_if_present(dot_, path)
+      .and_then([&] { return unlink_if_present(dot_, path + std::string(kDescriptionSuffix)); })
+      .map([&] {
+        const std::lock_guard lock(mutex_);
+        forget(id);
+      });
+}
+
+Result<void> Quarantine::close_entries(bool also_disputed) {
+  std::vector<QuarantineEntry> disputes;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& [inode, id] : std::multimap(open_)) {
+      QuarantineEntry entry = entries_.at(id);
+      if (entry.is_disputed && !also_disputed) continue;
+      entry.is_open = false;
+      if (entry.is_disputed) disputes.push_back(std::move(entry));
+      else remember(entry);  // on the disk it counts as closed anyway
+    }
+  }
+  Result<void> closed;
+  for (QuarantineEntry& entry : disputes)
+    if (auto saved = save(entry); !saved) closed = saved;
+  return closed;
+}
+
+void Quarantine::expire() {
+  if (summary().unexplained.entries == 0) return;
+  for (const QuarantineEntry& entry : list(std::string(kUnexplainedPrefix), kExpiredAtOnceMax)) {
+    const bool is_old = std::time(nullptr) - entry.time >= kUnexplainedKeptSeconds;
+    // Half of the room is left to the next heal.
+    if (!is_old && has_room(false, summary().unexplained)) return;
+    const auto discarded = discard(entry.id);
+    if (discarded || discarded.error().code == EBUSY || discarded.error().code == ENOENT) continue;
+    spdlog::warn("quarantine_entry_stays id={} error={}", entry.id, discarded.error().code);
+    const std::lock_guard lock(mutex_);
+    forget(entry.id);  // until the next start, so that it holds up no other
+  }
+}
+
+std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
+                                                     const std::optional<std::string>& name) const {
+  const std::lock_guard lock(mutex_);
+  std::optional<QuarantineEntry> found;
+  for (auto [each, end] = open_.equal_range(inode); each != end && !inode.is_none(); ++each) {
+    const QuarantineEntry& entry = entries_.at(each->second);
+    if ((!name || entry.name == *name) && !(found && found->is_disputed)) found = entry;
+  }
+  return found;
+}
+
+bool Quarantine::has_open_dispute() const {
+  const std::lock_guard lock(mutex_);
+  return std::ranges::any_of(open_, [](const auto& each) { return each.second.starts_with(kDisputedPrefix); });
+}
+
+bool Quarantine::is_disk_short() const {
+  struct statvfs disk {};
+  return ::fstatvfs(dot_, &disk) != 0 || disk.f_bavail < disk.f_blocks / 100 * kUnexplainedFreePercentMin ||
+         disk.f_favail < disk.f_files / 100 * kUnexplainedFreePercentMin;
+}
+
+bool Quarantine::has_room(bool is_disputed, Usage more) const {
+  const Summary now = summary();
+  if (is_disputed) {
+    return now.disputed.entries + more.entries <= kDisputedEntriesMax &&
+           (now.disputed.bytes == 0 || now.disputed.bytes + more.bytes <= now.limit_bytes);
+  }
+  return now.unexplained.entries + more.entries <= kUnexplainedEntriesMax &&
+         now.unexplained.bytes + more.bytes <= disk_bytes_ / 100 * kUnexplainedPercentMax && !is_disk_short();
+}
+
+std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t count) const {
+  const std::lock_guard lock(mutex_);
+  std::vector<QuarantineEntry> listed;
+  for (auto each = entries_.upper_bound(after); each != entries_.end() && listed.size() < count; ++each)
+    listed.push_back(each->second);
+  return listed;
+}
+
+Quarantine::Summary Quarantine::summary() const {
+  const std::lock_guard lock(mutex_);
+  Summary summary{disputed_, unexplained_, disk_bytes_ / 100 * kDisputedPercentMax, {}};
+  if (disputed_.entries != 0)
+    summary.newest_disputed = std::prev(entries_.lower_bound(std::string(kUnexplainedPrefix)))->second;
+  return summary;
+}
+
+void Quarantine::remember(const QuarantineEntry& entry) {
+  forget(entry.id);
+  entries_.emplace(entry.id, entry);
+  if (entry.is_open) open_.emplace(entry.inode, entry.id);
+  Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
+  ++usage.entries;
+  usage.bytes += entry.bytes;
+}
+
+void Quarantine::forget(const std::string& id) {
+  const auto node = entries_.extract(id);
+  if (!node) return;
+  const QuarantineEntry& entry = node.mapped();
+  const auto [first, end] = open_.equal_range(entry.inode);
+  const auto listed = std::find_if(first, end, [&](const auto& each) { return each.second == entry.id; });
+  if (listed != end) open_.erase(listed);
+  Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
+  --usage.entries;
+  usage.bytes -= entry.bytes;
+}
+
+}  // namespace voldfs::replica

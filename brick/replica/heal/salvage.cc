@@ -1,0 +1,254 @@
+#include "brick/replica/heal/salvage.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstring>
+
+#include "brick/base/user_text.h"
+#include "brick/replica/heal/extents.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/probe.h"
+#include "brick/replica/log/block_io.h"
+#include "brick/replica/tree/key_map.h"
+#include "brick/replica/tree/system_call.h"
+#include "brick/store/disk/disk.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+namespace {
+
+using Content = QuarantineEntry::Content;
+
+constexpr const char* kNoUpdateReason = "A heal found a difference that no recorded change explains, as after a crash.";
+// Marks the entries that only carry a dispute from a name to its inode.
+constexpr std::string_view kRemovedReason = " The heal removed this file.";
+
+// Users' files lie in .voldfs only while they are parked or staged.
+bool is_bookkeeping(const std::string& path) {
+  return path.starts_with("/.voldfs/") && !path.starts_with("/.voldfs/parked/") &&
+         !path.starts_with("/.voldfs/replica/");
+}
+
+uint64_t allocated_bytes(const struct stat& status) { return static_cast<uint64_t>(status.st_blocks) * S_BLKSIZE; }
+
+// The ranges with data that `to` does not have yet.
+Result<RangeSet<uint64_t>> ranges_to_copy(int from, int to, uint64_t begin, uint64_t end) {
+  RangeSet<uint64_t> ranges;
+  for (const int fd : {from, to}) {
+    ExtentReader extents(fd);
+    for (uint64_t offset = begin; fd >= 0 && offset < end;) {
+      const auto extent = extents.at(offset, end);
+      if (!extent) return fail(extent.error());
+      offset = extent->end;
+      if (extent->kind != Extent::Kind::kData) continue;
+      if (fd == from) ranges.add(extent->begin, extent->end);
+      else ranges.remove(extent->begin, extent->end);
+    }
+  }
+  return ranges;
+}
+
+// What the disk cannot read is lost already, and stays a hole.
+Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
+  std::vector<std::byte> buffer(std::min(end - begin, kHealBlockBytes));
+  for (uint64_t offset = begin; offset < end; offset += buffer.size()) {
+    const auto size =
+        pread_fully(from, std::span(buffer).first(std::min<uint64_t>(buffer.size(), end - offset)), offset);
+    if (!size && !is_media_error(size.error())) return fail(size.error());
+    if (auto written = pwrite_fully(to, std::span(buffer).first(size.value_or(0)), offset); !written) return written;
+  }
+  return {};
+}
+
+}  // namespace
+
+void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason) {
+  std::vector<InodeKey> keys(items.size());
+  std::ranges::transform(items, keys.begin(), &Item::inode);
+  const std::vector<std::string> paths = paths_of(tree, keys);
+  const bool has_users_file = !std::ranges::all_of(paths, is_bookkeeping);
+  Result<void> noted;
+  for (size_t i = 0; i < items.size(); ++i) {
+    if (has_users_file && is_bookkeeping(paths[i])) continue;  // such as the source of a new directory's rename
+    QuarantineEntry entry{.is_disputed = true, .reason = reason, .inode = keys[i], .is_open = true};
+    entry.name = escape_invalid_utf8(items[i].name);
+    entry.path = path_below(paths[i], entry.name);
+    if (const auto known = quarantine.find_open(entry.inode, entry.name); known && known->is_disputed) continue;
+    spdlog::warn("copy_damaged path={:?} reason={:?}", entry.path, reason);
+    if (auto saved = quarantine.save(entry); !saved) noted = saved;
+  }
+  if (noted) noted = call_result(::syncfs(tree.dot()));
+  if (!noted) spdlog::warn("dispute_unwritten error={}", noted.error().code);
+}
+
+Salvage::~Salvage() { static_cast<void>(quarantine_.close_entries(false)); }  // that writes nothing
+
+Result<void> Salvage::open() {
+  return mapped_files(tree_).map([&](std::set<InodeKey> keys) { mapped_ = std::move(keys); });
+}
+
+LostName Salvage::judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key,
+                        const LostName* of_dir) const {
+  using enum LostName::Cause;
+  const std::string escaped = escape_invalid_utf8(name);
+  LostName lost = of_dir != nullptr ? *of_dir : LostName{known_path_of(tree_, dir)};
+  lost.path = path_below(lost.path.empty() ? "?" : lost.path, escaped);
+  if (lost.cause == kDispute) return lost;
+  if (explanations_.has_name(dir_key, name)) lost.cause = kUpdate;
+  // Damage to one entry casts doubt on the other differences of its directory.
+  const auto beside = lost.cause == kUpdate ? std::nullopt : quarantine_.find_open(dir_key, std::nullopt);
+  for (const auto& entry : {quarantine_.find_open(key), quarantine_.find_open(dir_key, escaped), beside}) {
+    if (entry && entry->is_disputed) return {lost.path, kDispute, entry->reason};
+  }
+  return lost;
+}
+
+LostName Salvage::recall(const InodeKey& key) const {
+  using enum LostName::Cause;
+  if (const auto entry = quarantine_.find_open(key); entry && entry->is_disputed)
+    return {entry->path, kDispute, entry->reason};
+  return {"?", quarantine_.has_open_dispute() ? kDispute : kUnknown, "A heal of a damaged copy was interrupted."};
+}
+
+Result<void> Salvage::before_staging(const LostName& lost, const InodeKey& key) {
+  if (lost.cause != LostName::Cause::kDispute || key.is_none() || is_bookkeeping(lost.path)) return {};
+  if (const auto known = quarantine_.find_open(key); known && known->is_disputed) return {};
+  QuarantineEntry entry{.is_disputed = true, .path = lost.path, .reason = lost.reason, .inode = key, .is_open = true};
+  if (!entry.reason.ends_with(kRemovedReason)) entry.reason += kRemovedReason;
+  // The inode takes its room when it is kept. Until then it is safe where it is staged.
+  return conclude(entry, claim_room(entry, 0).and_then([&] { return quarantine_.save(entry); })).map([](bool) {});
+}
+
+Result<void> Salvage::withdraw(const InodeKey& key) {
+  const auto entry = quarantine_.find_open(key);
+  const bool is_needless = entry && entry->content == Content::kNone && entry->reason.ends_with(kRemovedReason);
+  return is_needless ? quarantine_.discard(entry->id, true) : Result<void>();
+}
+
+Result<bool> Salvage::keep_inode(const LostName& lost, int inode, const InodeKey& key, const Move& move) {
+  if (lost.cause == LostName::Cause::kUpdate || is_bookkeeping(lost.path)) return false;
+  struct stat status {};
+  if (::fstat(inode, &status) != 0) return fail_errno();
+  if (status.st_size == 0) return false;  // a stub too; the entry of a dispute stays, and tells the name
+  QuarantineEntry entry{.is_disputed = lost.cause == LostName::Cause::kDispute, .path = lost.path, .inode = key};
+  entry.reason = entry.is_disputed ? lost.reason : kNoUpdateReason;
+  const auto known = quarantine_.find_open(key);
+  if (known && known->is_disputed && known->content == Content::kNone) entry = *known;
+  return conclude(entry, claim_room(entry, allocated_bytes(status)).and_then([&] {
+    entry.bytes = allocated_bytes(status);
+    return move_inode(entry, inode, move);
+  }));
+}
+
+// The key goes first, so that no crash leaves a key that leads into the quarantine.
+Result<void> Salvage::move_inode(QuarantineEntry& entry, int inode, const Move& move) {
+  const auto folder = quarantine_.open_folder();
+  if (!folder) return fail(folder.error());
+  entry.content = Content::kWhole;
+  entry.is_open = true;
+  const auto remove_key = [inode] {
+    const bool is_gone = store::Disk::plain().removexattrat(inode, "", kXattrKey) == 0 || errno == ENODATA;
+    return is_gone ? Result<void>() : fail_errno();
+  };
+  auto moved = quarantine_.save(entry)
+                   .and_then([&] { return while_unprotected(inode, remove_key); })
+                   .and_then([&] { return entry.inode.is_none() ? Result<void>() : tree_.forget(entry.inode); })
+                   .and_then([&] { return move(folder->get(), entry.id.c_str()); });
+  if (!moved) entry.content = Content::kNone, entry.bytes = 0;
+  entry.is_open = !moved;
+  // The entry is on the disk already, so this matters less than the outcome of the move.
+  if (const auto saved = quarantine_.save(entry); !saved && moved)
+    spdlog::warn("quarantine_entry_unwritten id={} error={}", entry.id, saved.error().code);
+  return moved;
+}
+
+RangeSet<uint64_t> Salvage::at_risk(const InodeKey& key, uint64_t begin, uint64_t end) const {
+  const auto entry = quarantine_.find_open(key);
+  if (mapped_.contains(key) || (entry && entry->content == Content::kWhole)) return {};
+  return entry && entry->is_disputed ? RangeSet<uint64_t>().gaps(begin, end)
+                                     : explanations_.unexplained(key, begin, end);
+}
+
+Result<void> Salvage::before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
+                                   std::span<const std::byte> data, std::span<std::byte> buffer) {
+  const RangeSet<uint64_t> risks = at_risk(key, offset, offset + data.size());
+  if (risks.empty() || next_data(file.fd.get(), offset).value_or(offset) >= offset + data.size()) return {};
+  const auto present = buffer.first(data.size());  // the comparison has brought it into the page cache
+  // A block that cannot be read whole may have sound parts.
+  if (pread_fully(file.fd.get(), present, offset).value_or(0) != present.size())
+    return before_clearing(key, file, offset, offset + data.size());
+  // Zeros are what a file has after it has grown.
+  const auto loses_nothing = [](std::byte old, std::byte next) { return old == next || old == std::byte{0}; };
+  for (const auto& [begin, end] : risks) {
+    const size_t at = begin - offset, size = end - begin;
+    if (!std::ranges::equal(present.subspan(at, size), data.subspan(at, size), loses_nothing))
+      return keep_range(key, file, offset, offset + data.size());
+  }
+  return {};
+}
+
+Result<void> Salvage::before_clearing(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end) {
+  for (const auto& [from, to] : at_risk(key, begin, end)) {
+    const auto data = next_data(file.fd.get(), from);
+    if (!data) return fail(data.error());
+    if (auto kept = *data < to ? keep_range(key, file, from, to) : Result<void>(); !kept) return kept;
+  }
+  return {};
+}
+
+Result<void> Salvage::keep_range(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end) {
+  QuarantineEntry entry = quarantine_.find_open(key).value_or(QuarantineEntry{});
+  if (entry.id.empty()) {
+    entry = {.path = known_path_of(tree_, file.fd.get()), .reason = kNoUpdateReason, .inode = key, .is_open = true};
+  }
+  if (entry.content == Content::kWhole || is_bookkeeping(entry.path)) return {};
+  return conclude(entry, copy_range(entry, file, begin, end)).map([](bool) {});
+}
+
+Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file, uint64_t begin, uint64_t end) {
+  const uint64_t size = file.state.stat.size;
+  const bool is_whole = size <= kKeptWholeBytesMax;
+  // Whole pages, because what is kept already is told by the holes of the copy.
+  begin = is_whole ? 0 : begin / kHealPageBytes * kHealPageBytes;
+  end = is_whole ? size : std::min(size, (end + kHealPageBytes - 1) / kHealPageBytes * kHealPageBytes);
+  const auto folder = quarantine_.open_folder();
+  if (!folder) return fail(folder.error());
+  constexpr int kFlags = O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC;
+  const bool has_copy = entry.content != Content::kNone;
+  unique_fd copy(has_copy ? ::openat(folder->get(), entry.id.c_str(), kFlags, 0600) : -1);
+  const auto ranges = has_copy && !copy ? fail_errno() : ranges_to_copy(file.fd.get(), copy.get(), begin, end);
+  if (!ranges || ranges->empty()) return ranges.map([](const auto&) {});
+  uint64_t bytes = 0;
+  for (const auto& [from, to] : *ranges) bytes += to - from;
+  if (auto room = claim_room(entry, bytes); !room) return room;
+  if (!has_copy) {
+    if (auto saved = quarantine_.save(entry); !saved) return saved;
+    copy.reset(::openat(folder->get(), entry.id.c_str(), kFlags | O_TRUNC, 0600));
+    if (!copy || ::ftruncate(copy.get(), static_cast<off_t>(size)) != 0) return fail_errno();
+  }
+  for (const auto& [from, to] : *ranges)
+    if (auto copied = copy_readable(file.fd.get(), copy.get(), from, to); !copied) return copied;
+  if (entry.is_disputed && (::fsync(copy.get()) != 0 || (!has_copy && ::fsync(folder->get()) != 0)))
+    return fail_errno();
+  entry.content = is_whole && !has_copy ? Content::kWhole : Content::kRanges;
+  entry.bytes += bytes;
+  return quarantine_.save(entry);
+}
+
+Result<void> Salvage::claim_room(const QuarantineEntry& entry, uint64_t bytes) const {
+  return quarantine_.has_room(entry.is_disputed, {entry.id.empty() ? 1U : 0U, bytes}) ? Result<void>() : fail(EDQUOT);
+}
+
+// Returns whether the copy is kept.
+Result<bool> Salvage::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
+  const bool lacks_room = !kept && store::is_full(kept.error());
+  if (entry.is_disputed) is_out_of_room_ = lacks_room;
+  if (lacks_room && !entry.is_disputed) return false;
+  return kept.map([] { return true; });
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,82 @@
+#pragma once
+
+#include <sys/stat.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <set>
+#include <span>
+#include <string>
+
+#include "brick/replica/heal/explanations.h"
+#include "brick/replica/heal/quarantine.h"
+#include "brick/replica/heal/tree_reading.h"
+
+namespace voldfs::replica {
+
+// Notes that this replica's copy of the items is taken for damaged. The next heal keeps what it replaces of them.
+// Syncs. An error is logged, because the heal is needed all the same.
+void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason);
+
+// The name that a heal has taken from an inode, and what is known of the cause.
+struct LostName {
+  enum class Cause : uint8_t { kUpdate, kUnknown, kDispute };
+
+  std::string path{};
+  Cause cause = Cause::kUnknown;
+  std::string reason{};  // of a dispute
+};
+
+// Decides what one heal must not destroy, and puts that into the quarantine. Without room for a disputed copy a call
+// fails with EDQUOT or ENOSPC, and the copy stays. Any other copy is then given up. One thread.
+class Salvage {
+ public:
+  // Renames the inode to a name in a directory.
+  using Move = std::function<Result<void>(int dir, const char* name)>;
+
+  Salvage(Tree& tree, Quarantine& quarantine, size_t work_max)
+      : tree_(tree), quarantine_(quarantine), explanations_(work_max) {}
+  ~Salvage();
+  Salvage(const Salvage&) = delete;
+  Salvage& operator=(const Salvage&) = delete;
+
+  Result<void> open();
+  void explain(const Region& region) { explanations_.add(region); }
+  Result<void> finish() { return quarantine_.close_entries(true); }
+  // Whether the last disputed copy has found no room.
+  bool is_out_of_room() const { return is_out_of_room_; }
+
+  // For the entry `name` of a directory, which leads to `key`. `of_dir`: that directory has lost its own name.
+  LostName judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key, const LostName* of_dir) const;
+  // For an inode that an earlier heal has staged.
+  LostName recall(const InodeKey& key) const;
+  // Before an inode is staged: lets recall() find a dispute, also after a restart.
+  Result<void> before_staging(const LostName& lost, const InodeKey& key);
+  // The inode has a name again, or was a directory and is gone.
+  Result<void> withdraw(const InodeKey& key);
+  // Before the last name of anything but a directory goes. True: the inode was moved instead, and has lost its key.
+  Result<bool> keep_inode(const LostName& lost, int inode, const InodeKey& key, const Move& move);
+
+  // Before bytes of a file are replaced by `data`. `buffer` is at least as large.
+  Result<void> before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
+                            std::span<const std::byte> data, std::span<std::byte> buffer);
+  // Before they are cut off or become a hole.
+  Result<void> before_clearing(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end);
+
+ private:
+  RangeSet<uint64_t> at_risk(const InodeKey& key, uint64_t begin, uint64_t end) const;
+  Result<void> keep_range(const InodeKey& key, const LinkedInode& file, uint64_t begin, uint64_t end);
+  Result<void> copy_range(QuarantineEntry& entry, const LinkedInode& file, uint64_t begin, uint64_t end);
+  Result<void> move_inode(QuarantineEntry& entry, int inode, const Move& move);
+  Result<void> claim_room(const QuarantineEntry& entry, uint64_t bytes) const;
+  Result<bool> conclude(const QuarantineEntry& entry, const Result<void>& kept);
+
+  Tree& tree_;
+  Quarantine& quarantine_;
+  Explanations explanations_;
+  std::set<InodeKey> mapped_;  // files of the brick's own, which differ without any record
+  bool is_out_of_room_ = false;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,16 @@
+#include "brick/replica/stream/disputed_items.h"
+
+#include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/update_codec.h"
+
+namespace voldfs::replica {
+
+std::vector<Item> disputed_items(const RecordView& record) {
+  if (!record.items.empty()) return decode_items(record.items).value_or(std::vector<Item>());
+  if (record.header.kind != RecordKind::kUpdate) return {};
+  const auto update = decode_update(record.body);
+  if (!update) return {};
+  return {{.kind = Item::Kind::kData, .inode = update->inodes[0].key, .end = Item::kToEnd}};
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,222 @@
+#include "brick/replica/heal/salvage.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/xattr.h>
+
+#include <filesystem>
+#include <fstream>
+
+#include "brick/replica/tree/key_map.h"
+#include "tests/unit/brick/replica/heal/scripted_primary.h"
+
+// What a heal keeps of the target's files, when the primary's are damaged.
+namespace voldfs::replica {
+namespace {
+
+class HealSalvage : public HealFixture {
+ protected:
+  using Kept = std::map<std::string, std::string>;  // contents by path
+
+  static std::string content_of(const std::string& path) {
+    std::ostringstream text;
+    text << std::ifstream(path).rdbuf();
+    return text.str();
+  }
+  Kept kept(bool is_disputed) const {
+    Kept found;
+    for (const QuarantineEntry& entry : target.quarantine().list("", 100)) {
+      if (entry.is_disputed == is_disputed && entry.content != QuarantineEntry::Content::kNone)
+        found[entry.path] = content_of(target.path(".voldfs/quarantine/" + entry.id));
+    }
+    return found;
+  }
+  Kept on_target(std::initializer_list<std::string> paths) const {
+    Kept found;
+    for (const std::string& path : paths) found["/" + path] = content_of(target.path(path));
+    return found;
+  }
+  InodeKey key_of(const std::string& path) const { return target.tree().key_at(target.root(), path.c_str()).value(); }
+  void dispute(const Item& item) const {
+    open_disputes(target.tree(), target.quarantine(), {&item, 1}, "A reason.");
+    target.journal().invalidate(Condition::kInexact, {&item, 1});
+  }
+  // So that the target's disk has no more room for disputed copies.
+  std::string fill_quarantine() const {
+    QuarantineEntry entry{.is_disputed = true, .bytes = target.quarantine().summary().limit_bytes};
+    EXPECT_TRUE(target.quarantine().save(entry));
+    return entry.id;
+  }
+};
+
+TEST_F(HealSalvage, LossesThatUpdatesExplain_KeepNothing) {
+  mkdir("dir");
+  for (const char* name : {"dir/below", "removed", "overwritten", "cut", "punched", "renamed", "replaced"})
+    write(name, 100'000);
+  join_and_leave();
+  unlink("dir/below");
+  unlink("dir", AT_REMOVEDIR);
+  unlink("removed");
+  write("overwritten", 20'001, 777);
+  ASSERT_EQ(disk().ftruncate(open("cut").get(), 5), 0);
+  ASSERT_EQ(disk().fallocate(open("punched").get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 100, 50'000), 0);
+  rename("renamed", "replaced");
+  heal_and_compare();
+  EXPECT_THAT(target.quarantine().list("", 1), testing::IsEmpty());
+}
+
+TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKeptSilently) {
+  mkdir("dir");
+  mkdir("dir/inner");
+  for (const char* name : {"dir/inner/below", "vanished", "rotten", "emptied"}) write(name, 100'000);
+  join_and_leave();
+  const Kept before = on_target({"dir/inner/below", "vanished", "rotten", "emptied"});
+  std::filesystem::remove_all(source.path("dir"));
+  std::filesystem::remove(source.path("vanished"));
+  std::filesystem::resize_file(source.path("emptied"), 0);
+  source.overwrite("rotten", 70'000, "rot");
+  // Each of these has a record, which explains less than the difference.
+  write("vanished", 5);
+  write("emptied", 5);
+  write("rotten", 5, 70'010);
+  mkdir("dir");
+  heal_and_compare();
+  EXPECT_EQ(kept(false), before);
+  EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
+}
+
+TEST_F(HealSalvage, PrimaryOfAnEarlierRelease_ExplainsNothing) {
+  write("removed", 100);
+  join_and_leave();
+  const Kept before = on_target({"removed"});
+  unlink("removed");
+  primary->link_features = kLinkCtimes;
+  heal_and_compare();
+  EXPECT_EQ(kept(false), before);
+}
+
+TEST_F(HealSalvage, DisputedName_KeepsAllBelowIt_DespiteARecord_AndAcrossARestart) {
+  mkdir("dir");
+  write_files("dir/file", 2, 100);
+  write("dir/moves", 100);
+  join_and_leave();
+  const Kept before = on_target({"dir/file0", "dir/file1"});
+  dispute({Item::Kind::kEntry, store::kRootKey, "dir"});
+  target.restart();
+  rename("dir/moves", "moved");
+  unlink("dir/file0");
+  unlink("dir/file1");
+  unlink("dir", AT_REMOVEDIR);
+  heal_and_compare();
+  target.restart();
+  EXPECT_EQ(kept(true), before);
+  EXPECT_FALSE(target.quarantine().has_open_dispute());
+  for (const QuarantineEntry& entry : target.quarantine().list("", 100)) {
+    EXPECT_THAT(entry.path, testing::AnyOf("/dir", "/dir/file0", "/dir/file1"));
+    EXPECT_LT(::getxattr(target.path(".voldfs/quarantine/" + entry.id).c_str(), kXattrKey, nullptr, 0), 0);
+  }
+}
+
+TEST_F(HealSalvage, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
+  join(target);
+  for (int cut = 1; !HasFailure(); ++cut) {
+    const std::string dir = "dir" + std::to_string(cut);
+    mkdir(dir);
+    write(dir + "/file", 100);
+    primary->checkpoint();
+    primary->drop(target);
+    const std::string before = content_of(target.path(dir + "/file"));
+    std::filesystem::remove_all(source.path(dir));
+    dispute({Item::Kind::kEntry, store::kRootKey, dir});
+    int messages = 0;
+    const bool is_cut =
+        !primary->heal(target, {.freeze_ms = 60'000}, [&](auto) { return ++messages != cut; }).error.empty();
+    if (is_cut) {
+      primary->drop(target);
+      target.restart();
+      heal_and_compare();
+    }
+    EXPECT_EQ(kept(true)["/" + dir + "/file"], before) << cut;
+    if (!is_cut) break;
+  }
+}
+
+TEST_F(HealSalvage, LargeFile_KeepsOnlyTheReplacedRange) {
+  write("large", 8 * kMiB);
+  join_and_leave();
+  const std::string before = content_of(target.path("large"));
+  source.overwrite("large", 5 * kMiB, "rot");
+  dispute({Item::Kind::kData, key_of("large"), {}, 0, Item::kToEnd});
+  heal_and_compare();
+  const std::string copy = kept(true)["/large"];
+  ASSERT_EQ(copy.size(), before.size());
+  EXPECT_EQ(copy.substr(5 * kMiB, 4096), before.substr(5 * kMiB, 4096));
+  EXPECT_EQ(target.quarantine().summary().disputed.bytes, uint64_t{64} << 10);
+}
+
+TEST_F(HealSalvage, NoRoom_DisputedCopyStays_AndTheHealSaysWhy) {
+  write_files("file", 2, 100);
+  join(target);
+  for (const bool vanishes : {false, true}) {
+    const std::string name = vanishes ? "file1" : "file0", before = content_of(target.path(name));
+    primary->drop(target);
+    if (vanishes) std::filesystem::remove(source.path(name));
+    else source.overwrite(name, 0, "rot");
+    dispute(vanishes ? Item{Item::Kind::kEntry, store::kRootKey, name}
+                     : Item{Item::Kind::kData, key_of(name), {}, 0, 9});
+    const std::string filler = fill_quarantine();
+    EXPECT_THAT(primary->heal(target).error, testing::HasSubstr("no room for the disputed copy of /" + name));
+    ASSERT_TRUE(target.quarantine().discard(filler));
+    heal_and_compare();
+    EXPECT_EQ(kept(true)["/" + name], before);
+  }
+}
+
+TEST_F(HealSalvage, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsItsCopy) {
+  mkdir("dir");
+  write("dir/file", 100);
+  join_and_leave();
+  const Kept before = on_target({"dir/file"});
+  write("dir/file", 100);
+  std::filesystem::remove(source.path("dir/file"));
+  primary->has_successor = true;
+  EXPECT_EQ(primary->heal(target).error, "The primary has lost files, and hands over.");
+  EXPECT_EQ(on_target({"dir/file"}), before);
+  EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
+  primary->has_successor = false;
+  EXPECT_EQ(primary->heal(target).error, "");
+  EXPECT_FALSE(std::filesystem::exists(target.path("dir/file")));
+  EXPECT_EQ(kept(true), before);
+}
+
+TEST_F(HealSalvage, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {
+  ASSERT_EQ(disk().ftruncate(open("image").get(), 8 * kMiB), 0);
+  join_and_leave();
+  ASSERT_EQ(disk().fallocate(open("image").get(), 0, 0, 8 * kMiB), 0);
+  heal_and_compare();
+  struct stat status {};
+  ASSERT_EQ(::stat(target.path("image").c_str(), &status), 0);
+  EXPECT_GE(status.st_blocks * S_BLKSIZE, 8 * kMiB);
+}
+
+TEST_F(HealSalvage, Expiry_TakesOnlyOldUndisputedEntries) {
+  Quarantine& quarantine = target.quarantine();
+  QuarantineEntry old{.time = 1}, recent, disputed{.is_disputed = true, .time = 1, .is_open = true};
+  for (QuarantineEntry* entry : {&old, &recent, &disputed}) ASSERT_TRUE(quarantine.save(*entry));
+  quarantine.expire();
+  EXPECT_EQ(errno_of(quarantine.discard(old.id)), ENOENT);
+  EXPECT_EQ(errno_of(quarantine.discard(disputed.id)), EBUSY);
+  EXPECT_EQ(errno_of(quarantine.discard("../replica/journal")), ENOENT);
+  EXPECT_EQ(errno_of(quarantine.discard(recent.id)), 0);
+}
+
+TEST_F(HealSalvage, TornDescription_KeepsTheEntryAndItsKind) {
+  ASSERT_TRUE(target.quarantine().open_folder());
+  target.overwrite(".voldfs/quarantine/disputed-1", 0, "content");
+  target.overwrite(".voldfs/quarantine/disputed-1.json", 0, R"({"path": 5)");
+  target.restart();
+  EXPECT_EQ(kept(true), (Kept{{"", "content"}}));
+}
+
+}  // namespace
+}  // namespace voldfs::replica

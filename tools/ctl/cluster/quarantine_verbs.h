@@ -1,0 +1,12 @@
+#pragma once
+
+#include <string>
+
+#include "tools/ctl/cluster/volume_change.h"
+
+namespace voldfs::ctl {
+
+// `volume quarantine NAME list|discard ...`. It asks the replicas themselves, and so works with every voldmgmt dead.
+Explained<Report> manage_quarantine(const Place& place, const std::string& name, const Arguments& words);
+
+}  // namespace voldfs::ctl
