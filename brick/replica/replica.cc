@@ -1,7 +1,9 @@
 #include "brick/replica/replica.h"
 
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <spdlog/spdlog.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "brick/base/metrics_server.h"
@@ -100,9 +102,12 @@ Explained<void> Replica::Impl::open() {
 Explained<void> Replica::Impl::refuse_if_restored() {
   auto guard = RestoreGuard::open(folder_.get());
   if (!guard && guard.error().code == ESTALE) {
-    return explain(directory_->complaint(
+    std::string why =
         "was restored from a backup or copied, so it has forgotten votes and changes. Move the directory aside, and add "
-        "an empty one with `voldctl volume reset-brick`."));
+        "an empty one with `voldctl volume reset-brick`.";
+    if (struct statfs kind{}; ::fstatfs(folder_.get(), &kind) == 0 && kind.f_type == XFS_SUPER_MAGIC)
+      why += " If it was not, mount the disk as before: the option inode32 changes the file handles of xfs.";
+    return explain(directory_->complaint(why));
   }
   if (!guard) return explain(directory_->complaint("cannot read .voldfs/replica/marker", guard.error()));
   restore_guard_ = std::move(*guard);

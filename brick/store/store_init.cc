@@ -2,7 +2,6 @@
 
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,6 +28,7 @@
 #include "brick/store/tables/directories.h"
 #include "brick/store/file_system_probe.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/map_document.h"
 #include "brick/store/entry/names_entry.h"
@@ -41,7 +41,6 @@ namespace voldfs::store {
 namespace {
 
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-constexpr size_t kKeySize = 32;
 
 uint16_t next_ordinal(const MapDocument& map, uint16_t after) {
   for (const auto& brick : map.first_bricks) {
@@ -114,18 +113,15 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
     unlinkat(root, ".voldfs", AT_REMOVEDIR);  // if it is empty, for it would pass for a former brick's
     return fit;
   }
-  std::string key(kKeySize, '\0');
-  if (getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size())) {
-    return explain("The kernel's random source does not answer.");
-  }
   const auto secret = read_secret_text(options.map_file + ".secret");
   if (!secret) return explain(secret.error());
   const std::string secret_line = secret_digits(*secret) + "\n";
+  if (auto done = renew_handle_key(dot); !done) return explain(sentence(options.path, "key", done.error().code));
   struct File {
     const char* name;
     std::string_view content;
   };
-  const File files[] = {{"key", key}, {"secret", secret_line}, {"map.json", map.text}};
+  const File files[] = {{"secret", secret_line}, {"map.json", map.text}};
   for (const File& file : files) {
     auto written = write_small_file(dot, file.name, file.content, 0600);
     if (!written) return explain(sentence(options.path, file.name, written.error().code));
@@ -145,7 +141,7 @@ Explained<void> write_all(int root, int dot, const StoreOptions& options, const 
   return {};
 }
 
-// A brick that was copied to another file system is to be served there. Its index leads to inodes of the former one.
+// A copy of a brick is to be served. Its index leads to the inodes of the original.
 Explained<void> move_here(int root, int dot, const StoreOptions& options, Identity identity) {
   if (auto fit = probe_for_existing_brick(dot, options.path); !fit) return fit;
   const std::array<uint8_t, 16> no_key{};
@@ -271,7 +267,12 @@ Explained<void> Store::init(const StoreOptions& options) {
   if (!have) return explain(have.error());
   if (*have && (*have)->brick == brick->id && (*have)->volume == map->volume) {
     // The copy of a replica stays a copy, which BrickDirectory refuses.
-    if (is_on(root.get(), (*have)->file_system) || !(*have)->replica.is_none()) return {};
+    if (!(*have)->replica.is_none()) return {};
+    if (is_copy_beside_original(root.get(), dot.get())) {
+      if (auto done = renew_handle_key(dot.get()); !done) return explain(sentence(options.path, "key", done.error().code));
+    } else if (is_on(root.get(), (*have)->file_system)) {
+      return {};
+    }
     return move_here(root.get(), dot.get(), options, **have);
   }
   if (*have) {

@@ -32,14 +32,19 @@ namespace {
 struct XfsGeometry {
   std::array<uint32_t, 6> before;
   uint32_t inode_size;
-  std::array<uint32_t, 21> after;
+  std::array<uint32_t, 16> between;
+  uint32_t flags;
+  std::array<uint32_t, 4> after;
 };
 constexpr auto kXfsGetGeometry = _IOR('X', 100, XfsGeometry);
+constexpr uint32_t kXfsBigtime = 1U << 21;
 constexpr uint64_t kExt4BaseInodeSize = 128;
 
-uint64_t xfs_inode_size(int directory) {
+nlohmann::json describe_xfs(int directory) {
   XfsGeometry geometry{};
-  return ::ioctl(directory, kXfsGetGeometry, &geometry) == 0 ? geometry.inode_size : 0;
+  if (::ioctl(directory, kXfsGetGeometry, &geometry) != 0) return {{"file_system", "xfs"}};
+  return {
+      {"file_system", "xfs"}, {"inode_size", geometry.inode_size}, {"bigtime", (geometry.flags & kXfsBigtime) != 0}};
 }
 
 // Only the superblock has the size, and voldmgmt may not open devices. But FIEMAP reports the room that an inode has
@@ -83,8 +88,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
                           {"voter", voter_at(path).uuid()}};
   if (kind.f_type == EXT4_SUPER_MAGIC)
     facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory.get())}});
-  if (kind.f_type == XFS_SUPER_MAGIC)
-    facts.update({{"file_system", "xfs"}, {"inode_size", xfs_inode_size(directory.get())}});
+  if (kind.f_type == XFS_SUPER_MAGIC) facts.update(describe_xfs(directory.get()));
   return facts;
 }
 

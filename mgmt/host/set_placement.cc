@@ -49,6 +49,17 @@ Explained<void> check_data_pair(const PlacedReplica& one, const PlacedReplica& o
   return {};
 }
 
+// Empty: both store the same times, as far as is known.
+std::string unequal_time_range(const PlacedReplica& one, const PlacedReplica& other) {
+  if (!has_known_data_disk(one) || !has_known_data_disk(other)) return "";
+  if (one.instance.is_leaving_set || other.instance.is_leaving_set) return "";
+  const Json &left = member_of(one.directory, "bigtime"), &right = member_of(other.directory, "bigtime");
+  if (!left.is_boolean() || !right.is_boolean() || left == right) return "";
+  const auto [with, without] = left == true ? std::pair(&one, &other) : std::pair(&other, &one);
+  return fmt::format("Brick {} is on an xfs without bigtime, and cannot store the times after 2038 that {} accepts.",
+                     name_of(without->instance), name_of(with->instance));
+}
+
 // Empty: they fail independently, as far as is known.
 std::string shared_fate(const PlacedReplica& one, const PlacedReplica& other) {
   if (one.instance.is_leaving_set || other.instance.is_leaving_set) return "";
@@ -62,15 +73,18 @@ std::string shared_fate(const PlacedReplica& one, const PlacedReplica& other) {
 }  // namespace
 
 Explained<std::string> check_set_placement(const std::vector<PlacedReplica>& set, bool force) {
-  std::string warning;
+  std::string times;
+  std::string fate;
   for (size_t i = 0; i < set.size(); ++i) {
     if (auto fit = check_replica_directory(set[i]); !fit) return explain(fit.error());
     for (size_t j = 0; j < i; ++j) {
       if (!set[i].is_new && !set[j].is_new) continue;
       if (auto fit = check_data_pair(set[j], set[i]); !fit) return explain(fit.error());
-      if (warning.empty()) warning = shared_fate(set[j], set[i]);
+      if (times.empty()) times = unequal_time_range(set[j], set[i]);
+      if (fate.empty()) fate = shared_fate(set[j], set[i]);
     }
   }
+  const std::string warning = times + (times.empty() || fate.empty() ? "" : " ") + fate;
   if (warning.empty() || force) return warning;
   return explain(warning + " Bricks that are named in a row form a set. Choose other bricks, or say `force`.");
 }

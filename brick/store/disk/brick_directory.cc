@@ -17,6 +17,7 @@
 #include "brick/base/json_limits.h"
 #include "brick/base/secret_text.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
 
@@ -113,6 +114,10 @@ Explained<void> BrickDirectory::load_identity() {
 }
 
 Explained<void> BrickDirectory::load_secrets() {
+  if (identity_.replica.is_none() && is_copy_beside_original(root(), dot())) {
+    if (auto renewed = renew_handle_key(dot()); !renewed)
+      return explain(complaint("is a copy, and cannot write a new .voldfs/key", renewed.error()));
+  }
   auto key_text = read_small_file(dot_.get(), "key");
   if (!key_text || key_text->size() < kKeyMin) return explain(complaint("has no usable .voldfs/key: restore it."));
   handle_key_.assign(key_text->begin(), key_text->end());

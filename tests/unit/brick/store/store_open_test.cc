@@ -19,6 +19,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/handle.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 #include "tests/lib/failing_call.h"
@@ -329,6 +330,30 @@ TEST_F(StoreOpen, CopiedToAnotherDisk_IsServedThereWhenInitSaysSo) {
     }
   }
   EXPECT_EQ(0, ::umount(options_.path.c_str()));
+}
+
+TEST_F(StoreOpen, CopyBesideItsOriginal_OpensNoFileOfThat) {
+  ASSERT_TRUE(Store::init(options_).has_value());
+  for (const bool with_init : {false, true}) {
+    wire::ObjectRef object{Id::random(), {}};
+    {
+      const auto store = Store::open(options_);
+      ASSERT_TRUE(store.has_value()) << store.error();
+      const unique_fd file(::openat((*store)->root(), with_init ? "a" : "b", O_CREAT | O_RDWR, 0600));
+      ASSERT_TRUE(set_id(file.get(), object.id));
+      object.handle = (*store)->handles().make(file.get(), object.id, wire::ObjectType::kFile).value();
+    }
+    const auto opens = [&] { return Store::open(options_).value()->handles().open(object, O_RDONLY).has_value(); };
+    ASSERT_TRUE(Store::init(options_).has_value());
+    EXPECT_TRUE(opens());
+
+    const std::string original = options_.path + (with_init ? ".first" : ".second");
+    std::filesystem::rename(options_.path, original);
+    ASSERT_EQ(0, std::system(("cp -a " + original + " " + options_.path).c_str()));
+    ASSERT_TRUE(!with_init || Store::init(options_).has_value());
+    EXPECT_FALSE(opens());
+    std::filesystem::remove_all(original);
+  }
 }
 
 TEST_F(StoreOpen, UncleanShutdownOfTheHost_IsRemembered) {

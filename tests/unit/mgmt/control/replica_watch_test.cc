@@ -131,7 +131,7 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
     for (const BrickInstance& each : instances_of(brick_))
       set.push_back(
           {each, true, {{"file_system", "ext4"}, {"block_size", 4096}, {"inode_size", 256}, {"disk", each.node}}});
-    set.front().directory["holds_files"] = true;
+    set.front().directory.update({{"holds_files", true}, {"bigtime", true}});
     set.back().directory.update(last);
     set.back().instance.is_witness = is_witness;
     const auto checked = check_set_placement(set, force);
@@ -140,6 +140,9 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
   EXPECT_EQ(verdict({{"inode_size", 0}}, false), "ok");
   EXPECT_THAT(verdict({{"inode_size", 512}}, true), HasSubstr("inodes of 512"));
   EXPECT_THAT(verdict({{"block_size", 1024}}, true), HasSubstr("blocks of 1024"));
+  EXPECT_EQ(verdict({{"bigtime", true}}, false), "ok");
+  EXPECT_THAT(verdict({{"bigtime", false}}, false), HasSubstr("without bigtime"));
+  EXPECT_EQ(verdict({{"bigtime", false}}, true), "ok");
   EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("equal file systems"));
   EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4 or xfs"));
   EXPECT_EQ(verdict({{"file_system", "other"}}, false, true), "ok");
