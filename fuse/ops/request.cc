@@ -6,11 +6,13 @@
 #include <cstring>
 #include <utility>
 
+#include "brick/base/thread_sanitizer.h"
 #include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {
 
 Request::Request(fuse_req_t request) : request_(request), mount_(*static_cast<Mount*>(fuse_req_userdata(request))) {
+  tsan::acquire(&mount_);  // the kernel names only nodes and handles that a reply has given it
   mount_.interrupts.begin(unique_, interrupted_);
 }
 
@@ -20,6 +22,7 @@ Request::~Request() {
 
 fuse_req_t Request::finish() {
   mount_.interrupts.end(unique_);
+  tsan::release(&mount_);
   return std::exchange(request_, nullptr);
 }
 
@@ -30,6 +33,7 @@ void Request::release(FileHandle& handle, const dht::Caller& who) {
 
 fuse_req_t Request::park(uint64_t ticket, bool& interrupted) {
   interrupted = !mount_.interrupts.park(unique_, ticket, caller().pid);
+  tsan::release(&mount_);
   return std::exchange(request_, nullptr);
 }
 

@@ -11,6 +11,7 @@ from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
 from testing import ctest, sample, shards, suite  # noqa: E402
+from testing.__main__ import parse_arguments, run_selection  # noqa: E402
 from testing.ctest import Failed  # noqa: E402
 from testing.report import Report  # noqa: E402
 
@@ -57,6 +58,16 @@ class Toy(unittest.TestCase):
 
 
 SOUND = ("0", "true")
+
+
+class Selection(Toy):
+    def test_sample_of_one_program(self):
+        self.project(**{name: SOUND for name in ("unit_tests.a", "mount_tests.b", "mount_tests.c", "mount_tests.d")})
+        (self.work / "samples").write_text("sample some\nall any [ac]$\n")
+        with mock.patch.object(sample, "read_samples", return_value=sample.read_samples(self.work / "samples")):
+            options = parse_arguments(["--sample=some", "--target=mount_tests", f"--build={self.work}"])
+            run_selection(options, self.report)
+        self.assertEqual(self.runs(), {"mount_tests.c": 1})
 
 
 class Pardon(Toy):

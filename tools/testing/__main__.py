@@ -67,6 +67,8 @@ def parse_arguments(words: list[str]) -> argparse.Namespace:
         parser.error("--shards and --restart need --full")
     if options.kernel and (options.preset == "fuzz" or set(options.target) - {"mount_tests", "managed_tests"}):
         parser.error("--kernel runs only the tests that mount, which are in mount_tests and managed_tests")
+    if options.sample and options.ctest:
+        parser.error("--sample takes no options for ctest")
     if options.sample and options.sample not in (known := sample.read_samples(SOURCE / "tests/samples.txt")):
         parser.error(f"--sample: tests/samples.txt has only {', '.join(known)}")
     options.sample = options.sample or (None if selects else "default")
@@ -107,9 +109,10 @@ def run_selection(options: argparse.Namespace, report: Report) -> None:
     if options.sample:
         rules = sample.read_samples(SOURCE / "tests/samples.txt")[options.sample]
         tests = suite.tests()
-        drawn = sample.draw(rules, tests, report.seed)
+        wanted = {test.name for test in ctest.list_tests(suite.directory, *selection)}
+        drawn = [test for test in sample.draw(rules, tests, report.seed) if test.name in wanted]
         print(f"The sample '{options.sample}' with seed {report.seed} has {len(drawn)} of {len(tests)} tests.")
-        selection += ctest.select(drawn, suite.directory)
+        selection = ctest.select(drawn, suite.directory)
     suite.check(report, selection + options.ctest, options.pardon)  # ctest heeds the last -R, which is the caller's
 
 

@@ -42,9 +42,10 @@ class Result:
         return found[1] if found else self.output.strip().rpartition("\n")[2]
 
 
-def list_tests(directory: Path) -> list[Test]:
+def list_tests(directory: Path, *filters: str) -> list[Test]:
     """Leaves out the tests of programs that are not built."""
-    listing = subprocess.run(["ctest", "--test-dir", directory, "--show-only=json-v1"], stdout=subprocess.PIPE)
+    listing = subprocess.run(["ctest", "--test-dir", directory, "--show-only=json-v1", *filters],
+                             stdout=subprocess.PIPE)
     if listing.returncode != 0:
         raise Failed(f"ctest cannot list the tests in {directory}")
     return [Test(number, each["name"], each["command"], {p["name"]: p["value"] for p in each.get("properties", [])})
@@ -52,7 +53,10 @@ def list_tests(directory: Path) -> list[Test]:
 
 
 def select(tests: Iterable[Test], directory: Path) -> list[str]:
-    """Returns the options that make ctest run these tests alone. The list is too long for a command line."""
+    """Returns the options that make ctest run these tests alone. The list is too long for a command line.
+
+    No filter may be added, because ctest numbers the tests after it has filtered them.
+    """
     file = directory / "selection.txt"
     file.write_text(",".join(["0", "0", "0", *(str(test.number) for test in tests)]) + "\n")
     return ["-I", str(file)]

@@ -7,6 +7,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/ring_wait.h"
+#include "brick/base/thread_sanitizer.h"
 #include "brick/server/state/limits.h"
 
 namespace voldfs::server {
@@ -60,6 +61,7 @@ void RingStream::close_behind(io_uring_sqe& send, unique_fd descriptor) {
   send.flags |= IOSQE_IO_HARDLINK;
   io_uring_sqe* const sqe = ::io_uring_get_sqe(&ring_);
   if (sqe == nullptr) std::abort();  // as in entry()
+  tsan::will_close(descriptor.get());
   ::io_uring_prep_close(sqe, descriptor.release());
   ::io_uring_sqe_set_data(sqe, nullptr);
   sqe->flags |= IOSQE_CQE_SKIP_SUCCESS;
