@@ -148,9 +148,11 @@ Explained<void> Listener::listen_unix(const std::string& path) {
 
 Explained<void> Listener::listen(const std::string& address, uint16_t port, const std::string& unix_path,
                                  uint16_t map_port) {
-  auto listening = listen_tcp(address, port, false);
-  if (listening && !unix_path.empty()) listening = listen_unix(unix_path);
+  // The unix socket first: a local mount that finds only the port open stays on TCP.
+  auto listening = unix_path.empty() ? Explained<void>() : listen_unix(unix_path);
+  if (listening) listening = listen_tcp(address, port, false);
   if (listening && map_port != 0) listening = listen_tcp(address, map_port, true);
+  if (!listening) close();
   return listening;
 }
 
