@@ -19,12 +19,12 @@ API_PATHS = ("state", "status", "peers", "volumes", "volume-names", f"volumes/{V
 SCRATCH = "scratch"  # a volume that lives for one round of commands
 IDENTIFIER = re.compile(r"[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|127\.0\.0\.\d+")  # a UUID or a node's name
 # What is below these depends on the moment and not on the build.
-VOLATILE = (".pending[]", ".missing[]", ".findings[]", ".requests.")
+VOLATILE = (".pending[]", ".missing[]", ".findings[]", ".requests.", ".peers[].heal.")
 
 
 def keys(value: object, path: str) -> set[str]:
     """Returns a line such as "PATH.bricks.ID.pid: number" for every value in a JSON document."""
-    if any(part in path for part in VOLATILE):
+    if any(part in f"{path}." for part in VOLATILE):
         return set()
     if isinstance(value, dict):
         members = (keys(each, f"{path}.{IDENTIFIER.sub('ID', key)}") for key, each in value.items())
