@@ -1,10 +1,10 @@
 #include <fcntl.h>
-#include <sys/random.h>
 #include <unistd.h>
 
 #include <algorithm>
 
 #include "brick/store/entry/names_entry.h"
+#include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/store_init.h"
 #include "brick/store/disk/xattr.h"
@@ -15,17 +15,9 @@ namespace voldfs::check {
 namespace {
 
 constexpr mode_t kRootAlone = S_IRUSR | S_IWUSR;
-constexpr size_t kNewKeySize = 32;
 
 unique_fd open_folder(const BrickScan& scan, const char* name) {
   return unique_fd(::openat(scan.dot.get(), name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-}
-
-// Handles in stubs no longer fit a new key, and those files are found by their paths.
-Result<std::string> make_key() {
-  std::string key(kNewKeySize, '\0');
-  if (::getrandom(key.data(), key.size(), 0) != static_cast<ssize_t>(key.size())) return fail(EIO);
-  return key;
 }
 
 Result<std::string> find_secret(const RepairPass& pass) {
@@ -39,9 +31,12 @@ void repair_secret(RepairPass& pass, const BrickScan& scan, const std::string& n
   struct stat attr {};
   if (::fstatat(dot, name.c_str(), &attr, AT_SYMLINK_NOFOLLOW) != 0) {
     if (errno != ENOENT) return;
-    const auto content = name == "key" ? make_key() : find_secret(pass);
+    const auto write = [&](const std::string& text) {
+      return store::write_small_file(dot, "secret", text, kRootAlone);
+    };
+    // Handles in stubs no longer fit a new key, and those files are found by their paths.
     pass.note(scan, "/.voldfs/" + name,
-              content ? store::write_small_file(dot, name.c_str(), *content, kRootAlone) : fail(content.error()));
+              name == "key" ? store::renew_handle_key(dot) : find_secret(pass).and_then(write));
   } else if (S_ISREG(attr.st_mode) && ((attr.st_mode & ALLPERMS) != kRootAlone || attr.st_uid != 0)) {
     const bool is_set =
         ::fchownat(dot, name.c_str(), 0, 0, 0) == 0 && ::fchmodat(dot, name.c_str(), kRootAlone, 0) == 0;

@@ -9,6 +9,7 @@
 #include <string>
 
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/id_folder.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::store {
@@ -20,7 +21,7 @@ Result<void> renew_handle_key(int dot) {
 }
 
 bool is_copy_beside_original(int root, int dot) {
-  const std::string entry = "index/" + kRootId.hex().substr(0, 2) + '/' + kRootId.hex();
+  const std::string entry = "index/" + IdFolder::path(kRootId);
   std::array<char, 256> text{};
   const ssize_t size = ::readlinkat(dot, entry.c_str(), text.data(), text.size());
   if (size < 0) return false;
