@@ -10,10 +10,18 @@ from pathlib import Path
 from testing.ctest import Failed, Result
 
 SLOWEST_SHOWN = 20
+COMPLAINT_LINES, COMPLAINT_COLUMNS = 6, 200
 
 
 def minutes(seconds: float) -> str:
     return f"{round(seconds) // 60}:{round(seconds) % 60:02}"
+
+
+def first_complaint(output: str) -> list[str]:
+    """The first failed assertion, or else the last lines. A CI log may keep nothing but the summary."""
+    lines = output.splitlines()
+    begin = next((number for number, line in enumerate(lines) if line.endswith(": Failure")), -COMPLAINT_LINES)
+    return [line[:COMPLAINT_COLUMNS] for line in lines[begin:][:COMPLAINT_LINES]]
 
 
 class Report:
@@ -50,6 +58,8 @@ class Report:
             lines.append(f"{counts['passed']} passed, {counts['failed']} failed, {counts['skipped']} skipped")
             reasons = Counter(result.skip_reason for result in self.results if result.status == "skipped")
             lines += [f"{count:>8}  skipped: {reason}" for reason, count in reasons.most_common()]
-        for name in (result.name for result in self.results if result.status == "failed"):
+        for failure in (result for result in self.results if result.status == "failed"):
+            name = failure.name
             lines.append(f"   FLAKY  {name}: {self.pardons[name]}" if name in self.pardons else f"  FAILED  {name}")
+            lines += [f"{'':10}{line}" for line in first_complaint(failure.output)]
         return "\n".join([*lines, f"Seed: {self.seed} (--seed={self.seed} repeats it)", *self.epilogue.splitlines()])
