@@ -16,6 +16,7 @@
 #include <thread>
 
 #include "brick/base/unique_fd.h"
+#include "brick/wire/ops.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
 #include "tests/lib/programs.h"
@@ -107,6 +108,10 @@ TEST_F(ReplicaRecoveryFault, Site_LosesAnOverwriteButKeepsItsTimes_AReaderDropsI
   cut_all_power();
   site_->restore();
 
+  // The site is back before the reader's grants have ended. Until the reader has heard of that, it may use its cache.
+  ASSERT_TRUE(eventually([cut = std::chrono::steady_clock::now()] {
+    return std::chrono::steady_clock::now() > cut + std::chrono::milliseconds(wire::kGrantsMsMax);
+  }));
   EXPECT_EQ(read_held(), read_text(set().path(0) / "open"));
   EXPECT_EQ(read_text(reader / "closed"), read_text(set().path(0) / "closed"));
 }
