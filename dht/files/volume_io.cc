@@ -20,7 +20,7 @@ Result<size_t> read_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std
                                                              static_cast<uint32_t>(piece.size()), 0});
         },
         file->while_locked(caller), piece);
-    if (!reply) return done > 0 ? Result<size_t>(done) : fail(reply.error());
+    if (!reply) return fail(reply.error());  // a short read would pass for the end of the file
     const size_t got = reply->data.size();
     if (got > piece.size()) return fail(EPROTO);
     if (got > 0 && reply->data.data() != piece.data()) std::memcpy(piece.data(), reply->data.data(), got);

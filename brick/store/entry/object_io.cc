@@ -20,13 +20,14 @@ namespace {
 
 bool fits(uint64_t offset, uint64_t size) { return offset <= LLONG_MAX && size <= LLONG_MAX - offset; }
 
-// Up to the end of the file. Only the first byte's error is told.
+// Up to the end of the file. An error fails all of it, because a short read means the end. O_DIRECT may refuse to read
+// on from an end that is not aligned.
 Result<size_t> read_all(int fd, std::span<std::byte> out, uint64_t offset) {
   size_t done = 0;
   while (done < out.size()) {
     const ssize_t size = disk().pread(fd, out.subspan(done), static_cast<off_t>(offset + done));
     if (size < 0 && errno == EINTR) continue;
-    if (size < 0 && done == 0) return fail_errno();
+    if (size < 0 && (done == 0 || errno != EINVAL)) return fail_errno();
     if (size <= 0) break;
     done += static_cast<size_t>(size);
   }
