@@ -13,7 +13,7 @@ from ..network.rows import Archive
 from ..network.table import VERDICTS, Line, at_least, cell, quotient
 from ..rebalance.files import WrongResult
 from .rows import ROWS, Run, Sizes
-from .volumes import NAMES, Place, make
+from .volumes import AGAINST, NAMES, Place, make
 
 
 @dataclass
@@ -43,7 +43,7 @@ def measure(place: Place, names: list[str], rows: list[str], sizes: Sizes, round
 
     archive = Archive(place.work)
     # GlusterFS starts first: the mount namespaces of its daemons would keep an earlier mount alive.
-    volumes = [make(name, place) for name in sorted(names)]
+    volumes = [make(name, place) for name in sorted(names, key=lambda name: name != "glusterfs")]
     for volume in volumes:
         with step(volume.name, "start"):
             volume.start()
@@ -72,6 +72,16 @@ def line(name: str, rounds: dict[str, list[float]]) -> Line:
     return Line({"voldfs": own, "glusterfs": peer, "advantage": advantage}, goals)
 
 
+def against_text(results: Results) -> list[str]:
+    out = []
+    for name, rounds in results.rows.items():
+        pairs = list(zip(rounds.get("voldfs", []), rounds.get(AGAINST, [])))
+        if ratios := [other / own if ROWS[name].is_cost else own / other for own, other in pairs if own and other]:
+            label = ROWS[name].label.format(**results.sizes._asdict())
+            out.append(f"{label:32}{statistics.median(ratios):10.2f}  {min(ratios):.2f} to {max(ratios):.2f}")
+    return ["", f"{'compared with the other build':32}{'advantage':>10}  range", *out] if out else []
+
+
 def text(results: Results) -> str:
     out = [f"Replica 3, with a round trip of {statistics.median(results.rtt_ms):.2f} ms between all hosts. "
            f"Syncs are delayed by {results.sync_delay_ms:g} ms. One thread; rounds: {len(results.rtt_ms)}."]
@@ -83,6 +93,7 @@ def text(results: Results) -> str:
         label = ROWS[name].label.format(**results.sizes._asdict())
         verdicts = "; ".join(f"{goal}: {VERDICTS[met]}" for goal, met in goals.items())
         out.append((f"{label:32}" + "".join(f"{cell(value):>10}" for value in cells.values()) + f"  {verdicts}"))
+    out += against_text(results)
     out += ["", "advantage: how many times faster, shorter or smaller. The goals are for the default wire and sizes."]
     return "\n".join(each.rstrip() for each in out)
 

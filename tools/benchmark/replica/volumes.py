@@ -18,7 +18,9 @@ from .switch import Switch, address
 
 REPLICAS = 3
 NAMES = ("voldfs", "glusterfs")
-HOSTS = 1 + REPLICAS * len(NAMES)  # each volume has its own, so that an outage of one leaves the other alone
+AGAINST = "against"  # voldfs, run by the programs of another build
+VOLUMES = (*NAMES, AGAINST)
+HOSTS = 1 + REPLICAS * len(VOLUMES)  # each volume has its own, so that an outage of one leaves the other alone
 HEAL_MAX_S = 1800
 POLL_S = 0.02
 
@@ -31,6 +33,7 @@ class Place(NamedTuple):
     programs: str
     mount_options: str  # of voldfs
     sync_delay_s: float
+    against_programs: str = ""
 
 
 class Volume(ABC):
@@ -39,7 +42,7 @@ class Volume(ABC):
     def __init__(self, name: str, place: Place) -> None:
         self.name, self.place, self.machine = name, place, place.machine
         self.mount = f"{place.work}/{name}"
-        self.hosts = [1 + REPLICAS * NAMES.index(name) + number for number in range(REPLICAS)]
+        self.hosts = [1 + REPLICAS * VOLUMES.index(name) + number for number in range(REPLICAS)]
         self._peak_mib = 0.0
 
     @abstractmethod
@@ -221,4 +224,6 @@ class Gluster(Volume):
 
 
 def make(name: str, place: Place) -> Volume:
+    if name == AGAINST:
+        return Voldfs(name, place._replace(programs=place.against_programs))
     return Voldfs(name, place) if name == "voldfs" else Gluster(name, place)
