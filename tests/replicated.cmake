@@ -9,7 +9,7 @@ set(excluded
   # Replicas write O_DIRECT data through their page caches.
   "*/DirectIoAtBrick.*Aligned_*" "*/DirectIoAtBrick.FlagIs*"
   # These change, fill or replace the disk of one brick by hand.
-  "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
+  "*Plain*Harm*" "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
   "FullDisk.*" "FullDiskFault.BrickBelow*" "FullDiskFault.Fallocate*" "FullDiskFault.*User*"
   "*/NoIoUring.*" "SharedDescriptorsFault.*")
 set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
@@ -20,3 +20,10 @@ voldfs_discover_kind(mount_tests "${quick}" mount.replicated 180
   VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)
 voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 1800
   VARIANT replicated PROPERTIES ENVIRONMENT VOLDFS_TEST_REPLICAS=3)
+
+# And on btrfs, with the replicas' own tests of power cuts and full disks.
+set(on_btrfs "VOLDFS_TEST_FILE_SYSTEM=btrfs")
+voldfs_discover_kind(mount_tests "-${excluded}" mount.btrfs.slow 1800
+  VARIANT btrfs PROPERTIES ENVIRONMENT ${on_btrfs} ENVIRONMENT_MODIFICATION VOLDFS_TEST_REPLICAS=set:3)
+voldfs_discover_kind(mount_tests "Replica*Power*:Replica*Full*:Replica*FillUp*" mount.btrfs.slow 1800
+  VARIANT btrfs PROPERTIES ENVIRONMENT ${on_btrfs})

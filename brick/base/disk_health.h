@@ -4,6 +4,8 @@
 #include <string>
 #include <string_view>
 
+#include "brick/base/result.h"
+
 // Tells whether the file system of a brick still takes writes. Any thread.
 namespace voldfs {
 
@@ -17,6 +19,16 @@ enum class DiskHealth : std::uint8_t {
 DiskHealth disk_health(const std::string& brick_path);
 // The same for an open `.voldfs` directory.
 DiskHealth disk_health(int dot);
+
+// Whether the error says that something is there and cannot be read. That is never a proof of absence. ext4 and XFS
+// report damaged metadata as EUCLEAN or EBADMSG.
+inline bool is_unreadable(const Error& error) {
+  return error.code == EIO || error.code == EUCLEAN || error.code == EBADMSG;
+}
+// The same, on a file system that works otherwise.
+inline bool is_damage(const Error& error, int dot) {
+  return is_unreadable(error) && disk_health(dot) == DiskHealth::kOk;
+}
 
 // The value in JSON documents and logs: "ok", "read-only" or "failed".
 std::string_view to_string(DiskHealth health);

@@ -80,9 +80,14 @@ Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool disc
   const store::RootScope root;
   Quarantine& quarantine = parts.copy->quarantine();
   if (discards) {
-    const auto done = quarantine.discard(id.get<std::string>());
+    // That takes a damaged copy as it is. A running heal, however, relies on its open entries.
+    const bool also_open = command.value("force", nlohmann::json()) == true &&
+                           (parts.copy->is_exact() || !parts.roles->secondary().has_link());
+    const auto done = quarantine.discard(id.get<std::string>(), also_open);
     if (done) return nlohmann::json::object();
-    if (done.error().code == EBUSY) return explain("The entry is needed until the heal of its replica has ended.");
+    if (done.error().code == EBUSY)
+      return explain(
+          "Its copy is not repaired. Wait for that, or give its protection up with `force` while no heal runs.");
     return explain("The entry cannot be discarded: " + std::generic_category().message(done.error().code) + ".");
   }
   nlohmann::json entries = nlohmann::json::array();

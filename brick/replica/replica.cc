@@ -39,6 +39,7 @@ class Replica::Impl {
  private:
   Explained<void> refuse_if_restored();
   RestoreGuard::Progress progress() const;
+  Position durable_position() const { return copy_ ? copy_->journal().durable_position() : Position{}; }
   wire::ViewBody view();
   void serve_link(LinkKind kind, Link& link);
   void follow_map();
@@ -49,6 +50,7 @@ class Replica::Impl {
   const std::shared_ptr<store::BrickDirectory> directory_;
   server::AccessControl access_;
   Wakeup role_wakeup_;
+  HandOverBudget hand_overs_;
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
   std::optional<DiskWatch> disk_;
@@ -84,15 +86,19 @@ Explained<void> Replica::Impl::open() {
       .is_witness = identity.is_witness,
       .election_timeout_ms = options_.election_timeout_ms,
       .dial = dial,
-      .tree_state = [this] { return has_roles_.load() ? roles_->candidacy() : TreeState{}; },
+      .tree_state =
+          [this] {
+            return has_roles_.load() ? roles_->candidacy() : TreeState{Condition::kUnusable, durable_position()};
+          },
       .changed = [this] { wake_roles(); },
+      .durable_position = [this] { return durable_position(); },
   });
   if (!voter) return explain(voter.error());
   voter_ = std::move(*voter);
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
-    context_.emplace(
-        Context{directory_, access_, *copy_, *voter_, *disk_, dial, patience_, [this] { role_wakeup_.notify(); }});
+    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, hand_overs_, dial, patience_,
+                             [this] { role_wakeup_.notify(); }});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }

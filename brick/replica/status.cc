@@ -92,14 +92,22 @@ Document describe_verification(const VerificationState& state, const SetGoal& go
           {"differences", std::move(differences)}};
 }
 
+const char* entry_state(const QuarantineEntry& entry) {
+  if (!entry.is_open) return "settled";
+  if (entry.needs_fsck) return "needs-fsck";
+  return entry.mark == Mark::kTied ? "tied" : entry.mark == Mark::kWithheld ? "withheld" : "damaged";
+}
+
 Document describe_quarantine(const Quarantine::Summary& summary) {
   const auto& newest = summary.newest_disputed;
   return {{"disputed", summary.disputed.entries},
+          {"unrepaired", summary.unrepaired},
           {"unexplained", summary.unexplained.entries},
           {"bytes", summary.disputed.bytes + summary.unexplained.bytes},
           {"disputed_bytes", summary.disputed.bytes},
           {"disputed_bytes_max", summary.limit_bytes},
-          {"newest", newest ? describe_entry(*newest) : Document()}};
+          {"newest", newest ? describe_entry(*newest) : Document()},
+          {"newest_unrepaired", summary.newest_unrepaired ? describe_entry(*summary.newest_unrepaired) : Document()}};
 }
 
 Document describe_replica(const ReplicaParts& parts, Primary* primary) {
@@ -116,6 +124,7 @@ Document describe_replica(const ReplicaParts& parts, Primary* primary) {
                       {"position", {{"term", tree.position.term}, {"index", tree.position.index}}},
                       {"view", view ? describe_view(*view, goal) : Document()},
                       {"superseded", voter.is_superseded},
+                      {"rolled_back", voter.is_rolled_back},
                       {"elections_won", parts.roles != nullptr ? parts.roles->elections_won() : 0}};
   if (parts.copy != nullptr) replica["quarantine"] = describe_quarantine(parts.copy->quarantine().summary());
   if (leads) {
@@ -123,6 +132,7 @@ Document describe_replica(const ReplicaParts& parts, Primary* primary) {
     const auto current = static_cast<size_t>(std::ranges::count_if(members, &MemberState::can_succeed));
     replica["settled"] =
         parts.serves() && !voter.is_proposing && is_settled(*view, goal) && current + 1 == view->in_sync.size();
+    replica["swept"] = primary->verifier().is_idle();
     replica["peers"] = describe_peers(parts, *primary, goal, voter);
     replica["verification"] = describe_verification(primary->verifier().state(), goal);
   } else if (parts.roles != nullptr) {
@@ -167,7 +177,7 @@ nlohmann::ordered_json describe_entry(const QuarantineEntry& entry) {
           {"path", entry.path},
           {"time", entry.time},
           {"reason", entry.reason},
-          {"healing", entry.is_open},
+          {"state", entry_state(entry)},
           {"content", kContents.at(static_cast<size_t>(entry.content))},
           {"bytes", entry.bytes}};
 }
@@ -206,6 +216,7 @@ std::string prometheus_document(const ReplicaParts& parts) {
     const Quarantine::Summary kept = parts.copy->quarantine().summary();
     expose(text, "quarantine_disputed", "Damaged or disputed copies that wait for the administrator.",
            kept.disputed.entries);
+    expose(text, "quarantine_unrepaired", "Those of them that are not repaired.", kept.unrepaired);
     expose(text, "quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
   }
   if (!primary) return text.take();

@@ -88,9 +88,16 @@ class Flip {
 
   Result<void> watch() {
     StepPlan plan;
+    Result<void> watched;
     for (const SubvolumeId brick : bricks_) {
       for (Flipping& each : all_) {
-        plan.add(brick, wire::Step::kWatch, {wire::bytes_of(each.dir->id())});
+        plan.add(brick, wire::Step::kWatch, {wire::bytes_of(each.dir->id())},
+                 [&each, &watched](const StepPlan::Outcome& outcome) {
+                   if (outcome) return;
+                   // The replicas of one directory may differ.
+                   (outcome.error().code == EIO || outcome.error().code == EBUSY ? each.result : watched) =
+                       fail(outcome.error());
+                 });
         // A home that was rebuilt from an older copy would take that brick's names for leftovers.
         plan.add(brick, wire::Step::kRecordGet, {wire::bytes_of(each.dir->id())},
                  [&each](const StepPlan::Outcome& outcome) {
@@ -100,7 +107,7 @@ class Flip {
                  });
       }
     }
-    return run_.coordinator.run(plan);
+    return run_.coordinator.run(plan).and_then([&] { return watched; });
   }
 
   // The set is read after the watch has begun, so each name is either listed or logged. The newest bricks come first,

@@ -5,6 +5,7 @@
 #include <cstdint>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk_health.h"
 #include "brick/client/brick_client.h"
 
 // The limits of retries, and the classes of errors that decide about them.
@@ -68,11 +69,6 @@ inline bool is_unknown(const Error& error) {
 // The brick does not have what the request names.
 inline bool is_gone(const Error& error) {
   return error.code == wire::kDirAbsent || error.code == wire::kDirRemoved || error.code == ENOENT;
-}
-
-// The brick cannot read it from its disk, and trying again will not help: a damaged inode, for example.
-inline bool is_unreadable(const Error& error) {
-  return error.code == EIO || error.code == EUCLEAN || error.code == EBADMSG;
 }
 
 }  // namespace voldfs::dht

@@ -5,12 +5,14 @@
 
 #include <cstring>
 
+#include "brick/base/disk_health.h"
 #include "fuse/protocol/rate_limit.h"
 #include "fuse/ops/request.h"
 
 namespace voldfs::fuse {
 
 int to_errno(Error error) {
+  if (is_unreadable(error)) return EIO;  // it is not this mount's file system that needs cleaning
   if (error.is_errno() && error.code > 0) return error.code;
   static RateLimit limit(1'000'000);
   if (uint64_t skipped = 0; limit.allow(&skipped))

@@ -63,6 +63,9 @@ void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, con
   add_number("brick_free_inodes", "Inodes of the brick's file system that are free for users.", "free_inodes");
   if (const Json& disk = field_or_null(live, "disk"); disk.is_string())
     gauges.add("brick_disk_faulty", "Whether the brick's disk is read-only or has failed.", labels, disk != "ok");
+  if (const Json& paths = field_or_null(live, "unreadable"); paths.is_array())
+    gauges.add("brick_unreadable_paths", "Paths that the brick has failed to read since its start.", labels,
+               paths.size());
 }
 
 void add_set_gauges(const dht::VolumeMap& map, const dht::BrickEntry& brick, const Json& bricks,

@@ -4,14 +4,17 @@
 
 #include <algorithm>
 
+#include "brick/base/clock.h"
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/conversion.h"
+#include "mgmt/host/status_fields.h"
 
 namespace voldfs::mgmt {
 
 namespace {
 
 constexpr uint32_t kAskReplicasMs = 700;  // all together; the watch has other things to look at
+constexpr int64_t kPlainLookMs = 10'000;
 
 }  // namespace
 
@@ -40,7 +43,34 @@ std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& bric
   return events;
 }
 
+void ReplicaWatch::look_at_plain_bricks(const ClusterState& state) {
+  std::vector<BrickContact> contacts;
+  std::vector<std::string> volumes;  // of the contacts
+  for (const auto& [name, volume] : state.volumes) {
+    for (BrickContact& contact : contacts_of(*volume)) {
+      if (!volume->map.started || contact.brick.is_replica || !volume->is_held_by(contact.brick, node_.identity().node))
+        continue;
+      contacts.push_back(std::move(contact));
+      volumes.push_back(name);
+    }
+  }
+  const std::vector<Json> answers = ask_bricks(contacts, kAskReplicasMs);
+  std::map<Id, Json> before = std::exchange(unreadable_, {});
+  for (size_t i = 0; i < contacts.size(); ++i) {
+    const BrickInstance& brick = contacts[i].brick;
+    const Json& paths = member_of(answers[i], "unreadable");
+    unreadable_[brick.id] = paths.is_array() ? paths : before[brick.id];
+    if (paths.empty() || paths == before[brick.id]) continue;
+    events_.seen("brick.damage",
+                 {{"brick", brick.id.uuid()}, {"volume", volumes[i]}, {"path", brick.path}, {"unreadable", paths}});
+  }
+}
+
 void ReplicaWatch::look(const ClusterState& state) {
+  if (boottime_ms() >= plain_look_ms_) {
+    look_at_plain_bricks(state);
+    plain_look_ms_ = boottime_ms() + kPlainLookMs;
+  }
   const Id me = node_.identity().node;
   std::vector<BrickContact> contacts;
   std::vector<const Volume*> volumes;  // of the contacts

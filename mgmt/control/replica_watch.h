@@ -16,7 +16,8 @@ std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& bric
                                                      const ReplicaReport& now);
 
 // Asks this node's replicas about their sets. Where one is the primary, it reports the set's changes as events, and
-// drops from the map the leaving replicas that the set has released. One thread.
+// drops from the map the leaving replicas that the set has released. It also reports the damage of plain bricks. One
+// thread.
 class ReplicaWatch {
  public:
   ReplicaWatch(Node& node, Events& events) : node_(node), events_(events) {}
@@ -24,12 +25,15 @@ class ReplicaWatch {
   void look(const ClusterState& state);
 
  private:
+  void look_at_plain_bricks(const ClusterState& state);
   bool drop_released(const ClusterState& state, const Volume& volume, const dht::BrickEntry& brick,
                      const ReplicaReport& report);
 
   Node& node_;
   Events& events_;
   std::map<Id, ReplicaReport> last_;  // by replica: its last report with a view
+  std::map<Id, Json> unreadable_;     // by plain brick: the paths that were reported
+  int64_t plain_look_ms_ = 0;
 };
 
 }  // namespace voldfs::mgmt

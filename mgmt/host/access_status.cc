@@ -6,6 +6,7 @@
 
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/examine.h"
+#include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/state/options.h"
@@ -103,6 +104,7 @@ std::set<std::string> mounts_with_previous_secret(const Json& bricks) {
 AccessReport examine_volumes(const ClusterState& state) {
   const Json bricks = ask_by_id(contacts_of(state, "all"), kAskAccessMs);
   AccessReport report = examine_access(state, bricks);
+  for (Json& each : examine_damage(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
   return report;
 }

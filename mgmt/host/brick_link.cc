@@ -67,6 +67,7 @@ json ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail
                                                         {"inodes_free", "free_inodes"},
                                                         {"clients", "clients"},
                                                         {"unclean", "unclean"},
+                                                        {"unreadable", "unreadable"},
                                                         {"follows_moves", "follows_moves"},
                                                         {"encryption", "encryption"},
                                                         {"read_only", "read_only"},

@@ -43,15 +43,7 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
     findings.push_back(
         finding("error", "bricks", subject + " does not serve its files.",
                 "It needs a majority of its replicas, and enough of them in sync. Bring them back: " + info));
-  for (const ReplicaEntry& replica : brick.replicas) {
-    const ReplicaReport::Quarantine held = set.report(replica.id).quarantine;
-    if (held.disputed == 0) continue;
-    findings.push_back(finding(
-        "warning", "bricks",
-        fmt::format("Replica {} of volume {} has met damage ({} in its quarantine), last at {}: {}", name_of(replica),
-                    volume, held.disputed, printable(held.newest_path), printable(held.newest_reason)),
-        "Check the disks and these files, and then discard the entries: voldctl volume quarantine " + volume));
-  }
+
   if (!set.primary.answers()) return;
   for (const ReplicaEntry& replica : brick.replicas) {
     if (Json found = replica_finding(volume, set, replica); !found.is_null()) findings.push_back(std::move(found));

@@ -1,6 +1,7 @@
 #include "mgmt/host/replica_directory.h"
 
 #include <fcntl.h>
+#include <linux/btrfs.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <linux/magic.h>
@@ -89,6 +90,12 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
   if (kind.f_type == EXT4_SUPER_MAGIC)
     facts.update({{"file_system", "ext4"}, {"inode_size", ext4_inode_size(directory.get())}});
   if (kind.f_type == XFS_SUPER_MAGIC) facts.update(describe_xfs(directory.get()));
+  // Its node size limits the extended attributes, and each of its subvolumes has a device number of its own.
+  if (btrfs_ioctl_fs_info_args btrfs{};
+      kind.f_type == BTRFS_SUPER_MAGIC && ::ioctl(directory.get(), BTRFS_IOC_FS_INFO, &btrfs) == 0)
+    facts.update({{"file_system", "btrfs"},
+                  {"node_size", btrfs.nodesize},
+                  {"disk", boot + " " + Id::from_bytes(btrfs.fsid).uuid()}});
   return facts;
 }
 

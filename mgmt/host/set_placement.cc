@@ -15,9 +15,11 @@ bool has_known_data_disk(const PlacedReplica& replica) {
 std::string file_system_text(const PlacedReplica& replica) {
   const Json& directory = replica.directory;
   const uint64_t inode_size = count_in(directory, "inode_size").value_or(0);
-  return fmt::format("{} is on {} with blocks of {} bytes{}", name_of(replica.instance),
+  const uint64_t node_size = count_in(directory, "node_size").value_or(0);
+  return fmt::format("{} is on {} with blocks of {} bytes{}{}", name_of(replica.instance),
                      text_in(directory, "file_system"), count_in(directory, "block_size").value_or(0),
-                     inode_size == 0 ? "" : fmt::format(" and inodes of {}", inode_size));
+                     inode_size == 0 ? "" : fmt::format(" and inodes of {}", inode_size),
+                     node_size == 0 ? "" : fmt::format(" and nodes of {}", node_size));
 }
 
 Explained<void> check_replica_directory(const PlacedReplica& replica) {
@@ -25,7 +27,7 @@ Explained<void> check_replica_directory(const PlacedReplica& replica) {
   if (replica.is_new && replica.directory.is_null())
     return explain("Brick " + name + ": its node or its disk does not answer.");
   if (has_known_data_disk(replica) && text_in(replica.directory, "file_system") == "other")
-    return explain("Brick " + name + ": a replica must be on ext4 or xfs.");
+    return explain("Brick " + name + ": a replica must be on ext4, xfs or btrfs.");
   if (replica.is_new && replica.instance.is_witness && member_of(replica.directory, "holds_files") == true)
     return explain("Brick " + name + ": it is not empty, and an arbiter stores no files.");
   return {};
@@ -33,7 +35,7 @@ Explained<void> check_replica_directory(const PlacedReplica& replica) {
 
 Explained<void> check_data_pair(const PlacedReplica& one, const PlacedReplica& other) {
   if (!has_known_data_disk(one) || !has_known_data_disk(other)) return {};
-  for (const char* key : {"file_system", "block_size", "inode_size"}) {
+  for (const char* key : {"file_system", "block_size", "inode_size", "node_size"}) {
     const Json &left = member_of(one.directory, key), &right = member_of(other.directory, key);
     if (left != right && left != 0 && right != 0)
       return explain(

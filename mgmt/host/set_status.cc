@@ -40,7 +40,11 @@ ReplicaReport ReplicaReport::of(const Json& live) {
                        count_in(held, "disputed_bytes_max").value_or(0),
                        text_in(newest, "id"),
                        text_in(newest, "path"),
-                       text_in(newest, "reason")};
+                       text_in(newest, "reason"),
+                       count_in(held, "unrepaired").value_or(0),
+                       text_in(member_of(held, "newest_unrepaired"), "path"),
+                       text_in(member_of(held, "newest_unrepaired"), "reason")};
+  report.is_rolled_back = member_of(replica, "rolled_back") == true;
 
   const Json& view = member_of(replica, "view");
   report.has_view = view.is_object();

@@ -24,10 +24,12 @@ struct ReplicaReport {
   struct Quarantine {
     uint64_t disputed = 0, bytes = 0, disputed_bytes_max = 0;
     std::string newest_id, newest_path, newest_reason;  // of the disputed entries
+    uint64_t unrepaired = 0;
+    std::string unrepaired_path, unrepaired_reason;  // of the newest of those
   };
 
   Id id;  // none: no replica has answered
-  bool is_primary = false, serves = false;
+  bool is_primary = false, serves = false, is_rolled_back = false;
   uint64_t map_version = 0;
   Quarantine quarantine;
 

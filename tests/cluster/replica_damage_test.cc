@@ -11,11 +11,12 @@
 #include "tests/lib/eventually.h"
 #include "tests/lib/programs.h"
 
-// One copy of /dir/file is damaged while its set is stopped, and then something meets the damage.
+// One copy of /dir/file is damaged while its set runs, after its sweep and without stored digests. Then something meets
+// the damage.
 namespace voldfs::test {
 namespace {
 
-enum class Harm : uint8_t { kFileRemoved, kFileEmptied, kDirectoryRemoved, kBlockChanged };
+enum class Harm : uint8_t { kFileRemoved, kFileEmptied, kDirectoryRemoved, kBlockChanged, kModeChanged };
 enum class Sequel : uint8_t { kAppend, kReplaceName, kVerify, kNewDiskAndVerify };
 
 struct DamageCase {
@@ -27,10 +28,11 @@ struct DamageCase {
 
 constexpr std::string_view kPrecious = "precious history\n";
 constexpr DamageCase kDamageCases[] = {{"FileRemoved_Append", Harm::kFileRemoved, Sequel::kAppend, true},
-                                       {"FileRemoved_Verify", Harm::kFileRemoved, Sequel::kVerify, false},
+                                       {"FileRemoved_Verify", Harm::kFileRemoved, Sequel::kVerify, true},
                                        {"FileRemoved_Replace", Harm::kFileRemoved, Sequel::kReplaceName, true},
                                        {"FileEmptied_Append", Harm::kFileEmptied, Sequel::kAppend, false},
                                        {"DirectoryRemoved_Append", Harm::kDirectoryRemoved, Sequel::kAppend, true},
+                                       {"ModeChanged_Append", Harm::kModeChanged, Sequel::kAppend, false},
                                        {"BlockChanged_Verify", Harm::kBlockChanged, Sequel::kVerify, false},
                                        {"BlockChanged_NewDisk", Harm::kBlockChanged, Sequel::kNewDiskAndVerify, false}};
 
@@ -45,18 +47,20 @@ class ReplicaDamageFault : public testing::TestWithParam<DamageParam> {
     volume_ = cluster_.mount();
     append("file", kPrecious);
     volume_.reset();
-    cluster_.stop(1);
+    cluster_.stop(1);  // so that no replica holds the file open
+    cluster_.restart(1);
+    make_primary(std::get<1>(GetParam()) ? kVictim : 1);
+    ASSERT_TRUE(set().await_swept());
     const std::filesystem::path file = set().path(kVictim) / "dir/file";
     const auto time = std::filesystem::last_write_time(file);
     switch (case_.harm) {
       case Harm::kFileRemoved: std::filesystem::remove(file); break;
       case Harm::kDirectoryRemoved: std::filesystem::remove_all(file.parent_path()); break;
       case Harm::kFileEmptied: std::filesystem::resize_file(file, 0); break;
+      case Harm::kModeChanged: std::filesystem::permissions(file, std::filesystem::perms::all); break;
       case Harm::kBlockChanged: std::fstream(file, std::ios::in | std::ios::out) << "rot";
     }
     if (std::filesystem::exists(file)) std::filesystem::last_write_time(file, time);
-    cluster_.restart(1);
-    make_primary(std::get<1>(GetParam()) ? kVictim : 1);
     volume_ = cluster_.mount();
   }
 
@@ -89,7 +93,7 @@ class ReplicaDamageFault : public testing::TestWithParam<DamageParam> {
   void verify() {
     const size_t primary = set().primary();
     nlohmann::json command = {{"command", "verify"}};
-    if (kind_ != Replicas::kThree) command["source"] = set().entries()[kVictim].id.uuid();  // the wrong choice
+    command["source"] = set().entries()[kVictim].id.uuid();  // the wrong choice
     ASSERT_EQ(cluster_.command(1, primary, command).value("error", ""), "");
     ASSERT_TRUE(eventually([&] { return set().status(primary)["verification"]["running"] == false; }));
   }
@@ -132,19 +136,20 @@ TEST_P(ReplicaDamageFault, SoundCopy_IsServedOrKept_AndTheAdministratorIsTold) {
   ASSERT_NO_FATAL_FAILURE(play_sequel());
   ASSERT_TRUE(eventually([&] {
     const auto all = entries_and_contents();
-    return !all.empty() && std::ranges::none_of(all, [](const auto& each) { return each.first["healing"] == true; });
+    return !all.empty() && std::ranges::none_of(all, [](const auto& each) { return each.first["state"] != "settled"; });
   })) << set().describe();
   ASSERT_TRUE(set().await_idle());
 
   const bool is_primary_damaged = std::get<1>(GetParam());
   const bool is_verified = case_.sequel == Sequel::kVerify || case_.sequel == Sequel::kNewDiskAndVerify;
-  const bool has_majority =
-      kind_ == Replicas::kThree && (case_.sequel != Sequel::kNewDiskAndVerify || !is_primary_damaged);
-  if (has_majority || (!is_verified && (case_.has_evidence || !is_primary_damaged))) {
+  const bool has_majority = kind_ == Replicas::kThree && case_.sequel != Sequel::kNewDiskAndVerify;
+  if (has_majority || case_.has_evidence || (!is_verified && !is_primary_damaged)) {
     const bool has_more =
         case_.sequel == Sequel::kAppend || (case_.sequel == Sequel::kReplaceName && !is_primary_damaged);
     EXPECT_EQ(read_text(set().path(set().primary()) / "dir/file"), std::string(kPrecious) + (has_more ? "more\n" : ""));
-  } else {
+    EXPECT_NE(std::filesystem::status(set().path(set().primary()) / "dir/file").permissions(),
+              std::filesystem::perms::all);
+  } else if (case_.harm != Harm::kModeChanged) {
     EXPECT_TRUE(std::ranges::any_of(entries_and_contents(), [](const auto& each) {
       return each.first["path"] == "/dir/file" && each.second == kPrecious;
     }));

@@ -220,7 +220,30 @@ int Child::wait(int deadline_ms) {
   return WIFEXITED(status) ? WEXITSTATUS(status) : 256;
 }
 
-MountedVolume::MountedVolume(const Options& options) : options_(options) {
+namespace {
+
+MountedVolume::Options with_file_system(MountedVolume::Options options) {
+  constexpr uint64_t kAmpleMib = 16'384;
+  if (!options.file_system.empty()) return options;
+  const char* const chosen = std::getenv("VOLDFS_TEST_FILE_SYSTEM");
+  options.file_system = chosen != nullptr ? chosen : "ext4";
+  if (chosen != nullptr && options.disk_mib.empty()) options.disk_mib.resize(options.bricks, kAmpleMib);
+  return options;
+}
+
+std::string mkfs_command(const MountedVolume::Options& options) {
+  if (options.file_system != "ext4") return "mkfs." + options.file_system + " -q -f >/dev/null ";
+  return "mkfs.ext4 -q -F -b 4096 -m " + std::to_string(options.reserve_percent) + " ";
+}
+
+// A power cut of btrfs is a copy of its image, during which it must not commit by itself.
+std::string mount_command(const MountedVolume::Options& options) {
+  return options.file_system == "btrfs" ? "mount -o loop,commit=3600 " : "mount -o loop ";
+}
+
+}  // namespace
+
+MountedVolume::MountedVolume(const Options& options) : options_(with_file_system(options)) {
   enter_private_namespace();
   spawner_.emplace();
   std::filesystem::permissions(directory_, std::filesystem::perms(0755));
@@ -245,7 +268,7 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
     brick.path = directory_ / ("brick" + std::to_string(i + 1));
     brick.reserved = bind_loopback();
     std::filesystem::create_directory(brick.path);
-    if (i < options.disk_mib.size() && options.disk_mib[i] != 0) make_disk(brick.path, options.disk_mib[i]);
+    if (i < options_.disk_mib.size() && options_.disk_mib[i] != 0) make_disk(brick.path, options_.disk_mib[i]);
     if (options.fill) options.fill(i, brick.path);
     dht::BrickEntry entry;
     entry.id = Id::random();
@@ -262,8 +285,8 @@ MountedVolume::MountedVolume(const Options& options) : options_(options) {
   for (const Brick& brick : bricks_)
     if (brick.replicas) brick.replicas->start_all();  // the sets form side by side
   for (size_t i = 0; i < options.bricks; i++) start_brick(i);
-  if (options.rebalances || environment("VOLDFS_TEST_REBALANCE", 0) != 0)
-    rebalance_ = std::make_unique<EndlessRebalance>(std::move(map), map_file());
+  start_rebalance_ = [this, map] { rebalance_ = std::make_unique<EndlessRebalance>(map, map_file()); };
+  if (options.rebalances || environment("VOLDFS_TEST_REBALANCE", 0) != 0) start_rebalance();
 }
 
 MountedVolume::~MountedVolume() {
@@ -281,13 +304,20 @@ MountedVolume::~MountedVolume() {
 void MountedVolume::make_disk(const std::filesystem::path& at, uint64_t mib) {
   const bool in_memory = options_.disks_in_memory;
   const std::string image = (in_memory ? disk_memory() / at.filename() : at).string() + ".img";
-  const std::string size = std::to_string(mib) + "M ", reserve = std::to_string(options_.reserve_percent);
-  std::string make = "truncate -s " + size + image + " && mkfs.ext4 -q -F -b 4096 -m " + reserve + " " + image;
+  const std::string size = std::to_string(mib) + "M ";
+  std::string make = "truncate -s " + size + image + " && " + mkfs_command(options_) + image;
   if (in_memory) make += " && fallocate -l " + size + image;  // the journal too has its place
-  make += " && mount -o loop " + image + " " + at.string();
+  make += " && " + mount_command(options_) + image + " " + at.string();
   if (in_memory) make += " && fstrim " + at.string();  // and what is free has none
   if (std::system(make.c_str()) != 0) die("no loop file system at " + at.string());
   disks_.push_back(at);
+}
+
+void MountedVolume::mount_disk(const std::filesystem::path& at, bool is_new) const {
+  const std::string image = at.string() + ".img ";
+  const Output output =
+      shell((is_new ? mkfs_command(options_) + image + "&& " : "") + mount_command(options_) + image + at.string());
+  EXPECT_EQ(output.code, 0) << output;
 }
 
 void MountedVolume::add_replicas(size_t index, dht::BrickEntry& entry) {

@@ -75,7 +75,7 @@ class MountedVolume {
   struct Options {
     size_t bricks = 2;
     std::vector<std::string> brick_flags{};  // of voldbrick, beside those that it needs
-    // By brick: on a file system (ext4) of its own of that size; 0, or none: where the test is.
+    // By brick: on a file system of its own of that size; 0, or none: where the test is.
     std::vector<uint64_t> disk_mib{};
     int reserve_percent = 0;  // of each such disk, for root
     // These disks lie in disk_memory(). A file that fills it makes them lose what they write, except over blocks that
@@ -90,6 +90,8 @@ class MountedVolume {
     Replicas replicas = replicas_of_environment();
     // Replica N of each set runs on host N, and mounts on the last host. It outlives the volume.
     const Hosts* hosts = nullptr;
+    // Of the disks: ext4, xfs or btrfs. Empty: ext4, or VOLDFS_TEST_FILE_SYSTEM, which also gives every brick a disk.
+    std::string file_system{};
   };
   explicit MountedVolume(size_t bricks = 2) : MountedVolume(Options{.bricks = bricks}) {}
   explicit MountedVolume(const Options& options);
@@ -111,7 +113,12 @@ class MountedVolume {
   void start_brick(size_t index);  // also after a kill; waits until its set has settled
   bool is_replicated() const { return options_.replicas != Replicas::kNone; }
   ReplicaProcesses& replicas(size_t index) const { return *bricks_[index].replicas; }
-  // REQUIRES: Options::rebalances.
+  const std::string& file_system() const { return options_.file_system; }
+  // Mounts the image `at`.img, after it has made an empty file system there if `is_new`.
+  void mount_disk(const std::filesystem::path& at, bool is_new = false) const;
+
+  void start_rebalance() { start_rebalance_(); }
+  // REQUIRES: Options::rebalances, or start_rebalance().
   const EndlessRebalance& rebalance() const { return *rebalance_; }
   // Does nothing if none runs. check_bricks() calls it.
   void stop_rebalance();
@@ -157,6 +164,7 @@ class MountedVolume {
   std::vector<Brick> bricks_;
   std::vector<Mount> mounts_;
   std::unique_ptr<EndlessRebalance> rebalance_;
+  std::function<void()> start_rebalance_;
   Id volume_;
   std::optional<size_t> connections_cut_;  // empty: nobody has tried
   bool is_checked_ = false;

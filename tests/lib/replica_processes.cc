@@ -61,8 +61,16 @@ void ReplicaProcesses::launch(size_t index, bool is_first) {
   });
   if (wait_until(kReplicaWaitMs, [&] { return !is_running(index) || !status(index).empty(); }) && is_running(index))
     return;
+  if (may_refuse_) return;
   std::fprintf(stderr, "the replica %s does not start:\n%s", entry.path.c_str(), read_text(log).c_str());
   std::abort();
+}
+
+bool ReplicaProcesses::try_start(size_t index) {
+  may_refuse_ = true;
+  start(index);
+  may_refuse_ = false;
+  return is_running(index);
 }
 
 void ReplicaProcesses::stop(size_t index) {
@@ -78,7 +86,8 @@ bool ReplicaProcesses::is_running(size_t index) {
   if (!processes_.at(index) || process(index).pid() < 0) return false;
   if (process(index).is_running()) return true;
   // The others would hide a crash.
-  EXPECT_EQ(process(index).how_it_ended(), "by signal 9") << read_text(entries()[index].path + ".log");
+  EXPECT_EQ(process(index).how_it_ended(), may_refuse_ ? "with status 1" : "by signal 9")
+      << read_text(entries()[index].path + ".log");
   return false;
 }
 

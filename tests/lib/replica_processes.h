@@ -29,6 +29,8 @@ class ReplicaProcesses final : public ReplicaSet {
   nlohmann::json brick_status(size_t index) override;
 
   Process& process(size_t index) { return *processes_.at(index); }
+  // As start(). False: it has refused, with exit status 1.
+  bool try_start(size_t index);
   void freeze(size_t index);
   void thaw(size_t index);
   // Sends a kReplicaCommand. Returns the answer, which has the key "error" if there is none.
@@ -39,6 +41,7 @@ class ReplicaProcesses final : public ReplicaSet {
   bool is_frozen(size_t index);
 
   Spawner& spawner_;
+  bool may_refuse_ = false;
   const Options options_;
   std::array<std::unique_ptr<Process>, kReplicasMax> processes_;
 };

@@ -152,6 +152,10 @@ bool ReplicaSet::await_settled() {
   return poll_replicas([this] { return !settled_positions().empty(); });
 }
 
+bool ReplicaSet::await_swept() {
+  return poll_replicas([this] { return !settled_positions().empty() && status(last_primary_).value("swept", false); });
+}
+
 bool ReplicaSet::await_idle() {
   std::vector<nlohmann::json> before;
   int unchanged = 0;

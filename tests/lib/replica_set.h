@@ -65,6 +65,8 @@ class ReplicaSet {
   [[nodiscard]] bool await_settled();
   // The same, and until they rest at one position. Killed now, they have equal trees.
   [[nodiscard]] bool await_idle();
+  // Waits until it has settled, and no sweep and no repair is due.
+  [[nodiscard]] bool await_swept();
 
  protected:
   virtual void launch(size_t index, bool is_first) = 0;

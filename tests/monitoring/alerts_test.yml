@@ -30,6 +30,17 @@ tests:
         exp_samples:
           - {labels: '{alertname="VoldfsBrickSpaceLow",path="/a"}', value: 1}
 
+  - name: A brick that cannot read a file
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_unreadable_paths{path="/a"}', values: 0 2}
+      - {series: 'voldfs_cluster_brick_unreadable_paths{path="/b"}', values: 0 0}
+    promql_expr_test:
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickDamaged",path="/a"}', value: 1}
+
   - name: Few inodes, and a file system without a fixed number
     interval: 1m
     input_series:

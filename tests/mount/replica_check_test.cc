@@ -99,8 +99,10 @@ TEST_F(ArbiterCheck, OutdatedReplica_IsNeitherTrustedNorExported) {
   EXPECT_THAT(said, testing::HasSubstr("note witness"));
   EXPECT_EQ(run("voldcheck --export=out $r1 $r2 $r0 brick2 >&2; cat out/* | uniq -c | xargs").out, "20 new\n");
   run("voldcheck --export=none $r2", 2);
-  const Output refused =
-      run("trap 'rm $r0/.voldfs/tmp/x' EXIT; touch $r0/.voldfs/tmp/x; voldcheck --repair $r0 brick2", 2);
+  run("touch -r $r0/.voldfs/tmp before");  // or the next sweep would find the copies different
+  const Output refused = run(
+      "trap 'rm $r0/.voldfs/tmp/x; touch -r before $r0/.voldfs/tmp' EXIT; touch $r0/.voldfs/tmp/x; voldcheck --repair $r0 brick2",
+      2);
   EXPECT_THAT(refused.err, testing::HasSubstr("Name a majority"));
 }
 

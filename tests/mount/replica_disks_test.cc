@@ -27,8 +27,12 @@ class ReplicaDisksFaultSlow : public testing::Test {
     }
     return false;
   }
+  bool has_reserve() { return site_.volume().file_system() != "btrfs"; }
   void make_directories(const std::string& prefix) {
-    for (int i = 0; i < 40; ++i) ASSERT_EQ(fails(::mkdir((mount_ / (prefix + std::to_string(i))).c_str(), 0755)), 0);
+    for (int i = 0; i < 40; ++i) {
+      const int error = fails(::mkdir((mount_ / (prefix + std::to_string(i))).c_str(), 0755));
+      ASSERT_TRUE(error == 0 || (error == ENOSPC && !has_reserve())) << error;
+    }
   }
 
   ReplicatedSite site_{Replicas::kThree, 128};
@@ -66,7 +70,10 @@ TEST_F(ReplicaDisksFaultSlow, AllAreFull_TheSetServesHealsAndLetsFilesBeRemoved)
   for (size_t i = 0; i < set().size(); ++i) site_.fill_disk(i);
   EXPECT_EQ(write_file(mount_ / "more", kLarge), ENOSPC);
   ASSERT_NO_FATAL_FAILURE(make_directories("streamed"));
-  ASSERT_EQ(set().status(set().primary())["view"], view);
+  if (has_reserve()) {
+    ASSERT_EQ(set().status(set().primary())["view"], view);
+  }
+  ASSERT_TRUE(set().await_settled());
 
   site_.inflict(Outage::kKill, set().primary());
   ASSERT_NO_FATAL_FAILURE(make_directories("missed"));
@@ -80,6 +87,7 @@ TEST_F(ReplicaDisksFaultSlow, AllAreFull_TheSetServesHealsAndLetsFilesBeRemoved)
   for (size_t i = 0; i < set().size(); ++i) site_.inflict(Outage::kPowerCut, i);
   site_.restore();
   EXPECT_EQ(fails(::unlink((site_.volume().mount() / "more").c_str())), 0);
+  for (size_t i = 0; i < set().size() && !has_reserve(); ++i) site_.free_disk(i);  // or a heal may have to wait
 }
 
 }  // namespace

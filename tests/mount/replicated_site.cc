@@ -35,7 +35,8 @@ void ReplicatedSite::inflict(Outage outage, size_t victim) {
     case Outage::kDiskError: return shut_down_disk(victim);
     case Outage::kDiskLost:
       set().kill(victim);
-      return run_at_disk(victim, "umount $d; mkfs.ext4 -q -F -b 4096 -m 0 $d.img; mount -o loop $d.img $d");
+      run_at_disk(victim, "umount $d");
+      return volume_.mount_disk(set().path(victim), true);
     case Outage::kPowerCut:
       // In this order the process sees no error, and the others see no closed connection.
       set().freeze(victim);
@@ -59,17 +60,19 @@ void ReplicatedSite::drop_packets(Outage outage, size_t victim) {
 }
 
 void ReplicatedSite::shut_down_disk(size_t replica) {
+  dead_disks_.insert(replica);
+  if (volume_.file_system() == "btrfs") return run_at_disk(replica, "cp --sparse=always $d.img $d.cut");
   constexpr unsigned long kShutdown = _IOR('X', 125, uint32_t);  // EXT4_IOC_SHUTDOWN
   uint32_t no_log_flush = 2;
   const unique_fd root(::open(set().path(replica).c_str(), O_RDONLY | O_CLOEXEC));
   EXPECT_EQ(fails(::ioctl(root.get(), kShutdown, &no_log_flush)), 0);
-  dead_disks_.insert(replica);
 }
 
 void ReplicatedSite::remount_disks() {
   for (const size_t replica : std::exchange(dead_disks_, {})) {
     set().kill(replica);
-    run_at_disk(replica, "umount $d; mount -o loop $d.img $d");
+    run_at_disk(replica, "umount $d; test ! -e $d.cut || mv $d.cut $d.img");
+    volume_.mount_disk(set().path(replica));
   }
 }
 
@@ -80,9 +83,16 @@ void ReplicatedSite::restore() {
   volume_.start_brick(0);
 }
 
+// The file system gives back what it had set aside for writes under way, so one attempt may leave room. btrfs takes all
+// of a request or nothing.
 void ReplicatedSite::fill_disk(size_t replica) {
-  run_at_disk(replica,
-              "sync -f $d; fallocate -l 100G $d/.voldfs/replica/filler || true; test $(stat -f -c %a $d) -lt 16");
+  run_at_disk(replica, R"(f=$d/.voldfs/replica/filler; touch $f
+      for attempt in $(seq 50); do
+        sync -f $d
+        for size in 64M 4M 256K 16K; do while fallocate -o $(stat -c %s $f) -l $size $f; do :; done; done
+        test $(stat -f -c %a $d) -ge 16 || exit 0
+      done
+      exit 1)");
 }
 
 void ReplicatedSite::free_disk(size_t replica) { run_at_disk(replica, "rm $d/.voldfs/replica/filler; sync -f $d"); }

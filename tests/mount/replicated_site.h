@@ -26,7 +26,7 @@ enum class Outage : uint8_t {
   kDiskLost,   // it returns with an empty one
 };
 
-// One replica set without any voldmgmt. Each replica has a host and an ext4 of its own, and one more host is for
+// One replica set without any voldmgmt. Each replica has a host and a disk of its own, and one more host is for
 // mounts. Failures are gtest's, and a failed test prints the logs. One thread.
 class ReplicatedSite {
  public:

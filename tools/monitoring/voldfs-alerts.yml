@@ -61,6 +61,13 @@ groups:
           summary: The disk of brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is faulty.
           description: It is read-only or has failed. Read the kernel's log, and repair or replace the file system.
 
+      - alert: VoldfsBrickDamaged
+        expr: max by (job, volume, host, path) (voldfs_cluster_brick_unreadable_paths) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} cannot read some files.
+          description: voldctl doctor and the brick's log name them. Stop the brick, and repair its file system.
+
       - alert: VoldfsBrickSpaceLow
         expr: |
           max by (job, volume, host, path) (voldfs_cluster_brick_free_bytes / voldfs_cluster_brick_size_bytes) < 0.1

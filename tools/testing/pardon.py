@@ -15,7 +15,7 @@ FAILURE = re.compile(r": Failure\n")
 # An assertion on the result of one of the tests' own waits, or on in_time().
 MISSED_DEADLINE = re.compile(
     r": Failure\nValue of: (test::|[\w:.>()-]+[.>])?"
-    r"(eventually|wait_until|in_time|await_settled|await_idle|await_progress|await_lead|settles)\(.*\)\n"
+    r"(eventually|wait_until|in_time|await_settled|await_idle|await_swept|await_progress|await_lead|settles)\(.*\)\n"
     r"  Actual: false.*\nExpected: true\n")
 ORDERLY_END = re.compile(r"^ 1 FAILED TEST\n\s*\Z", re.MULTILINE)
 # A sanitizer, the sandbox of the managed tests, or ctest when it has cut the output.

@@ -6,13 +6,19 @@
 
 #include <algorithm>
 
+#include "brick/base/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/replica/heal/inode_path.h"
 
 namespace voldfs::replica {
 
-DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, Staging& staging)
-    : tree_(tree), recorder_(recorder), staging_(staging), names_(tree, recorder), seed_(IdHash{}(Id::random())) {}
+DirectoryPatcher::DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging)
+    : tree_(tree),
+      recorder_(recorder),
+      salvage_(salvage),
+      staging_(staging),
+      names_(tree, recorder),
+      seed_(IdHash{}(Id::random())) {}
 
 Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchStep& step) {
   if (step.kind == PatchStep::Kind::kListingBegin) {
@@ -24,12 +30,13 @@ Result<void> DirectoryPatcher::apply(const InodeKey& key, int dir, const PatchSt
     return std::exchange(listed_dir_, {}) == key ? remove_unlisted(key, dir, step.part) : fail(EBADMSG);
   }
   if (listed_dir_ == key) listed_.push_back(fingerprint(step.name));
+  if (step.kind == PatchStep::Kind::kDoubtfulEntry) return set_doubtful_entry(key, dir, step.name.c_str(), step.inode);
   return set_entry(key, dir, step.name.c_str(), step.inode);
 }
 
 Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted) {
   const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
-  if (!present) return fail(present.error());
+  if (!present) return leave_to_fsck(present.error(), key, name, wanted.key);
   if (*present == wanted) return {};
   if (auto logged = recorder_.will_change({Item::Kind::kEntry, key, name}); !logged) return logged;
   if (present->type != 0) {
@@ -40,8 +47,33 @@ Result<void> DirectoryPatcher::set_entry(const InodeKey& key, int dir, const cha
   return wanted.type == 0 ? Result<void>() : place(key, dir, name, wanted);
 }
 
+// What is here may be the sound copy, and stays. A free name gets a withheld inode, so that it gives EIO and not
+// ENOENT.
+Result<void> DirectoryPatcher::set_doubtful_entry(const InodeKey& key, int dir, const char* name,
+                                                  const InodeIdentity& wanted) {
+  const auto present = identify_entry(tree_, dir, name, MissingKey::kLeave);
+  if (!present) return leave_to_fsck(present.error(), key, name, {});
+  const std::string path = path_below(path_of(tree_, key), name);
+  if (!present->key.is_none()) {
+    const bool may_be_replaced = *present != wanted && salvage_.is_explained(key, name);
+    return salvage_.skip(present->key, may_be_replaced ? std::optional(path) : std::nullopt);
+  }
+  const auto skipped = salvage_.skip(wanted.key, open_linked(tree_, wanted.key) ? std::nullopt : std::optional(path));
+  return skipped ? set_entry(key, dir, name, wanted) : skipped;
+}
+
+Result<void> DirectoryPatcher::leave_to_fsck(Error error, const InodeKey& key, const std::string& name,
+                                             const InodeKey& wanted) {
+  if (!is_damage(error, tree_.dot())) return fail(error);
+  const std::string path = path_of(tree_, key);
+  if (auto marked = salvage_.leave_to_fsck(key, path, Mark::kDamaged); !marked) return marked;
+  if (wanted.is_none() || open_linked(tree_, wanted)) return {};
+  return salvage_.leave_to_fsck(wanted, path_below(path, name), Mark::kWithheld);
+}
+
 Result<void> DirectoryPatcher::remove_unlisted(const InodeKey& key, int dir, ListingPart part) {
   std::ranges::sort(listed_);
+  if (const auto listable = check_listing(dir); !listable) return leave_to_fsck(listable.error(), key, "", {});
   return each_tree_name(dir, key, part, [&](const char* name) {
     return std::ranges::binary_search(listed_, fingerprint(name)) ? Result<void>() : set_entry(key, dir, name, {});
   });
@@ -53,7 +85,9 @@ Result<void> DirectoryPatcher::place(const InodeKey& key, int dir, const char* n
   if (!known || identity_of(wanted.key, known->state) != wanted) {
     // A file's data is needed once its size is known.
     const Item content{wanted.type == S_IFDIR ? Item::Kind::kEntry : Item::Kind::kAttributes, wanted.key};
-    return recorder_.will_need(content).and_then([&] { return names_.create(wanted, dir, name); });
+    const bool is_mapped =
+        wanted.type == S_IFREG && (key == store::kDotKey || tree_.key_at(tree_.dot(), "sessions") == key);
+    return recorder_.will_need(content).and_then([&] { return names_.create(wanted, dir, name, is_mapped); });
   }
   const int inode = known->fd.get();
   if (wanted.type != S_IFDIR) {

@@ -11,12 +11,15 @@ namespace voldfs::replica {
 // Applies steps about entries to the target's directories. The caller then restores their attributes. One thread.
 class DirectoryPatcher {
  public:
-  DirectoryPatcher(Tree& tree, HealRecorder& recorder, Staging& staging);
+  DirectoryPatcher(Tree& tree, HealRecorder& recorder, Salvage& salvage, Staging& staging);
 
   Result<void> apply(const InodeKey& key, int dir, const PatchStep& step);
 
  private:
   Result<void> set_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  Result<void> set_doubtful_entry(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
+  // Returns `error` unless it is damage. `wanted`: what the name should lead to, if anything.
+  Result<void> leave_to_fsck(Error error, const InodeKey& key, const std::string& name, const InodeKey& wanted);
   Result<void> remove_unlisted(const InodeKey& key, int dir, ListingPart part);
   Result<void> place(const InodeKey& key, int dir, const char* name, const InodeIdentity& wanted);
   Result<void> move_directory(const InodeKey& key, int inode, int dir, const char* name);
@@ -31,6 +34,7 @@ class DirectoryPatcher {
 
   Tree& tree_;
   HealRecorder& recorder_;
+  Salvage& salvage_;
   Staging& staging_;
   NameChanger names_;
   const uint64_t seed_;

@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "brick/replica/log/limits.h"
 #include "brick/replica/log/range_set.h"
 #include "brick/replica/log/region.h"
 
@@ -18,9 +19,13 @@ class Explanations {
  public:
   explicit Explanations(size_t size_max) : size_max_(size_max) {}
 
-  // A record of attributes explains no loss, nor does a range of keys, which a crash has left.
+  // A record of attributes explains no loss, nor does what a crash has left: a range of keys, or whole dirty regions of
+  // data.
   static bool is_exact(const Region& region) {
-    return region.kind == Region::Kind::kEntry || (region.kind == Region::Kind::kData && region.begin < region.end);
+    const bool may_be_dirty_region =
+        region.begin % kDirtyDataBytes == 0 && (region.end % kDirtyDataBytes == 0 || region.end == Item::kToEnd);
+    return region.kind == Region::Kind::kEntry ||
+           (region.kind == Region::Kind::kData && region.begin < region.end && !may_be_dirty_region);
   }
 
   void add(const Region& region) {

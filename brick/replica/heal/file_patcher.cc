@@ -9,6 +9,7 @@
 
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
+#include "brick/replica/tree/system_call.h"
 
 namespace voldfs::replica {
 
@@ -17,7 +18,18 @@ Result<void> FilePatcher::resize(uint64_t size) {
   if (size == present) return {};
   if (auto kept = salvage_.before_clearing(key_, file_, size, present); !kept) return kept;
   if (auto prepared = prepare_change(std::min(size, present), std::max(size, present)); !prepared) return prepared;
-  return ::ftruncate(writable_.get(), static_cast<off_t>(size)) == 0 ? Result<void>() : fail_errno();
+  const auto truncate = [this](uint64_t to) {
+    return call_result(::ftruncate(writable_.get(), static_cast<off_t>(to)));
+  };
+  if (auto resized = truncate(size); resized || resized.error().code != EIO) return resized;
+  // The kernel first reads the last page, and cannot. So that page goes, and is asked for.
+  const uint64_t end = std::min(size, present), begin = end / kHealPageBytes * kHealPageBytes;
+  return salvage_.before_clearing(key_, file_, begin, end)
+      .and_then([&] {
+        return recorder_.will_need({Item::Kind::kData, key_, {}, begin, Item::kToEnd});
+      })
+      .and_then([&] { return truncate(begin); })
+      .and_then([&] { return truncate(size); });
 }
 
 Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data) {
@@ -28,7 +40,13 @@ Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data
   }
   if (auto kept = salvage_.before_write(key_, file_, offset, data, buffer_); !kept) return kept;
   if (auto prepared = prepare_change(offset, end); !prepared) return prepared;
-  return pwrite_fully(writable_.get(), data, offset).map([&] { tree_.note_written(key_, data.size()); });
+  auto written = pwrite_fully(writable_.get(), data, offset);
+  // To write the last part of a file, the kernel first reads its page, which may be the damaged one.
+  if (!written && written.error().code == EIO && read_stat(writable_.get()).value_or(InodeStat{}).size == end)
+    written = ::ftruncate(writable_.get(), static_cast<off_t>(offset)) == 0
+                  ? pwrite_fully(writable_.get(), data, offset)
+                  : fail_errno();
+  return written.map([&] { tree_.note_written(key_, data.size()); });
 }
 
 Result<void> FilePatcher::clear(const Extent& wanted) {

@@ -29,7 +29,13 @@ enum class HealMessage : uint16_t {
   kRetry = 74,
   kFinish = 75,
   kProbes = 76,
-  kSeekLost = 77,  // with kLinkDisputes
+  // With kLinkDisputes.
+  kSeekLost = 77,
+  kSurvey = 78,
+  kWeigh = 79,
+  kConfirm = 80,
+  kMark = 81,
+  kSwept = 82,
 };
 
 // Carries requests and replies over a link. Each request gets its reply before the next is sent, so neither end sends

@@ -26,8 +26,8 @@ class HealHost {
   virtual void slow_writers(uint32_t level) = 0;
   // While frozen: waits until the replicas under verification have applied all updates. False: one has not.
   virtual bool await_applied() = 0;
-  // The primary has lost these inodes. True: it hands over to a replica that is in sync, and is healed.
-  virtual bool give_way(std::span<const InodeKey> lost) = 0;
+  // The primary cannot read this, or has lost it. True: it hands over to a replica that can.
+  virtual bool give_way(const Item& damaged) = 0;
 };
 
 }  // namespace voldfs::replica

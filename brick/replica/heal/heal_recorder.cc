@@ -24,7 +24,10 @@ Result<void> HealRecorder::will_change(const Item& item) {
     if (auto covered = journal_.cover(journal_.widen(std::exchange(expected_, {}))); !covered) return covered;
   }
   journal_.changes().append(Region::of(item));
-  return {};
+  if (std::exchange(last_copied_, item.inode) == item.inode) return {};
+  const uint64_t before = digests_.get(item.inode).origin;
+  return digests_.put(item.inode,
+                      {.origin = before == 0 || before == origin_ ? origin_ : DigestTable::kSeveralOrigins});
 }
 
 Result<void> HealRecorder::will_need(const Item& item) {

@@ -6,17 +6,20 @@
 #include "brick/replica/heal/patch.h"
 #include "brick/replica/heal/work_list.h"
 #include "brick/replica/log/journal.h"
+#include "brick/replica/tree/digest_table.h"
 
 namespace voldfs::replica {
 
 // Logs the target's changes like those of updates, so that an interrupted heal hides no difference. One thread.
 class HealRecorder {
  public:
-  HealRecorder(Journal& journal, size_t work_max) : journal_(journal), needed_(work_max) {}
+  // `source`: the primary's voter id.
+  HealRecorder(Journal& journal, DigestTable& digests, const Id& source, size_t work_max)
+      : journal_(journal), digests_(digests), origin_(DigestTable::origin_of(source)), needed_(work_max) {}
 
   // If a change for this batch needs a sync of the dirty-region log, that sync covers the whole batch.
   void expect(const PatchBatch& batch);
-  // Call before the item changes.
+  // Call before the item changes. Its inode then counts as a copy of the source's.
   Result<void> will_change(const Item& item);
   // Call before a change that leaves the item unlike the primary's. It is added to needed().
   Result<void> will_need(const Item& item);
@@ -28,6 +31,9 @@ class HealRecorder {
 
  private:
   Journal& journal_;
+  DigestTable& digests_;
+  const uint64_t origin_;
+  InodeKey last_copied_;
   std::vector<Item> expected_;
   WorkList needed_;
 };

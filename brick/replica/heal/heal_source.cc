@@ -21,7 +21,7 @@ namespace {
 // what the target asks for in consequence. A round during which the primary is frozen leaves the trees equal.
 class HealRounds {
  public:
-  HealRounds(Tree& tree, Journal& journal, Link& link, HealHost& host, HealProgress& progress,
+  HealRounds(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host, HealProgress& progress,
              const HealOptions& options)
       : tree_(tree),
         journal_(journal),
@@ -31,8 +31,9 @@ class HealRounds {
         has_disputes_((link.features() & kLinkDisputes) != 0),
         channel_(link, options.silence_ms),
         work_(options.work_max),
-        pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add(region); }),
-        maker_(tree, journal, pipeline_, progress, options.listing_bytes, link.features()) {}
+        pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); }),
+        damage_(tree, quarantine, host, channel_, pipeline_, has_disputes_),
+        maker_(tree, journal, pipeline_, damage_, progress, options.listing_bytes, link.features()) {}
 
   Explained<void> run() {
     auto healed = begin();
@@ -78,7 +79,7 @@ class HealRounds {
     }
     auto before = std::tuple(work_, cursor_, sweep_start_);
     const uint64_t end_block = journal_.changes().seal();
-    ReadCheck check(tree_, journal_, channel_, progress_);
+    ReadCheck check(tree_, journal_, damage_, channel_, progress_);
     do {
       if (auto read = load_slice(end_block).and_then([&] { return check.read_all(work_); }); !read) return read;
     } while (cursor_.block < end_block);
@@ -92,6 +93,8 @@ class HealRounds {
     if (has_disputes_) explanations_left_ = kExplanationsSentMax;
     uint64_t previous_cost = UINT64_MAX;
     for (int freezes = 0; freezes < kFreezesMax;) {
+      if (auto done = std::exchange(is_name_search_due_, false) ? compare_directories() : Result<void>(); !done)
+        return done;
       const int64_t start_ms = boottime_ms();
       const uint64_t cost_before = pipeline_.cost();
       if (auto done = run_round(host_.settled_position()); !done) return done;
@@ -117,15 +120,15 @@ class HealRounds {
     const std::optional<Position> position = freeze.position();
     if (!position) return channel_.abort("The heal was cancelled.");
     done = add_mapped_files().and_then([&] { return run_round(std::nullopt); });
+    if (done && freeze.holds()) done = damage_.skip_lost();
     if (!done) return fail(done.error());
     if (!freeze.holds()) {
       slow_writers_further();
       return false;
     }
-    if (nameless_ > 0 && !has_searched_names_) {
+    if (nameless_ > 0 && !std::exchange(has_searched_names_, true)) {
       spdlog::warn("heal_compares_all_directories inodes_without_name={}", nameless_);
-      has_searched_names_ = true;
-      add({Region::Kind::kMetadata, store::kRootKey, kEndOfKeys});
+      is_name_search_due_ = true;
       return false;
     }
     const auto finished = pipeline_.ask(HealMessage::kFinish, VarintWriter().position(*position));
@@ -154,32 +157,15 @@ class HealRounds {
       }
     }
     sweep_start_ = kEndOfKeys;
-    return retry_postponed().and_then([&] { return seek_lost(); });
+    const auto is_whole = retry_postponed().and_then([&] { return damage_.seek_lost(); });
+    if (!is_whole) return fail(is_whole.error());
+    return *is_whole ? Result<void>() : compare_directories();
   }
 
-  // A round has removed the names of all inodes whose removal a crash has cut. If the target still has a name for one
-  // that is lost here, this copy is damaged. Without a better one in sync, the target's copy goes into its quarantine.
-  Result<void> seek_lost() {
-    const std::set<InodeKey> lost = maker_.take_lost();
-    std::vector<InodeKey> named;
-    for (auto next = lost.begin(); next != lost.end();) {
-      VarintWriter request;
-      request.number(0);
-      for (size_t count = 0; count < kReportEntriesMax && next != lost.end(); ++count) request.key(*next++);
-      if (const auto asked = pipeline_.ask(HealMessage::kSeekLost, request); !asked) return fail(asked.error());
-      for (const InodeKey& key : pipeline_.take_nameless())
-        if (named.size() < kReportEntriesMax) named.push_back(key);
-    }
-    if (named.empty() && lost.size() < kLostInodesMax) return {};
-    if (!named.empty() && host_.give_way(named)) return channel_.abort("The primary has lost files, and hands over.");
-    VarintWriter request;
-    request.number(1);
-    for (const InodeKey& key : named) request.key(key);
-    add({Region::Kind::kMetadata, store::kRootKey, kEndOfKeys});
-    return pipeline_.ask(HealMessage::kSeekLost, request)
-        .and_then([&](bool) { return work_off(kEndOfKeys, INT64_MAX); })
-        .and_then([&](bool) { return retry_postponed(); })
-        .map([&] { maker_.take_lost(); });  // that sweep has left no name of them
+  Result<void> compare_directories() {
+    return maker_.describe_all_directories()
+        .and_then([&] { return work_off(kEndOfKeys, INT64_MAX); })
+        .and_then([&](bool) { return retry_postponed(); });
   }
 
   // The target postpones what does not fit on its disk, because the rest of the round may make room.
@@ -213,6 +199,7 @@ class HealRounds {
   Result<void> add_own(std::span<const Region> regions) {
     for (const Region& region : regions) {
       add(region);
+      damage_.note_changed(region);
       if (explanations_left_ == 0 || !Explanations::is_exact(region)) continue;
       --explanations_left_;
       if (auto sent = pipeline_.add_explanation(region); !sent) return sent;
@@ -271,6 +258,13 @@ class HealRounds {
     return saved.map([](bool) {});
   }
 
+  // After its log, the target reports only what it has left incomplete.
+  void add_wanted(const Region& region) {
+    if (has_target_log_) damage_.note_diverged(region);
+    else damage_.note_changed(region);
+    add(region);
+  }
+
   void add(Region region) {
     if (region.limit == kEndOfKeys) {
       if (region.kind == Region::Kind::kWhole) sweep_start_ = std::min(sweep_start_, region.inode);
@@ -295,6 +289,7 @@ class HealRounds {
   void sweep_from(const InodeKey& first) {
     progress_.is_full = true;
     add(Region::all_from(first));
+    damage_.note_changed(Region::all_from(first));
   }
 
   void slow_writers_further() {
@@ -310,13 +305,14 @@ class HealRounds {
   HealChannel channel_;
   WorkList work_;
   PatchPipeline pipeline_;
+  SourceDamage damage_;
   PatchMaker maker_;
 
   ChangeLog::Cursor cursor_;           // in our log
-  bool has_target_log_ = false;        // there is more to read of it
+  bool has_target_log_ = true;         // there is more to read of it
   InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
   uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
-  bool has_searched_names_ = false;
+  bool has_searched_names_ = false, is_name_search_due_ = false;
   uint64_t explanations_left_ = 0;  // to be sent; none while the target must stay as it is
   uint32_t slow_level_ = 0;
   int64_t checkpointed_ms_ = boottime_ms();
@@ -324,9 +320,9 @@ class HealRounds {
 
 }  // namespace
 
-Explained<void> heal(Tree& tree, Journal& journal, Link& link, HealHost& host, HealProgress& progress,
-                     const HealOptions& options) {
-  return HealRounds(tree, journal, link, host, progress, options).run();
+Explained<void> heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host,
+                     HealProgress& progress, const HealOptions& options) {
+  return HealRounds(tree, journal, quarantine, link, host, progress, options).run();
 }
 
 }  // namespace voldfs::replica

@@ -6,6 +6,7 @@
 #include "brick/base/result.h"
 #include "brick/replica/heal/heal_host.h"
 #include "brick/replica/heal/heal_options.h"
+#include "brick/replica/heal/quarantine.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/net/link.h"
 
@@ -23,7 +24,7 @@ struct HealProgress {
 
 // At the primary: makes the tree of the replica that runs be_healed() equal to ours, while ours changes. On success it
 // has called host.follow(). It always leaves the host thawed and the writers at full speed. Link::shut_down() cancels.
-Explained<void> heal(Tree& tree, Journal& journal, Link& link, HealHost& host, HealProgress& progress,
-                     const HealOptions& options = {});
+Explained<void> heal(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, HealHost& host,
+                     HealProgress& progress, const HealOptions& options = {});
 
 }  // namespace voldfs::replica

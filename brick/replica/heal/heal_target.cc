@@ -18,14 +18,17 @@ namespace {
 class HealTarget {
  public:
   HealTarget(Tree& tree, Journal& journal, Quarantine& quarantine, Link& link, const HealOptions& options)
-      : journal_(journal), channel_(link, options.silence_ms), applier_(tree, journal, quarantine, options.work_max) {}
+      : journal_(journal),
+        quarantine_(quarantine),
+        channel_(link, options.silence_ms),
+        applier_(tree, journal, quarantine, link.peer(), options.work_max) {}
 
   Explained<void> run() {
     while (!has_finished_) {
       const auto served = channel_.receive().and_then([&](const auto& request) { return serve(request); });
       if (served) continue;
-      if (applier_.is_out_of_room() && store::is_full(served.error())) {
-        channel_.abort("The quarantine has no room for the disputed copy of " + applier_.failed_path() +
+      if (const auto& path = applier_.left_without_room(); path && store::is_full(served.error())) {
+        channel_.abort("The quarantine has no room for the disputed copy of " + *path +
                        ". Free room on the disk, or discard entries with voldctl volume quarantine.");
       }
       if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
@@ -53,7 +56,8 @@ class HealTarget {
   Result<HealReport> answer(const HealChannel::Received& request) {
     VarintReader reader(request.payload);
     switch (request.type) {
-      case HealMessage::kBegin: return begin(reader);
+      case HealMessage::kBegin:
+        return begin(reader).map([&](HealReport report) { return with_marked(std::move(report)); });
       case HealMessage::kReadLog: return read_log();
       case HealMessage::kPatches: {
         const auto batch = PatchBatch::decode(request.payload);
@@ -87,6 +91,15 @@ class HealTarget {
     return read_log();
   }
 
+  // Every heal repairs the marked inodes, and so may close their disputes.
+  HealReport with_marked(HealReport report) const {
+    for (const QuarantineEntry& entry : quarantine_.open_disputes()) {
+      if (entry.mark != Mark::kTied && !entry.needs_fsck && !entry.inode.is_none())
+        report.regions.push_back({Region::Kind::kWhole, entry.inode, key_after(entry.inode)});
+    }
+    return report;
+  }
+
   HealReport read_log() {
     HealReport report;
     while (cursor_.block < end_block_ && report.regions.size() < kReportEntriesMax) {
@@ -117,10 +130,9 @@ class HealTarget {
   }
 
   Result<HealReport> seek_lost(VarintReader& reader) {
-    const bool is_final = reader.number(1) == 1;
     std::vector<InodeKey> keys;
     while (reader.has_more() && keys.size() < kReportEntriesMax) keys.push_back(reader.key());
-    return reader.is_complete() ? applier_.seek_lost(keys, is_final) : channel_.reject_message();
+    return reader.is_complete() ? applier_.seek_lost(keys) : channel_.reject_message();
   }
 
   Result<HealReport> finish(VarintReader& reader) {
@@ -133,6 +145,7 @@ class HealTarget {
   }
 
   Journal& journal_;
+  const Quarantine& quarantine_;
   HealChannel channel_;
   PatchApplier applier_;
   bool has_begun_ = false, is_changing_ = false, has_finished_ = false;

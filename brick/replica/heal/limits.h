@@ -49,14 +49,6 @@ inline constexpr size_t kExpiredAtOnceMax = 256;
 inline constexpr uint64_t kKeptWholeBytesMax = uint64_t{4} << 20;  // of a larger file only the replaced ranges are kept
 inline constexpr uint64_t kExplanationsSentMax = uint64_t{1} << 20;  // records in one heal; the rest explains nothing
 
-// Verification.
-inline constexpr size_t kProbesMax = 512;  // in one request
-inline constexpr uint64_t kProbeBytes = uint64_t{4} << 20;
-inline constexpr uint64_t kProbeBatchBytes = uint64_t{16} << 20;
-inline constexpr int64_t kRecheckFreezeMs = 3'000;
-inline constexpr int kRecheckTriesMax = 3;
-inline constexpr size_t kDifferencesMax = 1000;
-
 // Entries that are read to find the paths of inodes. Then an inode is named by its number.
 inline constexpr uint64_t kPathSearchEntriesMax = 1'000'000;
 

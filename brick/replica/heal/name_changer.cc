@@ -6,12 +6,17 @@
 
 #include <cstdio>
 
+#include "brick/store/disk/write_room.h"
+
 namespace voldfs::replica {
 
-Result<void> NameChanger::create(const InodeIdentity& identity, int dir, const char* name) {
+Result<void> NameChanger::create(const InodeIdentity& identity, int dir, const char* name, bool is_mapped) {
   return force({dir}, [&] {
     return make_inode(dir, name, {.mode = identity.type | S_IRWXU, .rdev = identity.rdev}, identity.target)
-        .and_then([&](const unique_fd& inode) { return tree_.enroll(inode.get(), identity.key); });
+        .and_then([&](const unique_fd& inode) {
+          if (is_mapped) store::disable_copy_on_write(inode.get());
+          return tree_.enroll(inode.get(), identity.key);
+        });
   });
 }
 

@@ -14,8 +14,8 @@ class NameChanger {
  public:
   NameChanger(Tree& tree, HealRecorder& recorder) : tree_(tree), recorder_(recorder) {}
 
-  // Makes an empty inode that only root can use.
-  Result<void> create(const InodeIdentity& identity, int dir, const char* name);
+  // Makes an empty inode that only root can use. `is_mapped`: a primary may map it.
+  Result<void> create(const InodeIdentity& identity, int dir, const char* name, bool is_mapped);
   Result<void> link(int inode, int dir, const char* name);
   Result<void> rename(int inode, int from_dir, const char* from, int to_dir, const char* to);
   Result<void> unlink(int inode, int dir, const char* name, int flags);

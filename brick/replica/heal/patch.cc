@@ -17,9 +17,12 @@ PatchStep read_patch_step(VarintReader& reader) {
       step.data = reader.blob();
       break;
     case kGone:
+    case kSkipped:
+    case kSkippedChanged:
     case kLost: step.inode.key = reader.key(); break;
     case kExplained: step.region = reader.region(); break;
     case kEntry:
+    case kDoubtfulEntry:
       step.name = reader.entry_name();
       step.inode = {reader.key(), static_cast<uint32_t>(reader.number(S_IFMT)), reader.number(), reader.text()};
       if (step.inode.key.is_none() != (step.inode.type == 0)) reader.reject();
@@ -49,7 +52,7 @@ PatchStep read_patch_step(VarintReader& reader) {
 bool fits_patch(const PatchStep& step, const Patch& patch) {
   const InodeStat& stat = patch.state.stat;
   if (step.is_about_bytes()) return S_ISREG(stat.mode) && step.end <= stat.size;
-  return S_ISDIR(stat.mode) && (step.kind != PatchStep::Kind::kEntry || !Tree::is_local(patch.key, step.name));
+  return S_ISDIR(stat.mode) && (step.name.empty() || !Tree::is_local(patch.key, step.name));
 }
 
 }  // namespace
@@ -59,9 +62,14 @@ void PatchStep::encode(VarintWriter& writer) const {
   switch (kind) {
     case Kind::kInode: writer.key(inode.key).blob(data); break;
     case Kind::kGone:
+    case Kind::kSkipped:
+    case Kind::kSkippedChanged:
     case Kind::kLost: writer.key(inode.key); break;
     case Kind::kExplained: writer.region(region); break;
-    case Kind::kEntry: writer.text(name).key(inode.key).number(inode.type).number(inode.rdev).text(inode.target); break;
+    case Kind::kEntry:
+    case Kind::kDoubtfulEntry:
+      writer.text(name).key(inode.key).number(inode.type).number(inode.rdev).text(inode.target);
+      break;
     case Kind::kListingBegin:
     case Kind::kListingEnd: writer.number(part.number).number(part.count); break;
     case Kind::kData: writer.number(begin).blob(data); break;
@@ -80,6 +88,8 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
       batch.gone.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kLost) {
       batch.lost.push_back(step.inode.key);
+    } else if (step.kind == PatchStep::Kind::kSkipped || step.kind == PatchStep::Kind::kSkippedChanged) {
+      batch.skipped.emplace_back(step.inode.key, step.kind == PatchStep::Kind::kSkippedChanged);
     } else if (step.kind == PatchStep::Kind::kExplained) {
       batch.explained.push_back(std::move(step.region));
     } else if (step.kind == PatchStep::Kind::kInode) {

@@ -27,8 +27,11 @@ struct PatchStep {
     kPreallocated = 8,
     kCompare = 9,  // asks for the hashes of their blocks
     // With kLinkDisputes.
-    kExplained = 10,  // an update has changed `region`
-    kLost = 11,       // as kGone, but no update has removed it
+    kExplained = 10,       // an update has changed `region`
+    kLost = 11,            // as kGone, but no update has removed it; a crash may have
+    kSkipped = 12,         // the primary's copy of `inode.key` is damaged
+    kSkippedChanged = 13,  // the same, and the target's may be outdated
+    kDoubtfulEntry = 14,   // as kEntry, but the inode is damaged, and its key may be made up
   };
 
   Kind kind = Kind::kInode;
@@ -53,6 +56,7 @@ struct Patch {
 struct PatchBatch {
   std::vector<Region> explained;
   std::vector<InodeKey> gone, lost;
+  std::vector<std::pair<InodeKey, bool>> skipped;  // with whether it has changed
   std::vector<Patch> patches;
 
   // The steps borrow their data from `payload`. EBADMSG.

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 
+#include "brick/base/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -12,15 +13,15 @@
 
 namespace voldfs::replica {
 
-PatchApplier::PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, size_t work_max)
+PatchApplier::PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, const Id& source, size_t work_max)
     : tree_(tree),
       journal_(journal),
       quarantine_(quarantine),
       reserve_(tree.dot()),
-      recorder_(journal, work_max),
+      recorder_(journal, tree.digests(), source, work_max),
       salvage_(tree, quarantine, work_max),
       staging_(tree, recorder_, salvage_),
-      directories_(tree, recorder_, staging_),
+      directories_(tree, recorder_, salvage_, staging_),
       buffer_(kHealChunkBytes),
       postponed_(work_max) {}
 
@@ -41,6 +42,12 @@ Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
     if (const auto applied = apply(patch, report); !applied) {
       failed_.inode = patch.key;
       return fail(applied.error());
+    }
+  }
+  for (const auto& [key, has_changed] : batch.skipped) {
+    if (const auto skipped = skip(key, has_changed); !skipped) {
+      failed_.inode = key;
+      return fail(skipped.error());
     }
   }
   report.nameless = staging_.take_recent();
@@ -66,22 +73,29 @@ HealReport PatchApplier::retry() {
   return HealReport{.has_more = is_retrying_};
 }
 
-Result<HealReport> PatchApplier::seek_lost(std::span<const InodeKey> keys, bool is_final) {
+Result<HealReport> PatchApplier::seek_lost(std::span<const InodeKey> keys) {
   HealReport report;
-  std::vector<Item> items;
   for (const InodeKey& key : keys) {
     const auto inode = open_linked(tree_, key);
-    if (!inode && inode.error().code != ESTALE) return fail(inode.error());
-    if (inode && is_final) items.push_back({Item::Kind::kAttributes, key});
-    else if (inode) report.nameless.push_back(key);
+    if (inode || is_damage(inode.error(), tree_.dot())) report.nameless.push_back(key);
+    else if (inode.error().code != ESTALE) return fail(inode.error());
   }
-  if (is_final)
-    open_disputes(tree_, quarantine_, items, "The primary has lost this file, and no other copy is in sync.");
   return report;
+}
+
+Result<void> PatchApplier::skip(const InodeKey& key, bool has_changed) {
+  unknown_.erase(key);
+  if (auto spared = staging_.spare(key); !spared) return spared;
+  const bool is_outdated = has_changed && quarantine_.mark_of(key) != Mark::kWithheld && tree_.open_inode(key, O_PATH);
+  return salvage_.skip(key, is_outdated ? std::optional(path_of(tree_, key)) : std::nullopt);
 }
 
 Result<void> PatchApplier::finish() {
   if (recorder_.needed().size() > 0 || postponed_.size() > 0) return fail(EPROTO);
+  // No name has brought these. They may lie below a directory that cannot be read, and be outdated after its repair.
+  const bool needs_fsck = std::ranges::any_of(quarantine_.open_disputes(), &QuarantineEntry::needs_fsck);
+  for (const InodeKey& key : needs_fsck ? unknown_ : std::set<InodeKey>())
+    if (auto marked = salvage_.leave_to_fsck(key, path_of(tree_, key), Mark::kWithheld); !marked) return marked;
   return staging_.discard_all().and_then([&] { return salvage_.finish(); });
 }
 
@@ -94,10 +108,14 @@ std::string PatchApplier::failed_path() const {
 
 Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   const auto inode = open_linked(tree_, patch.key);
-  if (!inode && inode.error().code != ESTALE) return fail(inode.error());
+  if (!inode && inode.error().code != ESTALE) {
+    if (patch.key <= store::kDotKey || !is_damage(inode.error(), tree_.dot())) return fail(inode.error());
+    if (auto marked = salvage_.leave_to_fsck(patch.key, path_of(tree_, patch.key), Mark::kWithheld); !marked)
+      return marked;
+  }
   if (!inode || identity_of(patch.key, inode->state) != identity_of(patch.key, patch.state)) {
     // It is made when one of its names comes, and is then asked for.
-    if (unknown_.size() < kReportEntriesMax) unknown_.insert(patch.key);
+    if (unknown_.size() < kReportEntriesMax && !quarantine_.needs_fsck(patch.key)) unknown_.insert(patch.key);
     for (const PatchStep& step : patch.steps) {
       if (step.kind == PatchStep::Kind::kCompare) report.hashes.emplace_back();
     }
@@ -105,7 +123,8 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   }
   unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
-  if (journal_.has_failed_sync()) ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
+  if (journal_.has_failed_sync() || quarantine_.mark_of(patch.key) != Mark::kNone)
+    ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
   FilePatcher file(tree_, recorder_, salvage_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
@@ -124,7 +143,7 @@ void PatchApplier::strike_off(const Patch& patch, uint64_t present_size) {
   recorder_.needed().strike_off(patch.key, [&](InodeWork& needed) {
     for (const PatchStep& step : patch.steps) {
       if (step.is_about_bytes()) needed.bytes.remove(step.begin, step.end);
-      if (step.kind == PatchStep::Kind::kEntry) needed.names.erase(step.name);
+      if (!step.name.empty()) needed.names.erase(step.name);
       if (step.kind == PatchStep::Kind::kListingBegin && step.part.number == 0) needed.has_all_entries = false;
     }
     if (size == 0 || !needed.bytes.contains(size - 1)) needed.bytes.remove(size, Item::kToEnd);

@@ -14,7 +14,7 @@ namespace voldfs::replica {
 // Makes the target's tree as the primary describes it, and keeps track of what it has yet to hear. One thread.
 class PatchApplier {
  public:
-  PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, size_t work_max);
+  PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine, const Id& source, size_t work_max);
   Result<void> open() {
     return salvage_.open().and_then([&] { return staging_.open(); });
   }
@@ -23,18 +23,19 @@ class PatchApplier {
   Result<HealReport> apply(const PatchBatch& batch);
   Result<HealReport> collect();
   HealReport retry();
-  // Reports those that have a name here. With `is_final` their copies become disputed instead.
-  Result<HealReport> seek_lost(std::span<const InodeKey> keys, bool is_final);
+  // Reports those that have a name here.
+  Result<HealReport> seek_lost(std::span<const InodeKey> keys);
   Result<void> finish();
 
   // The first inode for which something was postponed; kEndOfKeys: none.
   InodeKey first_postponed() const { return postponed_.first_key(); }
   // After an error: the path at which it has happened.
   std::string failed_path() const;
-  bool is_out_of_room() const { return salvage_.is_out_of_room(); }
+  const std::optional<std::string>& left_without_room() const { return salvage_.left_without_room(); }
 
  private:
   Result<void> apply(const Patch& patch, HealReport& report);
+  Result<void> skip(const InodeKey& key, bool has_changed);
   void strike_off(const Patch& patch, uint64_t present_size);
   Result<void> patch_file(const Patch& patch, FilePatcher& file, HealReport& report);
   Result<void> patch_directory(const Patch& patch, int dir);

@@ -7,17 +7,19 @@
 
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/encoding.h"
 #include "brick/replica/log/block_io.h"
 
 namespace voldfs::replica {
 
-PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress,
-                       uint64_t listing_bytes, uint64_t link_features)
+PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage,
+                       HealProgress& progress, uint64_t listing_bytes, uint64_t link_features)
     : tree_(tree),
       journal_(journal),
       pipeline_(pipeline),
+      damage_(damage),
       progress_(progress),
       listing_bytes_(listing_bytes),
       link_features_(link_features),
@@ -25,6 +27,20 @@ PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, He
 
 Result<void> PatchMaker::describe(const InodeWork& work) {
   return blame(work.key, describe_inode(work)).and_then([&] { return follow_answers(); });
+}
+
+Result<void> PatchMaker::describe_all_directories() {
+  for (InodeKey next = store::kRootKey, limit = tree_.next_key(); next < limit;) {
+    const auto keys = tree_.keys_from(next, kSweepKeys);
+    if (!keys || keys->empty()) return keys.map([](const auto&) {});
+    for (const InodeKey& key : *keys) {
+      ++progress_.items_done;
+      if (tree_.open_inode(key, O_PATH, S_IFDIR) == fail(ESTALE)) continue;
+      if (auto described = describe({key, true}); !described) return described;
+    }
+    next = key_after(keys->back());
+  }
+  return {};
 }
 
 Result<void> PatchMaker::settle() {
@@ -40,27 +56,20 @@ Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
     const auto inode = open_linked(tree_, key);
     ++(inode ? count.alive : count.gone);
     if (inode) continue;
-    const auto is_lost = inode.error().code == ESTALE ? is_told_lost(key) : fail(inode.error());
-    const auto told = blame(key, is_lost.and_then([&](bool lost) { return pipeline_.add_gone(key, lost); }));
+    const auto told =
+        blame(key, inode.error().code == ESTALE ? damage_.dismiss_absent(key) : pass_unopened(key, inode.error()));
     if (!told) return fail(told.error());
   }
   return count;
 }
 
-Result<bool> PatchMaker::is_told_lost(const InodeKey& key) const {
-  return link_features_ & kLinkDisputes ? tree_.is_lost(key) : false;
-}
-
-// The target loses a removed inode together with its last name. It would keep a lost one, with outdated content.
-Result<void> PatchMaker::skip_absent(const InodeKey& key) {
-  return is_told_lost(key).map([&](bool is_lost) {
-    if (is_lost && lost_.size() < kLostInodesMax) lost_.insert(key);
-  });
+Result<void> PatchMaker::pass_unopened(const InodeKey& key, Error error) {
+  return error.code == ESTALE ? damage_.pass_absent(key) : damage_.skip({Item::Kind::kAttributes, key}, error);
 }
 
 Result<void> PatchMaker::describe_inode(const InodeWork& work) {
-  const auto inode = open_linked(tree_, work.key);
-  if (!inode) return inode.error().code == ESTALE ? skip_absent(work.key) : fail(inode.error());
+  const auto inode = damage_.is_withheld(work.key) ? fail(EIO) : open_linked(tree_, work.key);
+  if (!inode) return pass_unopened(work.key, inode.error());
   if (journal_.has_failed_sync())
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
@@ -81,6 +90,8 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
     if (auto sent = describe_entry(dir, fd, name.c_str()); !sent) return sent;
   }
   if (!work.has_all_entries) return {};
+  if (const auto listable = check_listing(fd); !listable)
+    return damage_.skip({Item::Kind::kEntry, dir->key}, listable.error());
   struct stat status {};
   if (::fstat(fd, &status) != 0) return fail_errno();
   const uint64_t parts = 1 + static_cast<uint64_t>(status.st_size) / listing_bytes_;
@@ -96,6 +107,7 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
 
 Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name) {
   auto inode = identify_entry(tree_, fd, name, MissingKey::kGive);
+  if (!inode && damage_.is_skippable(inode.error())) return describe_unreadable_entry(dir, name, inode.error());
   if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());
   // An inode whose index record could not be restored would pass for removed, and stay empty on the target.
@@ -107,7 +119,18 @@ Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* 
     const Item entry{Item::Kind::kEntry, dir->key};
     if (auto covered = journal_.cover({&entry, 1}); !covered) return covered;
   }
-  return pipeline_.add(dir, {.kind = PatchStep::Kind::kEntry, .name = name, .inode = std::move(*inode)});
+  const bool is_doubtful = damage_.is_withheld(inode->key) && (link_features_ & kLinkDisputes);
+  const auto kind = is_doubtful ? PatchStep::Kind::kDoubtfulEntry : PatchStep::Kind::kEntry;
+  return pipeline_.add(dir, {.kind = kind, .name = name, .inode = std::move(*inode)});
+}
+
+// Its key cannot be read either, so the target gets one that no inode has.
+Result<void> PatchMaker::describe_unreadable_entry(const Subject& dir, const char* name, Error error) {
+  return damage_.mark({Item::Kind::kEntry, dir->key, name}, error)
+      .and_then([&] { return tree_.take_key(); })
+      .and_then([&](const InodeKey& key) {
+        return pipeline_.add(dir, {.kind = PatchStep::Kind::kDoubtfulEntry, .name = name, .inode = {key, S_IFREG}});
+      });
 }
 
 Result<void> PatchMaker::describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work) {
@@ -116,7 +139,7 @@ Result<void> PatchMaker::describe_file(const Subject& file, const LinkedInode& i
     const uint64_t end = std::min(limit, inode.state.stat.size);
     for (uint64_t offset = begin; offset < end;) {
       auto extent = extents.at(offset, end);
-      if (!extent) return fail(extent.error());
+      if (!extent) return damage_.skip({Item::Kind::kData, file->key, {}, offset, offset + 1}, extent.error());
       if (extent->kind == Extent::Kind::kData) extent->end = std::min(extent->end, offset + kHealChunkBytes);
       if (auto sent = describe_extent(file, inode.fd.get(), *extent); !sent) return sent;
       if (auto followed = follow_answers(); !followed) return followed;
@@ -133,7 +156,9 @@ Result<void> PatchMaker::describe_extent(const Subject& file, int fd, const Exte
     return pipeline_.add(file, {extent.kind == Extent::Kind::kHole ? kHole : kPreallocated, begin, end});
   }
   if (end - begin <= kHealUnaskedBytes) {
-    return read(fd, begin, end).and_then([&](auto data) { return pipeline_.add(file, {kData, begin, end, data}); });
+    const auto data = read(fd, begin, end);
+    if (!data) return damage_.skip({Item::Kind::kData, file->key, {}, begin, end}, data.error());
+    return pipeline_.add(file, {kData, begin, end, *data});
   }
   // Our disk reads the range while the target's does.
   ::posix_fadvise(fd, static_cast<off_t>(begin), static_cast<off_t>(end - begin), POSIX_FADV_WILLNEED);
@@ -151,16 +176,17 @@ Result<void> PatchMaker::follow_answers() {
 }
 
 Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& comparison) {
-  const auto file = open_linked(tree_, comparison.file->key);
-  if (!file) return file.error().code == ESTALE ? skip_absent(comparison.file->key) : fail(file.error());
-  const auto chunk = read(file->fd.get(), comparison.begin, comparison.end);
-  if (!chunk) return fail(chunk.error());
-  for (size_t offset = 0; offset < chunk->size(); offset += kHealBlockBytes) {
-    const auto block = chunk->subspan(offset, std::min<size_t>(kHealBlockBytes, chunk->size() - offset));
-    const uint64_t theirs = comparison.hashes[offset / kHealBlockBytes];
-    if (theirs != 0 && theirs == hash_heal_block(block)) continue;
-    const uint64_t begin = comparison.begin + offset;
-    auto sent = pipeline_.add(comparison.file, {PatchStep::Kind::kData, begin, begin + block.size(), block});
+  const InodeKey& key = comparison.file->key;
+  const auto file = open_linked(tree_, key);
+  if (!file) return pass_unopened(key, file.error());
+  for (uint64_t begin = comparison.begin; begin < comparison.end; begin += kHealBlockBytes) {
+    const Item range{Item::Kind::kData, key, {}, begin, std::min(comparison.end, begin + kHealBlockBytes)};
+    const auto block = read(file->fd.get(), begin, range.end);
+    const uint64_t theirs = comparison.hashes[(begin - comparison.begin) / kHealBlockBytes];
+    if (block && theirs != 0 && theirs == hash_heal_block(*block)) continue;
+    if (!block && theirs == 0) damage_.note_changed(Region::of(range));
+    auto sent = block ? pipeline_.add(comparison.file, {PatchStep::Kind::kData, begin, range.end, *block})
+                      : damage_.skip(range, block.error());
     if (!sent) return sent;
   }
   return {};

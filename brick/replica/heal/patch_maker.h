@@ -7,6 +7,7 @@
 
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/patch_pipeline.h"
+#include "brick/replica/heal/source_damage.h"
 #include "brick/replica/heal/work_list.h"
 
 namespace voldfs::replica {
@@ -19,16 +20,17 @@ class PatchMaker {
     uint64_t gone = 0, alive = 0;  // at the primary
   };
 
-  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, HealProgress& progress, uint64_t listing_bytes,
-             uint64_t link_features);
+  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage, HealProgress& progress,
+             uint64_t listing_bytes, uint64_t link_features);
 
   Result<void> describe(const InodeWork& work);
+  // With all their entries. That finds a name for each inode, and touches no other file.
+  Result<void> describe_all_directories();
   // Returns when the target has applied all that was described, and all that its answers called for.
   Result<void> settle();
   // Tells the target which of the inodes that it has reported as nameless it may delete.
   Result<Nameless> judge_nameless();
-  // The inodes that were to be described since the last call, and that are lost here (Tree::is_lost).
-  std::set<InodeKey> take_lost() { return std::exchange(lost_, {}); }
+
   // After an error: the path that could not be read.
   std::string failed_path() const;
 
@@ -36,10 +38,10 @@ class PatchMaker {
   using Subject = std::shared_ptr<const PatchPipeline::Subject>;
 
   Result<void> describe_inode(const InodeWork& work);
-  Result<void> skip_absent(const InodeKey& key);
-  Result<bool> is_told_lost(const InodeKey& key) const;
+  Result<void> pass_unopened(const InodeKey& key, Error error);
   Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work);
   Result<void> describe_entry(const Subject& dir, int fd, const char* name);
+  Result<void> describe_unreadable_entry(const Subject& dir, const char* name, Error error);
   Result<void> describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work);
   Result<void> describe_extent(const Subject& file, int fd, const Extent& extent);
   Result<void> follow_answers();
@@ -50,10 +52,10 @@ class PatchMaker {
   Tree& tree_;
   Journal& journal_;
   PatchPipeline& pipeline_;
+  SourceDamage& damage_;
   HealProgress& progress_;
   const uint64_t listing_bytes_;
   const uint64_t link_features_;
-  std::set<InodeKey> lost_;  // at most kLostInodesMax
   std::vector<std::byte> buffer_;
   InodeKey failed_;
   std::string failed_name_;  // in failed_

@@ -28,9 +28,8 @@ Result<void> PatchPipeline::add(const std::shared_ptr<const Subject>& subject, c
   return {};
 }
 
-Result<void> PatchPipeline::add_gone(const InodeKey& key, bool is_lost) {
-  using enum PatchStep::Kind;
-  return make_room().map([&] { append({.kind = is_lost ? kLost : kGone, .inode = {key}}); });
+Result<void> PatchPipeline::add(PatchStep::Kind kind, const InodeKey& key) {
+  return make_room().map([&] { append({.kind = kind, .inode = {key}}); });
 }
 
 Result<void> PatchPipeline::add_explanation(const Region& region) {

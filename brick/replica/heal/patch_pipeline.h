@@ -34,7 +34,8 @@ class PatchPipeline {
   // Sends the inode's attributes, unless the last step was about it.
   Result<void> select(const std::shared_ptr<const Subject>& subject);
   Result<void> add(const std::shared_ptr<const Subject>& subject, const PatchStep& step);
-  Result<void> add_gone(const InodeKey& key, bool is_lost);
+  // For a step that has only a key.
+  Result<void> add(PatchStep::Kind kind, const InodeKey& key);
   Result<void> add_explanation(const Region& region);
   // Waits until the target has applied all steps.
   Result<void> drain();

@@ -34,6 +34,7 @@ Result<void> write_description(int folder, const QuarantineEntry& entry) {
                                           {"key", {entry.inode.term, entry.inode.serial}},
                                           {"name", entry.name},
                                           {"open", entry.is_open},
+                                          {"mark", static_cast<int>(entry.mark)},
                                           {"whole", entry.content == QuarantineEntry::Content::kWhole}}
                                .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
   const std::string name = entry.id + std::string(kDescriptionSuffix), partial = ".new-" + name;
@@ -62,6 +63,7 @@ QuarantineEntry read_quarantine_entry(int folder, const std::string& id) {
     entry.inode = {about.at("key").at(0).get<uint64_t>(), about.at("key").at(1).get<uint64_t>()};
     about.at("name").get_to(entry.name);
     entry.is_open = entry.is_disputed && about.at("open").get<bool>();
+    entry.mark = std::clamp(static_cast<Mark>(about.at("mark").get<uint8_t>()), Mark::kTied, Mark::kWithheld);
     if (has_content && about.at("whole").get<bool>()) entry.content = kWhole;
   } catch (const nlohmann::json::exception&) {
     entry.reason = "Its description cannot be read.";
@@ -137,13 +139,13 @@ Result<void> Quarantine::discard(const std::string& id, bool also_open) {
       });
 }
 
-Result<void> Quarantine::close_entries(bool also_disputed) {
+Result<void> Quarantine::close_entries(const std::function<bool(const QuarantineEntry&)>& is_settled) {
   std::vector<QuarantineEntry> disputes;
   {
     const std::lock_guard lock(mutex_);
     for (const auto& [inode, id] : std::multimap(open_)) {
       QuarantineEntry entry = entries_.at(id);
-      if (entry.is_disputed && !also_disputed) continue;
+      if (!is_settled(entry)) continue;
       entry.is_open = false;
       if (entry.is_disputed) disputes.push_back(std::move(entry));
       else remember(entry);  // on the disk it counts as closed anyway
@@ -180,9 +182,43 @@ std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
   return found;
 }
 
-bool Quarantine::has_open_dispute() const {
+std::vector<QuarantineEntry> Quarantine::open_disputes() const {
   const std::lock_guard lock(mutex_);
-  return std::ranges::any_of(open_, [](const auto& each) { return each.second.starts_with(kDisputedPrefix); });
+  std::vector<QuarantineEntry> disputes;
+  for (const auto& [inode, id] : open_)
+    if (id.starts_with(kDisputedPrefix)) disputes.push_back(entries_.at(id));
+  return disputes;
+}
+
+Mark Quarantine::mark_of(const InodeKey& inode) const {
+  const auto entry = has_open_dispute() ? find_open(inode) : std::nullopt;
+  return entry && entry->is_disputed ? entry->mark : Mark::kNone;
+}
+
+bool Quarantine::needs_fsck(const InodeKey& inode) const {
+  const auto entry = has_open_dispute() ? find_open(inode) : std::nullopt;
+  return entry && entry->needs_fsck;
+}
+
+Result<void> Quarantine::raise(QuarantineEntry wanted) {
+  const std::lock_guard raising(raising_mutex_);
+  // No server starts without these two.
+  if (wanted.inode <= store::kDotKey) wanted.mark = std::min(wanted.mark, Mark::kDamaged);
+  wanted.is_disputed = wanted.is_open = true;
+  if (auto known = find_open(wanted.inode, wanted.name); known && known->is_disputed) {
+    const bool is_graver = wanted.mark > known->mark || (wanted.needs_fsck && !known->needs_fsck);
+    const bool finds_path = !known->path.starts_with('/') && wanted.path.starts_with('/');
+    if (!is_graver && !finds_path) return {};
+    if (is_graver && !known->needs_fsck) known->reason = wanted.reason;
+    if (finds_path) known->path = wanted.path;
+    known->mark = std::max(known->mark, wanted.mark);
+    known->needs_fsck |= wanted.needs_fsck;
+    wanted = std::move(*known);
+  } else if (unrepaired_.load() >= kDisputedEntriesMax) {
+    return fail(EDQUOT);
+  }
+  spdlog::warn("copy_damaged path={:?} reason={:?}", wanted.path, wanted.reason);
+  return save(wanted);
 }
 
 bool Quarantine::is_disk_short() const {
@@ -191,14 +227,16 @@ bool Quarantine::is_disk_short() const {
          disk.f_favail < disk.f_files / 100 * kUnexplainedFreePercentMin;
 }
 
-bool Quarantine::has_room(bool is_disputed, Usage more) const {
-  const Summary now = summary();
+bool Quarantine::has_room(bool is_disputed, Usage more, uint64_t own_bytes) const {
+  std::unique_lock lock(mutex_);
+  const Usage now = is_disputed ? disputed_ : unexplained_;
+  lock.unlock();
   if (is_disputed) {
-    return now.disputed.entries + more.entries <= kDisputedEntriesMax &&
-           (now.disputed.bytes == 0 || now.disputed.bytes + more.bytes <= now.limit_bytes);
+    return (more.entries == 0 || now.entries + more.entries <= kDisputedEntriesMax) &&
+           (now.bytes == own_bytes || now.bytes + more.bytes <= disk_bytes_ / 100 * kDisputedPercentMax);
   }
-  return now.unexplained.entries + more.entries <= kUnexplainedEntriesMax &&
-         now.unexplained.bytes + more.bytes <= disk_bytes_ / 100 * kUnexplainedPercentMax && !is_disk_short();
+  return now.entries + more.entries <= kUnexplainedEntriesMax &&
+         now.bytes + more.bytes <= disk_bytes_ / 100 * kUnexplainedPercentMax && !is_disk_short();
 }
 
 std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t count) const {
@@ -211,13 +249,18 @@ std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t c
 
 Quarantine::Summary Quarantine::summary() const {
   const std::lock_guard lock(mutex_);
-  Summary summary{disputed_, unexplained_, disk_bytes_ / 100 * kDisputedPercentMax, {}};
+  Summary summary{disputed_, unexplained_, unrepaired_.load(), disk_bytes_ / 100 * kDisputedPercentMax, {}, {}};
+  std::string_view newest;
+  for (const auto& [inode, id] : open_)
+    if (id.starts_with(kDisputedPrefix)) newest = std::max<std::string_view>(newest, id);
+  if (!newest.empty()) summary.newest_unrepaired = entries_.at(std::string(newest));
   if (disputed_.entries != 0)
     summary.newest_disputed = std::prev(entries_.lower_bound(std::string(kUnexplainedPrefix)))->second;
   return summary;
 }
 
 void Quarantine::remember(const QuarantineEntry& entry) {
+  if (entry.is_open && entry.is_disputed) ++unrepaired_;  // first, so that a replaced one never counts as none
   forget(entry.id);
   entries_.emplace(entry.id, entry);
   if (entry.is_open) open_.emplace(entry.inode, entry.id);
@@ -233,6 +276,7 @@ void Quarantine::forget(const std::string& id) {
   const auto [first, end] = open_.equal_range(entry.inode);
   const auto listed = std::find_if(first, end, [&](const auto& each) { return each.second == entry.id; });
   if (listed != end) open_.erase(listed);
+  if (entry.is_open && entry.is_disputed) --unrepaired_;
   Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
   --usage.entries;
   usage.bytes -= entry.bytes;

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <map>
 #include <memory>
 #include <mutex>
@@ -17,6 +19,14 @@ namespace voldfs::replica {
 
 inline constexpr const char* kQuarantineFolder = "quarantine";  // in .voldfs
 
+// What an open dispute says of this replica's copy of its inode (docs/design/damage.md).
+enum class Mark : uint8_t {
+  kNone = 0,
+  kTied = 1,      // it differs from another, and nobody can tell which is sound
+  kDamaged = 2,   // it is to be repaired; meanwhile it gives what it can
+  kWithheld = 3,  // it is to be repaired, and is neither served nor copied
+};
+
 // A damage that this replica has met, or a file that a heal would have destroyed, or both.
 struct QuarantineEntry {
   enum class Content : uint8_t { kNone, kRanges, kWhole };
@@ -27,14 +37,16 @@ struct QuarantineEntry {
   std::string reason{};
   int64_t time = 0;  // seconds since 1970
   InodeKey inode{};
-  std::string name{};    // it is about this entry of the directory `inode`; escaped as `path` is
-  bool is_open = false;  // no heal has ended since
+  std::string name{};          // it is about this entry of the directory `inode`; escaped as `path` is
+  bool is_open = false;        // no heal has settled it
+  Mark mark = Mark::kDamaged;  // while it is an open dispute
+  bool needs_fsck = false;     // the kernel has refused its repair; not stored, so a restart tries again
   Content content = Content::kNone;
   uint64_t bytes = 0;  // that the content takes on the disk
 };
 
 // `.voldfs/quarantine/` (docs/reference/disk-format.md): its entries, and the bounds on them. Salvage fills it.
-// Any thread; open entries are changed only by the thread that may change the tree.
+// Any thread.
 class Quarantine {
  public:
   struct Usage {
@@ -42,8 +54,9 @@ class Quarantine {
   };
   struct Summary {
     Usage disputed, unexplained;
+    uint64_t unrepaired = 0;   // open disputes
     uint64_t limit_bytes = 0;  // of the disputed entries
-    std::optional<QuarantineEntry> newest_disputed;
+    std::optional<QuarantineEntry> newest_disputed, newest_unrepaired;
   };
 
   // `dot` is borrowed.
@@ -56,17 +69,24 @@ class Quarantine {
   Result<unique_fd> open_folder() const;
   // ENOENT. EBUSY: it is open, and `also_open` is not set.
   Result<void> discard(const std::string& id, bool also_open = false);
-  // A heal has ended. One that has failed leaves the disputes open.
-  Result<void> close_entries(bool also_disputed);
+  // Closes the open entries that `is_settled` selects. It is called under the lock.
+  Result<void> close_entries(const std::function<bool(const QuarantineEntry&)>& is_settled);
   // Discards undisputed entries: the old ones, those beyond their bounds, and all if the disk is short of room.
   void expire();
 
   // An open entry about the inode itself, or about that name in it, or without `name` about either. A disputed one
   // wins.
   std::optional<QuarantineEntry> find_open(const InodeKey& inode, const std::optional<std::string>& name = "") const;
-  bool has_open_dispute() const;
-  // Whether the bounds allow so much more. A first disputed file may have any size.
-  bool has_room(bool is_disputed, Usage more) const;
+  bool has_open_dispute() const { return unrepaired_.load() != 0; }
+  std::vector<QuarantineEntry> open_disputes() const;
+  // Both take no lock while no dispute is open.
+  Mark mark_of(const InodeKey& inode) const;
+  bool needs_fsck(const InodeKey& inode) const;
+  // Opens a dispute about `wanted.inode` and `wanted.name`, or makes the open one graver. It does not sync. EDQUOT:
+  // there are too many.
+  Result<void> raise(QuarantineEntry wanted);
+  // Whether the bounds allow so much more. A first disputed file, which has `own_bytes` already, may have any size.
+  bool has_room(bool is_disputed, Usage more, uint64_t own_bytes = 0) const;
   // Up to `count` entries with ids after `after`: the disputed ones first, and the oldest first.
   std::vector<QuarantineEntry> list(const std::string& after, size_t count) const;
   Summary summary() const;  // never waits for the disk
@@ -83,11 +103,13 @@ class Quarantine {
   const int dot_;
   const uint64_t disk_bytes_;
 
+  std::mutex raising_mutex_;                        // held throughout raise(); before mutex_
   mutable std::mutex mutex_;                        // a leaf; never held across a system call
   std::map<std::string, QuarantineEntry> entries_;  // guarded by mutex_, as all below
   std::multimap<InodeKey, std::string> open_;       // the ids of the open entries
   Usage disputed_, unexplained_;
   uint64_t last_number_ = 0;
+  std::atomic<uint64_t> unrepaired_ = 0;  // written under mutex_
 };
 
 }  // namespace voldfs::replica

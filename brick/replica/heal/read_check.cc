@@ -13,8 +13,14 @@
 
 namespace voldfs::replica {
 
-ReadCheck::ReadCheck(Tree& tree, const Journal& journal, HealChannel& channel, HealProgress& progress)
-    : tree_(tree), journal_(journal), channel_(channel), progress_(progress), buffer_(kHealChunkBytes) {}
+ReadCheck::ReadCheck(Tree& tree, const Journal& journal, const SourceDamage& damage, HealChannel& channel,
+                     HealProgress& progress)
+    : tree_(tree),
+      journal_(journal),
+      damage_(damage),
+      channel_(channel),
+      progress_(progress),
+      buffer_(kHealChunkBytes) {}
 
 Result<void> ReadCheck::read_all(WorkList& list) {
   progress_.items_left = list.count_inodes(tree_);
@@ -23,7 +29,7 @@ Result<void> ReadCheck::read_all(WorkList& list) {
     if (!next) return fail(next.error());
     const std::optional<InodeWork>& work = *next;
     if (!work) return {};
-    if (const auto read = read_inode(*work); !read)
+    if (const auto read = read_inode(*work); !read && !damage_.is_skippable(read.error()))
       return channel_.failure().empty() ? channel_.abort("read " + path_of(tree_, work->key), read.error()) : read;
   }
 }

@@ -6,6 +6,7 @@
 
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/heal_source.h"
+#include "brick/replica/heal/source_damage.h"
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/heal/work_list.h"
 
@@ -14,9 +15,10 @@ namespace voldfs::replica {
 // Reads at the primary what a heal would send, to meet an error before the target has changed. One thread.
 class ReadCheck {
  public:
-  ReadCheck(Tree& tree, const Journal& journal, HealChannel& channel, HealProgress& progress);
+  ReadCheck(Tree& tree, const Journal& journal, const SourceDamage& damage, HealChannel& channel,
+            HealProgress& progress);
 
-  // Empties the list. An inode that cannot be read aborts the channel with its path.
+  // Empties the list. An error that the heal could not skip aborts the channel with its path.
   Result<void> read_all(WorkList& list);
 
  private:
@@ -27,6 +29,7 @@ class ReadCheck {
 
   Tree& tree_;
   const Journal& journal_;
+  const SourceDamage& damage_;
   HealChannel& channel_;
   HealProgress& progress_;
   std::vector<std::byte> buffer_;

@@ -7,11 +7,11 @@
 #include <algorithm>
 #include <cstring>
 
+#include "brick/base/disk_health.h"
 #include "brick/base/user_text.h"
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/heal/probe.h"
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/system_call.h"
@@ -24,6 +24,10 @@ namespace {
 using Content = QuarantineEntry::Content;
 
 constexpr const char* kNoUpdateReason = "A heal found a difference that no recorded change explains, as after a crash.";
+constexpr const char* kSkippedReason =
+    "A heal could not read the primary's copy, so this one may be outdated or incomplete. It is not served.";
+constexpr const char* kTieOverwrittenReason =
+    "A heal has replaced this copy during a tie. What is kept may be the only sound copy.";
 // Marks the entries that only carry a dispute from a name to its inode.
 constexpr std::string_view kRemovedReason = " The heal removed this file.";
 
@@ -58,7 +62,7 @@ Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
   for (uint64_t offset = begin; offset < end; offset += buffer.size()) {
     const auto size =
         pread_fully(from, std::span(buffer).first(std::min<uint64_t>(buffer.size(), end - offset)), offset);
-    if (!size && !is_media_error(size.error())) return fail(size.error());
+    if (!size && !is_unreadable(size.error())) return fail(size.error());
     if (auto written = pwrite_fully(to, std::span(buffer).first(size.value_or(0)), offset); !written) return written;
   }
   return {};
@@ -74,18 +78,39 @@ void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Ite
   Result<void> noted;
   for (size_t i = 0; i < items.size(); ++i) {
     if (has_users_file && is_bookkeeping(paths[i])) continue;  // such as the source of a new directory's rename
-    QuarantineEntry entry{.is_disputed = true, .reason = reason, .inode = keys[i], .is_open = true};
+    QuarantineEntry entry{.reason = reason, .inode = keys[i]};
     entry.name = escape_invalid_utf8(items[i].name);
     entry.path = path_below(paths[i], entry.name);
-    if (const auto known = quarantine.find_open(entry.inode, entry.name); known && known->is_disputed) continue;
-    spdlog::warn("copy_damaged path={:?} reason={:?}", entry.path, reason);
-    if (auto saved = quarantine.save(entry); !saved) noted = saved;
+    if (auto saved = quarantine.raise(entry); !saved) noted = saved;
   }
   if (noted) noted = call_result(::syncfs(tree.dot()));
   if (!noted) spdlog::warn("dispute_unwritten error={}", noted.error().code);
 }
 
-Salvage::~Salvage() { static_cast<void>(quarantine_.close_entries(false)); }  // that writes nothing
+// That writes nothing. A heal that has failed leaves the disputes open.
+Salvage::~Salvage() {
+  static_cast<void>(quarantine_.close_entries([](const QuarantineEntry& entry) { return !entry.is_disputed; }));
+}
+
+Result<void> Salvage::finish() {
+  return quarantine_.close_entries([this](const QuarantineEntry& entry) {
+    const bool is_still_tied = entry.mark == Mark::kTied && entry.content == Content::kNone;
+    return !is_still_tied && !entry.needs_fsck && !skipped_.contains(entry.inode);
+  });
+}
+
+Result<void> Salvage::skip(const InodeKey& key, const std::optional<std::string>& outdated_path) {
+  const auto marked =
+      !outdated_path ? Result<void>()
+                     : quarantine_.raise(
+                           {.path = *outdated_path, .reason = kSkippedReason, .inode = key, .mark = Mark::kWithheld});
+  if (quarantine_.find_open(key, std::nullopt)) skipped_.insert(key);
+  return marked;
+}
+
+Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark) {
+  return quarantine_.raise({.path = path, .reason = kNeedsFsckReason, .inode = key, .mark = mark, .needs_fsck = true});
+}
 
 Result<void> Salvage::open() {
   return mapped_files(tree_).map([&](std::set<InodeKey> keys) { mapped_ = std::move(keys); });
@@ -97,12 +122,14 @@ LostName Salvage::judge(const InodeKey& dir_key, int dir, const char* name, cons
   const std::string escaped = escape_invalid_utf8(name);
   LostName lost = of_dir != nullptr ? *of_dir : LostName{known_path_of(tree_, dir)};
   lost.path = path_below(lost.path.empty() ? "?" : lost.path, escaped);
+  lost.dir = of_dir != nullptr ? InodeKey{} : dir_key;
+  lost.name = name;
   if (lost.cause == kDispute) return lost;
   if (explanations_.has_name(dir_key, name)) lost.cause = kUpdate;
   // Damage to one entry casts doubt on the other differences of its directory.
   const auto beside = lost.cause == kUpdate ? std::nullopt : quarantine_.find_open(dir_key, std::nullopt);
   for (const auto& entry : {quarantine_.find_open(key), quarantine_.find_open(dir_key, escaped), beside}) {
-    if (entry && entry->is_disputed) return {lost.path, kDispute, entry->reason};
+    if (entry && entry->is_disputed) return {lost.path, kDispute, entry->reason, lost.dir, lost.name};
   }
   return lost;
 }
@@ -181,8 +208,11 @@ Result<void> Salvage::before_write(const InodeKey& key, const LinkedInode& file,
   // A block that cannot be read whole may have sound parts.
   if (pread_fully(file.fd.get(), present, offset).value_or(0) != present.size())
     return before_clearing(key, file, offset, offset + data.size());
-  // Zeros are what a file has after it has grown.
-  const auto loses_nothing = [](std::byte old, std::byte next) { return old == next || old == std::byte{0}; };
+  // Zeros are what a file has after it has grown. In a disputed copy they may be the sound bytes.
+  const bool keeps_zeros = quarantine_.mark_of(key) != Mark::kNone;
+  const auto loses_nothing = [&](std::byte old, std::byte next) {
+    return old == next || (old == std::byte{0} && !keeps_zeros);
+  };
   for (const auto& [begin, end] : risks) {
     const size_t at = begin - offset, size = end - begin;
     if (!std::ranges::equal(present.subspan(at, size), data.subspan(at, size), loses_nothing))
@@ -235,18 +265,20 @@ Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file
   if (entry.is_disputed && (::fsync(copy.get()) != 0 || (!has_copy && ::fsync(folder->get()) != 0)))
     return fail_errno();
   entry.content = is_whole && !has_copy ? Content::kWhole : Content::kRanges;
+  if (entry.mark == Mark::kTied) entry.reason = kTieOverwrittenReason;
   entry.bytes += bytes;
   return quarantine_.save(entry);
 }
 
 Result<void> Salvage::claim_room(const QuarantineEntry& entry, uint64_t bytes) const {
-  return quarantine_.has_room(entry.is_disputed, {entry.id.empty() ? 1U : 0U, bytes}) ? Result<void>() : fail(EDQUOT);
+  return quarantine_.has_room(entry.is_disputed, {entry.id.empty() ? 1U : 0U, bytes}, entry.bytes) ? Result<void>()
+                                                                                                   : fail(EDQUOT);
 }
 
 // Returns whether the copy is kept.
 Result<bool> Salvage::conclude(const QuarantineEntry& entry, const Result<void>& kept) {
   const bool lacks_room = !kept && store::is_full(kept.error());
-  if (entry.is_disputed) is_out_of_room_ = lacks_room;
+  if (entry.is_disputed) left_without_room_ = lacks_room ? std::optional(entry.path) : std::nullopt;
   if (lacks_room && !entry.is_disputed) return false;
   return kept.map([] { return true; });
 }

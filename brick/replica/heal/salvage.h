@@ -15,6 +15,10 @@
 
 namespace voldfs::replica {
 
+inline constexpr const char* kUnreadableReason = "The disk cannot read this copy, or has lost it.";
+inline constexpr const char* kNeedsFsckReason =
+    "The kernel has found damaged metadata. Stop this replica, and run fsck on its disk.";
+
 // Notes that this replica's copy of the items is taken for damaged. The next heal keeps what it replaces of them.
 // Syncs. An error is logged, because the heal is needed all the same.
 void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason);
@@ -26,6 +30,8 @@ struct LostName {
   std::string path{};
   Cause cause = Cause::kUnknown;
   std::string reason{};  // of a dispute
+  InodeKey dir{};        // none: it has lost its own name, or is not known
+  std::string name{};
 };
 
 // Decides what one heal must not destroy, and puts that into the quarantine. Without room for a disputed copy a call
@@ -43,9 +49,15 @@ class Salvage {
 
   Result<void> open();
   void explain(const Region& region) { explanations_.add(region); }
-  Result<void> finish() { return quarantine_.close_entries(true); }
-  // Whether the last disputed copy has found no room.
-  bool is_out_of_room() const { return is_out_of_room_; }
+  bool is_explained(const InodeKey& dir, const char* name) const { return explanations_.has_name(dir, name); }
+  // Closes the disputes, but for ties and the inodes of the next two calls.
+  Result<void> finish();
+  // The primary cannot give the inode. With `outdated_path` this copy may lack changes, and is withheld.
+  Result<void> skip(const InodeKey& key, const std::optional<std::string>& outdated_path);
+  // The kernel refuses to repair the inode here.
+  Result<void> leave_to_fsck(const InodeKey& key, const std::string& path, Mark mark);
+  // The path of the last disputed copy, if that has found no room.
+  const std::optional<std::string>& left_without_room() const { return left_without_room_; }
 
   // For the entry `name` of a directory, which leads to `key`. `of_dir`: that directory has lost its own name.
   LostName judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key, const LostName* of_dir) const;
@@ -75,8 +87,9 @@ class Salvage {
   Tree& tree_;
   Quarantine& quarantine_;
   Explanations explanations_;
-  std::set<InodeKey> mapped_;  // files of the brick's own, which differ without any record
-  bool is_out_of_room_ = false;
+  std::set<InodeKey> mapped_;   // files of the brick's own, which differ without any record
+  std::set<InodeKey> skipped_;  // those with an open entry
+  std::optional<std::string> left_without_room_;
 };
 
 }  // namespace voldfs::replica

@@ -99,6 +99,33 @@ Result<void> Staging::discard(const InodeKey& key, bool is_lost) {
   return remove_staged(staged_name(key), key, is_lost);
 }
 
+Result<void> Staging::spare(const InodeKey& key) {
+  const std::string staged = staged_name(key);
+  const auto found = key_or_none(tree_, folder_.get(), staged.c_str());
+  if (!found || *found != key) return found.map([](const InodeKey&) {});
+  const auto known = lost_names_.find(staged);
+  LostName lost = known != lost_names_.end() ? known->second : salvage_.recall(key);
+  if (lost.cause == LostName::Cause::kUpdate) return discard(key, true);
+  if (const auto is_named = give_name_back(key, lost); !is_named || *is_named) return is_named.map([](bool) {});
+  lost_names_.erase(staged);
+  lost.cause = LostName::Cause::kDispute;
+  lost.reason = "The primary has lost this file, and its name is gone or taken.";
+  return remove(lost, folder_.get(), staged.c_str(), key);
+}
+
+Result<bool> Staging::give_name_back(const InodeKey& key, const LostName& lost) {
+  const auto dir = open_linked(tree_, lost.dir);
+  if (!dir) return dir.error().code == ESTALE ? Result<bool>(false) : fail(dir.error());
+  const auto occupant = identify_entry(tree_, dir->fd.get(), lost.name.c_str(), MissingKey::kLeave);
+  if (!occupant || occupant->type != 0) return occupant.map([](const InodeIdentity&) { return false; });
+  return recorder_.will_change({Item::Kind::kEntry, lost.dir, lost.name})
+      .and_then([&] {
+        return recorder_.will_need({Item::Kind::kAttributes, lost.dir});
+      })
+      .and_then([&] { return tree_.open_inode(key, O_PATH); })
+      .and_then([&](const unique_fd& inode) { return take(key, inode.get(), dir->fd.get(), lost.name.c_str()); });
+}
+
 // The primary has these inodes, and no name for them.
 Result<void> Staging::discard_all() {
   for (;;) {

@@ -31,6 +31,8 @@ class Staging {
   // no update has removed it at the primary.
   Result<void> discard(const InodeKey& key, bool is_lost);
   Result<void> discard_all();
+  // The primary has lost the inode by damage. If it is here, it gets its name back, or else becomes a disputed copy.
+  Result<void> spare(const InodeKey& key);
 
   // Both give at most kReportEntriesMax keys. list() also deletes what has no key.
   std::vector<InodeKey> take_recent() { return std::exchange(recent_, {}); }
@@ -41,6 +43,7 @@ class Staging {
   Result<void> replace_if_large();  // requires that it is empty
   Result<void> put(const LostName& lost, int dir, const char* name, const InodeKey& key);
   Result<void> move_in(int inode, int dir, const char* name, const InodeKey& key, const std::string& staged);
+  Result<bool> give_name_back(const InodeKey& key, const LostName& lost);
   Result<void> remove_staged(const std::string& staged, const InodeKey& key, bool is_lost);
   Result<void> remove(const LostName& lost, int dir, const char* name, const InodeKey& key);
   Result<void> put_entries(const LostName& lost, int dir, const InodeKey& key);

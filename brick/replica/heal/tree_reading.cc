@@ -59,6 +59,10 @@ Result<void> each_tree_name(int dir, const InodeKey& key, ListingPart part,
   return listed || listed.error().code == ENOENT ? visited : listed;  // a removed directory is empty
 }
 
+Result<void> check_listing(int dir) {
+  return each_tree_name(dir, {}, {}, [](const char*) { return Result<void>(); });
+}
+
 Result<std::set<InodeKey>> mapped_files(Tree& tree) {
   std::vector<std::string> paths{"settled", "named"};
   const auto listed = each_entry(tree.dot(), "sessions", [&](const dirent& entry) {

@@ -43,6 +43,9 @@ uint64_t hash_entry_name(std::string_view name);
 Result<void> each_tree_name(int dir, const InodeKey& key, ListingPart part,
                             const std::function<Result<void>(const char*)>& visit);
 
+// Reads all names, to meet an error before any of them is used.
+Result<void> check_listing(int dir);
+
 // The files that a primary changes through mappings. No log names those changes.
 Result<std::set<InodeKey>> mapped_files(Tree& tree);
 

@@ -8,6 +8,8 @@
 #include <algorithm>
 #include <cstring>
 
+#include "brick/store/disk/write_room.h"
+
 namespace voldfs::replica {
 
 Result<size_t> pread_fully(int fd, std::span<std::byte> buffer, uint64_t offset) {
@@ -43,6 +45,7 @@ Result<uint64_t> disk_bytes(int fd) {
 Result<unique_fd> open_log_file(int folder, const char* name) {
   unique_fd file(::openat(folder, name, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!file) return fail_errno();
+  store::disable_copy_on_write(file.get());
   return file;
 }
 

@@ -13,6 +13,7 @@
 #include "brick/replica/log/dirty_log.h"
 #include "brick/replica/log/index_repair.h"
 #include "brick/replica/log/journal_file.h"
+#include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/tree.h"
 
 namespace voldfs::replica {
@@ -87,8 +88,13 @@ Result<void> Journal::recover() {
   bookmark_ = header.bookmark;
   has_failed_sync_ = header.has_failed_sync && header.boot == host_boot_;
   changes_->advance(history_.newest());
+  if (auto repaired = repair_index_if_shrunk(tree_); !repaired) return repaired;
   if (header.is_closed) return commit();
   const std::vector<Region> uncertain = log_uncertain_regions();
+  for (const Region& region : uncertain) {
+    const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
+    if (auto dropped = tree_.digests().drop_digests(region.inode, limit); !dropped) return dropped;
+  }
   if (header.boot != host_boot_) {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
   }
@@ -100,6 +106,11 @@ TreeState Journal::state() const {
   return {condition_, history_.newest()};
 }
 
+Position Journal::durable_position() const {
+  const std::lock_guard lock(mutex_);
+  return durable_position_;
+}
+
 bool Journal::is_covered(std::span<const Item> items) { return dirty_->is_covered(items); }
 Result<void> Journal::cover(std::span<const Item> items) { return dirty_->cover(items); }
 std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->widen(items); }
@@ -107,7 +118,8 @@ std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->w
 void Journal::append(Position position, std::span<const Item> items, std::span<const InodeCtime> ctimes) {
   for (const Item& item : items) changes_->append(Region::of(item));
   // A change of a name moves a ctime that its items leave out, to save a sync of the dirty-region log for each file.
-  for (const InodeCtime& moved : ctimes) {
+  // An update without items has changed nothing, and must not make another replica's copy look outdated.
+  for (const InodeCtime& moved : items.empty() ? std::span<const InodeCtime>() : ctimes) {
     if (std::ranges::count(items, moved.key, &Item::inode) == 0)
       changes_->append(Region::of({Item::Kind::kAttributes, moved.key}));
   }
@@ -137,10 +149,13 @@ Result<void> Journal::complete_checkpoint(const Checkpoint& checkpoint) {
 }
 
 Result<void> Journal::complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed) {
+  const auto index_size = tree_.index_size();
   if (auto synced = sync_tree(); !synced) {
     invalidate(Condition::kLostCache, {});
     return synced;
   }
+  if (const auto noted = index_size.and_then([&](auto size) { return note_index_size(tree_, size); }); !noted)
+    spdlog::warn("index_size_unwritten error={}", noted.error().code);
   const std::lock_guard committing(commit_mutex_);
   {
     const std::lock_guard lock(mutex_);
@@ -165,6 +180,19 @@ void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
     ++breaks_;
   }
   log_uncertain_regions();
+  commit_suspects(suspects);
+}
+
+void Journal::demand_heal(std::span<const Item> suspects) {
+  const std::lock_guard committing(commit_mutex_);
+  {
+    const std::lock_guard lock(mutex_);
+    condition_ = std::min(condition_, Condition::kInexact);
+  }
+  commit_suspects(suspects);
+}
+
+void Journal::commit_suspects(std::span<const Item> suspects) {
   for (const Item& item : suspects) changes_->append(Region::of(item));
   if (const auto stored = commit(); !stored) {
     // The stored header is not marked as closed, so a restart leads to a heal all the same.
@@ -267,7 +295,10 @@ Result<void> Journal::commit(bool is_closed) {
   auto layout = changes_->sync();
   if (!layout) return fail(layout.error());
   header.changes = std::move(*layout);
-  return file_->store(std::move(header));
+  return file_->store(std::move(header)).map([this] {
+    const std::lock_guard lock(mutex_);
+    durable_position_ = file_->header().history.newest();
+  });
 }
 
 }  // namespace voldfs::replica

@@ -49,6 +49,8 @@ class Journal {
   ~Journal();
 
   TreeState state() const;  // never waits for the disk
+  // No crash takes the replica behind this position. Never waits for the disk.
+  Position durable_position() const;
 
   // Whether the items may be changed before the next checkpoint begins. Never waits for the disk.
   bool is_covered(std::span<const Item> items);
@@ -69,6 +71,9 @@ class Journal {
   // The tree may differ from its position, in `suspects` and in whatever has changed since the last checkpoint. This
   // lasts until a heal or begin_term(). Syncs.
   void invalidate(Condition at_best, std::span<const Item> suspects);
+  // The tree is as its history says, but for damage in `suspects` or in marked inodes. It is kInexact until a heal or
+  // begin_term(). Syncs.
+  void demand_heal(std::span<const Item> suspects);
   // Forgets all positions, so that a heal from or to this replica compares everything. Syncs.
   void demand_full_heal();
   // No replica will need what has changed before `position`.
@@ -103,6 +108,7 @@ class Journal {
   // These require commit_mutex_.
   std::vector<Region> log_uncertain_regions();
   Result<void> commit(bool is_closed = false);
+  void commit_suspects(std::span<const Item> suspects);
 
   Tree& tree_;
   const Id host_boot_;
@@ -119,6 +125,7 @@ class Journal {
   History history_;
   History synced_history_;  // as of the last completed checkpoint
   InodeKey first_new_;      // likewise
+  Position durable_position_;
   std::optional<Bookmark> bookmark_;
   uint64_t breaks_ = 0;  // counts invalidations and heals, which void the checkpoints under way
 };

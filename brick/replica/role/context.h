@@ -5,6 +5,7 @@
 
 #include "brick/replica/net/link.h"
 #include "brick/replica/role/disk_watch.h"
+#include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"
 #include "brick/replica/role/view_plan.h"
 #include "brick/replica/stream/local_copy.h"
@@ -21,6 +22,7 @@ struct Context {
   LocalCopy& copy;
   Voter& voter;
   const DiskWatch& disk;
+  HandOverBudget& hand_overs;
   const Dialer dial;
   const Patience patience;
   const std::function<void()> review_role;  // has the replica look whether its role should end; does not wait

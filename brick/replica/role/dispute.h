@@ -14,8 +14,9 @@ inline constexpr const char* kOutvotedReason =
     "A verification found that this copy differs from the one that prevailed.";
 
 struct Refusal {
-  Position position;       // of the secondary, which has refused the next record
-  bool is_proven = false;  // the primary has lost the inode that is in the update's way
+  Position position;  // of the secondary, which has refused the next record
+  bool is_proven =
+      false;  // the primary has lost the inode that is in the update's way, or a digest confirms the refuser
 };
 
 // A secondary that is in sync.

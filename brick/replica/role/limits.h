@@ -38,6 +38,13 @@ inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whe
 inline constexpr size_t kDifferencesShownMax = 100;
 inline constexpr size_t kEntriesListedMax = 1000,
                         kEntriesListedBytesMax = size_t{512} << 10;  // of the quarantine, in one answer
-inline constexpr size_t kSuspectsMax = 4096;                         // items that one verification repairs on a replica
+
+// A sweep acts on what it has found after each slice. While clients work, it rests for a multiple of its own time.
+inline constexpr int64_t kSweepSliceMs = 2'000;
+inline constexpr int64_t kSweepRestFactor = 19, kSweepRestMaxMs = 10'000;
+inline constexpr int64_t kSweepRetryFirstMs = 250;  // doubled up to kVerifyLookMs
+
+// Within stable_ms(), a replica hands over so often for one damaged inode. Then that gives EIO.
+inline constexpr unsigned kHandOversPerInodeMax = 4;
 
 }  // namespace voldfs::replica

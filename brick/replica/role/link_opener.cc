@@ -22,6 +22,23 @@ Result<OpenLink> LinkOpener::open(const Id& replica, LinkKind kind, std::span<co
   return whole_struct<InodeKey>(*payload).map([&](const InodeKey& key) { return OpenLink{link, *greeting, key}; });
 }
 
+Result<std::shared_ptr<Link>> LinkOpener::open_verification(const Id& voter, std::span<const std::byte> rest) {
+  const auto opened = open(voter, LinkKind::kVerify, rest);
+  if (!opened) return fail(opened.error());
+  if (!opened->is_accepted() || opened->link->peer() != voter) return fail(EHOSTDOWN);
+  return opened->link;
+}
+
+Result<std::unique_ptr<Panel>> LinkOpener::open_panel(std::span<const Id> voters) {
+  std::vector<std::shared_ptr<Link>> links;
+  for (const Id& voter : voters) {
+    const auto link = open_verification(voter);
+    if (!link) return fail(link.error());
+    links.push_back(*link);
+  }
+  return std::make_unique<Panel>(term_.context.copy.examined(), term_.context.self(), std::move(links));
+}
+
 void LinkOpener::cut() {
   const std::lock_guard lock(mutex_);
   for (const auto& known : links_)

@@ -7,6 +7,7 @@
 
 #include "brick/replica/role/term.h"
 #include "brick/replica/stream/messages.h"
+#include "brick/replica/verify/panel.h"
 
 namespace voldfs::replica {
 
@@ -25,6 +26,10 @@ class LinkOpener {
 
   // Connects, sends the opening with `rest` behind it, and waits for the greeting. ECANCELED: after cancel().
   Result<OpenLink> open(const Id& replica, LinkKind kind, std::span<const std::byte> rest = {});
+  // A kVerify link that this very voter has accepted.
+  Result<std::shared_ptr<Link>> open_verification(const Id& voter, std::span<const std::byte> rest = {});
+  // Of this replica and those secondaries.
+  Result<std::unique_ptr<Panel>> open_panel(std::span<const Id> voters);
   // Shuts the open links down.
   void cut();
   // The same for all later ones too.

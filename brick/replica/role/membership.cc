@@ -34,6 +34,10 @@ Membership::Membership(Term& term)
     : term_(term), patience_(term.context.patience), stored_(term.first_view), watching_since_ms_(boottime_ms()) {}
 
 void Membership::start() {
+  const SetGoal goal = goal_of(*term_.context.directory);
+  const std::lock_guard lock(mutex_);
+  reachable_ = term_.context.voter.state().reachable;
+  follow_map(goal);
   thread_ = std::thread([this] { run(); });
 }
 

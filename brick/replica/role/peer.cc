@@ -4,7 +4,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/clock.h"
-#include "brick/replica/heal/probe.h"
+#include "brick/base/disk_health.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/stream_sender.h"
 #include "brick/store/disk/credentials.h"
@@ -60,7 +60,7 @@ int64_t Peer::attempt() {
   if (greeting.has_refused != 0) {
     // An inode that cannot be read is as lost as one that is gone.
     const auto is_lost = term_.context.copy.tree().is_lost(opened->obstacle);
-    refusal = {greeting.position, is_lost ? *is_lost : is_media_error(is_lost.error())};
+    refusal = {greeting.position, greeting.is_confirmed != 0 || (is_lost ? *is_lost : is_unreadable(is_lost.error()))};
   }
   {
     const std::lock_guard lock(mutex_);
@@ -131,7 +131,7 @@ int64_t Peer::try_heal(const Id& voter) {
   StreamHealHost host(term_, {voter});
   // A read error halfway would leave the set without any whole copy.
   const HealOptions options{.reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
-  const auto healed = heal(copy.tree(), copy.journal(), *opened->link, host, *progress, options);
+  const auto healed = heal(copy.tree(), copy.journal(), copy.quarantine(), *opened->link, host, *progress, options);
   {
     const std::lock_guard lock(mutex_);
     state_.heal.ended_ms = boottime_ms();
@@ -155,6 +155,7 @@ void Peer::enter(PeerState::Phase phase) {
   if (phase != PeerState::Phase::kStreaming) detach();
   {
     const std::lock_guard lock(mutex_);
+    if (phase == PeerState::Phase::kStreaming) ++state_.streams;
     if (phase == PeerState::Phase::kAway) state_.is_promotable = false;
     if (std::exchange(state_.phase, phase) == phase) return;
     state_.phase_began_ms = boottime_ms();

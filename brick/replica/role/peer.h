@@ -31,6 +31,7 @@ struct PeerState {
   bool is_promotable = false;        // it answers, and has a whole copy, which may be outdated
   Position join_checkpoint{};        // that it must complete before it joins
   std::optional<Refusal> refusal{};  // by its last greeting
+  uint64_t streams = 0;              // that have begun
   Heal heal{};
   uint64_t heals = 0, earlier_heals_sent_bytes = 0;
 };

@@ -14,15 +14,22 @@ Primary::Primary(Context& context, const View& elected)
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
       term_(
           context, elected, [this] { disk_failed(); },
-          [this](std::span<const InodeKey> lost) { return give_way(lost); }),
-      disk_(context.copy.tree(), term_.sequencer),
+          [this](const Item& damaged) { return damage_.give_way(damaged); }),
       membership_(term_),
-      verifier_(term_, membership_, [this](const Id& successor, std::span<const Item> suspects) {
-        // Mounts and backups have read the wrong copy, and go by the ctime.
-        for (const Item& suspect : suspects) disk_.redate_at_secondaries(suspect.inode);
-        retire_damaged({"its copy differs", successor}, {suspects.begin(), suspects.end()}, kOutvotedReason);
-        context_.copy.journal().invalidate(Condition::kInexact, suspects);
-      }) {}
+      verifier_(term_, membership_, repair_hooks()),
+      damage_(term_, membership_, verifier_,
+              [this](const Id& reader) { retire_abruptly("it has met damage", reader); }),
+      disk_(context.copy.tree(), term_.sequencer, damage_) {}
+
+Repairer::Hooks Primary::repair_hooks() {
+  // Mounts and backups go by the ctime.
+  return {.redate = [this](const InodeKey& inode) { disk_.redate_at_secondaries(inode); },
+          .hand_over =
+              [this](const Id& successor, bool demands_heal) {
+                demands_heal_ = demands_heal;
+                request_retirement({"its copy differs", successor});
+              }};
+}
 
 Explained<server::BrickServer*> Primary::start(server::BrickServerOptions options, int64_t elected_ms) {
   if (const auto begun = term_.sequencer.begin_term(term()); !begun)
@@ -41,6 +48,7 @@ Explained<server::BrickServer*> Primary::start(server::BrickServerOptions option
 void Primary::drain(const Retirement& retirement) {
   checkpoint_wakeup_.stop();
   withhold_replies();
+  damage_.cancel();
   if (retirement.is_abrupt) term_.sequencer.cut();
   else stop_server();
   // Whoever lacks records afterwards has had no reply depend on them, and continues from the successor or is healed.
@@ -65,10 +73,7 @@ void Primary::stop() {
   // Only now, so that the successor does not wait for this replica's disk. No heal begins before stop() has returned.
   if (const auto defeat = membership_.defeat())
     context_.copy.concede(defeat->items, "A change did not fit the other copies, and they have prevailed.");
-  std::unique_lock lock(retirement_mutex_);
-  const auto concessions = std::move(concessions_);
-  lock.unlock();
-  for (const auto& [items, reason] : concessions) context_.copy.concede(items, reason);
+  if (demands_heal_) context_.copy.journal().demand_heal({});
 }
 
 std::optional<Retirement> Primary::due_retirement() const {
@@ -93,7 +98,7 @@ std::optional<Retirement> Primary::due_retirement() const {
   if (!goal.stays(context_.self())) return Retirement{"it leaves the set", successor};
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
-    if (is_preferred && member.in_sync_for_ms >= patience.stable_ms() && !verifier_.state().is_running)
+    if (is_preferred && member.in_sync_for_ms >= patience.stable_ms() && verifier_.has_found_sound(successor))
       return Retirement{"another is preferred", successor};
   }
   return std::nullopt;
@@ -108,22 +113,9 @@ void Primary::request_retirement(const Retirement& retirement) {
   context_.review_role();
 }
 
-void Primary::retire_damaged(const Retirement& retirement, std::vector<Item> items, const char* reason) {
-  {
-    const std::lock_guard lock(retirement_mutex_);
-    concessions_.emplace_back(std::move(items), reason);
-  }
-  request_retirement(retirement);
-}
-
-bool Primary::give_way(std::span<const InodeKey> lost) {
-  const Id successor = best_successor();
-  if (successor.is_none()) return false;
-  std::vector<Item> items;
-  items.reserve(lost.size());
-  for (const InodeKey& key : lost) items.push_back({Item::Kind::kAttributes, key});
-  retire_damaged({"it has lost files", successor}, std::move(items), "This copy had lost a file that another one has.");
-  return true;
+void Primary::retire_abruptly(const char* reason, const Id& successor) {
+  term_.sequencer.cut();
+  request_retirement({reason, successor, true});
 }
 
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
@@ -136,16 +128,18 @@ void Primary::with_server(const std::function<void(server::BrickServer&)>& use) 
 void Primary::check_disk(bool is_corrupt, std::string_view name) {
   const store::RootScope root;
   if (disk_health(context_.directory->dot()) != DiskHealth::kOk) return disk_failed();
-  // Only once in a while, so that the role does not circle if no replica can read the file.
-  if (is_corrupt && context_.copy.note_corruption(name, context_.patience.stable_ms())) disk_failed();
+  if (is_corrupt) damage_.met_corruption(name);
 }
 
-// The stream is cut before the request can note its error in its slot. Without a successor the client gets the error.
+void Primary::met_unreadable(int dir, std::string_view name) {
+  if (const auto key = context_.copy.tree().key_of(dir))
+    damage_.met_unreadable({Item::Kind::kEntry, *key, std::string(name)});
+  else damage_.met_corruption(name);
+}
+
+// Without a successor the client gets the error.
 void Primary::disk_failed() {
-  const Id successor = best_successor();
-  if (successor.is_none()) return;
-  term_.sequencer.cut();
-  request_retirement({"its disk has failed", successor, true});
+  if (const Id successor = best_successor(); !successor.is_none()) retire_abruptly("its disk has failed", successor);
 }
 
 void Primary::checkpoint_periodically() {

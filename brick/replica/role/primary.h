@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "brick/replica/role/damage_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/recording_disk.h"
 #include "brick/server/brick_server.h"
@@ -57,32 +58,37 @@ class Primary final : public server::ReplicaSet {
   // Does nothing while there is no server.
   void with_server(const std::function<void(server::BrickServer&)>& use) const;
 
-  bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
+  bool await_commit() override {
+    term_.replies.fetch_add(1, std::memory_order_relaxed);
+    return term_.commits.await_commit(term_.sequencer.settled_position().index);
+  }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<Room> least_room() const override { return term_.commits.least_room(); }
   void check_disk(bool is_corrupt, std::string_view name) override;
+  void met_unreadable(int dir, std::string_view name) override;
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
   void disk_failed();
-  bool give_way(std::span<const InodeKey> lost);
-  // Ends the term. The items are conceded when it has.
-  void retire_damaged(const Retirement& retirement, std::vector<Item> items, const char* reason);
+  // Cuts the stream before a request can note its error in its slot.
+  void retire_abruptly(const char* reason, const Id& successor);
+  Repairer::Hooks repair_hooks();
   void checkpoint_periodically();
 
   Context& context_;
   const Position first_position_;
   Term term_;
-  RecordingDisk disk_;
   Membership membership_;
   Verifier verifier_;
+  DamageResponse damage_;
+  RecordingDisk disk_;
   Wakeup checkpoint_wakeup_;
   std::thread checkpoint_thread_;
   bool has_stopped_ = false;
+  std::atomic<bool> demands_heal_{false};  // once the term has ended
 
-  mutable std::mutex retirement_mutex_;                                 // a leaf
-  std::optional<Retirement> requested_;                                 // guarded by retirement_mutex_
-  std::vector<std::pair<std::vector<Item>, const char*>> concessions_;  // likewise; with their reasons
+  mutable std::mutex retirement_mutex_;  // a leaf
+  std::optional<Retirement> requested_;  // guarded by retirement_mutex_
 
   mutable std::shared_mutex server_mutex_;
   std::unique_ptr<server::BrickServer> server_;  // set and reset under server_mutex_

@@ -30,9 +30,11 @@ void RoleSwitch::wake() {
 TreeState RoleSwitch::candidacy() const {
   const bool stands_back = boottime_ms() < stands_back_until_ms_.load();
   const auto leading = primary();
-  if (leading && leading->has_failed()) return {};  // until its term has ended, and the journal knows
-  if (is_stopping_.load() || stands_back || !context_.disk.is_ok()) return {};
-  return context_.copy.journal().state();
+  const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
+  TreeState state = context_.copy.journal().state();
+  if (has_failed || is_stopping_.load() || stands_back || !context_.disk.is_ok())
+    state.condition = Condition::kUnusable;
+  return state;
 }
 
 std::shared_ptr<Primary> RoleSwitch::primary() const {
@@ -61,8 +63,11 @@ void RoleSwitch::run(Gateway& gateway) {
   ::pthread_setname_np(::pthread_self(), "role");
   const store::RootScope root;
   uint64_t last_term = 0;
+  bool has_told_rollback = false;
   for (; !is_stopping_.load(); wakeup_.wait(is_stopping_.load() ? 0 : kRoleTickMs)) {
     const VoterState voter = context_.voter.state();
+    if (voter.was_rolled_back && !std::exchange(has_told_rollback, true))
+      context_.copy.tell("/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
     if (!voter.led || voter.led->term == last_term) continue;
     last_term = voter.led->term;
     secondary_.suspend();

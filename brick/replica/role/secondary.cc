@@ -5,7 +5,6 @@
 #include <chrono>
 
 #include "brick/replica/heal/heal_target.h"
-#include "brick/replica/heal/verify.h"
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/store/disk/credentials.h"
@@ -54,11 +53,12 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
   if (is_accepted && !suspects.empty()) {
     const auto items = decode_items(suspects);
     if (!items) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
-    context_.copy.concede(*items, kOutvotedReason);
+    if (link.features() & kLinkDisputes) context_.copy.journal().demand_heal({});  // they are marked
+    else context_.copy.concede(*items, kOutvotedReason);
   }
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
-  if (const auto verified = be_verified(context_.copy.tree(), link); !verified)
-    spdlog::warn("verification_failed reason=\"{}\"", verified.error());
+  if (const auto verified = be_verified(context_.copy.examined(), link); !verified)
+    spdlog::info("verification_failed reason=\"{}\"", verified.error());
 }
 
 bool Secondary::follows(const Opening& opening) const {
@@ -92,7 +92,13 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
 Result<void> Secondary::greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused) {
   const TreeState state = context_.copy.journal().state();
   const bool is_full = answer == Greeting::Answer::kAccepted && follower_.take_is_full();
-  const Greeting greeting{state.position, answer, state.condition, is_full, refused != nullptr, {}};
+  const Greeting greeting{state.position,
+                          answer,
+                          state.condition,
+                          is_full,
+                          refused != nullptr,
+                          refused != nullptr && refused->is_confirmed,
+                          {}};
   if (refused == nullptr) return link.send(kStreamGreeting, {struct_bytes(greeting)});
   return link.send(kStreamGreeting, {struct_bytes(greeting), struct_bytes(refused->conflict.obstacle)});
 }

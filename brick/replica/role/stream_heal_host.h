@@ -19,7 +19,7 @@ class StreamHealHost final : public HealHost {
   void follow(Position position) override;
   void slow_writers(uint32_t level) override;
   bool await_applied() override;
-  bool give_way(std::span<const InodeKey> lost) override { return term_.give_way(lost); }
+  bool give_way(const Item& damaged) override { return term_.give_way(damaged); }
 
  private:
   Term& term_;

@@ -9,7 +9,7 @@ namespace voldfs::replica {
 
 // What the parts of a primary share during one term. Every member is for any thread.
 struct Term {
-  using GiveWay = std::function<bool(std::span<const InodeKey> lost)>;  // as HealHost::give_way()
+  using GiveWay = std::function<bool(const Item& damaged)>;  // as HealHost::give_way()
 
   Term(Context& shared, View elected, std::function<void()> disk_failed, GiveWay gives_way)
       : context(shared),
@@ -34,6 +34,7 @@ struct Term {
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time.
   std::mutex healing;
   std::atomic<uint64_t> attempts{0};  // Opening::attempt
+  std::atomic<uint64_t> replies{0};   // to clients
 };
 
 }  // namespace voldfs::replica

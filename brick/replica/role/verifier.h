@@ -7,7 +7,8 @@
 #include <thread>
 #include <vector>
 
-#include "brick/replica/heal/verify.h"
+#include "brick/replica/role/repairer.h"
+#include "brick/replica/verify/verify.h"
 #include "brick/replica/role/membership.h"
 
 namespace voldfs::replica {
@@ -26,11 +27,12 @@ struct VerificationState {
   std::vector<Finding> findings{};
 };
 
-// Runs a primary's verifications, monthly and on demand, and has a copy healed that the others outvote. Any thread.
+// Decides when a primary compares the copies in sync, and has what differs repaired: all of the tree monthly and on
+// demand, the marked inodes whenever the replicas in sync change, and a sweep whenever one of them needs it. Any
+// thread.
 class Verifier {
  public:
-  // `hand_over` is called if the primary's own copy is wrong, with a voter whose copy is right.
-  Verifier(Term& term, Membership& membership, std::function<void(const Id&, std::span<const Item>)> hand_over);
+  Verifier(Term& term, Membership& membership, Repairer::Hooks hooks);
   ~Verifier() { stop(); }
   Verifier(const Verifier&) = delete;
   Verifier& operator=(const Verifier&) = delete;
@@ -41,25 +43,51 @@ class Verifier {
   // `source`: the replica whose copy wins where there is no majority; may be none. False: one is running.
   bool request(const Id& source);
   VerificationState state() const;
+  // Has the inode's copies compared soon. It is suspected until they have been.
+  void suspect(const InodeKey& key);
+  bool is_suspected(const InodeKey& key) const;
+  // Whether the voter has been swept since its start, and knows of no damage.
+  bool has_found_sound(const Id& voter) const;
+  // Whether nothing is left to sweep or to repair that could be.
+  bool is_idle() const;
   void stop();  // one thread
 
  private:
+  // The secondaries that answer. Those in sync are kCurrent, with PeerState::streams, and the others kPending.
+  using Lineup = std::vector<std::tuple<Id, Health, uint64_t>>;
+
   void run();
+  Lineup lineup() const;
   bool is_due() const;
-  Explained<std::vector<VerificationState::Finding>> verify_set(const Id& source, VerifyProgress& progress);
-  std::vector<VerificationState::Finding> repair(const std::vector<Difference>& differences,
-                                                 const std::vector<Id>& voters, const Id& source);
-  bool invalidate_secondary(const Id& voter, std::span<const Item> suspects);
+  bool has_convened_one_left() const;
+  Explained<std::unique_ptr<Panel>> convene();
+
+  void verify_all();
+  Explained<std::vector<VerificationState::Finding>> find_all(const Id& source, VerifyProgress& progress);
+  // These return whether there is more to do at once.
+  Explained<bool> tend(bool with_marked);
+  Result<bool> tend(Panel& panel, bool with_marked);
+  Result<std::vector<Judged>> sweep(Panel& panel, const SweepSchedule::Due& due);
+  Result<std::vector<Judged>> compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked,
+                                      VerifyProgress& progress, const Id& source = {});
 
   Term& term_;
   Membership& membership_;
-  const std::function<void(const Id&, std::span<const Item>)> hand_over_;
   LinkOpener opener_;
+  Repairer repairer_;
+  // Of the thread.
+  Lineup convened_;
+  InodeKey sweep_limit_;  // later inodes are younger than the processes of `convened_`; none: no sweep is under way
+  bool awaits_repair_ = false;
   Wakeup wakeup_;
 
-  mutable std::mutex mutex_;  // a leaf
-  VerificationState state_;   // guarded by mutex_
-  Id source_;                 // guarded by mutex_
+  mutable std::mutex mutex_;     // a leaf
+  VerificationState state_;      // guarded by mutex_
+  Id source_;                    // guarded by mutex_
+  std::set<InodeKey> suspects_;  // guarded by mutex_, as the next three; at most kListedInodesMax
+  std::vector<Id> sound_;
+  Lineup tended_;  // for which sound_ and is_idle_ hold
+  bool is_idle_ = false;
   std::thread thread_;
 };
 

@@ -1,14 +1,28 @@
 #include "brick/replica/stream/follower.h"
 
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk_health.h"
+#include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/boot.h"
 
 namespace voldfs::replica {
+
+namespace {
+
+// None: the update is not of one regular file.
+InodeKey changed_file(const RecordView& record) {
+  const auto update = decode_update(record.body);
+  return update && S_ISREG(update->inodes[0].stat.mode) ? update->inodes[0].key : InodeKey{};
+}
+
+}  // namespace
 
 Follower::Follower(LocalCopy& copy) : copy_(copy), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
 
@@ -99,7 +113,7 @@ Result<void> Follower::apply_update(Applier& applier, const RecordView& record, 
   const auto applied = covered.and_then([&] { return applier.apply(record.body, *ctimes); });
   const int error = applied ? 0 : applied.error().code;
   is_full_ = error == ENOSPC || error == EDQUOT;
-  if (applied && !*applied) {
+  if ((applied && !*applied) || (!is_full_ && is_withheld(record))) {
     journal.append(record.header.position, items, *ctimes);
     return {};
   }
@@ -107,15 +121,26 @@ Result<void> Follower::apply_update(Applier& applier, const RecordView& record, 
   if (!applied) spdlog::warn("update_failed position={} error={}", position, error);
   if (applied) {
     spdlog::warn("update_refused position={}", position);
-    refused_ = {term_, position_, disputed_items(record), applied->value_or(Conflict{})};
+    refused_ = {term_, position_, disputed_items(record), applied->value_or(Conflict{}), is_confirmed(record)};
     if (!may_refuse_) concede();
   } else if (error == ESTALE || error == ENOENT || error == EUCLEAN) {
     copy_.concede(disputed_items(record),
                   "This copy lacked what a change needed, or its outcome differed from the primary's.");
+  } else if (is_damage(applied.error(), copy_.tree().dot())) {
+    copy_.concede(disputed_items(record), kUnreadableReason);
   } else {
     journal.invalidate(Condition::kInexact, items);
   }
   return fail(EUCLEAN);
+}
+
+// A file whose repair will replace all of it need not take its updates.
+bool Follower::is_withheld(const RecordView& record) const {
+  return copy_.quarantine().mark_of(changed_file(record)) == Mark::kWithheld;
+}
+
+bool Follower::is_confirmed(const RecordView& record) const {
+  return standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
 }
 
 const Follower::Refused* Follower::refused() const {

@@ -40,6 +40,7 @@ class Follower {
     Position position;  // before the update
     std::vector<Item> items;
     Conflict conflict;
+    bool is_confirmed = false;  // see Greeting
   };
   // These two are for the thread that may call follow(). Null: the copy has not stopped at a refused update.
   const Refused* refused() const;
@@ -51,6 +52,8 @@ class Follower {
   Result<void> take_records(Link& link, Applier& applier, std::span<const std::byte> payload);
   Result<void> apply(Applier& applier, const RecordView& record);
   Result<void> apply_update(Applier& applier, const RecordView& record, std::span<const Item> items);
+  bool is_withheld(const RecordView& record) const;
+  bool is_confirmed(const RecordView& record) const;
   void start_sync(uint64_t index, std::function<Result<void>()> sync);
   Result<void> report(Link& link);
   void set_link(Link* link);

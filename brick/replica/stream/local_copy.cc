@@ -4,8 +4,6 @@
 
 #include <spdlog/spdlog.h>
 
-#include "brick/base/clock.h"
-#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/salvage.h"
 
 namespace voldfs::replica {
@@ -36,23 +34,16 @@ void LocalCopy::concede(std::span<const Item> items, const std::string& reason) 
   whole.reserve(items.size());
   for (const Item& item : items)
     whole.push_back({item.kind, item.inode, {}, 0, item.kind == Item::Kind::kData ? Item::kToEnd : 0});
-  journal_->invalidate(Condition::kInexact, whole);
+  journal_->demand_heal(whole);
 }
 
-bool LocalCopy::note_corruption(std::string_view name, int64_t pause_ms) {
-  {
-    const std::lock_guard lock(mutex_);
-    if (corrupt_ms_ && boottime_ms() - *corrupt_ms_ < pause_ms) return false;
-    corrupt_ms_ = boottime_ms();
-  }
-  QuarantineEntry entry{.is_disputed = true, .path = path_below("?", std::string(name))};
-  entry.reason = "The kernel has found damaged metadata. Stop this replica, and run fsck on its disk.";
+void LocalCopy::tell(const std::string& path, const std::string& reason) {
+  QuarantineEntry entry{.is_disputed = true, .path = path, .reason = reason};
   spdlog::warn("copy_damaged path={:?} reason={:?}", entry.path, entry.reason);
   const auto newest = quarantine_->summary().newest_disputed;
-  if (newest && newest->reason == entry.reason && newest->path == entry.path) return true;
+  if (newest && newest->reason == entry.reason && newest->path == entry.path) return;
   if (const auto saved = quarantine_->has_room(true, {1, 0}) ? quarantine_->save(entry) : fail(EDQUOT); !saved)
     spdlog::warn("dispute_unwritten error={}", saved.error().code);
-  return true;
 }
 
 void LocalCopy::begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done) {

@@ -14,6 +14,7 @@
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/stream/task_queue.h"
 #include "brick/replica/tree/tree.h"
+#include "brick/replica/verify/examiner.h"
 
 namespace voldfs::replica {
 
@@ -27,6 +28,7 @@ class LocalCopy {
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
   Quarantine& quarantine() { return *quarantine_; }
+  ExaminedCopy examined() { return {*tree_, *quarantine_, sweeps_}; }
   ResendBuffer& buffer() { return buffer_; }
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
@@ -34,9 +36,8 @@ class LocalCopy {
   // Syncs.
   void concede(std::span<const Item> items, const std::string& reason);
 
-  // The kernel has found damaged metadata, at a file of that name if it is not empty. False: this was noted within
-  // the last `pause_ms` already.
-  bool note_corruption(std::string_view name, int64_t pause_ms);
+  // Tells the administrator of damage that is of no single inode, unless that was the last thing told.
+  void tell(const std::string& path, const std::string& reason);
 
   // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
   void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);
@@ -50,10 +51,11 @@ class LocalCopy {
   const std::unique_ptr<Journal> journal_;
   const std::unique_ptr<Quarantine> quarantine_;
   ResendBuffer buffer_;
+  SweepSchedule sweeps_;
 
-  mutable std::mutex mutex_;           // a leaf
-  Position checkpointed_;              // guarded by mutex_
-  std::optional<int64_t> corrupt_ms_;  // guarded by mutex_
+  mutable std::mutex mutex_;  // a leaf
+  Position checkpointed_;     // guarded by mutex_
+
   TaskQueue checkpoints_{"checkpoint", 1};
 };
 

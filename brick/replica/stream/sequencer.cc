@@ -6,8 +6,11 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk_health.h"
+#include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
@@ -134,6 +137,8 @@ void Sequencer::disk_failed(Error error, std::span<const Item> items) {
 void Sequencer::note_failure(Error error, Condition at_best, std::span<const Item> items) {
   if (!has_failed_.exchange(true)) spdlog::warn("primary_disk_failed error={}", error.code);
   failed_();  // first, so that no update is streamed on top of a change that none describes
+  if (const store::RootScope root; !items.empty() && is_damage(error, copy_.tree().dot()))
+    open_disputes(copy_.tree(), copy_.quarantine(), items, kUnreadableReason);
   copy_.journal().invalidate(at_best, items);
 }
 

@@ -1,6 +1,7 @@
 #include "brick/replica/tree/applier.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <spdlog/spdlog.h>
 
 #include "brick/base/listing.h"
@@ -12,6 +13,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/disk/write_room.h"
 
 namespace voldfs::replica {
 namespace {
@@ -63,7 +65,9 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
     case kSetStat: return {};
     case kSetOwner:
       return while_unprotected(*fd, [&] { return call_result(disk.fchown(*fd, first.stat.uid, first.stat.gid)); });
-    case kSetFlags: return write_flags(*fd, update.argument);
+    case kSetFlags:
+      if (update.argument & FS_NOCOW_FL) store::disable_copy_on_write(*fd);
+      return write_flags(*fd, update.argument);
     case kSetXattr: return call_result(disk.setxattrat(*fd, "", name, update.data, 0));
     case kRemoveXattr: return call_result(disk.removexattrat(*fd, "", name));
     case kWrite:
@@ -83,6 +87,8 @@ Result<InodeKey> occupant(Tree& tree, DescriptorCache& descriptors, const InodeK
   const auto key = descriptors.get(dir).and_then([&](int fd) { return tree.key_at(fd, name.c_str()); });
   return !key && (key.error().code == ENOENT || key.error().code == ENODATA) ? InodeKey() : key;
 }
+
+bool is_only_a_check(const TreeUpdate& update) { return update.op == TreeUpdate::Op::kSetStat && update.offset == 1; }
 
 uint64_t size_after(const TreeUpdate& update, uint64_t before) {
   using enum TreeUpdate::Op;
@@ -105,7 +111,11 @@ Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descr
     return expect_at(inodes[1].key, update.new_name, inodes.size() > 2 ? inodes[2].key : InodeKey());
   if (!S_ISREG(inodes[0].stat.mode)) return std::nullopt;  // kStore too
   return descriptors.get(inodes[0].key).and_then(read_stat).map([&](const InodeStat& present) {
-    return size_after(update, present.size) == inodes[0].stat.size ? std::nullopt : std::optional(Conflict{});
+    const InodeStat& wanted = inodes[0].stat;
+    const bool has_same_rights = present.uid == wanted.uid && present.gid == wanted.gid && present.mode == wanted.mode;
+    return size_after(update, present.size) == wanted.size && (has_same_rights || !is_only_a_check(update))
+               ? std::nullopt
+               : std::optional(Conflict{});
   });
 }
 
@@ -180,7 +190,9 @@ Result<std::optional<Conflict>> Applier::apply(std::span<const std::byte> update
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
-  if (auto conflict = find_conflict(tree_, *descriptors_, *decoded); !conflict || *conflict) return conflict;
+  if (auto conflict = find_conflict(tree_, *descriptors_, *decoded);
+      !conflict || *conflict || is_only_a_check(*decoded))
+    return conflict;
   auto done = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
   if (!done && (done.error().code == EEXIST || done.error().code == ENOTEMPTY)) {
     const bool makes_name = decoded->op == kCreate || decoded->op == kCreateWithState || decoded->op == kLink;

@@ -202,6 +202,10 @@ Result<unique_fd> KeyMap::open_inode(const InodeKey& key, int flags, mode_t type
 Result<bool> KeyMap::is_lost(const InodeKey& key) {
   const auto fd = open_inode(key, O_PATH, 0);
   if (fd || fd.error().code != ESTALE) return fd.map([](const unique_fd&) { return false; });
+  return is_indexed(key);
+}
+
+Result<bool> KeyMap::is_indexed(const InodeKey& key) {
   return index_.get(key).map([](const KeyTable::Record& record) { return record != KeyTable::Record{}; });
 }
 

@@ -35,6 +35,7 @@ class KeyMap {
 
   Result<unique_fd> open_inode(const InodeKey& key, int flags, mode_t type);
   Result<bool> is_lost(const InodeKey& key);
+  Result<bool> is_indexed(const InodeKey& key);
   Result<InodeKey> key_at(int at, const char* name);
   Result<InodeKey> ensure_key(int fd, const std::function<Result<InodeKey>()>& make_key);
   Result<void> enroll(int fd, const InodeKey& key);

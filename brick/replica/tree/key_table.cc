@@ -14,6 +14,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
+#include "brick/store/disk/write_room.h"
 
 namespace voldfs::replica {
 namespace {
@@ -38,7 +39,9 @@ Result<unique_fd> open_table_file(int folder, const std::string& name, bool crea
   constexpr int kFlags = O_RDWR | O_NOFOLLOW | O_NOATIME | O_CLOEXEC;
   if (create) {
     const store::RootScope root;
-    return open_result(::openat(folder, name.c_str(), kFlags | O_CREAT, 0600));
+    auto made = open_result(::openat(folder, name.c_str(), kFlags | O_CREAT, 0600));
+    if (made) store::disable_copy_on_write(made->get());  // so that a full disk can remove files
+    return made;
   }
   auto table = open_result(::openat(folder, name.c_str(), kFlags));
   if (table || table.error().code != EROFS) return table;

@@ -4,20 +4,28 @@
 
 #include <algorithm>
 
+#include "brick/base/disk_health.h"
 #include "brick/replica/tree/ctime_table.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
 tl::unexpected<Error> Recorder::report(Error error, std::span<const Item> items) {
-  // ext4 and XFS report damaged metadata as EUCLEAN or EBADMSG.
-  if (error.code == EIO || error.code == EROFS || error.code == EUCLEAN || error.code == EBADMSG)
-    sink.disk_failed(error, items);
+  if (is_unreadable(error) || error.code == EROFS) sink.disk_failed(error, items);
   return fail(error);
 }
 
-Result<InodeKey> Recorder::ensure_key(int fd) {
-  const auto key = tree.ensure_key(fd);
-  return key ? key : report(key.error(), {});
+tl::unexpected<Error> Recorder::report_read(Error error, const Item& item) {
+  const store::RootScope root;
+  if (!is_damage(error, tree.dot())) return report(error, {&item, 1});
+  damage.met_unreadable(item);
+  return fail(EIO);
+}
+
+Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
+  const auto key = tree.ensure_key_at(at, path);
+  if (!key) return report(key.error(), {});
+  return damage.admits(*key) ? key : fail(EIO);
 }
 
 // A ctime from a clock that is ahead of ours is not used, because the next change would take it back.

@@ -6,6 +6,7 @@
 #include <optional>
 #include <vector>
 
+#include "brick/replica/tree/damage_sink.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_codec.h"
@@ -19,13 +20,17 @@ namespace voldfs::replica {
 struct Recorder {
   Tree& tree;
   UpdateSink& sink;
+  DamageSink& damage;
   const Timestamp began;  // by this host's clock
   std::array<std::mutex, kFileLockStripes> file_locks{};
   std::mutex namespace_lock{};
 
   // Returns `error`. Tells the sink first if it means that the disk has failed, and not just refused the call.
   tl::unexpected<Error> report(Error error, std::span<const Item> items);
-  Result<InodeKey> ensure_key(int fd);
+  // The same for a read, which has changed nothing.
+  tl::unexpected<Error> report_read(Error error, const Item& item);
+  // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
+  Result<InodeKey> ensure_key(int at, const char* path = "");
   // See store::Disk::reported_ctime().
   Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
 };

@@ -13,14 +13,14 @@
 namespace voldfs::replica {
 namespace {
 
-// An update that changes nothing, so it has no items. A copy of another size refuses it. A write could not tell that:
-// one past the end gives every copy the same size.
+// An update that changes nothing, so it has no items. A copy of another size, owner or mode refuses it. A write could
+// not tell that: one past the end gives every copy the same size.
 Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
   RecordedChange change(recorder, {});
   if (auto begun = change.begin(file.key); !begun) return begun;
   const auto stat = read_stat(file.fd);
   if (!stat) return change.failed(stat.error());
-  if (stat->links != 0) change.append({.op = TreeUpdate::Op::kSetStat, .inodes = {{file.key, *stat}}}, {});
+  if (stat->links != 0) change.append({.op = TreeUpdate::Op::kSetStat, .offset = 1, .inodes = {{file.key, *stat}}}, {});
   return {};
 }
 
@@ -66,7 +66,8 @@ int sync_everywhere(Recorder& recorder, int fd, SyncScope scope, const std::func
 
 }  // namespace
 
-RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink) : recorder_(new Recorder{tree, sink, time_of_day()}) {}
+RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage)
+    : recorder_(new Recorder{tree, sink, damage, time_of_day()}) {}
 RecordingDisk::~RecordingDisk() = default;
 
 // O_TMPFILE needs no update: the secondaries learn of the file when it is linked.
@@ -150,14 +151,17 @@ int RecordingDisk::set_flags(int fd, int flags) {
 }
 
 ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
+  if (recorder_->damage.withholds_any()) {
+    const auto key = recorder_->tree.key_of(fd);
+    if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
+  }
   const ssize_t size = Disk::pread(fd, out, offset);
   if (size >= 0) return size;
   const Error error = Error::from_errno();
   const auto begin = static_cast<uint64_t>(offset);
-  std::vector<Item> items;
-  if (const auto key = recorder_->tree.key_of(fd))
-    items.push_back({Item::Kind::kData, *key, {}, begin, begin + out.size()});
-  return with_errno(recorder_->report(error, items).value());
+  const auto key = recorder_->tree.key_of(fd);
+  if (!key) return with_errno(recorder_->report(error, {}).value());
+  return with_errno(recorder_->report_read(error, {Item::Kind::kData, *key, {}, begin, begin + out.size()}).value());
 }
 
 ssize_t RecordingDisk::pwrite(int fd, std::span<const std::byte> data, off_t offset, int flags) {
@@ -239,16 +243,26 @@ timespec RecordingDisk::reported_ctime(int at, const char* path, const timespec&
   return {ctime.seconds, ctime.nanoseconds};
 }
 
-bool RecordingDisk::is_replicated() const { return true; }
-
-Result<InodeKey> RecordingDisk::key_at(int at, const char* path) {
-  const auto key = recorder_->tree.ensure_key_at(at, path);
-  return key ? key : recorder_->report(key.error(), {});
+void RecordingDisk::suspect(int dir) {
+  if (const auto key = recorder_->tree.key_of(dir)) recorder_->damage.suspect(*key);
 }
 
+Result<void> RecordingDisk::check_copies(int fd, uint64_t begin, uint64_t end) {
+  const auto key = recorder_->tree.key_of(fd);
+  if (!key) return key.error().code == ENODATA ? Result<void>() : fail(key.error());  // no other replica has it
+  return recorder_->damage.check_copies({Item::Kind::kData, *key, {}, begin, end});
+}
+
+bool RecordingDisk::is_replicated() const { return true; }
+
+Result<InodeKey> RecordingDisk::key_at(int at, const char* path) { return recorder_->ensure_key(at, path); }
+
 Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, int flags) {
+  if (!recorder_->damage.admits(key)) return fail(EIO);
   auto fd = recorder_->tree.open_inode(key, flags, type);
-  if (!fd) return recorder_->report(fd.error(), {});
+  if (!fd && fd.error().code != ESTALE) return recorder_->report_read(fd.error(), {Item::Kind::kAttributes, key});
+  if (!fd && S_ISDIR(type) && recorder_->tree.is_indexed(key) == false) return fail(ENOENT);
+  if (!fd) return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.met_lost(key) ? EIO : ESTALE);
   if (S_ISREG(type) && (flags & O_ACCMODE) != O_RDONLY)
     if (auto sent = record_size_check(*recorder_, {fd->get(), key}); !sent) return fail(sent.error());
   return fd;

@@ -2,6 +2,7 @@
 
 #include <memory>
 
+#include "brick/replica/tree/damage_sink.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/store/disk/disk.h"
@@ -14,8 +15,8 @@ struct Recorder;
 // as updates. Every descriptor must be of an inode of the tree, and have neither O_SYNC nor O_DIRECT. Any thread.
 class RecordingDisk final : public store::Disk {
  public:
-  // Both outlive this object. A change that needs a new key fails unless the tree has begun a term.
-  RecordingDisk(Tree& tree, UpdateSink& sink);
+  // All outlive this object. A change that needs a new key fails unless the tree has begun a term.
+  RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage = DamageSink::none());
   ~RecordingDisk() override;
 
   int openat(int dir, const char* path, int flags, mode_t mode) override;
@@ -48,6 +49,8 @@ class RecordingDisk final : public store::Disk {
   int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) override;
 
   timespec reported_ctime(int at, const char* path, const timespec& own) override;
+  void suspect(int dir) override;
+  Result<void> check_copies(int fd, uint64_t begin, uint64_t end) override;
   bool is_replicated() const override;
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;

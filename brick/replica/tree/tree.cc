@@ -7,6 +7,7 @@
 #include <array>
 #include <system_error>
 
+#include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/write_back.h"
@@ -67,18 +68,19 @@ Explained<std::unique_ptr<Tree>> Tree::open(int root, int dot) {
     if (!key || *key != expected)
       return explain("The directory is a copy of a replica, and cannot take its place. Add an empty replica instead.");
   }
-  auto tables = open_tables_folder(folder->get());
-  if (!tables) return unreadable(tables.error());
-  auto ctimes = std::make_unique<CtimeTable>(std::move(*tables));
-  return std::unique_ptr<Tree>(new Tree(root, dot, std::move(*folder), std::move(*keys), std::move(ctimes)));
+  auto ctimes = open_tables_folder(folder->get()), digests = open_tables_folder(folder->get());
+  if (!ctimes || !digests) return unreadable(ctimes ? digests.error() : ctimes.error());
+  return std::unique_ptr<Tree>(
+      new Tree(root, dot, std::move(*folder), std::move(*keys), std::move(*ctimes), std::move(*digests)));
 }
 
-Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, std::unique_ptr<CtimeTable> ctimes)
+Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, unique_fd ctimes, unique_fd digests)
     : root_(root),
       dot_(dot),
       folder_(std::move(folder)),
       keys_(std::move(keys)),
-      ctimes_(std::move(ctimes)),
+      ctimes_(std::make_unique<CtimeTable>(std::move(ctimes))),
+      digests_(std::make_unique<DigestTable>(std::move(digests))),
       write_back_(std::make_unique<WriteBack>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
 
 Tree::~Tree() = default;
@@ -93,11 +95,15 @@ Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) 
 
 Result<bool> Tree::is_lost(const InodeKey& key) const { return keys_->is_lost(key); }
 
+Result<bool> Tree::is_indexed(const InodeKey& key) const { return keys_->is_indexed(key); }
+
 Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
 Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
 
 Result<void> Tree::forget(const InodeKey& key) {
-  return keys_->forget(key).and_then([&] { return ctimes_->forget(key); });
+  return keys_->forget(key).and_then([&] { return ctimes_->forget(key); }).and_then([&] {
+    return digests_->forget(key);
+  });
 }
 
 Result<std::vector<InodeKey>> Tree::keys_from(const InodeKey& first, size_t count) const {
@@ -107,6 +113,14 @@ Result<std::vector<InodeKey>> Tree::keys_from(const InodeKey& first, size_t coun
 Result<InodeKey> Tree::key_limit() const {
   return keys_->index().list_tables().map(
       [](const auto& tables) { return tables.empty() ? InodeKey() : tables.back().limit; });
+}
+
+Result<std::pair<uint64_t, uint64_t>> Tree::index_size() const {
+  return keys_->index().list_tables().map([](const auto& tables) {
+    uint64_t records = 0;
+    for (const KeyTable::TableSize& table : tables) records += table.limit.serial;
+    return std::pair<uint64_t, uint64_t>(tables.size(), records);
+  });
 }
 
 Result<uint64_t> Tree::count_keys(const InodeKey& first, const InodeKey& limit) const {

@@ -15,6 +15,7 @@
 namespace voldfs::replica {
 
 class CtimeTable;
+class DigestTable;
 class KeyMap;
 class WriteBack;
 
@@ -35,6 +36,7 @@ class Tree {
   int dot() const { return dot_; }
   int folder() const { return folder_.get(); }  // .voldfs/replica
   CtimeTable& ctimes() const { return *ctimes_; }
+  DigestTable& digests() const { return *digests_; }
 
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
@@ -46,6 +48,8 @@ class Tree {
   // True: its record leads to nothing. The disk cannot read the inode, or fsck or a person has removed it, or a crash
   // has cut its removal. Only a name that still leads to it, here or on an exact replica, proves damage.
   Result<bool> is_lost(const InodeKey& key) const;
+  // Whether the index has a record of it.
+  Result<bool> is_indexed(const InodeKey& key) const;
   // Both restore the inode's record in the index if it was lost. ENODATA: the inode has no key, or one that was copied
   // or is from an earlier set.
   Result<InodeKey> key_of(int fd) const { return key_at(fd, ""); }
@@ -59,12 +63,16 @@ class Tree {
   Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count) const;
   // One after the highest key that the index has ever had.
   Result<InodeKey> key_limit() const;
+  // The number of the index's files and of the records that they span. Neither ever shrinks.
+  Result<std::pair<uint64_t, uint64_t>> index_size() const;
   // Estimates the number of keys in [first, limit).
   Result<uint64_t> count_keys(const InodeKey& first, const InodeKey& limit) const;
 
   // From now on the tree makes keys. No other replica or process may ever do so in this term.
   void begin_term(uint64_t term);
   InodeKey next_key() const;
+  // Uses the next key up. ENODATA: no term has begun.
+  Result<InodeKey> take_key();
   // As key_of() and key_at(), but an inode without a key gets the next one. ENODATA: no term has begun.
   Result<InodeKey> ensure_key(int fd);
   Result<InodeKey> ensure_key_at(int dir, const char* name);
@@ -75,13 +83,13 @@ class Tree {
   uint64_t unwritten_bytes() const;
 
  private:
-  Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, std::unique_ptr<CtimeTable> ctimes);
-  Result<InodeKey> take_key();
+  Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, unique_fd ctimes, unique_fd digests);
 
   const int root_, dot_;
   const unique_fd folder_;
   const std::unique_ptr<KeyMap> keys_;
   const std::unique_ptr<CtimeTable> ctimes_;
+  const std::unique_ptr<DigestTable> digests_;
   const std::unique_ptr<WriteBack> write_back_;
 
   mutable std::mutex mutex_;  // a leaf

@@ -39,7 +39,10 @@ bool Acceptor::accept(const View& view, int64_t now_ms) {
 
 void Acceptor::supersede(uint32_t generation, int64_t now_ms) {
   // No primary has this term, so none can stream to this replica or heal it.
-  const uint64_t term = uint64_t{generation} << kGenerationShift;
+  refuse_before(uint64_t{generation} << kGenerationShift, now_ms);
+}
+
+void Acceptor::refuse_before(uint64_t term, int64_t now_ms) {
   if (term > record_.promised) enter_term(term, Id{}, now_ms);
 }
 

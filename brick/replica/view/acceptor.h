@@ -29,6 +29,9 @@ class Acceptor {
   // Refuses all terms below that generation from now on.
   void supersede(uint32_t generation, int64_t now_ms);
 
+  // Refuses lower terms, and any candidate of this one. For a promise that a rollback has taken.
+  void refuse_before(uint64_t term, int64_t now_ms);
+
   // For the primary whose view accept() has just taken. `asked_ms` is on that primary's clock.
   void grant_lease(int64_t asked_ms, int64_t now_ms);
   int64_t lease_end_ms() const;

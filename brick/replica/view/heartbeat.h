@@ -23,6 +23,25 @@ struct VoteRecord {
   friend bool operator==(const VoteRecord&, const VoteRecord&) = default;
 };
 
+// How far a replica has come on its disk. Only a rollback takes it behind that.
+struct Watermark {
+  uint64_t promised = 0;
+  ViewStamp view{};
+  Position checkpoint{};
+
+  Watermark joined(const Watermark& other) const {
+    return {std::max(promised, other.promised), std::max(view, other.view), std::max(checkpoint, other.checkpoint)};
+  }
+  friend bool operator==(const Watermark&, const Watermark&) = default;
+};
+
+// Goes ahead of the first heartbeat on a link, and is sent again when it changes.
+struct Watermarks {
+  Watermark sender, receiver;
+  friend bool operator==(const Watermarks&, const Watermarks&) = default;
+};
+static_assert(sizeof(Watermarks) == 80);
+
 // What a replica claims to be in the term that it has promised.
 enum class Claim : uint8_t {
   kNone = 0,       // if the term was its own, the term is over

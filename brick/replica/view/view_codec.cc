@@ -116,6 +116,13 @@ std::vector<std::byte> encode_heartbeat(const Heartbeat& heartbeat) {
   return bytes;
 }
 
+Result<Watermarks> decode_watermarks(std::span<const std::byte> bytes) {
+  Watermarks marks;
+  if (!take(bytes, marks) || !bytes.empty() || marks.sender.joined(marks.receiver).promised >= kNumberLimit)
+    return fail(EBADMSG);
+  return marks;
+}
+
 Result<Heartbeat> decode_heartbeat(std::span<const std::byte> bytes) {
   HeartbeatBytes fixed{};
   if (!take(bytes, fixed) || fixed.claim > Claim::kPrimary || fixed.condition > Condition::kExact) return fail(EBADMSG);

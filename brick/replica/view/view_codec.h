@@ -14,11 +14,14 @@ namespace voldfs::replica::views {
 // Message types of a kVotes link. The side that has dialed sends the requests.
 inline constexpr uint16_t kRequestType = 1;
 inline constexpr uint16_t kReplyType = 2;
+inline constexpr uint16_t kWatermarksType = 3;  // in both directions
 
 std::vector<std::byte> encode_record(const VoteRecord& record);
 Result<VoteRecord> decode_record(std::span<const std::byte> bytes);
 
 std::vector<std::byte> encode_heartbeat(const Heartbeat& heartbeat);
 Result<Heartbeat> decode_heartbeat(std::span<const std::byte> bytes);
+
+Result<Watermarks> decode_watermarks(std::span<const std::byte> bytes);
 
 }  // namespace voldfs::replica::views

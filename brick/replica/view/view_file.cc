@@ -11,6 +11,7 @@
 
 #include "brick/replica/view/limits.h"
 #include "brick/replica/view/view_codec.h"
+#include "brick/store/disk/write_room.h"
 
 namespace voldfs::replica::views {
 namespace {
@@ -70,6 +71,7 @@ Result<ViewFile::Contents> read_newest_block(int file) {
 Result<void> ViewFile::create(int folder, const Id& voter, const VoteRecord& record) {
   const unique_fd file(::openat(folder, kNewFileName, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!file) return fail_errno();
+  store::disable_copy_on_write(file.get());
   for (const uint64_t sequence : {0U, 1U}) {
     if (auto written = write_block(file.get(), {sequence, voter, record}); !written) return written;
   }

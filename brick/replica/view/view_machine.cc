@@ -37,7 +37,8 @@ ViewMachine::ViewMachine(const Id& self, Timing timing, const VoteRecord& stored
 void ViewMachine::on_request(const Id& from, const Heartbeat& request, int64_t now_ms) {
   const Report& report = request.report;
   if (!admit(from, report, now_ms) || report.stored.promised_to != from || !report.stored.view) return;
-  if (report.claim == Claim::kCandidate) acceptor_.promise(report.stored.promised, from, now_ms);
+  const bool may_promise = !floor_ || (!abstains() && newest_view()->is_in_sync(from));
+  if (report.claim == Claim::kCandidate && may_promise) acceptor_.promise(report.stored.promised, from, now_ms);
   if (report.claim != Claim::kPrimary) return;
 
   const bool was_blank = !acceptor_.record().view;
@@ -52,6 +53,34 @@ void ViewMachine::on_reply(const Id& from, const Heartbeat& reply, int64_t now_m
   const Heartbeat* last = replies_.find(from);
   if (candidate_ && last != nullptr && !last->report.bound_to.is_none() && reply.report.bound_to.is_none()) ++revision_;
   replies_.put(from, reply);
+}
+
+std::optional<Watermark> ViewMachine::on_watermark(Watermark mark, const Position& position, int64_t now_ms) {
+  if (!is_behind(mark, position)) return std::nullopt;
+  // It may have stored any view of a term that it has forgotten.
+  if (mark.promised > acceptor_.record().promised) mark.view = std::max(mark.view, {mark.promised, 0});
+  floor_ = mark.joined(floor_.value_or(mark));
+  step_down({}, now_ms);
+  acceptor_.refuse_before(mark.promised, now_ms);
+  return floor_;
+}
+
+// A tree without a position has given up its history, and is compared entirely. A forced promotion begins anew.
+bool ViewMachine::is_behind(const Watermark& mark, const Position& position) const {
+  const VoteRecord& own = acceptor_.record();
+  if (generation_of(own.stamp().term) > generation_of(mark.promised)) return false;
+  const bool has_checkpoint =
+      position != Position{} && generation_of(mark.checkpoint.term) >= generation_of(own.stamp().term);
+  return own.promised < mark.promised || own.stamp() < mark.view || (has_checkpoint && position < mark.checkpoint);
+}
+
+// A replica that was rolled back may have forgotten any view. Once all other voters answer, it knows all that is left.
+bool ViewMachine::abstains() const {
+  if (!floor_) return false;
+  const View* view = newest_view();
+  const auto answers = [this](const Id& voter) { return voter == self_.id || replies_.find(voter) != nullptr; };
+  return view == nullptr || !std::ranges::all_of(view->voters, answers) ||
+         !std::ranges::all_of(view->old_voters, answers);
 }
 
 void ViewMachine::resign(const Id& successor, int64_t now_ms) {
@@ -80,6 +109,8 @@ Explained<void> ViewMachine::force_promote(int64_t now_ms) {
 
 void ViewMachine::advance(const TreeState& tree, int64_t now_ms) {
   self_.tree = tree;
+  if (floor_ && !is_behind(*floor_, tree.position)) floor_.reset();
+  if (floor_) self_.tree.condition = std::min(tree.condition, Condition::kLostCache);  // so that nobody waits for it
   replies_.drop_asked_before(now_ms - timing_.election_timeout_ms);
   if (candidate_) run_candidate(*candidate_, now_ms);
   if (leader_) run_leader(*leader_, now_ms);
@@ -135,7 +166,7 @@ const View* ViewMachine::newest_view() const {
 bool ViewMachine::is_eligible(int64_t now_ms) const {
   const View* view = newest_view();
   if (view == nullptr || !view->is_in_sync(self_.id) || self_.tree.condition == Condition::kUnusable) return false;
-  if (acceptor_.record().is_superseded() || !acceptor_.can_store(now_ms)) return false;
+  if (floor_ || acceptor_.record().is_superseded() || !acceptor_.can_store(now_ms)) return false;
   // Worse candidates wait for one that is still connecting, but not for one that is cut off from the voters.
   if (now_ms - started_ms_ < timing_.election_timeout_ms) return true;
   return is_election_quorum(*view, self_.id, [&](const Id& voter) {
@@ -218,7 +249,7 @@ void ViewMachine::update_report(int64_t now_ms) {
                 .claim = claim(),
                 .wants_lease = wants_lease(now_ms),
                 .bound_to = acceptor_.is_bound(now_ms) ? acceptor_.record().promised_to : Id{},
-                .can_store = acceptor_.can_store(now_ms),
+                .can_store = acceptor_.can_store(now_ms) && !abstains(),
                 .is_eligible = is_eligible(now_ms),
                 .rank = self_.rank,
                 .condition = self_.tree.condition,

@@ -31,6 +31,9 @@ class ViewMachine {
   void on_reply(const Id& from, const Heartbeat& reply, int64_t now_ms);
   void on_stored(const VoteRecord& record, int64_t now_ms) { acceptor_.on_stored(record, now_ms); }
   void on_store_failed() { acceptor_.on_store_failed(); }
+  // Somebody remembers that this replica has come so far. `position`: of its tree now. Returns what it has to reach
+  // before it stands or votes again, or nothing if it is not behind.
+  std::optional<Watermark> on_watermark(Watermark mark, const Position& position, int64_t now_ms);
   void set_rank(uint8_t rank) { self_.rank = rank; }
   // Voter describes these three.
   bool propose(const View& next) { return leader_ && leader_->propose(next); }
@@ -42,6 +45,7 @@ class ViewMachine {
   // `asked_ms`: the present time for a request; for a reply, that of the request.
   Heartbeat heartbeat(int64_t asked_ms) const;
   uint64_t revision() const { return revision_; }
+  bool is_rolled_back() const { return floor_.has_value(); }
   const Acceptor& acceptor() const { return acceptor_; }
   const Leader* leader() const { return leader_ ? &*leader_ : nullptr; }
   const Replies& replies() const { return replies_; }
@@ -52,6 +56,8 @@ class ViewMachine {
   void forget_others();
   const View* newest_view() const;
   bool is_eligible(int64_t now_ms) const;
+  bool is_behind(const Watermark& mark, const Position& position) const;
+  bool abstains() const;
   bool owns(uint64_t term) const;
   bool wants_lease(int64_t now_ms) const;
   Id boot_for(uint64_t term) const;
@@ -70,7 +76,8 @@ class ViewMachine {
 
   Acceptor acceptor_;
   Replies replies_;
-  uint64_t highest_term_ = 0;  // that another replica has promised
+  std::optional<Watermark> floor_;  // it was rolled back from here
+  uint64_t highest_term_ = 0;       // that another replica has promised
   // At most one of these three exists.
   std::optional<PreVote> pre_vote_;
   std::optional<Candidate> candidate_;

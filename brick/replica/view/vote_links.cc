@@ -99,6 +99,7 @@ void VoteLinks::keep_dialing(Channel& channel) {
 void VoteLinks::exchange(Channel& channel, Link& link) {
   const bool is_outgoing = !channel.dialed.is_none();
   std::optional<int64_t> asked_ms;  // of the last request
+  Watermarks sent;
   bool owes_reply = false;
   bool has_warned = false;
   int64_t deadline_ms = boottime_ms() + timing_.election_timeout_ms;
@@ -106,6 +107,9 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
     const bool is_due = take_due(channel) || owes_reply;
     if (is_outgoing) asked_ms = boottime_ms();
     if (is_due && asked_ms) {
+      if (const Watermarks marks = handlers_.watermarks(link.peer()); std::exchange(sent, marks) != marks) {
+        if (!link.send(kWatermarksType, {std::as_bytes(std::span(&marks, 1))})) return;
+      }
       const std::vector<std::byte> bytes = encode_heartbeat(handlers_.heartbeat(*asked_ms));
       if (!link.send(is_outgoing ? kRequestType : kReplyType, {bytes})) return;
       owes_reply = false;
@@ -116,6 +120,11 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
       continue;
     }
     deadline_ms = boottime_ms() + timing_.election_timeout_ms;
+    if (message->type == kWatermarksType) {
+      const auto marks = decode_watermarks(message->payload);
+      if (!marks) return spdlog::warn("watermarks_malformed replica={}", link.peer().hex());
+      handlers_.on_watermarks(link.peer(), *marks);
+    }
     if (message->type != (is_outgoing ? kReplyType : kRequestType)) continue;  // of a later version
     const Result<Heartbeat> heartbeat = decode_heartbeat(message->payload);
     if (!heartbeat) {

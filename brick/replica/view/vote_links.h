@@ -23,6 +23,8 @@ class VoteLinks {
   struct Handlers {
     std::function<Heartbeat(int64_t asked_ms)> heartbeat;
     std::function<void(const Id&from, const Heartbeat&)> on_request, on_reply;
+    std::function<Watermarks(const Id& to)> watermarks;
+    std::function<void(const Id& from, const Watermarks&)> on_watermarks;
   };
 
   VoteLinks(Dialer dial, Timing timing, Handlers handlers);

@@ -17,6 +17,7 @@
 #include "brick/replica/view/view_file.h"
 #include "brick/replica/view/view_machine.h"
 #include "brick/replica/view/vote_links.h"
+#include "brick/replica/view/watermark_file.h"
 
 namespace voldfs::replica {
 namespace {
@@ -51,9 +52,10 @@ class Voter::Impl {
       : options_(std::move(options)),
         timing_{options_.election_timeout_ms},
         file_(std::move(file)),
+        watermarks_(options_.folder),
         machine_(options_.self, timing_, file_.contents().record, Id::random(), boottime_ms()),
         links_(options_.dial, timing_, link_handlers()) {
-    publish();
+    take_own_watermark(watermarks_.get(options_.self));
     timer_ = std::thread([this] { run_timer(); });
     writer_ = std::thread([this] { run_writer(); });
   }
@@ -138,13 +140,36 @@ class Voter::Impl {
     handlers.on_reply = [this](const Id& from, const views::Heartbeat& reply) {
       step([&](int64_t now_ms) { machine_.on_reply(from, reply, now_ms); });
     };
+    handlers.watermarks = [this](const Id& to) {
+      const Position checkpoint = options_.durable_position ? options_.durable_position() : Position{};
+      const std::lock_guard lock(mutex_);
+      const views::VoteRecord& stored = machine_.acceptor().stored();
+      return views::Watermarks{{stored.promised, stored.stamp(), checkpoint}, watermarks_.get(to)};
+    };
+    handlers.on_watermarks = [this](const Id& from, const views::Watermarks& marks) {
+      watermarks_.raise(from, marks.sender);
+      take_own_watermark(marks.receiver);
+    };
     return handlers;
+  }
+
+  TreeState tree_state() const { return options_.is_witness ? TreeState{} : options_.tree_state(); }
+
+  void take_own_watermark(const views::Watermark& mark) {
+    const Position position = tree_state().position;
+    command([&](int64_t now_ms) {
+      const auto floor = machine_.on_watermark(mark, position, now_ms);
+      if (!floor) return;
+      if (!state_.is_rolled_back)
+        spdlog::warn("replica_rolled_back term={} checkpoint={}", floor->promised, to_string(floor->checkpoint));
+      watermarks_.raise(options_.self, *floor);
+    });
   }
 
   // Applies an event, and advances the machine.
   void step(const Event& event) {
     const std::lock_guard in_order(step_mutex_);
-    const TreeState tree = options_.is_witness ? TreeState{} : options_.tree_state();
+    const TreeState tree = tree_state();
     const std::lock_guard lock(mutex_);
     if (is_stopped_) return;
     const uint64_t revision = machine_.revision();
@@ -174,6 +199,8 @@ class Voter::Impl {
     state.view = acceptor.stored().view;
     state.can_store = acceptor.can_store(now_ms);
     state.is_superseded = acceptor.record().is_superseded();
+    state.is_rolled_back = machine_.is_rolled_back();
+    state.was_rolled_back = state_.was_rolled_back || state.is_rolled_back;
     for (const auto& [from, reply] : machine_.replies().all()) state.reachable.push_back(from);
     if (leader != nullptr && leader->committed()) {
       state.led = leader->committed();
@@ -248,6 +275,7 @@ class Voter::Impl {
   const VoterOptions options_;
   const views::Timing timing_;
   views::ViewFile file_;  // the writer's
+  views::WatermarkFile watermarks_;
 
   // Lock order: step_mutex_, mutex_, that of links_.
   std::mutex step_mutex_;  // keeps an older state of the tree from overtaking a newer one

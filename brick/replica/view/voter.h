@@ -26,6 +26,8 @@ struct VoterOptions {
   // state() or promised() has changed, or a lease has ended or is back. Called on one of the voter's threads without
   // its locks, perhaps before start() returns; must not block.
   std::function<void()> changed;
+  // No crash takes the tree behind this position. Must not block. May be empty.
+  std::function<Position()> durable_position{};
 };
 
 struct VoterState {
@@ -40,6 +42,8 @@ struct VoterState {
   std::vector<Id> reachable;
   bool can_store = true;       // false while writes of the view file fail or hang: no proposal ends
   bool is_superseded = false;  // another replica was promoted by force; this one takes no part any more
+  // Its disk is behind what another voter remembers, so it does not stand; or that was so in this process.
+  bool is_rolled_back = false, was_rolled_back = false;
 
   friend bool operator==(const VoterState&, const VoterState&) = default;
 };

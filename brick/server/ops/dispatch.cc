@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "brick/server/ops/changed_directories.h"
+#include "brick/server/ops/disk_error.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/state/limits.h"
@@ -25,10 +26,6 @@ namespace {
 // Answers that mean "not carried out, send it again": a slot must not remember them.
 bool to_be_sent_again(int status) {
   return status == wire::kGrace || status == wire::kSlotBusy || status == wire::kHeld;
-}
-
-bool may_be_disk_error(int status) {
-  return status == EIO || status == EROFS || status == EUCLEAN || status == EBADMSG || status == ESHUTDOWN;
 }
 
 bool has_the_right_shape(const Operation& operation, const wire::RequestHeader& header) {
@@ -163,7 +160,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
     const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
-    if (server.set != nullptr && may_be_disk_error(status)) server.set->check_disk(status == EUCLEAN || status == EBADMSG, request.name);
+    examine_disk_error(server, session->id(), request, status);
     if (status != 0 || !gate.must_repeat(reply)) return status;
   }
 }

@@ -98,6 +98,7 @@ std::string status_document(ServerState& server) {
               {"grace", server.store.in_grace()},
               {"adopting", server.store.directories().has_adopted()},
               {"unclean", server.store.unclean()},
+              {"unreadable", server.store.directories().unreadable().list()},
               {"reserve", reserve_of(server.reserve)},
               {"connections", metrics.connections.load()},
               {"connections_refused", metrics.connections_refused.load()},

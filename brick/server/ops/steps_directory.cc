@@ -3,6 +3,7 @@
 #include "brick/base/clock.h"
 #include "brick/server/ops/step_call.h"
 #include "brick/server/state/sessions.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/ops/directory_remove.h"
@@ -38,6 +39,9 @@ Result<void> step_record_get(StepCall& call) {
 // A mount that does not answer loses its grants here, and not while the directory is held.
 Result<void> step_watch(StepCall& call) {
   const Id dir = call.body<Id>();
+  // A file that this copy has lost would get no stub. A directory that is not here has no files.
+  const auto here = call.server.store.directories().find(dir);
+  if (auto sound = here ? store::disk().check_copies((*here)->fd(), 0, 0) : Result<void>(); !sound) return sound;
   if (auto started = call.server.movers.logs.start(call.mover.coordinator, dir); !started) return started;
   return call.recall({&dir, 1}, kLeaseAttr | kLeaseEntries);
 }

@@ -24,6 +24,8 @@ class ReplicaSet {
   // Call when a request has met an error that may be the disk's, before its slot notes that. If the file system has
   // failed or `is_corrupt`, and another replica can take over, no further reply leaves. `name`: the request's, if any.
   virtual void check_disk(bool is_corrupt, std::string_view name) = 0;
+  // The same for the entry `name` of a directory, or with an empty name for its listing, which cannot be read.
+  virtual void met_unreadable(int dir, std::string_view name) = 0;
   // The scrub that the view has asked for is complete.
   virtual void scrubbed() = 0;
 };

@@ -83,6 +83,11 @@ bool syncs_all_names(int fd) {
   return fstatfs(fd, &stat) == 0 && stat.f_type != BTRFS_SUPER_MAGIC;
 }
 
+bool may_have_btrfs_quota(int fd) {
+  const std::string directory = sysfs_directory(fd);
+  return ::access(directory.c_str(), F_OK) != 0 || ::access((directory + "/qgroups").c_str(), F_OK) == 0;
+}
+
 Result<void> sync_names(int fd) {
   if (syncs_all_names(fd) || syncfs(fd) == 0) return {};
   return fail_errno();

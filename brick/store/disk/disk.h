@@ -73,11 +73,17 @@ class Disk {
   // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
   // just returned. They differ where another replica was primary at the last change.
   virtual timespec reported_ctime(int at, const char* path, const timespec& own);
+  // Another program has changed or removed the directory. A replica set compares its copies before this returns.
+  virtual void suspect(int /*dir*/) {}
+  // For a mover, which keeps what this copy has and removes all. A replica set compares the inode's attributes, its
+  // entries, and these bytes. EBUSY: try again. EIO: the copies differ, and none is known to be sound.
+  virtual Result<void> check_copies(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }
+
   // Only a replicated disk has keys.
   virtual bool is_replicated() const;
   // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.
   virtual Result<InodeKey> key_at(int at, const char* path);
-  // `type`: the S_IFMT bits. ESTALE: no inode of that type has the key.
+  // `type`: the S_IFMT bits. ESTALE: no inode of that type has the key. ENOENT: the directory was surely removed.
   virtual Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags);
 };
 

@@ -39,7 +39,7 @@ class Handles {
 
   // Without MAC and id, for what lies on the brick's own disk (index/): "TYPE:HEX", or "key:TERM:SERIAL".
   Result<std::string> index_text(int fd) const;
-  Result<unique_fd> open_index_text(std::string_view text, int flags) const;  // ESTALE, EINVAL
+  Result<unique_fd> open_index_text(std::string_view text, int flags) const;  // ESTALE, ENOENT, EINVAL
 
  private:
   uint64_t mac(const wire::Handle& handle, const Id& id) const;

@@ -15,6 +15,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/disk/write_room.h"
 
 namespace voldfs::store {
 namespace {
@@ -33,6 +34,11 @@ void warn_of_volatile(const char* name, Error error) {
                error.code);
 }
 
+bool is_on_btrfs(int fd) {
+  struct statfs disk;
+  return fstatfs(fd, &disk) == 0 && disk.f_type == BTRFS_SUPER_MAGIC;
+}
+
 // Whether all of the file has blocks, and shares none with a copy of it, as `cp --reflink` makes it.
 bool has_own_blocks(int fd, size_t bytes) {
   union {
@@ -42,9 +48,12 @@ bool has_own_blocks(int fd, size_t bytes) {
   for (uint64_t at = 0; at < bytes;) {
     next.map = {};
     next.map.fm_start = at, next.map.fm_length = bytes - at, next.map.fm_extent_count = 1;
+    // In a preallocated file with dirty pages, btrfs may report an extent that ends before the range.
+    if (is_on_btrfs(fd)) next.map.fm_flags = FIEMAP_FLAG_SYNC;
     if (ioctl(fd, FS_IOC_FIEMAP, &next) != 0 || next.map.fm_mapped_extents != 1) return false;
     const fiemap_extent& extent = next.map.fm_extents[0];
     if (extent.fe_logical > at || (extent.fe_flags & FIEMAP_EXTENT_SHARED)) return false;
+    if (extent.fe_logical + extent.fe_length <= at) return false;
     at = extent.fe_logical + extent.fe_length;
   }
   return true;
@@ -52,9 +61,8 @@ bool has_own_blocks(int fd, size_t bytes) {
 
 // btrfs writes to other blocks than before, unless the file has been told not to.
 bool is_written_elsewhere(int fd) {
-  struct statfs disk;
   int flags = 0;
-  if (fstatfs(fd, &disk) != 0 || disk.f_type != BTRFS_SUPER_MAGIC) return false;
+  if (!is_on_btrfs(fd)) return false;
   return ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0 || !(flags & FS_NOCOW_FL);
 }
 
@@ -107,9 +115,7 @@ Result<void*> map_own_or_volatile(int dot, const char* name, const char* fresh, 
 }  // namespace
 
 Result<void*> map_new(int fd, size_t bytes) {
-  // For btrfs, which takes this only of an empty file. Others refuse the flag.
-  int flags = 0;
-  if (ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) disk().set_flags(fd, flags | FS_NOCOW_FL);
+  disable_copy_on_write(fd, disk());
   if (disk().fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
     if (errno != EOPNOTSUPP) return fail_errno();
     if (const auto zeroed = disk().write_all(fd, std::vector<std::byte>(bytes), 0); !zeroed)

@@ -1,14 +1,19 @@
 #include "brick/store/disk/write_room.h"
 
+#include <linux/fs.h>
 #include <linux/magic.h>
 #include <linux/quota.h>
+#include <sys/ioctl.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <initializer_list>
+
+#include "brick/store/disk/boot.h"
 
 namespace voldfs::store {
 namespace {
@@ -33,9 +38,18 @@ bool may_limit_file_size() {
 bool is_sure_to_take(int fd, uint64_t bytes, uint32_t min_free_percent) {
   struct statfs disk {};
   if (::fstatfs(fd, &disk) != 0 || disk.f_frsize <= 0) return false;
-  if (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC && disk.f_type != TMPFS_MAGIC) return false;
+  constexpr uint32_t kBtrfsFreePercentMin = 50;
+  if (disk.f_type == BTRFS_SUPER_MAGIC && !may_have_btrfs_quota(fd))
+    min_free_percent = std::max(min_free_percent, kBtrfsFreePercentMin);
+  else if (disk.f_type != EXT4_SUPER_MAGIC && disk.f_type != XFS_SUPER_MAGIC && disk.f_type != TMPFS_MAGIC)
+    return false;
   const uint64_t blocks = disk.f_blocks / 100 * min_free_percent + bytes / static_cast<uint64_t>(disk.f_frsize);
   return disk.f_bavail > blocks && !may_have_quota(fd) && !may_limit_file_size();
+}
+
+void disable_copy_on_write(int fd, Disk& disk) {
+  int flags = 0;
+  if (::ioctl(fd, FS_IOC_GETFLAGS, &flags) == 0) disk.set_flags(fd, flags | FS_NOCOW_FL);
 }
 
 }  // namespace voldfs::store

@@ -107,6 +107,7 @@ Result<bool> is_used_on_host(Store& store, const wire::ObjectRef& file) {
 Result<std::vector<std::byte>> describe_for_move(Store& store, const wire::ObjectRef& file) {
   const auto object = open_transferred(store, file, O_RDONLY);
   if (!object) return fail(object.error());
+  if (const auto sound = disk().check_copies(object->fd(), 0, 0); !sound) return fail(sound.error());
   const auto attr = get_attr(object->fd());
   if (!attr) return fail(attr.error());
   const auto xattrs = export_xattrs(object->fd(), true);
@@ -139,6 +140,8 @@ Result<std::vector<std::byte>> read_extent(Store& store, const wire::DataStep& s
   const auto size = read_file(*file, std::span(output).subspan(sizeof(wire::Range)), *first, false);
   if (!size) return fail(size.error());
   output.resize(sizeof(wire::Range) + *size);
+  if (const auto sound = disk().check_copies(file->fd(), step.range.offset, *first + *size); !sound)
+    return fail(sound.error());
   const bool is_at_end = *first + *size >= attr->size;
   const wire::Range extent{*first, is_at_end ? 0 : end - *first - *size};
   std::memcpy(output.data(), &extent, sizeof extent);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "brick/base/disk_health.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/disk/attr.h"
@@ -99,6 +100,7 @@ Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const st
   const std::string parked = body.expected.hex();
   auto object_lock = store.name_locks().object(body.expected);
   auto id = get_id_at(store.parked(), parked.c_str());
+  if (!id && is_unreadable(id.error())) return fail(id.error());
   if (!id || *id != body.expected) return fail(ENOENT);
   auto had = read_name_mark_at(store.parked(), parked.c_str());
   if (!had) return fail(had.error());

@@ -102,10 +102,15 @@ bool DamageWatch::inspect(Directory& directory) {
   struct stat stat {};
   if (::fstat(directory.fd(), &stat) != 0) stat.st_nlink = 1;  // the request meets the error itself
   const bool is_at_rest = slot.changing == 0;
-  if (stat.st_nlink == 0) return !is_at_rest || directory.removed();
+  if (stat.st_nlink == 0) {
+    if (!is_at_rest || directory.removed()) return true;
+    disk().suspect(directory.fd());
+    return false;
+  }
   // A change of names sets both times. A user who sets mtime alone may choose any.
   const int64_t mtime_ns = in_nanoseconds(stat.st_mtim);
   if (is_at_rest && mtime_ns > slot.changed_ns && mtime_ns == in_nanoseconds(stat.st_ctim)) {
+    disk().suspect(directory.fd());
     const std::lock_guard lock(mutex_);
     if (mtime_ns > slot.changed_ns) {
       report(directory.id(), mtime_ns);
@@ -134,13 +139,21 @@ void DamageWatch::note_stale_entry(int index, const Id& id) {
   const std::string path = IdFolder::path(id);
   const std::lock_guard lock(mutex_);
   const RootScope scope;
-  struct stat stat {};
-  if (::fstatat(index, path.c_str(), &stat, AT_SYMLINK_NOFOLLOW) != 0 || stat.st_mtime == 0) return;
+  if (is_noted_stale(index, id)) return;
   // Once for all that a scrub meets. A kill or a power failure in a removal leaves such an entry too.
   if (!is_damaged() && !is_power_failure_ && slot_of(id).was_cut == 0) report(id, read_clock_ns());
   const std::array<timespec, 2> never{};
   if (disk().utimensat(index, path.c_str(), never.data()) != 0)
     spdlog::warn("index_unmarked directory={} error={}", id.hex(), errno);
+}
+
+bool DamageWatch::explains_stale_entry(int index, const Id& id) const {
+  return slot_of(id).was_cut != 0 || is_noted_stale(index, id);
+}
+
+bool DamageWatch::is_noted_stale(int index, const Id& id) {
+  struct stat stat {};
+  return ::fstatat(index, IdFolder::path(id).c_str(), &stat, AT_SYMLINK_NOFOLLOW) == 0 && stat.st_mtime == 0;
 }
 
 void DamageWatch::report(const Id& id, int64_t when_ns) {

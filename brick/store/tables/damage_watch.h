@@ -52,6 +52,8 @@ class DamageWatch {
   void note_change(const Id& id);
   // Call when the directory's entry in `.voldfs/index` leads to nothing and there is no tombstone.
   void note_stale_entry(int index, const Id& id);
+  // Whether that was noted before, or a kill has cut a change of the directory.
+  bool explains_stale_entry(int index, const Id& id) const;
 
   bool is_damaged() const;  // damage was noticed, and no scrub has mended it
   void scrub_begins();
@@ -67,6 +69,7 @@ class DamageWatch {
   struct File;
 
   DamageWatch(File* file, std::function<void()> on_damage) : file_(file), on_damage_(std::move(on_damage)) {}
+  static bool is_noted_stale(int index, const Id& id);
   Slot& slot_of(const Id& id) const;
   void report(const Id& id, int64_t when_ns);  // REQUIRES: mutex_
 

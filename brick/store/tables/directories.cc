@@ -239,7 +239,8 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   if (size < 0 && errno == ENOENT) return fail(tombstones_.has(id) ? wire::kDirRemoved : wire::kDirAbsent);
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
-  if (!fd && fd.error().code != ESTALE && fd.error().code != EINVAL) return fail(fd.error());
+  const int error = fd ? 0 : fd.error().code;
+  if (!fd && error != ESTALE && error != ENOENT && error != EINVAL) return fail(error);
   struct stat stat;  // the kernel opens a removed directory for as long as it keeps the inode
   if (fd && fstat(fd->get(), &stat) != 0) return fail_errno();
   if (fd && stat.st_nlink != 0) {
@@ -255,6 +256,8 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   // stays: the kernel says ESTALE of a directory that it could not read this time too.
   spdlog::warn("index_stale directory={}", id.hex());
   if (tombstones_.has(id)) return fail(wire::kDirRemoved);
+  const bool is_explained = error != ESTALE || (watch_ && watch_->explains_stale_entry(index_.fd(), id));
+  if (!is_explained && !unreadable_.are_directories_readable()) return fail(EIO);
   if (watch_) watch_->note_stale_entry(index_.fd(), id);
   return fail(wire::kDirAbsent);
 }

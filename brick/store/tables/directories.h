@@ -17,6 +17,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/fair_shared_mutex.h"
 #include "brick/store/tables/tombstones.h"
+#include "brick/store/tables/unreadable_paths.h"
 #include "brick/wire/types.h"
 
 namespace voldfs::store {
@@ -101,7 +102,7 @@ class Directories {
   // Opens the root, which stays open; before any other call.
   Result<DirectoryPtr> load_root();
 
-  // The directory. kDirAbsent: it is not here. kDirRemoved: it never will be again.
+  // The directory. kDirAbsent: it is not here. kDirRemoved: it never will be again. EIO: it may be unreadable.
   Result<DirectoryPtr> find(const Id& id);
   // As find(), but kDirAbsent also for a mere backup, which can have nothing below it (backups.h).
   Result<DirectoryPtr> find_in_tree(const Id& id);
@@ -123,6 +124,7 @@ class Directories {
   // The directory is gone from the disk: removes it from cache and index. `tombstone`: its id never comes back.
   Result<void> forget(const Id& id, bool tombstone);
   Tombstones& tombstones() { return tombstones_; }
+  UnreadablePaths& unreadable() { return unreadable_; }
 
   // Reads the whole tree and writes the index anew: after a restore, when handles lead nowhere.
   Result<void> rebuild_index();
@@ -169,6 +171,7 @@ class Directories {
   const Options options_;
   const IdFolder index_;
   Tombstones tombstones_;
+  UnreadablePaths unreadable_{root_fd_};
   std::shared_ptr<DamageWatch> watch_;
   DirectoryPtr root_;                   // keeps it from being evicted
   std::array<std::mutex, 64> loading_;  // by id: outside of mutex_, held while a directory is opened

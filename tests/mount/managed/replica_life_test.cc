@@ -1,4 +1,5 @@
 #include <fcntl.h>
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <signal.h>
 
@@ -148,6 +149,13 @@ TEST_F(ReplicaLifeFault, DamagedCopy_IsRepairedAndTold_AndItsEntryIsListedAndDis
   ASSERT_EQ(held.at("entries").size(), 1U);
   const std::string id = held.at("entries")[0].at("id"), copy = held.at("folder").get<std::string>() + "/" + id;
   EXPECT_EQ(read_text(copy), "rot\n");
+  for (const fs::path& file : {mnt_ / "a/f2", mnt_ / "restored"}) {
+    volume(fmt::format("quarantine vol restore {} {}", id, file.string()));
+    EXPECT_EQ(read_text(file), "rot\n");
+  }
+  tree_ = tree(mnt_);
+  expect_refused("quarantine vol restore " + id + " " + copy, "The entry stays");
+  expect_refused("quarantine vol restore other " + copy, "Nothing was changed");
   expect_refused("quarantine vol discard " + id + " other", "Nothing was changed");
   EXPECT_EQ(attempt("quarantine vol discard").code, 2);
   EXPECT_THAT(volume("quarantine vol discard " + id), HasSubstr("Entries discarded: 1"));

@@ -138,9 +138,10 @@ std::string damage_text(const Json& set) {
   for (const Json& replica : set.at("replicas")) {
     const Json& held = replica.at("quarantine");
     if (reported_count(held, "disputed") == 0) continue;
-    text += fmt::format("Damage on {}: {} in its quarantine, last {}; see voldctl volume quarantine\n",
-                        replica.value("brick", ""), reported_count(held, "disputed"),
-                        reported_text(member_of(held, "newest"), "path"));
+    const uint64_t unrepaired = reported_count(held, "unrepaired");
+    text += fmt::format("Damage on {}: {} in its quarantine, {} not repaired, last {}; see voldctl volume quarantine\n",
+                        replica.value("brick", ""), reported_count(held, "disputed"), unrepaired,
+                        reported_text(member_of(held, unrepaired != 0 ? "newest_unrepaired" : "newest"), "path"));
   }
   return text;
 }

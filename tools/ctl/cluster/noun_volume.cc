@@ -276,7 +276,7 @@ struct Words {
 void add_replica_verbs(CLI::App& volume, const auto& verb) {
   verb("heal", "NAME [info [summary]|full|verify]: show or retry heals, or compare the replicas", "!", "", "ARGUMENTS",
        [](const Place& p, const Words& w) { return heal_volume(p, w.name, w.rest); });
-  verb("quarantine", "NAME [list|discard ID...|discard all]: show or remove the copies that heals have kept", "!", "",
+  verb("quarantine", "NAME [list|restore ID FILE|discard ID...|all [force]]: damage, and the copies kept", "!", "",
        "ARGUMENTS", [](const Place& p, const Words& w) { return manage_quarantine(p, w.name, w.rest); });
   verb("ok-to-stop", "NODE: tell whether all volumes stay available without that node", "", "NODE", "",
        [](const Place& p, const Words& w) { return ok_to_stop(p, w.word); });

@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <filesystem>
+
 #include "brick/base/user_text.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/host/task_status.h"
 #include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/kept_copy.h"
 #include "tools/ctl/cluster/replicated_volume.h"
 #include "tools/ctl/table.h"
 
@@ -18,6 +21,7 @@ struct ReplicaQuarantine {
   std::string error{};  // why they may be incomplete
 
   std::string brick() const { return replica.node + ":" + replica.path; }
+  std::string folder() const { return replica.path + "/.voldfs/quarantine"; }
 };
 
 ReplicaQuarantine read_quarantine(ReplicatedVolume& volume, const mgmt::BrickInstance& replica) {
@@ -53,7 +57,7 @@ std::string quarantine_entry_text(const Json& entry) {
                                                          : "nothing";
   return fmt::format("  {}  {} UTC  {}\n    {} Kept: {}.{}\n", text("id"),
                      time_text(static_cast<int64_t>(mgmt::count_in(entry, "time").value_or(0))), text("path"),
-                     text("reason"), kept, mgmt::member_of(entry, "healing") == true ? " Its heal has not ended." : "");
+                     text("reason"), kept, text("state") == "settled" ? "" : " Not repaired: " + text("state") + ".");
 }
 
 void note_missing_answers(Report& report, const std::vector<ReplicaQuarantine>& all) {
@@ -68,7 +72,7 @@ Report list_quarantines(const ReplicatedVolume& volume, const std::vector<Replic
   Report report{"", {{"bricks", Json::array()}}};
   for (const ReplicaQuarantine& each : all) {
     const auto held = volume.status_of(each.replica.brick_id).report(each.replica.id).quarantine;
-    const std::string folder = each.replica.path + "/.voldfs/quarantine";
+    const std::string folder = each.folder();
     report.json["bricks"].push_back({{"brick", each.brick()},
                                      {"folder", folder},
                                      {"bytes", held.bytes},
@@ -85,8 +89,34 @@ Report list_quarantines(const ReplicatedVolume& volume, const std::vector<Replic
   return report;
 }
 
-Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all,
-                                  const Arguments& ids) {
+Explained<Report> restore_entry(const ReplicaQuarantine& holder, const Json& entry, const std::string& to) {
+  const std::string id = mgmt::text_in(entry, "id"), content = mgmt::text_in(entry, "content");
+  const std::string copy = holder.folder() + "/" + id;
+  std::error_code error;
+  if (content == "none") return explain("Nothing was changed: the entry only tells of damage, and holds no copy.");
+  if (!std::filesystem::exists(std::filesystem::symlink_status(copy, error)))
+    return explain("Nothing was changed: the copy is on " + holder.replica.node + ". Run this command there, as root.");
+  if (content == "ranges" && !std::filesystem::exists(to, error))
+    return explain("Nothing was changed: only the replaced ranges are kept. Name the present file, or a copy of it.");
+  if (const auto restored = restore_kept_copy(copy, to, content == "whole"); !restored) {
+    return explain(fmt::format("Cannot write {}: {}. The entry stays, so you can try again.", quote_for_message(to),
+                               std::generic_category().message(restored.error().code)));
+  }
+  return Report{"Restored. The entry stays until you discard it.\n", {{"restored", id}, {"to", to}}};
+}
+
+Explained<Report> restore_entry(const std::vector<ReplicaQuarantine>& all, const std::string& id,
+                                const std::string& to) {
+  for (const ReplicaQuarantine& each : all) {
+    for (const Json& entry : each.entries)
+      if (mgmt::text_in(entry, "id") == id) return restore_entry(each, entry, to);
+  }
+  return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
+}
+
+Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all, Arguments ids) {
+  const bool is_forced = ids.size() > 1 && ids.back() == "force";
+  if (is_forced) ids.pop_back();
   std::vector<std::pair<const ReplicaQuarantine*, std::string>> chosen;
   for (const ReplicaQuarantine& each : all) {
     for (const Json& entry : each.entries) {
@@ -100,7 +130,8 @@ Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<Re
   }
   Report report{"", {{"discarded", Json::array()}}};
   for (const auto& [holder, id] : chosen) {
-    if (const auto done = volume.command(holder->replica, {{"command", "discard"}, {"id", id}}); !done) {
+    if (const auto done = volume.command(holder->replica, {{"command", "discard"}, {"id", id}, {"force", is_forced}});
+        !done) {
       add_note(report, fmt::format("{} on {}: {}", id, holder->brick(), done.error()));
       report.exit_code = kExitPartial;
     } else {
@@ -117,13 +148,19 @@ Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<Re
 
 Explained<Report> manage_quarantine(const Place& place, const std::string& name, const Arguments& words) {
   const bool discards = words.size() >= 2 && words[0] == "discard";
-  if (!discards && !words.empty() && words != Arguments{"list"})
-    return wrong_line("volume quarantine: the arguments are NAME [list | discard ID... | discard all].");
+  const bool restores = words.size() == 3 && words[0] == "restore";
+  if (!discards && !restores && !words.empty() && words != Arguments{"list"})
+    return wrong_line(
+        "volume quarantine: the arguments are NAME [list | restore ID FILE | discard ID...|all [force]].");
+  if (std::error_code error; restores && std::filesystem::exists(words[2], error) &&
+                             !confirm(place, "This overwrites " + words[2] + ". Do you want to continue?"))
+    return declined("volume quarantine");
   if (discards && !confirm(place, "A discarded copy may be the only sound one of its file. Do you want to continue?"))
     return declined("volume quarantine");
   auto volume = ReplicatedVolume::read(place, name);
   auto report = volume.and_then([&](ReplicatedVolume& each) -> Explained<Report> {
     const std::vector<ReplicaQuarantine> all = read_quarantines(each);
+    if (restores) return restore_entry(all, words[1], words[2]);
     return discards ? discard_entries(each, all, {words.begin() + 1, words.end()}) : list_quarantines(each, all);
   });
   if (!report) return explain(fmt::format("volume quarantine: {}: failed: {}", name, report.error()));

@@ -6,7 +6,8 @@
 
 namespace voldfs::ctl {
 
-// `volume quarantine NAME list|discard ...`. It asks the replicas themselves, and so works with every voldmgmt dead.
+// `volume quarantine NAME list|restore|discard ...`. It asks the replicas themselves, and so works with every voldmgmt
+// dead.
 Explained<Report> manage_quarantine(const Place& place, const std::string& name, const Arguments& words);
 
 }  // namespace voldfs::ctl

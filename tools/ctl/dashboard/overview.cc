@@ -4,6 +4,7 @@
 #include <string>
 #include <utility>
 
+#include "mgmt/host/examine_damage.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/cluster/volume_text.h"
@@ -40,13 +41,14 @@ const char* brick_state_word(const Json& live, bool is_started) {
 // `entry` is an instance of `whole`.
 Json overview_of_brick(const std::string& volume, bool is_started, const Json& whole, const Json& entry,
                        const Json& live) {
+  const auto damage = mgmt::DamageReport::of(live, volume);
   Json brick = {{"id", entry.at("id")},
                 {"volume", volume},
                 {"host", entry.at("node")},
                 {"path", entry.at("path")},
                 {"leaving", whole.value("state", "") == "leaving" || entry.value("leaving", false)},
                 {"state", brick_state_word(live, is_started)},
-                {"trouble", live.value("trouble", "")},
+                {"trouble", live.value("trouble", damage.what.empty() ? "" : "It " + damage.what + " " + damage.mend)},
                 {"device", live.value("file_system", Json::object()).value("device", "")}};
   for (const char* key : {"total_bytes", "free_bytes", "total_inodes", "free_inodes"})
     brick[key] = live.value(key, uint64_t{0});

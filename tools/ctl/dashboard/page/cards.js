@@ -11,7 +11,7 @@ const TONES = {
 };
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;  // events give the names too
 const BAD_EVENTS = ['brick.down', 'brick.disk-failed', 'peer.silent', 'quorum.lost', 'replica.degraded',
-  'replica.heal-failing', 'replica.differences', 'replica.damage'];
+  'replica.heal-failing', 'replica.differences', 'replica.damage', 'brick.damage'];
 const GOOD_EVENTS = ['brick.up', 'brick.disk-ok', 'peer.answers', 'quorum.regained', 'volume.task-completed',
   'replica.healed'];
 

@@ -427,8 +427,9 @@ TEST_F(Heal, SilentPeer_EndsItWithoutAChange) {
             explain("The other replica does not answer."));
   EXPECT_TRUE(source.journal().state() == before);
   HealProgress progress;
-  EXPECT_EQ(heal(source.tree(), source.journal(), *links.first, *primary, progress, {.silence_ms = 20}),
-            explain("The other replica does not answer."));
+  EXPECT_EQ(
+      heal(source.tree(), source.journal(), source.quarantine(), *links.first, *primary, progress, {.silence_ms = 20}),
+      explain("The other replica does not answer."));
 }
 
 }  // namespace

@@ -65,12 +65,12 @@ TEST_F(HealSalvage, LossesThatUpdatesExplain_KeepNothing) {
   EXPECT_THAT(target.quarantine().list("", 1), testing::IsEmpty());
 }
 
-TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKeptSilently) {
+TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKept) {
   mkdir("dir");
   mkdir("dir/inner");
   for (const char* name : {"dir/inner/below", "vanished", "rotten", "emptied"}) write(name, 100'000);
   join_and_leave();
-  const Kept before = on_target({"dir/inner/below", "vanished", "rotten", "emptied"});
+  const Kept before = on_target({"vanished", "rotten", "emptied"}), surely_lost = on_target({"dir/inner/below"});
   std::filesystem::remove_all(source.path("dir"));
   std::filesystem::remove(source.path("vanished"));
   std::filesystem::resize_file(source.path("emptied"), 0);
@@ -82,7 +82,20 @@ TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKeptSilently) {
   mkdir("dir");
   heal_and_compare();
   EXPECT_EQ(kept(false), before);
-  EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
+  EXPECT_EQ(kept(true), surely_lost);
+}
+
+TEST_F(HealSalvage, RotInARegionThatACrashLeftDirty_TheSoundCopyIsKept) {
+  write("image", 2 * kMiB);
+  join(target);
+  write("image", 100, kMiB);
+  const Kept before = on_target({"image"});
+  primary.reset();
+  source.overwrite("image", 3 * kMiB / 2, "rot");
+  source.restart();
+  elect(source);
+  heal_and_compare();
+  EXPECT_TRUE(kept(false) == before);
 }
 
 TEST_F(HealSalvage, PrimaryOfAnEarlierRelease_ExplainsNothing) {
@@ -126,7 +139,8 @@ TEST_F(HealSalvage, HealIsCutAtEachMessage_DisputedFilesKeepTheirPaths) {
     primary->checkpoint();
     primary->drop(target);
     const std::string before = content_of(target.path(dir + "/file"));
-    std::filesystem::remove_all(source.path(dir));
+    unlink(dir + "/file");
+    unlink(dir, AT_REMOVEDIR);
     dispute({Item::Kind::kEntry, store::kRootKey, dir});
     int messages = 0;
     const bool is_cut =
@@ -160,7 +174,7 @@ TEST_F(HealSalvage, NoRoom_DisputedCopyStays_AndTheHealSaysWhy) {
   for (const bool vanishes : {false, true}) {
     const std::string name = vanishes ? "file1" : "file0", before = content_of(target.path(name));
     primary->drop(target);
-    if (vanishes) std::filesystem::remove(source.path(name));
+    if (vanishes) unlink(name);
     else source.overwrite(name, 0, "rot");
     dispute(vanishes ? Item{Item::Kind::kEntry, store::kRootKey, name}
                      : Item{Item::Kind::kData, key_of(name), {}, 0, 9});
@@ -180,13 +194,76 @@ TEST_F(HealSalvage, PrimaryHasLostAChangedFile_GivesWay_OrElseTheTargetKeepsItsC
   write("dir/file", 100);
   std::filesystem::remove(source.path("dir/file"));
   primary->has_successor = true;
-  EXPECT_EQ(primary->heal(target).error, "The primary has lost files, and hands over.");
+  EXPECT_EQ(primary->heal(target).error, "The primary has met damage, and hands over.");
   EXPECT_EQ(on_target({"dir/file"}), before);
   EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
   primary->has_successor = false;
   EXPECT_EQ(primary->heal(target).error, "");
-  EXPECT_FALSE(std::filesystem::exists(target.path("dir/file")));
-  EXPECT_EQ(kept(true), before);
+  EXPECT_EQ(on_target({"dir/file"}), before);
+  EXPECT_EQ(source.quarantine().mark_of(key_of("dir/file")), Mark::kDamaged);
+  target.restart();
+  EXPECT_EQ(target.quarantine().mark_of(key_of("dir/file")), Mark::kWithheld);  // it lacks the last write
+}
+
+TEST_F(HealSalvage, RemovalThatACrashHasCut_IsNoDamage_WheneverItsDirectoryGoes) {
+  mkdir("top");
+  join(target);
+  for (int message = 1; message < 10; ++message) {
+    mkdir("top/dir");
+    write("top/dir/file", 100);
+    primary->checkpoint();
+    write("top/dir/file", 100);
+    write("top/dir/other", 0), unlink("top/dir/other");
+    primary.reset();
+    std::filesystem::remove(source.path("top/dir/file"));
+    source.restart();
+    elect(source);
+    int left = message;
+    const auto hook = [&](HealMessage) {
+      if (!primary->is_frozen() && --left == 0) unlink("top/dir", AT_REMOVEDIR);
+      return true;
+    };
+    EXPECT_EQ(primary->heal(target, {.freeze_ms = 60'000, .batch_steps = 1}, hook).error, "");
+    if (left > 0) unlink("top/dir", AT_REMOVEDIR);
+    expect_equal_trees();
+    EXPECT_FALSE(source.quarantine().has_open_dispute() || target.quarantine().has_open_dispute()) << message;
+  }
+}
+
+TEST_F(HealSalvage, EachHasLostAnotherFileOfOneDirectory_TheTargetEndsWithBoth) {
+  write_files("file", 2, 100);
+  join_and_leave();
+  const Kept before = on_target({"file0", "file1"});
+  const InodeKey lost_here = key_of("file0");
+  std::filesystem::remove(target.path("file0"));
+  std::filesystem::remove(source.path("file1"));
+  dispute({Item::Kind::kAttributes, lost_here});
+  EXPECT_EQ(primary->heal(target).error, "");
+  EXPECT_EQ(on_target({"file0", "file1"}), before);
+  EXPECT_FALSE(target.quarantine().has_open_dispute());
+  EXPECT_EQ(source.quarantine().mark_of(key_of("file1")), Mark::kDamaged);
+}
+
+TEST_F(HealSalvage, WithheldAtThePrimary_IsNotCopied_AndIsWithheldOnABlankTarget) {
+  write_files("file", 2, 100);
+  const InodeKey key = source.tree().key_at(source.root(), "file0").value();
+  ASSERT_TRUE(source.quarantine().raise({.inode = key, .mark = Mark::kWithheld}));
+  join(target);
+  EXPECT_EQ(on_target({"file0", "file1"}), (Kept{{"/file0", ""}, {"/file1", content_of(source.path("file1"))}}));
+  EXPECT_EQ(target.quarantine().mark_of(key), Mark::kWithheld);
+}
+
+TEST_F(HealSalvage, PrimaryHasLostItsIndex_RebuildsIt_AndSendsEveryChange) {
+  mkdir("dir");
+  write("dir/file", 100);
+  join_and_leave();
+  write("dir/file", 100);
+  primary->checkpoint();
+  primary.reset();
+  std::filesystem::remove(source.path(".voldfs/replica/inodes/1"));
+  source.restart();
+  elect(source);
+  heal_and_compare();
 }
 
 TEST_F(HealSalvage, PreallocatedMeanwhile_IsPreallocatedOnTheTarget) {

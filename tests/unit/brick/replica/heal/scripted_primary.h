@@ -101,7 +101,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
       return !hook || hook(type);
     });
     HealProgress done;
-    const auto result = replica::heal(self_.tree(), self_.journal(), link, *this, done, options);
+    const auto result = replica::heal(self_.tree(), self_.journal(), self_.quarantine(), link, *this, done, options);
     link.shut_down();
     EXPECT_FALSE(is_frozen_);
     EXPECT_EQ(slow_level_, 0U);
@@ -163,7 +163,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   }
   void slow_writers(uint32_t level) override { slow_level_ = level; }
   bool await_applied() override { return true; }
-  bool give_way(std::span<const InodeKey>) override { return has_successor; }
+  bool give_way(const Item&) override { return has_successor; }
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
   uint64_t link_features = kLinkFeatures;

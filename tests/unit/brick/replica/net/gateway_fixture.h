@@ -32,6 +32,7 @@ class FakeReplicaSet : public server::ReplicaSet {
     return is_full ? std::optional(Room{1U << 30U, 4096, 1000, 900}) : std::nullopt;
   }
   void check_disk(bool, std::string_view) override {}
+  void met_unreadable(int, std::string_view) override {}
   void scrubbed() override { ++scrubs; }
 
   std::atomic<bool> commits{true}, serves{true}, is_deposed{false}, is_full{false};

@@ -153,7 +153,7 @@ TEST_F(RecordingDiskTest, ReadOrWriteError_IsReportedWithItsRange) {
   test::with_failing_call({SYS_pread64, EIO}, [&] { EXPECT_EQ(disk.pread(file.get(), out, 2), -1); });
   test::with_failing_call({SYS_pwrite64, EIO}, [&] { EXPECT_EQ(write(file, 8, 2), -1); });
   const std::vector<Item> range{{Item::Kind::kData, key(file), {}, 2, 10}};
-  EXPECT_EQ(sink.failures, std::vector(2, range));
+  EXPECT_EQ(sink.failures, std::vector(1, range));  // a read has changed nothing, and is told as damage
 }
 
 TEST_F(RecordingDiskTest, ZeroingStopsHalfway_SecondaryGetsWhatWasDone) {

@@ -1,0 +1,62 @@
+#pragma once
+
+#include "brick/replica/heal/heal_channel.h"
+#include "brick/replica/heal/heal_host.h"
+#include "brick/replica/heal/patch_pipeline.h"
+#include "brick/replica/heal/quarantine.h"
+#include "brick/replica/log/range_set.h"
+#include "brick/replica/tree/tree.h"
+
+namespace voldfs::replica {
+
+// Decides what a heal does about inodes that are damaged at the primary: it marks them, and tells the target to leave
+// its copies alone (docs/design/damage.md). One thread.
+class SourceDamage {
+ public:
+  // `may_skip`: the target knows kLinkDisputes. Otherwise damage ends the heal.
+  SourceDamage(const Tree& tree, Quarantine& quarantine, HealHost& host, HealChannel& channel, PatchPipeline& pipeline,
+               bool may_skip)
+      : tree_(tree),
+        quarantine_(quarantine),
+        host_(host),
+        channel_(channel),
+        pipeline_(pipeline),
+        may_skip_(may_skip) {}
+
+  // The primary's log names the region, or the target has asked for it.
+  void note_changed(const Region& region);
+  // The target's log names it.
+  void note_diverged(const Region& region);
+
+  bool is_withheld(const InodeKey& key) const { return quarantine_.mark_of(key) == Mark::kWithheld; }
+  bool is_skippable(Error error) const;
+  // Marks the item's inode. Fails with `error` unless that is skippable, and ends the heal if the primary gives way.
+  Result<void> mark(const Item& item, Error error);
+  // The same, and tells the target.
+  Result<void> skip(const Item& item, Error error);
+
+  // For an inode that the primary cannot find, and was to describe.
+  Result<void> pass_absent(const InodeKey& key);
+  // For one that the target has left without a name.
+  Result<void> dismiss_absent(const InodeKey& key);
+  // Call after a round. Forgets the lost inodes that the target lacks too. False: there were too many to remember.
+  Result<bool> seek_lost();
+  // Call after a frozen round, which has removed the names of all inodes whose removal a crash has cut. The rest is
+  // damage.
+  Result<void> skip_lost();
+
+ private:
+  Result<void> tell_skipped(const InodeKey& key);
+
+  const Tree& tree_;
+  Quarantine& quarantine_;
+  HealHost& host_;
+  HealChannel& channel_;
+  PatchPipeline& pipeline_;
+  const bool may_skip_;
+  RangeSet<InodeKey> changed_, diverged_;  // beyond kLostInodesMax ranges, they are widened
+  bool may_have_crashed_ = false;          // since the position that both have in common
+  std::set<InodeKey> lost_;                // at most kLostInodesMax
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <functional>
+
+#include "brick/replica/role/link_opener.h"
+#include "brick/replica/role/membership.h"
+#include "brick/replica/role/verifier.h"
+#include "brick/replica/tree/damage_sink.h"
+
+namespace voldfs::replica {
+
+// What a primary does when a request or a heal meets damage: it marks its copy, and hands over to a replica that can
+// read the same thing (docs/design/damage.md). Any thread.
+class DamageResponse final : public DamageSink {
+ public:
+  // `hand_over` ends the term as a kill would.
+  DamageResponse(Term& term, Membership& membership, Verifier& verifier, std::function<void(const Id&)> hand_over)
+      : term_(term), membership_(membership), verifier_(verifier), hand_over_(std::move(hand_over)), opener_(term) {}
+
+  bool withholds_any() const override { return term_.context.copy.quarantine().has_open_dispute(); }
+  bool admits(const InodeKey& key) override;
+  void met_unreadable(const Item& item) override;
+  bool met_lost(const InodeKey& key) override;
+  void suspect(const InodeKey& key) override;
+  Result<void> check_copies(const Item& item) override;
+
+  // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
+  void met_corruption(std::string_view name);
+  // See HealHost::give_way().
+  bool give_way(const Item& damaged);
+  // Ends all waits for other replicas.
+  void cancel() { opener_.cancel(); }
+
+ private:
+  // Of all replicas in sync.
+  Result<std::unique_ptr<Panel>> take_panel();
+  void mark(const Item& item);
+  // A secondary in sync that can read the item, or none.
+  Id find_reader(const Item& item);
+  // The same, after a wait for the secondaries that a new term has yet to connect, and with `also_healed` to heal.
+  Id await_reader(const Item& item, bool also_healed);
+  void hand_over_for(const InodeKey& key, const Id& reader);
+  // Until `holds` is false, the time has come, or the term is over.
+  void wait_while(const std::function<bool()>& holds, int64_t until_ms) const;
+
+  Term& term_;
+  Membership& membership_;
+  Verifier& verifier_;
+  const std::function<void(const Id&)> hand_over_;
+  LinkOpener opener_;
+  const int64_t began_ms_ = boottime_ms();
+  std::mutex mutex_;                    // a leaf
+  std::unique_ptr<Panel> spare_panel_;  // guarded by mutex_; saves a mover the connections for each file
+};
+
+}  // namespace voldfs::replica

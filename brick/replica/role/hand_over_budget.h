@@ -1,0 +1,34 @@
+#pragma once
+
+#include <map>
+#include <mutex>
+
+#include "brick/base/clock.h"
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+// Keeps the primary's role from circling among replicas that each have damage. It outlasts the terms. Any thread.
+class HandOverBudget {
+ public:
+  // Counts a hand-over for `cause`. False: there have been `count_max` within `period_ms` of the first.
+  bool spend(const InodeKey& cause, unsigned count_max, int64_t period_ms) {
+    const std::lock_guard lock(mutex_);
+    std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });
+    Spent& spent = spent_.try_emplace(cause, Spent{boottime_ms() + period_ms}).first->second;
+    if (spent.count == count_max) return false;
+    ++spent.count;
+    return true;
+  }
+
+ private:
+  struct Spent {
+    int64_t ends_ms = 0;
+    unsigned count = 0;
+  };
+
+  std::mutex mutex_;                 // a leaf
+  std::map<InodeKey, Spent> spent_;  // guarded by mutex_
+};
+
+}  // namespace voldfs::replica

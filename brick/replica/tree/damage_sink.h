@@ -1,0 +1,31 @@
+#pragma once
+
+#include "brick/base/result.h"
+#include "brick/replica/tree/item.h"
+
+namespace voldfs::replica {
+
+// Hears of damage that a primary's requests meet. A call may wait, and end the term, so that the successor runs the
+// request again. This class itself ignores all. Any thread, outside of any change.
+class DamageSink {
+ public:
+  virtual ~DamageSink() = default;
+
+  // False: admits() is true of every inode.
+  virtual bool withholds_any() const { return false; }
+  // False: this copy of the inode must not be served.
+  virtual bool admits(const InodeKey&) { return true; }
+  virtual void met_unreadable(const Item&) {}
+  // The inode's record leads to nothing (Tree::is_lost). Returns whether that is damage.
+  virtual bool met_lost(const InodeKey&) { return false; }
+  // See store::Disk for these two.
+  virtual void suspect(const InodeKey&) {}
+  virtual Result<void> check_copies(const Item&) { return {}; }
+
+  static DamageSink& none() {
+    static DamageSink sink;
+    return sink;
+  }
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,182 @@
+#include "brick/replica/verify/examiner.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include <ctime>
+#include <set>
+
+#include "brick/base/disk_health.h"
+#include "brick/replica/heal/heal_options.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/tree/digest_table.h"
+#include "brick/replica/verify/low_io_priority.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+namespace {
+
+// A ctime lies between the coarse clock and the fine one. Returns the fine time, once the coarse one has passed it.
+Timestamp pass_clock_tick() {
+  timespec fine{}, tick{}, coarse{};
+  ::clock_gettime(CLOCK_REALTIME, &fine);
+  ::clock_getres(CLOCK_REALTIME_COARSE, &tick);
+  tick.tv_nsec *= 2;
+  ::nanosleep(&tick, nullptr);
+  ::clock_gettime(CLOCK_REALTIME_COARSE, &coarse);
+  return std::min(Timestamp{fine.tv_sec, fine.tv_nsec}, Timestamp{coarse.tv_sec, coarse.tv_nsec});
+}
+
+// Nothing: the inode is gone, or cannot be read.
+Result<std::optional<struct stat>> stat_by_key(const Tree& tree, const InodeKey& key) {
+  const auto fd = tree.open_inode(key, O_PATH);
+  struct stat status {};
+  if (fd && ::fstat(fd->get(), &status) == 0) return status;
+  const Error error = fd ? Error::from_errno() : fd.error();
+  if (error.code == ESTALE || is_unreadable(error)) return std::nullopt;
+  return fail(error);
+}
+
+Timestamp ctime_in(const struct stat& status) { return {status.st_ctim.tv_sec, status.st_ctim.tv_nsec}; }
+
+Result<void> serve_panel(Examiner examiner, HealChannel& channel) {
+  for (;;) {
+    const auto request = channel.receive();
+    if (!request) return fail(request.error());
+    if (request->type == HealMessage::kFinish) return channel.send(HealMessage::kReply, {});
+    const auto reply = examiner.answer(request->type, request->payload);
+    if (!reply)
+      return reply.error().code == EPROTO ? channel.reject_message() : channel.abort("read the brick", reply.error());
+    if (auto sent = channel.send(HealMessage::kReply, reply->bytes()); !sent) return sent;
+  }
+}
+
+}  // namespace
+
+Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byte> payload) {
+  VarintReader request(payload);
+  const auto nothing = [] { return VarintWriter(); };
+  switch (type) {
+    case HealMessage::kProbes: return probe(payload);
+    case HealMessage::kSurvey: return survey();
+    case HealMessage::kWeigh: return weigh(request);
+    case HealMessage::kConfirm: return confirm(request).map(nothing);
+    case HealMessage::kMark: return mark(request).map(nothing);
+    case HealMessage::kSwept: {
+      const auto depth = static_cast<Depth>(request.number(static_cast<uint64_t>(Depth::kAll)));
+      const InodeKey from = request.key(), limit = request.key();
+      if (!request.is_complete()) return fail(EPROTO);
+      copy_.sweeps.advance(depth, from, limit);
+      return nothing();
+    }
+    default: return fail(EPROTO);
+  }
+}
+
+Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload) {
+  const auto probes = decode_probes(payload);
+  if (!probes) return fail(EPROTO);
+  return read_probes(copy_.tree, copy_.quarantine, *probes).map([&](const std::vector<Reading>& readings) {
+    VarintWriter reply;
+    for (const Reading& reading : readings) {
+      reply.number(reading.digest);
+      if (link_features_ & kLinkDisputes) reply.number(reading.weight);
+    }
+    return reply;
+  });
+}
+
+VarintWriter Examiner::survey() {
+  surveyed_ = pass_clock_tick();
+  const SweepSchedule::Due due = copy_.sweeps.due();
+  const std::vector<QuarantineEntry> disputes = copy_.quarantine.open_disputes();
+  const bool is_damaged = std::ranges::any_of(disputes, [](const auto& each) { return each.mark >= Mark::kDamaged; });
+  VarintWriter reply;
+  reply.number(static_cast<uint64_t>(due.depth)).key(due.from).number(is_damaged ? 1 : 0);
+  for (const QuarantineEntry& entry : disputes)
+    if (!entry.needs_fsck && !entry.inode.is_none()) reply.key(entry.inode);
+  return reply;
+}
+
+Result<VarintWriter> Examiner::weigh(VarintReader& request) {
+  std::vector<InodeKey> keys;
+  while (request.has_more() && keys.size() < kListedInodesMax) keys.push_back(request.key());
+  if (!request.is_complete()) return fail(EPROTO);
+  const std::vector<std::string> paths = paths_of(copy_.tree, keys);
+  VarintWriter reply;
+  for (size_t i = 0; i < keys.size(); ++i) {
+    const auto standing = standing_of(copy_, keys[i], true);
+    if (!standing) return fail(standing.error());
+    reply.number(static_cast<uint64_t>(*standing)).number(copy_.tree.digests().get(keys[i]).origin);
+    reply.number(static_cast<uint64_t>(copy_.quarantine.mark_of(keys[i])));
+    reply.number(copy_.quarantine.needs_fsck(keys[i]) ? 1 : 0).text(paths[i]);
+  }
+  return reply;
+}
+
+Result<void> Examiner::confirm(VarintReader& request) {
+  while (request.has_more()) {
+    const InodeKey key = request.key();
+    DigestTable::Note note{.attributes = request.number(), .content = request.number()};
+    const auto found = request.is_valid() ? stat_by_key(copy_.tree, key) : fail(EPROTO);
+    if (!found) return fail(found.error());
+    const std::optional<struct stat>& status = *found;
+    if (!status) continue;
+    // The digests are of one state only if the inode has not changed since they were begun. Some disks count seconds.
+    const Timestamp ctime = ctime_in(*status);
+    const bool is_unchanged = ctime.nanoseconds == 0 ? ctime.seconds < surveyed_.seconds : ctime < surveyed_;
+    note.ctime_ns = DigestTable::in_ns(ctime);
+    if (auto put = copy_.tree.digests().put(key, is_unchanged ? note : DigestTable::Note{}); !put) return put;
+  }
+  return {};
+}
+
+// On a full disk the marks hold until the process ends, and the next one begins with a sweep.
+Result<void> Examiner::mark(VarintReader& request) {
+  std::set<InodeKey> sound;
+  Result<void> saved;
+  while (request.has_more()) {
+    QuarantineEntry entry{.path = request.text(), .reason = request.text(), .inode = request.key()};
+    entry.mark = static_cast<Mark>(request.number(static_cast<uint64_t>(Mark::kWithheld)));
+    if (!request.is_valid()) return fail(EPROTO);
+    if (entry.mark == Mark::kNone) sound.insert(entry.inode);
+    else if (auto raised = copy_.quarantine.raise(entry); !raised) saved = raised;
+  }
+  const auto closed = copy_.quarantine.close_entries([&](const auto& entry) { return sound.contains(entry.inode); });
+  if (saved) saved = closed;
+  if (!saved && !store::is_full(saved.error())) return saved;
+  if (!saved) spdlog::warn("dispute_unwritten error={}", saved.error().code);
+  return ::syncfs(copy_.tree.dot()) == 0 ? Result<void>() : fail_errno();
+}
+
+Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool with_content) {
+  const DigestTable::Note note = copy.tree.digests().get(key);
+  mode_t mode = 0;
+  const auto holds = [&] {
+    return stat_by_key(copy.tree, key).map([&](const std::optional<struct stat>& status) {
+      if (status) mode = status->st_mode;
+      return status && note.holds_at(ctime_in(*status));
+    });
+  };
+  if (const auto held = holds(); !held || !*held) return held.map([](bool) { return Standing::kUnknown; });
+  std::vector<Probe> probes{{Item::Kind::kAttributes, key}};
+  if (with_content && S_ISDIR(mode)) probes.push_back({Item::Kind::kEntry, key, 0, 1});
+  if (with_content && S_ISREG(mode)) probes.push_back({Item::Kind::kData, key, 0, INT64_MAX});
+  const auto readings = read_probes(copy.tree, copy.quarantine, probes);
+  if (!readings) return fail(readings.error());
+  return holds().map([&](bool still_holds) {
+    if (!still_holds || !std::ranges::all_of(*readings, &Reading::is_readable)) return Standing::kUnknown;
+    const bool fits = readings->front().digest == note.attributes &&
+                      (probes.size() == 1 || readings->back().summand() == note.content);
+    return fits ? Standing::kConfirmed : Standing::kRefuted;
+  });
+}
+
+Explained<void> be_verified(const ExaminedCopy& copy, Link& link) {
+  const LowIoPriority priority;
+  HealChannel channel(link, HealOptions().silence_ms);
+  return serve_panel({copy, link.features()}, channel) ? Explained<void>() : explain(channel.failure());
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,44 @@
+#pragma once
+
+#include "brick/replica/heal/heal_channel.h"
+#include "brick/replica/heal/quarantine.h"
+#include "brick/replica/net/link.h"
+#include "brick/replica/verify/judgement.h"
+#include "brick/replica/verify/sweep_schedule.h"
+
+namespace voldfs::replica {
+
+// The parts of a replica that a comparison reaches.
+struct ExaminedCopy {
+  Tree& tree;
+  Quarantine& quarantine;
+  SweepSchedule& sweeps;
+};
+
+// Answers the requests of a Panel for one replica, also for the primary itself. One thread.
+class Examiner {
+ public:
+  Examiner(const ExaminedCopy& copy, uint64_t link_features) : copy_(copy), link_features_(link_features) {}
+
+  // EPROTO: the request is malformed.
+  Result<VarintWriter> answer(HealMessage type, std::span<const std::byte> payload);
+
+ private:
+  Result<VarintWriter> probe(std::span<const std::byte> payload);
+  VarintWriter survey();
+  Result<VarintWriter> weigh(VarintReader& request);
+  Result<void> confirm(VarintReader& request);
+  Result<void> mark(VarintReader& request);
+
+  const ExaminedCopy copy_;
+  const uint64_t link_features_;
+  Timestamp surveyed_;  // every later change gives its inode a later ctime
+};
+
+// Compares the inode with its stored digests. Without `with_content` that reads no data and no entries.
+Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool with_content);
+
+// At a secondary: serves a kVerify link until the primary finishes.
+Explained<void> be_verified(const ExaminedCopy& copy, Link& link);
+
+}  // namespace voldfs::replica

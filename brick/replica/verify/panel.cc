@@ -1,0 +1,116 @@
+#include "brick/replica/verify/panel.h"
+
+#include <algorithm>
+#include <system_error>
+
+#include "brick/replica/heal/heal_options.h"
+
+namespace voldfs::replica {
+
+Panel::Panel(const ExaminedCopy& own, const Id& self, std::vector<std::shared_ptr<Link>> links)
+    : own_(own, kLinkFeatures), links_(std::move(links)), voters_{self} {
+  for (const auto& link : links_) {
+    voters_.push_back(link->peer());
+    channels_.emplace_back(*link, HealOptions().silence_ms);
+  }
+}
+
+// This only spares the other ends a warning.
+Panel::~Panel() {
+  for (HealChannel& channel : channels_)
+    if (channel.failure().empty() && channel.send(HealMessage::kFinish, {})) static_cast<void>(channel.receive_reply());
+}
+
+bool Panel::has_disputes(size_t replica) const {
+  return replica == 0 || (links_[replica - 1]->features() & kLinkDisputes);
+}
+
+bool Panel::has_disputes() const {
+  return std::ranges::all_of(links_, [](const auto& link) { return (link->features() & kLinkDisputes) != 0; });
+}
+
+std::string Panel::explain_failure(Error error) const {
+  for (const HealChannel& channel : channels_)
+    if (!channel.failure().empty()) return channel.failure();
+  return "The verification cannot go on: " + std::generic_category().message(error.code) + ".";
+}
+
+Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Take& take, size_t first, size_t limit) {
+  std::vector<size_t> asked;
+  for (size_t replica = first; replica < std::min(limit, voters_.size()); ++replica) {
+    if (type != HealMessage::kProbes && !has_disputes(replica)) continue;
+    if (auto sent = replica == 0 ? Result<void>() : channels_[replica - 1].send(type, request.bytes()); !sent)
+      return sent;
+    asked.push_back(replica);
+  }
+  const auto own = first == 0 ? own_.answer(type, request.bytes()) : VarintWriter();
+  if (!own) return fail(own.error());
+  for (const size_t replica : asked) {
+    const auto reply = replica == 0 ? own->bytes() : channels_[replica - 1].receive_reply();
+    if (!reply) return fail(reply.error());
+    VarintReader reader(*reply);
+    if (take) take(replica, reader);
+    if (!reader.is_complete()) return fail(EPROTO);
+  }
+  return {};
+}
+
+Result<std::vector<std::vector<Reading>>> Panel::read(std::span<const Probe> probes, size_t first) {
+  std::vector<std::vector<Reading>> all(probes.size());
+  const bool has_weights = has_disputes();
+  const auto take = [&](size_t replica, VarintReader& reply) {
+    for (std::vector<Reading>& readings : all) {
+      Reading reading{reply.number(), has_disputes(replica) ? reply.number() : 0};
+      if (!has_weights) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
+      readings.push_back(reading);
+    }
+  };
+  return ask(HealMessage::kProbes, encode_probes(probes), take, first).map([&] { return std::move(all); });
+}
+
+Result<Panel::Survey> Panel::survey() {
+  Survey survey;
+  const auto take = [&](size_t replica, VarintReader& reply) {
+    const SweepSchedule::Due due{static_cast<Depth>(reply.number(static_cast<uint64_t>(Depth::kAll))), reply.key()};
+    if (due.from != kEndOfKeys)
+      survey.due = {std::max(survey.due.depth, due.depth), std::min(survey.due.from, due.from)};
+    if (reply.number(1) == 0 && due.from == kEndOfKeys) survey.sound.push_back(voters_[replica]);
+    while (reply.has_more()) survey.marked.insert(reply.key());
+  };
+  return ask(HealMessage::kSurvey, {}, take).map([&] { return std::move(survey); });
+}
+
+Result<void> Panel::weigh(std::span<Difference> differences) {
+  if (differences.empty()) return {};
+  VarintWriter request;
+  for (Difference& difference : differences) {
+    request.key(difference.inode);
+    difference.evidence.resize(voters_.size());
+  }
+  return ask(HealMessage::kWeigh, request, [&](size_t replica, VarintReader& reply) {
+    for (Difference& difference : differences) {
+      difference.evidence[replica] = {
+          static_cast<Standing>(reply.number(static_cast<uint64_t>(Standing::kConfirmed))), reply.number(),
+          static_cast<Mark>(reply.number(static_cast<uint64_t>(Mark::kWithheld))), reply.number(1) == 1, reply.text()};
+    }
+  });
+}
+
+Result<void> Panel::confirm(std::span<const Digests> matched) {
+  VarintWriter request;
+  for (const Digests& each : matched) request.key(each.inode).number(each.attributes).number(each.content);
+  return matched.empty() ? Result<void>() : ask(HealMessage::kConfirm, request);
+}
+
+Result<void> Panel::mark(size_t replica, std::span<const QuarantineEntry> entries) {
+  VarintWriter request;
+  for (const QuarantineEntry& entry : entries)
+    request.text(entry.path).text(entry.reason).key(entry.inode).number(static_cast<uint64_t>(entry.mark));
+  return entries.empty() ? Result<void>() : ask(HealMessage::kMark, request, {}, replica, replica + 1);
+}
+
+Result<void> Panel::note_swept(Depth depth, const InodeKey& from, const InodeKey& limit) {
+  return ask(HealMessage::kSwept, VarintWriter().number(static_cast<uint64_t>(depth)).key(from).key(limit));
+}
+
+}  // namespace voldfs::replica

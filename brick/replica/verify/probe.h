@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "brick/replica/heal/quarantine.h"
+#include "brick/replica/heal/tree_reading.h"
+#include "brick/replica/log/varint.h"
+
+namespace voldfs::replica {
+
+// A part of an inode that verification compares by one digest.
+struct Probe {
+  Item::Kind kind = Item::Kind::kAttributes;
+  InodeKey inode;
+  uint64_t begin = 0, end = 0;  // for kEntry: the number of a ListingPart, and their count
+
+  // Reads what a request for the item would. For an entry without a name, that is the listing alone.
+  static Probe of(const Item& item);
+};
+
+VarintWriter encode_probes(std::span<const Probe> probes);
+Result<std::vector<Probe>> decode_probes(std::span<const std::byte> payload);
+
+// What one replica finds for a probe.
+struct Reading {
+  // kEmpty: no entries, or only holes and zeros. A withheld copy counts as unreadable.
+  static constexpr uint64_t kAbsent = 0, kUnreadable = 1, kEmpty = 2;
+
+  uint64_t digest = kAbsent;
+  // Of entries: 2 for each with a key, or 1 if that is withheld. Of an absent inode: 1 if it is lost or marked.
+  uint64_t weight = 0;
+
+  bool is_readable() const { return digest >= kEmpty; }
+  // These add up to the digest of a whole directory, or of a whole file whose probes begin at whole chunks.
+  uint64_t summand() const { return digest == kEmpty ? 0 : digest; }
+};
+
+// Reads data past the page cache. Fails only for a reason that says nothing about the copy, such as a lack of memory.
+Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes);
+
+}  // namespace voldfs::replica

@@ -1,0 +1,46 @@
+#pragma once
+
+#include <mutex>
+
+#include "brick/base/clock.h"
+#include "brick/replica/log/region.h"
+#include "brick/replica/verify/limits.h"
+
+namespace voldfs::replica {
+
+// How much of each inode a comparison reads.
+enum class Depth : uint8_t {
+  kMetadata = 0,    // attributes and entries
+  kUndigested = 1,  // also the data of quiet files that have no stored digest
+  kAll = 2,
+};
+
+// Which sweep a replica needs: one of metadata after its start, because anything may have happened to its disk while it
+// was down, and a deeper one each day. It outlasts the terms, so the next primary resumes. Any thread.
+class SweepSchedule {
+ public:
+  struct Due {
+    Depth depth = Depth::kMetadata;
+    InodeKey from = kEndOfKeys;  // kEndOfKeys: none is due
+  };
+
+  Due due() {
+    const std::lock_guard lock(mutex_);
+    if (due_.from == kEndOfKeys && boottime_ms() - deep_ms_ >= kSweepEveryMs)
+      due_ = {Depth::kUndigested, store::kRootKey};
+    return due_;
+  }
+  // The inodes in [from, limit) have been compared.
+  void advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
+    const std::lock_guard lock(mutex_);
+    if (depth > Depth::kMetadata) deep_ms_ = boottime_ms();
+    if (depth >= due_.depth && from <= due_.from) due_.from = std::max(due_.from, limit);
+  }
+
+ private:
+  std::mutex mutex_;  // a leaf; guards the rest
+  Due due_{Depth::kMetadata, store::kRootKey};
+  int64_t deep_ms_ = boottime_ms();
+};
+
+}  // namespace voldfs::replica

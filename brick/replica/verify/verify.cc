@@ -1,0 +1,259 @@
+#include "brick/replica/verify/verify.h"
+
+#include <fcntl.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <ctime>
+#include <map>
+
+#include "brick/base/disk_health.h"
+#include "brick/replica/heal/extents.h"
+#include "brick/replica/heal/limits.h"
+#include "brick/replica/heal/timed_freeze.h"
+#include "brick/replica/heal/tree_reading.h"
+#include "brick/replica/log/limits.h"
+#include "brick/replica/tree/digest_table.h"
+#include "brick/replica/verify/low_io_priority.h"
+
+namespace voldfs::replica {
+namespace {
+
+bool are_all_equal(std::span<const Reading> readings) {
+  return std::ranges::all_of(readings, [&](const Reading& each) {
+    return each.digest == readings.front().digest && each.digest != Reading::kUnreadable;
+  });
+}
+
+// Which copies are absent, unreadable, or equal to each other.
+std::vector<uint64_t> pattern_of(const Mismatch& mismatch) {
+  const std::vector<Reading>& all = mismatch.readings;
+  std::vector<uint64_t> pattern(all.size());
+  std::ranges::transform(all, pattern.begin(), [&](const Reading& each) {
+    const auto first_equal = static_cast<uint64_t>(std::ranges::find(all, each.digest, &Reading::digest) - all.begin());
+    return each.is_readable() ? Reading::kEmpty + first_equal : each.digest;
+  });
+  return pattern;
+}
+
+// Whether the replicas may differ only because they are at different positions.
+bool may_be_in_flight(const Mismatch& mismatch) {
+  std::vector<Reading> rest = mismatch.readings;
+  std::erase_if(rest, [](const Reading& each) { return each.digest == Reading::kUnreadable; });
+  return !are_all_equal(rest);
+}
+
+// An inode that an update has removed may live on under a link from outside of one brick. Whether it should have a name
+// shows in the entries of its directory.
+bool is_removed_somewhere(const Mismatch& mismatch) {
+  const auto is_absent_with = [&](uint64_t weight) {
+    return std::ranges::any_of(mismatch.readings, [&](const Reading& each) {
+      return each.digest == Reading::kAbsent && each.weight == weight;
+    });
+  };
+  const auto is_withheld = [](const Reading& each) { return each.digest == Reading::kUnreadable; };
+  return is_absent_with(0) && !is_absent_with(1) && std::ranges::none_of(mismatch.readings, is_withheld);
+}
+
+// Compares the primary's inodes with their copies, in the order of their keys. An inode that only another replica has
+// shows in the entries of its directory.
+class TreeVerifier {
+ public:
+  TreeVerifier(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress, const VerifyScope& scope)
+      : tree_(tree), panel_(panel), host_(host), progress_(progress), scope_(scope) {}
+
+  Result<Comparison> run() {
+    if (scope_.has_all_copies) host_.settled_position();  // a write moves the ctime before it changes the data
+    const auto end = sweep();
+    if (const auto done = end ? check_batch({}) : fail(end.error()); !done) return fail(done.error());
+    Comparison comparison{{}, *end};
+    for (auto& [key, mismatches] : found_) comparison.differences.push_back({key, std::move(mismatches)});
+    return panel_.weigh(comparison.differences).map([&] { return std::move(comparison); });
+  }
+
+ private:
+  using Pace = VerifyScope::Pace;
+
+  Result<InodeKey> sweep() {
+    const InodeKey limit = std::min(scope_.limit, tree_.next_key());
+    for (InodeKey next = scope_.from;;) {
+      const auto keys = scope_.keys.empty() ? tree_.keys_from(next, kSweepKeys)
+                                            : std::vector(scope_.keys.lower_bound(next), scope_.keys.end());
+      if (!keys) return fail(keys.error());
+      if (keys->empty()) return kEndOfKeys;
+      for (const InodeKey& key : *keys) {
+        if (key >= limit) return kEndOfKeys;
+        if (found_.size() >= kDifferencesMax || pace_ != Pace::kGoOn) return key;
+        if (const auto added = add_inode(key); !added) return fail(added.error());
+        if (pace_ != Pace::kEndNow) continue;
+        batch_.clear();  // a part of an inode proves nothing
+        matching_.erase(key);
+        found_.erase(key);
+        return key;
+      }
+      next = key_after(keys->back());
+    }
+  }
+
+  Result<void> add_inode(const InodeKey& key) {
+    const auto inode = tree_.open_inode(key, O_RDONLY | O_NOATIME);
+    if (!inode && inode.error().code != ESTALE && !is_unreadable(inode.error())) return fail(inode.error());
+    if (!inode) return add({Item::Kind::kAttributes, key}, 0);
+    ++progress_.inodes;
+    struct stat status {};
+    if (::fstat(inode->get(), &status) != 0) return fail_errno();
+    const bool is_whole = reads_whole(key, status);
+    if (is_whole && scope_.has_all_copies) matching_[key] = {key};
+    if (auto added = add({Item::Kind::kAttributes, key}, 0); !added) return added;
+
+    const auto size = static_cast<uint64_t>(status.st_size);
+    if (S_ISREG(status.st_mode) && is_whole) return add_data(key, inode->get(), std::min(size, scope_.end));
+    // An entry costs about as much as this many times its size in data.
+    constexpr uint64_t kEntryWeight = 16;
+    const uint64_t parts = S_ISDIR(status.st_mode) ? 1 + size * kEntryWeight / kProbeBatchBytes : 0;
+    for (uint64_t part = 0; part < parts; ++part) {
+      if (auto added = add({Item::Kind::kEntry, key, part, parts}, size * kEntryWeight); !added) return added;
+    }
+    return {};
+  }
+
+  bool reads_whole(const InodeKey& key, const struct stat& status) const {
+    if (scope_.depth != Depth::kUndigested) return scope_.depth == Depth::kAll;
+    return scope_.has_all_copies && std::time(nullptr) - status.st_ctime >= scope_.quiet_seconds &&
+           !tree_.digests().get(key).holds_at({status.st_ctim.tv_sec, status.st_ctim.tv_nsec});
+  }
+
+  Result<void> add_data(const InodeKey& key, int file, uint64_t size) {
+    for (uint64_t begin = scope_.begin; begin < size && pace_ != Pace::kEndNow;) {
+      // A hole of any length goes with the data after it. An error shows again in the digest.
+      const uint64_t data = std::min(size, next_data(file, begin).value_or(begin));
+      const uint64_t end = std::min(size, data / kHealChunkBytes * kHealChunkBytes + kProbeBytes);
+      if (auto added = add({Item::Kind::kData, key, begin, end}, end - data); !added) return added;
+      progress_.bytes += end - data;
+      begin = end;
+    }
+    return {};
+  }
+
+  Result<void> add(const Probe& probe, uint64_t bytes) {
+    batch_.push_back(probe);
+    batch_bytes_ += bytes;
+    if (batch_.size() < kProbesMax && batch_bytes_ < kProbeBatchBytes) return {};
+    return check_batch(probe.inode).map([&] {
+      if (scope_.pace) pace_ = std::max(pace_, scope_.pace());
+    });
+  }
+
+  // `unfinished` may get further probes.
+  Result<void> check_batch(const InodeKey& unfinished) {
+    batch_bytes_ = 0;
+    if (auto done = compare(std::exchange(batch_, {})).and_then([&](const auto& first) { return recheck(first); });
+        !done)
+      return done;
+    std::vector<Panel::Digests> matched;
+    for (; !matching_.empty() && matching_.begin()->first != unfinished; matching_.erase(matching_.begin()))
+      matched.push_back(matching_.begin()->second);
+    return panel_.confirm(matched);
+  }
+
+  // The replicas are at different positions, so a mismatch counts only if it stays while updates are frozen. A second
+  // look beforehand spares most freezes. A bad sector is not read again, which may take many seconds.
+  Result<void> recheck(const std::vector<Mismatch>& first) {
+    std::vector<Probe> probes;
+    std::set<uint64_t> own_digests;
+    for (const Mismatch& mismatch : first) {
+      own_digests.insert(mismatch.readings.front().digest);
+      if (may_be_in_flight(mismatch) && find_alike(mismatch) == nullptr) probes.push_back(mismatch.probe);
+      else keep(mismatch);
+    }
+    const auto second = compare(std::exchange(probes, {}));
+    if (!second) return fail(second.error());
+    for (const Mismatch& mismatch : *second) {
+      if (!scope_.skips_busy || own_digests.contains(mismatch.readings.front().digest))
+        probes.push_back(mismatch.probe);
+    }
+    if (probes.empty()) return {};
+    for (int tries = 0; tries < kRecheckTriesMax; ++tries) {
+      const TimedFreeze freeze(host_, kRecheckFreezeMs);
+      if (!freeze.position() || !host_.await_applied()) return fail(ECANCELED);
+      const auto last = compare(probes);
+      if (!last) return fail(last.error());
+      if (!freeze.holds() && !last->empty()) continue;
+      for (const Mismatch& mismatch : *last) keep(mismatch);
+      return {};
+    }
+    return fail(ETIMEDOUT);
+  }
+
+  // Mismatches that say the same of an inode become one, so that a large file needs few freezes and little memory.
+  void keep(const Mismatch& mismatch) {
+    if (Mismatch* const alike = find_alike(mismatch)) alike->probe.end = std::max(alike->probe.end, mismatch.probe.end);
+    else found_[mismatch.probe.inode].push_back(mismatch);
+  }
+
+  Mismatch* find_alike(const Mismatch& mismatch) {
+    const auto known = found_.find(mismatch.probe.inode);
+    if (known == found_.end() || mismatch.probe.kind != Item::Kind::kData) return nullptr;
+    for (Mismatch& each : known->second)
+      if (each.probe.kind == Item::Kind::kData && pattern_of(each) == pattern_of(mismatch)) return &each;
+    return nullptr;
+  }
+
+  Result<std::vector<Mismatch>> compare(const std::vector<Probe>& probes) {
+    std::vector<Mismatch> mismatches;
+    if (probes.empty()) return mismatches;
+    auto readings = panel_.read(probes);
+    if (!readings) return fail(readings.error());
+    for (size_t i = 0; i < probes.size(); ++i) {
+      if (!are_all_equal((*readings)[i])) {
+        matching_.erase(probes[i].inode);
+        mismatches.push_back({probes[i], std::move((*readings)[i])});
+      } else if (const auto noted = note_match(probes[i], (*readings)[i].front()); !noted) {
+        return fail(noted.error());
+      }
+    }
+    if (mismatches.empty()) return mismatches;
+    // Their mtimes and the sessions' leases are each replica's own.
+    const auto mapped = mapped_files(tree_);
+    if (!mapped) return fail(mapped.error());
+    std::erase_if(mismatches, [&](const Mismatch& each) {
+      return mapped->contains(each.probe.inode) || is_removed_somewhere(each);
+    });
+    return mismatches;
+  }
+
+  Result<void> note_match(const Probe& probe, const Reading& reading) {
+    if (reading.digest == Reading::kAbsent) {
+      matching_.erase(probe.inode);
+      // No replica has it, so a crash has left the record.
+      const auto is_left = scope_.has_all_copies ? tree_.is_lost(probe.inode) : false;
+      return is_left.and_then([&](bool left) { return left ? tree_.forget(probe.inode) : Result<void>(); });
+    }
+    const auto digests = matching_.find(probe.inode);
+    if (digests == matching_.end()) return {};
+    if (probe.kind == Item::Kind::kAttributes) digests->second.attributes = reading.digest;
+    else digests->second.content += reading.summand();
+    return {};
+  }
+
+  Tree& tree_;
+  Panel& panel_;
+  HealHost& host_;
+  VerifyProgress& progress_;
+  const VerifyScope& scope_;
+  std::vector<Probe> batch_;
+  uint64_t batch_bytes_ = 0;
+  std::map<InodeKey, Panel::Digests> matching_;  // the batch's inodes that are read whole, and have matched so far
+  std::map<InodeKey, std::vector<Mismatch>> found_;
+  Pace pace_ = Pace::kGoOn;
+};
+
+}  // namespace
+
+Result<Comparison> verify(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress,
+                          const VerifyScope& scope) {
+  const LowIoPriority priority;
+  return TreeVerifier(tree, panel, host, progress, scope).run();
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <set>
+#include <vector>
+
+#include "brick/replica/heal/heal_host.h"
+#include "brick/replica/verify/panel.h"
+
+namespace voldfs::replica {
+
+struct VerifyProgress {
+  std::atomic<uint64_t> inodes = 0, bytes = 0;
+};
+
+struct VerifyScope {
+  Depth depth = Depth::kAll;
+  InodeKey from = store::kRootKey, limit = kEndOfKeys;
+  std::set<InodeKey> keys{};               // empty: those of the primary's index
+  uint64_t begin = 0, end = Item::kToEnd;  // of the data; all of it with has_all_copies
+  // What changes at the primary between two looks is left to the checks of its updates, and holds up no client.
+  bool skips_busy = false;
+  int64_t quiet_seconds = kQuietSeconds;
+  // The panel has every data replica of the set. Only then does a match prove enough to be stored.
+  bool has_all_copies = false;
+  enum class Pace : uint8_t { kGoOn, kEndAfterInode, kEndNow };
+  // Is called between two requests, and may wait. May be empty.
+  std::function<Pace()> pace{};
+};
+
+struct Comparison {
+  std::vector<Difference> differences;  // ascending
+  InodeKey end = kEndOfKeys;            // of the inodes that were compared; kEndOfKeys: all of the scope
+};
+
+// At the primary: compares the copies of the panel while they change, at low I/O priority. It ends early after about
+// kDifferencesMax differences. Its memory does not depend on the size of the tree.
+Result<Comparison> verify(Tree& tree, Panel& panel, HealHost& host, VerifyProgress& progress,
+                          const VerifyScope& scope = {});
+
+}  // namespace voldfs::replica

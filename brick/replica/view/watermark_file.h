@@ -1,0 +1,50 @@
+#pragma once
+
+#include <array>
+#include <condition_variable>
+#include <mutex>
+#include <thread>
+
+#include "brick/base/result.h"
+#include "brick/replica/view/heartbeat.h"
+#include "brick/replica/view/limits.h"
+
+namespace voldfs::replica::views {
+
+// The file `watermarks`: the highest that this replica has heard of each voter, itself included. A thread of its own
+// writes it, so no vote waits for it. If it is lost or lags, a rollback may go unnoticed, and nothing else happens.
+// Any thread; no call waits for the disk.
+class WatermarkFile {
+ public:
+  explicit WatermarkFile(int folder);  // borrowed
+  ~WatermarkFile();
+  WatermarkFile(const WatermarkFile&) = delete;
+  WatermarkFile& operator=(const WatermarkFile&) = delete;
+
+  Watermark get(const Id& voter) const;
+  void raise(const Id& voter, const Watermark& mark);
+
+ private:
+  struct Entry {
+    Id voter;
+    Watermark mark;
+  };
+  struct Contents {
+    uint64_t checksum = 0;
+    std::array<Entry, kMembersMax> entries{};  // the last one raised comes first
+    std::array<std::byte, kBlockBytes - sizeof checksum - sizeof entries>
+        zeros{};  // btrfs overwrites only whole blocks in place
+  };
+
+  void run();
+  Result<void> write(Contents contents) const;
+
+  const int folder_;
+  mutable std::mutex mutex_;  // a leaf
+  std::condition_variable changed_;
+  Contents contents_;  // guarded by mutex_, as the flags
+  bool is_dirty_ = false, is_stopping_ = false;
+  std::thread writer_;
+};
+
+}  // namespace voldfs::replica::views

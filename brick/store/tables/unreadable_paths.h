@@ -1,0 +1,45 @@
+#pragma once
+
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <set>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <vector>
+
+namespace voldfs::store {
+
+// What a brick has failed to read since its start. Any thread.
+class UnreadablePaths {
+ public:
+  explicit UnreadablePaths(int root) : root_(root) {}  // borrowed
+
+  // Of `name` in the directory `at`, or of `at` itself if the name is empty.
+  void note(int at, std::string_view name);
+  // From the brick's root; at most kPathsMax.
+  std::vector<std::string> list() const;
+
+  // open_by_handle_at(2) answers ESTALE for a directory that is gone, and for one that it cannot read (fs/fhandle.c).
+  // Only the latter still has a name, so this walks all directories, unless it has just done so. False: one cannot be
+  // read, or the walk needs more than kWalkWaitMs and goes on in the background.
+  bool are_directories_readable();
+
+ private:
+  static constexpr size_t kPathsMax = 100;
+  static constexpr int64_t kWalkWaitMs = 5'000;
+  static constexpr int64_t kVerdictMinMs = 1'000, kVerdictWalks = 10;  // a verdict lasts as long as so many walks
+
+  bool walk(const std::stop_token& stop);
+
+  const int root_;
+  mutable std::mutex mutex_;  // a leaf
+  std::condition_variable walked_;
+  std::set<std::string> paths_;  // guarded by mutex_, as all below
+  bool is_walking_ = false, was_readable_ = false;
+  int64_t verdict_ends_ms_ = 0;
+  std::jthread walker_;
+};
+
+}  // namespace voldfs::store

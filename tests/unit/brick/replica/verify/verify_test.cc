@@ -1,0 +1,140 @@
+#include "brick/replica/verify/verify.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include "brick/replica/tree/item_codec.h"
+#include "tests/lib/seed.h"
+#include "tests/unit/brick/replica/heal/scripted_primary.h"
+#include "tests/unit/brick/replica/tree/random_changes.h"
+
+namespace voldfs::replica {
+namespace {
+
+class Verification : public HealFixture {
+ protected:
+  Verification() {
+    mkdir("dir");
+    write("dir/file", 5 * kMiB, 8 * kMiB);
+    write(".voldfs/settled", 100);
+    join(target);
+    join(third);
+  }
+  ~Verification() override { primary.reset(); }
+
+  // A line for each difference.
+  std::string run(const VerifyScope& scope = {}) {
+    LinkPair one = make_link_pair().value(), other = make_link_pair().value();
+    const std::jthread first([&] { EXPECT_TRUE(be_verified(examined(target), *one.second)); });
+    const std::jthread second([&] { EXPECT_TRUE(be_verified(examined(third), *other.second)); });
+    Panel panel(examined(source), {}, {std::move(one.first), std::move(other.first)});
+    const auto found =
+        panel.survey().and_then([&](auto) { return verify(source.tree(), panel, *primary, progress, scope); });
+    if (!found) return panel.explain_failure(found.error());
+    std::string lines;
+    for (const Difference& difference : found->differences) {
+      const std::vector<Reading>& readings = difference.mismatches.back().readings;
+      std::vector<ptrdiff_t> copies;  // equal ones have equal numbers
+      copies.reserve(readings.size());
+      for (const Reading& each : readings)
+        copies.push_back(std::ranges::find(readings, each.digest, &Reading::digest) - readings.begin());
+      lines += difference.path() + " " + difference.what() + " " + testing::PrintToString(copies) + "\n";
+      for (const auto& [probe, all] : difference.mismatches)
+        encode_items(std::array{Item{probe.kind, probe.inode, {}, probe.begin, probe.end}}, suspects);
+    }
+    return lines;
+  }
+  ExaminedCopy examined(const JournaledTree& replica) { return {replica.tree(), replica.quarantine(), sweeps}; }
+  Standing standing(const JournaledTree& replica, const char* path = "dir/file") {
+    return standing_of(examined(replica), replica.tree().key_at(replica.root(), path).value(), true).value();
+  }
+
+  void repair_target() {
+    primary->drop(target);
+    target.journal().invalidate(Condition::kInexact, decode_items(suspects).value());
+    EXPECT_FALSE(heal_and_compare().is_full);
+    EXPECT_EQ(run(), "");
+  }
+
+  static void rot(const JournaledTree& replica, off_t offset, const std::string& bytes) {
+    const auto mtime = std::filesystem::last_write_time(replica.path("dir/file"));
+    replica.overwrite("dir/file", offset, bytes);
+    std::filesystem::last_write_time(replica.path("dir/file"), mtime);
+  }
+
+  JournaledTree third;
+  VerifyProgress progress;
+  SweepSchedule sweeps;
+  std::vector<std::byte> suspects;  // as they are sent to the replica
+};
+
+TEST_F(Verification, WhatEachReplicaHasOfItsOwn_IsNoDifference) {
+  rot(target, 0, std::string(5000, '\0'));
+  target.overwrite(".voldfs/state", 0, "local");
+  target.overwrite(".voldfs/settled", 0, "mapped");
+  EXPECT_EQ(run(), "");
+  EXPECT_EQ(progress.bytes, 5 * kMiB + 100);
+}
+
+TEST_F(Verification, WrongByteInDataOrInAHole_IsFoundAndRepaired) {
+  for (const size_t offset : {13 * kMiB - 1, kMiB}) {
+    rot(target, static_cast<off_t>(offset), "?");
+    EXPECT_EQ(run(), "/dir/file data { 0, 1, 0 }\n");
+    repair_target();
+  }
+  rot(source, 9 * kMiB, "?");
+  EXPECT_EQ(run(), "/dir/file data { 0, 1, 1 }\n");
+  rot(third, 9 * kMiB, "!");
+  EXPECT_EQ(run(), "/dir/file data { 0, 1, 2 }\n");
+}
+
+TEST_F(Verification, WrongAttributesAndEntries_AreFoundAndRepaired) {
+  ASSERT_EQ(::chmod(target.path("dir/file").c_str(), 0600), 0);
+  target.overwrite("surplus", 0, "x");
+  EXPECT_EQ(run(), "/ entries { 0, 1, 0 }\n/dir/file attributes { 0, 1, 0 }\n");
+  repair_target();
+  std::filesystem::remove(target.path("dir/file"));
+  EXPECT_EQ(run(), "/dir entries { 0, 1, 0 }\n/dir/file data { 0, 1, 0 }\n");
+  repair_target();
+}
+
+TEST_F(Verification, Sweep_ReadsNoData_AndFindsALostFileOfThePrimary) {
+  std::filesystem::remove(source.path("dir/file"));
+  EXPECT_EQ(run({.depth = Depth::kMetadata}), "/dir entries { 0, 1, 1 }\n/dir/file attributes { 0, 1, 1 }\n");
+  EXPECT_EQ(progress.bytes, 0U);
+}
+
+TEST_F(Verification, DailySweep_DigestsQuietFilesOnce_IfAllCopiesTakePart) {
+  EXPECT_EQ(run({.depth = Depth::kUndigested, .has_all_copies = true}), "");
+  EXPECT_EQ(run({.depth = Depth::kUndigested, .quiet_seconds = -1}), "");
+  EXPECT_EQ(standing(target), Standing::kUnknown);
+  for (int day = 0; day < 2; ++day)
+    EXPECT_EQ(run({.depth = Depth::kUndigested, .quiet_seconds = -1, .has_all_copies = true}), "");
+  EXPECT_EQ(progress.bytes / kMiB, 5U);
+  EXPECT_EQ(standing(source), Standing::kConfirmed);
+  EXPECT_EQ(standing(target), Standing::kConfirmed);
+  EXPECT_EQ(standing(target, "dir"), Standing::kConfirmed);
+  write("dir/file", 1);
+  EXPECT_EQ(standing(target), Standing::kUnknown);
+}
+
+TEST_F(Verification, UncleanStart_DropsTheDigestsOfDirtyInodes) {
+  write("new", 100);
+  EXPECT_EQ(run({.has_all_copies = true}), "");
+  EXPECT_EQ(standing(target, "new"), Standing::kConfirmed);
+  primary->drop(target);
+  target.restart();
+  EXPECT_EQ(standing(target, "new"), Standing::kUnknown);
+}
+
+TEST_F(Verification, ChangesUnderWay_AreNoDifference) {
+  const std::jthread writer([&, seed = test::begin_with_seed()](const std::stop_token& stop) {
+    for (RandomChanges random(disk(), source.root(), seed); !stop.stop_requested(); random.run(5)) {
+      write("dir/file", 100, 9 * kMiB);
+    }
+  });
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(run(), "");
+}
+
+}  // namespace
+}  // namespace voldfs::replica
