@@ -16,10 +16,11 @@ Id mounted_file_system_id(int fd);
 // Whether fsync(2) of anything on the file system makes all names and attributes durable that were there before, as a
 // journal does. That of btrfs makes those durable that the file needs.
 bool syncs_all_names(int fd);
-// Whether quota groups are on, or that cannot be told.
-bool may_have_btrfs_quota(int fd);
 // Makes them durable before whatever is synced next.
 Result<void> sync_names(int fd);
+
+// Whether quota groups are on, or that cannot be told.
+bool may_have_btrfs_quota(int fd);
 
 // Whether the file system commits its changes in order, so that the sync of one covers all before it.
 bool has_ordered_journal(int fd);
