@@ -20,9 +20,7 @@ struct DiskHarm {
   bool is_in_data = false;  // no sweep of metadata finds it
   const char* file_system = "ext4";
 };
-inline void PrintTo(const DiskHarm& harm, std::ostream* out) {
-  *out << harm.name;
-}  // NOLINT(readability-identifier-naming)
+inline std::ostream& operator<<(std::ostream& out, const DiskHarm& harm) { return out << harm.name; }
 
 inline constexpr DiskHarm kFileRemoved{"FileRemoved", "inside rm $f"};
 inline constexpr DiskHarm kFileEmptied{"FileEmptied", "inside truncate -s 0 $f"};

@@ -1,6 +1,7 @@
 #include "brick/replica/verify/judgement.h"
 
 #include <algorithm>
+#include <compare>
 #include <optional>
 
 #include "brick/base/replica_entry.h"
@@ -17,7 +18,7 @@ struct Merit {
   int64_t entries = 0;  // damage loses entries, and fsck gathers them in lost+found
   bool is_chosen = false;
 
-  auto operator<=>(const Merit&) const = default;
+  std::strong_ordering operator<=>(const Merit&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& difference, std::span<const Id> voters,
