@@ -144,7 +144,7 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
   EXPECT_THAT(verdict({{"bigtime", false}}, false), HasSubstr("without bigtime"));
   EXPECT_EQ(verdict({{"bigtime", false}}, true), "ok");
   EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("equal file systems"));
-  EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4 or xfs"));
+  EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4, xfs or btrfs"));
   EXPECT_EQ(verdict({{"file_system", "other"}}, false, true), "ok");
   EXPECT_THAT(verdict({{"holds_files", true}}, true), HasSubstr("both hold files"));
   EXPECT_THAT(verdict({{"holds_files", true}}, true, true), HasSubstr("not empty"));
