@@ -1,5 +1,6 @@
 #include <fcntl.h>
 #include <gmock/gmock.h>
+#include <sys/mman.h>
 
 #include <atomic>
 #include <chrono>
@@ -61,6 +62,26 @@ TEST_F(MovingOpenFile, BothMountsGoOn_AlsoAfterItsNameHasGone) {
   EXPECT_EQ(code(volume().flush(first_)), 0);
   ASSERT_EQ(code(volume().unlink(mount->root, "file", kRoot)), 0);
   write(first_, 0, "B");
+  EXPECT_EQ(read_all(*other_.volume, second_), "Before, after");
+}
+
+// As by a descriptor that was handed out and closed, perhaps before the brick's restart.
+TEST_F(MovingOpenFile, AlsoMappedOnItsHost_MovesOnlyAfterMunmap) {
+  const uint16_t source = bricks_with("file").at(0);
+  const auto path = cluster.brick_path(source) / "file";
+  void* const page =
+      ::mmap(nullptr, 1, PROT_WRITE, MAP_SHARED, unique_fd(::open(path.c_str(), O_RDWR | O_CLOEXEC)).get(), 0);
+  ASSERT_NE(page, MAP_FAILED);
+  start_reshuffle(cluster, {source == 1 ? 0U : 1U, source == 2 ? 0U : 1U});
+  {
+    SteppedMovers movers(cluster);
+    for (int passes = 0; passes < 8; ++passes) movers.pass();
+  }
+  EXPECT_THAT(bricks_with("file"), testing::ElementsAre(source));
+  *static_cast<char*>(page) = 'B';
+  write(first_, 6, ", after");
+  ASSERT_EQ(::munmap(page, 1), 0);
+  ASSERT_NO_FATAL_FAILURE(move_file());
   EXPECT_EQ(read_all(*other_.volume, second_), "Before, after");
 }
 

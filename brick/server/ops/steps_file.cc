@@ -20,7 +20,6 @@ constexpr int64_t kFollowMs = 60'000;
 // ETXTBSY: it can change or be read without a request. REQUIRES: no request about the file runs.
 Result<void> check_only_served(ServerState& server, const wire::ObjectRef& file) {
   if (server.pins.is_handed_out(file.id)) return fail(ETXTBSY);
-  if (server.store.open_files().is_open(file.id)) return {};
   const auto is_used = store::is_used_on_host(server.store, file);
   if (!is_used) return fail(is_used.error());
   return *is_used ? fail(ETXTBSY) : Result<void>();

@@ -28,9 +28,15 @@ class SharedDescriptor {
   // fsync(2) or fdatasync(2) for the open that owns `failures_seen`. Also fails, once, if another open's call has.
   Result<void> sync(bool data_only, std::atomic<uint32_t>& failures_seen);
 
+  // Between these two the kernel does not count the file as open, and the descriptors keep their numbers but do no I/O.
+  // suspend() changes nothing if it fails. REQUIRES: nobody uses them meanwhile.
+  Result<void> suspend();
+  Result<void> resume();
+
  private:
   const unique_fd fd_, direct_;
   const bool may_be_shared_;
+  int suspended_flags_ = 0;
   std::atomic<bool> was_joined_ = false;
   FairSharedMutex syncing_;  // held shared from the system call until its failure is counted
   std::atomic<uint32_t> failures_ = 0;

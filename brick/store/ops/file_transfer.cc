@@ -23,6 +23,8 @@
 #include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/tables/directories.h"
+#include "brick/store/tables/name_lock.h"
+#include "brick/store/tables/open_files.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::store {
@@ -98,10 +100,19 @@ Result<bool> is_used_on_host(Store& store, const wire::ObjectRef& file) {
   const auto object = open_transferred(store, file, O_RDONLY);
   if (!object) return fail(object.error());
   if (!object->is_file()) return false;
+  const auto no_opens = store.name_locks().object(file.id);
+  const auto own = store.open_files().descriptors_of_file(file.id);
+  if (store.is_replicated() && !own.empty()) return false;  // it hands out no descriptors
+
   // The kernel grants a write lease only to a file's sole user. Its signal about a conflict is ignored.
   if (::fcntl(object->fd(), F_SETSIG, SIGURG) != 0) return fail_errno();
-  if (::fcntl(object->fd(), F_SETLEASE, F_WRLCK) != 0) return errno == EAGAIN ? Result<bool>(true) : fail_errno();
-  return false;  // the lease ends with the descriptor
+  const auto end = std::ranges::find_if(own, [](const auto& descriptor) { return !descriptor->suspend(); });
+  Result<bool> is_used = false;
+  if (::fcntl(object->fd(), F_SETLEASE, F_WRLCK) != 0) is_used = errno == EAGAIN ? Result<bool>(true) : fail_errno();
+  else if (::fcntl(object->fd(), F_SETLEASE, F_UNLCK) != 0) is_used = fail_errno();
+  for (const auto& descriptor : std::span(own.begin(), end))
+    if (const auto resumed = descriptor->resume(); !resumed) is_used = fail(resumed.error());
+  return is_used;
 }
 
 Result<std::vector<std::byte>> describe_for_move(Store& store, const wire::ObjectRef& file) {

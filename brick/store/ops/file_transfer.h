@@ -11,7 +11,7 @@
 // of the steps in brick/wire/steps.h. Nothing here changes an access time.
 namespace voldfs::store {
 
-// Whether a process has the file open or mapped. REQUIRES: the brick itself has not, and no request opens it meanwhile.
+// Whether another process has the file open or mapped. REQUIRES: no request about the file runs.
 Result<bool> is_used_on_host(Store& store, const wire::ObjectRef& file);
 
 Result<std::vector<std::byte>> describe_for_move(Store& store, const wire::ObjectRef& file);

@@ -365,6 +365,15 @@ uint64_t OpenFiles::descriptors() const {
 
 uint64_t OpenFiles::nameless_count() const { return nameless_; }
 
+std::vector<std::shared_ptr<SharedDescriptor>> OpenFiles::descriptors_of_file(const Id& id) const {
+  std::vector<std::shared_ptr<SharedDescriptor>> descriptors;
+  const ObjectShard& objects = shard(id);
+  std::lock_guard lock(objects.mutex);
+  if (const auto at = objects.objects.find(id); at != objects.objects.end())
+    for (const DescriptorUse& use : at->second.descriptors) descriptors.push_back(use.descriptor);
+  return descriptors;
+}
+
 std::vector<uint64_t> OpenFiles::sessions_of(const Id& id) const {
   std::vector<uint64_t> sessions;
   const ObjectShard& objects = shard(id);

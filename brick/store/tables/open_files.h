@@ -75,6 +75,7 @@ class OpenFiles {
   // Whether the file is open, or may be (grace): if its last name goes, keep() it.
   bool is_open(const Id& id) const;
   std::vector<uint64_t> sessions_of(const Id& id) const;  // that have it open
+  std::vector<std::shared_ptr<SharedDescriptor>> descriptors_of_file(const Id& id) const;
   // Whether the file has no name (it is in open/): its link count is one less than the inode's.
   bool is_nameless(const Id& id) const;
 
@@ -96,6 +97,8 @@ class OpenFiles {
   void begin_grace() { grace_ = true; }
   // These files count as open, too, instead of those of the last call. By one thread.
   void spare(std::vector<Id> files);
+  Result<void> hold(const Id& id);  // one more open
+  void release(const Id& id);       // one less; removes a nameless file after its last
   uint64_t count() const;        // of opens; one with a direct descriptor is two
   uint64_t descriptors() const;  // that they take, as for `opens_max`
   uint64_t max() const { return opens_max_; }
@@ -140,8 +143,6 @@ class OpenFiles {
 
   NumberShard& shard(const Key& key) const;
   ObjectShard& shard(const Id& id) const;
-  Result<void> hold(const Id& id);  // one more open
-  void release(const Id& id);       // one less; removes a nameless file after its last
   // REQUIRES: the file is held. Returns an open without a number; end_use() undoes it.
   std::shared_ptr<OpenFile> begin_use(uint64_t session, const Id& id, unique_fd fd, int flags);
   void end_use(const OpenFile& file);  // and releases the file
