@@ -79,6 +79,7 @@ void Coherence::subscribe(SubvolumeId ordinal, client::Notifications& notificati
   notifications.lease_renewed = [this](SubvolumeId brick, int64_t until_ms) { grants_.lease_renewed(brick, until_ms); };
   notifications.drop_cached = [this](SubvolumeId brick) {
     grants_.dropped(brick);
+    grants_.note_data_loss();
     // The next control connection says that nothing is cached, so what a cache has failed to drop must run out first.
     if (!publish_loss(brick)) std::this_thread::sleep_for(std::chrono::milliseconds(grants_.term_ms(brick)));
   };

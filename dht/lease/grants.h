@@ -69,7 +69,8 @@ class Grants {
   // All of the brick's grants are void: it has restarted, or may have sent recalls that did not arrive.
   void dropped(uint16_t brick);
 
-  // A brick's write verifier has changed. Its files may have their old data back, under their new size and times.
+  // A file's data may have changed while its size and times have not: a brick's write verifier has changed, or the
+  // recall that follows a write may have been lost with its connection.
   void note_data_loss() { ++data_epoch_; }
   // Equal attributes prove equal data only within one epoch. Losses are rare, so all bricks share it.
   uint64_t data_epoch() const { return data_epoch_; }

@@ -1,5 +1,7 @@
 #include "fuse/coherence/kernel_caches.h"
 
+#include <spdlog/spdlog.h>
+
 #include <chrono>
 #include <cstring>
 #include <thread>
@@ -30,7 +32,8 @@ void KernelCaches::drop_pages_soon(const dht::NodePtr& node, int64_t start, int6
 
 // By storing its last byte (fs/fuse/dev.c, fuse_notify_store); a store of none does not do it in all kernels. The byte
 // is not left there, for this mount may have written another since it was read.
-Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller) {
+Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, KernelPages& pages, uint64_t size,
+                                  const dht::Caller& caller) {
   const dht::NodePtr& node = file->node();
   std::byte last{};
   for (int tries = 0;; ++tries) {
@@ -43,10 +46,10 @@ Result<void> KernelCaches::extend(const dht::OpenFilePtr& file, uint64_t size, c
     size = std::min(size, now->attr.size);
     if (size == 0 || tries == kReplacedMax) return {};
   }
-  if (!inode_of(*node).pages()->size().may_extend(size)) return {};  // it is being cut
+  if (!pages.size().may_extend(size)) return {};  // it is being cut
   if (auto stored = link_.kernel.store(link_.number_of(*node), size - 1, {&last, 1}); !stored) return stored;
   if (!link_.invalidate(*node, static_cast<int64_t>(size - 1), sizeof last)) return fail(EIO);
-  inode_of(*node).pages()->size().note_extended(size);
+  pages.size().note_extended(size);
   return {};
 }
 
@@ -63,9 +66,20 @@ Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Ent
   const DataStamp stamp = stamp_of(volume_.grants(), now);
   if (!link_.invalidate(*now.node, kFromStart)) return fail(EIO);
   if (step == kDropAndExtend)
-    if (const auto extended = extend(file, now.attr.size, caller); !extended) return extended;
+    if (const auto extended = extend(file, *pages, now.attr.size, caller); !extended) return extended;
   pages->note_dropped(stamp);
   return {};
+}
+
+void KernelCaches::drop_last_page(const dht::Entry& now, const dht::Caller& caller) {
+  const auto pages = inode_of(*now.node).pages();
+  const dht::OpenFilePtr reader = pages ? pages->before_size(now.attr, now.attr_grants) : nullptr;
+  const auto end = reader ? pages->size().former_end() : std::nullopt;
+  if (!end || WorkerBuffers::current().is_last()) return;
+  if (!link_.invalidate(*now.node, static_cast<int64_t>(*end)).value_or(false)) return;
+  // The kernel now ignores the reply's size. After an error it learns the size at the next read.
+  if (const auto extended = extend(reader, *pages, now.attr.size, caller); !extended)
+    spdlog::debug("size_not_told file={} error={}", now.node->id().hex(), extended.error().code);
 }
 
 void KernelCaches::verify_pages(const dht::OpenFilePtr& file, uint64_t ticket, uint32_t thread,

@@ -24,6 +24,9 @@ class KernelCaches {
   // worker's thread. `asked_ms`: when it got the request, by CLOCK_BOOTTIME.
   Result<void> drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, int64_t asked_ms,
                               const dht::Caller& caller);
+  // Call before any other reply with attributes. The kernel takes a larger size in before it drops the last page, and
+  // a read in between would return that page's zeros as data. So the page goes first. A worker's thread.
+  void drop_last_page(const dht::Entry& now, const dht::Caller& caller);
   // For a file that has just been locked: calls `then` when no page in the kernel is older than this call. At once if
   // nobody else can have changed the file since the pages were read; otherwise on a thread for the file's brick,
   // because reads that wait for the brick may have pages locked. `ticket`: of the lock; `thread`: the application's,
@@ -39,7 +42,7 @@ class KernelCaches {
   void drop_pages_soon(const dht::NodePtr& node, int64_t start, int64_t size = 0);
 
  private:
-  Result<void> extend(const dht::OpenFilePtr& file, uint64_t size, const dht::Caller& caller);
+  Result<void> extend(const dht::OpenFilePtr& file, KernelPages& pages, uint64_t size, const dht::Caller& caller);
   void verify(const dht::OpenFilePtr& file, KernelPages& pages);
   void end_verifying(uint64_t ticket);
   struct Waiter {

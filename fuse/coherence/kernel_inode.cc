@@ -119,6 +119,12 @@ bool KernelInode::has_data_stamp() const {
   return data_stamp_.is_known();
 }
 
+KernelInode::Dentry KernelInode::exchange_dentry(Dentry now) {
+  const std::lock_guard lock(content_mutex_);
+  if (!content_) content_ = std::make_unique<Content>();
+  return std::exchange(content_->dentry, std::move(now));
+}
+
 void KernelInode::use_listing(const std::function<void(KernelListing&)>& use) {
   const std::lock_guard lock(content_mutex_);
   if (!content_) content_ = std::make_unique<Content>();

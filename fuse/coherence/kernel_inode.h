@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <string>
 
 #include "dht/node/node.h"
 #include "fuse/coherence/data_stamp.h"
@@ -66,6 +67,12 @@ class KernelInode final : public dht::Node {
 
   // Directories
 
+  // Where the kernel has the directory's one dentry, as far as it has been told. No parent: nowhere yet.
+  struct Dentry {
+    Id parent;
+    std::string name;
+  };
+  Dentry exchange_dentry(Dentry now);
   // Calls `use` with the lock held; it must not take another one.
   void use_listing(const std::function<void(KernelListing&)>& use);
 
@@ -74,6 +81,7 @@ class KernelInode final : public dht::Node {
   struct Content {
     std::shared_ptr<KernelPages> pages;
     KernelListing listing;
+    Dentry dentry;
   };
 
   void open_ended() override;

@@ -41,6 +41,16 @@ void KernelNames::expire_names_of(const dht::NodePtr& node, Done done) {
                                                 recall->note, std::move(completion)}] { enqueue(invalidation); });
 }
 
+void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name) {
+  constexpr std::chrono::milliseconds kWait{50};
+  const auto dropped = std::make_shared<std::promise<void>>();
+  const std::future<void> end = dropped->get_future();
+  enqueue({dir, std::string(name), Kernel::Entry::kDrop, {}, std::make_shared<Completion>([dropped] {
+             dropped->set_value();
+           })});
+  end.wait_for(kWait);
+}
+
 bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, kernel_ms()); }
 
 void KernelNames::await_current(const Id& dir, std::string_view name, const Id& object) {

@@ -51,6 +51,9 @@ class KernelNames {
   // Another mount has changed the owner. The kernel looks the node's names up again, and they stay.
   void expire_names_of(const dht::NodePtr& node, Done done);
 
+  // Drops the dentry of a directory that has left the name, whether it is valid or not. Waits for that only briefly,
+  // because the call in hand may hold the lock of `dir`.
+  void drop_former(const dht::NodePtr& dir, std::string_view name);
   // Whether the kernel may still cache any name of the directory.
   bool has_names_in(const Id& dir);
   // Blocks until the kernel no longer takes the name to lead to anything but `object`: a recall has dropped the name,

@@ -64,9 +64,20 @@ void KernelPages::note_dropped(const DataStamp& now) {
   dropped_ = now;
 }
 
-void KernelPages::note_reader() {
+void KernelPages::note_reader(const std::shared_ptr<dht::OpenFile>& file) {
   std::lock_guard lock(mutex_);
   has_reader_ = true;
+  if (readers_.size() == readers_.capacity()) std::erase_if(readers_, [](const auto& open) { return open.expired(); });
+  readers_.push_back(file);
+}
+
+std::shared_ptr<dht::OpenFile> KernelPages::before_size(const wire::Attr& attr, std::span<const dht::Grant> grants) {
+  std::lock_guard lock(mutex_);
+  note_told(attr, grants);
+  if (attr.size <= size_.former_end().value_or(UINT64_MAX) || size_.needs_answers()) return nullptr;
+  for (const auto& reader : readers_)
+    if (auto open = reader.lock()) return open;
+  return nullptr;
 }
 
 bool KernelPages::tell(const dht::Grants::Delivery& delivery, const Id& file, bool is_open, const wire::Attr& attr,

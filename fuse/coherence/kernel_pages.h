@@ -6,12 +6,17 @@
 #include <mutex>
 #include <span>
 #include <utility>
+#include <vector>
 
 #include "brick/base/clock.h"
 #include "brick/base/id.h"
 #include "fuse/coherence/data_stamp.h"
 #include "dht/lease/grants.h"
 #include "fuse/coherence/kernel_size.h"
+
+namespace voldfs::dht {
+class OpenFile;
+}
 
 namespace voldfs::fuse {
 
@@ -61,7 +66,10 @@ class KernelPages {
   void note_dropped(const DataStamp& now);
 
   // An open that reads pages is about to be answered.
-  void note_reader();
+  void note_reader(const std::shared_ptr<dht::OpenFile>& file = nullptr);
+  // Call before the kernel gets attributes that no read has asked for. Returns one of those opens if a read could find
+  // zeros behind KernelSize::former_end() while the kernel takes the size in.
+  std::shared_ptr<dht::OpenFile> before_size(const wire::Attr& attr, std::span<const dht::Grant> grants);
   KernelSize& size() { return size_; }
 
   // The kernel has just made its inode from an answer with this grant, and has no pages of the file. Ignored if the
@@ -115,6 +123,7 @@ class KernelPages {
   std::atomic<int> reading_ = 0;
   std::atomic<int64_t> last_read_ms_ = -kOnItsWayMs;
   mutable std::mutex mutex_;
+  std::vector<std::weak_ptr<dht::OpenFile>> readers_;  // guarded by mutex_
   bool has_reader_ = false;   // guarded by mutex_: or has had one
   bool is_new_ = true;        // guarded by mutex_: the kernel has been told nothing yet
   dht::Grant told_;           // guarded by mutex_: unbroken since the kernel was told what the file looks like

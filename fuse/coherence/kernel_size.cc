@@ -34,6 +34,7 @@ bool KernelSize::note_told(const wire::Attr& attr, const dht::Grant& grant) {
   if (changed != changed_) changed_ms_ = now;
   if (attr.size < size_ || access != access_) needs_answers_until_ms_ = now + kKernelSettleMs;
   const bool has_grown = attr.size > std::max(size_, written_);
+  if (has_grown) former_end_ = std::min(size_, former_end_.value_or(size_));
   size_ = attr.size, changed_ = changed, access_ = access;
   return has_grown;
 }
@@ -57,6 +58,12 @@ bool KernelSize::may_extend(uint64_t size) const {
 void KernelSize::note_extended(uint64_t size) {
   std::lock_guard lock(mutex_);
   is_exact_ = size == size_ && boottime_ms() >= resized_ms_ + kKernelSettleMs;
+  if (former_end_) former_end_ = size < size_ ? std::optional(size) : std::nullopt;
+}
+
+std::optional<uint64_t> KernelSize::former_end() const {
+  std::lock_guard lock(mutex_);
+  return former_end_;
 }
 
 void KernelSize::note_written(uint64_t end) {

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <mutex>
+#include <optional>
 #include <tuple>
 
 #include "brick/wire/types.h"
@@ -27,6 +28,8 @@ class KernelSize {
   bool is_exact() const;                 // the kernel surely has the size that was told last
   bool may_extend(uint64_t size) const;  // false: the file has shrunk since that was told
   void note_extended(uint64_t size);
+  // Where the file ended before another mount made it longer, as long as the kernel may have zeros behind that.
+  std::optional<uint64_t> former_end() const;
 
   // The kernel is about to change the file, and to take it to be so long at least.
   void note_written(uint64_t end);
@@ -43,6 +46,7 @@ class KernelSize {
   mutable std::mutex mutex_;  // guards all below
   uint64_t size_;             // the kernel's, at most
   bool is_exact_ = false;
+  std::optional<uint64_t> former_end_;
   uint64_t written_ = 0;    // how far this mount has written
   Time changed_;            // the latest ctime that was told
   dht::Grant changed_by_;   // the answer that it was in

@@ -36,8 +36,8 @@ bool may_keep_pages(const dht::Grants& grants, const dht::OpenFile& file) {
 
 }  // namespace
 
-bool note_open(const dht::Grants& grants, const dht::OpenFile& file, const OpenKind& kind) {
-  KernelInode& inode = inode_of(*file.node());
+bool note_open(const dht::Grants& grants, const dht::OpenFilePtr& file, const OpenKind& kind) {
+  KernelInode& inode = inode_of(*file->node());
   if (!kind.through_daemon) {
     if (kind.writes) {  // the mount hears nothing of what the kernel writes itself
       inode.forget_data_stamp();
@@ -45,8 +45,8 @@ bool note_open(const dht::Grants& grants, const dht::OpenFile& file, const OpenK
     }
     return false;  // with a backing file the kernel takes no FOPEN_KEEP_CACHE (fs/fuse/iomode.c)
   }
-  const bool is_current = may_keep_pages(grants, file);
-  if (kind.reads_pages) inode.pages()->note_reader();
+  const bool is_current = may_keep_pages(grants, *file);
+  if (kind.reads_pages) inode.pages()->note_reader(file);
   if (kind.truncates) inode.pages()->size().note_emptied();
   return is_current && !kind.truncates;
 }

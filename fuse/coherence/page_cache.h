@@ -16,7 +16,7 @@ struct OpenKind {
   bool reads_pages, writes, truncates;
 };
 // Call before the reply to an open. Returns whether the kernel may keep the pages that it has (FOPEN_KEEP_CACHE).
-bool note_open(const dht::Grants& grants, const dht::OpenFile& file, const OpenKind& kind);
+bool note_open(const dht::Grants& grants, const dht::OpenFilePtr& file, const OpenKind& kind);
 
 // Call after note_open() and before the reply to a create, while the kernel does not count the node yet.
 void note_created(const dht::NodeTable& nodes, const dht::Entry& entry);

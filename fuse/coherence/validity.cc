@@ -32,6 +32,7 @@ Validity Validities::issue(const dht::Entry& entry, uint32_t thread, const dht::
   const bool is_settled = inode.tell_permissions(entry.attr);
   Validity valid{0, granted_attr_s(inode, entry, is_settled, delivery)};
   if (!name.name.empty()) {
+    if (inode.is_directory()) inode.exchange_dentry({name.dir, std::string(name.name)});
     // A valid name makes the kernel trust the owner that it knows (fs/attr.c, setattr_prepare), even if the other
     // attributes have run out. A directory's attributes are kept for less long than changes of them are recalled.
     double owner_s = valid.attr_s;

@@ -96,10 +96,13 @@ Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   if (!found) return fail(found.error());
   // The kernel asks at each read (the only one to ask with an open file) while it may not keep attributes. Who looks at
   // the time asks without one, and is told the truth.
-  if (const FileHandle* handle = file_handle(info); handle && handle->reads_pages)
+  if (const FileHandle* handle = file_handle(info); handle && handle->reads_pages) {
     if (const auto done = request.mount().caches->drop_old_pages(handle->file, *found, asked_ms, request.caller());
         !done)
       return done;
+  } else {
+    request.mount().caches->drop_last_page(*found, request.caller());
+  }
   return request.reply_attr(*found);
 }
 
@@ -115,6 +118,8 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
   const auto changed =
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
+  // During a truncation the kernel writes no page back, so none could be dropped.
+  if (!(valid & FUSE_SET_ATTR_SIZE)) request.mount().caches->drop_last_page(*changed, request.caller());
   note_setattr_reply(*changed);
   return request.reply_attr(*changed);
 }
@@ -135,7 +140,9 @@ Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const p
   dht::Caller caller;
   caller.uid = header.uid, caller.gid = header.gid, caller.pid = header.pid;
   caller.interrupted = &interrupted, caller.only_if_killed = true;
-  return attributes(mount, node, file, caller);
+  auto found = attributes(mount, node, file, caller);
+  if (found) mount.caches->drop_last_page(*found, caller);
+  return found;
 }
 
 protocol::StatxOut to_statx(const dht::Entry& entry, double valid_s) {

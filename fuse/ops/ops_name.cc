@@ -7,6 +7,7 @@
 #include <thread>
 #include <utility>
 
+#include "fuse/coherence/kernel_inode.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
@@ -78,6 +79,19 @@ bool is_stub_copy(Request& request, const dht::NodePtr& dir, const char* name) {
   return found && found->attr.size == 0 && copies.has(pid, found->node->id());
 }
 
+// Another mount may have moved the directory here. While a rename or the old parent is locked, the kernel cannot move
+// its dentry to another parent, and fails with ESTALE (fs/dcache.c, __d_unalias).
+void drop_former_name(Request& request, dht::Node& found, const NameRef& name) {
+  const auto former = inode_of(found).exchange_dentry({name.dir, std::string(name.name)});
+  dht::NodeTable& nodes = request.volume().nodes();
+  const dht::NodePtr parent = former.parent != name.dir && nodes.is_counted(found) ? nodes.find(former.parent) : nullptr;
+  if (!parent) return;
+  KnownDirectories& known = request.mount().known_directories;
+  const dht::NodePtr there = known.take(nodes, *parent, former.name);
+  if (there && there.get() != &found) known.note(*parent, former.name, there.get());
+  else request.mount().coherence->names.drop_former(parent, former.name);
+}
+
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
   if (ino == FUSE_ROOT_ID) return;
   dht::NodePtr node = request.node(ino);
@@ -95,6 +109,7 @@ Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   dht::Grant missing;
   const auto found = request.mount().second_looks.lookup(request.volume(), dir, name, request.caller(), &missing);
   request.mount().known_directories.note(*dir, name, found ? found->node.get() : nullptr);
+  if (found && found->node->is_directory()) drop_former_name(request, *found->node, {dir->id(), wanted});
   if (found) return request.reply_entry(*found, {dir->id(), wanted});
   if (found.error().code == ENOENT) return request.reply_negative({dir->id(), wanted}, missing);
   return fail(found.error());
@@ -167,6 +182,8 @@ Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_
     dht::Renamed renamed;
     const auto done = rename_to(request, from, name, source, to, new_name, doomed, flags, renamed);
     if (done) finish_rename(table, old_ref, new_ref, renamed, exchanges);
+    if (done && moved) inode_of(*moved).exchange_dentry({to->id(), new_name});
+    if (done && exchanges && replaced) inode_of(*replaced).exchange_dentry({from->id(), name});
     if (!done && done.error().code == ESTALE) return done;
     known.note(*from, name, !done ? moved.get() : exchanges ? replaced.get() : nullptr);
     known.note(*to, new_name, done ? moved.get() : replaced.get());

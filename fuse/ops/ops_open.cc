@@ -42,7 +42,7 @@ void describe(const Mount& mount, const std::unique_ptr<FileHandle>& handle, fus
   info.parallel_direct_writes = handle->direct;
   const bool through_daemon = mode == BackingFiles::Mode::kDaemon;
   handle->reads_pages = through_daemon && !handle->direct && (info.flags & O_ACCMODE) != O_WRONLY;
-  info.keep_cache = note_open(mount.volume->grants(), *file,
+  info.keep_cache = note_open(mount.volume->grants(), file,
                               {.through_daemon = through_daemon,
                                .reads_pages = handle->reads_pages,
                                .writes = (info.flags & O_ACCMODE) != O_RDONLY,

@@ -127,6 +127,17 @@ TEST_F(NameRecall, EachKindOfChange_IsSeenAtOnce) {
   }
 }
 
+// The names have no validity, so no recall drops them.
+TEST_F(NameRecall, DirectoryThatAnotherMountHasMoved_IsMovedOnOrBack) {
+  const std::string c = volume_.mount("transport=tcp,entry-timeout=0");
+  for (const char* dir : {"/new", "/running", "/done"}) ASSERT_EQ(fails(::mkdir((c + dir).c_str(), 0777)), 0);
+  for (const char* target : {"/done/job", "/new/job"}) {
+    ASSERT_EQ(fails(::mkdir((c + "/new/job").c_str(), 0777)), 0);
+    ASSERT_EQ(fails(::rename((a_ + "/new/job").c_str(), (a_ + "/running/job").c_str())), 0);
+    EXPECT_EQ(fails(::rename((c + "/running/job").c_str(), (c + target).c_str())), 0) << target;
+  }
+}
+
 TEST_F(NameRecall, SeveralNamesOfOneDirectory_AreEachSeenAtOnce) {
   const std::string dir = fresh_directory();
   std::vector<std::string> paths;

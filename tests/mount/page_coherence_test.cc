@@ -1,8 +1,10 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cerrno>
 #include <cstring>
 #include <filesystem>
@@ -15,6 +17,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/seed.h"
 
 // Appends, O_DIRECT and direct-io-mode=on go past the kernel's page cache. These tests check that they agree with
 // mappings and cached reads of the same file. Linux 6.1 leaves most of that work to the mount.
@@ -145,6 +148,26 @@ TEST_P(PageCoherence, Append_WhileAThreadStores_IsNeverZeroed) {
   }
   ASSERT_TRUE(mapping.sync());
   EXPECT_EQ(at_brick(), expected);
+}
+
+// The kernel takes a new size in before it drops the last page, which has zeros behind the old end.
+TEST_P(PageCoherence, ReadBesideStat_WhileAnotherMountAppends_ReturnsNoZeros) {
+  const unique_fd log = open_elsewhere(O_WRONLY | O_APPEND, ",write-behind=off");
+  const unique_fd fd = open(O_RDONLY);
+  std::atomic<int> wrong = 0;
+  const std::jthread watcher([&](const std::stop_token& stop) {
+    for (struct stat attr{}; !stop.stop_requested();) wrong += ::fstat(fd.get(), &attr) != 0 ? 1 : 0;
+  });
+  const std::jthread reader([&](const std::stop_token& stop) {
+    std::string text(kPageBytes, 0);
+    for (off_t last = 0; !stop.stop_requested();) {
+      const ssize_t size = ::pread(fd.get(), text.data(), text.size(), last);
+      wrong += size < 0 || text.find('\0') < static_cast<size_t>(size) ? 1 : 0;
+      if (size > 0) last += size - 1;
+    }
+  });
+  for (uint64_t left = environment("VOLDFS_ROUNDS", 2'000); left > 0; --left) ASSERT_TRUE(write_whole(log, "a line\n"));
+  EXPECT_EQ(wrong, 0);
 }
 
 TEST_P(PageCoherence, AppendingDescriptor_ReadsStores_AndOverwritesThemWithoutTheFlag) {
