@@ -53,6 +53,8 @@ Components::~Components() {
   releases.stop();
   finished_txns.tell_all();
   finished_txns.stop();
+  replaced_files.tell_all();
+  replaced_files.stop();
   for (const SubvolumeId home : backups.stop())
     if (Subvolume* subvolume = topology.subvolume(home)) subvolume->leave_unfinished();
   topology.stop();

@@ -32,10 +32,12 @@ struct Components {
   LookAhead look_ahead{topology, nodes, coherence.grants(), cache, rpc, directories};
   ReleaseQueue releases{rpc};
   FinishQueue finished_txns{topology, rpc};
+  ReplacedQueue replaced_files{topology, rpc};
   DirectoryIds directory_ids;
   std::atomic<uint32_t> settle_after_ms = wire::kGrantsMsMax;
-  const Namespace names{topology,    nodes,  root,       coherence, cache,         rpc,           backups,
-                        directories, router, look_ahead, releases,  finished_txns, directory_ids, settle_after_ms};
+  const Namespace names{topology, nodes,         root,           coherence,     cache,
+                        rpc,      backups,       directories,    router,        look_ahead,
+                        releases, finished_txns, replaced_files, directory_ids, settle_after_ms};
   LockWaits locks{topology, rpc};
   OpenFileTable opens;
   WriteBehind writes;

@@ -17,6 +17,7 @@
 #include "brick/client/ask_replicas.h"
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
+#include "brick/wire/barriers.h"
 #include "brick/wire/frame.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/proof.h"
@@ -204,7 +205,8 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
   hello.session = session;
   hello.version_min = hello.version_max = wire::kVersion;
   hello.kind = kind;
-  hello.features = wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
+  hello.features = wire::kFeatureBarriers |
+                   wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
                    wire::kFeatureHints | (local_ ? wire::kFeatureDescriptors : 0) |
                    (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));

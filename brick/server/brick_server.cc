@@ -22,9 +22,11 @@
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/lost_folders.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/server/ops/ops_mover.h"
+#include "brick/store/tables/replaced_files.h"
 
 namespace voldfs::server {
 
@@ -228,7 +230,8 @@ void BrickServer::count_refused_connection() { impl_->metrics.connections_refuse
 BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
   const store::DiskScope scope(impl_->state.disk);
   store::Store& store = *impl_->store;
-  return {store.unclean(), store.directories().has_adopted(), store::has_older_txn(store, overdue_ms),
+  const bool is_overdue = store::has_older_txn(store, overdue_ms) || store.replaced_files().has_older(overdue_ms);
+  return {store.unclean(), store.directories().has_adopted(), is_overdue,
           impl_->sessions.died(), store.directories().is_damaged()};
 }
 
@@ -255,6 +258,7 @@ uint64_t BrickServer::map_version() const { return impl_->store->map_version(); 
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 
+uint64_t BrickServer::name_syncs() const { return impl_->store->barriers().syncs(); }
 Faults& BrickServer::faults() { return impl_->faults; }
 std::string BrickServer::status() const { return status_document(impl_->state); }
 std::string BrickServer::prometheus() const { return prometheus_document(impl_->state); }

@@ -81,6 +81,7 @@ class BrickServer {
 
   // For tests.
   Faults& faults();
+  uint64_t name_syncs() const;
   void cut_connections();
   void end_sessions(const Id& client);  // as if their leases had run out
 
@@ -88,7 +89,7 @@ class BrickServer {
   struct Chores {
     bool unclean = false;       // the host went down while the brick served: names may be missing
     bool adopted = false;       // directories of epoch 0 were met
-    bool overdue = false;       // a transaction is so old that its driver must be dead
+    bool overdue = false;       // a transaction or a replaced file is so old that its client must be dead
     uint64_t clients_died = 0;  // so far
     bool damaged = false;       // unclean because another program has changed the brick
   };

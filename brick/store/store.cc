@@ -9,7 +9,9 @@
 
 #include <atomic>
 #include <mutex>
+#include <set>
 
+#include "brick/base/listing.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/credentials.h"
@@ -21,10 +23,12 @@
 #include "brick/store/file_system_probe.h"
 #include "brick/store/store_init.h"
 #include "brick/store/tables/directories.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/name_snapshots.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/volume_lock.h"
 
@@ -78,6 +82,9 @@ struct Store::Impl {
   std::unique_ptr<SettledTxns> settled_txns;
   std::unique_ptr<NamingTxns> naming_txns;
   NameSnapshots name_snapshots;
+  std::set<std::string> recovered_txns;
+  std::unique_ptr<ReplacedFiles> replaced_files;
+  std::unique_ptr<NameBarriers> barriers;
 
   std::optional<Room> least_room() const { return primary ? primary->least_room() : std::nullopt; }
   Explained<void> open();
@@ -144,6 +151,11 @@ Explained<void> Store::Impl::open_folders() {
   }
   if (auto swept = sweep_unprepared(txn.get()); !swept) {
     return explain(directory->complaint("cannot read .voldfs/txn", swept.error()));
+  }
+  if (unclean) {
+    const auto records = names_in(txn.get());
+    if (!records) return explain(directory->complaint("cannot read .voldfs/txn", records.error()));
+    recovered_txns.insert(records->begin(), records->end());
   }
   auto settled = SettledTxns::open(dot);
   if (!settled)
@@ -213,7 +225,10 @@ Explained<void> Store::Impl::start_serving() {
   else if (in_grace) volume_lock.keep_for_former_holder();
   open_files = std::make_unique<OpenFiles>(open_dir.get(), in_grace || unclean,
                                            options.opens_max != 0 ? options.opens_max : descriptors_max() / 4 * 3);
-  if (auto loaded = open_files->load(); !loaded) {
+  replaced_files = std::make_unique<ReplacedFiles>(open_dir.get(), *open_files);
+  // A clean plain brick has just synced its record.
+  barriers = std::make_unique<NameBarriers>(*directory, txn.get(), !primary && !unclean && syncs_all_names(root));
+  if (auto loaded = replaced_files->load().and_then([this] { return open_files->load(); }); !loaded) {
     return explain(directory->complaint("cannot read .voldfs/open", loaded.error()));
   }
   return {};
@@ -242,6 +257,8 @@ int Store::txn() const { return impl_->txn.get(); }
 unsigned Store::position_shift() const { return impl_->position_shift; }
 uint32_t Store::min_free_percent() const { return directory().min_free_percent(); }
 bool Store::unclean() const { return impl_->unclean; }
+bool Store::owes_scrub() const { return impl_->unclean || impl_->owes_scrub; }
+bool Store::is_recovered(const Id& txn) const { return impl_->recovered_txns.contains(txn.hex()); }
 const Id& Store::boot() const { return impl_->record.boot(); }
 uint64_t Store::verifier() const { return impl_->record.verifier(); }
 
@@ -287,6 +304,8 @@ VolumeLock& Store::volume_lock() { return impl_->volume_lock; }
 SettledTxns& Store::settled_txns() { return *impl_->settled_txns; }
 NamingTxns& Store::naming_txns() { return *impl_->naming_txns; }
 NameSnapshots& Store::name_snapshots() { return impl_->name_snapshots; }
+NameBarriers& Store::barriers() { return *impl_->barriers; }
+ReplacedFiles& Store::replaced_files() { return *impl_->replaced_files; }
 
 bool Store::in_grace() const { return impl_->in_grace; }
 

@@ -39,6 +39,12 @@ Effect::Kind kind_of_xattr(std::string_view name) {
   return gives_rights ? Effect::Kind::kRights : Effect::Kind::kAttributes;
 }
 
+// Outside of a transaction, whose commit has changed the name already.
+bool replaces_stub(const Exchange& settle) {
+  const auto body = body_from<SettleBody>(settle.request_body);
+  return body.txn.is_none() && !body.replaced.is_none();
+}
+
 // The other phases of a removal leave the name as it is, or clean up after it has gone.
 bool rmdir_takes_name(const Exchange& exchange) {
   const auto body = body_from<RmdirBody>(exchange.request_body);
@@ -151,6 +157,7 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
     case Op::kSettle:
       add(subject, kAttributes);
       if (old_name_went(body_from<EntryBody>(reply))) add(body_from<SettleBody>(request).from_dir, kEntries);
+      if (replaces_stub(exchange)) add(body_from<SettleBody>(request).to_dir, kEntries);
       break;
     case Op::kTxnDecide:
     case Op::kTxnCommit: {
@@ -186,6 +193,10 @@ EffectList<NameEffect> name_effects_of(const Exchange& exchange) {
       names.push_back({body.from.id, exchange.name});
       break;
     }
+    case Op::kSettle:
+      if (replaces_stub(exchange))
+        names.push_back({body_from<SettleBody>(exchange.request_body).to_dir, exchange.name2});
+      break;
     case Op::kTxnDecide:
     case Op::kTxnCommit:
       if (!exchange.reply_name2.empty())

@@ -52,6 +52,12 @@ enum class Op : uint16_t {
   kDirEpoch = 41,   // DirBody: at home: the directory's epoch; kDirBehind if `change` is not home's
   kStubMake = 42,   // StubBody; name: a stub to an object that was there before it -> EntryBody
   kBackupGet = 43,  // NameBody; name: the directory of that name which this brick is the backup of -> EntryBody
+
+  // Power cuts (barriers.h)
+  kSyncNames = 44,     // SyncNamesBody: commits the file system's journal -> SyncNamesReply
+  kVacated = 45,       // VacatedBody: the file that kUnsynced has named has durably left the name
+  kReplacedGet = 46,   // NameBody; name: the file that was last replaced under the name, if it is kept -> EntryBody
+  kReplacedFree = 47,  // ReplacedBody: frees the replaced files that wait for no other bricks -> ReplacedBody
   // Objects by id and handle, or by open number
   kGetattr = 48,      // ObjectBody -> EntryBody
   kSetattr = 49,      // SetattrBody -> EntryBody
@@ -208,7 +214,9 @@ struct UnlinkBody {
   DirRef dir;
   Id expected;     // none: whatever the name leads to. kOtherId if it is another
   uint32_t flags;  // kUnlink*, kPark*
-  uint32_t reserved;
+  // With kUnlinkOffHash, if a rename has replaced the file: the ordinal of the name's authority, and in the upper half
+  // that of the new file's brick. Otherwise 0.
+  uint32_t replaced_at;
   // For a file that is not on its name's authority: the transaction that gave it this name (`link.txn` of its stub or
   // its entry). If another one has given it the name since: kTxnUnknown; from kPark kOtherId.
   Id txn;

@@ -6,7 +6,6 @@
 
 #include "dht/util/by_id.h"
 #include "dht/util/dirent_view.h"
-#include "dht/route/lost_home.h"
 #include "dht/names/object_path.h"
 
 namespace voldfs::dht {
@@ -16,46 +15,16 @@ namespace {
 constexpr uint32_t kPageSize = 256u << 10;
 constexpr int kScansMax = 4;  // of a directory that changes meanwhile
 
-struct Part {
-  uint16_t ordinal = 0;
-  wire::EntryBody body{};
-};
-
-// What all of the bricks have under the name, in the order of their ordinals.
-Result<std::vector<Part>> ask_all(const Namespace& ns, const NodePtr& dir, std::string_view name,
-                                  std::vector<uint16_t> ordinals, const Caller& caller) {
-  const wire::NameBody body{by_id(dir->id())};
-  std::vector<Part> parts;
-  for (const Answer& answer : ns.rpc.ask(
-           std::move(ordinals), [&](uint16_t) { return wire::Request(wire::Op::kLookup, body, name); }, caller)) {
-    if (!answer.status && is_gone(answer.status.error())) continue;
-    if (!answer.status) return fail(answer.status.error().is_errno() ? answer.status.error() : Error(EIO));
-    auto entry = answer.reply.body<wire::EntryBody>();
-    if (!entry) return fail(entry.error());
-    parts.push_back({answer.ordinal, *entry});
-  }
-  return parts;
-}
-
 bool is_directory(const Part& part) {
   return part.body.kind == wire::EntryKind::kObject && part.body.type == wire::ObjectType::kDirectory;
 }
 
 bool is_found(const Part& part) { return is_directory(part) && (part.body.dir.role & wire::kRoleFound); }
 
-bool may_be_name(const Part& part, SearchFor what, const NodePtr& dir) {
+bool may_be_name(const Part& part) {
   if (part.body.kind != wire::EntryKind::kObject || part.body.leaving)
     return false;  // a stub off its place leads nowhere
-  if (!is_directory(part)) return what == SearchFor::kLost || part.body.object.id.is_adopted();
-  if (is_found(part)) return true;
-  // A directory's stub that was lost: its home knows where it belongs.
-  return what == SearchFor::kLost && (part.body.dir.role & wire::kRoleHome) && part.body.dir.parent == dir->id();
-}
-
-// The directory's copy, at whose home the name is asked for.
-bool is_copy_of_name(const Part& part, const NodePtr& dir, uint16_t authority) {
-  return is_directory(part) && !part.body.leaving && part.body.dir.home == authority &&
-         part.body.dir.parent == dir->id();
+  return is_directory(part) ? is_found(part) : part.body.object.id.is_adopted();
 }
 
 }  // namespace
@@ -64,7 +33,12 @@ Result<void> take_back_if_gone(const Namespace& ns, const NodePtr& dir, std::str
                                const wire::ObjectRef& object, const Caller& caller) {
   auto there = ns.rpc.call(brick, wire::Request(wire::Op::kGetattr, wire::ObjectBody{object, 0, 0}), caller);
   const auto entry = there ? there->body<wire::EntryBody>() : fail(there.error());
-  if (entry && entry->attr.nlink > 0) return {};
+  if (entry && entry->attr.nlink > 0) {
+    if (dir->record().epoch == 0) return {};  // there the authority remembers the removal (store::make_stub)
+    const auto link = entry_at(ns, brick, dir->id(), name, caller);
+    if (!link && !is_gone(link.error())) return fail(link.error());
+    if (link && link->object.id == object.id) return {};
+  }
   if (!entry && entry.error().code != wire::kStaleHandle) return fail(entry.error());
   auto gone = ns.router.call_name(
       dir, name, IfAbsent::kNoEntry,
@@ -198,30 +172,16 @@ Result<void> join_whole(const Namespace& ns, const NodePtr& dir, std::string_vie
 
 }  // namespace
 
-Result<Searched> search(const Namespace& ns, const NodePtr& dir, std::string_view name, SearchFor what,
-                        const Caller& caller) {
-  // What was there before voldfs may be anywhere, and for as long as it takes.
-  const bool may_be_anywhere = what == SearchFor::kAdopted || dir->record().epoch == 0;
-  std::vector<uint16_t> others = may_be_anywhere ? ns.topology.all_ordinals() : ns.rpc.present_ordinals(caller);
+Result<Searched> search(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller) {
+  std::vector<uint16_t> others = ns.topology.all_ordinals();
   const uint16_t authority = ns.topology.hashed(dir, name);
   std::erase(others, authority);
   auto parts = ask_all(ns, dir, name, others, caller);
   if (!parts) return fail(parts.error());
-  const auto first =
-      std::find_if(parts->begin(), parts->end(), [&](const Part& part) { return may_be_name(part, what, dir); });
-  if (first == parts->end() && what == SearchFor::kLost) {
-    const auto copy = std::find_if(parts->begin(), parts->end(),
-                                   [&](const Part& part) { return is_copy_of_name(part, dir, authority); });
-    const auto was =
-        was_lost_home(ns.directories, dir, name, copy != parts->end() ? copy->body.object.id : Id{}, caller);
-    if (!was) return fail(was.error());
-    if (*was) return Searched::kAskOnceMore;
-  }
+  const auto first = std::find_if(parts->begin(), parts->end(), may_be_name);
   // Parts lose their mark when home has its own: what home says from now on is true.
   if (first == parts->end())
     return std::any_of(parts->begin(), parts->end(), is_directory) ? Searched::kAskOnceMore : Searched::kNothing;
-  if (what == SearchFor::kLost)
-    spdlog::info("name_found brick={} dir={} name=\"{}\"", first->ordinal, dir->id().hex(), name);
   const Result<void> led = is_found(*first) ? unite(ns, dir, name, first->body.object.id, caller)
                                             : leave_stub(ns, dir, name, first->ordinal, first->body, caller);
   if (!led && led.error().code == ENOENT) return Searched::kNothing;

@@ -2,26 +2,18 @@
 
 #include "dht/names/volume_lookup.h"
 
-// Names that their authority does not know, because they were on the bricks before voldfs (epoch 0), or because the
-// authority lost them with its host's power (kReplyFlagUnclean). The client that finds one leaves a stub at the
-// authority, so that it is searched for once.
+// Names that their authority does not know, because they were on the bricks before voldfs (epoch 0). The client that
+// finds one leaves a stub at the authority, so that it is searched for once.
 namespace voldfs::dht {
 
-enum class SearchFor {
-  kAdopted,  // what a brick found in its directory
-  kLost,     // and everything else that a stub may have led to
-};
-
 // Asks all other bricks for a name that its authority does not have, and has the authority lead to what they have. A
-// brick that does not answer is an error: it may have the name. But for lost names, bricks that have been away for long
-// are left out (Topology::is_away()).
+// brick that does not answer is an error: it may have the name.
 enum class Searched {
   kNothing,
   kLedTo,        // found: the authority knows the name from now on
   kAskOnceMore,  // there is a directory of that name, which the authority may know by now
 };
-Result<Searched> search(const Namespace& ns, const NodePtr& dir, std::string_view name, SearchFor what,
-                        const Caller& caller);
+Result<Searched> search(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller);
 
 // Makes a stub at the authority that leads to what the brick has under the name. Leaves none if the name exists by now,
 // or if the file has been removed. ENOENT: it has lost this name.

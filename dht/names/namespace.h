@@ -26,6 +26,7 @@ struct Namespace {
   LookAhead& look_ahead;
   ReleaseQueue& releases;
   FinishQueue& finished_txns;
+  ReplacedQueue& replaced_files;
   DirectoryIds& directory_ids;
   // After this long a transaction's driver counts as dead, and any client that meets the transaction ends it.
   const std::atomic<uint32_t>& settle_after_ms;

@@ -21,11 +21,11 @@ bool is_elsewhere(const Error& error) {
 }  // namespace
 
 Result<void> remove_object(const Namespace& ns, uint16_t brick, const NodePtr& dir, std::string_view name,
-                           const wire::ObjectRef& object, const Id& txn, const Caller& caller) {
+                           const wire::ObjectRef& object, const Id& txn, const Caller& caller, uint32_t replaced_at) {
   const auto reply = ns.router.call_dir(
       brick, dir, IfAbsent::kNoEntry,
       [&](const wire::DirRef& ref) {
-        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkOffHash, 0, txn}, name);
+        return wire::Request(wire::Op::kUnlink, wire::UnlinkBody{ref, object.id, wire::kUnlinkOffHash, replaced_at, txn}, name);
       },
       caller);
   // Elsewhere: it has made way. A link of the file that waits in .voldfs/parked is another name's.
@@ -90,6 +90,21 @@ Result<void> make_way(const Namespace& ns, uint16_t brick, const NodePtr& dir, s
                       const wire::Reply& refusal, const Id& txn, const Caller& caller) {
   auto met = refusal.body<wire::EntryBody>();
   return met ? make_way(ns, brick, dir, name, *met, txn, caller) : fail(met.error());
+}
+
+Result<std::vector<Part>> ask_all(const Namespace& ns, const NodePtr& dir, std::string_view name,
+                                  std::vector<uint16_t> ordinals, const Caller& caller) {
+  const wire::NameBody body{by_id(dir->id())};
+  std::vector<Part> parts;
+  for (const Answer& answer : ns.rpc.ask(
+           std::move(ordinals), [&](uint16_t) { return wire::Request(wire::Op::kLookup, body, name); }, caller)) {
+    if (!answer.status && is_gone(answer.status.error())) continue;
+    if (!answer.status) return fail(answer.status.error().is_errno() ? answer.status.error() : Error(EIO));
+    auto entry = answer.reply.body<wire::EntryBody>();
+    if (!entry) return fail(entry.error());
+    parts.push_back({answer.ordinal, *entry});
+  }
+  return parts;
 }
 
 Result<wire::EntryBody> entry_at(const Namespace& ns, uint16_t brick, const Id& dir, std::string_view name,

@@ -1,13 +1,17 @@
 #include "dht/names/settle.h"
 
+#include <algorithm>
 #include <chrono>
 #include <cstring>
 #include <utility>
 
 #include <spdlog/spdlog.h>
 
+#include "brick/wire/barriers.h"
 #include "brick/wire/exchange.h"
 #include "brick/wire/frame.h"
+#include "dht/names/name_mend.h"
+#include "dht/route/brick_sync.h"
 #include "dht/util/by_id.h"
 #include "dht/names/object_path.h"
 #include "dht/names/volume_lookup.h"
@@ -73,6 +77,15 @@ Result<void> finish(const Namespace& ns, const Txn& txn, const Caller& caller) {
 
 }  // namespace
 
+Result<void> sync_participants(const Namespace& ns, const Txn& txn, const Caller& caller) {
+  if (ns.topology.all_ordinals().size() == 1) return {};
+  std::vector<uint16_t> bricks;
+  for (const Id& brick : {txn.record.from.brick, txn.record.to.brick, txn.record.object.brick, txn.record.replaced.brick})
+    bricks.push_back(ns.topology.ordinal_of(brick));
+  const auto synced = sync_bricks(ns.rpc, std::move(bricks), unless_down(caller));
+  return synced || synced.error().code == EHOSTDOWN ? Result<void>{} : synced;
+}
+
 void forget_later(const Namespace& ns, const Txn& txn) { ns.finished_txns.add(txn.authority, txn.record.txn); }
 
 namespace {
@@ -113,7 +126,9 @@ Result<wire::Reply> call_settle(const Namespace& ns, uint16_t brick, const NodeP
     const auto met = refusal.body<wire::EntryBody>();
     if (!met) return fail(met.error());
     const auto free = abort_makers(ns, txn, caller).and_then([&] {
-      return ns.directories.park(brick, to, txn.new_name, *met, caller);
+      const bool may_have_lost_name = ns.topology.is_unclean(brick) && met->attr.nlink == 1;
+      return may_have_lost_name ? set_aside(ns, to, txn.new_name, {brick, *met}, caller)
+                                : ns.directories.park(brick, to, txn.new_name, *met, caller);
     });
     if (!free && free.error().code != wire::kOtherId && free.error().code != wire::kTxnDecided)
       return fail(free.error());
@@ -156,8 +171,11 @@ Result<void> remove_replaced(const Namespace& ns, const Txn& txn, const NodePtr&
     return {};
   }
   const uint16_t brick = ns.topology.ordinal_of(replaced.brick);
-  if (brick == txn.authority) return {};
-  auto gone = remove_object(ns, brick, to, txn.new_name, {replaced.object, replaced.handle}, replaced.txn, caller);
+  const uint32_t replaced_at = txn.authority | uint32_t{ns.topology.ordinal_of(txn.record.object.brick)} << 16;
+  Result<void> gone;
+  if (brick != txn.authority)
+    gone = remove_object(ns, brick, to, txn.new_name, {replaced.object, replaced.handle}, replaced.txn, caller, replaced_at);
+  ns.replaced_files.add(brick, replaced.object);
   return gone || is_done_already(gone.error()) ? Result<void>{} : gone;
 }
 
@@ -173,29 +191,77 @@ Result<void> leave(const Namespace& ns, const NodePtr& from, const Txn& txn, con
       caller));
 }
 
+// A power cut may have brought the record back, or undone what the file's brick did before the rename.
+Result<bool> is_in_doubt(const Namespace& ns, const Txn& txn, const Caller& caller) {
+  if (txn.record.flags & wire::kTxnRecovered) return true;
+  if (!txn.overdue(ns)) return false;
+  const uint16_t brick = ns.topology.ordinal_of(txn.record.object.brick);
+  const auto there = entry_at(ns, brick, txn.record.to.dir, txn.new_name, caller);
+  if (!there && !is_gone(there.error())) return fail(there.error());
+  const auto is_of_rename = [&](const Id& id) { return id == txn.record.object.object || id == txn.record.replaced.object; };
+  return ns.topology.is_unclean(brick) && there && !is_of_rename(there->object.id);
+}
+
+// Such a rename of a file displaces nothing, because the names may have changed since. mend_name() sorts out the rest.
+Result<void> finish_in_doubt(const Namespace& ns, const Txn& txn, const NodePtr& from, const NodePtr& to,
+                             const Caller& caller) {
+  const auto old = from ? entry_at(ns, ns.topology.ordinal_of(txn.record.from.brick), from->id(), txn.old_name, caller)
+                        : fail(ENOENT);
+  if (!old && !is_gone(old.error())) return fail(old.error());
+  if (!old || !old->leaving || old->link.txn != txn.record.txn) return finish(ns, txn, caller);
+
+  auto placed = ask_all(ns, to, txn.new_name, ns.rpc.present_ordinals(caller), caller);
+  if (!placed) return fail(placed.error());
+  std::erase_if(*placed, [](const Part& part) { return part.body.kind != wire::EntryKind::kObject; });
+  const auto is_moved = [&](const Part& part) { return part.body.object.id == txn.record.object.object; };
+  const auto done = placed->empty() || std::ranges::any_of(*placed, is_moved)
+                        ? settle_file(ns, txn, to, caller).and_then([&](bool) { return leave(ns, from, txn, caller); })
+                        : unmark(ns, from, txn.old_name, txn.authority, txn.record.txn, caller);
+  return done ? finish(ns, txn, caller) : done;
+}
+
+// Each step is durable before the next one, so that a power cut does no more than a kill.
+Result<void> finish_directory_move(const Namespace& ns, const Txn& txn, const NodePtr& from, const NodePtr& to,
+                                   const Caller& caller) {
+  if (auto synced = sync_participants(ns, txn, caller); !synced) return synced;
+  if (auto done = remove_replaced(ns, txn, to, caller); !done) return done;
+  if (auto done = ns.directories.move_directory(txn.record.object.object, to, txn.new_name, txn.record.txn, caller);
+      !done && !is_done_already(done.error()))
+    return done;
+  if (from)
+    if (auto done = leave(ns, from, txn, caller); !done) return done;
+  return sync_participants(ns, txn, caller);
+}
+
+// The record of a directory's move or of an exchange must not come back after its names have changed again.
+Result<void> finish_durably(const Namespace& ns, const Txn& txn, const Caller& caller) {
+  if (auto done = finish(ns, txn, caller); !done) return done;
+  return sync_bricks(ns.rpc, {txn.authority}, caller);
+}
+
 Result<void> finish_rename(const Namespace& ns, const Txn& txn, const Caller& caller, Record record) {
   auto from = ns.directories.find(txn.record.from.dir, caller);
   auto to = ns.directories.find(txn.record.to.dir, caller);
   // A parent that is gone took its names along; what is left is to forget the transaction.
   if (!to) return to.error().code == ENOENT ? finish(ns, txn, caller) : fail(to.error());
   if (!from && from.error().code != ENOENT) return fail(from.error());
-  // What was replaced goes first where it is in the way, as a directory is; last where another brick has it, for which
-  // the old name does not wait.
-  const wire::Link& replaced = txn.record.replaced;
-  const bool is_in_the_way = replaced.type == wire::ObjectType::kDirectory || replaced.brick == txn.record.object.brick;
+  if (txn.record.object.type == wire::ObjectType::kDirectory) {
+    const auto moved = finish_directory_move(ns, txn, from.value_or(nullptr), *to, caller);
+    const bool may_stay = record == Record::kStays && ns.topology.all_ordinals().size() == 1;
+    return !moved || may_stay ? moved : finish_durably(ns, txn, caller);
+  }
+  const auto in_doubt = record == Record::kGoes ? is_in_doubt(ns, txn, caller) : false;  // not for its driver
+  if (!in_doubt) return fail(in_doubt.error());
+  if (*in_doubt) return finish_in_doubt(ns, txn, from.value_or(nullptr), *to, caller);
+
+  // What was replaced goes first where it is in the way; last where another brick has it, for which the old name does
+  // not wait.
+  const bool is_in_the_way = txn.record.replaced.brick == txn.record.object.brick;
   if (is_in_the_way)
     if (auto done = remove_replaced(ns, txn, *to, caller); !done) return done;
-  bool has_left = false;
-  if (txn.record.object.type == wire::ObjectType::kDirectory) {
-    if (auto done = ns.directories.move_directory(txn.record.object.object, *to, txn.new_name, txn.record.txn, caller);
-        !done && !is_done_already(done.error()))
-      return done;
-  } else {
-    auto settled = settle_file(ns, txn, *to, caller);
-    if (!settled) return fail(settled.error());
-    has_left = *settled;
-  }
-  if (from && !has_left)
+  const auto has_left = settle_file(ns, txn, *to, caller);
+  if (!has_left) return fail(has_left.error());
+  if (from && !*has_left)
     if (auto done = leave(ns, *from, txn, caller); !done) return done;
   if (!is_in_the_way)
     if (auto done = remove_replaced(ns, txn, *to, caller); !done) return done;
@@ -255,6 +321,7 @@ Result<void> settle_both(const Namespace& ns, const Txn& txn, const Txn& other, 
 
 // After the commit at the new name's authority the old name follows; until then who meets its mark is told there.
 Result<void> finish_exchange(const Namespace& ns, const Txn& txn, const Caller& caller) {
+  if (auto synced = sync_bricks(ns.rpc, {txn.authority}, caller); !synced) return synced;
   const Txn other = mirror_of(ns, txn);
   auto followed = ns.rpc.call(other.authority,
                               txn_request(wire::Op::kTxnCommit, other.record.txn, wire::TxnState::kCommitted), caller);
@@ -265,8 +332,9 @@ Result<void> finish_exchange(const Namespace& ns, const Txn& txn, const Caller& 
     if (!*dir && dir->error().code != ENOENT) return fail(dir->error());
   if (auto settled = settle_both(ns, txn, other, from.value_or(nullptr), to.value_or(nullptr), caller); !settled)
     return settled;
-  if (auto done = finish(ns, other, caller); !done) return done;
-  return finish(ns, txn, caller);
+  if (auto synced = sync_participants(ns, txn, caller); !synced) return synced;
+  if (auto done = finish_durably(ns, other, caller); !done) return done;
+  return finish_durably(ns, txn, caller);
 }
 
 // An exchange that was met at the follower: what the leader says counts.
@@ -360,7 +428,8 @@ Result<void> abort_prepared(const Namespace& ns, const Txn& txn, const Caller& c
     if (auto done = finish(ns, other, caller); !done) return done;
   } else if (txn.record.replaced.type == wire::ObjectType::kDirectory)
     if (auto done = cancel_removal(ns, txn.record.replaced.object, txn.record.txn, caller); !done) return done;
-  if (makes_name(txn)) {
+  // A power cut may have undone the commit, and the name may be the file's only one by now.
+  if (makes_name(txn) && !(txn.record.flags & wire::kTxnRecovered)) {
     // The object's new name on its own brick, which no stub leads to.
     const wire::UnlinkBody body{
         by_id(txn.record.to.dir), txn.record.object.object, wire::kUnlinkOffHash, 0,

@@ -31,6 +31,9 @@ Result<Txn> txn_behind_mark(const Namespace& ns, uint16_t authority, const Id& t
 // An exchange's record as the other name's authority has it (kTxnFollower).
 wire::TxnRecord mirrored(const wire::TxnRecord& record);
 
+// Has the bricks of both names and both objects sync, except those that are down.
+Result<void> sync_participants(const Namespace& ns, const Txn& txn, const Caller& caller);
+
 // Cleans up after a commit: moves the object to its new path, removes the old name, the replaced object and the record.
 // EIO, EHOSTDOWN: a participant does not answer; the next client that meets the transaction goes on.
 // `record`: whether the record of a rename, a link or a placement is removed too. It is only a note by then.

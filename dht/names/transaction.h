@@ -37,6 +37,8 @@ class Transaction {
   // Instead of prepare() and commit(), after mark(). Another client that finds the mark in between may have the
   // transaction refused (refuse()): kTxnDecided. Then the next try should prepare first, so that others wait for it.
   Result<void> decide();
+  // Makes the steps so far durable, on the bricks that are up.
+  Result<void> sync() const { return sync_participants(ns_, txn_, caller_); }
   // The commit point. kOtherId, EEXIST, ENOENT: the new name does not lead to what was said. EIO, kUnsettled: nobody
   // knows whether it is committed; the next client that meets one of the names finds out.
   Result<void> commit();

@@ -5,6 +5,7 @@
 
 #include "dht/names/adoption.h"
 #include "dht/names/directory_attr.h"
+#include "dht/names/name_mend.h"
 #include "dht/names/name_ops.h"
 #include "dht/util/by_id.h"
 #include "dht/route/lost_home.h"
@@ -86,7 +87,7 @@ Result<Resolved> ask_authority(const Namespace& ns, const NodePtr& dir, std::str
     if (copy || copy.error().code != EHOSTDOWN) return copy;
     reply = ns.router.call_name(dir, name, IfAbsent::kNoEntry, make, caller, &asked, &refusal);
   }
-  unclean = !reply && (refusal.header.flags & wire::kReplyFlagUnclean);
+  unclean = (reply ? *reply : refusal).header.flags & wire::kReplyFlagUnclean;
   if (!reply && reply.error().code == ENOENT && missing) *missing = grant_of(refusal);
   if (!reply) return fail(reply.error());
   auto body = reply->body<wire::EntryBody>();
@@ -159,7 +160,7 @@ Result<bool> resolve_mark(const Namespace& ns, const NodePtr& dir, std::string_v
 }  // namespace
 
 Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
-                         StandIn stand_in, Grant* missing) {
+                         StandIn stand_in, Grant* missing, const MendOptions& mend) {
   if (auto good = wire::check_name(name); !good) return fail(good.error());
   bool asked_once_more = false;
   Id unknown;
@@ -167,9 +168,13 @@ Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_vi
     bool unclean = false;
     auto found = ask_authority(ns, dir, name, caller, stand_in, missing, unclean);
     if (!found) {
-      if (found.error().code != ENOENT || (dir->record().epoch != 0 && !unclean)) return found;
-      if (missing) *missing = {};
-      auto elsewhere = search(ns, dir, name, unclean ? SearchFor::kLost : SearchFor::kAdopted, caller);
+      if (found.error().code != ENOENT) return found;
+      const bool is_adopted = dir->record().epoch == 0;
+      if (missing && (is_adopted || unclean)) *missing = {};
+      auto elsewhere = is_adopted ? search(ns, dir, name, caller) : Searched::kNothing;
+      if (elsewhere && *elsewhere != Searched::kLedTo)
+        if (auto mended = mend_name(ns, dir, name, nullptr, unclean, mend, caller); mended != Searched::kNothing)
+          elsewhere = mended;
       if (!elsewhere) return fail(elsewhere.error());
       if (*elsewhere == Searched::kNothing || (*elsewhere == Searched::kAskOnceMore && asked_once_more)) return found;
       asked_once_more |= *elsewhere == Searched::kAskOnceMore;
@@ -192,7 +197,12 @@ Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_vi
       if (txn && txn->overdue(ns))
         if (auto done = settle(ns, found->authority, found->pending, unless_down(caller)); done) continue;
     }
-    if (ns.topology.subvolume(found->brick) || ns.topology.is_gone(found->brick)) return found;
+    if (ns.topology.subvolume(found->brick) || ns.topology.is_gone(found->brick)) {
+      const auto mended = mend_name(ns, dir, name, &*found, unclean, mend, caller);
+      if (!mended) return fail(mended.error());
+      if (*mended == Searched::kNothing) return found;
+      continue;
+    }
     // One that has joined since: who leads to it knows the newer map.
     if (auto newer = ns.topology.fetch_map(found->authority); !newer) return fail(newer.error());
   }
@@ -299,7 +309,7 @@ Result<Entry> lookup_at_bricks(const Namespace& ns, const NodePtr& dir, std::str
     // that leads to nothing (take_back_if_gone()), so that is given all tries but two.
     const bool is_at_rest = found->stub && !found->marked && found->pending.is_none();
     const std::pair<Id, Id> stub = is_at_rest ? std::pair(found->object.id, found->body.link.txn) : std::pair<Id, Id>();
-    const bool may_be_searched = dir->record().epoch == 0 || ns.topology.is_unclean(found->authority);
+    const bool may_be_searched = dir->record().epoch == 0 || ns.topology.is_any_unclean();
     if (std::exchange(dangling, stub) == stub && is_at_rest && (!may_be_searched || tries >= kStaleStubsMax - 2)) {
       entry = lost_entry(ns, dir, name, *found, caller);
       if (entry || entry.error().code != ESTALE) return entry;

@@ -11,9 +11,18 @@ enum class StandIn : uint8_t { kWillNotDo, kWillDo };
 // The request for what a name's authority has under the name, marks and all.
 wire::Request ask_name(const wire::DirRef& dir, std::string_view name);
 
+// What a scrub mends beyond a lookup (name_mend.h).
+struct MendOptions {
+  uint16_t scrubbed = 0;          // the brick whose scrub this is; 0: a lookup
+  bool follows_stubs = false;     // its objects get the places that stubs say, and stubs that lead to nothing go
+  bool keeps_lost_names = false;  // except those of its own files
+  bool may_drop_stubs = true;     // otherwise EAGAIN
+  bool names_homes = false;       // a directory gets back a name that a clean authority has removed
+};
+
 // Asks the name's authority: one round trip if no transaction is in the way. ENOENT: the name does not exist.
 Result<Resolved> resolve(const Namespace& ns, const NodePtr& dir, std::string_view name, const Caller& caller,
-                         StandIn stand_in = StandIn::kWillNotDo, Grant* missing = nullptr);
+                         StandIn stand_in = StandIn::kWillNotDo, Grant* missing = nullptr, const MendOptions& mend = {});
 
 // Asks the brick to which a stub leads for the object, with attributes. ESTALE: it is not there.
 Result<wire::EntryBody> object_behind(const Namespace& ns, const NodePtr& dir, std::string_view name,

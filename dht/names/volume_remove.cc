@@ -1,4 +1,5 @@
 #include "dht/names/adoption.h"
+#include "brick/wire/barriers.h"
 #include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
@@ -42,9 +43,10 @@ Result<void> unlink_stubbed(const Namespace& ns, const NodePtr& dir, std::string
   auto there = object_behind(ns, dir, name, found, caller);
   if (!there && there.error().code != ESTALE) return fail(there.error());
   if (there && (there->attr.flags & wire::kAttrProtected)) return fail(EPERM);
+  const uint32_t flags = wire::kUnlinkStub | (there && there->attr.nlink > 1 ? wire::kUnlinkLinked : 0);
   auto stub = ns.router.call_name(
       dir, name, IfAbsent::kNoEntry,
-      [&](const wire::DirRef& ref) { return unlink_request(ref, name, found.object.id, wire::kUnlinkStub); }, caller);
+      [&](const wire::DirRef& ref) { return unlink_request(ref, name, found.object.id, flags); }, caller);
   if (!stub) return fail(stub.error());
   const auto gone = stub->body<wire::EntryBody>();
   if (!gone) return fail(gone.error());

@@ -11,6 +11,7 @@
 #include "dht/names/volume_create.h"
 #include "dht/names/volume_lookup.h"
 #include "dht/names/volume_remove.h"
+#include "dht/route/brick_sync.h"
 
 namespace voldfs::dht {
 
@@ -107,18 +108,19 @@ Result<void> check(const Rename& rename) {
 }
 
 // A brick's file system guards an immutable or append-only file, but not a stub of it, and a transaction is decided
-// before the file is touched. EPERM.
-Result<void> check_unprotected(const Rename& rename, const NodePtr& dir, std::string_view name, const Resolved& found) {
-  if (!found.stub || found.type != wire::ObjectType::kFile) return {};
+// before the file is touched. EPERM. Returns the links of a stub's file; 0: not known, or no such stub.
+Result<uint32_t> check_unprotected(const Rename& rename, const NodePtr& dir, std::string_view name,
+                                   const Resolved& found) {
+  if (!found.stub || found.type != wire::ObjectType::kFile) return 0;
   const auto check = [](const wire::Attr& attr) {
-    return attr.flags & wire::kAttrProtected ? fail(EPERM) : Result<void>{};
+    return attr.flags & wire::kAttrProtected ? fail(EPERM) : Result<uint32_t>(attr.nlink);
   };
   if (const NodePtr node = rename.ns.nodes.find(found.object.id))
     if (const auto known = rename.ns.cache.entries.attr(node)) return check(known->attr);
   const auto there = object_behind(rename.ns, dir, name, found, unless_down(rename.caller));
   if (there) return check(there->attr);
   // Names do not wait for the brick of their file.
-  return there.error().code == ESTALE || there.error().code == EHOSTDOWN ? Result<void>{} : fail(there.error());
+  return there.error().code == ESTALE || there.error().code == EHOSTDOWN ? Result<uint32_t>(0) : fail(there.error());
 }
 
 // EAGAIN: it has been removed since the name was looked at.
@@ -246,6 +248,8 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
   if (auto marked = txn.mark(); !marked) return marked;
   if (lock && rename.exchange() && rename.target.is_directory())
     if (auto marked = txn.mark_new_name(); !marked) return marked;
+  if (rename.exchange())
+    if (auto synced = txn.sync(); !synced) return synced;
   if (lock)
     if (auto safe = lock->check_fresh(); !safe) return safe;
   if (auto committed = at_once ? txn.decide() : txn.commit(); !committed) return committed;
@@ -278,8 +282,13 @@ Result<void> rename_once(Rename& rename, bool first) {
   const bool is_one_file = rename.source.object.id == rename.target.object.id;  // both names stay: rename(2)
   if (!good || is_one_file) return confirm_look(rename).and_then([&] { return good; });
   if (auto settled = settle_names(rename); !settled) return settled;
-  if (auto free = check_unprotected(rename, rename.from, rename.name, rename.source); !free) return free;
-  if (auto free = check_unprotected(rename, rename.to, rename.to_name, rename.target); !free) return free;
+  if (auto free = check_unprotected(rename, rename.from, rename.name, rename.source); !free) return fail(free.error());
+  const auto links = check_unprotected(rename, rename.to, rename.to_name, rename.target);
+  if (!links) return fail(links.error());
+  if (*links > 1) {  // the file's other names may not be durable yet
+    auto synced = sync_bricks(rename.ns.rpc, {rename.target.brick}, unless_down(rename.caller), rename.target.object.id);
+    if (!synced && synced.error().code != EHOSTDOWN) return synced;
+  }
 
   std::optional<TreeLock> lock;
   if (rename.moves_directory() && rename.from != rename.to) {

@@ -20,7 +20,7 @@ class Housework {
   // Gives the brick's root the record, owner, mode and extended attributes of the volume's root.
   Result<void> refresh_root();
 
-  // Ends the transactions that the brick decides and whose drivers are dead.
+  // Ends the transactions that the brick decides and whose drivers are dead, and frees the files that they have replaced.
   Result<void> settle();
 
   // Finds what lies on the brick without a name that leads to it: files whose stub is gone (an unlink that was cut),
@@ -75,15 +75,11 @@ class Housework {
   static bool is_new(const wire::EntryBody& dir);
   Result<void> make_home_again(const NodePtr& dir, bool has_names);
   Result<void> mend_home(uint16_t ordinal, const NodePtr& dir, const wire::EntryBody& copy);
-  Result<void> lead_to_again(uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry,
-                             std::string_view name);
-  Result<void> mend_stub(uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry, std::string_view name);
-  Result<void> mend_file_stub(const NodePtr& dir, std::string_view name, const Resolved& found);
-  Result<void> mend_directory_stub(const NodePtr& dir, std::string_view name, const Resolved& found);
-  Result<wire::EntryBody> nameless_at(const NodePtr& dir, std::string_view name);
-  Result<void> name_again(const Orphan& nameless);
-  Result<void> park_here(uint16_t ordinal, const NodePtr& dir, std::string_view name, const Id& object,
-                         std::string_view why);
+  Result<void> end_transactions(uint16_t ordinal);
+  enum class Pass { kObjects, kStubs, kHomes };
+  bool is_in_order(uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry, std::string_view name);
+  Result<void> mend_entry(Pass pass, uint16_t ordinal, const NodePtr& dir, const wire::DirentHeader& entry,
+                          std::string_view name);
   Result<void> pause();
   Result<void> rest(std::chrono::steady_clock::duration duration);
 

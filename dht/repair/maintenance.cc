@@ -155,7 +155,6 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
 Result<void> Maintenance::scrub(Housework& housework) {
   const Clock::time_point begin = Clock::now();
   brick_.scrub_begins();
-  if (auto settled = housework.settle(); !settled) return settled;
   std::optional<std::vector<Id>> unnamed;
   auto scrubbed = housework.scrub(&unnamed);
   if (!scrubbed && unnamed) brick_.scrub_unfinished(std::move(*unnamed));

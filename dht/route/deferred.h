@@ -21,4 +21,10 @@ class FinishQueue final : public ToldLater<Id> {
   FinishQueue(const Topology& topology, Rpc& rpc);
 };
 
+// Files that this mount's renames have replaced, and that their bricks keep until the renames are durable.
+class ReplacedQueue final : public ToldLater<Id> {
+ public:
+  ReplacedQueue(const Topology& topology, Rpc& rpc);
+};
+
 }  // namespace voldfs::dht

@@ -31,14 +31,17 @@ Result<void> make_in_parent(Directories& dirs, uint16_t home, const LostHome& lo
                             const Caller& caller) {
   wire::MaterializeBody body{lost.body.dir, lost.body.attr};
   body.record.role = wire::kRoleHome | wire::kRoleMember;
-  if (dirs.topology.hashed(parent, lost.name) != home) body.record.role |= wire::kRoleOffHash;
+  const bool is_authority = dirs.topology.hashed(parent, lost.name) == home;
+  if (!is_authority) body.record.role |= wire::kRoleOffHash;
   body.record.set.add(home);
   const auto made = dirs.rpc.call(home, wire::Request(wire::Op::kDirUnite, body, lost.name, {}, lost.xattrs), caller);
   const int code = made ? 0 : made.error().code;
   if (code != wire::kDirAbsent && code != wire::kDirRemoved)
     spdlog::warn("home_made_again dir={} parent={} name=\"{}\" error={}", lost.body.dir.id.hex(), parent->id().hex(),
                  lost.name, code);
-  return made ? Result<void>{} : fail(code);
+  if (!made) return fail(code);
+  // Only the members of the parent's set are asked for its listing.
+  return is_authority && parent->record().home != home ? dirs.materialize(parent, home, caller) : Result<void>{};
 }
 
 // The id of the directory of that name and home, as a backup has it. None: no brick has one. A renamed directory keeps

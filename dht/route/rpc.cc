@@ -1,10 +1,13 @@
 #include "dht/route/rpc.h"
 
+#include <spdlog/spdlog.h>
+
 #include <algorithm>
 #include <utility>
 #include <thread>
 #include <cstring>
 
+#include "brick/wire/barriers.h"
 #include "brick/wire/hints.h"
 #include "dht/cache/speculation.h"
 #include "dht/util/by_id.h"
@@ -109,6 +112,9 @@ Result<wire::Reply> Rpc::call(SubvolumeId ordinal, wire::Request request, const 
     if (reply.error().code == wire::kHeld && !caller.fails_if_held) {
       if (auto waited = wait_for_mover(*refusal, held++, caller); !waited) return fail(waited.error());
       *refusal = {};
+    } else if (reply.error().code == wire::kUnsynced) {
+      if (auto passed = pass_barrier(ordinal, *refusal, caller); !passed) return fail(passed.error());
+      *refusal = {};
     } else if (reply.error().code == wire::kMapOld) {
       if (auto newer = topology_.fetch_map(ordinal); !newer) return fail(newer.error());
       ++tries;
@@ -117,6 +123,20 @@ Result<wire::Reply> Rpc::call(SubvolumeId ordinal, wire::Request request, const 
     }
   }
   return fail(EIO);
+}
+
+// A new name does not wait for a brick that is down, or fail with that brick's disk.
+Result<void> Rpc::pass_barrier(SubvolumeId authority, const wire::Reply& refusal, const Caller& caller) {
+  const auto last = refusal.body<wire::EntryBody>();
+  if (!last) return fail(last.error());
+  if (caller.gives_up()) return fail(EINTR);
+  const SubvolumeId brick = topology_.ordinal_of(last->link.brick);
+  const auto synced =
+      call(brick, wire::Request(wire::Op::kSyncNames, wire::SyncNamesBody{last->object.id}), unless_down(caller));
+  if (!synced && synced.error().code != ENOSYS)
+    spdlog::info("name_reused_unsynced brick={} error={}", brick, synced.error().code);
+  const wire::VacatedBody vacated{last->link.txn, last->object.id};
+  return call(authority, wire::Request(wire::Op::kVacated, vacated), caller).map([](const wire::Reply&) {});
 }
 
 Result<void> Rpc::wait_for_mover(const wire::Reply& refusal, int tries, const Caller& caller) {

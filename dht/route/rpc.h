@@ -65,6 +65,7 @@ class Rpc {
  private:
   Result<wire::Reply> call_once(Subvolume& subvolume, SubvolumeId ordinal, wire::Request& request, const Caller& caller,
                                 wire::Reply& refusal, std::span<std::byte> data_into);
+  Result<void> pass_barrier(SubvolumeId authority, const wire::Reply& refusal, const Caller& caller);
   Result<void> prepare(SubvolumeId ordinal, wire::Request& request);
   void note_reply(SubvolumeId ordinal, wire::Reply& reply, const Caller& caller);
 

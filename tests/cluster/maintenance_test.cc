@@ -153,7 +153,7 @@ TEST_F(MaintenanceFault, Scrub_StubLostWithThePower_IsMadeAgain) {
   EXPECT_EQ(check_bricks(cluster_), "");
 }
 
-TEST_F(MaintenanceFault, Scrub_StubOfALostFile_IsParked) {
+TEST_F(MaintenanceFault, Scrub_StubOfALostFile_IsRemoved) {
   auto witness = cluster_.mount();
   const std::string name = make_stubbed(*witness);
   fs::remove(cluster_.brick_path(1) / name);
@@ -164,7 +164,7 @@ TEST_F(MaintenanceFault, Scrub_StubOfALostFile_IsParked) {
   EXPECT_TRUE(found && found->lost);  // never "no such file" before somebody has looked
   ASSERT_EQ(code(housework(*volume, 2).scrub()), 0);
   EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), ENOENT);
-  EXPECT_EQ(parked(2), 1u);
+  EXPECT_FALSE(exists(2, name));
 }
 
 TEST_F(MaintenanceFault, Scrub_DirectoryStubLost_IsMadeAgain) {

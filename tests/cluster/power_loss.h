@@ -92,6 +92,14 @@ class PowerLossFault : public testing::Test {
     return names;
   }
 
+  // The root has the name, and beside it the file that was made under that name.
+  void expect_set_aside(const std::string& name) {
+    const Names names = list(volume_->root());
+    ASSERT_EQ(names.size(), 2U);
+    EXPECT_TRUE(names.rbegin()->starts_with(name + ".lost-"));
+    EXPECT_EQ(content(*names.rbegin()), name);
+  }
+
   // It has changed after everything else.
   void touch(const fs::path& newest, const fs::path& other) {
     EXPECT_TRUE(wait_until(kDeadlineMs, [&] {

@@ -271,10 +271,10 @@ TEST_F(PowerLossFault, ReplacedFileIsBack_Scrub_NameLeadsToWhatReplacedIt) {
   replace_in_vain(old_name, name);
   touch(path(1, name), path(2, name));  // as it was before
   power_returns(2);
-  EXPECT_EQ(content(name), name);
+  EXPECT_EQ(content(name), old_name);
   scrub(2);
   EXPECT_EQ(content(name), old_name);
-  EXPECT_EQ(list(volume_->root()), Names{name});
+  expect_set_aside(name);
   EXPECT_EQ(check(), "");
 }
 
@@ -292,7 +292,7 @@ TEST_F(PowerLossFault, ReplacedFileIsBack_AllHostsWentDown_NameLeadsToWhatReplac
   EXPECT_TRUE(orphans->empty());  // before brick 2 has been looked at
   scrub(2);
   EXPECT_EQ(content(name), old_name);
-  EXPECT_EQ(list(volume_->root()), Names{name});
+  expect_set_aside(name);
   EXPECT_EQ(check(), "");
 }
 
@@ -339,13 +339,13 @@ TEST_F(PowerLossFault, DamagedFile_OthersAreListed_AndTheScrubEnds) {
 }
 
 // One brick has taken the old name away, and another one has the new one.
-TEST_F(PowerLossOfThreeFault, RenameBetweenOthersNamesLost_Scrub_FileHasTheNewNameAlone) {
+TEST_F(PowerLossOfThreeFault, RenameBetweenOthersNamesLost_Scrub_FileHasBothNames) {
   const std::string first = at(1), old_name = at(2), name = at(3);
   make_file(volume_->root(), first);
   ASSERT_EQ(rename(first, old_name), 0);
   lose_rename(old_name, name);
   scrub(1);
-  EXPECT_EQ(list(volume_->root()), Names{name});
+  EXPECT_EQ(list(volume_->root()), (Names{old_name, name}));
   EXPECT_EQ(content(name), first);
 }
 

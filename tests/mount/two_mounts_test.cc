@@ -17,6 +17,7 @@
 #include <thread>
 #include <vector>
 
+#include "tests/lib/programs.h"
 #include "tests/mount/two_mounts.h"
 
 // Two mounts of one volume are as two processes on one machine; and bricks come back.
@@ -98,6 +99,11 @@ void keep_busy_in_one_directory(const MountedVolume& volume, const std::string& 
   work_for(time_ms);
   EXPECT_EQ(count("expiries"), expiries);
   EXPECT_GT(count("recalls"), recalls);
+}
+
+TEST_P(TwoMounts, SqliteWithARollbackJournal_KeepsEveryCommittedRow) {
+  const Output output = shell(VOLDFS_SOURCE_DIR "/tests/workloads/sqlite --two-mounts " + a_ + " " + b_);
+  EXPECT_EQ(output.code, 0) << output;
 }
 
 TEST_P(TwoMounts, BusyInOneDirectory_NoRecallEndsByExpiry) { keep_busy_in_one_directory(volume_, a_, b_, 2'000); }

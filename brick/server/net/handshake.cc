@@ -7,6 +7,7 @@
 #include "brick/server/net/request_channel.h"
 #include "brick/server/state/limits.h"
 #include "brick/wire/access.h"
+#include "brick/wire/barriers.h"
 #include "brick/wire/hints.h"
 #include "brick/wire/op_info.h"
 #include "brick/wire/view.h"
@@ -17,7 +18,8 @@ namespace {
 
 // Those that a connection from `peer` has. Writes to a descriptor would not reach the other replicas.
 uint64_t features_of(const Peer& peer, bool is_replica) {
-  return wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureHints |
+  return wire::kFeatureBarriers |
+         wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureHints |
          (is_replica ? wire::kFeatureReplicas : 0) | (peer.trusted && !is_replica ? wire::kFeatureDescriptors : 0);
 }
 

@@ -3,6 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/server/state/limits.h"
+#include "brick/wire/barriers.h"
 
 namespace voldfs::server {
 
@@ -29,6 +30,7 @@ Result<std::shared_ptr<Session>> join_session(ServerState& server, const Peer& p
   session->touch();
   if (recalls_names) session->set_recalls_names();
   if (hello.features & wire::kFeatureMoves) session->set_follows_moves();
+  if (hello.features & wire::kFeatureBarriers) session->set_handles_barriers();
   if (hello.kind == ConnectionKind::kControl) {
     session->set_peer(peer.name, client.info);
     session->renew();

@@ -9,11 +9,13 @@
 #include "brick/server/ops/disk_error.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/ops/lease_effects.h"
+#include "brick/server/ops/ops_barrier.h"
 #include "brick/server/state/limits.h"
 #include "brick/server/state/reserve_policy.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/wire/barriers.h"
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
 #include "brick/server/ops/write_gate.h"
@@ -73,7 +75,11 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
     hold(server, dial.hold_before);
     if (const int error = dial.error.load(); error != 0) return {error};
   }
-  const Result<void> result = run_with_reserve(server.reserve, operation, call);
+  Result<void> result = run_with_reserve(server.reserve, operation, call);
+  while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {
+    waive_barrier(call);
+    result = run_with_reserve(server.reserve, operation, call);
+  }
   return {result ? 0 : result.error().code, call.is_cacheable};
 }
 

@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/ops_directory.h"
 #include "brick/server/ops/ops_io.h"
 #include "brick/server/ops/ops_lock.h"
@@ -10,6 +11,7 @@
 #include "brick/server/ops/ops_session.h"
 #include "brick/server/ops/ops_txn.h"
 #include "brick/server/ops/ops_xattr.h"
+#include "brick/wire/barriers.h"
 #include "brick/wire/op_info.h"
 #include "brick/server/ops/ops_mover.h"
 
@@ -74,6 +76,12 @@ const std::vector<Operation>& table() {
       make(Op::kDirEpoch, op_dir_epoch, kBody<wire::DirBody>, kChanges),
       make(Op::kStubMake, op_stub_make, kBody<wire::StubBody>, kName | kChanges),
       make(Op::kBackupGet, op_backup_get, kBody<wire::NameBody>, kName),
+
+      // Power cuts
+      make(Op::kSyncNames, op_sync_names, kBody<wire::SyncNamesBody>, 0),
+      make(Op::kVacated, op_vacated, kBody<wire::VacatedBody>, 0),
+      make(Op::kReplacedGet, op_replaced_get, kBody<wire::NameBody>, kName),
+      make(Op::kReplacedFree, op_replaced_free, kBody<wire::ReplacedBody>, 0),
       // Objects
       make(Op::kGetattr, op_getattr, kBody<wire::ObjectBody>, 0),
       make(Op::kSetattr, op_setattr, kBody<wire::SetattrBody>, kChanges),

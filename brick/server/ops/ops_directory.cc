@@ -1,10 +1,12 @@
 #include "brick/server/ops/ops_directory.h"
 
+#include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/ops_name.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/ops/backups.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_remove.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/frame.h"
@@ -123,6 +125,7 @@ Result<void> op_rmdir(Call& call) {
   auto removed = store::remove_directory(call.store, parent, std::string(call.request.name), *body,
                                          note_change(call, body->dir.id, {}, static_cast<uint32_t>(body->phase)), met);
   if (!removed) return refuse(call, removed.error(), met);
+  log_late_sync(call.store.barriers().after_rmdir(body->id.is_none() ? met.object.id : body->id));
   if (body->phase == wire::RemovePhase::kWhole || body->phase == wire::RemovePhase::kMember) call.reply.set_body(met);
   return {};
 }
@@ -146,6 +149,7 @@ Result<void> op_dir_export(Call& call) {
 Result<void> op_set_grow(Call& call) {
   auto body = call.request.as<wire::SetGrowBody>();
   if (!body) return fail(body.error());
+  if (auto durable = call.store.barriers().before_export(); !durable) return durable;
   const auto grown = store::grow_set(call.store, *body);
   if (!grown || body->path == 0) return answer_export(call, body->id, grown);
   auto path = request_path(call.store, body->id, body->ordinal, body->path);

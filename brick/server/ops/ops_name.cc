@@ -5,8 +5,10 @@
 #include <algorithm>
 
 #include "brick/server/ops/changed_directories.h"
+#include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/ops_object.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/ops/names_rename.h"
@@ -43,7 +45,7 @@ Result<store::DirectoryPtr> enter(Call& call, const wire::DirRef& ref, bool read
 
 tl::unexpected<Error> refuse(Call& call, Error error, const wire::EntryBody& met) {
   const bool explained = error.code == wire::kStub || error.code == wire::kOtherId || error.code == wire::kLeaving ||
-                         error.code == wire::kMoved || error.code == EEXIST;
+                         error.code == wire::kMoved || error.code == EEXIST || error.code == wire::kUnsynced;
   if (explained && met.kind != wire::EntryKind{}) call.reply.set_body(met);
   return fail(error);
 }
@@ -129,6 +131,12 @@ Result<void> op_unlink(Call& call) {
   if (auto closed = release_all(call, call.request.data); !closed && closed.error().code != wire::kOpenUnknown)
     return closed;
   auto dir = enter(call, body->dir, true);
+  const bool is_gone = !dir && (dir.error().code == wire::kDirRemoved || dir.error().code == wire::kDirAbsent);
+  if (is_gone && (body->flags & wire::kUnlinkOffHash)) {
+    const auto parked = store::unlink_parked(call.store, std::string(call.request.name), *body);
+    if (parked || parked.error().code != ENOENT)
+      return parked.map([&](const wire::EntryBody& entry) { call.reply.set_body(entry); });
+  }
   if (!dir) return fail(dir.error());
   wire::EntryBody met{};
   auto entry = store::unlink_name(call.store, *dir, std::string(call.request.name), *body,
@@ -151,6 +159,7 @@ Result<void> op_rename(Call& call) {
       store::rename_name(call.store, *from, std::string(call.request.name), *to, std::string(call.request.name2), *body,
                          note_change(call, body->from.id, body->to.id, body->flags), met);
   if (!reply) return refuse(call, reply.error(), met);
+  if (store::is_directory(reply->moved) || (body->flags & RENAME_EXCHANGE)) log_late_sync(call.store.barriers().sync());
   call.reply.set_body(*reply);
   return {};
 }

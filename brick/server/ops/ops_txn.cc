@@ -3,6 +3,7 @@
 #include <cstring>
 
 #include "brick/server/ops/ops_name.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/tables/volume_lock.h"
@@ -11,7 +12,9 @@ namespace voldfs::server {
 namespace {
 
 void say(Call& call, const store::TxnValue& txn) {
-  call.reply.set_body(txn.record);
+  wire::TxnRecord record = txn.record;
+  if (call.store.is_recovered(record.txn)) record.flags |= wire::kTxnRecovered;
+  call.reply.set_body(record);
   call.reply.name = txn.old_name;
   call.reply.name2 = txn.new_name;
 }
@@ -49,6 +52,10 @@ Result<void> op_txn_prepare(Call& call) {
   auto record = call.request.as<wire::TxnRecord>();
   if (!record) return fail(record.error());
   const store::TxnValue txn{*record, std::string(call.request.name), std::string(call.request.name2)};
+  // A link or a new file takes its place before the commit.
+  wire::EntryBody met{};
+  if (auto free = call.store.barriers().before_reuse({record->to.dir, txn.new_name}, record->object.brick, met); !free)
+    return refuse(call, free.error(), met);
   return answer(call, store::prepare_txn(call.store, txn), wire::TxnState::kPrepared);
 }
 

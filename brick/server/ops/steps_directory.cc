@@ -41,6 +41,7 @@ Result<void> step_watch(StepCall& call) {
   const Id dir = call.body<Id>();
   // A file that this copy has lost would get no stub. A directory that is not here has no files.
   const auto here = call.server.store.directories().find(dir);
+  if (!here && here.error().is_errno()) return fail(here.error());
   if (auto sound = here ? store::disk().check_copies((*here)->fd(), 0, 0) : Result<void>(); !sound) return sound;
   if (auto started = call.server.movers.logs.start(call.mover.coordinator, dir); !started) return started;
   return call.recall({&dir, 1}, kLeaseAttr | kLeaseEntries);

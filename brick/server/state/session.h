@@ -45,6 +45,8 @@ class Session {
   // Whether the client has wire::kFeatureMoves. Not known of a restored session before its client is back.
   bool follows_moves() const { return follows_moves_.load(); }
   void set_follows_moves() { follows_moves_.store(true); }
+  bool handles_barriers() const { return handles_barriers_.load(); }  // likewise, wire::kFeatureBarriers
+  void set_handles_barriers() { handles_barriers_.store(true); }
   uint32_t grants_ms() const { return recalls_names() ? std::min(lease_ms_, wire::kGrantsMsMax) : lease_ms_; }
   // As touch(), and prolongs the grants too. For heartbeats and new control connections.
   void renew() {
@@ -128,7 +130,7 @@ class Session {
   std::atomic<int64_t> lease_end_;
   std::atomic<int64_t> grants_end_{boottime_ms()};
   std::atomic<bool> recalls_names_{false};
-  std::atomic<bool> follows_moves_{false};
+  std::atomic<bool> follows_moves_{false}, handles_barriers_{false};
   std::atomic<bool> ended_{false};
   std::atomic<bool> to_reclaim_;
   std::array<Slot, wire::kSlotsMax> slots_;

@@ -5,6 +5,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
 #include <system_error>
@@ -186,6 +187,12 @@ MapDocument BrickDirectory::map_document() const {
   return map_;
 }
 
+uint16_t BrickDirectory::ordinal_of(const Id& brick) const {
+  const std::lock_guard lock(map_mutex_);
+  const MapDocument::Brick* found = map_.brick(brick);
+  return found != nullptr ? found->ordinal : 0;
+}
+
 MapDocument::Moves BrickDirectory::moves() const {
   const std::lock_guard lock(map_mutex_);
   return map_.moves;
@@ -209,6 +216,7 @@ Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
 
 void BrickDirectory::heed_options() {
   has_moves_ = map_.moves.are_on;
+  is_only_brick_ = std::ranges::count(map_.bricks, false, &MapDocument::Brick::is_gone) == 1;
   is_leaving_ = map_.moves.leaving.has(identity_.ordinal);
   uint32_t percent = options_.min_free_percent;
   if (const auto set = map_.options.find("brick.min-free"); set != map_.options.end()) {

@@ -44,6 +44,7 @@ class BrickDirectory {
   uint64_t maps_taken() const { return maps_taken_.load(); }
   std::map<std::string, std::string> map_options() const;
   MapDocument::Moves moves() const;
+  uint16_t ordinal_of(const Id& brick) const;  // 0: not in the map
   std::vector<ReplicaEntry> replicas() const;  // of this brick; empty: the map does not replicate it
   // Takes a map document if it is newer and of this volume (docs/design/placement.md). EINVAL, ESTALE. EOPNOTSUPP: it
   // gives replicas to this brick, which is none; that takes a restart.
@@ -51,6 +52,7 @@ class BrickDirectory {
   // What follows from the map, without a lock.
   bool has_moves() const { return has_moves_.load(); }
   bool is_leaving() const { return is_leaving_.load(); }
+  bool is_only_brick() const { return is_only_brick_.load(); }
   uint32_t min_free_percent() const { return min_free_percent_.load(); }
 
   // "The brick PATH ", followed by `sentence`.
@@ -80,7 +82,7 @@ class BrickDirectory {
   MapDocument map_;  // read with either mutex held, changed with both
   std::atomic<uint64_t> maps_taken_{1};
   std::atomic<uint32_t> min_free_percent_{1};
-  std::atomic<bool> has_moves_{false}, is_leaving_{false};
+  std::atomic<bool> has_moves_{false}, is_leaving_{false}, is_only_brick_{false};
 };
 
 }  // namespace voldfs::store

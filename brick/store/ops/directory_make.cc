@@ -14,6 +14,7 @@
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/disk/keep_times.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/tables/settled_txns.h"
@@ -232,9 +233,12 @@ Result<wire::EntryBody> make_directory(Store& store, const DirectoryPtr& parent,
     if (made || made.error().code != wire::kDirAbsent) return made;
   }
   if (auto free = vacate(store, *parent, name, met); !free) return fail(free.error());
+  if (auto free = store.barriers().before_reuse({parent->id(), name}, store.identity().brick, met); !free)
+    return fail(free.error());
   note.begin({.object = body.record.id, .counts = true});
   auto made = make_in_place(store, *parent, name, body, maker);
   if (!made) return fail(made.error());
+  store.barriers().directory_made({parent->id(), name});
   if (auto counted = parent->count_subdirectory(+1); !counted) return fail(counted.error());
   auto entry = describe_directory(**made);
   if (!entry) return entry;

@@ -17,6 +17,7 @@
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/disk/record.h"
@@ -105,7 +106,10 @@ Result<void> remove_anywhere(Store& store, const DirectoryPtr& target) {
 Result<void> remove_named(Store& store, const DirectoryPtr& target, const Directory& parent, const std::string& name,
                           bool is_there) {
   const auto there = is_there ? Result<Id>(target->id()) : get_id_at(parent.fd(), name.c_str());
-  return there && *there == target->id() ? remove_at(store, target, parent.fd(), name) : remove_anywhere(store, target);
+  auto removed =
+      there && *there == target->id() ? remove_at(store, target, parent.fd(), name) : remove_anywhere(store, target);
+  if (removed) store.barriers().name_removed({parent.id(), name});
+  return removed;
 }
 
 // Locks the name, and the place of a home whose name is a stub: otherwise another directory might come to lie there

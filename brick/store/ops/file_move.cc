@@ -3,16 +3,20 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include <algorithm>
+
 #include "brick/base/disk_health.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
@@ -63,6 +67,13 @@ Result<Source> link_lost(Store& store, const wire::ObjectRef& ref) {
   return Source{nullptr, store.parked(), parked, false};
 }
 
+bool may_link_again(Store& store, const wire::SettleBody& body, const std::string& name) {
+  if (store.unclean()) return true;
+  if (!body.txn.is_none()) return false;
+  const auto replaced = store.replaced_files().under(NameKey(body.to_dir, name).hash);
+  return std::ranges::count(replaced, body.object.id, &wire::ObjectRef::id) != 0;
+}
+
 // The mark of the old name goes from an object that has left it. Another one may be of a further link's name, and live.
 Result<void> drop_mark_of(const Id& txn, int dir, const std::string& name) {
   auto value = read_xattr_at(dir, name.c_str(), kXattrLeaving);
@@ -76,7 +87,8 @@ Result<void> drop_mark_of(const Id& txn, int dir, const std::string& name) {
 // Whether what lies at the new place may go: the stub that led to the file, or what it replaced. What a transaction
 // has put there is for the client to take away, for that may be a link which is not committed yet.
 bool may_be_replaced(const wire::EntryBody& there, const wire::SettleBody& body) {
-  if (there.kind == wire::EntryKind::kStub) return there.object.id == body.object.id;
+  if (there.kind == wire::EntryKind::kStub)
+    return there.object.id == body.object.id || (body.txn.is_none() && !there.leaving && there.object.id == body.replaced);
   return !body.replaced.is_none() && there.link.txn.is_none() && there.object.id == body.replaced &&
          there.type != wire::ObjectType::kDirectory;
 }
@@ -138,13 +150,12 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
   }
   auto objects = store.name_locks().objects(body.object.id, there ? there->object.id : Id{});
   auto source = find_source(store, body, from, old_name);
-  if (!source && is_unreadable(source.error()) && !(there && there->kind == wire::EntryKind::kObject))
-    return fail(source.error());
   const bool settled = there && there->kind == wire::EntryKind::kObject && there->object.id == body.object.id;
+  if (!source && is_unreadable(source.error()) && !settled) return fail(source.error());
   const bool is_marked = source && source->was_name;
   // It may have been renamed since.
   if (!is_marked && store.settled_txns().contains(body.txn, body.object.id)) return settled ? there : fail(ENOENT);
-  if (!source && !settled && store.unclean()) source = link_lost(store, body.object);
+  if (!source && !settled && may_link_again(store, body, new_name)) source = link_lost(store, body.object);
   if (!source && !settled) return fail(source.error());
   if (source && there && (settled ? is_anothers_link(*there, body) : !may_be_replaced(*there, body))) {
     met = *there;
@@ -168,6 +179,8 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
     if (auto moved = move_into_place(store, body.object.id, *source, *to, new_name, there); !moved)
       return fail(moved.error());
   }
+  store.barriers().file_placed(body.object.id);
+  if (source->dir) store.barriers().file_left({from->id(), old_name}, (*to)->id());
   const auto unmarked = source->was_name ? remove_xattr_at((*to)->fd(), new_name.c_str(), kXattrLeaving)
                                          : drop_mark_of(body.txn, (*to)->fd(), new_name);
   if (!unmarked) return fail(unmarked.error());

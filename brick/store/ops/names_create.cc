@@ -8,6 +8,7 @@
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/entry/object_open.h"
@@ -113,6 +114,8 @@ Result<wire::EntryBody> create_file(Store& store, const DirectoryPtr& dir, const
   auto free = vacate(store, *dir, name, met);
   if (!free && free.error().code != EEXIST) return fail(free.error());
   if (!free) return open_existing(store, body, maker, met);
+  if (auto left = store.barriers().before_reuse({dir->id(), name}, store.identity().brick, met); !left)
+    return fail(left.error());
   if (auto room = store.check_room(); !room) return fail(room.error());
   if (auto room = store.open_files().check_room(maker.session); !room) return fail(room.error());
   note.begin({.object = body.id});
@@ -139,6 +142,8 @@ Result<wire::EntryBody> make_node(Store& store, const DirectoryPtr& dir, const s
   auto lock = store.name_locks().name(dir->id(), name);
   if (auto takes = check_takes_names(*dir); !takes) return fail(takes.error());
   if (auto free = vacate(store, *dir, name, met); !free) return fail(free.error());
+  if (auto free = store.barriers().before_reuse({dir->id(), name}, store.identity().brick, met); !free)
+    return fail(free.error());
   if (auto room = store.check_room(); !room) return fail(room.error());
   note.begin({.object = body.id});
   {
@@ -191,6 +196,8 @@ Result<wire::EntryBody> link_object(Store& store, const DirectoryPtr& dir, const
   auto object_lock = store.name_locks().object(body.object.id);
   if (auto takes = check_takes_names(*dir); !takes) return fail(takes.error());
   if (auto free = vacate(store, *dir, name, met); !free) return fail(free.error());
+  if (auto free = store.barriers().before_reuse({dir->id(), name}, store.identity().brick, met); !free)
+    return fail(free.error());
   auto object = find_object(store, 0, body.object, 0, O_RDONLY);
   if (!object) return fail(object.error());
   if (object->type() == wire::ObjectType::kDirectory) return fail(EPERM);
@@ -201,6 +208,7 @@ Result<wire::EntryBody> link_object(Store& store, const DirectoryPtr& dir, const
   if (disk().linkat(object->fd(), "", dir->fd(), name.c_str(), AT_EMPTY_PATH) != 0) {
     return fail(in_directory(*dir, Error::from_errno()));
   }
+  store.barriers().file_placed(body.object.id);
   if (store.open_files().is_nameless(body.object.id)) {
     if (auto named = store.open_files().named(body.object.id); !named) return fail(named.error());
   }

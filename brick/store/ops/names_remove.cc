@@ -10,10 +10,12 @@
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/keep_times.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/entry/txn_log.h"
@@ -27,6 +29,12 @@ constexpr uint64_t kLargeFile = 64 << 20;  // bytes; less is freed in a millisec
 
 bool is_file(const wire::EntryBody& entry) {
   return entry.kind == wire::EntryKind::kObject && entry.type == wire::ObjectType::kFile;
+}
+
+// Whether the object has to outlive its last name.
+bool is_in_use(Store& store, const wire::EntryBody& entry) {
+  if (!is_object(entry) || !store.open_files().is_open(entry.object.id)) return false;
+  return is_file(entry) || store.replaced_files().has(entry.object.id);
 }
 
 }  // namespace
@@ -50,7 +58,7 @@ Result<void> drop_name(Store& store, int dir, const std::string& name, const wir
     object.reset(openat(dir, name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (!object) return fail_errno();
   }
-  if (is_file(entry) && links <= 1 && store.open_files().is_open(entry.object.id)) {
+  if (links <= 1 && is_in_use(store, entry)) {
     if (auto kept = store.open_files().keep(dir, name.c_str(), entry.object.id); !kept) return kept;
   } else if (disk().unlinkat(dir, name.c_str(), 0) != 0) {
     if (errno != EISDIR || entry.kind != wire::EntryKind::kStub) return fail_errno();
@@ -75,7 +83,7 @@ unique_fd hold_large(int dir, const std::string& name, const wire::EntryBody& en
 }
 
 Result<void> keep_replaced(Store& store, int dir, const std::string& name, const wire::EntryBody& entry) {
-  if (!is_file(entry) || !store.open_files().is_open(entry.object.id)) return {};
+  if (!is_in_use(store, entry)) return {};
   auto links = count_links(dir, name);
   if (!links) return fail(links.error());
   if (*links > 1) return {};
@@ -95,7 +103,7 @@ bool is_named_anew(const Id& named_by, const wire::UnlinkBody& body) {
 }
 
 // A file that had the name here and has made way for another: it waits in .voldfs/parked, and says which name that was.
-Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const std::string& name,
+Result<wire::EntryBody> drop_parked(Store& store, const std::string& name,
                                     const wire::UnlinkBody& body, unique_fd& large) {
   const std::string parked = body.expected.hex();
   auto object_lock = store.name_locks().object(body.expected);
@@ -104,8 +112,8 @@ Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const st
   if (!id || *id != body.expected) return fail(ENOENT);
   auto had = read_name_mark_at(store.parked(), parked.c_str());
   if (!had) return fail(had.error());
-  const bool is_its = *had && (*had)->parent == dir.id() && (*had)->name == name;
-  if (!is_its || is_named_anew(store.naming_txns().find(dir.id(), name, *id), body)) return fail(ENOENT);
+  const bool is_its = *had && (*had)->parent == body.dir.id && (*had)->name == name;
+  if (!is_its || is_named_anew(store.naming_txns().find(body.dir.id, name, *id), body)) return fail(ENOENT);
   auto attr = get_attr_at(store.parked(), parked.c_str());
   if (!attr) return fail(attr.error());
   wire::EntryBody entry{};
@@ -122,18 +130,23 @@ Result<wire::EntryBody> drop_parked(Store& store, const Directory& dir, const st
 
 }  // namespace
 
+Result<wire::EntryBody> unlink_parked(Store& store, const std::string& name, const wire::UnlinkBody& body) {
+  unique_fd large;
+  return drop_parked(store, name, body, large);
+}
+
 Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const std::string& name,
                                     const wire::UnlinkBody& body, const ChangeNote& note, wire::EntryBody& met) {
   if (auto named = check_known_name(*dir, name); !named) return fail(named.error());
   unique_fd large;
   EntriesGuard entries{{dir}};  // or KeepTimes would put the old ones back
   auto lock = store.name_locks().name(dir->id(), name);
-  auto entry = read_name(store, *dir, name);
+  auto entry = body.replaced_at != 0 ? read_entry(store, *dir, name) : read_name(store, *dir, name);
   // Also where there is nothing to take away: a step of the transaction that would make it may be under way still.
   if (!entry && entry.error().code == ENOENT) store.settled_txns().add(body.txn, body.expected);
   const bool is_off_hash = body.flags & wire::kUnlinkOffHash;
   if (is_off_hash && (entry ? entry->object.id != body.expected : entry.error().code == ENOENT)) {
-    auto dropped = drop_parked(store, *dir, name, body, large);
+    auto dropped = drop_parked(store, name, body, large);
     if (dropped || dropped.error().code != ENOENT) return dropped;
   }
   if (!entry) return entry;
@@ -146,6 +159,12 @@ Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const
   if (!stub && is_off_hash && is_named_anew(entry->link.txn, body)) return fail(wire::kTxnUnknown);
   large = hold_large(dir->fd(), name, *entry);
   auto object_lock = store.name_locks().object(entry->object.id);
+  const NameKey key(dir->id(), name);
+  if (!stub && body.replaced_at != 0) {
+    const auto authority = static_cast<uint16_t>(body.replaced_at), successor = static_cast<uint16_t>(body.replaced_at >> 16);
+    if (auto kept = store.replaced_files().keep({entry->object, key.hash, authority, successor}); !kept)
+      return fail(kept.error());
+  }
   const bool counts = stub && entry->type == wire::ObjectType::kDirectory;
   note.begin({.object = entry->object.id,
               .object2 = entry->link.txn,
@@ -157,6 +176,9 @@ Result<wire::EntryBody> unlink_name(Store& store, const DirectoryPtr& dir, const
     if (auto counted = dir->count_subdirectory(-1); !counted) return fail(counted.error());
   }
   if (stub) note_stub_removed(store, *dir, name, *entry);
+  if (stub && (body.flags & wire::kUnlinkLinked)) store.barriers().stub_left(key, entry->link);
+  if (!stub) store.barriers().file_unlinked(key, entry->object.id, entry->attr.nlink + 1);
+  if (!is_off_hash) store.barriers().name_removed(key);
   store.settled_txns().add(body.txn, entry->object.id);
   note.done_with(*entry);
   return entry;

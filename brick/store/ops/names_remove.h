@@ -33,4 +33,7 @@ Result<void> keep_replaced(Store& store, int dir, const std::string& name, const
 Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string& name, const wire::UnlinkBody& body,
                        const ChangeNote& note, wire::EntryBody& met);
 
+// The unlink of a file that an rmdir has parked, after its directory has gone. ENOENT: there is no such file.
+Result<wire::EntryBody> unlink_parked(Store& store, const std::string& name, const wire::UnlinkBody& body);
+
 }  // namespace voldfs::store

@@ -11,6 +11,7 @@
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
@@ -179,6 +180,9 @@ Result<wire::RenameReply> carry_out(Rename& rename, const ChangeNote& note) {
     }
     return fail(moved.error());
   }
+  store.barriers().file_placed(rename.moved.object.id);
+  store.barriers().file_left({rename.from->id(), rename.old_name}, rename.to->id());
+  store.barriers().file_unlinked({rename.to->id(), rename.new_name}, rename.target.object.id, rename.target.attr.nlink);
   const bool directory_goes =
       !rename.exchange() && rename.has_target() && is_object(rename.target) && is_directory(rename.target);
   if (auto done = finish_rename(store, rename.to, rename.moved, directory_goes ? rename.target.object.id : Id{});
@@ -256,6 +260,8 @@ Result<wire::RenameReply> rename_name(Store& store, const DirectoryPtr& from, co
     const bool replaces_directory =
         !body.flags && rename.has_target() && is_object(rename.target) && is_directory(rename.target);
     if (replaces_directory && (!replaced || replaced->id() != rename.target.object.id)) continue;
+    if (auto free = store.barriers().before_reuse({to->id(), new_name}, store.identity().brick, met); !free)
+      return fail(free.error());
     // A skeleton or a copy where there is no name.
     wire::EntryBody occupant{};
     if (!rename.has_target() && rename.at_new.exists) {

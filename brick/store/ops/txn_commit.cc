@@ -9,15 +9,18 @@
 #include <utility>
 
 #include "brick/base/disk_health.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/kept_ctime.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
+#include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/exchange.h"
@@ -155,6 +158,19 @@ DirectoryPtr replaced_directory(Store& store, const TxnValue& txn) {
   return found ? *found : nullptr;
 }
 
+// Sees to it that a power cut leaves the name with one of its objects, and the others with a name of their own.
+Result<void> guard_new_name(Store& store, const NameKey& name, const wire::TxnRecord& txn, const Target& target,
+                            wire::EntryBody& met) {
+  if (txn.kind == wire::TxnKind::kExchange) return {};  // its client has all bricks sync
+  if (auto free = store.barriers().before_reuse(name, txn.object.brick, met); !free) return free;
+  const bool is_all_here = is_object(target.entry) && txn.object.brick == store.identity().brick;
+  if (!target.exists() || is_directory(target.entry)) return {};
+  if (auto durable = store.barriers().before_replace(name, target.entry); !durable) return durable;
+  if (!is_object(target.entry) || is_all_here) return {};
+  return store.replaced_files().keep(
+      {target.entry.object, name.hash, store.identity().ordinal, store.directory().ordinal_of(txn.object.brick)});
+}
+
 // `txn`: as it is recorded.
 Result<TxnValue> commit_locked(Store& store, const DirectoryPtr& to, const DirectoryPtr& replaced, Result<TxnValue> txn,
                                const ChangeNote& note, wire::EntryBody& met) {
@@ -178,10 +194,13 @@ Result<TxnValue> commit_locked(Store& store, const DirectoryPtr& to, const Direc
   if (!target->exists() && target->traces.exists) {
     if (auto free = vacate(store, *to, txn->new_name, occupant); !free) return fail(free.error());
   }
+  const NameKey name(to->id(), txn->new_name);
+  if (auto guarded = guard_new_name(store, name, txn->record, *target, met); !guarded) return fail(guarded.error());
   auto object = store.name_locks().object(target->entry.object.id);
   const bool counts = txn->record.object.type == wire::ObjectType::kDirectory || is_directory(target->entry);
   note.begin({.object = txn->record.txn, .counts = counts, .dir = to->id()});
   if (auto put = put_stub(store, *to, *txn, *target); !put) return fail(put.error());
+  if (!target->exists()) store.barriers().stub_made(name);
   if (auto counted = count_committed(to, *txn, *target); !counted) return fail(counted.error());
   txn->record.state = wire::TxnState::kCommitted;
   note.done([&](wire::ReplyBuilder& reply) {
@@ -395,7 +414,10 @@ Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string
   const bool counts = is_directory(*entry) && !(is_object(*entry) && (entry->dir.role & wire::kRoleOffHash));
   note.begin({.object = entry->object.id, .counts = counts});
   if (!is_object(*entry) && !is_directory_at(dir->fd(), name)) {
+    const auto stub = read_link_at(dir->fd(), name.c_str());
+    if (!stub) return fail(stub.error());
     if (disk().unlinkat(dir->fd(), name.c_str(), 0) != 0) return fail_errno();
+    if (*stub && !is_directory(*entry)) store.barriers().stub_left({dir->id(), name}, **stub);
   } else {
     if (is_directory(*entry)) {
       auto directory = store.directories().find(entry->object.id);
@@ -410,6 +432,7 @@ Result<void> leave_name(Store& store, const DirectoryPtr& dir, const std::string
     auto unmarked = remove_xattr(object.get(), kXattrLeaving);
     if (!unmarked && unmarked.error().code != ENODATA) return unmarked;
   }
+  store.barriers().name_removed({dir->id(), name});
   if (auto counted = counts ? dir->count_subdirectory(-1) : Result<void>(); !counted) return counted;
   note.done();
   return {};

@@ -25,6 +25,8 @@
 namespace voldfs::store {
 
 class BrickDirectory;  // brick_directory.h: lock, identity, secrets and map
+class NameBarriers;    // name_barriers.h: which changes of names wait for a sync
+class ReplacedFiles;   // replaced_files.h: kept until their successors are durable
 class NameSnapshots;   // name_snapshots.h: the order in which a replicated brick lists
 class Directories;  // directories.h: from id to open directory and record; index; cache
 class Handles;      // handle.h: file handles with their MAC; opening by handle
@@ -80,6 +82,9 @@ class Store {
   uint32_t min_free_percent() const;
   Id file_system_id() const;  // the same for all bricks that share a file system (boot.h)
   bool unclean() const;  // its host or disk went down while it served, and no scrub has been completed since
+  bool owes_scrub() const;  // unclean, or the last scrub had to leave a brick out
+  // Whether the transaction's record was there when the brick started unclean. It may have been finished long before.
+  bool is_recovered(const Id& txn) const;
   // A scrub begins; has ended. Not `is_whole`: a brick was away, and the scrub has to be repeated.
   void set_unclean();
   void set_clean(bool is_whole);
@@ -123,6 +128,8 @@ class Store {
   SettledTxns& settled_txns();
   NamingTxns& naming_txns();
   NameSnapshots& name_snapshots();
+  NameBarriers& barriers();
+  ReplacedFiles& replaced_files();
 
  private:
   struct Impl;

@@ -1,0 +1,69 @@
+#include "brick/store/tables/journal_sync.h"
+
+#include <pthread.h>
+#include <spdlog/spdlog.h>
+
+#include "brick/store/disk/boot.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
+
+namespace voldfs::store {
+
+JournalSync::JournalSync(int folder, bool is_synced)
+    : folder_(folder),
+      all_pending_until_(is_synced ? 0 : 1),
+      thread_([this, &own = disk()](const std::stop_token& stop) {
+        const DiskScope scope(&own);
+        run(stop);
+      }) {}
+
+void JournalSync::note(uint64_t key) {
+  const std::lock_guard lock(mutex_);
+  if (pending_.size() < 2 * kKeysMax) pending_[key] = begun_;
+  else all_pending_until_ = begun_ + 1;
+  if (pending_.size() == kKeysMax) filled_.notify_one();
+}
+
+bool JournalSync::is_pending(uint64_t key) const {
+  const std::lock_guard lock(mutex_);
+  return all_pending_until_ != 0 || pending_.contains(key);
+}
+
+// An fsync commits the journal only up to the inode's own last change, so the folder is changed first.
+Result<void> JournalSync::sync() {
+  std::unique_lock lock(mutex_);
+  const uint64_t number = ++begun_;
+  lock.unlock();
+
+  const RootScope scope;
+  const bool is_done = syncs_all_names(folder_) ? disk().futimens(folder_, nullptr) == 0 && disk().fsync(folder_) == 0
+                                                : disk().syncfs(folder_) == 0;
+  if (!is_done) return fail_errno();
+
+  lock.lock();
+  std::erase_if(pending_, [number](const auto& change) { return change.second < number; });
+  if (all_pending_until_ <= number) all_pending_until_ = 0;
+  return {};
+}
+
+uint64_t JournalSync::count() const {
+  const std::lock_guard lock(mutex_);
+  return begun_;
+}
+
+void JournalSync::run(const std::stop_token& stop) {
+  ::pthread_setname_np(::pthread_self(), "journal-sync");
+  for (bool has_failed = false;;) {
+    {
+      std::unique_lock lock(mutex_);
+      filled_.wait_for(lock, stop, kPeriod, [&] { return !has_failed && pending_.size() >= kKeysMax; });
+      if (stop.stop_requested()) return;
+      if (pending_.empty() && all_pending_until_ == 0) continue;
+    }
+    const auto synced = sync();
+    if (!synced && !has_failed) spdlog::warn("names_not_synced error={}", synced.error().code);
+    has_failed = !synced;
+  }
+}
+
+}  // namespace voldfs::store

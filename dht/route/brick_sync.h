@@ -1,0 +1,18 @@
+#pragma once
+
+#include <vector>
+
+#include "dht/route/rpc.h"
+
+// The syncs that keep names through a power cut (docs/design/power-cuts.md). Blocking; any thread.
+namespace voldfs::dht {
+
+// Has the bricks make their names durable, all at once. `file`: as in wire::SyncNamesBody. Passes over ordinal 0,
+// bricks that are gone, and those of a release that cannot do it.
+Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file = {});
+
+// Frees the replaced files that the brick keeps, after a sync of the bricks that they wait for. Those stay that wait
+// for a brick which is down or owes a scrub.
+Result<void> free_replaced_files(const Topology& topology, Rpc& rpc, SubvolumeId holder, const Caller& caller);
+
+}  // namespace voldfs::dht
