@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "brick/wire/access.h"
+#include "dht/names/brick_sync.h"
 #include "dht/names/directory_attr.h"
 #include "dht/names/volume_remove.h"
 #include "dht/util/by_id.h"
@@ -22,6 +23,8 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
                   [this](const NodePtr& dir, int64_t waited_ms, const Caller& caller) {
                     return end_abandoned_removal(names, dir, waited_ms, caller);
                   }),
+      replaced_files(
+          [this](SubvolumeId holder, const Caller& caller) { return free_replaced_files(names, holder, caller); }),
       opens(topology, rpc, releases, locks,
             [this](const NodePtr& node, const Caller& caller) { return relocate(names, node, caller); }),
       writes(topology, rpc, coherence, options) {

@@ -32,7 +32,7 @@ struct Components {
   LookAhead look_ahead{topology, nodes, coherence.grants(), cache, rpc, directories};
   ReleaseQueue releases{rpc};
   FinishQueue finished_txns{topology, rpc};
-  ReplacedQueue replaced_files{topology, rpc};
+  ReplacedQueue replaced_files;
   DirectoryIds directory_ids;
   std::atomic<uint32_t> settle_after_ms = wire::kGrantsMsMax;
   const Namespace names{topology, nodes,         root,           coherence,     cache,

@@ -25,8 +25,7 @@ struct SyncNamesBody {
 static_assert(sizeof(SyncNamesBody) == 16);
 
 struct SyncNamesReply {
-  uint8_t owes_scrub;
-  uint8_t reserved[7];
+  uint64_t whole_for_ms;  // the brick has lost nothing for so long; UINT64_MAX: it owes no scrub
 };
 static_assert(sizeof(SyncNamesReply) == 8);
 
@@ -39,8 +38,9 @@ static_assert(sizeof(VacatedBody) == 32);
 // In a reply: the bricks that the replaced files wait for. In a request: those that have synced since that reply.
 struct ReplacedBody {
   uint64_t ticket;
+  uint64_t age_max_ms;  // in a request: older files stay
   BrickSet bricks;
 };
-static_assert(sizeof(ReplacedBody) == 136);
+static_assert(sizeof(ReplacedBody) == 144);
 
 }  // namespace voldfs::wire

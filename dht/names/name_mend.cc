@@ -56,8 +56,9 @@ class NameMend {
 
   std::vector<uint16_t> bricks_to_ask() const;
   bool is_claim(const Part& part) const;
+  std::vector<Part> claims_among(const std::vector<Part>& parts) const;
   Result<Searched> restore_home(const std::vector<Part>& parts) const;
-  Result<bool> is_at_rest() const;
+  Result<bool> is_at_rest(const std::vector<Part>& claims) const;
   Result<void> give_to(const Part& winner, const std::vector<Part>& claims) const;
   Result<Searched> mend_directory_stub() const;
   Result<void> move_here(const Node::Name& from) const;
@@ -80,15 +81,13 @@ Result<Searched> NameMend::run() {
   if (found_ != nullptr && found_->authority != authority_) return Searched::kNothing;  // a backup has answered
   const auto parts = ask_all(ns_, dir_, name_, bricks_to_ask(), caller_);
   if (!parts) return fail(parts.error());
-  std::vector<Part> claims;
-  std::ranges::copy_if(*parts, std::back_inserter(claims), [this](const Part& part) { return is_claim(part); });
-  if (found_ != nullptr && !found_->stub) claims.push_back({authority_, found_->body});
+  const std::vector<Part> claims = claims_among(*parts);
   if (found_ == nullptr && claims.empty()) return is_unclean_ ? restore_home(*parts) : Searched::kNothing;
 
   // A file that is being moved is on two bricks.
   const auto is_current = [this](const Part& part) { return is_led_to(part); };
   if (!claims.empty() && std::ranges::all_of(claims, is_current)) return Searched::kNothing;
-  const auto at_rest = is_at_rest();
+  const auto at_rest = is_at_rest(claims);
   if (!at_rest) return fail(at_rest.error());
   if (!*at_rest) return Searched::kAskOnceMore;
 
@@ -128,6 +127,13 @@ bool NameMend::is_claim(const Part& part) const {
   return dir_->record().epoch != 0 || !entry.object.id.is_adopted() || !entry.link.txn.is_none();
 }
 
+std::vector<Part> NameMend::claims_among(const std::vector<Part>& parts) const {
+  std::vector<Part> claims;
+  std::ranges::copy_if(parts, std::back_inserter(claims), [this](const Part& part) { return is_claim(part); });
+  if (found_ != nullptr && !found_->stub) claims.push_back({authority_, found_->body});
+  return claims;
+}
+
 // No object has the place, but a directory's copies may have.
 Result<Searched> NameMend::restore_home(const std::vector<Part>& parts) const {
   Id copy;
@@ -143,7 +149,7 @@ Result<Searched> NameMend::restore_home(const std::vector<Part>& parts) const {
 }
 
 // Whether the bricks' answers were of one state of the name. EBUSY: it is in a live transaction.
-Result<bool> NameMend::is_at_rest() const {
+Result<bool> NameMend::is_at_rest(const std::vector<Part>& claims) const {
   const auto txns = transactions_at(ns_, authority_, caller_);
   if (!txns) return fail(txns.error());
   for (const Txn& txn : *txns) {
@@ -152,12 +158,19 @@ Result<bool> NameMend::is_at_rest() const {
     const auto ended = settle(ns_, authority_, txn.record.txn, caller_);
     return ended || ended.error().code == wire::kTxnUnknown ? Result<bool>(false) : fail(ended.error());
   }
-  if (found_ == nullptr) return true;  // no stub is made over a name that exists
-  const auto now = entry_at(ns_, authority_, dir_->id(), name_, caller_);
-  if (!now) return is_gone(now.error()) ? Result<bool>(false) : fail(now.error());
+  // A transaction may have ended since the claims were read.
   const auto state = [](const wire::EntryBody& entry) {
     return std::tie(entry.kind, entry.object.id, entry.link.txn, entry.link.brick);
   };
+  const auto is_same = [&](const Part& one, const Part& other) {
+    return one.ordinal == other.ordinal && state(one.body) == state(other.body);
+  };
+  const auto parts = ask_all(ns_, dir_, name_, bricks_to_ask(), caller_);
+  if (!parts) return fail(parts.error());
+  if (!std::ranges::equal(claims, claims_among(*parts), is_same)) return false;
+  if (found_ == nullptr) return true;  // no stub is made over a name that exists
+  const auto now = entry_at(ns_, authority_, dir_->id(), name_, caller_);
+  if (!now) return is_gone(now.error()) ? Result<bool>(false) : fail(now.error());
   return state(*now) == state(found_->body);
 }
 
@@ -305,6 +318,8 @@ Result<Searched> mend_name(const Namespace& ns, const NodePtr& dir, std::string_
   if (has_answer) asker.only_if_up = true, asker.patience_ms = 0;
   const auto mended = NameMend(ns, dir, name, found, is_unclean, options, asker).run();
   if (mended == Searched::kLedTo) ns.coherence.side_effect(dir);
+  if (mended == Searched::kAskOnceMore && found != nullptr && !is_scrub && found->pending.is_none())
+    return Searched::kNothing;
   if (mended || is_scrub) return mended;
   return has_answer || mended.error().code == EBUSY ? Searched::kNothing : mended;
 }
@@ -339,8 +354,10 @@ Result<void> set_aside(const Namespace& ns, const NodePtr& dir, std::string_view
         .map([](const wire::Reply&) {});
   };
   ns.coherence.will_make(dir, aside);
-  // And once more, because a lookup in between may have taken the stub for an outdated one.
-  return make_stub().and_then(move).and_then(make_stub);
+  const auto moved = make_stub().and_then(move);
+  if (moved) return make_stub();  // a lookup in between may have taken the stub for an outdated one
+  const bool was_removed = is_gone(moved.error()) && !is_directory_part(object);
+  return was_removed ? take_back_if_gone(ns, dir, aside, object.ordinal, ref, caller) : moved;
 }
 
 std::string lost_name(std::string_view name, const Id& id) {

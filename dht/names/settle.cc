@@ -11,7 +11,7 @@
 #include "brick/wire/exchange.h"
 #include "brick/wire/frame.h"
 #include "dht/names/name_mend.h"
-#include "dht/route/brick_sync.h"
+#include "dht/names/brick_sync.h"
 #include "dht/util/by_id.h"
 #include "dht/names/object_path.h"
 #include "dht/names/volume_lookup.h"
@@ -130,7 +130,7 @@ Result<wire::Reply> call_settle(const Namespace& ns, uint16_t brick, const NodeP
       return may_have_lost_name ? set_aside(ns, to, txn.new_name, {brick, *met}, caller)
                                 : ns.directories.park(brick, to, txn.new_name, *met, caller);
     });
-    if (!free && free.error().code != wire::kOtherId && free.error().code != wire::kTxnDecided)
+    if (!free && !is_done_already(free.error()) && free.error().code != wire::kTxnDecided)
       return fail(free.error());
   }
   return fail(EBUSY);

@@ -11,7 +11,7 @@
 #include "dht/names/volume_create.h"
 #include "dht/names/volume_lookup.h"
 #include "dht/names/volume_remove.h"
-#include "dht/route/brick_sync.h"
+#include "dht/names/brick_sync.h"
 
 namespace voldfs::dht {
 

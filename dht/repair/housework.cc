@@ -7,7 +7,7 @@
 #include <spdlog/spdlog.h>
 
 #include "dht/names/adoption.h"
-#include "dht/route/brick_sync.h"
+#include "dht/names/brick_sync.h"
 #include "dht/util/by_id.h"
 #include "dht/util/dirent_view.h"
 #include "dht/names/object_path.h"
@@ -152,7 +152,7 @@ Result<void> Housework::each_name(uint16_t ordinal, const VisitEntry& visit) {
 
 Result<void> Housework::settle() {
   return settle_at(ns_, own_, caller_).and_then([this](size_t) {
-    return free_replaced_files(ns_.topology, ns_.rpc, own_, caller_);
+    return free_replaced_files(ns_, own_, caller_);
   });
 }
 

@@ -3,7 +3,6 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/wire/frame.h"
-#include "dht/route/brick_sync.h"
 
 namespace voldfs::dht {
 
@@ -46,12 +45,12 @@ FinishQueue::FinishQueue(const Topology& topology, Rpc& rpc)
         return topology.is_gone(brick) || (topology.is_up(brick) && send_finishes(rpc, brick, txns));
       }) {}
 
-ReplacedQueue::ReplacedQueue(const Topology& topology, Rpc& rpc)
+ReplacedQueue::ReplacedQueue(const Free& free)
     : ToldLater({.together = 8192, .waiting = 8192, .interval = std::chrono::milliseconds(500)},
-                [&topology, &rpc](SubvolumeId brick, const std::vector<Id>&) {
+                [free](SubvolumeId brick, const std::vector<Id>&) {
                   Caller quick;
                   quick.only_if_up = true;
-                  if (const auto freed = free_replaced_files(topology, rpc, brick, quick); !freed)
+                  if (const auto freed = free(brick, quick); !freed)
                     spdlog::info("replaced_files_left brick={} error={}", brick, freed.error().code);
                   return true;  // the brick's maintenance frees what is left
                 }) {}

@@ -24,7 +24,8 @@ class FinishQueue final : public ToldLater<Id> {
 // Files that this mount's renames have replaced, and that their bricks keep until the renames are durable.
 class ReplacedQueue final : public ToldLater<Id> {
  public:
-  ReplacedQueue(const Topology& topology, Rpc& rpc);
+  using Free = std::function<Result<void>(SubvolumeId holder, const Caller& caller)>;
+  explicit ReplacedQueue(const Free& free);
 };
 
 }  // namespace voldfs::dht

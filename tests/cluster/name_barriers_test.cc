@@ -1,4 +1,7 @@
-#include "dht/route/brick_sync.h"
+#include "dht/names/brick_sync.h"
+#include <thread>
+
+#include "dht/names/volume_lookup.h"
 #include "tests/cluster/power_loss.h"
 #include "tests/lib/steps.h"
 
@@ -13,8 +16,7 @@ class NameBarriersFault : public PowerLossOfThreeFault {
   void free_replaced(uint16_t brick) {
     dht::Caller quick;
     quick.only_if_up = true;
-    EXPECT_EQ(code(dht::free_replaced_files(volume_->components().topology, volume_->components().rpc, brick, quick)),
-              0);
+    EXPECT_EQ(code(dht::free_replaced_files(volume_->components().names, brick, quick)), 0);
   }
   // The mount frees no replaced file by itself.
   void keep_replaced() {
@@ -80,6 +82,35 @@ TEST_F(NameBarriersFault, ReplacedSymlink_StaysUntilTheOtherBrickIsBackAndScrubb
   free_replaced(1);
   EXPECT_TRUE(fs::is_empty(path(1, ".voldfs/open")));
   EXPECT_EQ(check(), "");
+}
+
+TEST_F(NameBarriersFault, FileReplacedAfterThePowerCut_IsFreedBeforeTheScrub) {
+  power_returns(2);
+  make_file(volume_->root(), at(1));
+  make_file(volume_->root(), at(2));
+  ASSERT_EQ(rename(at(2), at(1)), 0);
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
+    free_replaced(1);
+    return fs::is_empty(path(1, ".voldfs/open"));
+  }));
+}
+
+TEST_F(NameBarriersFault, ReplacementsBesideLookupsAtAnUncleanBrick_NameIsAlwaysThere) {
+  const std::string name = at(1);
+  make_file(volume_->root(), name);
+  power_returns(1);
+  const auto other = cluster_.mount();
+  const std::jthread looker([&](const std::stop_token& stop) {
+    while (!stop.stop_requested())
+      ASSERT_EQ(code(dht::resolve(other->components().names, other->root(), name, kRoot)), 0);
+  });
+  for (int i = 0; i < 300; ++i) {
+    const std::string temporary = at(static_cast<uint16_t>(1 + i % 3), std::to_string(i) + "-");
+    make_file(volume_->root(), temporary);
+    ASSERT_EQ(rename(temporary, name), 0);
+    ASSERT_EQ(content(name), temporary);
+  }
+  EXPECT_EQ(list(volume_->root()), Names{name});
 }
 
 TEST_F(NameBarriersFault, RmdirBetweenTheStepsOfAnUnlink_LeavesNothingParked) {

@@ -7,7 +7,7 @@
 #include "brick/server/ops/operations.h"
 #include "dht/components.h"
 #include "dht/repair/housework.h"
-#include "dht/route/brick_sync.h"
+#include "dht/names/brick_sync.h"
 #include "tests/cluster/loop_disks.h"
 #include "tests/cluster/name_promise.h"
 #include "tests/cluster/name_script.h"
@@ -121,8 +121,7 @@ class PowerCutTrial {
     dht::Components& parts = mount_->volume->components();
     parts.finished_txns.tell_all();
     for (uint16_t brick = 1; brick <= kCutBricks; ++brick)
-      if (const auto freed = dht::free_replaced_files(parts.topology, parts.rpc, brick, kRoot); !freed)
-        return code(freed);
+      if (const auto freed = dht::free_replaced_files(parts.names, brick, kRoot); !freed) return code(freed);
     return 0;
   }
 

@@ -6,6 +6,8 @@
 #include <cstring>
 #include <tuple>
 
+#include "brick/base/clock.h"
+#include "brick/server/state/server_state.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/replaced_files.h"
@@ -16,7 +18,8 @@ namespace voldfs::server {
 Result<void> op_sync_names(Call& call) {
   const auto body = call.request.as<wire::SyncNamesBody>();
   if (!body) return fail(body.error());
-  call.reply.set_body(wire::SyncNamesReply{call.store.owes_scrub(), {}});
+  const auto served_ms = static_cast<uint64_t>(call.server != nullptr ? boottime_ms() - call.server->started_ms : 0);
+  call.reply.set_body(wire::SyncNamesReply{call.store.owes_scrub() ? served_ms : UINT64_MAX});
   return call.store.barriers().sync(body->file);
 }
 

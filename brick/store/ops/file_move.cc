@@ -68,8 +68,9 @@ Result<Source> link_lost(Store& store, const wire::ObjectRef& ref) {
 }
 
 bool may_link_again(Store& store, const wire::SettleBody& body, const std::string& name) {
+  if (!body.txn.is_none()) return store.unclean();
+  if (!body.from_dir.is_none()) return false;  // it was to be set aside, and has been removed
   if (store.unclean()) return true;
-  if (!body.txn.is_none()) return false;
   const auto replaced = store.replaced_files().under(NameKey(body.to_dir, name).hash);
   return std::ranges::count(replaced, body.object.id, &wire::ObjectRef::id) != 0;
 }
@@ -166,7 +167,8 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
   // noted ahead: the mark says that it is still to be done.
   if (is_marked || settled) store.settled_txns().add(body.txn, body.object.id);
   // A kill has come behind the move. Other links of the file, at the old name or parked, are not this name's.
-  if (settled && !is_marked) return there;
+  const bool is_set_aside = body.txn.is_none() && source && source->dir;
+  if (settled && !is_marked && !is_set_aside) return there;
   RootScope scope;
   const KeepTimes to_times(source->was_name && from == *to ? -1 : (*to)->fd());
   const KeepTimes from_times(source->was_name ? -1 : source->fd);

@@ -7,6 +7,7 @@
 #include <array>
 #include <bit>
 #include <optional>
+#include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/base/listing.h"
@@ -52,7 +53,7 @@ Result<void> ReplacedFiles::load() {
   for (const std::string& name : *names) {
     const auto record = record_of_name(name);
     if (!record || !has_valid_ordinals(*record)) continue;
-    if (auto held = hold(*record); !held) return held;
+    if (auto held = hold(*record, kLongAgoMs); !held) return held;
   }
   return {};
 }
@@ -64,15 +65,15 @@ Result<void> ReplacedFiles::keep(Record record) {
   if (disk().mknodat(open_dir_, name_of_record(record).c_str(), S_IFREG | kStubMode, 0) != 0 &&
       !is_full(Error::from_errno()))
     return fail_errno();
-  return hold(record);
+  return hold(record, boottime_ms());
 }
 
-Result<void> ReplacedFiles::hold(const Record& record) {
+Result<void> ReplacedFiles::hold(const Record& record, int64_t since_ms) {
   if (auto held = open_files_.hold(record.file.id); !held) return held;
   std::list<Kept> surplus;
   {
     const std::lock_guard lock(mutex_);
-    kept_.push_back({record, ++ticket_, boottime_ms()});
+    kept_.push_back({record, ++ticket_, since_ms});
     if (kept_.size() > kFilesMax) surplus.splice(surplus.end(), kept_, kept_.begin());
   }
   discard(surplus);
@@ -112,10 +113,12 @@ wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced) {
   {
     const std::lock_guard lock(mutex_);
     awaited.ticket = ticket_;
+    const int64_t now_ms = boottime_ms();
     for (auto next = kept_.begin(); next != kept_.end();) {
       const auto kept = next++;
       const Record& record = kept->record;
-      const bool is_covered = kept->ticket <= synced.ticket && synced.ticket <= ticket_;
+      const bool is_covered = kept->ticket <= synced.ticket && synced.ticket <= ticket_ &&
+                              std::cmp_less(now_ms - kept->since_ms, synced.age_max_ms);
       if (is_covered && synced.bricks.has(record.authority) && synced.bricks.has(record.successor)) {
         freed.splice(freed.end(), kept_, kept);
       } else {

@@ -43,6 +43,7 @@ class ReplacedFiles {
   wire::ReplacedBody release(const wire::ReplacedBody& synced);
 
  private:
+  static constexpr int64_t kLongAgoMs = INT64_MIN / 2;
   static constexpr size_t kFilesMax = 1 << 16;  // then the oldest is freed
   struct Kept {
     Record record;
@@ -50,7 +51,7 @@ class ReplacedFiles {
     int64_t since_ms = 0;
   };
 
-  Result<void> hold(const Record& record);
+  Result<void> hold(const Record& record, int64_t since_ms);
   void discard(const std::list<Kept>& files);
 
   const int open_dir_;

@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "dht/route/rpc.h"
+#include "dht/names/namespace.h"
 
 // The syncs that keep names through a power cut (docs/design/power-cuts.md). Blocking; any thread.
 namespace voldfs::dht {
@@ -12,7 +12,7 @@ namespace voldfs::dht {
 Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file = {});
 
 // Frees the replaced files that the brick keeps, after a sync of the bricks that they wait for. Those stay that wait
-// for a brick which is down or owes a scrub.
-Result<void> free_replaced_files(const Topology& topology, Rpc& rpc, SubvolumeId holder, const Caller& caller);
+// for a brick which is down, or has lost its power since and owes a scrub.
+Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller);
 
 }  // namespace voldfs::dht

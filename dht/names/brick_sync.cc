@@ -1,0 +1,81 @@
+#include "dht/names/brick_sync.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "brick/base/disk_health.h"
+#include "brick/wire/barriers.h"
+#include "dht/names/object_path.h"
+#include "dht/names/settle.h"
+
+namespace voldfs::dht {
+namespace {
+
+std::vector<Answer> ask_to_sync(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file) {
+  const auto make = [&](SubvolumeId) { return wire::Request(wire::Op::kSyncNames, wire::SyncNamesBody{file}); };
+  return rpc.ask(std::move(bricks), make, caller);
+}
+
+bool has_nothing_to_sync(const Error& error) { return error.code == ENOSYS || error.code == wire::kDirAbsent; }
+
+// A new file's data is written when it takes its place. The renames that are under way may not have come that far.
+Result<void> sync_successors(const Namespace& ns, SubvolumeId authority, const Caller& caller) {
+  const auto txns = transactions_at(ns, authority, caller);
+  if (!txns) return ns.topology.is_gone(authority) ? Result<void>() : fail(txns.error());
+  for (const Txn& txn : *txns) {
+    const wire::Link& file = txn.record.object;
+    if (txn.record.replaced.object.is_none() || file.type != wire::ObjectType::kFile) continue;
+    const SubvolumeId brick = ns.topology.ordinal_of(file.brick);
+    const auto placed = entry_at(ns, brick, txn.record.to.dir, txn.new_name, caller);
+    if (placed && placed->kind == wire::EntryKind::kObject && placed->object.id == file.object) continue;
+    const wire::IoBody body{{file.object, file.handle}, 0, wire::kFsyncDataOnly, 0, 0, 0};
+    const auto synced = ns.rpc.call(brick, wire::Request(wire::Op::kFsync, body), caller);
+    if (!synced && is_unreadable(synced.error())) return fail(synced.error());  // or it has gone, or its brick is down
+  }
+  return {};
+}
+
+}  // namespace
+
+Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file) {
+  std::erase(bricks, 0);
+  for (const Answer& answer : ask_to_sync(rpc, std::move(bricks), caller, file))
+    if (!answer.status && !has_nothing_to_sync(answer.status.error())) return answer.status;
+  return {};
+}
+
+Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller) {
+  const auto send = [&](const wire::ReplacedBody& body) {
+    const auto reply = ns.rpc.call(holder, wire::Request(wire::Op::kReplacedFree, body), caller);
+    return reply ? reply->body<wire::ReplacedBody>() : fail(reply.error());
+  };
+  const auto awaited = send({});
+  if (!awaited) return has_nothing_to_sync(awaited.error()) ? Result<void>() : fail(awaited.error());
+
+  // Ordinal 0 stands for a brick that the holder's map did not have yet.
+  std::vector<SubvolumeId> bricks = awaited->bricks.has(0) ? ns.topology.all_ordinals() : std::vector<SubvolumeId>();
+  for (SubvolumeId ordinal = 1; ordinal <= wire::kOrdinalMax; ++ordinal)
+    if (awaited->bricks.has(ordinal)) bricks.push_back(ordinal);
+  if (bricks.empty()) return {};
+
+  const size_t count = std::set(bricks.begin(), bricks.end()).size();
+  std::erase_if(bricks, [&](SubvolumeId brick) { return !sync_successors(ns, brick, caller); });
+
+  wire::ReplacedBody clean{awaited->ticket, UINT64_MAX, {}};
+  wire::ReplacedBody synced = clean;  // a brick that owes a scrub has lost nothing since its start
+  size_t clean_count = 0;
+  for (const Answer& answer : ask_to_sync(ns.rpc, bricks, caller, {})) {
+    const auto told = answer.status ? answer.reply.body<wire::SyncNamesReply>() : fail(answer.status.error());
+    if (!told && !has_nothing_to_sync(told.error())) continue;
+    synced.bricks.add(answer.ordinal);
+    if (told && told->whole_for_ms != UINT64_MAX) synced.age_max_ms = std::min(synced.age_max_ms, told->whole_for_ms);
+    else clean.bricks.add(answer.ordinal), ++clean_count;
+  }
+  if (clean_count == count) clean.bricks.add(0);
+  auto freed = send(clean);
+  if (freed && synced.age_max_ms != UINT64_MAX) freed = send(synced);
+  return freed.map([](const wire::ReplacedBody&) {});
+}
+
+}  // namespace voldfs::dht
