@@ -78,17 +78,7 @@ class Waiter {
 // Whether nobody needs the answer but who is being killed, also while the brick is there: it changes nothing. A write
 // does, and could come behind one that somebody else makes after the kill.
 bool is_done_with(const wire::Request& request) {
-  switch (static_cast<wire::Op>(request.header().op)) {
-    case wire::Op::kLookup:
-    case wire::Op::kReaddir:
-    case wire::Op::kDirGet:
-    case wire::Op::kGetattr:
-    case wire::Op::kReadlink:
-    case wire::Op::kGetxattr:
-    case wire::Op::kRead:
-    case wire::Op::kFsync: return true;
-    default: return false;
-  }
+  return wire::info_of(static_cast<wire::Op>(request.header().op)).repeat == wire::Repeat::kOrAbandon;
 }
 
 // What is written at a place may be written once more in a new session: what the old one had begun has ended by then,
@@ -112,7 +102,7 @@ PendingCall::State::State(BrickClient::Impl& brick_in, wire::Request request_in,
   header.pid = caller.pid;
   header.umask = caller.umask;
   const wire::OpInfo* info = wire::op_info(static_cast<wire::Op>(header.op));
-  once = info != nullptr && info->once && !is_write_in_place(request);
+  once = info != nullptr && info->once() && !is_write_in_place(request);
 }
 
 PendingCall::PendingCall(BrickClient& brick, wire::Request request, const Caller& caller,

@@ -5,6 +5,7 @@
 #include <cerrno>
 #include <cstring>
 
+#include "brick/wire/op_info.h"
 #include "brick/wire/ops.h"
 
 namespace voldfs::wire {
@@ -81,30 +82,20 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
     if (!object.is_none()) effects.push_back({object, kind, visibility});
   };
 
-  switch (exchange.op) {
-    case Op::kCreate: {
+  switch (info_of(exchange.op).changes) {
+    case Changes::kCreate: {
       const auto entry = body_from<EntryBody>(reply);
       const bool truncates = body_from<CreateBody>(request).flags & O_TRUNC;
       if (entry.existed) add(entry.object.id, truncates ? kAttributes : kAccessTime, kReported);
       else add(subject, kEntries);
       break;
     }
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kMkdir:
-    case Op::kStubMake:
-    case Op::kTxnMark:
-    case Op::kTxnLeave:
-    case Op::kSetGrow:
-    case Op::kMaterialize:
-    case Op::kDirRefresh:
-    case Op::kDirUpdate:
-    case Op::kDirEpoch: add(subject, kEntries); break;
-    case Op::kTxnUnmark:
+    case Changes::kEntries: add(subject, kEntries); break;
+    case Changes::kUnmark:
       add(subject, kEntries);
       add(body_from<EntryBody>(reply).object.id, kAttributes, kHidden);
       break;
-    case Op::kUnlink: {
+    case Changes::kUnlink: {
       // With an expected id it may be the cleanup after another call. The second of two cleanups finds nothing.
       const Id gone = body_from<EntryBody>(reply).object.id, expected = body_from<UnlinkBody>(request).expected;
       add(subject, kEntries);
@@ -112,17 +103,17 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
       else add(gone, kAttributes, expected.is_none() ? kImplied : kHidden);
       break;
     }
-    case Op::kPark:  // it may remove a surplus link
+    case Changes::kPark:  // it may remove a surplus link
       add(subject, kEntries);
       add(body_from<UnlinkBody>(request).expected, kAttributes, kHidden);
       break;
-    case Op::kRmdir: {
+    case Changes::kRmdir: {
       const auto body = body_from<RmdirBody>(request);
       add(body.dir.id, kEntries);
       add(body.id.is_none() ? body_from<EntryBody>(reply).object.id : body.id, kEntries);
       break;
     }
-    case Op::kRename: {
+    case Changes::kRename: {
       const auto body = body_from<RenameBody>(request);
       const auto done = body_from<RenameReply>(reply);
       add(body.to.id, kEntries);  // first: a client that misses the old name must not have the new one cached
@@ -131,43 +122,41 @@ EffectList<Effect> effects_of(const Exchange& exchange) {
       add(done.replaced.object.id, kAttributes);
       break;
     }
-    case Op::kLink:
+    case Changes::kLink:
       add(subject, kEntries);
       add(body_from<LinkBody>(request).object.id, kAttributes, kReported);
       break;
-    case Op::kDirUnite:  // the directory may count among its parent's links from now on
+    case Changes::kUnite:  // the directory may count among its parent's links from now on
       add(subject, kEntries);
       if (subject != kRootId) add(body_from<MaterializeBody>(request).record.parent, kEntries);
       break;
-    case Op::kOpen:
+    case Changes::kOpen:
       add(subject, body_from<OpenBody>(request).flags & O_TRUNC ? kAttributes : kAccessTime, kReported);
       break;
-    case Op::kAccess:
-    case Op::kReadlink: add(subject, kAccessTime, kReported); break;
-    case Op::kSetattr: add(subject, kind_of_setattr(body_from<SetattrBody>(request)), kReported); break;
-    case Op::kWriteBack: add(subject, kind_of_setattr(body_from<WriteBackBody>(request)), kReported); break;
-    case Op::kFlagsSet: add(subject, kAttributes, kHidden); break;
-    case Op::kWrite: add(subject, kAttributes, kReported); break;
-    case Op::kCopyRange: add(body_from<CopyRangeBody>(request).to.id, kAttributes, kReported); break;
-    case Op::kFallocate:  // one that fails keeps the blocks that it has got
+    case Changes::kAccessTime: add(subject, kAccessTime, kReported); break;
+    case Changes::kSetattr: add(subject, kind_of_setattr(body_from<SetattrBody>(request)), kReported); break;
+    case Changes::kWriteBack: add(subject, kind_of_setattr(body_from<WriteBackBody>(request)), kReported); break;
+    case Changes::kFlags: add(subject, kAttributes, kHidden); break;
+    case Changes::kData: add(subject, kAttributes, kReported); break;
+    case Changes::kCopyRange: add(body_from<CopyRangeBody>(request).to.id, kAttributes, kReported); break;
+    case Changes::kFallocate:  // one that fails keeps the blocks that it has got
       add(subject, kAttributes, exchange.status == 0 ? kImplied : kHidden);
       break;
-    case Op::kRemovexattr:
-    case Op::kSetxattr: add(subject, kind_of_xattr(exchange.name)); break;
-    case Op::kSettle:
+    case Changes::kXattr: add(subject, kind_of_xattr(exchange.name)); break;
+    case Changes::kSettle:
       add(subject, kAttributes);
       if (old_name_went(body_from<EntryBody>(reply))) add(body_from<SettleBody>(request).from_dir, kEntries);
       if (replaces_stub(exchange)) add(body_from<SettleBody>(request).to_dir, kEntries);
       break;
-    case Op::kTxnDecide:
-    case Op::kTxnCommit: {
+    case Changes::kCommit: {
       const auto record = body_from<TxnRecord>(reply);
       add(record.to.dir, kEntries);
       add(record.object.object, kAttributes);
       add(record.replaced.object, kAttributes);
       break;
     }
-    default: break;
+    case Changes::kNone:
+    case Changes::kBySteps: break;
   }
   return effects;
 }
@@ -177,32 +166,28 @@ EffectList<NameEffect> name_effects_of(const Exchange& exchange) {
   const bool may_be_done = exchange.status == 0 || exchange.status == EIO || exchange.status == kUnsettled;
   if (!may_be_done) return names;
   bool changes_own_name = false;
-  switch (exchange.op) {
-    case Op::kCreate: changes_own_name = !body_from<EntryBody>(exchange.reply_body).existed; break;
-    case Op::kUnlink: changes_own_name = !(body_from<UnlinkBody>(exchange.request_body).flags & kUnlinkOffHash); break;
-    case Op::kRmdir: changes_own_name = rmdir_takes_name(exchange); break;
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kMkdir:
-    case Op::kLink:
-    case Op::kStubMake:
-    case Op::kTxnMark: changes_own_name = true; break;  // a marked name is not granted until its fate is known
-    case Op::kRename: {
+  switch (info_of(exchange.op).renames) {
+    case Renames::kIfCreated: changes_own_name = !body_from<EntryBody>(exchange.reply_body).existed; break;
+    case Renames::kAtAuthority:
+      changes_own_name = !(body_from<UnlinkBody>(exchange.request_body).flags & kUnlinkOffHash);
+      break;
+    case Renames::kIfRemoved: changes_own_name = rmdir_takes_name(exchange); break;
+    case Renames::kName: changes_own_name = true; break;  // a marked name is not granted until its fate is known
+    case Renames::kBoth: {
       const auto body = body_from<RenameBody>(exchange.request_body);
       names.push_back({body.to.id, exchange.name2});
       names.push_back({body.from.id, exchange.name});
       break;
     }
-    case Op::kSettle:
+    case Renames::kIfReplacesStub:
       if (replaces_stub(exchange))
         names.push_back({body_from<SettleBody>(exchange.request_body).to_dir, exchange.name2});
       break;
-    case Op::kTxnDecide:
-    case Op::kTxnCommit:
+    case Renames::kNewName:
       if (!exchange.reply_name2.empty())
         names.push_back({body_from<TxnRecord>(exchange.reply_body).to.dir, exchange.reply_name2});
       break;
-    default: break;
+    case Renames::kNone: break;
   }
   if (changes_own_name) names.push_back({subject_of(exchange), exchange.name});
   return names;

@@ -5,8 +5,7 @@
 // The operations of a brick and the bodies of their requests and replies. A number, once given, is never
 // used for anything else. "names:" tells which texts a request carries.
 //
-// A new operation: here, and in op_info.cc, wire-protocol.md and server/operations.cc with its ops_*.cc; server/lease_effects.cc
-// and dht/lease/own_changes.cc, if it changes something; server/slot_recovery.cc, if it is `once`.
+// A new operation also needs a row in op_info.cc, a handler in server/ops/operations.cc, and wire-protocol.md.
 namespace voldfs::wire {
 
 enum class Op : uint16_t {

@@ -179,7 +179,7 @@ class PowerCutTrial {
     if (is_dark_) return fail(EIO);
     const server::Operation& operation = *server::find_operation(static_cast<wire::Op>(request.header().op));
     const bool is_sync = operation.op == wire::Op::kSyncNames || operation.op == wire::Op::kFsync;
-    if (!operation.changes && !operation.once && !is_sync && operation.op != wire::Op::kBatch) return {};
+    if (!operation.recalls() && !operation.once() && !is_sync && operation.op != wire::Op::kBatch) return {};
     is_dark_ = choices_.once_in(kRequestsPerCut);
     if (is_dark_) return fail(EIO);
     if (!changed_.insert(brick).second && !committed_.contains(brick) && choices_.once_in(kRequestsPerCommit))

@@ -19,7 +19,7 @@ namespace voldfs::server {
 namespace {
 
 bool may_change(const Operation* operation) {
-  return operation != nullptr && (operation->changes || operation->once || operation->op == wire::Op::kBatch);
+  return operation != nullptr && (operation->recalls() || operation->once() || operation->op == wire::Op::kBatch);
 }
 
 int64_t deadline_in(int64_t milliseconds) { return monotonic_us() + milliseconds * 1000; }
@@ -253,9 +253,9 @@ bool Lane::borrow_payloads(const Operation* operation) {
   data_ = data_room_ = {};
   const bool takes = header_.data_size != 0;
   const bool may_take =
-      operation != nullptr && (operation->has_data || header_.flags & wire::kRequestFlagBringsDirectories);
+      operation != nullptr && (operation->has(wire::kHasData) || header_.flags & wire::kRequestFlagBringsDirectories);
   if (takes && !may_take) return false;  // we would not know where to put it
-  const bool gives = operation != nullptr && operation->reply_data;
+  const bool gives = operation != nullptr && operation->has(wire::kHasReplyData);
   if (!takes && !gives) return true;
   if (!takes && request_.op() == wire::Op::kRead && transfer_size() <= small_data_.size()) {
     data_room_ = small_data_;

@@ -35,12 +35,12 @@ bool gives_file_a_path(wire::Op op) {
 
 bool is_change(const wire::RequestView& request) {
   if (request.op() == wire::Op::kOpen) return bytes_changed_by(request, {}).size != 0;
-  return find_operation(request.op())->changes;
+  return find_operation(request.op())->recalls();
 }
 
 }  // namespace
 
-Admission::Admission(ServerState& server, const Session& session, const wire::RequestView& request)
+RequestGate::RequestGate(ServerState& server, const Session& session, const wire::RequestView& request)
     : server_(server),
       session_(session),
       request_(request),
@@ -49,11 +49,11 @@ Admission::Admission(ServerState& server, const Session& session, const wire::Re
   if (gives_file_a_path(request.op())) ++server_.movers.new_paths.begun;
 }
 
-Admission::~Admission() {
+RequestGate::~RequestGate() {
   if (gives_file_a_path(request_.op())) ++server_.movers.new_paths.ended;
 }
 
-int Admission::check(wire::ReplyBuilder& reply) {
+int RequestGate::check(wire::ReplyBuilder& reply) {
   if (server_.access.is_read_only() && !wire::caches_nothing(session_.client()) && begins_change(request_))
     return EROFS;
   if (!server_.store.has_moves()) return 0;
@@ -73,7 +73,7 @@ int Admission::check(wire::ReplyBuilder& reply) {
   return 0;
 }
 
-void Admission::find_name_of_commit() {
+void RequestGate::find_name_of_commit() {
   if (request_.op() != wire::Op::kTxnCommit || !committed_name_.empty()) return;
   const auto ref = request_.as<wire::TxnRef>();
   const auto txn = ref ? store::txn_status(server_.store, ref->txn) : fail(ref.error());
@@ -82,11 +82,11 @@ void Admission::find_name_of_commit() {
   footprint_.names[0] = {txn->record.to.dir, committed_name_};
 }
 
-bool Admission::is_coordinator(const Holds::Hold& hold) const {
+bool RequestGate::is_coordinator(const Holds::Hold& hold) const {
   return server_.movers.claim(hold.coordinator).session == session_.id();
 }
 
-int Admission::check_files(wire::ReplyBuilder& reply) const {
+int RequestGate::check_files(wire::ReplyBuilder& reply) const {
   const Holds& holds = server_.movers.holds;
   for (const Id& file : footprint_.files) {
     const auto hold = holds.find(file, wire::HoldKind::kSource);
@@ -108,7 +108,7 @@ int Admission::check_files(wire::ReplyBuilder& reply) const {
   return lock->flags & wire::kLockWait ? static_cast<int>(wire::kGrace) : refuse_as_held(arriving->coordinator, reply);
 }
 
-int Admission::check_changes(wire::ReplyBuilder& reply) const {
+int RequestGate::check_changes(wire::ReplyBuilder& reply) const {
   std::optional<Holds::Hold> met;
   const auto look_for = [&](const Id& id, wire::HoldKind kind) {
     if (auto hold = server_.movers.holds.find(id, kind); hold && !is_coordinator(*hold)) met = hold;
@@ -123,7 +123,7 @@ int Admission::check_changes(wire::ReplyBuilder& reply) const {
   return met ? refuse_as_held(met->coordinator, reply) : 0;
 }
 
-int Admission::check_read(wire::ReplyBuilder& reply) {
+int RequestGate::check_read(wire::ReplyBuilder& reply) {
   const wire::DirRef& read = footprint_.read;
   const auto hold = server_.movers.holds.find(read.id, wire::HoldKind::kDirectory);
   const bool begins_listing = request_.op() == wire::Op::kDirGet && (read.flags & wire::kDirRefListing);
@@ -140,7 +140,7 @@ int Admission::check_read(wire::ReplyBuilder& reply) {
 }
 
 // Refuses what a client has planned by a layout or a home that a mover has changed.
-int Admission::check_placement(wire::ReplyBuilder& reply) const {
+int RequestGate::check_placement(wire::ReplyBuilder& reply) const {
   store::Store& store = server_.store;
   const auto refuse_epoch = [&reply](const wire::DirRef& current) {
     reply.set_body(wire::DirBody{current});
@@ -168,14 +168,14 @@ int Admission::check_placement(wire::ReplyBuilder& reply) const {
   return wire::kMoved;
 }
 
-void Admission::slow_down() const {
+void RequestGate::slow_down() const {
   const ChangeLogs& logs = server_.movers.logs;
   if (!logs.any() || !is_change(request_)) return;
   const uint32_t delay_ms = std::max(logs.delay_ms(footprint_.files[0]), logs.delay_ms(footprint_.names[0].dir));
   if (delay_ms != 0) std::this_thread::sleep_for(std::chrono::milliseconds(delay_ms));
 }
 
-int Admission::finish(int status, wire::ReplyBuilder& reply) {
+int RequestGate::finish(int status, wire::ReplyBuilder& reply) {
   // A lookup by path reaches a file without naming it.
   if (request_.op() == wire::Op::kLookup && status == 0 && server_.movers.holds.any()) {
     wire::EntryBody entry{};

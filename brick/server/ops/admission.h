@@ -11,12 +11,12 @@ namespace voldfs::server {
 
 // Keeps one request out of the movers' way, and tells them what it has changed (docs/design/rebalance.md). It lives
 // until the request's grants are given. The request's thread.
-class Admission {
+class RequestGate {
  public:
-  Admission(ServerState& server, const Session& session, const wire::RequestView& request);
-  ~Admission();
-  Admission(const Admission&) = delete;
-  Admission& operator=(const Admission&) = delete;
+  RequestGate(ServerState& server, const Session& session, const wire::RequestView& request);
+  ~RequestGate();
+  RequestGate(const RequestGate&) = delete;
+  RequestGate& operator=(const RequestGate&) = delete;
 
   // Call before the handler. Returns the status of a refusal, or 0. EROFS: the volume is read-only.
   int check(wire::ReplyBuilder& reply);

@@ -32,9 +32,9 @@ bool to_be_sent_again(int status) {
 
 bool has_the_right_shape(const Operation& operation, const wire::RequestHeader& header) {
   const bool brings = header.flags & wire::kRequestFlagBringsDirectories;
-  if (brings && operation.reply_data) return false;
-  return header.body_size == operation.body_size && (operation.has_name || header.name_size == 0) &&
-         (operation.has_name2 || header.name2_size == 0) && (operation.has_data || brings || header.data_size == 0);
+  if (brings && operation.has(wire::kHasReplyData)) return false;
+  return header.body_size == operation.body_size && (operation.has(wire::kHasName) || header.name_size == 0) &&
+         (operation.has(wire::kHasName2) || header.name2_size == 0) && (operation.has(wire::kHasData) || brings || header.data_size == 0);
 }
 
 // For tests. False: nothing was to be held.
@@ -88,8 +88,8 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
 int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
                   const wire::RequestView& request, SlotNote& note, std::vector<Payload>& payloads,
                   wire::ReplyBuilder& reply, uint64_t since) {
-  const bool changes = operation.changes;
-  Admission admission(server, *session, request);
+  const bool changes = operation.recalls();
+  RequestGate admission(server, *session, request);
   if (const int refusal = admission.check(reply); refusal != 0) return refusal;
   if (since == 0) since = server.leases.now();
   // No grant for a client that caches nothing (wire-protocol.md, "Handshake"), or that a restart would not wait for.
@@ -116,7 +116,7 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
   // Of a pinned file the client drops what it was granted before.
   reply.header.object_sequence = pinned ? server.leases.now() : since;
   if (changes) {
-    if (!operation.reply_data) payloads.clear();
+    if (!operation.has(wire::kHasReplyData)) payloads.clear();
     // A request that has met a directory's removal waits for that, and not first for a client that has died in it.
     const bool has_begun = status != wire::kDirRemoved || request.op() == wire::Op::kRmdir;
     if (const auto changed = changed_by(request, reply); has_begun && !changed.empty()) {
@@ -147,7 +147,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
         uint64_t since = 0) {
   if (!session) return handle(server, session, operation, request, note, reply).status;
   // A file with a write grant is cached by nobody, so its data need not wait.
-  if (operation.changes && operation.op != wire::Op::kWriteBack &&
+  if (operation.recalls() && operation.op != wire::Op::kWriteBack &&
       (request.header.flags & wire::kRequestFlagReclaim) == 0) {
     if (server.holds_changes.load()) {
       session->acted(request.header.slot);  // nothing has begun: a client that was cut off comes back meanwhile
@@ -316,10 +316,10 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
                 const wire::RequestView& request, uint64_t connection, std::vector<Payload>& payloads,
                 wire::ReplyBuilder& reply) {
   const uint16_t slot = request.header.slot;
-  const bool acts = operation.once || operation.changes;
+  const bool acts = operation.once() || operation.recalls();
   // A release has time, and the client's control connection may be waiting for it.
   const int64_t wait_ms = operation.op == wire::Op::kRelease ? 0 : kSlotWaitMs;
-  switch (session->enter(slot, request.header.sequence, operation.once, acts, connection, wait_ms)) {
+  switch (session->enter(slot, request.header.sequence, operation.once(), acts, connection, wait_ms)) {
     case Session::Entry::kBusy: return wire::kSlotBusy;
     case Session::Entry::kStale: return wire::kSlotStale;
     case Session::Entry::kGone: return wire::kSessionGone;
@@ -328,7 +328,7 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       payloads.clear();                      // nobody needs it any more, however long this takes
       // What has happened before the restart may still be unknown to those who have not come back.
       // So may be what a brick that stops has given up telling. Not kGrace, which says that nothing has happened.
-      if (operation.changes && (!server.wait_out_grace() || server.stopping.load())) return wire::kSlotBusy;
+      if (operation.recalls() && (!server.wait_out_grace() || server.stopping.load())) return wire::kSlotBusy;
       session->file().recall(slot, reply);
       reply.header.flags = wire::kReplyFlagReplayed;  // and no descriptor
       reply.header.grant_ms = 0;
@@ -338,12 +338,12 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       return static_cast<int>(reply.header.status);
     case Session::Entry::kRun: break;
   }
-  SlotNote note = operation.once ? SlotNote(session->file(), slot) : SlotNote();
+  SlotNote note = operation.once() ? SlotNote(session->file(), slot) : SlotNote();
   const int status = operation.op == wire::Op::kBatch
                          ? run_batch(server, session, request, payloads, reply)
                          : run_with_directories(server, session, operation, request, note, payloads, reply);
   if (status == 0 && operation.op == wire::Op::kWriteBack) sync_if_asked(server, session, request, reply);
-  if (operation.once) {
+  if (operation.once()) {
     complete_header(server, request, status, reply);
     if (to_be_sent_again(status)) {
       session->file().forget(slot);

@@ -4,6 +4,8 @@
 
 #include <cstring>
 
+#include "brick/wire/op_info.h"
+
 namespace voldfs::server {
 namespace {
 
@@ -50,84 +52,57 @@ Footprint footprint_of_rmdir(const wire::RequestView& request) {
 }  // namespace
 
 Footprint Footprint::of(const wire::RequestView& request) {
-  using enum wire::Op;
   Footprint footprint;
-  switch (request.op()) {
-    case kLookup:
-    case kReaddir:
-    case kDirGet:
-    case kDirExport: footprint.read = front_of<wire::DirRef>(request); return footprint;
-    case kCreate:
-    case kMknod:
-    case kSymlink:
-    case kMkdir:
-    case kStubMake:
-    case kTxnMark:
-    case kTxnUnmark:
-    case kTxnLeave: return footprint_of_name(request);
-    case kUnlink:
-    case kPark: return footprint_of_name(request, front_of<wire::UnlinkBody>(request).expected);
-    case kLink: return footprint_of_name(request, front_of<wire::LinkBody>(request).object.id);
-    case kRmdir: return footprint_of_rmdir(request);
-    case kRename: {
+  switch (wire::info_of(request.op()).reach) {
+    case wire::Reach::kDirectory: footprint.read = front_of<wire::DirRef>(request); return footprint;
+    case wire::Reach::kName: return footprint_of_name(request);
+    case wire::Reach::kNameOfFile: return footprint_of_name(request, front_of<wire::UnlinkBody>(request).expected);
+    case wire::Reach::kLink: return footprint_of_name(request, front_of<wire::LinkBody>(request).object.id);
+    case wire::Reach::kRmdir: return footprint_of_rmdir(request);
+    case wire::Reach::kRename: {
       const auto body = front_of<wire::RenameBody>(request);
       footprint.names = {{{body.from.id, request.name}, {body.to.id, request.name2}}};
       return footprint;
     }
-    case kSettle: {
+    case wire::Reach::kSettle: {
       const auto body = front_of<wire::SettleBody>(request);
       footprint.names = {{{body.from_dir, request.name}, {body.to_dir, request.name2}}};
       footprint.files[0] = body.object.id;
       return footprint;
     }
-    case kTxnPrepare:
-    case kTxnDecide: footprint.names[0] = {front_of<wire::TxnRecord>(request).to.dir, request.name2}; return footprint;
-    case kSetGrow: return footprint_of_record(front_of<Id>(request), front_of<wire::SetGrowBody>(request).change == 0);
-    case kMaterialize:
-    case kDirRefresh:
-    case kDirUpdate:
-    case kDirEpoch: return footprint_of_record(front_of<Id>(request), false);
-    case kDirUnite:
+    case wire::Reach::kNewName:
+      footprint.names[0] = {front_of<wire::TxnRecord>(request).to.dir, request.name2};
+      return footprint;
+    case wire::Reach::kSetGrow:
+      return footprint_of_record(front_of<Id>(request), front_of<wire::SetGrowBody>(request).change == 0);
+    case wire::Reach::kRecord: return footprint_of_record(front_of<Id>(request), false);
+    case wire::Reach::kUnite:
       footprint = footprint_of_record(front_of<Id>(request), false);
       footprint.names[0] = {front_of<wire::DirRecord>(request).parent, request.name};
       return footprint;
-    case kVolumeLock: return footprint_of_record(kRootId, true);
-    case kSetattr:
-    case kFlagsSet: return footprint_of_object(request, front_of<wire::SetattrBody>(request).change);
-    case kSetxattr:
-    case kRemovexattr: return footprint_of_object(request, front_of<wire::XattrBody>(request).change);
-    case kGetattr:
-    case kReadlink:
-    case kRead:
-    case kWrite:
-    case kWriteBack:
-    case kFsync:
-    case kFallocate:
-    case kLseek:
-    case kGetxattr:
-    case kListxattr:
-    case kFlagsGet: return footprint_of_object(request);
-    case kCopyRange: {
+    case wire::Reach::kRoot: return footprint_of_record(kRootId, true);
+    case wire::Reach::kSetattr: return footprint_of_object(request, front_of<wire::SetattrBody>(request).change);
+    case wire::Reach::kXattr: return footprint_of_object(request, front_of<wire::XattrBody>(request).change);
+    case wire::Reach::kObject: return footprint_of_object(request);
+    case wire::Reach::kCopyRange: {
       const auto body = front_of<wire::CopyRangeBody>(request);
       footprint.files = {body.to.id, body.from.id};
       footprint.is_through_open = true;
       return footprint;
     }
-    case kOpen:
-    case kLock:
-    case kLockCancel:
-    case kLockDrop:
+    case wire::Reach::kOpen:
       footprint.files[0] = front_of<Id>(request);
-      footprint.is_through_open = request.op() != kOpen;
+      footprint.is_through_open = request.op() != wire::Op::kOpen;
       return footprint;
-    default: return footprint;
+    case wire::Reach::kNone: break;
   }
+  return footprint;
 }
 
 ChangedBytes bytes_changed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply) {
   constexpr ChangedBytes kAll{0, UINT64_MAX};
-  switch (request.op()) {
-    case wire::Op::kWrite: {
+  switch (wire::info_of(request.op()).writes) {
+    case wire::Writes::kRange: {
       const auto body = front_of<wire::IoBody>(request);
       if (!(body.flags & wire::kIoAppend)) return {body.offset, body.size};
       wire::WriteReply written{};
@@ -135,22 +110,23 @@ ChangedBytes bytes_changed_by(const wire::RequestView& request, const wire::Repl
       std::memcpy(&written, reply.body.data(), sizeof written);
       return {written.offset, written.size};
     }
-    case wire::Op::kWriteBack: return kAll;  // only while a mover that has just begun recalls the grant
-    case wire::Op::kFallocate: {
+    case wire::Writes::kAll: return kAll;  // only while a mover that has just begun recalls the grant
+    case wire::Writes::kFallocate: {
       const auto body = front_of<wire::FallocateBody>(request);
       return {body.offset, body.length};
     }
-    case wire::Op::kCopyRange: {
+    case wire::Writes::kCopyRange: {
       const auto body = front_of<wire::CopyRangeBody>(request);
       return {body.offset_to, body.size};
     }
-    case wire::Op::kSetattr: {
+    case wire::Writes::kFromSize: {
       const auto body = front_of<wire::SetattrBody>(request);
       return body.valid & wire::kSetSize ? ChangedBytes{body.attr.size, UINT64_MAX} : ChangedBytes{};
     }
-    case wire::Op::kOpen: return front_of<wire::OpenBody>(request).flags & O_TRUNC ? kAll : ChangedBytes{};
-    default: return {};
+    case wire::Writes::kIfTruncates: return front_of<wire::OpenBody>(request).flags & O_TRUNC ? kAll : ChangedBytes{};
+    case wire::Writes::kNone: break;
   }
+  return {};
 }
 
 }  // namespace voldfs::server

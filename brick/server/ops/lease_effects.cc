@@ -4,6 +4,7 @@
 #include <cstring>
 
 #include "brick/wire/effects.h"
+#include "brick/wire/op_info.h"
 
 namespace voldfs::server {
 
@@ -126,12 +127,9 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
     if (request.op() == Op::kGetxattr && status == ENODATA) items.add(object_of(request), kLeaseNoCapability);
     return items.take();
   }
-  switch (request.op()) {
-    case Op::kLookup:
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kLink: tell_entry(request, reply, telling); break;
-    case Op::kCreate: {
+  switch (wire::info_of(request.op()).tells) {
+    case wire::Tells::kEntry: tell_entry(request, reply, telling); break;
+    case wire::Tells::kNewFile: {
       const auto entry = body_of<wire::EntryBody>(reply);
       if (entry.existed) {
         tell_entry(request, reply, telling);
@@ -141,26 +139,23 @@ std::vector<LeaseItem> told_by(const wire::RequestView& request, wire::ReplyBuil
       }
       break;
     }
-    case Op::kMkdir:  // and that the new directory is empty
+    case wire::Tells::kNewDirectory:  // and that the new directory is empty
       tell_entry(request, reply, telling);
       items.add(body_of<wire::EntryBody>(reply).object.id, kLeaseEntries);
       break;
-    case Op::kMaterialize: items.add(body_of<wire::EntryBody>(reply).object.id, kLeaseEntries); break;
-    case Op::kSettle:  // it may have brought the directory along (kReplyFlagNewHere)
+    case wire::Tells::kCopy: items.add(body_of<wire::EntryBody>(reply).object.id, kLeaseEntries); break;
+    case wire::Tells::kSettle:  // it may have brought the directory along (kReplyFlagNewHere)
       items.add(body_of<wire::SettleBody>(request).to_dir, kLeaseEntries);
       break;
-    case Op::kGetattr:
-    case Op::kSetattr:
-    case Op::kOpen:
-    case Op::kDirGet: tell_object(reply.body.data(), reply.header.body_size, telling); break;
-    case Op::kReaddir:
+    case wire::Tells::kObject: tell_object(reply.body.data(), reply.header.body_size, telling); break;
+    case wire::Tells::kPage:
       if (!tell_page(request, reply, telling)) return {};
       break;
-    case Op::kGetxattr:
+    case wire::Tells::kAcl:
       if (is_acl(request.name)) items.add(object_of(request), kLeaseOwner);
       break;
-    case Op::kGetattrMany: tell_many(reply, telling); break;
-    default: break;
+    case wire::Tells::kObjects: tell_many(reply, telling); break;
+    case wire::Tells::kNone: break;
   }
   return items.take();
 }
@@ -224,18 +219,14 @@ Id unnamed_by(const wire::RequestView& request, const wire::ReplyBuilder& reply)
     const bool has_gone = entry.kind == wire::EntryKind::kObject && entry.attr.nlink == 0;
     return has_gone ? entry.object.id : Id{};
   };
-  switch (request.op()) {
-    case Op::kUnlink: return file(body_of<wire::EntryBody>(reply));
-    case Op::kRename: return file(body_of<wire::RenameReply>(reply).replaced);
-    case Op::kRmdir: {  // a member's copy may come back
-      const auto body = body_of<wire::RmdirBody>(request);
-      const auto whole = body_of<wire::EntryBody>(reply);
-      if (body.phase == wire::RemovePhase::kCommit) return body.id;
-      if (body.phase != wire::RemovePhase::kWhole || whole.dir.state == wire::DirState::kRemoving) return {};
-      return body.id.is_none() ? whole.object.id : body.id;
-    }
-    default: return {};
-  }
+  if (request.op() == Op::kUnlink) return file(body_of<wire::EntryBody>(reply));
+  if (request.op() == Op::kRename) return file(body_of<wire::RenameReply>(reply).replaced);
+  if (request.op() != Op::kRmdir) return {};
+  const auto body = body_of<wire::RmdirBody>(request);  // a member's copy may come back
+  const auto whole = body_of<wire::EntryBody>(reply);
+  if (body.phase == wire::RemovePhase::kCommit) return body.id;
+  if (body.phase != wire::RemovePhase::kWhole || whole.dir.state == wire::DirState::kRemoving) return {};
+  return body.id.is_none() ? whole.object.id : body.id;
 }
 
 }  // namespace voldfs::server

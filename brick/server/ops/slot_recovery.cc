@@ -25,6 +25,7 @@
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/wire/op_info.h"
 
 // What became of operations that a kill cut: the id at the name, or that it is no longer there, tells. Runs alone,
 // before anyone is served, so that no locks are taken. An operation that happened gets what was left of it done, and
@@ -286,29 +287,25 @@ Outcome recover_xattr(store::Store& store, const Intent& intent, wire::ReplyBuil
 
 Outcome recover_intent(store::Store& store, uint64_t session_id, const Intent& intent, wire::ReplyBuilder& reply) {
   store::RootScope scope;
-  switch (static_cast<Op>(intent.op)) {
-    case Op::kCreate:
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kMkdir: return recover_creation(store, session_id, intent, reply);
-    case Op::kTmpfile: return recover_tmpfile(store, session_id, intent, reply);
-    case Op::kUnlink: return recover_unlink(store, intent, reply);
-    case Op::kRmdir: return recover_rmdir(store, intent, reply);
-    case Op::kRename: return recover_rename(store, intent, reply);
-    case Op::kLink: return recover_link(store, intent, reply);
-    case Op::kWrite: return recover_append(store, intent, reply);
-    case Op::kSetattr: return recover_attributes(store, intent);
-    case Op::kSetxattr:
-    case Op::kRemovexattr: return recover_xattr(store, intent, reply);
-    case Op::kTxnDecide:
-    case Op::kTxnCommit: return recover_commit(store, intent, reply);
-    case Op::kStubMake: return recover_stub(store, intent, reply);
+  switch (wire::info_of(static_cast<Op>(intent.op)).repeat) {
+    case wire::Repeat::kCreation: return recover_creation(store, session_id, intent, reply);
+    case wire::Repeat::kTmpfile: return recover_tmpfile(store, session_id, intent, reply);
+    case wire::Repeat::kUnlink: return recover_unlink(store, intent, reply);
+    case wire::Repeat::kRmdir: return recover_rmdir(store, intent, reply);
+    case wire::Repeat::kRename: return recover_rename(store, intent, reply);
+    case wire::Repeat::kLink: return recover_link(store, intent, reply);
+    case wire::Repeat::kAppend: return recover_append(store, intent, reply);
+    case wire::Repeat::kSetattr: return recover_attributes(store, intent);
+    case wire::Repeat::kXattr: return recover_xattr(store, intent, reply);
+    case wire::Repeat::kCommit: return recover_commit(store, intent, reply);
+    case wire::Repeat::kStub: return recover_stub(store, intent, reply);
     // Repeated, they do what is left to be done; but what they count is counted now.
-    case Op::kTxnLeave:
-    case Op::kDirUpdate:
-    case Op::kPark: return Outcome::kDidNot;
-    default: return Outcome::kUnknown;
+    case wire::Repeat::kResume: return Outcome::kDidNot;
+    case wire::Repeat::kAgain:
+    case wire::Repeat::kOrAbandon:
+    case wire::Repeat::kOnce: break;
   }
+  return Outcome::kUnknown;
 }
 
 }  // namespace voldfs::server

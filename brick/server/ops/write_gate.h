@@ -39,7 +39,7 @@ class WriteGate {
 int recall_write_grants(ServerState& server, const Session& session, std::span<const Id> files);
 
 // Adds a write grant to the reply of a request that has succeeded, if it asks for one and may have it. `since`:
-// LeaseTable::now() before the request ran. REQUIRES: the request's Admission lives, so that a mover waits for it.
+// LeaseTable::now() before the request ran. REQUIRES: the request's RequestGate lives, so that a mover waits for it.
 void offer_write_grant(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request,
                        uint64_t since, wire::ReplyBuilder& reply);
 

@@ -7,6 +7,7 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/wire/message.h"
+#include "brick/wire/op_info.h"
 
 // The seam between the server's machinery (connections, sessions, slots) and what the operations do on the
 // disk (brick/server/ops over brick/store).
@@ -66,15 +67,8 @@ struct Call {
 // Carries out an operation and puts the answer into call.reply. An error is the status to answer.
 using Handler = Result<void> (*)(Call& call);
 
-struct Operation {
-  wire::Op op;
-  const char* name;  // in metrics and logs
+struct Operation : wire::OpInfo {
   Handler handler;
-  uint16_t body_size;                  // exactly
-  bool has_name, has_name2, has_data;  // texts and payload that the request may carry
-  bool once;                           // changes something and is not idempotent: its slot remembers the reply
-  bool reply_data;                     // needs ReplyBuilder::data_room
-  bool changes;                        // what other clients may have cached: changed_by() says what (lease_effects.h)
 };
 
 // What became of an operation whose slot has an intent and no result.

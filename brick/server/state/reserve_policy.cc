@@ -2,6 +2,8 @@
 
 #include <cstdint>
 
+#include "brick/wire/op_info.h"
+
 namespace voldfs::server {
 namespace {
 
@@ -21,58 +23,28 @@ bool is_of_directory(const Result<Body>& body) {
 }
 
 Allocates what_it_allocates(const wire::RequestView& request) {
-  using wire::Op;
-  switch (request.op()) {
-    case Op::kCreate:
-    case Op::kMknod:
-    case Op::kSymlink:
-    case Op::kTmpfile:
-    case Op::kWrite:
-    case Op::kWriteBack:
-    case Op::kFallocate:
-    case Op::kCopyRange: return Allocates::kUserData;
+  switch (wire::info_of(request.op()).space) {
+    case wire::Space::kUserData: return Allocates::kUserData;
     // A new file goes to a brick that has room for its attributes. A new directory cannot.
-    case Op::kSetxattr:
+    case wire::Space::kXattr:
       return is_of_directory(request.as<wire::XattrBody>()) ? Allocates::kNewName : Allocates::kUserData;
-    case Op::kLookup:
-    case Op::kReaddir: return Allocates::kRarely;
-    case Op::kMkdir:
-    case Op::kLink:
-    case Op::kRename:
-    case Op::kMaterialize:
-    case Op::kDirUnite:
-    case Op::kStubMake:
-    case Op::kTxnPrepare:
-    case Op::kTxnDecide: return Allocates::kNewName;
-    case Op::kMapPut:
-    case Op::kRmdir:
-    case Op::kSetGrow:
-    case Op::kDirRefresh:
-    case Op::kDirUpdate:
-    case Op::kDirEpoch:
-    case Op::kPark:
-    case Op::kSettle:
-    case Op::kTxnCommit:
-    case Op::kTxnAbort:
-    case Op::kTxnFinish:
-    case Op::kTxnMark:
-    case Op::kTxnUnmark:
-    case Op::kRemovexattr:
-    case Op::kTxnLeave:
-    case Op::kTxnRefuse: return Allocates::kUpkeep;
+    case wire::Space::kRarely: return Allocates::kRarely;
+    case wire::Space::kNewName: return Allocates::kNewName;
+    case wire::Space::kUpkeep: return Allocates::kUpkeep;
     // These may change a directory's record, for which ext4 may need a block.
-    case Op::kFlagsSet:
+    case wire::Space::kFlags:
       return is_of_directory(request.as<wire::SetattrBody>()) ? Allocates::kUpkeep : Allocates::kNothing;
-    case Op::kUnlink: {
+    case wire::Space::kUnlink: {
       const auto body = request.as<wire::UnlinkBody>();
       return body && (body->flags & wire::kUnlinkStub) != 0 ? Allocates::kUpkeep : Allocates::kNothing;
     }
-    case Op::kSetattr: {
+    case wire::Space::kSetattr: {
       const auto body = request.as<wire::SetattrBody>();
       return is_of_directory(body) && (body->valid & wire::kSetSize) == 0 ? Allocates::kUpkeep : Allocates::kNothing;
     }
-    default: return Allocates::kNothing;
+    case wire::Space::kNone: break;
   }
+  return Allocates::kNothing;
 }
 
 // Whether a second run is harmless after one that has failed half-way. These would act on whatever has the name by

@@ -252,7 +252,7 @@ TEST(OpInfo, Once_IsAsThePageSays) {
     if (!is_here || std::sscanf(line.c_str(), "| %d | k%31s | %7s", &number, name, once) != 3) continue;
     const OpInfo* info = op_info(static_cast<Op>(number));
     ASSERT_TRUE(info) << line;
-    EXPECT_EQ(info->once, std::string_view(once) == "once") << line;
+    EXPECT_EQ(info->once(), std::string_view(once) == "once") << line;
     ++found;
   }
   EXPECT_EQ(all_op_infos().size(), found);

@@ -18,8 +18,8 @@ TEST(LeaseEffects, OperationsThatMustHappenOnce_AreChangesOrNamedHere) {
                                           wire::Op::kTxnAbort, wire::Op::kTxnFinish};
   for (const wire::OpInfo& info : wire::all_op_infos()) {
     const Operation* operation = find_operation(info.op);
-    if (!info.once || !operation) continue;
-    EXPECT_NE(operation->changes, tell_nobody.contains(info.op)) << info.name;
+    if (!info.once() || !operation) continue;
+    EXPECT_NE(operation->recalls(), tell_nobody.contains(info.op)) << info.name;
   }
 }
 
@@ -40,7 +40,7 @@ TEST(LeaseEffects, OperationsThatChange_NameWhat_AndNoOthers) {
       std::memset(reply.body.data(), 0xff, size);
       names_something |= !changed_by(request, reply).empty();
     }
-    EXPECT_EQ(operation->changes, names_something) << info.name;
+    EXPECT_EQ(operation->recalls(), names_something) << info.name;
   }
 }
 
