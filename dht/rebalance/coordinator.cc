@@ -128,10 +128,10 @@ Result<void> Coordinator::recover() {
   if (may_have_journal_) {
     const auto bytes = claim({own_}).and_then([&] { return read_journal(); });
     if (!bytes) return fail(bytes.error());
-    if (const std::optional<Journal> journal = Journal::decode(*bytes)) {
+    if (const std::optional<MoverJournal> journal = MoverJournal::decode(*bytes)) {
       attempt_ = journal->attempt;
       std::set<SubvolumeId> bricks;
-      for (const Journal::Phase& phase : journal->phases)
+      for (const MoverJournal::Phase& phase : journal->phases)
         for (const auto& [brick, steps] : phase)
           if (!topology_.is_gone(brick)) bricks.insert(brick);
       unreleased_.insert(bricks.begin(), bricks.end());
@@ -200,12 +200,12 @@ Result<void> Coordinator::write_journal(std::span<const std::byte> bytes) {
   return {};
 }
 
-Result<void> Coordinator::commit(Journal journal) {
+Result<void> Coordinator::commit(MoverJournal journal) {
   if (auto clean = check_clean(); !clean) return clean;
   if (journal.phases.empty()) return {};
   journal.attempt = attempt_;
   std::set<SubvolumeId> changed;
-  for (const Journal::Phase& phase : journal.phases)
+  for (const MoverJournal::Phase& phase : journal.phases)
     for (const auto& [brick, steps] : phase) changed.insert(brick);
   const size_t last = journal.phases.size();
   for (const SubvolumeId brick : changed) journal.add(last, brick, wire::Step::kSync);
@@ -215,8 +215,8 @@ Result<void> Coordinator::commit(Journal journal) {
   return {};
 }
 
-Result<Coordinator::Applied> Coordinator::apply_once(const Journal& journal) {
-  for (const Journal::Phase& phase : journal.phases) {
+Result<Coordinator::Applied> Coordinator::apply_once(const MoverJournal& journal) {
+  for (const MoverJournal::Phase& phase : journal.phases) {
     StepPlan plan;
     Result<void> all;
     bool is_waiting = false, is_over = false;
@@ -242,7 +242,7 @@ Result<Coordinator::Applied> Coordinator::apply_once(const Journal& journal) {
   return Applied::kAll;
 }
 
-Result<void> Coordinator::apply(const Journal& journal) {
+Result<void> Coordinator::apply(const MoverJournal& journal) {
   for (Patience patience;;) {
     const auto applied = apply_once(journal);
     if (!applied) return fail(applied.error());

@@ -43,7 +43,7 @@ class Coordinator {
   // Makes what has changed since hold() durable on the bricks that it has named.
   Result<void> sync();
   // The commit point, and all that follows it. After an error recover() finds out whether it is committed.
-  Result<void> commit(Journal journal);
+  Result<void> commit(MoverJournal journal);
 
  private:
   using Verdicts = std::map<SubvolumeId, Result<void>>;
@@ -55,8 +55,8 @@ class Coordinator {
   void release(const std::set<SubvolumeId>& bricks);
   Result<std::vector<std::byte>> read_journal();
   Result<void> write_journal(std::span<const std::byte> bytes);
-  Result<Applied> apply_once(const Journal& journal);
-  Result<void> apply(const Journal& journal);
+  Result<Applied> apply_once(const MoverJournal& journal);
+  Result<void> apply(const MoverJournal& journal);
 
   Topology& topology_;
   Rpc& rpc_;

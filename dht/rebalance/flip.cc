@@ -242,7 +242,7 @@ class Flip {
   }
 
   // A brick gains its names before any brick takes the epoch, and loses them after it has. So every lookup finds them.
-  void plan_switch(const Flipping& flipping, const DirectoryCopies& copies, Journal& journal) const {
+  void plan_switch(const Flipping& flipping, const DirectoryCopies& copies, MoverJournal& journal) const {
     const wire::DirRecord& record = copies.record;
     const wire::RecordStep step{record.id, run_.layout.epoch(), record.home_generation, record.home, record.backup, 0};
     for (const SubvolumeId brick : copies.bricks) journal.add(1, brick, wire::Step::kSetRecord, wire::bytes_of(step));
@@ -262,7 +262,7 @@ class Flip {
     auto needs_sync = run_.coordinator.hold(directory_keys(run_, dirs)).and_then([this] { return compare_last(); });
     const auto copies = needs_sync ? complete_copies(run_, dirs) : fail(needs_sync.error());
     if (!copies) return fail(copies.error());
-    Journal journal;
+    MoverJournal journal;
     for (size_t i = 0; i < held.size(); ++i) {
       const Result<DirectoryCopies>& own = (*copies)[i];
       if (!held[i]->result) continue;

@@ -103,7 +103,7 @@ Result<void> update_successors(TaskRun& run, const Handover& handover) {
 }
 
 // The new home comes first, so that there is one at every moment.
-void plan_handover(const TaskRun& run, const Handover& handover, DirectoryCopies copies, Journal& journal) {
+void plan_handover(const TaskRun& run, const Handover& handover, DirectoryCopies copies, MoverJournal& journal) {
   const uint32_t generation = wire::age_of_record(copies.record).first + 1;
   const wire::RecordStep step{handover.dir->id(), copies.record.epoch, generation, handover.home, handover.backup, 0};
   if (handover.backup != 0) copies.bricks.insert(handover.backup);
@@ -134,7 +134,7 @@ Result<void> hold_and_hand_over(TaskRun& run, std::span<Result<Handover>> all) {
   }
   const auto copies = run.coordinator.hold(keys).and_then([&] { return complete_copies(run, dirs); });
   if (!copies) return fail(copies.error());
-  Journal journal;
+  MoverJournal journal;
   for (size_t i = 0; i < held.size(); ++i) {
     const Handover& handover = **held[i];
     const auto ready = (*copies)[i]

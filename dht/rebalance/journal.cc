@@ -12,13 +12,13 @@ struct JournalSection {
 
 }  // namespace
 
-void Journal::add(size_t phase, SubvolumeId brick, wire::Step step, std::span<const std::byte> body,
-                  std::string_view name) {
+void MoverJournal::add(size_t phase, SubvolumeId brick, wire::Step step, std::span<const std::byte> body,
+                       std::string_view name) {
   if (phases.size() <= phase) phases.resize(phase + 1);
   wire::append_step(phases[phase][brick], step, body, name);
 }
 
-std::vector<std::byte> Journal::encode() const {
+std::vector<std::byte> MoverJournal::encode() const {
   std::vector<std::byte> bytes(sizeof(uint64_t));
   wire::append_bytes(bytes, wire::bytes_of(attempt));
   for (size_t phase = 0; phase < phases.size(); ++phase) {
@@ -33,12 +33,12 @@ std::vector<std::byte> Journal::encode() const {
   return bytes;
 }
 
-std::optional<Journal> Journal::decode(std::span<const std::byte> bytes) {
+std::optional<MoverJournal> MoverJournal::decode(std::span<const std::byte> bytes) {
   const auto checksum = wire::take_value<uint64_t>(bytes);
   if (!checksum || *checksum != XXH3_64bits(bytes.data(), bytes.size())) return std::nullopt;
   const auto attempt = wire::take_value<Id>(bytes);
   if (!attempt) return std::nullopt;
-  Journal journal{*attempt, {}};
+  MoverJournal journal{*attempt, {}};
   while (!bytes.empty()) {
     const auto section = wire::take_value<JournalSection>(bytes);
     if (!section || section->size > bytes.size()) return std::nullopt;

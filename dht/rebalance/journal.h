@@ -11,7 +11,7 @@
 namespace voldfs::dht {
 
 // What remains to be done after the commit of an attempt (disk-format.md, "Movers").
-struct Journal {
+struct MoverJournal {
   // The encoded steps of each brick. A phase begins when the one before it has ended everywhere.
   using Phase = std::map<SubvolumeId, std::vector<std::byte>>;
 
@@ -23,7 +23,7 @@ struct Journal {
 
   std::vector<std::byte> encode() const;
   // Empty: it was not written completely, so nothing is committed.
-  static std::optional<Journal> decode(std::span<const std::byte> bytes);
+  static std::optional<MoverJournal> decode(std::span<const std::byte> bytes);
 };
 
 }  // namespace voldfs::dht

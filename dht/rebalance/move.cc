@@ -120,7 +120,7 @@ class Move {
     return keys;
   }
 
-  void plan_switch(const MovingFile& file, const FileCopy& copy, Journal& journal) const {
+  void plan_switch(const MovingFile& file, const FileCopy& copy, MoverJournal& journal) const {
     wire::Link link{};
     link.brick = run_.ns.topology.brick_id(target_);
     link.object = copy.copy.id;
@@ -154,7 +154,7 @@ class Move {
     if (!has_copied) return fail(has_copied.error());
     if (auto synced = *has_copied ? run_.coordinator.sync() : Result<void>(); !synced) return synced;
 
-    Journal journal;
+    MoverJournal journal;
     for (size_t i = 0; i < files_.size(); ++i)
       if (copies_[i].result) plan_switch(files_[i], copies_[i], journal);
     return run_.coordinator.commit(std::move(journal));

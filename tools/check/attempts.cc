@@ -60,10 +60,10 @@ void scan_journal(BrickScan& scan) {
     note_unread_mover_file(scan, "mover/journal", bytes.error());
     return;
   }
-  const std::optional<dht::Journal> journal = dht::Journal::decode(*bytes);
+  const std::optional<dht::MoverJournal> journal = dht::MoverJournal::decode(*bytes);
   if (!journal) return;
   scan.committed_attempt = journal->attempt;
-  for (const dht::Journal::Phase& phase : journal->phases)
+  for (const dht::MoverJournal::Phase& phase : journal->phases)
     for (const auto& [brick, steps] : phase) add_handed_over_files(steps, scan.committed_moves);
   scan.find(
       Severity::kPending, "mover", "/.voldfs/mover/journal",

@@ -39,7 +39,7 @@ Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& i
 }
 
 Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
-  Applier applier(copy_.tree());
+  UpdateApplier applier(copy_.tree());
   for (int64_t heard_ms = boottime_ms(); boottime_ms() - heard_ms < kStreamSilenceMs;) {
     const bool holds_up_writers = copy_.tree().unwritten_bytes() > kUnwrittenBytesMax;
     if (const auto sent = report(link); !sent) return sent.error();
@@ -54,7 +54,7 @@ Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
   return Error(ETIMEDOUT);
 }
 
-Result<void> Follower::take_records(Link& link, Applier& applier, std::span<const std::byte> payload) {
+Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::span<const std::byte> payload) {
   const auto unneeded = take_struct<uint64_t>(payload);
   if (!unneeded) return fail(unneeded.error());
   copy_.buffer().trim(*unneeded);
@@ -75,7 +75,7 @@ Result<void> Follower::take_records(Link& link, Applier& applier, std::span<cons
   return {};
 }
 
-Result<void> Follower::apply(Applier& applier, const RecordView& record) {
+Result<void> Follower::apply(UpdateApplier& applier, const RecordView& record) {
   const Position position = record.header.position;
   auto items = record.items.empty() ? std::vector<Item>() : decode_items(record.items);
   if (!items) return fail(items.error());
@@ -105,7 +105,7 @@ Result<void> Follower::apply(Applier& applier, const RecordView& record) {
   return {};
 }
 
-Result<void> Follower::apply_update(Applier& applier, const RecordView& record, std::span<const Item> items) {
+Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& record, std::span<const Item> items) {
   const auto ctimes = decode_ctimes(record.ctimes);
   if (!ctimes) return fail(ctimes.error());
   Journal& journal = copy_.journal();

@@ -49,9 +49,9 @@ class Follower {
 
  private:
   Error serve(Link& link, const std::function<bool()>& is_current);
-  Result<void> take_records(Link& link, Applier& applier, std::span<const std::byte> payload);
-  Result<void> apply(Applier& applier, const RecordView& record);
-  Result<void> apply_update(Applier& applier, const RecordView& record, std::span<const Item> items);
+  Result<void> take_records(Link& link, UpdateApplier& applier, std::span<const std::byte> payload);
+  Result<void> apply(UpdateApplier& applier, const RecordView& record);
+  Result<void> apply_update(UpdateApplier& applier, const RecordView& record, std::span<const Item> items);
   bool is_withheld(const RecordView& record) const;
   bool is_confirmed(const RecordView& record) const;
   void start_sync(uint64_t index, std::function<Result<void>()> sync);

@@ -175,7 +175,7 @@ void allocate_mapped_files(int dot) {
 
 }  // namespace
 
-Applier::Applier(Tree& tree)
+UpdateApplier::UpdateApplier(Tree& tree)
     : tree_(tree),
       descriptors_(std::make_unique<DescriptorCache>(tree)),
       reserve_(std::make_unique<SecondaryReserve>(tree.dot())) {
@@ -183,9 +183,10 @@ Applier::Applier(Tree& tree)
   reserve_->refill();
 }
 
-Applier::~Applier() = default;
+UpdateApplier::~UpdateApplier() = default;
 
-Result<std::optional<Conflict>> Applier::apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes) {
+Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> update,
+                                                     std::span<const InodeCtime> ctimes) {
   using enum TreeUpdate::Op;
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());

@@ -22,12 +22,12 @@ struct Conflict {
 
 // Repeats a primary's updates on the tree of a secondary. It keeps some inodes open, so destroy it before anything else
 // changes the tree. One thread at a time.
-class Applier {
+class UpdateApplier {
  public:
-  explicit Applier(Tree& tree);
-  ~Applier();
-  Applier(const Applier&) = delete;
-  Applier& operator=(const Applier&) = delete;
+  explicit UpdateApplier(Tree& tree);
+  ~UpdateApplier();
+  UpdateApplier(const UpdateApplier&) = delete;
+  UpdateApplier& operator=(const UpdateApplier&) = delete;
 
   // `update` need not be aligned. A conflict has changed nothing. After an error the update's items have to be healed.
   // EBADMSG: it is malformed. ESTALE, ENOENT: this copy lacks what it changes. EUCLEAN: the outcome differs from the

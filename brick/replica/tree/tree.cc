@@ -9,8 +9,8 @@
 
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
+#include "brick/replica/tree/page_flusher.h"
 #include "brick/replica/tree/system_call.h"
-#include "brick/replica/tree/write_back.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/id_folder.h"
@@ -81,7 +81,7 @@ Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, un
       keys_(std::move(keys)),
       ctimes_(std::make_unique<CtimeTable>(std::move(ctimes))),
       digests_(std::make_unique<DigestTable>(std::move(digests))),
-      write_back_(std::make_unique<WriteBack>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
+      flusher_(std::make_unique<PageFlusher>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
 
 Tree::~Tree() = default;
 
@@ -161,7 +161,7 @@ Result<InodeKey> Tree::ensure_key_at(int dir, const char* name) {
   return fd ? ensure_key(fd.get()) : fail_errno();
 }
 
-void Tree::note_written(const InodeKey& file, uint64_t bytes) { write_back_->note(file, bytes); }
-uint64_t Tree::unwritten_bytes() const { return write_back_->backlog_bytes(); }
+void Tree::note_written(const InodeKey& file, uint64_t bytes) { flusher_->note(file, bytes); }
+uint64_t Tree::unwritten_bytes() const { return flusher_->backlog_bytes(); }
 
 }  // namespace voldfs::replica

@@ -17,7 +17,7 @@ namespace voldfs::replica {
 class CtimeTable;
 class DigestTable;
 class KeyMap;
-class WriteBack;
+class PageFlusher;
 
 // The inodes of a brick that its replicas share, by their keys. See docs/reference/replica-updates.md. A descriptor
 // that is passed in may have O_PATH. Any thread.
@@ -90,7 +90,7 @@ class Tree {
   const std::unique_ptr<KeyMap> keys_;
   const std::unique_ptr<CtimeTable> ctimes_;
   const std::unique_ptr<DigestTable> digests_;
-  const std::unique_ptr<WriteBack> write_back_;
+  const std::unique_ptr<PageFlusher> flusher_;
 
   mutable std::mutex mutex_;  // a leaf
   InodeKey next_key_;         // guarded by mutex_

@@ -178,7 +178,7 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   int under_way_ = 0;
   std::atomic<bool> is_frozen_ = false;
   std::atomic<uint32_t> slow_level_ = 0;
-  std::map<JournaledTree*, Applier> followers_;
+  std::map<JournaledTree*, UpdateApplier> followers_;
   RecordingDisk disk_;
 };
 

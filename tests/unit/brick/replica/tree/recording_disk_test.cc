@@ -71,7 +71,7 @@ struct RecordedPair {
   TestTree primary, secondary;
   CollectingSink sink;
   RecordingDisk disk{primary.tree(), sink};
-  Applier applier{secondary.tree()};
+  UpdateApplier applier{secondary.tree()};
   std::set<int> applied_ops;
 };
 
@@ -202,7 +202,7 @@ TEST_F(RecordingDiskTest, MappedStores_ArriveAndMayOutliveTheFile) {
 TEST_F(RecordingDiskTest, MappedFileWithHoles_NewApplierAllocatesIt) {
   const unique_fd healed = make_inode(secondary.dot(), "named", {.mode = S_IFREG | 0600}, {}).value();
   ASSERT_EQ(::ftruncate(healed.get(), 1 << 20), 0);
-  const Applier after_heal(secondary.tree());
+  const UpdateApplier after_heal(secondary.tree());
   EXPECT_GE(store::get_attr(healed.get())->blocks * S_BLKSIZE, 1U << 20);
 }
 

@@ -26,7 +26,7 @@ int errno_of(const Result<T>& result) {
   return result ? 0 : result.error().code;
 }
 
-// Of Applier::apply(): 0, an errno, or kConflict.
+// Of UpdateApplier::apply(): 0, an errno, or kConflict.
 inline constexpr int kConflict = -1;
 inline int outcome_of(const Result<std::optional<Conflict>>& applied) {
   return applied && *applied ? kConflict : errno_of(applied);

@@ -6,7 +6,7 @@
 #include <future>
 
 #include "brick/replica/tree/key_map.h"
-#include "brick/replica/tree/write_back.h"
+#include "brick/replica/tree/page_flusher.h"
 #include "brick/store/disk/xattr.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/replica/tree/test_tree.h"
@@ -107,17 +107,17 @@ TEST_F(TreeKeysTest, ManyTerms_KeysAscendAndDescriptorsAreBounded) {
 TEST(EarlyWriteBack, BusyDisk_BacklogCountsAllButSmallFiles) {
   std::promise<void> idle, reached_last;
   const auto is_idle = idle.get_future();
-  WriteBack write_back([&](const InodeKey& file) {
+  PageFlusher flusher([&](const InodeKey& file) {
     is_idle.wait();
     if (file.term != 3) return;
-    EXPECT_EQ(write_back.backlog_bytes(), kWriteBackFileBytes);
+    EXPECT_EQ(flusher.backlog_bytes(), kWriteBackFileBytes);
     reached_last.set_value();
   });
-  write_back.note({1, 1}, kWriteBackBytesMin);
-  EXPECT_EQ(write_back.backlog_bytes(), 0U);
-  for (uint64_t serial = 1; serial <= kWriteBackFilesMax; ++serial) write_back.note({2, serial}, 100);
-  write_back.note({3, 1}, kWriteBackFileBytes);
-  EXPECT_EQ(write_back.backlog_bytes(), kWriteBackBytesMin + kWriteBackFileBytes);
+  flusher.note({1, 1}, kWriteBackBytesMin);
+  EXPECT_EQ(flusher.backlog_bytes(), 0U);
+  for (uint64_t serial = 1; serial <= kWriteBackFilesMax; ++serial) flusher.note({2, serial}, 100);
+  flusher.note({3, 1}, kWriteBackFileBytes);
+  EXPECT_EQ(flusher.backlog_bytes(), kWriteBackBytesMin + kWriteBackFileBytes);
   idle.set_value();
   reached_last.get_future().wait();
 }

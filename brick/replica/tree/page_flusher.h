@@ -16,13 +16,13 @@ namespace voldfs::replica {
 
 // Starts the write-back of files long before the kernel would. Otherwise dirty pages pile up until the kernel throttles
 // the thread that applies all updates. See limits.h for when. Any thread.
-class WriteBack {
+class PageFlusher {
  public:
   // `submit` hands a file's dirty pages to the disk, and blocks while that is busy. It runs on this object's thread.
-  explicit WriteBack(std::function<void(const InodeKey&)> submit) : submit_(std::move(submit)) {}
-  ~WriteBack();
-  WriteBack(const WriteBack&) = delete;
-  WriteBack& operator=(const WriteBack&) = delete;
+  explicit PageFlusher(std::function<void(const InodeKey&)> submit) : submit_(std::move(submit)) {}
+  ~PageFlusher();
+  PageFlusher(const PageFlusher&) = delete;
+  PageFlusher& operator=(const PageFlusher&) = delete;
 
   void note(const InodeKey& file, uint64_t bytes);
   // Bytes that are due and not yet submitted. The primary bounds this by delaying writers.

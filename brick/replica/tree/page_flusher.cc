@@ -1,10 +1,10 @@
-#include "brick/replica/tree/write_back.h"
+#include "brick/replica/tree/page_flusher.h"
 
 #include "brick/replica/tree/limits.h"
 
 namespace voldfs::replica {
 
-WriteBack::~WriteBack() {
+PageFlusher::~PageFlusher() {
   {
     const std::lock_guard lock(mutex_);
     is_stopping_ = true;
@@ -13,7 +13,7 @@ WriteBack::~WriteBack() {
   if (thread_.joinable()) thread_.join();
 }
 
-void WriteBack::note(const InodeKey& file, uint64_t bytes) {
+void PageFlusher::note(const InodeKey& file, uint64_t bytes) {
   const std::lock_guard lock(mutex_);
   const uint64_t of_file = dirty_[file] += bytes;
   dirty_bytes_ += bytes;
@@ -29,14 +29,14 @@ void WriteBack::note(const InodeKey& file, uint64_t bytes) {
   dirty_bytes_ = 0;
 }
 
-void WriteBack::enqueue(const InodeKey& file, uint64_t bytes) {
+void PageFlusher::enqueue(const InodeKey& file, uint64_t bytes) {
   due_.emplace_back(file, bytes);
   backlog_bytes_ += bytes;
   if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
   wake_.notify_one();
 }
 
-void WriteBack::run() {
+void PageFlusher::run() {
   std::unique_lock lock(mutex_);
   while (true) {
     wake_.wait(lock, [&] { return is_stopping_ || !due_.empty(); });
