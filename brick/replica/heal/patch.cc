@@ -2,7 +2,7 @@
 
 #include <sys/stat.h>
 
-#include "brick/replica/tree/encoding.h"
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/limits.h"
 
 namespace voldfs::replica {

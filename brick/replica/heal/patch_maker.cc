@@ -5,11 +5,11 @@
 
 #include <algorithm>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/replica/tree/encoding.h"
 #include "brick/replica/log/block_io.h"
 
 namespace voldfs::replica {

@@ -2,11 +2,11 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <cstring>
 #include <span>
 #include <type_traits>
 #include <vector>
 
+#include "brick/base/encoding.h"
 #include "brick/base/result.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/replica/view/position.h"
@@ -65,10 +65,8 @@ std::span<const std::byte> struct_bytes(const Struct& value) {
 // Takes a structure off the front of `bytes`. EPROTO: they are too few.
 template <class Struct>
 Result<Struct> take_struct(std::span<const std::byte>& bytes) {
-  if (bytes.size() < sizeof(Struct)) return fail(EPROTO);
-  Struct value;
-  std::memcpy(&value, bytes.data(), sizeof value);
-  bytes = bytes.subspan(sizeof value);
+  Struct value{};
+  if (!encoding::take(bytes, value)) return fail(EPROTO);
   return value;
 }
 

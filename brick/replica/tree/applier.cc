@@ -4,9 +4,9 @@
 #include <linux/fs.h>
 #include <spdlog/spdlog.h>
 
+#include "brick/base/encoding.h"
 #include "brick/base/listing.h"
 #include "brick/replica/tree/descriptor_cache.h"
-#include "brick/replica/tree/encoding.h"
 #include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"

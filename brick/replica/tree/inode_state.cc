@@ -7,7 +7,7 @@
 #include <array>
 #include <climits>
 
-#include "brick/replica/tree/encoding.h"
+#include "brick/base/encoding.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/credentials.h"

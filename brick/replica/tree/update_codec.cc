@@ -6,7 +6,7 @@
 #include <cstdio>
 #include <optional>
 
-#include "brick/replica/tree/encoding.h"
+#include "brick/base/encoding.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/tree.h"

@@ -1,14 +1,14 @@
 #include "brick/replica/view/view_codec.h"
 
-#include <bit>
-#include <cstring>
-#include <type_traits>
 #include <utility>
+
+#include "brick/base/encoding.h"
 
 namespace voldfs::replica::views {
 namespace {
 
-static_assert(std::endian::native == std::endian::little);
+using encoding::put;
+using encoding::take;
 
 // Terms and times are below this, so that sums of them cannot overflow.
 constexpr uint64_t kNumberLimit = uint64_t{1} << 62;
@@ -37,22 +37,6 @@ struct HeartbeatBytes {
   uint16_t reserved;
 };
 static_assert(sizeof(HeartbeatBytes) == 72);
-
-template <class T>
-void put(std::vector<std::byte>& bytes, const T& value) {
-  static_assert(std::has_unique_object_representations_v<T>);
-  const size_t offset = bytes.size();
-  bytes.resize(offset + sizeof value);
-  std::memcpy(bytes.data() + offset, &value, sizeof value);
-}
-
-template <class T>
-bool take(std::span<const std::byte>& bytes, T& value) {
-  if (bytes.size() < sizeof value) return false;
-  std::memcpy(&value, bytes.data(), sizeof value);
-  bytes = bytes.subspan(sizeof value);
-  return true;
-}
 
 void put_record(std::vector<std::byte>& bytes, const VoteRecord& record) {
   put(bytes, PromiseBytes{record.promised, record.promised_to});

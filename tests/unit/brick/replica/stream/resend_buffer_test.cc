@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
+#include "brick/base/encoding.h"
 #include "brick/replica/stream/limits.h"
-#include "brick/replica/tree/encoding.h"
 #include "brick/replica/stream/record.h"
 
 namespace voldfs::replica {

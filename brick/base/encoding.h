@@ -8,8 +8,8 @@
 #include <type_traits>
 #include <vector>
 
-// The fields of items, updates and inode states.
-namespace voldfs::replica::encoding {
+// Fields one after the other, little-endian and unaligned.
+namespace voldfs::encoding {
 
 static_assert(std::endian::native == std::endian::little);
 
@@ -47,4 +47,4 @@ bool take_text(std::span<const std::byte>& in, size_t size, Text& text) {
   return true;
 }
 
-}  // namespace voldfs::replica::encoding
+}  // namespace voldfs::encoding
