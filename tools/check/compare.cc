@@ -20,6 +20,7 @@
 #include <vector>
 
 #include "brick/base/listing.h"
+#include "brick/base/sparse_file.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/inode_key.h"
@@ -97,9 +98,8 @@ std::set<std::string> differing_properties(const ComparedInode& left, const Comp
 
 // The end of the hole at `offset`, or `offset` itself.
 off_t skip_hole(const ComparedInode& file, off_t offset) {
-  const off_t data = ::lseek(file.fd.get(), offset, SEEK_DATA);
-  if (data >= 0) return data;
-  return errno == ENXIO ? file.size : offset;
+  const uint64_t data = next_data(file.fd.get(), offset).value_or(offset);
+  return data == UINT64_MAX ? file.size : static_cast<off_t>(data);
 }
 
 class TreeComparison {

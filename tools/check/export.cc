@@ -1,7 +1,6 @@
 #include "tools/check/export.h"
 
 #include <fcntl.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -16,6 +15,7 @@
 #include <unordered_map>
 
 #include "brick/base/listing.h"
+#include "brick/base/sparse_file.h"
 #include "brick/store/entry/named_copy.h"
 #include "brick/store/disk/xattr.h"
 #include "tools/check/attempts.h"
@@ -45,31 +45,12 @@ Result<void> copy_attributes(int from, int to) {
   return {};
 }
 
-// Shares the blocks where it can. copy_file_range(2) does not go from one file system to another.
-ssize_t copy_range(int from, int to, off_t at, size_t size) {
-  off_t in = at, out = at;
-  const ssize_t copied = ::copy_file_range(from, &in, to, &out, size, 0);
-  if (copied >= 0 || (errno != EXDEV && errno != EOPNOTSUPP && errno != EINVAL)) return copied;
-  return ::lseek(to, at, SEEK_SET) < 0 ? -1 : ::sendfile(to, from, &in, size);
-}
-
 // Data alone: a hole stays a hole.
 Result<void> copy_data(int from, int to) {
   struct stat attr;
   if (::fstat(from, &attr) < 0) return fail_errno();
   if (::ftruncate(to, attr.st_size) < 0) return fail_errno();
-  off_t at = 0;
-  while ((at = ::lseek(from, at, SEEK_DATA)) >= 0) {
-    const off_t end = ::lseek(from, at, SEEK_HOLE);
-    if (end < 0) return fail_errno();
-    while (at < end) {
-      const ssize_t size = copy_range(from, to, at, static_cast<size_t>(end - at));
-      if (size < 0) return fail_errno();
-      if (size == 0) return fail(EIO);  // it shrinks, although nobody serves the brick
-      at += size;
-    }
-  }
-  return errno == ENXIO ? Result<void>() : fail_errno();
+  return copy_data_extents(from, to);
 }
 
 bool is_file(const ScannedEntry& entry) { return !entry.directory && !entry.is_stub(); }

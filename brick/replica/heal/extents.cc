@@ -10,6 +10,8 @@
 #include <array>
 #include <cstring>
 
+#include "brick/base/sparse_file.h"
+
 namespace voldfs::replica {
 
 Result<Extent> ExtentReader::at(uint64_t begin, uint64_t end) {
@@ -40,12 +42,6 @@ Result<Extent> ExtentReader::within_gap(uint64_t begin, uint64_t end) const {
   if (first.fe_logical > begin) return Extent{Extent::Kind::kHole, begin, std::min<uint64_t>(end, first.fe_logical)};
   const bool is_unwritten = (first.fe_flags & FIEMAP_EXTENT_UNWRITTEN) != 0;
   return Extent{is_unwritten ? Extent::Kind::kPreallocated : Extent::Kind::kHole, begin, std::min(end, first_end)};
-}
-
-Result<uint64_t> next_data(int fd, uint64_t offset) {
-  const off_t data = ::lseek(fd, static_cast<off_t>(offset), SEEK_DATA);
-  if (data < 0) return errno == ENXIO ? Result<uint64_t>(UINT64_MAX) : fail_errno();
-  return static_cast<uint64_t>(data);
 }
 
 uint64_t hash_heal_block(std::span<const std::byte> block) {

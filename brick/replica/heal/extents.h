@@ -30,9 +30,6 @@ class ExtentReader {
   Extent data_;  // the last one found, because looking for its end may read all extents of the file
 };
 
-// The offset of the first data from `offset` on. UINT64_MAX: there is none.
-Result<uint64_t> next_data(int fd, uint64_t offset);
-
 // Never 0, which stands for a block that the target does not have.
 uint64_t hash_heal_block(std::span<const std::byte> block);
 

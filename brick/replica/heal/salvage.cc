@@ -8,6 +8,7 @@
 #include <cstring>
 
 #include "brick/base/disk_health.h"
+#include "brick/base/sparse_file.h"
 #include "brick/base/user_text.h"
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"

@@ -10,7 +10,7 @@
 #include <memory>
 
 #include "brick/base/disk_health.h"
-#include "brick/replica/heal/extents.h"
+#include "brick/base/sparse_file.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch.h"
 #include "brick/replica/log/block_io.h"

@@ -1,31 +1,15 @@
 #include "tools/ctl/cluster/kept_copy.h"
 
 #include <fcntl.h>
-#include <sys/sendfile.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include <filesystem>
 
+#include "brick/base/sparse_file.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs::ctl {
-namespace {
-
-Result<void> copy_data_extents(int from, int to) {
-  for (off_t offset = 0;;) {
-    offset = ::lseek(from, offset, SEEK_DATA);
-    if (offset < 0) return errno == ENXIO ? Result<void>() : fail_errno();
-    const off_t end = ::lseek(from, offset, SEEK_HOLE);
-    if (end < 0 || ::lseek(to, offset, SEEK_SET) < 0) return fail_errno();
-    while (offset < end) {
-      const ssize_t size = ::sendfile(to, from, &offset, static_cast<size_t>(end - offset));
-      if (size <= 0) return size == 0 ? fail(EIO) : fail_errno();
-    }
-  }
-}
-
-}  // namespace
 
 Result<void> restore_kept_copy(const std::string& copy, const std::string& to, bool is_whole) {
   std::error_code error;
