@@ -11,6 +11,8 @@
 #include <cstdio>
 #include <fstream>
 
+#include "brick/base/mount_entry.h"
+
 namespace voldfs {
 
 namespace {
@@ -32,13 +34,8 @@ std::string place_on_btrfs(const std::string& file, uint64_t inode) {
       ::statx(AT_FDCWD, file.c_str(), 0, STATX_MNT_ID, &mount) != 0)
     return "";
   std::ifstream mounts("/proc/thread-self/mountinfo");
-  for (std::string line; std::getline(mounts, line);) {
-    unsigned long long id = 0;
-    unsigned device_major = 0, device_minor = 0;
-    if (std::sscanf(line.c_str(), "%llu %*u %u:%u", &id, &device_major, &device_minor) == 3 && id == mount.stx_mnt_id)
-      return place_of(device_major, device_minor, inode);
-  }
-  return "";
+  const auto entry = find_mount_entry(mounts, mount.stx_mnt_id);
+  return entry ? place_of(major(entry->number), minor(entry->number), inode) : "";
 }
 
 }  // namespace

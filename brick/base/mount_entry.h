@@ -1,18 +1,25 @@
 #pragma once
 
+#include <sys/types.h>
+
 #include <cstdint>
 #include <istream>
 #include <optional>
 #include <string>
+#include <vector>
 
 namespace voldfs {
 
-// A mounted file system as /proc/mounts shows it. The fields are UTF-8, and keep the kernel's escapes such as \040.
+// A line of /proc/PID/mountinfo.
 struct MountEntry {
+  uint64_t id = 0;
+  dev_t number = 0;  // of the device
+  std::string directory;
+  // As /proc/mounts shows them, in UTF-8 and with the kernel's escapes such as \040. No options: a field is missing.
   std::string type, device, options;
 };
 
-// Finds a mount in a table with the format of /proc/PID/mountinfo.
+std::vector<MountEntry> parse_mountinfo(const std::string& text);
 std::optional<MountEntry> find_mount_entry(std::istream& mountinfo, uint64_t mount_id);
 // The mount that holds an open file. No value: it is detached, or /proc is missing. Touches no other file system.
 std::optional<MountEntry> mount_entry_of(int fd);

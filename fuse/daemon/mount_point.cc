@@ -19,6 +19,7 @@
 #include <cstring>
 
 #include "brick/base/input_file.h"
+#include "brick/base/mount_entry.h"
 #include "fuse/daemon/under_systemd.h"
 #include "fuse/options/mount_paths.h"
 #include "fuse/protocol/limits.h"
@@ -82,7 +83,7 @@ auto within(const MountNamespace& space, const Work& work) {
 }
 
 // Another namespace may have no /proc, or that of other processes.
-std::vector<MountLine> mounts_of(const MountNamespace& space) {
+std::vector<MountEntry> mounts_of(const MountNamespace& space) {
   const unique_fd proc(::open("/proc", O_PATH | O_DIRECTORY | O_CLOEXEC));
   std::string text;
   static_cast<void>(
@@ -164,9 +165,9 @@ void MountPoint::set_readahead(unsigned kib) const {
 }
 
 void MountPoint::at_mount(const std::function<void(const char* path)>& work) const {
-  const std::vector<MountLine> mounts = mounts_of(space_);
+  const std::vector<MountEntry> mounts = mounts_of(space_);
   const auto own = std::ranges::find_if(
-      mounts, [this](const MountLine& line) { return line.id == id_.id && line.device == id_.device; });
+      mounts, [this](const MountEntry& line) { return line.id == id_.id && line.number == id_.device; });
   if (own == mounts.end() && !mounts.empty()) return;
   const std::string& path = mounts.empty() ? directory_ : own->directory;  // empty: there is no /proc
   const auto ran = space_.run([&] {
@@ -222,7 +223,7 @@ bool is_mounted(const MountNamespace& space, const std::string& directory) {
   std::optional<MountId> top;
   if (!space.run([&] { top = mount_on(directory.c_str()); }) || !top) return false;
   return std::ranges::any_of(mounts_of(space),
-                             [&](const MountLine& line) { return line.id == top->id && line.type == kType; });
+                             [&](const MountEntry& line) { return line.id == top->id && line.type == kType; });
 }
 
 Explained<void> change_flags(const MountNamespace& space, const std::string& directory, unsigned long flags) {

@@ -4,9 +4,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <string>
-#include <string_view>
-#include <vector>
 
 // Tells mounts apart. A path does not: a mount can be detached, moved or covered, and another can take its place.
 namespace voldfs::fuse {
@@ -21,14 +18,5 @@ struct MountId {
 // The topmost mount on the directory; nothing if it is no mount point. The file system is not asked. It makes only
 // system calls, so it is safe after fork(2).
 std::optional<MountId> mount_on(const char* directory);
-
-struct MountLine {
-  uint64_t id = 0;
-  dev_t device = 0;
-  std::string directory, type;
-};
-
-// Parses the text of /proc/PID/mountinfo (proc(5)).
-std::vector<MountLine> parse_mountinfo(std::string_view text);
 
 }  // namespace voldfs::fuse

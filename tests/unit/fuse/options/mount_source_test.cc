@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <sys/sysmacros.h>
 
-#include "fuse/daemon/mount_table.h"
+#include "brick/base/mount_entry.h"
 #include "fuse/options/mount_paths.h"
 
 namespace voldfs::fuse {
@@ -65,7 +65,7 @@ TEST(MountTable, EscapedPathsAndOptionalFields_AreRead) {
       "40 36 0:52 /x\\040y /mnt/a\\040-\\040b\r\\134 rw shared:1 master:2 - fuse.voldfs a:/vol rw\n");
   ASSERT_EQ(mounts.size(), 2u);
   EXPECT_EQ(mounts[1].id, 40u);
-  EXPECT_EQ(mounts[1].device, makedev(0, 52));
+  EXPECT_EQ(mounts[1].number, makedev(0, 52));
   EXPECT_EQ(mounts[1].directory, "/mnt/a - b\r\\");
   EXPECT_EQ(mounts[1].type, "fuse.voldfs");
 }
