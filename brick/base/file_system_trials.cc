@@ -16,11 +16,11 @@
 #include "brick/base/listing.h"
 #include "brick/base/mtime_guard.h"
 #include "brick/base/unique_fd.h"
+#include "brick/base/xattr_names.h"
 
 namespace voldfs {
 namespace {
 
-constexpr const char* kProbeXattr = "trusted.voldfs.probe";
 constexpr size_t kProbeIdBytes = 16;
 constexpr size_t kProbeRecordBytes = 512;  // about a transaction's record
 
@@ -28,12 +28,12 @@ Result<void> call_result(int returned) { return returned == 0 ? Result<void>() :
 
 Result<void> set_trial_xattr(int dir, const char* entry, size_t bytes) {
   const std::string path = "/proc/self/fd/" + std::to_string(dir) + '/' + entry;
-  return call_result(::lsetxattr(path.c_str(), kProbeXattr, std::string(bytes, 'x').data(), bytes, 0));
+  return call_result(::lsetxattr(path.c_str(), store::kXattrProbe, std::string(bytes, 'x').data(), bytes, 0));
 }
 
 Result<void> try_xattrs(int /*dir*/, int file) {
   const std::array<char, kProbeIdBytes> value{};
-  return call_result(::fsetxattr(file, kProbeXattr, value.data(), value.size(), 0));
+  return call_result(::fsetxattr(file, store::kXattrProbe, value.data(), value.size(), 0));
 }
 
 // Without room for the handle the kernel answers EOVERFLOW, if the file system has handles at all.

@@ -7,6 +7,8 @@
 #include <filesystem>
 #include <fstream>
 
+#include "brick/base/xattr_names.h"
+
 namespace voldfs {
 namespace {
 
@@ -51,12 +53,12 @@ std::string former_use(const std::string& directory, const std::string& mark) {
   if (!may_see_trusted())
     return "it holds files, and whose they are cannot be read without CAP_SYS_ADMIN, which root has unless a unit of "
            "systemd takes it away (CapabilityBoundingSet=).";
-  if (!has_attribute(directory, "trusted.voldfs.id")) {
+  if (!has_attribute(directory, store::kXattrId)) {
     if (errno == ENODATA || errno == EOPNOTSUPP) return "";
     return "it holds files, and whose they are cannot be read: " + std::generic_category().message(errno) + ".";
   }
   std::array<char, 33> value{};  // one more than it has
-  const ssize_t size = ::getxattr(directory.c_str(), kXattrBrick, value.data(), value.size());
+  const ssize_t size = ::getxattr(directory.c_str(), store::kXattrBrick, value.data(), value.size());
   if (!mark.empty() && size >= 0 && mark == std::string_view(value.data(), static_cast<size_t>(size))) return "";
   return "it holds files of another volume, most of which a new one would not show, and no .voldfs that tells which. Copy them "
          "to a new directory without their attributes (rsync -aH), and leave out the empty ones of mode ---------T, "

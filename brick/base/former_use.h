@@ -7,8 +7,7 @@
 // What a directory was before somebody makes it a brick. Blocking; any thread.
 namespace voldfs {
 
-// An attribute of a brick's root: the ids of volume and brick. It is still there if `.voldfs` was lost or removed.
-inline constexpr char kXattrBrick[] = "trusted.voldfs.brick";
+// kXattrBrick of a brick's root: the ids of volume and brick. It is still there if `.voldfs` was lost or removed.
 std::string brick_mark(const Id& volume, const Id& brick);
 
 // Whether this thread can read trusted.* attributes. Without CAP_SYS_ADMIN the kernel answers as if there were none

@@ -1,5 +1,6 @@
 #include <sys/xattr.h>
 
+#include "brick/base/xattr_names.h"
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
 #include "dht/names/object_call.h"
@@ -25,12 +26,10 @@ bool has_none(const Namespace& ns, const NodePtr& node, std::string_view name = 
   return holds(ns, *node, node->state().no_xattrs());
 }
 
-bool is_bricks_own(std::string_view name) { return name.starts_with("trusted.voldfs."); }
-
 // Of which ENODATA is what an absent one is; the brick knows what else there is.
 bool is_usual(std::string_view name) {
   if (name == kAccessAcl) return true;
-  if (is_bricks_own(name)) return false;
+  if (store::is_internal_xattr(name)) return false;
   const auto is_in = [name](std::string_view space) { return name.starts_with(space) && name.size() > space.size(); };
   return is_in("user.") || is_in("security.") || is_in("trusted.");
 }
@@ -91,7 +90,7 @@ Result<std::vector<std::byte>> list_xattrs(const Namespace& ns, const NodePtr& n
 Result<void> set_xattr(const Namespace& ns, const NodePtr& node, std::string_view name,
                        std::span<const std::byte> value, uint32_t flags, const Caller& caller) {
   // A backup of a brick has these, and restoring it into a mount tries to set them. They say nothing of the new object.
-  if (is_bricks_own(name)) return flags & XATTR_REPLACE ? fail(ENODATA) : Result<void>();
+  if (store::is_internal_xattr(name)) return flags & XATTR_REPLACE ? fail(ENODATA) : Result<void>();
   wire::XattrBody body{};
   body.flags = flags;
   constexpr uint32_t kCreateOrReplace = 3;
@@ -110,7 +109,7 @@ Result<void> set_xattr(const Namespace& ns, const NodePtr& node, std::string_vie
 }
 
 Result<void> remove_xattr(const Namespace& ns, const NodePtr& node, std::string_view name, const Caller& caller) {
-  if (is_bricks_own(name)) return fail(ENODATA);
+  if (store::is_internal_xattr(name)) return fail(ENODATA);
   wire::XattrBody body{};
   uint16_t brick = 0;
   const auto reply = change_object(

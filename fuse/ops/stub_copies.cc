@@ -1,11 +1,12 @@
 #include "fuse/ops/stub_copies.h"
 
+#include "brick/base/xattr_names.h"
 #include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {
 
 bool StubCopies::is_mark(std::string_view attribute) {
-  return attribute == "trusted.voldfs.link" || attribute == "trusted.glusterfs.dht.linkto";
+  return attribute == store::kXattrLink || attribute == "trusted.glusterfs.dht.linkto";
 }
 
 void StubCopies::add(uint32_t pid, const Id& file) {

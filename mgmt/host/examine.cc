@@ -13,6 +13,7 @@
 #include "brick/base/disk_health.h"
 #include "brick/base/former_use.h"
 #include "brick/base/json_input.h"
+#include "brick/base/xattr_names.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
 #include "mgmt/host/replica_directory.h"
@@ -34,7 +35,6 @@ namespace {
 
 constexpr uint64_t kStateSpaceMin = 256u << 20;  // for the log, its snapshots and a new state.json beside the old one
 constexpr uint32_t kMapTimeoutMs = 300;
-constexpr char kRootAttribute[] = "trusted.voldfs.id";
 
 class Examination {
  public:
@@ -219,7 +219,7 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
   }
   if (brick.is_witness) return true;
   char value[64];
-  const int failed = ::getxattr(brick.path.c_str(), kRootAttribute, value, sizeof value) < 0 ? errno : 0;
+  const int failed = ::getxattr(brick.path.c_str(), store::kXattrId, value, sizeof value) < 0 ? errno : 0;
   if (failed == ENOTSUP || failed == EOPNOTSUPP)
     say("error", "attributes", name + ": its file system has no extended attributes of the trusted kind.",
         "Use ext4, xfs or btrfs; an overlay or network file system will not do.");
@@ -228,7 +228,7 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
         "Run this as root; a unit of systemd that takes it away is to have it in CapabilityBoundingSet=.");
   else if (failed == ENODATA)
     say("error", "attributes",
-        name + ": its root has lost its attributes (" + std::string(kRootAttribute) +
+        name + ": its root has lost its attributes (" + std::string(store::kXattrId) +
             "); were its files copied without them?",
         "Copy them again with their attributes (rsync -aHAX, cp -a), or adopt them as new files in a new volume.");
   return true;

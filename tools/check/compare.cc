@@ -22,7 +22,6 @@
 #include "brick/base/listing.h"
 #include "brick/base/sparse_file.h"
 #include "brick/base/unique_fd.h"
-#include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/xattr.h"
 
@@ -52,7 +51,7 @@ Result<void> read_compared_xattrs(int dir, const char* name, ComparedInode& inod
     const auto value = store::read_xattr_at(dir, name, attribute.c_str());
     if (!value) return fail(value.error());
     std::string text(reinterpret_cast<const char*>(value->data()), value->size());
-    if (attribute == replica::kXattrKey) text.resize(sizeof(store::InodeKey));  // the rest is local
+    if (attribute == store::kXattrKey) text.resize(sizeof(store::InodeKey));  // the rest is local
     inode.properties[attribute] = std::move(text);
   }
   return {};
@@ -132,7 +131,7 @@ class TreeComparison {
     if (!found && found.error().code != ENOENT) return report_unreadable(kCopy, path, found.error().code);
     const auto is_shared = [&path](const Result<ComparedInode>& inode) {
       // lost+found is the file system's own until the set has met it.
-      return inode && (path != "/lost+found" || inode->properties.contains(replica::kXattrKey));
+      return inode && (path != "/lost+found" || inode->properties.contains(store::kXattrKey));
     };
     if (!is_shared(wanted) && !is_shared(found)) return;
     if (!wanted) return report(path, "is not on " + roots_[kReference]);

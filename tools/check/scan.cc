@@ -11,7 +11,6 @@
 
 #include "brick/base/listing.h"
 #include "brick/replica/log/journal.h"
-#include "brick/replica/tree/key_map.h"
 #include "brick/replica/view/voter.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/handle.h"
@@ -59,7 +58,7 @@ size_t hash_attributes(int fd, const struct stat& attr) {
 // Not through replica::Tree, which writes to the inode index when it reads a key.
 store::InodeKey read_inode_key(int fd) {
   store::InodeKey key;
-  const auto value = store::read_xattr(fd, replica::kXattrKey);
+  const auto value = store::read_xattr(fd, store::kXattrKey);
   if (value && value->size() >= sizeof key) std::memcpy(&key, value->data(), sizeof key);
   return key;
 }

@@ -10,11 +10,11 @@
 #include "brick/base/disk_health.h"
 #include "brick/base/sparse_file.h"
 #include "brick/base/user_text.h"
+#include "brick/base/xattr_names.h"
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
-#include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
@@ -179,7 +179,7 @@ Result<void> Salvage::move_inode(QuarantineEntry& entry, int inode, const Move& 
   entry.content = Content::kWhole;
   entry.is_open = true;
   const auto remove_key = [inode] {
-    const bool is_gone = store::Disk::plain().removexattrat(inode, "", kXattrKey) == 0 || errno == ENODATA;
+    const bool is_gone = store::Disk::plain().removexattrat(inode, "", store::kXattrKey) == 0 || errno == ENODATA;
     return is_gone ? Result<void>() : fail_errno();
   };
   auto moved = quarantine_.save(entry)

@@ -8,7 +8,6 @@
 #include <climits>
 
 #include "brick/base/encoding.h"
-#include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -28,7 +27,7 @@ bool is_file_or_directory(mode_t mode) { return S_ISREG(mode) || S_ISDIR(mode); 
 
 // The first two hold a checksum of the inode's number. The others are second names that XFS lists for the ACLs.
 bool is_local_xattr(std::string_view name) {
-  return name == kXattrKey || name == "security.evm" || name == "trusted.SGI_ACL_FILE" ||
+  return name == store::kXattrKey || name == "security.evm" || name == "trusted.SGI_ACL_FILE" ||
          name == "trusted.SGI_ACL_DEFAULT";
 }
 

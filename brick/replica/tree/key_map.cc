@@ -67,7 +67,7 @@ Result<unique_fd> open_by_handle(int root, const KernelHandle& handle, int flags
 }
 
 Result<void> write_key_attribute(int fd, const KeyAttribute& value) {
-  const auto write = [&] { return call_result(store::Disk::plain().setxattrat(fd, "", kXattrKey, value, 0)); };
+  const auto write = [&] { return call_result(store::Disk::plain().setxattrat(fd, "", store::kXattrKey, value, 0)); };
   auto written = write();
   if (written || (written.error().code != EPERM && !store::is_full(written.error()))) return written;
   const store::RootScope root;
@@ -126,7 +126,7 @@ uint32_t KeyMap::checksum(const KernelHandle& handle, const InodeKey& key) const
 
 Result<InodeKey> KeyMap::read_attribute(int fd, const KernelHandle& handle) const {
   KeyAttribute value{};
-  const auto size = store::get_xattr(fd, kXattrKey, value);
+  const auto size = store::get_xattr(fd, store::kXattrKey, value);
   if (!size) return size.error().code == ERANGE ? fail(ENODATA) : fail(size.error());
   InodeKey key;
   uint32_t stored = 0;

@@ -13,8 +13,6 @@
 
 namespace voldfs::replica {
 
-inline constexpr char kXattrKey[] = "trusted.voldfs.k";
-
 // A file handle of name_to_handle_at(2). It includes the inode's generation, so it never fits a later inode.
 struct KernelHandle {
   uint8_t size = 0;  // 0: none

@@ -7,8 +7,8 @@
 #include <optional>
 
 #include "brick/base/encoding.h"
+#include "brick/base/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
-#include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 
@@ -66,7 +66,7 @@ bool has_valid_names(const TreeUpdate& update, UpdateShape::Names names) {
   if (!update.new_name.empty()) return false;
   if (names == kEntry) return is_shared(0, update.name);
   if (names == kNone) return update.name.empty();
-  return !update.name.empty() && update.name != kXattrKey && update.name.find('\0') == std::string::npos;
+  return !update.name.empty() && update.name != store::kXattrKey && update.name.find('\0') == std::string::npos;
 }
 
 bool is_well_formed(const TreeUpdate& update) {

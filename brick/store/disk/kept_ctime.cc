@@ -17,8 +17,6 @@
 namespace voldfs::store {
 namespace {
 
-constexpr const char* kXattrCtime = "trusted.voldfs.ctime";
-
 // The inode's times when they were saved.
 struct SavedTimes {
   int64_t ctime_s, mtime_s;

@@ -6,18 +6,12 @@
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/base/xattr_names.h"
 #include "brick/wire/types.h"
 
 // The values of `trusted.voldfs.*` (disk-format.md, "Extended attributes"): to and from the structures of the wire.
 // Decoding trusts nothing: EIO for a value that this version does not understand.
 namespace voldfs::store {
-
-inline constexpr char kXattrId[] = "trusted.voldfs.id";
-inline constexpr char kXattrDir[] = "trusted.voldfs.dir";
-inline constexpr char kXattrLink[] = "trusted.voldfs.link";
-inline constexpr char kXattrLeaving[] = "trusted.voldfs.leaving";
-inline constexpr char kXattrName[] = "trusted.voldfs.name";
-inline constexpr char kXattrTxn[] = "trusted.voldfs.txn";
 
 inline constexpr size_t kRecordMax = 1024;    // bytes of any of the values here
 inline constexpr uint32_t kStubMode = 01000;  // S_IFREG aside

@@ -163,8 +163,6 @@ Result<void> set_id_at(int dir, const char* entry, const Id& id, int flags) {
   return set_xattr_at(dir, entry, kXattrId, std::as_bytes(std::span(id.bytes)), flags);
 }
 
-bool is_internal_xattr(std::string_view name) { return name.starts_with("trusted.voldfs."); }
-
 namespace {
 
 // What belongs to the file and not to the host it lies on, as a label of the local security module does.

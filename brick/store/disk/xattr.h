@@ -52,9 +52,6 @@ Result<Id> get_id_at(int dir, const char* entry);
 Result<void> set_id(int fd, const Id& id, int flags = 0);  // as set_xattr()
 Result<void> set_id_at(int dir, const char* entry, const Id& id, int flags = 0);
 
-// Whether the attribute is voldfs's own, which no client sees or changes.
-bool is_internal_xattr(std::string_view name);
-
 // A user's attributes of an object (ACLs and capabilities among them, voldfs's own not), in the form of
 // wire::append_xattr: what another brick needs to hold it. E2BIG: more than wire::kDataMax.
 // `with_security`: all of `security.*` but the host's labels, which a brick without wire::kFeatureMoves refuses.

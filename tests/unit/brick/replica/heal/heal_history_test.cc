@@ -3,6 +3,7 @@
 
 #include <deque>
 
+#include "brick/base/xattr_names.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/magic_link.h"
@@ -165,7 +166,7 @@ class RandomHealHistory {
         store::Disk::plain().pwrite(file.get(), std::as_bytes(std::span("?", 1)), static_cast<off_t>(item.begin), 0);
       }
       if (item.inode < unsynced.first_new) continue;
-      if (below(3) == 0) ::removexattr(link.c_str(), kXattrKey);
+      if (below(3) == 0) ::removexattr(link.c_str(), store::kXattrKey);
       else unindexed.push_back(item.inode);
     }
     for (const InodeKey& key : unindexed) EXPECT_TRUE(replica.tree().forget(key));

@@ -7,6 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
+#include "brick/base/xattr_names.h"
 #include "brick/replica/tree/key_map.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 
@@ -126,7 +127,7 @@ TEST_F(HealSalvage, DisputedName_KeepsAllBelowIt_DespiteARecord_AndAcrossARestar
   EXPECT_FALSE(target.quarantine().has_open_dispute());
   for (const QuarantineEntry& entry : target.quarantine().list("", 100)) {
     EXPECT_THAT(entry.path, testing::AnyOf("/dir", "/dir/file0", "/dir/file1"));
-    EXPECT_LT(::getxattr(target.path(".voldfs/quarantine/" + entry.id).c_str(), kXattrKey, nullptr, 0), 0);
+    EXPECT_LT(::getxattr(target.path(".voldfs/quarantine/" + entry.id).c_str(), store::kXattrKey, nullptr, 0), 0);
   }
 }
 

@@ -54,7 +54,7 @@ TEST_F(TreeKeysSlow, KernelLacksMemory_InodeDoesNotPassForRemoved) {
 
 TEST_F(TreeKeysTest, LostAttribute_RecordIsStale) {
   const InodeKey key = tree().ensure_key(make("file").get()).value();
-  ASSERT_TRUE(store::remove_xattr_at(root(), "file", kXattrKey));
+  ASSERT_TRUE(store::remove_xattr_at(root(), "file", store::kXattrKey));
   reopen();
   EXPECT_EQ(errno_of(tree().open_inode(key, O_RDONLY)), ESTALE);
 }
@@ -62,7 +62,7 @@ TEST_F(TreeKeysTest, LostAttribute_RecordIsStale) {
 TEST_F(TreeKeysTest, KeyThatIsCopiedOrReassignedOrOfAnEarlierSet_IsVoid) {
   const unique_fd file = make("file"), copy = make("copy");
   const InodeKey key = tree().ensure_key(file.get()).value();
-  ASSERT_TRUE(store::set_xattr(copy.get(), kXattrKey, store::read_xattr(file.get(), kXattrKey).value()));
+  ASSERT_TRUE(store::set_xattr(copy.get(), store::kXattrKey, store::read_xattr(file.get(), store::kXattrKey).value()));
   EXPECT_EQ(errno_of(tree().key_of(copy.get())), ENODATA);
   ASSERT_TRUE(tree().enroll(copy.get(), key));
   EXPECT_EQ(errno_of(tree().key_of(file.get())), ENODATA);
@@ -73,7 +73,7 @@ TEST_F(TreeKeysTest, KeyThatIsCopiedOrReassignedOrOfAnEarlierSet_IsVoid) {
 
 TEST_F(TreeKeysTest, CopyOfTheRoot_IsRefused) {
   const test::PrivateDirectory copy;
-  ASSERT_TRUE(store::set_xattr(copy.fd(), kXattrKey, store::read_xattr(root(), kXattrKey).value()));
+  ASSERT_TRUE(store::set_xattr(copy.fd(), store::kXattrKey, store::read_xattr(root(), store::kXattrKey).value()));
   const auto opened = Tree::open(copy.fd(), dot());
   ASSERT_FALSE(opened);
   EXPECT_NE(opened.error().find("is a copy"), std::string::npos);

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "brick/base/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/key_map.h"
 
@@ -28,7 +29,7 @@ TEST(UpdateCodec, UpdateThatLeavesTheTreeOrLacksAPart_IsRefused) {
   EXPECT_TRUE(decodes(kUnlink, "settled"));
   for (const char* name : {"", "..", "tmp/x", "secret", "replica"}) EXPECT_FALSE(decodes(kUnlink, name)) << name;
   EXPECT_FALSE(decodes(kLink, "settled"));
-  EXPECT_FALSE(decodes(kRemoveXattr, kXattrKey));
+  EXPECT_FALSE(decodes(kRemoveXattr, store::kXattrKey));
   EXPECT_FALSE(decodes(TreeUpdate::Op{99}, ""));
 }
 
