@@ -76,8 +76,12 @@ Explained<void> Replica::Impl::open() {
     if (!copy) return explain(copy.error());
     copy_ = std::move(*copy);
   }
-  disk_.emplace(directory_->dot(), patience_.disk_hang_ms(), [this] {
-    if (copy_) copy_->quarantine().expire();
+  const DiskWatch::Options watch{
+      .thread_name = "disk_watch", .period_ms = kDiskLookMs, .hang_ms = patience_.disk_hang_ms()};
+  disk_.emplace(directory_->dot(), watch, [this](DiskHealth before, DiskHealth now) {
+    if (before == DiskHealth::kOk && now != before)
+      spdlog::error("replica_disk_failed disk={} remedy=\"{}\"", voldfs::to_string(now), kDiskFaultRemedy);
+    if (now == DiskHealth::kOk && copy_) copy_->quarantine().expire();
   });
   const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
   auto voter = Voter::start({

@@ -9,16 +9,17 @@
 #include <list>
 #include <thread>
 
+#include "brick/base/disk_watch.h"
 #include "brick/base/host.h"
 #include "brick/base/metrics_server.h"
 #include "brick/server/ops/slot_recovery.h"
-#include "brick/server/state/disk_monitor.h"
 #include "brick/server/state/grace_period.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/net/lane.h"
 #include "brick/server/net/listener.h"
 #include "brick/server/ops/ops_session.h"
 #include "brick/server/net/stream_factory.h"
+#include "brick/store/disk/reserve.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/lost_folders.h"
@@ -45,6 +46,19 @@ Explained<std::unique_ptr<store::Store>> open_store(const BrickServerOptions& op
   const BrickServerOptions::Primary& primary = *options.primary;
   const auto least_room = [set = primary.set] { return set->least_room(); };
   return store::Store::open(options.store, {primary.directory, primary.boot, primary.owes_scrub, least_room});
+}
+
+// Logs a change of the disk's health, and refills the reserve. `looks_first`: the first look is done on return. It may
+// have to make the whole reserve, for which a failover has no time.
+std::unique_ptr<DiskWatch> watch_disk(const std::string& path, int dot, store::Reserve& reserve, bool looks_first) {
+  const DiskWatch::Options options{.thread_name = "disk", .period_ms = 500, .looks_first = looks_first};
+  return std::make_unique<DiskWatch>(dot, options, [path, &reserve](DiskHealth before, DiskHealth now) {
+    if (now != before) {
+      if (now == DiskHealth::kOk) spdlog::info("disk_ok path={}", path);
+      else spdlog::error("disk_failed path={} disk={} mend=\"{}\"", path, to_string(now), kDiskFaultRemedy);
+    }
+    if (now == DiskHealth::kOk) reserve.refill();
+  });
 }
 
 }  // namespace
@@ -151,7 +165,7 @@ struct BrickServer::Impl : LeaseTeller {
   int64_t next_tombstone_sweep_ms = 0;  // housekeeping's
   std::thread accept_thread, housekeeping_thread;
   std::unique_ptr<MetricsServer> metrics_server;
-  std::unique_ptr<DiskMonitor> disk_monitor;
+  std::unique_ptr<DiskWatch> disk_monitor;
 };
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
@@ -185,7 +199,7 @@ Explained<void> BrickServer::Impl::load() {
     return explain(store->directory().complaint("cannot read .voldfs/mover", loaded.error()));
   // A new primary serves at once, unless its first requests need the reserve.
   const bool looks_first = !options.primary || reserve.is_needed();
-  disk_monitor = std::make_unique<DiskMonitor>(options.store.path, store->dot(), reserve, looks_first);
+  disk_monitor = watch_disk(options.store.path, store->dot(), reserve, looks_first);
   const auto elected_ms = options.primary ? std::optional(options.primary->elected_ms) : std::nullopt;
   grace = std::make_unique<GracePeriod>(state, options.store.grace_ms, elected_ms);
   return {};

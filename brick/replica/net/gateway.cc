@@ -5,34 +5,17 @@
 
 #include <algorithm>
 #include <atomic>
-#include <chrono>
-#include <condition_variable>
 #include <list>
 #include <system_error>
 #include <thread>
 
+#include "brick/base/background_thread.h"
 #include "brick/replica/net/gateway_connection.h"
 #include "brick/replica/net/limits.h"
 #include "brick/replica/net/map_relay.h"
 #include "brick/server/net/listener.h"
 
 namespace voldfs::replica {
-namespace {
-
-std::jthread start_periodic(const char* name, int64_t period_ms, std::function<void(const std::stop_token&)> work) {
-  return std::jthread([name, period_ms, work = std::move(work)](const std::stop_token& stop) {
-    ::pthread_setname_np(::pthread_self(), name);
-    std::mutex mutex;
-    std::condition_variable_any stopped;
-    while (!stop.stop_requested()) {
-      work(stop);
-      std::unique_lock lock(mutex);
-      stopped.wait_for(lock, stop, std::chrono::milliseconds(period_ms), [] { return false; });
-    }
-  });
-}
-
-}  // namespace
 
 class Gateway::Impl {
  public:
@@ -72,33 +55,37 @@ class Gateway::Impl {
   uint64_t maps_heeded_;  // guarded by map_mutex_
   std::mutex served_mutex_;
   std::list<Served> served_;  // guarded by served_mutex_; the oldest first
-  std::jthread accepting_, housekeeping_, relaying_;
+  BackgroundThread accepting_, housekeeping_, relaying_;
 };
 
 Explained<void> Gateway::Impl::start() {
   auto listening = listener_.listen(options_.listen_address, options_.port, options_.unix_socket, options_.map_port);
   if (!listening) return listening;
   if (options_.heed_options) options_.heed_options(context_.directory.map_options());
-  accepting_ = std::jthread([this](const std::stop_token& stop) {
-    ::pthread_setname_np(::pthread_self(), "accept");
+  accepting_.start("accept", [this] {
+    const std::stop_token stop = accepting_.stop_token();
     const std::stop_callback wake(stop, [this] { listener_.wake(); });
     while (!stop.stop_requested()) listener_.accept([this](server::Incoming incoming) { admit(std::move(incoming)); });
   });
-  housekeeping_ = start_periodic("gateway", server::kHousekeepingMs, [this](const std::stop_token&) { housekeep(); });
-  relaying_ = start_periodic("map_relay", kMapRelayMs, [this](const std::stop_token& stop) { relay_.run_once(stop); });
+  housekeeping_.start("gateway", [this] {
+    for (int64_t pause_ms = 0; housekeeping_.wait(pause_ms); pause_ms = server::kHousekeepingMs) housekeep();
+  });
+  relaying_.start("map_relay", [this] {
+    for (int64_t pause_ms = 0; relaying_.wait(pause_ms); pause_ms = kMapRelayMs)
+      relay_.run_once(relaying_.stop_token());
+  });
   return {};
 }
 
-// Assigning to a jthread stops and joins it.
 void Gateway::Impl::stop() {
-  accepting_ = {};
+  accepting_.join();
   listener_.close();
   {
     const std::lock_guard lock(served_mutex_);
     for (Served& each : served_) each.connection.cut();
   }
-  housekeeping_ = {};
-  relaying_ = {};
+  housekeeping_.join();
+  relaying_.join();
   served_.clear();
 }
 

@@ -3,8 +3,8 @@
 #include <functional>
 #include <memory>
 
+#include "brick/base/disk_watch.h"
 #include "brick/replica/net/link.h"
-#include "brick/replica/role/disk_watch.h"
 #include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"
 #include "brick/replica/role/view_plan.h"

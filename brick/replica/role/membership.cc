@@ -1,6 +1,5 @@
 #include "brick/replica/role/membership.h"
 
-#include <pthread.h>
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
@@ -38,12 +37,11 @@ void Membership::start() {
   const std::lock_guard lock(mutex_);
   reachable_ = term_.context.voter.state().reachable;
   follow_map(goal);
-  thread_ = std::thread([this] { run(); });
+  thread_.start("membership", [this] { run(); });
 }
 
 void Membership::stop() {
-  wakeup_.stop();
-  if (thread_.joinable()) thread_.join();
+  thread_.join();
   std::list<Member> all;  // goes after the lock, because a peer may wait for a change that asks for members()
   const std::lock_guard lock(mutex_);
   all.splice(all.end(), members_);
@@ -93,10 +91,9 @@ bool Membership::has_promotable_member() const {
 }
 
 void Membership::run() {
-  ::pthread_setname_np(::pthread_self(), "membership");
   int64_t looked_ms = boottime_ms(), acts_from_ms = 0;
   bool had_lease = false;
-  for (int64_t pause_ms = 0; wakeup_.wait(pause_ms);) {
+  for (int64_t pause_ms = 0; thread_.wait(pause_ms);) {
     const VoterState voter = term_.context.voter.state();
     if (!term_.lasts_in(voter)) return term_.commits.close();
     const SetGoal goal = goal_of(*term_.context.directory);

@@ -5,9 +5,9 @@
 #include <mutex>
 #include <optional>
 #include <span>
-#include <thread>
 #include <vector>
 
+#include "brick/base/background_thread.h"
 #include "brick/replica/role/peer.h"
 
 namespace voldfs::replica {
@@ -43,7 +43,7 @@ class Membership {
   // Waits for the peers. One thread.
   void stop();
   // The voter's state or the map has changed.
-  void wake() { wakeup_.notify(); }
+  void wake() { thread_.notify(); }
   void retry_heals();
   // Until more replicas are in sync again.
   void lower_minimum(uint32_t min_in_sync);
@@ -91,7 +91,6 @@ class Membership {
 
   Term& term_;
   const Patience patience_;
-  Wakeup wakeup_;
   std::atomic<bool> is_scrubbed_{false};
 
   mutable std::mutex mutex_;            // taken before the peers', the tracker's and the voter's
@@ -102,7 +101,7 @@ class Membership {
   uint32_t lowered_minimum_ = 0;  // 0: none was asked for
   Id full_member_;
   std::optional<Defeat> defeat_;
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::replica

@@ -1,6 +1,5 @@
 #include "brick/replica/role/peer.h"
 
-#include <pthread.h>
 #include <spdlog/spdlog.h>
 
 #include "brick/base/clock.h"
@@ -17,12 +16,8 @@ Peer::Peer(Term& term, const Id& replica, std::function<void()> news, std::funct
       news_(std::move(news)),
       has_spare_(std::move(has_spare)),
       opener_(term),
-      state_{replica},
-      thread_([this] { run(); }) {}
-
-Peer::~Peer() {
-  stop();
-  thread_.join();
+      state_{replica} {
+  thread_.start("peer", [this] { run(); });
 }
 
 PeerState Peer::state() const {
@@ -31,14 +26,13 @@ PeerState Peer::state() const {
 }
 
 void Peer::stop() {
-  wakeup_.stop();
+  thread_.stop();
   opener_.cancel();
 }
 
 void Peer::run() {
-  ::pthread_setname_np(::pthread_self(), "peer");
   const store::RootScope root;
-  while (wakeup_.wait(attempt())) {
+  while (thread_.wait(attempt())) {
   }
   detach();
   has_stopped_ = true;

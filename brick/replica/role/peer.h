@@ -5,12 +5,11 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 
+#include "brick/base/background_thread.h"
 #include "brick/replica/heal/heal_source.h"
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/role/link_opener.h"
-#include "brick/replica/role/wakeup.h"
 
 namespace voldfs::replica {
 
@@ -42,13 +41,13 @@ class Peer {
  public:
   // `news` is called when the view may have to change. `has_spare`: whether another secondary is promotable.
   Peer(Term& term, const Id& replica, std::function<void()> news, std::function<bool()> has_spare);
-  ~Peer();
+  ~Peer() { stop(); }
   Peer(const Peer&) = delete;
   Peer& operator=(const Peer&) = delete;
 
   PeerState state() const;
   // Ends a pause between two attempts.
-  void wake() { wakeup_.notify(); }
+  void wake() { thread_.notify(); }
   // Drops the connection, and makes a new one.
   void reconnect() { opener_.cut(); }
   // Does not wait.
@@ -69,14 +68,13 @@ class Peer {
   const std::function<void()> news_;
   const std::function<bool()> has_spare_;
   LinkOpener opener_;
-  Wakeup wakeup_;
   std::atomic<bool> has_stopped_{false};
   int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
   std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 
   mutable std::mutex mutex_;  // a leaf
   PeerState state_;           // guarded by mutex_
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::replica

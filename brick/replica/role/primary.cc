@@ -1,7 +1,5 @@
 #include "brick/replica/role/primary.h"
 
-#include <pthread.h>
-
 #include <algorithm>
 
 #include "brick/base/disk_health.h"
@@ -39,14 +37,14 @@ Explained<server::BrickServer*> Primary::start(server::BrickServerOptions option
   options.primary = {context_.directory, &context_.access, &disk_, this, view.boot, view.owes_scrub, elected_ms};
   auto server = server::BrickServer::start(std::move(options));
   if (!server) return explain(server.error());
-  checkpoint_thread_ = std::thread([this] { checkpoint_periodically(); });
+  checkpoint_thread_.start("checkpoints", [this] { checkpoint_periodically(); });
   const std::lock_guard lock(server_mutex_);
   server_ = std::move(*server);
   return server_.get();
 }
 
 void Primary::drain(const Retirement& retirement) {
-  checkpoint_wakeup_.stop();
+  checkpoint_thread_.stop();
   withhold_replies();
   damage_.cancel();
   if (retirement.is_abrupt) term_.sequencer.cut();
@@ -61,8 +59,7 @@ void Primary::stop_server() {
 
 void Primary::stop() {
   withhold_replies();
-  checkpoint_wakeup_.stop();
-  if (checkpoint_thread_.joinable()) checkpoint_thread_.join();
+  checkpoint_thread_.join();
   verifier_.stop();
   membership_.stop();
   {
@@ -143,8 +140,7 @@ void Primary::disk_failed() {
 }
 
 void Primary::checkpoint_periodically() {
-  ::pthread_setname_np(::pthread_self(), "checkpoints");
-  for (int64_t pause_ms = 0; checkpoint_wakeup_.wait(pause_ms); pause_ms = kCheckpointLookMs) {
+  for (int64_t pause_ms = 0; checkpoint_thread_.wait(pause_ms); pause_ms = kCheckpointLookMs) {
     if (!term_.sequencer.is_checkpoint_due() || context_.copy.is_checkpointing()) continue;
     const std::vector<MemberState> members = membership_.members();
     Position released = members.empty() ? Position{} : context_.copy.checkpointed();

@@ -6,10 +6,10 @@
 #include <optional>
 #include <shared_mutex>
 #include <string_view>
-#include <thread>
 #include <utility>
 #include <vector>
 
+#include "brick/base/background_thread.h"
 #include "brick/replica/role/damage_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/recording_disk.h"
@@ -82,8 +82,7 @@ class Primary final : public server::ReplicaSet {
   Verifier verifier_;
   DamageResponse damage_;
   RecordingDisk disk_;
-  Wakeup checkpoint_wakeup_;
-  std::thread checkpoint_thread_;
+  BackgroundThread checkpoint_thread_;
   bool has_stopped_ = false;
   std::atomic<bool> demands_heal_{false};  // once the term has ended
 

@@ -1,7 +1,6 @@
 #include "brick/replica/role/restore_guard.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
 #include <xxhash.h>
@@ -40,16 +39,10 @@ Result<std::unique_ptr<RestoreGuard>> RestoreGuard::open(int folder) {
   return guard;
 }
 
-RestoreGuard::~RestoreGuard() {
-  wakeup_.stop();
-  if (thread_.joinable()) thread_.join();
-}
-
 void RestoreGuard::watch(std::function<Progress()> progress) {
-  thread_ = std::thread([this, progress = std::move(progress)] {
-    ::pthread_setname_np(::pthread_self(), "restore_guard");
+  thread_.start("restore_guard", [this, progress = std::move(progress)] {
     const store::RootScope root;
-    for (Progress marked; wakeup_.wait(kMarkerLookMs);) {
+    for (Progress marked; thread_.wait(kMarkerLookMs);) {
       const Progress now = progress();
       if (std::exchange(marked, now) != now || has_failed_) advance();
     }

@@ -4,10 +4,9 @@
 #include <functional>
 #include <memory>
 #include <string>
-#include <thread>
 
+#include "brick/base/background_thread.h"
 #include "brick/base/result.h"
-#include "brick/replica/role/wakeup.h"
 #include "brick/replica/view/position.h"
 #include "brick/replica/view/view.h"
 
@@ -29,9 +28,6 @@ class RestoreGuard {
 
   // `folder`: .voldfs/replica; borrowed. ESTALE: the replica was restored.
   static Result<std::unique_ptr<RestoreGuard>> open(int folder);
-  ~RestoreGuard();
-  RestoreGuard(const RestoreGuard&) = delete;
-  RestoreGuard& operator=(const RestoreGuard&) = delete;
 
   // Calls `progress` from a thread of its own, until the guard is destroyed.
   void watch(std::function<Progress()> progress);
@@ -47,8 +43,7 @@ class RestoreGuard {
   const int folder_;
   std::string marker_;  // its path in the folder; empty: there is none yet
   bool has_failed_ = false;
-  Wakeup wakeup_;
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::replica

@@ -33,11 +33,9 @@ VerificationState::Finding finding_of(const Judged& judged, const std::vector<Id
 }  // namespace
 
 Verifier::Verifier(Term& term, Membership& membership, Repairer::Hooks hooks)
-    : term_(term),
-      membership_(membership),
-      opener_(term),
-      repairer_(term, membership, opener_, std::move(hooks)),
-      thread_([this] { run(); }) {}
+    : term_(term), membership_(membership), opener_(term), repairer_(term, membership, opener_, std::move(hooks)) {
+  thread_.start("verify", [this] { run(); });
+}
 
 Result<void> Verifier::note_verified(int folder) { return store::write_small_file(folder, kVerifiedFile, "", 0600); }
 
@@ -46,7 +44,7 @@ bool Verifier::request(const Id& source) {
   if (std::exchange(state_.is_running, true)) return false;
   source_ = source;
   is_idle_ = false;
-  wakeup_.notify();
+  thread_.notify();
   return true;
 }
 
@@ -58,7 +56,7 @@ VerificationState Verifier::state() const {
 void Verifier::suspect(const InodeKey& key) {
   const std::lock_guard lock(mutex_);
   if (suspects_.size() < kListedInodesMax) suspects_.insert(key);
-  wakeup_.notify();
+  thread_.notify();
 }
 
 bool Verifier::is_suspected(const InodeKey& key) const {
@@ -79,9 +77,9 @@ bool Verifier::is_idle() const {
 }
 
 void Verifier::stop() {
-  wakeup_.stop();
+  thread_.stop();
   opener_.cancel();
-  if (thread_.joinable()) thread_.join();
+  thread_.join();
 }
 
 Verifier::Lineup Verifier::lineup() const {
@@ -101,11 +99,10 @@ bool Verifier::is_due() const {
 }
 
 void Verifier::run() {
-  ::pthread_setname_np(::pthread_self(), "verify");
   const store::RootScope root;
   int64_t hour_ms = boottime_ms() + kVerifyLookMs, tend_ms = 0, retry_ms = kSweepRetryFirstMs;
   bool with_marked = true;
-  while (wakeup_.wait(tend_ms <= boottime_ms() ? 0 : kRoleTickMs) && !term_.commits.is_closed()) {
+  while (thread_.wait(tend_ms <= boottime_ms() ? 0 : kRoleTickMs) && !term_.commits.is_closed()) {
     const bool is_hour = boottime_ms() >= hour_ms;
     if (is_hour) hour_ms = boottime_ms() + kVerifyLookMs, awaits_repair_ = false;
     if (const Lineup now = lineup(); std::exchange(convened_, now) != now)
@@ -219,7 +216,7 @@ Result<std::vector<Judged>> Verifier::sweep(Panel& panel, const SweepSchedule::D
   const int64_t began_ms = boottime_ms();
   const auto pace = [this, began_ms, resumed_ms = began_ms, replies = term_.replies.load()]() mutable {
     const bool have_clients_worked = std::exchange(replies, term_.replies.load()) != term_.replies.load();
-    if (have_clients_worked) wakeup_.wait(std::min(kSweepRestFactor * (boottime_ms() - resumed_ms), kSweepRestMaxMs));
+    if (have_clients_worked) thread_.wait(std::min(kSweepRestFactor * (boottime_ms() - resumed_ms), kSweepRestMaxMs));
     resumed_ms = boottime_ms();
     const bool has_same_lineup = lineup() == convened_;
     const std::lock_guard lock(mutex_);

@@ -4,9 +4,9 @@
 #include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
+#include "brick/base/background_thread.h"
 #include "brick/replica/role/repairer.h"
 #include "brick/replica/verify/verify.h"
 #include "brick/replica/role/membership.h"
@@ -79,7 +79,6 @@ class Verifier {
   Lineup convened_;
   InodeKey sweep_limit_;  // later inodes are younger than the processes of `convened_`; none: no sweep is under way
   bool awaits_repair_ = false;
-  Wakeup wakeup_;
 
   mutable std::mutex mutex_;     // a leaf
   VerificationState state_;      // guarded by mutex_
@@ -88,7 +87,7 @@ class Verifier {
   std::vector<Id> sound_;
   Lineup tended_;  // for which sound_ and is_idle_ hold
   bool is_idle_ = false;
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::replica

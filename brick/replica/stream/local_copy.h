@@ -12,8 +12,8 @@
 #include "brick/replica/log/journal.h"
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
-#include "brick/replica/stream/task_queue.h"
 #include "brick/replica/tree/tree.h"
+#include "brick/replica/util/task_queue.h"
 #include "brick/replica/verify/examiner.h"
 
 namespace voldfs::replica {

@@ -4,15 +4,6 @@
 
 namespace voldfs::replica {
 
-PageFlusher::~PageFlusher() {
-  {
-    const std::lock_guard lock(mutex_);
-    is_stopping_ = true;
-  }
-  wake_.notify_one();
-  if (thread_.joinable()) thread_.join();
-}
-
 void PageFlusher::note(const InodeKey& file, uint64_t bytes) {
   const std::lock_guard lock(mutex_);
   const uint64_t of_file = dirty_[file] += bytes;
@@ -30,24 +21,11 @@ void PageFlusher::note(const InodeKey& file, uint64_t bytes) {
 }
 
 void PageFlusher::enqueue(const InodeKey& file, uint64_t bytes) {
-  due_.emplace_back(file, bytes);
   backlog_bytes_ += bytes;
-  if (!thread_.joinable()) thread_ = std::thread([this] { run(); });
-  wake_.notify_one();
-}
-
-void PageFlusher::run() {
-  std::unique_lock lock(mutex_);
-  while (true) {
-    wake_.wait(lock, [&] { return is_stopping_ || !due_.empty(); });
-    if (is_stopping_) return;
-    const auto [file, bytes] = due_.front();
-    due_.pop_front();
-    lock.unlock();
-    submit_(file);
+  due_.add([this, file, bytes] {
+    if (!is_stopping_.load()) submit_(file);
     backlog_bytes_ -= bytes;
-    lock.lock();
-  }
+  });
 }
 
 }  // namespace voldfs::replica

@@ -1,16 +1,14 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <cstdint>
-#include <deque>
 #include <functional>
 #include <mutex>
-#include <thread>
 #include <unordered_map>
 #include <utility>
 
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/task_queue.h"
 
 namespace voldfs::replica {
 
@@ -20,7 +18,7 @@ class PageFlusher {
  public:
   // `submit` hands a file's dirty pages to the disk, and blocks while that is busy. It runs on this object's thread.
   explicit PageFlusher(std::function<void(const InodeKey&)> submit) : submit_(std::move(submit)) {}
-  ~PageFlusher();
+  ~PageFlusher() { is_stopping_ = true; }
   PageFlusher(const PageFlusher&) = delete;
   PageFlusher& operator=(const PageFlusher&) = delete;
 
@@ -29,19 +27,16 @@ class PageFlusher {
   uint64_t backlog_bytes() const { return backlog_bytes_.load(std::memory_order_relaxed); }
 
  private:
-  void enqueue(const InodeKey& file, uint64_t bytes);  // REQUIRES: mutex_ is held
-  void run();
+  void enqueue(const InodeKey& file, uint64_t bytes);
 
   const std::function<void(const InodeKey&)> submit_;
   std::atomic<uint64_t> backlog_bytes_ = 0;
+  std::atomic<bool> is_stopping_ = false;
 
-  std::mutex mutex_;  // guards all that follows; a leaf
-  std::condition_variable wake_;
+  std::mutex mutex_;                                                   // guards the next two
   std::unordered_map<InodeKey, uint64_t, store::InodeKeyHash> dirty_;  // not yet due
   uint64_t dirty_bytes_ = 0;
-  std::deque<std::pair<InodeKey, uint64_t>> due_;
-  bool is_stopping_ = false;
-  std::thread thread_;  // started when it is first needed
+  TaskQueue due_{"page_flusher", 1};
 };
 
 }  // namespace voldfs::replica

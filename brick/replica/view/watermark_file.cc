@@ -26,16 +26,7 @@ WatermarkFile::WatermarkFile(int folder) : folder_(folder) {
     spdlog::warn("watermarks_unread");
     contents_ = {};
   }
-  writer_ = std::thread([this] { run(); });
-}
-
-WatermarkFile::~WatermarkFile() {
-  {
-    const std::lock_guard lock(mutex_);
-    is_stopping_ = true;
-  }
-  changed_.notify_one();
-  writer_.join();
+  writer_.start("watermarks", [this] { run(); });
 }
 
 Watermark WatermarkFile::get(const Id& voter) const {
@@ -53,15 +44,14 @@ void WatermarkFile::raise(const Id& voter, const Watermark& mark) {
   entry->mark = entry->mark.joined(mark);
   std::rotate(entries.begin(), entry, entry + 1);
   is_dirty_ = true;
-  changed_.notify_one();
+  writer_.notify();
 }
 
 void WatermarkFile::run() {
-  ::pthread_setname_np(::pthread_self(), "watermarks");
-  for (bool has_failed = false;;) {
+  for (bool goes_on = true, has_failed = false; goes_on;) {
+    goes_on = writer_.wait();
     std::unique_lock lock(mutex_);
-    changed_.wait(lock, [this] { return is_dirty_ || is_stopping_; });
-    if (!std::exchange(is_dirty_, false)) return;
+    if (!std::exchange(is_dirty_, false)) continue;
     const Contents contents = contents_;
     lock.unlock();
     const auto written = write(contents);

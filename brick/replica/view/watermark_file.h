@@ -1,10 +1,9 @@
 #pragma once
 
 #include <array>
-#include <condition_variable>
 #include <mutex>
-#include <thread>
 
+#include "brick/base/background_thread.h"
 #include "brick/base/result.h"
 #include "brick/replica/view/heartbeat.h"
 #include "brick/replica/view/limits.h"
@@ -17,9 +16,6 @@ namespace voldfs::replica::views {
 class WatermarkFile {
  public:
   explicit WatermarkFile(int folder);  // borrowed
-  ~WatermarkFile();
-  WatermarkFile(const WatermarkFile&) = delete;
-  WatermarkFile& operator=(const WatermarkFile&) = delete;
 
   Watermark get(const Id& voter) const;
   void raise(const Id& voter, const Watermark& mark);
@@ -41,10 +37,9 @@ class WatermarkFile {
 
   const int folder_;
   mutable std::mutex mutex_;  // a leaf
-  std::condition_variable changed_;
-  Contents contents_;  // guarded by mutex_, as the flags
-  bool is_dirty_ = false, is_stopping_ = false;
-  std::thread writer_;
+  Contents contents_;         // guarded by mutex_, as is_dirty_
+  bool is_dirty_ = false;
+  BackgroundThread writer_;  // writes what is left before it ends
 };
 
 }  // namespace voldfs::replica::views

@@ -1,4 +1,4 @@
-#include "brick/replica/stream/task_queue.h"
+#include "brick/replica/util/task_queue.h"
 
 #include <pthread.h>
 
