@@ -1,8 +1,6 @@
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <span>
 #include <string>
 #include <thread>
@@ -10,6 +8,7 @@
 
 #include "brick/base/result.h"
 #include "brick/replica/net/link.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -70,8 +69,8 @@ class HealChannel {
   const int64_t silence_ms_;
   std::string failure_;
   std::vector<std::byte> parts_;
-  std::mutex mutex_;  // held during each call of the link
-  std::condition_variable ending_;
+  Mutex<LockLevel::kLeaf> mutex_;  // held during each call of the link
+  ConditionVariable ending_;
   bool is_ending_ = false;  // guarded by mutex_
   std::thread keep_alive_;
 };

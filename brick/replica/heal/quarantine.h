@@ -6,7 +6,6 @@
 #include <functional>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
@@ -14,6 +13,7 @@
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -103,8 +103,8 @@ class Quarantine {
   const int dot_;
   const uint64_t disk_bytes_;
 
-  std::mutex raising_mutex_;                        // held throughout raise(); before mutex_
-  mutable std::mutex mutex_;                        // a leaf; never held across a system call
+  Mutex<LockLevel::kAboveLeaf> raising_mutex_;      // held throughout raise()
+  mutable Mutex<LockLevel::kLeaf> mutex_;           // never held across a system call
   std::map<std::string, QuarantineEntry> entries_;  // guarded by mutex_, as all below
   std::multimap<InodeKey, std::string> open_;       // the ids of the open entries
   Usage disputed_, unexplained_;

@@ -1,13 +1,12 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <optional>
 #include <thread>
 
 #include "brick/replica/heal/heal_host.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -27,8 +26,8 @@ class TimedFreeze {
  private:
   HealHost& host_;
   std::optional<Position> position_;
-  mutable std::mutex mutex_;
-  std::condition_variable changed_;
+  mutable Mutex<LockLevel::kFreeze> mutex_;
+  ConditionVariable changed_;
   std::optional<std::chrono::steady_clock::time_point> deadline_;  // guarded by mutex_; set while frozen
   bool is_ending_ = false;                                         // guarded by mutex_
   std::thread timer_;

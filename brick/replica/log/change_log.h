@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
-#include <mutex>
 #include <vector>
 
 #include "brick/base/result.h"
@@ -11,6 +10,7 @@
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/log/region.h"
 #include "brick/replica/log/varint.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -73,7 +73,8 @@ class ChangeLog {
   BlockAddress address_of(uint64_t number) const;
 
   const unique_fd file_;
-  mutable std::mutex mutex_;  // guards the rest; held across writes into the page cache, but not across reads or syncs
+  // Guards the rest; held across writes into the page cache, but not across reads or syncs.
+  mutable Mutex<LockLevel::kLeaf> mutex_;
   Layout layout_;
   Position position_;
   VarintWriter open_block_, record_;

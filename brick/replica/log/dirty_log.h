@@ -3,13 +3,13 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <mutex>
 #include <span>
 #include <vector>
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/log/dirty_cell.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -51,8 +51,8 @@ class DirtyLog {
 
   const unique_fd file_;
   const uint64_t slots_;
-  std::mutex write_mutex_;    // held across writes and syncs; before mutex_
-  mutable std::mutex mutex_;  // guards the rest
+  Mutex<LockLevel::kAboveLeaf> write_mutex_;  // held across writes and syncs
+  mutable Mutex<LockLevel::kLeaf> mutex_;     // guards the rest
   InodeKey first_new_;
   uint64_t epoch_ = 1;
   std::map<DirtyCell, Record> records_;

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
@@ -12,6 +11,7 @@
 #include "brick/replica/log/history.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/inode_state.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -115,10 +115,10 @@ class Journal {
   std::unique_ptr<ChangeLog> changes_;
   std::unique_ptr<DirtyLog> dirty_;
 
-  std::mutex commit_mutex_;  // held across syncs; before mutex_
+  Mutex<LockLevel::kLog> commit_mutex_;  // held across syncs
   std::unique_ptr<JournalFile> file_;
 
-  mutable std::mutex mutex_;  // guards the rest; never held across a system call
+  mutable Mutex<LockLevel::kLeaf> mutex_;  // guards the rest; never held across a system call
   Condition condition_ = Condition::kUnusable;
   bool is_heal_unsynced_ = false;
   bool has_failed_sync_ = false;

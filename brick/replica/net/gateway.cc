@@ -13,6 +13,7 @@
 #include "brick/replica/net/gateway_connection.h"
 #include "brick/replica/net/limits.h"
 #include "brick/replica/net/map_relay.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/server/net/listener.h"
 
 namespace voldfs::replica {
@@ -51,9 +52,9 @@ class Gateway::Impl {
   GatewayContext context_;
   server::Listener listener_;
   MapRelay relay_;
-  std::mutex map_mutex_;  // held while a new map is heeded
-  uint64_t maps_heeded_;  // guarded by map_mutex_
-  std::mutex served_mutex_;
+  Mutex<LockLevel::kGateway> map_mutex_;  // held while a new map is heeded
+  uint64_t maps_heeded_;                  // guarded by map_mutex_
+  Mutex<LockLevel::kGateway> served_mutex_;
   std::list<Served> served_;  // guarded by served_mutex_; the oldest first
   BackgroundThread accepting_, housekeeping_, relaying_;
 };

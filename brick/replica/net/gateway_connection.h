@@ -2,10 +2,10 @@
 
 #include <cstdint>
 #include <functional>
-#include <mutex>
 
 #include "brick/replica/net/gateway.h"
 #include "brick/replica/net/link_opening.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/server/net/handshake.h"
 #include "brick/server/net/request_channel.h"
 
@@ -18,7 +18,7 @@ struct GatewayContext {
   const Gateway::Handlers handlers;
   const std::function<void()> heed_map;  // after a map was put
   const int64_t secret_grace_ms;
-  std::mutex server_mutex{};
+  Mutex<LockLevel::kGateway> server_mutex{};
   server::BrickServer* server = nullptr;  // guarded by server_mutex
 };
 
@@ -49,8 +49,8 @@ class GatewayConnection {
 
   GatewayContext& context_;
   const server::Peer peer_;
-  mutable std::mutex mutex_;  // taken after server_mutex; guards all below
-  unique_fd socket_;          // only serve() changes it, and reads it without the lock
+  mutable Mutex<LockLevel::kLeaf> mutex_;  // guards all below
+  unique_fd socket_;                       // only serve() changes it, and reads it without the lock
   Phase phase_ = Phase::kHandshake;
   server::ConnectionInfo info_;
   int64_t secret_ended_ms_ = 0;  // 0: the secret of info_ counts

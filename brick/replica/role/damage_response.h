@@ -6,6 +6,7 @@
 #include "brick/replica/role/membership.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/damage_sink.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -49,7 +50,7 @@ class DamageResponse final : public DamageSink {
   const std::function<void(const Id&)> hand_over_;
   LinkOpener opener_;
   const int64_t began_ms_ = boottime_ms();
-  std::mutex mutex_;                    // a leaf
+  Mutex<LockLevel::kLeaf> mutex_;
   std::unique_ptr<Panel> spare_panel_;  // guarded by mutex_; saves a mover the connections for each file
 };
 

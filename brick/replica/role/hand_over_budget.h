@@ -1,10 +1,10 @@
 #pragma once
 
 #include <map>
-#include <mutex>
 
 #include "brick/base/clock.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -27,7 +27,7 @@ class HandOverBudget {
     unsigned count = 0;
   };
 
-  std::mutex mutex_;                 // a leaf
+  Mutex<LockLevel::kLeaf> mutex_;
   std::map<InodeKey, Spent> spent_;  // guarded by mutex_
 };
 

@@ -1,12 +1,12 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <span>
 #include <vector>
 
 #include "brick/replica/role/term.h"
 #include "brick/replica/stream/messages.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/panel.h"
 
 namespace voldfs::replica {
@@ -37,7 +37,7 @@ class LinkOpener {
 
  private:
   Term& term_;
-  std::mutex mutex_;                        // a leaf
+  Mutex<LockLevel::kLeaf> mutex_;
   std::vector<std::weak_ptr<Link>> links_;  // guarded by mutex_
   std::atomic<bool> is_cancelled_{false};
 };

@@ -2,13 +2,13 @@
 
 #include <atomic>
 #include <list>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "brick/base/background_thread.h"
 #include "brick/replica/role/peer.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -93,7 +93,7 @@ class Membership {
   const Patience patience_;
   std::atomic<bool> is_scrubbed_{false};
 
-  mutable std::mutex mutex_;            // taken before the peers', the tracker's and the voter's
+  mutable Mutex<LockLevel::kRole> mutex_;
   std::list<Member> members_, former_;  // guarded by mutex_, as all below
   View stored_;
   std::vector<Id> reachable_;

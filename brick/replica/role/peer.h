@@ -2,7 +2,6 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 
@@ -10,6 +9,7 @@
 #include "brick/replica/heal/heal_source.h"
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/role/link_opener.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -72,8 +72,8 @@ class Peer {
   int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
   std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 
-  mutable std::mutex mutex_;  // a leaf
-  PeerState state_;           // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  PeerState state_;  // guarded by mutex_
   BackgroundThread thread_;
 };
 

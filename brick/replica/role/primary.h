@@ -2,7 +2,6 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <shared_mutex>
 #include <string_view>
@@ -13,6 +12,7 @@
 #include "brick/replica/role/damage_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/recording_disk.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/server/brick_server.h"
 #include "brick/server/state/replica_set.h"
 
@@ -86,7 +86,7 @@ class Primary final : public server::ReplicaSet {
   bool has_stopped_ = false;
   std::atomic<bool> demands_heal_{false};  // once the term has ended
 
-  mutable std::mutex retirement_mutex_;  // a leaf
+  mutable Mutex<LockLevel::kLeaf> retirement_mutex_;
   std::optional<Retirement> requested_;  // guarded by retirement_mutex_
 
   mutable std::shared_mutex server_mutex_;

@@ -2,13 +2,13 @@
 
 #include <atomic>
 #include <memory>
-#include <mutex>
 #include <thread>
 
 #include "brick/replica/net/gateway.h"
 #include "brick/replica/role/primary.h"
 #include "brick/replica/role/replica_options.h"
 #include "brick/replica/role/secondary.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -50,7 +50,7 @@ class RoleSwitch {
   std::atomic<uint64_t> elections_won_{0};
   std::atomic<int64_t> stands_back_until_ms_{0};  // after its server has failed to start
 
-  mutable std::mutex mutex_;             // taken before the locks of the primary's parts
+  mutable Mutex<LockLevel::kRole> mutex_;
   std::shared_ptr<Primary> primary_;     // guarded by mutex_
   VerificationState last_verification_;  // guarded by mutex_
   std::thread thread_;

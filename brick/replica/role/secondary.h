@@ -1,10 +1,8 @@
 #pragma once
 
-#include <condition_variable>
-#include <mutex>
-
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/follower.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -36,8 +34,8 @@ class Secondary {
   Context& context_;
   Follower follower_;
 
-  mutable std::mutex mutex_;  // taken before the voter's
-  std::condition_variable changed_;
+  mutable Mutex<LockLevel::kRole> mutex_;
+  ConditionVariable changed_;
   Link* writer_ = nullptr;                // guarded by mutex_, as all below
   std::pair<uint64_t, uint64_t> newest_;  // the term and attempt of the newest writer
   bool is_suspended_ = false;

@@ -4,6 +4,7 @@
 
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/sequencer.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -32,7 +33,7 @@ struct Term {
   Sequencer sequencer;
   const GiveWay give_way;
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time.
-  std::mutex healing;
+  Mutex<LockLevel::kHealTurn> healing;
   std::atomic<uint64_t> attempts{0};  // Opening::attempt
   std::atomic<uint64_t> replies{0};   // to clients
 };

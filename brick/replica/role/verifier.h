@@ -1,13 +1,13 @@
 #pragma once
 
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
 #include <vector>
 
 #include "brick/base/background_thread.h"
 #include "brick/replica/role/repairer.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/verify.h"
 #include "brick/replica/role/membership.h"
 
@@ -80,7 +80,7 @@ class Verifier {
   InodeKey sweep_limit_;  // later inodes are younger than the processes of `convened_`; none: no sweep is under way
   bool awaits_repair_ = false;
 
-  mutable std::mutex mutex_;     // a leaf
+  mutable Mutex<LockLevel::kLeaf> mutex_;
   VerificationState state_;      // guarded by mutex_
   Id source_;                    // guarded by mutex_
   std::set<InodeKey> suspects_;  // guarded by mutex_, as the next three; at most kListedInodesMax

@@ -1,9 +1,9 @@
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
-#include <mutex>
 #include <vector>
+
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -29,8 +29,8 @@ class Barrier {
     int64_t entered_ms;
   };
 
-  mutable std::mutex mutex_;  // a leaf
-  std::condition_variable left_, thawed_;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  ConditionVariable left_, thawed_;
   std::vector<Operation> under_way_;  // guarded by mutex_; the oldest first
   uint64_t tickets_ = 0;              // guarded by mutex_
   bool is_frozen_ = false;            // guarded by mutex_

@@ -1,14 +1,13 @@
 #pragma once
 
-#include <condition_variable>
 #include <functional>
 #include <map>
-#include <mutex>
 #include <optional>
 #include <span>
 
 #include "brick/replica/stream/messages.h"
 #include "brick/replica/stream/resend_buffer.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/view.h"
 
 namespace voldfs::replica {
@@ -83,8 +82,8 @@ class CommitTracker {
   ResendBuffer& buffer_;
   const std::function<bool()> has_lease_;
 
-  mutable std::mutex mutex_;  // taken before the buffer's
-  std::condition_variable changed_;
+  mutable Mutex<LockLevel::kAboveLeaf> mutex_;
+  ConditionVariable changed_;
   std::map<Id, Entry> followers_;  // guarded by mutex_, as all below
   uint64_t flushed_ = 0;           // index
   size_t reserved_bytes_ = 0;

@@ -2,7 +2,6 @@
 
 #include <atomic>
 #include <functional>
-#include <mutex>
 #include <optional>
 #include <set>
 #include <vector>
@@ -11,6 +10,7 @@
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/stream/messages.h"
 #include "brick/replica/tree/applier.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -70,7 +70,7 @@ class Follower {
   bool may_refuse_ = false;
   std::optional<Refused> refused_;
 
-  std::mutex mutex_;            // a leaf
+  Mutex<LockLevel::kLeaf> mutex_;
   Link* link_ = nullptr;        // guarded by mutex_
   std::set<uint64_t> syncing_;  // guarded by mutex_; indexes of records
   TaskQueue syncs_{"sync", kSyncThreadsMax};

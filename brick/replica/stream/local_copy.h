@@ -2,7 +2,6 @@
 
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <string>
@@ -13,6 +12,7 @@
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/tree/tree.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/util/task_queue.h"
 #include "brick/replica/verify/examiner.h"
 
@@ -53,8 +53,8 @@ class LocalCopy {
   ResendBuffer buffer_;
   SweepSchedule sweeps_;
 
-  mutable std::mutex mutex_;  // a leaf
-  Position checkpointed_;     // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  Position checkpointed_;  // guarded by mutex_
 
   TaskQueue checkpoints_{"checkpoint", 1};
 };

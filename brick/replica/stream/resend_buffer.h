@@ -3,11 +3,11 @@
 #include <deque>
 #include <initializer_list>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
 
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -54,7 +54,7 @@ class ResendBuffer {
   void add_chunk(Position before);
   void drop_oldest();
 
-  mutable std::mutex mutex_;                   // a leaf
+  mutable Mutex<LockLevel::kLeaf> mutex_;
   std::deque<std::shared_ptr<Chunk>> chunks_;  // guarded by mutex_; never empty
   std::vector<std::shared_ptr<Chunk>> spare_;  // guarded by mutex_
   uint64_t dropped_ = 0;                       // guarded by mutex_; the number of the first chunk

@@ -3,12 +3,12 @@
 #include <atomic>
 #include <functional>
 #include <map>
-#include <mutex>
 
 #include "brick/replica/stream/barrier.h"
 #include "brick/replica/stream/commit_tracker.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/tree/update_sink.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -63,8 +63,8 @@ class Sequencer final : public UpdateSink {
   std::atomic<int64_t> slowdown_us_{0};
   std::atomic<bool> is_cut_{false}, has_failed_{false};
 
-  mutable std::mutex mutex_;  // taken before the journal's and the buffer's
-  Position last_;             // guarded by mutex_, as all below
+  mutable Mutex<LockLevel::kLog> mutex_;
+  Position last_;  // guarded by mutex_, as all below
   std::vector<std::byte> encoded_items_;
   std::map<Ticket, size_t> reserved_bytes_;
   unsigned checkpoints_due_ = 0;

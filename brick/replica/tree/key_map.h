@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
-#include <mutex>
 
 #include "brick/replica/tree/key_table.h"
 #include "brick/replica/tree/limits.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -44,7 +44,7 @@ class KeyMap {
   // Caches one inode whose attribute and record agree. The mutex also covers the attribute of each inode that hashes to
   // the slot. It is taken before the index's locks, and a thread holds one at most.
   struct Slot {
-    std::mutex mutex;
+    Mutex<LockLevel::kAboveLeaf> mutex;
     KernelHandle handle;
     InodeKey key;
   };

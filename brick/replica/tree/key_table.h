@@ -3,7 +3,6 @@
 #include <array>
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string>
 #include <utility>
 #include <vector>
@@ -11,6 +10,7 @@
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -47,8 +47,8 @@ class KeyTable {
 
   const unique_fd folder_;
   const std::string suffix_;
-  std::mutex write_mutex_;   // keeps a record from being put into a block that is about to be freed; a leaf
-  std::mutex tables_mutex_;  // a leaf
+  Mutex<LockLevel::kLeaf> write_mutex_;  // keeps a record from being put into a block that is about to be freed
+  Mutex<LockLevel::kLeaf> tables_mutex_;
   std::vector<std::pair<uint64_t, Table>> tables_;  // guarded by tables_mutex_; with their terms, the last used first
 };
 

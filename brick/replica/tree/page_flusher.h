@@ -3,11 +3,11 @@
 #include <atomic>
 #include <cstdint>
 #include <functional>
-#include <mutex>
 #include <unordered_map>
 #include <utility>
 
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/util/task_queue.h"
 
 namespace voldfs::replica {
@@ -33,7 +33,7 @@ class PageFlusher {
   std::atomic<uint64_t> backlog_bytes_ = 0;
   std::atomic<bool> is_stopping_ = false;
 
-  std::mutex mutex_;                                                   // guards the next two
+  Mutex<LockLevel::kAboveLeaf> mutex_;                                 // guards the next two
   std::unordered_map<InodeKey, uint64_t, store::InodeKeyHash> dirty_;  // not yet due
   uint64_t dirty_bytes_ = 0;
   TaskQueue due_{"page_flusher", 1};

@@ -2,7 +2,6 @@
 
 #include <array>
 #include <initializer_list>
-#include <mutex>
 #include <optional>
 #include <vector>
 
@@ -11,6 +10,7 @@
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_sink.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -22,8 +22,8 @@ struct Recorder {
   UpdateSink& sink;
   DamageSink& damage;
   const Timestamp began;  // by this host's clock
-  std::array<std::mutex, kFileLockStripes> file_locks{};
-  std::mutex namespace_lock{};
+  std::array<Mutex<LockLevel::kFile>, kFileLockStripes> file_locks{};
+  Mutex<LockLevel::kNamespace> namespace_lock{};
 
   // Returns `error`. Tells the sink first if it means that the disk has failed, and not just refused the call.
   tl::unexpected<Error> report(Error error, std::span<const Item> items);
@@ -69,8 +69,8 @@ class RecordedChange {
   const std::vector<Item> items_;
   std::optional<UpdateSink::Ticket> ticket_;
   KeyedInode moved_;
-  std::array<std::unique_lock<std::mutex>, 2> file_locks_;  // in the order of their stripes
-  std::unique_lock<std::mutex> namespace_lock_;
+  std::array<std::unique_lock<Mutex<LockLevel::kFile>>, 2> file_locks_;  // in the order of their stripes
+  std::unique_lock<Mutex<LockLevel::kNamespace>> namespace_lock_;
 };
 
 }  // namespace voldfs::replica

@@ -4,13 +4,13 @@
 
 #include <cstdint>
 #include <memory>
-#include <mutex>
 #include <string_view>
 #include <vector>
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/item.h"
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -92,8 +92,8 @@ class Tree {
   const std::unique_ptr<DigestTable> digests_;
   const std::unique_ptr<PageFlusher> flusher_;
 
-  mutable std::mutex mutex_;  // a leaf
-  InodeKey next_key_;         // guarded by mutex_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  InodeKey next_key_;  // guarded by mutex_
 };
 
 }  // namespace voldfs::replica

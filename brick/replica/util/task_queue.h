@@ -1,11 +1,11 @@
 #pragma once
 
-#include <condition_variable>
 #include <deque>
 #include <functional>
-#include <mutex>
 #include <thread>
 #include <vector>
+
+#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -27,8 +27,8 @@ class TaskQueue {
   const char* const thread_name_;
   const size_t threads_max_;
 
-  mutable std::mutex mutex_;  // a leaf
-  std::condition_variable added_, idle_;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  ConditionVariable added_, idle_;
   std::deque<std::function<void()>> waiting_;  // guarded by mutex_, as all below
   size_t unfinished_ = 0;
   bool is_stopping_ = false;

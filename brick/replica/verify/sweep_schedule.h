@@ -1,9 +1,8 @@
 #pragma once
 
-#include <mutex>
-
 #include "brick/base/clock.h"
 #include "brick/replica/log/region.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/limits.h"
 
 namespace voldfs::replica {
@@ -38,7 +37,7 @@ class SweepSchedule {
   }
 
  private:
-  std::mutex mutex_;  // a leaf; guards the rest
+  Mutex<LockLevel::kLeaf> mutex_;  // guards the rest
   Due due_{Depth::kMetadata, store::kRootKey};
   int64_t deep_ms_ = boottime_ms();
 };

@@ -1,15 +1,14 @@
 #pragma once
 
-#include <condition_variable>
 #include <cstdint>
 #include <functional>
 #include <list>
-#include <mutex>
 #include <thread>
 #include <vector>
 
 #include "brick/base/id.h"
 #include "brick/replica/net/link.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/heartbeat.h"
 #include "brick/replica/view/limits.h"
 
@@ -60,8 +59,8 @@ class VoteLinks {
   const Timing timing_;
   const Handlers handlers_;
 
-  std::mutex mutex_;
-  std::condition_variable changed_;
+  Mutex<LockLevel::kLeaf> mutex_;
+  ConditionVariable changed_;
   std::list<Channel> outgoing_, incoming_;
   bool is_stopped_ = false;
 };

@@ -6,14 +6,13 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
 #include <system_error>
 #include <thread>
 #include <utility>
 
 #include "brick/base/clock.h"
 #include "brick/base/replica_entry.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/view_file.h"
 #include "brick/replica/view/view_machine.h"
 #include "brick/replica/view/vote_links.h"
@@ -277,10 +276,9 @@ class Voter::Impl {
   views::ViewFile file_;  // the writer's
   views::WatermarkFile watermarks_;
 
-  // Lock order: step_mutex_, mutex_, that of links_.
-  std::mutex step_mutex_;  // keeps an older state of the tree from overtaking a newer one
-  mutable std::mutex mutex_;
-  std::condition_variable wake_;
+  Mutex<LockLevel::kVoteStep> step_mutex_;  // keeps an older state of the tree from overtaking a newer one
+  mutable Mutex<LockLevel::kAboveLeaf> mutex_;
+  ConditionVariable wake_;
   // Guarded by mutex_.
   views::ViewMachine machine_;
   VoterState state_;

@@ -1,10 +1,10 @@
 #pragma once
 
 #include <array>
-#include <mutex>
 
 #include "brick/base/background_thread.h"
 #include "brick/base/result.h"
+#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/heartbeat.h"
 #include "brick/replica/view/limits.h"
 
@@ -36,8 +36,8 @@ class WatermarkFile {
   Result<void> write(Contents contents) const;
 
   const int folder_;
-  mutable std::mutex mutex_;  // a leaf
-  Contents contents_;         // guarded by mutex_, as is_dirty_
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  Contents contents_;  // guarded by mutex_, as is_dirty_
   bool is_dirty_ = false;
   BackgroundThread writer_;  // writes what is left before it ends
 };

@@ -3,6 +3,7 @@
 #include <atomic>
 #include <condition_variable>
 #include <functional>
+#include <future>
 #include <map>
 #include <mutex>
 #include <random>
@@ -98,7 +99,8 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
     uint64_t requests = 0;
     HookedLink link(*links.first, [&](HealMessage type) {
       ++requests;
-      return !hook || hook(type);
+      // A hook acts for clients, whose threads do not hold the lock of the heal's channel.
+      return !hook || std::async(std::launch::async, std::cref(hook), type).get();
     });
     HealProgress done;
     const auto result = replica::heal(self_.tree(), self_.journal(), self_.quarantine(), link, *this, done, options);
