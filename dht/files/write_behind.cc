@@ -4,6 +4,7 @@
 #include <future>
 #include <utility>
 
+#include "brick/base/volume_options.h"
 #include "dht/files/file_ops.h"
 
 namespace voldfs::dht {
@@ -14,13 +15,8 @@ WriteBehind::WriteBehind(const Topology& topology, Rpc& rpc, Coherence& coherenc
                int64_t{options.write_behind_bytes}} {}
 
 bool WriteBehind::is_on() const {
-  static const std::string write_behind = "performance.write-behind", read_only = "features.read-only";
   const auto map = context_.topology.map();
-  const auto is_set = [&](const std::string& key, std::string_view value) {
-    const auto set = map->options.find(key);
-    return set != map->options.end() && set->second == value;
-  };
-  return mount_option_.value_or(!is_set(write_behind, "off")) && !is_set(read_only, "on");
+  return mount_option_.value_or(kWriteBehindOption.in(map->options)) && !kReadOnlyOption.in(map->options);
 }
 
 // Never sets it back.

@@ -6,6 +6,7 @@
 #include <thread>
 #include <spdlog/spdlog.h>
 
+#include "brick/base/volume_options.h"
 #include "dht/util/by_id.h"
 #include "dht/util/retry.h"
 
@@ -41,10 +42,8 @@ bool TaskRun::is_outdated() const {
 
 // The mover works 10, 50 or 100 percent of the time.
 int TaskRun::rests_per_work() const {
-  const auto now = ns.topology.map();
-  const auto throttle = now->options.find("cluster.rebal-throttle");
-  if (throttle == now->options.end()) return 1;
-  return throttle->second == "lazy" ? 9 : throttle->second == "aggressive" ? 0 : 1;
+  const ThrottleChoice throttle = kThrottleOption.in(ns.topology.map()->options);
+  return throttle == ThrottleChoice::kLazy ? 9 : throttle == ThrottleChoice::kAggressive ? 0 : 1;
 }
 
 Result<void> TaskRun::checkpoint() {

@@ -2,8 +2,9 @@
 
 #include <spdlog/spdlog.h>
 
-#include <charconv>
 #include <utility>
+
+#include "brick/base/volume_options.h"
 
 namespace voldfs::dht {
 
@@ -11,14 +12,10 @@ void RootOwner::heed(const std::string& map_text) {
   const size_t hash = std::hash<std::string>()(map_text);
   if (std::exchange(map_hash_, hash) == hash) return;
   const auto map = VolumeMap::parse(map_text);
-  const auto wanted = [&](const char* key) {
-    if (!map || map->root_home != ordinal_ || !map->options.contains(key)) return kUnchanged;
-    const std::string& text = map->options.at(key);
-    uint32_t id = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id);
-    return error == std::errc() && end == text.data() + text.size() ? id : kUnchanged;
+  const auto wanted = [&](const VolumeOption<uint32_t>& option) {
+    return map && map->root_home == ordinal_ ? option.stored(map->options).value_or(kUnchanged) : kUnchanged;
   };
-  const uint32_t uid = wanted("storage.owner-uid"), gid = wanted("storage.owner-gid");
+  const uint32_t uid = wanted(kOwnerUidOption), gid = wanted(kOwnerGidOption);
   if (uid == uid_ && gid == gid_) return;
   uid_ = uid;
   gid_ = gid;

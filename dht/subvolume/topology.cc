@@ -3,38 +3,26 @@
 #include <spdlog/spdlog.h>
 
 #include <algorithm>
-#include <charconv>
 #include <utility>
+
+#include "brick/base/volume_options.h"
 
 namespace voldfs::dht {
 
 namespace {
 
-std::string_view option_of(const VolumeMap& map, const char* key) {
-  const auto found = map.options.find(key);
-  return found == map.options.end() ? std::string_view() : found->second;
-}
-
-std::optional<uint32_t> number_option_of(const VolumeMap& map, const char* key) {
-  const std::string_view text = option_of(map, key);
-  uint32_t number = 0;
-  const auto parsed = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (parsed.ec != std::errc() || parsed.ptr != text.data() + text.size()) return std::nullopt;
-  return number;
-}
-
 client::OnBrickDown on_down_of(const VolumeMap& map, const VolumeOptions& options) {
   if (!map.started) return client::OnBrickDown::kStopped;
   if (options.on_brick_down) return *options.on_brick_down;
-  const std::string_view wanted = option_of(map, "client.on-brick-down");
-  if (wanted == "wait") return client::OnBrickDown::kWait;
-  if (wanted == "error") return client::OnBrickDown::kError;
+  const auto wanted = kOnBrickDownOption.stored(map.options);
+  if (wanted == BrickDownChoice::kWait) return client::OnBrickDown::kWait;
+  if (wanted == BrickDownChoice::kError) return client::OnBrickDown::kError;
   return options.client.on_brick_down;
 }
 
 uint32_t down_timeout_ms_of(const VolumeMap& map, const VolumeOptions& options) {
   if (options.down_timeout_ms) return *options.down_timeout_ms;
-  const auto seconds = number_option_of(map, "client.brick-down-timeout");
+  const auto seconds = kBrickDownTimeoutOption.stored(map.options);
   return seconds && *seconds <= UINT32_MAX / 1000 ? *seconds * 1000 : options.client.down_timeout_ms;
 }
 
@@ -46,7 +34,7 @@ Result<wire::Reply> call_if_up(Subvolume& subvolume, wire::Request request) {
 
 std::shared_ptr<const client::ClientOptions> client_options_of(
     client::ClientOptions options, const std::function<std::shared_ptr<const VolumeMap>()>& map) {
-  options.requires_tls = [map] { return option_of(*map(), "transport.encryption") == "required"; };
+  options.requires_tls = [map] { return kEncryptionOption.in(map()->options) == EncryptionChoice::kRequired; };
   return std::make_shared<const client::ClientOptions>(std::move(options));
 }
 
@@ -78,11 +66,7 @@ std::shared_ptr<const VolumeMap> Topology::map() const {
   return map_;
 }
 
-uint32_t Topology::dir_copies() const {
-  constexpr uint32_t kDefault = 2;
-  const auto copies = number_option_of(*map(), "volume.dir-copies");
-  return copies && *copies >= 1 && *copies <= kDefault ? *copies : kDefault;
-}
+uint32_t Topology::dir_copies() const { return kDirCopiesOption.in(map()->options); }
 
 SubvolumeId Topology::hashed(const wire::DirRecord& dir, std::string_view name) const {
   const auto current = map();

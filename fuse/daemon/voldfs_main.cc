@@ -24,6 +24,7 @@
 #include "brick/base/command_line.h"
 #include "brick/base/descriptors.h"
 #include "brick/base/metrics_server.h"
+#include "brick/base/volume_options.h"
 #include "brick/client/limits.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel_inode.h"
@@ -48,7 +49,6 @@ DEFINE_string(namespace, "", "Mount in the mount namespace of this process id or
 namespace voldfs::fuse {
 namespace {
 
-constexpr char kLogLevel[] = "info";
 constexpr int kFailed = 1, kAlreadyMounted = 32;  // of mount(8)
 constexpr int kWrongCommandLine = 2;
 
@@ -77,7 +77,7 @@ Explained<void> start_log(const Job& job) {
     }
     logger->flush_on(spdlog::level::info);
   }
-  logger->set_level(spdlog::level::from_str(job.options.log_level.value_or(kLogLevel)));
+  logger->set_level(spdlog::level::from_str(job.options.log_level.value_or(kClientLogLevelOption.default_value)));
   spdlog::set_default_logger(std::move(logger));
   return {};
 }
@@ -100,8 +100,7 @@ Explained<dht::NodePtr> find_root(dht::Volume& volume, const std::string& path) 
 
 // The volume's option, when the mount has none of its own.
 void heed_log_level(const dht::VolumeMap& map) {
-  const auto set = map.options.find("client.log-level");
-  const auto level = spdlog::level::from_str(set != map.options.end() ? set->second : kLogLevel);
+  const auto level = kClientLogLevelOption.in(map.options);
   if (level == spdlog::get_level()) return;
   spdlog::set_level(level);
   spdlog::info("log_level level={}", spdlog::level::to_string_view(level));

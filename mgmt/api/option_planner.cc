@@ -54,7 +54,7 @@ uint32_t format_needed(const OptionKeys& keys, const OptionValues& stored) {
 // A brick that does not answer is no obstacle: shutting a client out must not wait for it. voldctl reports it.
 Explained<void> check_bricks_heed(const Volume& volume, const OptionValues& after) {
   OptionKeys keys = access_rules(after);
-  for (const char* key : {"storage.owner-uid", "storage.owner-gid"}) {
+  for (const char* key : {kOwnerUidOption.key, kOwnerGidOption.key}) {
     if (option_value(after, key) != option_value({}, key)) keys.emplace_back(key);
   }
   std::erase_if(keys, [&](const std::string& key) { return after.at(key) == option_value(volume.map.options, key); });
@@ -70,7 +70,8 @@ void note_access_changes(const OptionValues& before, const OptionValues& after, 
     if (std::ranges::count(rules, key) == 0 && std::ranges::count(keys, key) == 0)
       plan.notes.push_back(fmt::format("This lifts the access rule {} {}.", key, before.at(key)));
   }
-  if (option_value(after, kEncryptionOption) == "required" && option_value(before, kEncryptionOption) != "required")
+  if (kEncryptionOption.in(after) == EncryptionChoice::kRequired &&
+      kEncryptionOption.in(before) != EncryptionChoice::kRequired)
     plan.notes.emplace_back("Encryption is required now, which locks out the programs of older releases.");
 }
 

@@ -41,7 +41,7 @@ HttpReply StateHandler::get_map(const ApiRequest& request) const {
 
 HttpReply StateHandler::get_options(const ApiRequest&) const {
   Json options = Json::array();
-  for (const OptionInfo& option : option_table())
+  for (const OptionInfo& option : kVolumeOptions)
     options.push_back({{"key", option.key},
                        {"default", option.default_value},
                        {"range", range_of(option)},

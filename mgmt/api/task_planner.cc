@@ -1,7 +1,6 @@
 #include "mgmt/api/task_planner.h"
 
 #include <algorithm>
-#include <charconv>
 #include <set>
 
 #include "mgmt/host/brick_questions.h"
@@ -38,12 +37,10 @@ Explained<void> check_movers(const Volume& volume, const Json& live, const std::
   return {};
 }
 
+// An earlier release may have stored "5.0".
 unsigned min_free_of(const dht::VolumeMap& map) {
-  const auto set = map.options.find("brick.min-free");
-  const std::string text = set != map.options.end() ? set->second : find_option("brick.min-free")->default_value;
-  unsigned percent = 0;
-  std::from_chars(text.data(), text.data() + text.size(), percent);  // check_option() has passed it
-  return percent;
+  const char* const key = kMinFreeOption.key;
+  return kMinFreeOption.parse(plain_option_value(key, option_value(map.options, key))).value_or(0);
 }
 
 // The stand-in for `lost`, in a directory beside the brick `host`.

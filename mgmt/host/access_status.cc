@@ -69,10 +69,11 @@ void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, Ac
                     "period ends. A host with an older release needs the previous secret until then.",
                     map.name)));
   }
-  if (option_value(map.options, kEncryptionOption) == "on" && all_know_tls(bricks)) {
+  if (kEncryptionOption.in(map.options) == EncryptionChoice::kOn && all_know_tls(bricks)) {
     report.advice.push_back(
         {{"what", "Volume " + map.name + " admits older releases in clear text, and none is connected."},
-         {"mend", fmt::format("To lock them out: voldctl volume set {} {} required", map.name, kEncryptionOption)}});
+         {"mend",
+          fmt::format("To lock them out: voldctl volume set {} {} required", map.name, kEncryptionOption.key)}});
   }
 }
 

@@ -73,7 +73,7 @@ bool matches_any(const char* patterns, const std::string& key) {
 // A pattern must not swallow a misspelt key that has an effect.
 bool resembles_own_key(std::string_view key) {
   const auto is_near = [&](const auto& own) { return edit_distance(key, own.key) <= kTypoDistanceMax; };
-  return std::ranges::any_of(option_table(), is_near) || std::ranges::any_of(option_aliases(), is_near);
+  return std::ranges::any_of(kVolumeOptions, is_near) || std::ranges::any_of(option_aliases(), is_near);
 }
 
 }  // namespace

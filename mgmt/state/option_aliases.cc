@@ -15,18 +15,18 @@ Translation plain_if_valid(const char* option, const std::string& value) {
 }
 
 Translation translate_min_free(const std::string& value, const std::string&) {
-  return plain_if_valid("brick.min-free", value);
+  return plain_if_valid(kMinFreeOption.key, value);
 }
 
 Translation translate_timeout(const std::string& value, const std::string&) {
-  return plain_if_valid("client.brick-down-timeout", value);
+  return plain_if_valid(kBrickDownTimeoutOption.key, value);
 }
 
 Translation translate_log_level(const std::string& value, const std::string&) {
   if (value == "trace") return "debug";
   if (value == "warning") return "warn";
   if (value == "critical" || value == "none") return "error";
-  return plain_if_valid("brick.log-level", value);
+  return plain_if_valid(kBrickLogLevelOption.key, value);
 }
 
 std::string describe_log_level(const std::string& level) {
@@ -52,15 +52,17 @@ Translation translate_server_ssl(const std::string& value, const std::string& pr
 constexpr const char* kGlusterLogLevels = "one of TRACE, DEBUG, INFO, WARNING, ERROR, CRITICAL, NONE";
 
 constexpr OptionAlias kAliases[] = {
-    {"client.ssl", kEncryptionOption, "on or off", translate_client_ssl,
+    {"client.ssl", kEncryptionOption.key, "on or off", translate_client_ssl,
      [](const std::string& present) -> std::string { return present == "off" ? "off" : "on"; }},
-    {"cluster.min-free-disk", "brick.min-free", "0 to 50 percent, and no size", translate_min_free,
+    {"cluster.min-free-disk", kMinFreeOption.key, "0 to 50 percent, and no size", translate_min_free,
      [](const std::string& present) { return present + "%"; }},
-    {"diagnostics.brick-log-level", "brick.log-level", kGlusterLogLevels, translate_log_level, describe_log_level},
-    {"diagnostics.client-log-level", "client.log-level", kGlusterLogLevels, translate_log_level, describe_log_level},
-    {"network.ping-timeout", "client.brick-down-timeout", "0 to 86400 seconds", translate_timeout,
+    {"diagnostics.brick-log-level", kBrickLogLevelOption.key, kGlusterLogLevels, translate_log_level,
+     describe_log_level},
+    {"diagnostics.client-log-level", kClientLogLevelOption.key, kGlusterLogLevels, translate_log_level,
+     describe_log_level},
+    {"network.ping-timeout", kBrickDownTimeoutOption.key, "0 to 86400 seconds", translate_timeout,
      [](const std::string& present) { return present; }},
-    {"server.ssl", kEncryptionOption, "on or off", translate_server_ssl,
+    {"server.ssl", kEncryptionOption.key, "on or off", translate_server_ssl,
      [](const std::string& present) -> std::string { return present == "required" ? "on" : "off"; }},
 };
 

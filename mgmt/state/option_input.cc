@@ -24,7 +24,7 @@ constexpr const char* kOftenShortened[] = {
 
 std::set<std::string> keys_ending_in(const std::string& suffix) {
   std::set<std::string> keys(std::begin(kOftenShortened), std::end(kOftenShortened));
-  for (const OptionInfo& option : option_table()) keys.insert(option.key);
+  for (const OptionInfo& option : kVolumeOptions) keys.insert(option.key);
   for (const OptionAlias& alias : option_aliases()) keys.insert(alias.key);
   std::erase_if(keys, [&](const std::string& key) { return !key.ends_with(suffix); });
   return keys;

@@ -13,64 +13,20 @@ namespace voldfs::mgmt {
 
 namespace {
 
-// Held against what bricks and mounts heed by tests/mount/managed/options_test.cc and access_test.cc.
-// What does nothing is not here.
-constexpr OptionInfo kOptions[] = {
-    {"auth.allow", OptionType::kAddresses, "*", 0, 0, "",
-     "The clients that may mount the volume. The hosts of its bricks need not be listed.", kFormatOfAccess},
-    {"auth.reject", OptionType::kAddresses, "", 0, 0, "",
-     "The clients that may not mount the volume, even if auth.allow lists them.", kFormatOfAccess},
-    {"brick.log-level", OptionType::kChoice, "info", 0, 0, "error|warn|info|debug",
-     "The least that the bricks of the volume write to their logs."},
-    {"brick.min-free", OptionType::kPercent, "1", 0, 50, "",
-     "A brick with less than this free, of space or of inodes, gets no new files; they go to another brick."},
-    {"client.brick-down-timeout", OptionType::kSeconds, "0", 0, 86400, "",
-     "How long an operation waits for a brick that is down before it fails with EIO (client.on-brick-down=wait); 0: without end. "
-     "A mount's own brick-timeout= wins."},
-    {"client.log-level", OptionType::kChoice, "info", 0, 0, "error|warn|info|debug",
-     "The least that mounts write to their logs. A mount's own log-level= wins."},
-    {"client.on-brick-down", OptionType::kChoice, "wait", 0, 0, "wait|error",
-     "What an operation does that needs a brick that is down: wait for it, or fail with EIO at once. Other bricks' files are not concerned. "
-     "A mount's own on-brick-down= wins."},
-    {"cluster.min-in-sync", OptionType::kChoice, "auto", 0, 0, "auto|1|2|3",
-     "How many replicas of a set must be in sync for it to serve, but at most all that store files. "
-     "auto is 2 with three copies, and 1 otherwise.",
-     kFormatOfAccess},
-    {"cluster.rebal-throttle", OptionType::kChoice, "normal", 0, 0, "lazy|normal|aggressive",
-     "How much of its time a brick spends on a rebalance or a removal: 10, 50 or 100 percent.", kFormatOfGrowth},
-    {"features.read-only", OptionType::kBool, "off", 0, 0, "", "Whether the bricks refuse every change with EROFS.",
-     kFormatOfAccess},
-    {"performance.write-behind", OptionType::kBool, "on", 0, 0, "",
-     "Whether a mount may gather its writes to a file that no other mount uses.", kFormatOfAccess},
-    {"storage.owner-gid", OptionType::kInteger, "-1", -1, UINT32_MAX - 1, "",
-     "The group of the volume's root directory; -1 leaves it as it is.", kFormatOfAccess},
-    {"storage.owner-uid", OptionType::kInteger, "-1", -1, UINT32_MAX - 1, "",
-     "The owner of the volume's root directory; -1 leaves it as it is.", kFormatOfAccess},
-    {kEncryptionOption, OptionType::kChoice, "on", 0, 0, "on|off|required",
-     "Whether TCP connections to bricks use TLS. With on, programs of older releases connect in clear text; "
-     "required locks them out.",
-     kFormatOfAccess},
-    {"volume.dir-copies", OptionType::kInteger, "2", 1, 2, "",
-     "On how many bricks the record of a directory is kept that is made from now on. With 1, a lost brick cuts off paths through it."},
-};
+static_assert(OptionFormat{kFormatOfGrowth} == OptionFormat::kGrowth);
+static_assert(OptionFormat{kFormatOfAccess} == OptionFormat::kAccess);
 
-constexpr const char* kAccessOptions[] = {"auth.allow", "auth.reject", "features.read-only", kEncryptionOption};
+constexpr const char* kAccessOptions[] = {kAllowOption.key, kRejectOption.key, kReadOnlyOption.key,
+                                          kEncryptionOption.key};
 
 // What may have been meant; empty: no option is like it.
 std::string suggestion(std::string_view key) {
   const std::string_view begin = key.substr(0, kNameMax);
-  const auto* best = std::min_element(std::begin(kOptions), std::end(kOptions), [&](const auto& a, const auto& b) {
+  const auto* best = std::ranges::min_element(kVolumeOptions, [&](const auto& a, const auto& b) {
     return edit_distance(begin, a.key) < edit_distance(begin, b.key);
   });
   const std::string nearest = best->key;
   return 2 * edit_distance(begin, nearest) > nearest.size() ? "" : " Did you mean " + nearest + "?";
-}
-
-std::string number_text(double value) {
-  std::string text = std::to_string(value);
-  while (text.ends_with('0')) text.pop_back();
-  if (text.ends_with('.')) text.pop_back();
-  return text;
 }
 
 Explained<std::string> bad_value(const OptionInfo& option, std::string_view value) {
@@ -80,13 +36,13 @@ Explained<std::string> bad_value(const OptionInfo& option, std::string_view valu
 
 Explained<std::string> check_number(const OptionInfo& option, std::string_view value) {
   std::string_view digits = value;
-  if (option.type == OptionType::kPercent && digits.ends_with('%')) digits.remove_suffix(1);
+  if (option.range.type == OptionType::kPercent && digits.ends_with('%')) digits.remove_suffix(1);
   double number = 0;
   const auto [end, error] =
       std::from_chars(digits.data(), digits.data() + digits.size(), number, std::chars_format::fixed);
   if (error != std::errc() || end != digits.data() + digits.size() || !std::isfinite(number))
     return bad_value(option, value);
-  if (number < option.low || number > option.high) return bad_value(option, value);
+  if (number < option.range.low || number > option.range.high) return bad_value(option, value);
   if (number != std::floor(number)) return bad_value(option, value);
   return std::string(digits);
 }
@@ -105,16 +61,6 @@ Explained<std::string> check_addresses(const OptionInfo& option, std::string_vie
   return list->text();
 }
 
-Explained<std::string> check_choice(const OptionInfo& option, std::string_view value) {
-  std::string_view rest = option.choices;
-  while (!rest.empty()) {
-    const size_t bar = rest.find('|');
-    if (rest.substr(0, bar) == value) return std::string(value);
-    rest = bar == std::string_view::npos ? "" : rest.substr(bar + 1);
-  }
-  return bad_value(option, value);
-}
-
 bool is_user_key(std::string_view key) {
   return key.size() > 5 && key.size() <= 2 * kNameMax && key.starts_with("user.") &&
          std::all_of(key.begin(), key.end(), [](unsigned char c) { return c > ' ' && c < 0x7f && c != '='; });
@@ -122,12 +68,9 @@ bool is_user_key(std::string_view key) {
 
 }  // namespace
 
-std::span<const OptionInfo> option_table() { return kOptions; }
-
 const OptionInfo* find_option(std::string_view key) {
-  const auto* found =
-      std::find_if(std::begin(kOptions), std::end(kOptions), [&](const auto& option) { return option.key == key; });
-  return found == std::end(kOptions) ? nullptr : found;
+  const auto* found = std::ranges::find(kVolumeOptions, key, &OptionInfo::key);
+  return found == std::end(kVolumeOptions) ? nullptr : found;
 }
 
 bool known_option(std::string_view key) { return is_user_key(key) || find_option(key); }
@@ -135,7 +78,7 @@ bool known_option(std::string_view key) { return is_user_key(key) || find_option
 uint32_t format_of_option(std::string_view key) {
   if (is_user_key(key)) return 0;
   const OptionInfo* option = find_option(key);
-  return option ? option->format : kFormatOfAccess;
+  return option ? static_cast<uint32_t>(option->format) : kFormatOfAccess;
 }
 
 std::string no_option(std::string_view key) {
@@ -178,9 +121,9 @@ Explained<std::string> check_option(std::string_view key, std::string_view value
   if (is_user_key(key)) return std::string(value);
   const OptionInfo* option = find_option(key);
   if (!option) return explain(no_option(key));
-  switch (option->type) {
+  switch (option->range.type) {
     case OptionType::kBool: return check_bool(*option, value);
-    case OptionType::kChoice: return check_choice(*option, value);
+    case OptionType::kChoice: return option->range.find(value) ? std::string(value) : bad_value(*option, value);
     case OptionType::kAddresses: return check_addresses(*option, value);
     case OptionType::kInteger:
     case OptionType::kPercent:
@@ -191,29 +134,30 @@ Explained<std::string> check_option(std::string_view key, std::string_view value
 
 std::string plain_option_value(std::string_view key, std::string_view value) {
   const OptionInfo* const option = find_option(key);
-  if (!option || option->type == OptionType::kAddresses) return std::string(value);
+  if (!option || option->range.type == OptionType::kAddresses) return std::string(value);
   const std::string lower = ascii_lower(trim_blanks(value));
-  if (const auto is_on = parse_switch(lower); is_on && key == kEncryptionOption) return *is_on ? "on" : "off";
+  if (const auto is_on = parse_switch(lower); is_on && key == kEncryptionOption.key) return *is_on ? "on" : "off";
   const auto checked = check_option(key, lower);
   if (!checked) return std::string(value);
-  if (option->type == OptionType::kBool || option->type == OptionType::kChoice) return *checked;
+  if (option->range.type == OptionType::kBool || option->range.type == OptionType::kChoice) return *checked;
   int64_t whole = 0;  // check_number() has seen that only zeros follow a point
   std::from_chars(checked->data(), checked->data() + checked->size(), whole);
   return std::to_string(whole);
 }
 
 std::string range_of(const OptionInfo& option) {
-  switch (option.type) {
+  const std::string bounds = std::to_string(option.range.low) + " to " + std::to_string(option.range.high);
+  switch (option.range.type) {
     case OptionType::kBool: return "on or off";
     case OptionType::kAddresses: return "addresses, networks or patterns, separated by commas";
     case OptionType::kChoice: {
-      std::string choices = option.choices;
+      std::string choices(option.range.choices);
       for (size_t bar; (bar = choices.find('|')) != std::string::npos;) choices.replace(bar, 1, ", ");
       return "one of " + choices;
     }
-    case OptionType::kInteger: return number_text(option.low) + " to " + number_text(option.high);
-    case OptionType::kPercent: return number_text(option.low) + " to " + number_text(option.high) + " percent";
-    case OptionType::kSeconds: return number_text(option.low) + " to " + number_text(option.high) + " seconds";
+    case OptionType::kInteger: return bounds;
+    case OptionType::kPercent: return bounds + " percent";
+    case OptionType::kSeconds: return bounds + " seconds";
   }
   return "";
 }

@@ -1,35 +1,17 @@
 #pragma once
 
 #include <cstdint>
-#include <map>
 #include <optional>
-#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/base/volume_options.h"
 
 // The options of a volume, as `voldctl volume set help` shows them.
 namespace voldfs::mgmt {
 
-using OptionValues = std::map<std::string, std::string>;
-
-inline constexpr const char* kEncryptionOption = "transport.encryption";
-
-enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice, kAddresses };
-
-struct OptionInfo {
-  const char* key;
-  OptionType type;
-  const char* default_value;
-  double low, high;     // both inside; kChoice: unused
-  const char* choices;  // kChoice: separated by '|'
-  const char* meaning;
-  uint32_t format = 0;  // the kCommandsFormat that has brought it; 0: every release knows it
-};
-
-std::span<const OptionInfo> option_table();
 const OptionInfo* find_option(std::string_view key);
 // In the table, or one of the user's own ("user.*"), which voldfs keeps and shows and does not read.
 bool known_option(std::string_view key);

@@ -22,6 +22,7 @@
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
 #include "brick/base/user_text.h"
+#include "brick/base/volume_options.h"
 #include "brick/client/secret_source.h"
 #include "brick/replica/replica.h"
 #include "brick/replica/role/setup.h"
@@ -42,9 +43,11 @@ DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Re
 DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
               "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
-DEFINE_string(log_level, "info", "Lowest level that is logged: debug, info, warn or error");
+DEFINE_string(log_level, voldfs::kBrickLogLevelOption.default_value,
+              "Lowest level that is logged: debug, info, warn or error");
 DEFINE_uint32(lease_ms, 20'000, "Milliseconds for which the session of a silent client is kept, 1000 to 600000");
-DEFINE_uint32(min_free, 1, "Refuse new files below this percentage of free space or inodes, 0 to 50");
+DEFINE_uint32(min_free, voldfs::kMinFreeOption.in({}),
+              "Refuse new files below this percentage of free space or inodes, 0 to 50");
 DEFINE_bool(maintenance, true,
             "Finish the operations of dead clients, restore names after a power failure, and adopt existing files");
 DEFINE_uint32(map_port, 0, "Also serve the volume map on this port, which bricks share; usually 24108. 0: none");
@@ -61,11 +64,11 @@ bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
 
 bool check_lease(const char* flag, uint32_t value) { return in_range(flag, value, 1'000, 600'000); }
 bool check_election(const char* flag, uint32_t value) { return in_range(flag, value, 250, 60'000); }
-bool check_min_free(const char* flag, uint32_t value) { return in_range(flag, value, 0, 50); }
+bool check_min_free(const char* flag, uint32_t value) { return in_range(flag, value, 0, voldfs::kMinFreeOption.range.high); }
 bool check_port(const char* flag, uint32_t value) { return in_range(flag, value, 0, 65'535); }
 
 bool check_log_level(const char* flag, const std::string& value) {
-  if (value == "debug" || value == "info" || value == "warn" || value == "error") return true;
+  if (voldfs::kLogLevelRange.find(value)) return true;
   std::fprintf(stderr, "voldbrick: --%s must be debug, info, warn or error.\n", flag);
   return false;
 }
@@ -145,8 +148,7 @@ bool await_disk(const sigset_t& signals) {
 
 // The volume's option wins over the flag, as long as it is set.
 void heed_log_level(const std::map<std::string, std::string>& options) {
-  const auto set = options.find("brick.log-level");
-  const auto level = spdlog::level::from_str(set != options.end() ? set->second : FLAGS_log_level);
+  const auto level = voldfs::kBrickLogLevelOption.stored(options).value_or(spdlog::level::from_str(FLAGS_log_level));
   if (level == spdlog::get_level()) return;
   spdlog::set_level(level);
   spdlog::info("log_level level={}", spdlog::level::to_string_view(level));

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "brick/base/volume_options.h"
 #include "brick/wire/access.h"
 
 namespace voldfs::server {
@@ -21,20 +22,19 @@ bool admits_address(const AccessPolicy& policy, const ConnectionInfo& connection
 }  // namespace
 
 void AccessPolicy::apply(const store::MapDocument& map) {
-  const auto option = [&map](const char* key) {
-    const auto found = map.options.find(key);
-    return found == map.options.end() ? std::string() : found->second;
-  };
-  const std::string wanted = option("transport.encryption");
-  encryption = wanted == "off" ? Encryption::kOff : wanted == "required" ? Encryption::kRequired : Encryption::kOn;
-  is_read_only = option("features.read-only") == "on";
+  switch (kEncryptionOption.in(map.options)) {
+    case EncryptionChoice::kOn: encryption = Encryption::kOn; break;
+    case EncryptionChoice::kOff: encryption = Encryption::kOff; break;
+    case EncryptionChoice::kRequired: encryption = Encryption::kRequired; break;
+  }
+  is_read_only = kReadOnlyOption.in(map.options);
 
-  const auto allow = AddressList::parse(option("auth.allow")), reject = AddressList::parse(option("auth.reject"));
+  const auto allow = kAllowOption.stored(map.options).value_or(AddressList()), reject = kRejectOption.in(map.options);
   rejected = reject.value_or(AddressList());
   if (allow && reject) {
     allowed = allow->empty() ? std::nullopt : std::optional(*allow);
   } else {
-    spdlog::error("only_servers_admitted option={} reason={}", allow ? "auth.reject" : "auth.allow",
+    spdlog::error("only_servers_admitted option={} reason={}", allow ? kRejectOption.key : kAllowOption.key,
                   allow ? reject.error() : allow.error());
     allowed = AddressList();
   }

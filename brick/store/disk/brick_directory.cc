@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <system_error>
 #include <thread>
@@ -17,6 +16,7 @@
 #include "brick/base/input_file.h"
 #include "brick/base/json_limits.h"
 #include "brick/base/secret_text.h"
+#include "brick/base/volume_options.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/small_file.h"
@@ -26,7 +26,6 @@ namespace voldfs::store {
 namespace {
 
 constexpr size_t kKeyMin = 16;
-constexpr uint32_t kMinFreePercentMax = 50;
 constexpr int64_t kLockWaitMs = 2'000;  // who served the brick was killed, and its last threads are still ending
 
 }  // namespace
@@ -218,14 +217,7 @@ void BrickDirectory::heed_options() {
   has_moves_ = map_.moves.are_on;
   is_only_brick_ = std::ranges::count(map_.bricks, false, &MapDocument::Brick::is_gone) == 1;
   is_leaving_ = map_.moves.leaving.has(identity_.ordinal);
-  uint32_t percent = options_.min_free_percent;
-  if (const auto set = map_.options.find("brick.min-free"); set != map_.options.end()) {
-    const std::string& text = set->second;
-    uint32_t wanted = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), wanted);
-    if (error == std::errc() && end == text.data() + text.size() && wanted <= kMinFreePercentMax) percent = wanted;
-  }
-  min_free_percent_ = percent;
+  min_free_percent_ = kMinFreeOption.stored(map_.options).value_or(options_.min_free_percent);
 }
 
 Result<void> BrickDirectory::put_map(std::string_view document) {

@@ -26,7 +26,7 @@ struct Stragglers {
 Stragglers find_stragglers(const Reading& reading, const Json& volume, const HasChange& has_change) {
   Stragglers found;
   if (!volume.value("started", false)) return found;
-  const bool has_rules = !mgmt::access_rules(volume.at("map").value("options", mgmt::OptionValues())).empty();
+  const bool has_rules = !mgmt::access_rules(volume.at("map").value("options", OptionValues())).empty();
   const auto silent = reading.status.at("missing").get<std::vector<std::string>>();
   for (const Json& brick : instances_in(volume.at("map"))) {
     const Json& live = reading.live(brick);

@@ -20,7 +20,7 @@ namespace {
 
 Report option_help() {
   Json options = Json::array();
-  for (const mgmt::OptionInfo& option : mgmt::option_table())
+  for (const OptionInfo& option : kVolumeOptions)
     options.push_back({{"key", option.key},
                        {"default", option.default_value},
                        {"range", mgmt::range_of(option)},
@@ -28,14 +28,14 @@ Report option_help() {
   return {option_help_text(), {{"options", std::move(options)}}};
 }
 
-mgmt::OptionValues stored_options(const Explained<Reading>& reading, const std::string& name) {
+OptionValues stored_options(const Explained<Reading>& reading, const std::string& name) {
   if (!reading || !reading->state.at("volumes").contains(name)) return {};
-  return reading->state.at("volumes").at(name).at("map").value("options", mgmt::OptionValues());
+  return reading->state.at("volumes").at(name).at("map").value("options", OptionValues());
 }
 
 // What the settings would store in a volume without options. Nothing if they are invalid, which the daemon reports.
-mgmt::OptionValues effect_of(const mgmt::OptionValues& typed) {
-  mgmt::OptionValues stored;
+OptionValues effect_of(const OptionValues& typed) {
+  OptionValues stored;
   const mgmt::OptionSettings settings = mgmt::resolve_options(typed).value_or(mgmt::OptionSettings());
   for (const auto& [key, value] : settings.values) mgmt::store_option(stored, key, value);
   return stored;
@@ -47,8 +47,8 @@ bool concerns_access(const std::string& typed_key) {
   return mgmt::is_access_option(alias ? alias->option : key);
 }
 
-bool requires_encryption(const mgmt::OptionValues& options) {
-  return mgmt::option_value(options, mgmt::kEncryptionOption) == "required";
+bool requires_encryption(const OptionValues& options) {
+  return kEncryptionOption.in(options) == EncryptionChoice::kRequired;
 }
 
 // The question before encryption is required. Empty if it is required already.
@@ -62,7 +62,7 @@ std::string encryption_warning(const Place& place, const std::string& name) {
 }
 
 // The first use of a newer option raises the format of the cluster's log.
-bool locks_out_older_nodes(const Place& place, const std::string& name, const mgmt::OptionValues& options) {
+bool locks_out_older_nodes(const Place& place, const std::string& name, const OptionValues& options) {
   uint32_t format = 0;
   for (const auto& [key, value] : effect_of(options)) format = std::max(format, mgmt::format_of_option(key));
   if (format < mgmt::kFormatOfAccess) return false;
@@ -92,7 +92,7 @@ Explained<Report> set_options(const Place& place, const Arguments& arguments) {
   if (arguments.size() < 3 || arguments.size() % 2 == 0)
     return wrong_line("volume set: the arguments are NAME KEY VALUE [KEY VALUE]..., or help.");
   const std::string& name = arguments[0];
-  mgmt::OptionValues options;
+  OptionValues options;
   for (size_t i = 1; i < arguments.size(); i += 2) options[arguments[i]] = arguments[i + 1];
   if (!place.script && requires_encryption(effect_of(options))) {
     const std::string warning = encryption_warning(place, name);
@@ -121,12 +121,12 @@ Explained<Report> reset_options(const Place& place, const std::string& name, Arg
 Explained<Report> get_options(const Place& place, const std::string& name, const std::string& key) {
   auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
-  const mgmt::OptionValues stored = stored_options(reading, name);
+  const OptionValues stored = stored_options(reading, name);
   if (const auto volumes = take_one_volume(*reading, name); !volumes) return explain("volume get: " + volumes.error());
-  mgmt::OptionValues shown;
+  OptionValues shown;
   if (ascii_lower(key) == "all") {
     shown = stored;
-    for (const mgmt::OptionInfo& option : mgmt::option_table()) shown.emplace(option.key, option.default_value);
+    for (const OptionInfo& option : kVolumeOptions) shown.emplace(option.key, option.default_value);
   } else {
     const std::string resolved = mgmt::resolve_option_key(key).value_or(key);
     const mgmt::ForeignOptions* foreign = mgmt::find_foreign_option(resolved);

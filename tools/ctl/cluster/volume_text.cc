@@ -78,7 +78,7 @@ std::string status_word(const Json& volume) {
 std::string ignored_rules_text(const Json& volume, const Json& live) {
   std::string text;
   if (!mgmt::is_older_brick(live)) return text;
-  for (const std::string& key : mgmt::access_rules(volume.at("map").value("options", mgmt::OptionValues())))
+  for (const std::string& key : mgmt::access_rules(volume.at("map").value("options", OptionValues())))
     text += "  ! It runs an older voldbrick, which ignores " + key + ".\n";
   return text;
 }
@@ -162,7 +162,7 @@ std::string volume_clients_text(const std::string& name, const Json& volume, con
 
 std::string option_help_text() {
   std::string text;
-  for (const mgmt::OptionInfo& option : mgmt::option_table()) {
+  for (const OptionInfo& option : kVolumeOptions) {
     text += "Option: " + std::string(option.key) + "\nDefault Value: " + option.default_value +
             "\nRange: " + mgmt::range_of(option) + "\nDescription: " + option.meaning + "\n\n";
   }

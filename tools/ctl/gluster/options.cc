@@ -15,8 +15,8 @@ constexpr const char* kNoClusterOptions = "voldfs has no options of the whole cl
 
 // GlusterFS prints the defaults of these options without " (DEFAULT)".
 constexpr std::string_view kUnmarkedDefaults[] = {
-    "auth.allow",     "client.ssl",  "diagnostics.brick-log-level", "diagnostics.client-log-level",
-    "features.quota", "nfs.disable", "performance.write-behind",    "server.ssl"};
+    kAllowOption.key, "client.ssl",  "diagnostics.brick-log-level", "diagnostics.client-log-level",
+    "features.quota", "nfs.disable", kWriteBehindOption.key,        "server.ssl"};
 
 std::string default_text(const std::string& key, const std::string& value) {
   if (key == kCountsOption || key == kLatencyOption) return "off";
@@ -44,7 +44,7 @@ Explained<ShownOptions> volume_options(Context& context, const std::string& name
   if (!volume) return explain(volume.error());
   const auto result = context.run("volume", "get", {name, key});
   if (!result) return explain(result.error());
-  const auto stored = volume->at("map").value("options", mgmt::OptionValues{});
+  const auto stored = volume->at("map").value("options", OptionValues{});
   auto options = result->at("options").get<ShownOptions>();
   if (key == "all") {
     for (const mgmt::OptionAlias& alias : mgmt::option_aliases())

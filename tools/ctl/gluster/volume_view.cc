@@ -24,7 +24,7 @@ std::map<std::string, std::string> reconfigured_options(const Json& volume) {
   Json stored = volume.at("map").value("options", Json::object());
   for (const mgmt::OptionAlias& alias : mgmt::option_aliases()) {
     // The two aliases of the encryption each tell only a part of its value.
-    if (stored.contains(alias.key) && alias.option != std::string_view(mgmt::kEncryptionOption))
+    if (stored.contains(alias.key) && alias.option != std::string_view(kEncryptionOption.key))
       stored.erase(alias.option);
   }
   std::map<std::string, std::string> shown;

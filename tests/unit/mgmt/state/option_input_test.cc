@@ -2,8 +2,10 @@
 
 #include <gmock/gmock.h>
 
+#include <set>
 #include <sstream>
 
+#include "brick/base/file_system_trials.h"
 #include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/util/files.h"
@@ -53,13 +55,13 @@ TEST_F(OptionInputTest, Alias_StaysAsTyped_WhileItIsTrue) {
 TEST_F(OptionInputTest, Ssl_TurnedOn_NeverWeakensEncryption) {
   const auto after = [&](const char* key, const char* value) {
     EXPECT_EQ(set(key, value), "");
-    return option_value(stored_, kEncryptionOption);
+    return option_value(stored_, kEncryptionOption.key);
   };
   EXPECT_EQ(after("server.ssl", "on"), "required");
   EXPECT_EQ(after("client.ssl", "on"), "required");
   EXPECT_EQ(stored_.size(), 3U);
   erase_option(stored_, "client.ssl");
-  EXPECT_EQ(option_value(stored_, kEncryptionOption), "required");
+  EXPECT_EQ(option_value(stored_, kEncryptionOption.key), "required");
   EXPECT_EQ(after("server.ssl", "off"), "on");
   EXPECT_EQ(after("client.ssl", "off"), "off");
   EXPECT_EQ(after("server.ssl", "off"), "off");
@@ -104,10 +106,68 @@ TEST_F(OptionInputTest, BadInput_IsRefusedWithAWayOut) {
 TEST_F(OptionInputTest, Manual_ListsEveryKey) {
   const std::string page = read_file(VOLDFS_SOURCE_DIR "/docs/options.md").value();
   std::stringstream keys;
-  for (const OptionInfo& option : option_table()) keys << option.key << ' ';
+  for (const OptionInfo& option : kVolumeOptions) keys << option.key << ' ';
   for (const OptionAlias& alias : option_aliases()) keys << alias.key << ' ';
   for (const ForeignOptions& foreign : foreign_options()) keys << foreign.patterns << ' ';
   for (std::string key; keys >> key;) EXPECT_NE(page.find('`' + key + '`'), std::string::npos) << key;
+}
+
+TEST_F(OptionInputTest, Manual_HasTheKindsDefaultsAndRangesOfTheTable) {
+  std::istringstream page(read_file(VOLDFS_SOURCE_DIR "/docs/options.md").value());
+  const auto split = [](const std::string& text, char separator) {
+    std::vector<std::string> parts;
+    std::istringstream in(text);
+    for (std::string part; std::getline(in, part, separator);) parts.push_back(part);
+    return parts;
+  };
+  std::set<std::string> listed;
+  for (std::string row; std::getline(page, row);) {
+    std::erase_if(row, [](char c) { return c == '`' || c == ' '; });
+    const auto cells = split(row, '|');  // nothing, keys, kind, default, meaning
+    if (cells.size() != 5 || (cells[2] != "works" && cells[2] != "alias") || cells[1] == "user.*") continue;
+    for (const std::string& key : split(cells[1], ',')) {
+      SCOPED_TRACE(key);
+      listed.insert(key);
+      const OptionInfo* option = find_option(key);
+      EXPECT_EQ(cells[2], option ? "works" : "alias");
+      EXPECT_EQ(cells[3], value_in_effect({}, key));
+      if (!option) continue;
+      auto values = split(std::string(option->range.choices), '|');
+      if (option->range.low == 0 && option->range.high > 0)
+        values.push_back("0to" + std::to_string(option->range.high));
+      for (const std::string& value : values) EXPECT_THAT(cells[3] + cells[4], testing::HasSubstr(value));
+    }
+  }
+  EXPECT_EQ(listed.size(), std::size(kVolumeOptions) + option_aliases().size());
+}
+
+TEST_F(OptionInputTest, Readers_GetWhatWasSet) {
+  EXPECT_EQ(kMinFreeOption.in(stored_), kDefaultMinFreePercent);
+  EXPECT_TRUE(kWriteBehindOption.in(stored_));
+  EXPECT_EQ(kThrottleOption.in(stored_), ThrottleChoice::kNormal);
+  set("write-behind", "No");
+  set("rebal-throttle", "aggressive");
+  set("server.ssl", "on");
+  set("on-brick-down", "error");
+  set("cluster.min-free-disk", "50%");
+  set("diagnostics.brick-log-level", "WARNING");
+  EXPECT_FALSE(kWriteBehindOption.in(stored_));
+  EXPECT_EQ(kThrottleOption.in(stored_), ThrottleChoice::kAggressive);
+  EXPECT_EQ(kEncryptionOption.in(stored_), EncryptionChoice::kRequired);
+  EXPECT_EQ(kOnBrickDownOption.in(stored_), BrickDownChoice::kError);
+  EXPECT_EQ(kMinFreeOption.in(stored_), 50U);
+  EXPECT_EQ(kBrickLogLevelOption.in(stored_), spdlog::level::warn);
+}
+
+TEST_F(OptionInputTest, Readers_ValuesOfOlderOrHandWrittenMaps_KeepTheirMeaning) {
+  for (const char* ignored : {"5.0", "51", "-0", ""}) EXPECT_FALSE(kMinFreeOption.parse(ignored)) << ignored;
+  EXPECT_EQ(kMinFreeOption.parse("05"), 5U);
+  EXPECT_EQ(kBrickDownTimeoutOption.parse("100000"), 100'000U);
+  EXPECT_EQ(kDirCopiesOption.in({{"volume.dir-copies", "0"}}), 2U);
+  EXPECT_FALSE(kOwnerUidOption.parse("-1"));
+  EXPECT_FALSE(kMinInSyncOption.parse("auto"));
+  EXPECT_FALSE(kEncryptionOption.parse("on|off"));
+  EXPECT_FALSE(kRejectOption.in({{"auth.reject", "somebody"}}));
 }
 
 }  // namespace

@@ -7,7 +7,7 @@ namespace {
 
 TEST(OptionsTest, Table_EveryDefault_IsAValidValueAndSorted) {
   std::string_view before;
-  for (const OptionInfo& option : option_table()) {
+  for (const OptionInfo& option : kVolumeOptions) {
     const auto value = check_option(option.key, option.default_value);
     ASSERT_TRUE(value) << value.error();
     EXPECT_EQ(*value, option.default_value);
