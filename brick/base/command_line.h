@@ -109,10 +109,31 @@ inline void set_flag(FlagSetting flag, const std::vector<std::string>& tolerated
                          (info.type == "bool" ? "true or false" : info.description) + ").");
 }
 
+// The page for --help: the flags of the program's main file, and not those of its libraries.
+inline std::string help_page(const std::string& usage) {
+  constexpr size_t kColumns = 80;
+  const std::string program = program_invocation_short_name;
+  std::string page = program + ": " + usage + "\n\nFlags:\n";
+  std::vector<gflags::CommandLineFlagInfo> all;
+  gflags::GetAllFlags(&all);
+  for (const gflags::CommandLineFlagInfo& flag : all) {
+    if (!flag.filename.ends_with("_main.cc")) continue;
+    page += (flag.name.size() == 1 ? "  -" : "  --") + flag.name;
+    page += flag.type == "bool" ? "" : flag.type == "string" ? "=TEXT" : "=NUMBER";
+    if (!flag.default_value.empty() && flag.default_value != "false") page += "  (default: " + flag.default_value + ")";
+    std::istringstream words(flag.description);
+    page += "\n     ";
+    for (std::string word; words >> word; page += " " + word) {
+      if (page.size() - page.rfind('\n') + word.size() > kColumns) page += "\n     ";
+    }
+    page += '\n';
+  }
+  return page + "\n--flagfile=FILE reads flags from a file. --version prints the version.\nSee " + program + "(8).\n";
+}
+
 }  // namespace command_line
 
-// Sets the flags, and leaves the other arguments in argv. A wrong flag ends the program with kExitWrongFlags. --help
-// shows the program's own flags, and not those of its libraries.
+// Sets the flags, and leaves the other arguments in argv. A wrong flag ends the program with kExitWrongFlags.
 inline void parse_command_line(const char* usage, int* argc, char*** argv) {
   gflags::SetUsageMessage(usage);
   gflags::SetVersionString(VOLDFS_VERSION);
@@ -123,7 +144,10 @@ inline void parse_command_line(const char* usage, int* argc, char*** argv) {
     if (flag.name == "undefok") tolerated = command_line::split_at_commas(flag.value.value_or(""));
   }
   for (const FlagSetting& flag : flags) command_line::set_flag(flag, tolerated);
-  if (FLAGS_help) FLAGS_help = false, FLAGS_helpshort = true;
+  if (FLAGS_help || FLAGS_helpshort) {
+    std::fputs(command_line::help_page(usage).c_str(), stdout);
+    std::exit(0);
+  }
   gflags::HandleCommandLineHelpFlags();
 }
 

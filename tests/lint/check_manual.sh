@@ -14,6 +14,7 @@ completed() {
 	_voldctl
 	printf '%s\n' "${COMPREPLY[@]}"
 }
+voldctl() { [[ $1 == --complete ]] && "$build/bin/voldctl" "$@"; }
 _init_completion() { :; }
 _filedir() { :; }
 compopt() { :; }
@@ -47,7 +48,7 @@ for daemon in voldmgmt voldbrick; do
 	[[ -x $build/bin/$daemon ]] || continue
 	page=$(sed 's/\\-/-/g' "$source/tools/packaging/man/$daemon.8")
 	# Its own flags, and not those of libraries.
-	"$build/bin/$daemon" --help | sed -n 's/^    -\([a-z_]*\) (.*/\1/p' >"$work/flags" || true
+	"$build/bin/$daemon" --help | sed -n 's/^  --\([a-z_]*\).*/\1/p' >"$work/flags" || true
 	[[ -s $work/flags ]] || fail "$daemon --help names no flag"
 	while read -r flag; do
 		grep -q -- "--$flag" <<<"$page" || fail "$daemon --$flag is not in $daemon.8"
@@ -57,6 +58,8 @@ done
 version=$(sed -n 's/^CMAKE_PROJECT_VERSION:STATIC=//p' "$build/CMakeCache.txt")
 for program in voldctl voldbrick voldmgmt voldfs voldcheck; do
 	[[ $("$build/bin/$program" --version) == "$program"*" $version"* ]] || fail "$program does not say $version"
+	help=$("$build/bin/$program" --help) || fail "$program --help fails"
+	[[ $help != *.cc* ]] || fail "$program --help names a source file"
 done
 [[ $(head -n 1 "$source/tools/packaging/changelog") == "voldfs ($version) "* ]] || fail "the changelog does not begin with $version"
 grep -q "^| $version |" "$source/docs/upgrading.md" || fail "upgrading.md does not list $version"

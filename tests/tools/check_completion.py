@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Presses Tab in a real bash, and checks the arguments that voldctl then gets.
 
-    check_completion.py SOURCE_DIRECTORY
+    check_completion.py SOURCE_DIRECTORY BUILD_DIRECTORY
 """
 import os
 import pty
@@ -16,6 +16,7 @@ BRICKS = ["a:/b$(touch RAN)", "b:/`touch RAN` ;*", "c:/it's \"x\" \\ !! ~", "d:/
 # Stands in for the cluster. The function of this name below receives what the user has entered.
 PROGRAM = """#!/bin/bash
 case "$*" in
+  --complete*) exec ./real "$@" ;;
   "volume list") printf '%s\\n' vol ;;
   "--run-dir=/other volume list" | "--remote-host=h volume list") echo faraway ;;
   "volume info vol") cat bricks ;;
@@ -42,6 +43,12 @@ CASES = [
     ("volume rotate-secret --period 1h vol fo", "force"),
     ("volume profile vol info cu", "cumulative"),
     ("volume top vol read brick d", BRICKS[3]),
+    ("v heal vol info su", "summary"),
+    ("volume create v", "v"),
+    ("volume create new replica 3 a", "arbiter"),
+    ("volume rebalance vol status --w", "--watch"),
+    ("volume replace-brick vol d", BRICKS[3]),
+    ("peer probe new --replace=", "--replace=server1"),
     ("top ", "vol"),
     ("peer detach ", "server1"),
     ("--run-dir=/other volume start ", "faraway"),
@@ -83,8 +90,10 @@ def check(completion, locale):
 
 def main():
     completion = Path(sys.argv[1]).resolve() / "tools/completion/voldctl"
+    voldctl = Path(sys.argv[2]).resolve() / "bin/voldctl"
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)
+        Path("real").symlink_to(voldctl)
         Path("program").write_text(PROGRAM)
         Path("program").chmod(0o755)
         Path("profile").write_text(PROFILE)

@@ -2,6 +2,7 @@
 
 #include <CLI/CLI.hpp>
 #include <functional>
+#include <map>
 #include <memory>
 #include <nlohmann/json.hpp>
 #include <string>
@@ -37,9 +38,12 @@ inline Explained<Report> wrong_line(const std::string& sentence) {
 
 using Action = std::function<Explained<Report>()>;
 
+struct Verb;
+
 // Where the verb that was on the command line leaves its action.
 struct Chosen {
   Action action;
+  std::map<const CLI::App*, std::shared_ptr<const Verb>> verbs;  // all that can be chosen
 };
 
 // Asks the question on the terminal. True: "y". Without a terminal nobody can answer: false.

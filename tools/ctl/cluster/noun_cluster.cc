@@ -17,6 +17,7 @@
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
+#include "tools/ctl/verb.h"
 
 // voldctl backup, restore, events, webhook and doctor: what concerns the cluster as a whole.
 namespace voldfs::ctl {
@@ -219,52 +220,65 @@ Explained<Report> doctor(const Place& place) {
 }  // namespace
 
 void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
-  struct Words {
-    std::string file, as, again, url;
+  struct Flags {
+    std::string as, again;
     std::vector<std::string> bricks;
     bool follow = false;
     TopOptions top;
   };
-  const auto words = std::make_shared<Words>();
-  const auto act = [&](CLI::App* verb, auto action) {
-    verb->callback(
-        [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
+  const auto flags = std::make_shared<Flags>();
+  const auto backup_flags = [=](CLI::App& verb) {
+    verb.add_option("--from-bricks", flags->bricks, "Build the backup from local bricks, one of each volume")
+        ->type_name("DIR...");
   };
-  CLI::App* verb =
-      app.add_subcommand("backup", "FILE: save the cluster's state, including the volumes' secrets");
-  verb->add_option("FILE", words->file, "The file")->required()->type_name("");
-  verb->add_option("--from-bricks", words->bricks, "Build the backup from local bricks, one of each volume")
-      ->type_name("DIR...");
-  act(verb, [](const Place& p, const Words& w) { return backup(p, w.file, w.bricks); });
-  verb = app.add_subcommand("restore", "FILE: return the cluster to the state in a backup");
-  verb->add_option("FILE", words->file, "The file")->required()->type_name("");
-  verb->add_option("--as", words->as, "This node's name in the backup, after all nodes have lost their state")
-      ->type_name("NAME");
-  verb->add_option("--again", words->again, "Repeat the interrupted restore that printed this id")
-      ->type_name("ID")
-      ->check([](const std::string& id) { return Id::parse(id) ? "" : "an interrupted restore has printed its ID"; });
-  act(verb, [](const Place& p, const Words& w) { return restore(p, w.file, w.as, w.again); });
-  verb = app.add_subcommand("events", "Print recent events; with --json, one JSON object a line");
-  verb->add_flag("-f,--follow", words->follow, "Keep printing new events until interrupted");
-  act(verb, [](const Place& p, const Words& w) { return events(p, w.follow); });
-  act(app.add_subcommand("doctor", "Examine the cluster, and report faults with their remedies"),
-      [](const Place& p, const Words&) { return doctor(p); });
-  verb = app.add_subcommand("top", "[NAME]: watch operations, throughput and latency by brick and client");
-  verb->add_option("NAME", words->top.volume, "The volume (default: all)")->type_name("");
-  verb->add_option("-d,--interval", words->top.interval_s, "Seconds between two views (default: 2)")
-      ->type_name("SECONDS");
-  verb->add_option("-n,--count", words->top.count, "End after this many views")->type_name("N");
-  act(verb, [](const Place& p, const Words& w) { return live_top(p, w.top); });
-
-  CLI::App* hook = app.add_subcommand("webhook", "Manage the URLs that events are posted to");
-  hook->require_subcommand(1);
-  for (const char* op : {"add", "remove"}) {
-    verb = hook->add_subcommand(op, std::string("URL: ") + op + " a webhook");
-    verb->add_option("URL", words->url, "An http:// or https:// URL")->required()->type_name("");
-    act(verb, [op = std::string(op)](const Place& p, const Words& w) { return webhooks(p, op, w.url); });
-  }
-  act(hook->add_subcommand("list", "List all webhooks"),
-      [](const Place& p, const Words&) { return webhooks(p, "list", ""); });
+  const auto restore_flags = [=](CLI::App& verb) {
+    verb.add_option("--as", flags->as, "This node's name in the backup, after all nodes have lost their state")
+        ->type_name("NODE");
+    verb.add_option("--again", flags->again, "Repeat the interrupted restore that printed this id")
+        ->type_name("ID")
+        ->check([](const std::string& id) { return Id::parse(id) ? "" : "an interrupted restore has printed its ID"; });
+  };
+  const auto events_flags = [=](CLI::App& verb) {
+    verb.add_flag("-f,--follow", flags->follow, "Keep printing new events until interrupted");
+  };
+  const auto top_flags = [=](CLI::App& verb) {
+    verb.add_option("-d,--interval", flags->top.interval_s, "Seconds between two views (default: 2)")
+        ->type_name("SECONDS");
+    verb.add_option("-n,--count", flags->top.count, "End after this many views")->type_name("N");
+  };
+  add_verbs(app, chosen, place, {
+    {.name = "backup", .summary = "Save the cluster's state, including the volumes' secrets",
+     .forms = {"FILE"}, .example = "/root/cluster.json",
+     .run = [=](const Place& p, const VerbLine& line) { return backup(p, line["FILE"], flags->bricks); },
+     .add_flags = backup_flags},
+    {.name = "restore", .summary = "Return the cluster to the state in a backup",
+     .forms = {"FILE"}, .example = "/root/cluster.json",
+     .run = [=](const Place& p, const VerbLine& line) { return restore(p, line["FILE"], flags->as, flags->again); },
+     .add_flags = restore_flags},
+    {.name = "events", .summary = "Print recent events; with --json, one JSON object a line",
+     .example = "--follow", .run = [=](const Place& p, const VerbLine&) { return events(p, flags->follow); },
+     .add_flags = events_flags},
+    {.name = "doctor", .summary = "Examine the cluster, and report faults with their remedies",
+     .run = [](const Place& p, const VerbLine&) { return doctor(p); }},
+    {.name = "top", .summary = "Watch operations, throughput and latency by brick and client",
+     .forms = {"[NAME]"}, .example = "vol --interval=5",
+     .run = [=](const Place& p, const VerbLine& line) {
+       if (line.has("NAME")) flags->top.volume = line["NAME"];
+       return live_top(p, flags->top);
+     },
+     .add_flags = top_flags},
+  });
+  add_verbs(add_noun(app, "webhook", "Manage the URLs that events are posted to"), chosen, place, {
+    {.name = "add", .summary = "Add a webhook, with an http:// or https:// URL",
+     .forms = {"URL"}, .example = "https://example.org/hook",
+     .run = [](const Place& p, const VerbLine& line) { return webhooks(p, "add", line["URL"]); },
+     .new_names = {"URL"}},
+    {.name = "remove", .summary = "Remove a webhook",
+     .forms = {"URL"}, .example = "https://example.org/hook",
+     .run = [](const Place& p, const VerbLine& line) { return webhooks(p, "remove", line["URL"]); }},
+    {.name = "list", .summary = "List all webhooks",
+     .run = [](const Place& p, const VerbLine&) { return webhooks(p, "list", ""); }},
+  });
 }
 
 }  // namespace voldfs::ctl

@@ -12,6 +12,7 @@
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
+#include "tools/ctl/verb.h"
 
 // voldctl peer, pool and get-state.
 namespace voldfs::ctl {
@@ -237,72 +238,69 @@ Explained<Report> get_state(const Place& place) {
 }  // namespace
 
 void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
-  CLI::App* peer = app.add_subcommand("peer", "Manage the nodes of the cluster");
-  peer->require_subcommand(1);
-  struct Words {
-    std::string host, address, name, role, force;
+  struct Flags {
     uint16_t raft_port = 0;
     ProbeWords probe;
-    std::vector<std::string> lost;
   };
-  const auto words = std::make_shared<Words>();
-  const auto act = [&](CLI::App* verb, auto action) {
-    verb->callback(
-        [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
+  const auto flags = std::make_shared<Flags>();
+  const auto probe_flags = [=](CLI::App& verb) {
+    verb.add_option("--token", flags->probe.token,
+                     "Output of `voldctl peer token` on that node; not needed if both have the same secret")
+        ->type_name("TOKEN");
+    verb.add_flag("--witness", flags->probe.witness, "Add a node that votes and holds no bricks");
+    verb.add_option("--replace", flags->probe.replace, "Take over the name and the bricks of this lost peer")
+        ->type_name("NODE");
   };
-  CLI::App* verb = peer->add_subcommand("probe", "HOST[:PORT]: add a node to the cluster");
-  verb->add_option("HOST", words->probe.host, "The node")->required()->type_name("");
-  verb->add_option("--token", words->probe.token,
-                   "Output of `voldctl peer token` on that node; not needed if both have the same secret")
-      ->type_name("TOKEN");
-  verb->add_flag("--witness", words->probe.witness, "Add a node that votes and holds no bricks");
-  verb->add_option("--replace", words->probe.replace, "Take over the name and the bricks of this lost peer")
-      ->type_name("NAME");
-  act(verb, [](const Place& p, const Words& w) { return probe(p, w.probe); });
-  verb = peer->add_subcommand("detach", "HOST: remove a node that has no bricks");
-  verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("force", words->force, "Accepted as in gluster, without effect")
-      ->type_name("")
-      ->check(CLI::IsMember({"force"}));
-  act(verb, [](const Place& p, const Words& w) { return detach(p, w.host); });
-  verb = peer->add_subcommand("set-address", "HOST ADDRESS[:PORT]: record a node's new address or ports");
-  verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("ADDRESS", words->address, "The new IP address, and the port of --listen if that changes")
-      ->required()
-      ->type_name("");
-  verb->add_option("--raft-port", words->raft_port, "The node's --raft_port (default: one below PORT)")
-      ->type_name("PORT")
-      ->check(CLI::Range(1, 65535));
-  act(verb, [](const Place& p, const Words& w) { return set_address(p, w.host, w.address, w.raft_port); });
-  verb = peer->add_subcommand("rename", "HOST NAME: rename a node");
-  verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("NAME", words->name, "The new name")->required()->type_name("");
-  act(verb, [](const Place& p, const Words& w) {
-    return change_peer(p, "rename", w.host, "peer-set-address", {{"name", w.name}});
+  const auto address_flags = [=](CLI::App& verb) {
+    verb.add_option("--raft-port", flags->raft_port, "The node's --raft_port (default: one below PORT)")
+        ->type_name("PORT")
+        ->check(CLI::Range(1, 65535));
+  };
+  add_verbs(add_noun(app, "peer", "Manage the nodes of the cluster"), chosen, place, {
+    {.name = "probe", .summary = "Add a node to the cluster",
+     .forms = {"HOST"}, .example = "server2",
+     .run = [=](const Place& p, const VerbLine& line) {
+       flags->probe.host = line["HOST"];
+       return probe(p, flags->probe);
+     },
+     .add_flags = probe_flags, .note = "HOST may end in :PORT.", .new_names = {"HOST"}},
+    {.name = "detach", .summary = "Remove a node that has no bricks",
+     .forms = {"HOST [force]"}, .example = "server2",
+     .run = [](const Place& p, const VerbLine& line) { return detach(p, line["HOST"]); },
+     .force = "is accepted as in gluster, and has no effect."},
+    {.name = "set-address", .summary = "Record a node's new address or ports",
+     .forms = {"HOST ADDRESS"}, .example = "server2 192.0.2.7",
+     .run = [=](const Place& p, const VerbLine& line) {
+       return set_address(p, line["HOST"], line["ADDRESS"], flags->raft_port);
+     },
+     .add_flags = address_flags, .note = "ADDRESS is an IP address, with :PORT if the port of --listen changes."},
+    {.name = "rename", .summary = "Rename a node",
+     .forms = {"HOST NAME"}, .example = "server2 store2",
+     .run = [](const Place& p, const VerbLine& line) {
+       return change_peer(p, "rename", line["HOST"], "peer-set-address", {{"name", line["NAME"]}});
+     },
+     .new_names = {"NAME"}},
+    {.name = "set-role", .summary = "Give a node a vote, or take it away",
+     .forms = {"HOST voter|standby"}, .example = "server4 standby",
+     .run = [](const Place& p, const VerbLine& line) {
+       return change_peer(p, "set-role", line["HOST"], "peer-set-role", {{"role", line.keywords[0]}});
+     }},
+    {.name = "recover", .summary = "Give up lost voters, and regain a majority",
+     .forms = {"HOST..."}, .example = "server2 server3",
+     .run = [](const Place& p, const VerbLine& line) { return recover(p, line.all("HOST")); }},
+    {.name = "status", .summary = "List the other nodes, and show whether they answer",
+     .run = [](const Place& p, const VerbLine&) { return status(p); }},
+    {.name = "token", .summary = "Print the secret that lets this node join a cluster",
+     .run = [](const Place& p, const VerbLine&) { return token(p); }},
   });
-  verb = peer->add_subcommand("set-role", "HOST voter|standby: give a node a vote, or take it away");
-  verb->add_option("HOST", words->host, "The node")->required()->type_name("");
-  verb->add_option("ROLE", words->role, "voter or standby")
-      ->required()
-      ->type_name("")
-      ->check(CLI::IsMember({"voter", "standby"}));
-  act(verb, [](const Place& p, const Words& w) {
-    return change_peer(p, "set-role", w.host, "peer-set-role", {{"role", w.role}});
+  add_verbs(add_noun(app, "pool", "Show the nodes of the cluster"), chosen, place, {
+    {.name = "list", .summary = "List all nodes, including this one",
+     .run = [](const Place& p, const VerbLine&) { return pool_list(p); }},
   });
-  verb = peer->add_subcommand("recover", "HOST...: give up lost voters, and regain a majority");
-  verb->add_option("HOST", words->lost, "The nodes that are lost")->required()->type_name("");
-  act(verb, [](const Place& p, const Words& w) { return recover(p, w.lost); });
-  act(peer->add_subcommand("status", "List the other nodes, and show whether they answer"),
-      [](const Place& p, const Words&) { return status(p); });
-  act(peer->add_subcommand("token", "Print the secret that lets this node join a cluster"),
-      [](const Place& p, const Words&) { return token(p); });
-
-  CLI::App* pool = app.add_subcommand("pool", "Show the nodes of the cluster");
-  pool->require_subcommand(1);
-  act(pool->add_subcommand("list", "List all nodes, including this one"),
-      [](const Place& p, const Words&) { return pool_list(p); });
-  act(app.add_subcommand("get-state", "Print the cluster's state and status as JSON"),
-      [](const Place& p, const Words&) { return get_state(p); });
+  add_verbs(app, chosen, place, {
+    {.name = "get-state", .summary = "Print the cluster's state and status as JSON",
+     .run = [](const Place& p, const VerbLine&) { return get_state(p); }},
+  });
 }
 
 }  // namespace voldfs::ctl

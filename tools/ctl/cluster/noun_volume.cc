@@ -25,9 +25,11 @@
 namespace voldfs::ctl {
 namespace {
 
-Explained<Report> create(const Place& place, const std::string& name, Arguments bricks) {
-  const bool force = take_last(bricks, "force");
-  const auto shape = take_shape("create", name, bricks);
+Explained<Report> create(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  Arguments bricks = line.all(kBrickTerm);
+  const bool force = line.has("force");
+  const auto shape = shape_on_line("create", line);
   if (!shape) return explain(shape.error());
   if (bricks.empty()) return wrong_line("volume create: name at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
@@ -38,10 +40,9 @@ Explained<Report> create(const Place& place, const std::string& name, Arguments 
 }
 
 // `volume start` and `volume stop`.
-Explained<Report> serve(const Place& place, const std::string& name, Arguments rest, bool online) {
-  const std::string verb = online ? "start" : "stop";
-  const bool force = take_last(rest, "force");
-  if (!rest.empty()) return wrong_line("volume " + verb + ": the arguments are NAME [force], of one volume.");
+Explained<Report> serve(const Place& place, const VerbLine& line, bool online) {
+  const std::string verb = online ? "start" : "stop", name = line["NAME"];
+  const bool force = line.has("force");
   if (!online && !confirm(place, "Stopping volume will make its data inaccessible. Do you want to continue?"))
     return declined("volume stop");
   auto report = changed(verb, name, change_cluster(place, "volume-" + verb, {{"volume", name}, {"force", force}}));
@@ -54,9 +55,11 @@ Explained<Report> grow(const Place& place, const std::string& verb, const std::s
   return changed(verb, name, change_volume(place, verb, name, std::move(fields)));
 }
 
-Explained<Report> add_bricks(const Place& place, const std::string& name, Arguments bricks) {
-  const bool force = take_last(bricks, "force");
-  const auto shape = take_shape("add-brick", name, bricks);
+Explained<Report> add_bricks(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  Arguments bricks = line.all(kBrickTerm);
+  const bool force = line.has("force");
+  const auto shape = shape_on_line("add-brick", line);
   if (!shape) return explain(shape.error());
   if (bricks.empty()) return wrong_line("volume add-brick: name at least one brick, as in HOST:/PATH.");
   name_peers(place, bricks);
@@ -73,15 +76,12 @@ Explained<Report> add_bricks(const Place& place, const std::string& name, Argume
   return await_sets(place, name, std::move(*report), first);
 }
 
-Explained<Report> set_weights(const Place& place, const std::string& name, const Arguments& words) {
-  if (words.empty() || words.size() % 2 != 0)
-    return wrong_line("volume set-weight: the arguments are NAME HOST:/PATH WEIGHT [HOST:/PATH WEIGHT]...");
-  Arguments bricks;
-  for (size_t i = 0; i < words.size(); i += 2) bricks.push_back(words[i]);
+Explained<Report> set_weights(const Place& place, const VerbLine& line) {
+  Arguments bricks = line.all(kBrickTerm);
   name_peers(place, bricks);
   Json weights = Json::object();
   for (size_t i = 0; i < bricks.size(); ++i) {
-    const std::string& text = words[2 * i + 1];
+    const std::string& text = line.all("WEIGHT")[i];
     uint32_t weight = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), weight);
     if (error != std::errc() || end != text.data() + text.size())
@@ -90,7 +90,7 @@ Explained<Report> set_weights(const Place& place, const std::string& name, const
     if (!weights.emplace(bricks[i], weight).second)
       return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was named twice.");
   }
-  return grow(place, "set-weight", name, {{"weights", std::move(weights)}});
+  return grow(place, "set-weight", line["NAME"], {{"weights", std::move(weights)}});
 }
 
 Explained<Report> remove(const Place& place, const std::string& name) {
@@ -146,25 +146,18 @@ Explained<Report> list(const Place& place) {
   return report_of(*reading, text, {{"volumes", std::move(names)}});
 }
 
-// What follows [NAME|all].
-bool is_kind_of_status(const std::string& word) { return word == "detail" || word == "clients" || word == "tasks"; }
-
 // One question: a second is all the time there is.
-Explained<Report> status(const Place& place, Arguments words) {
-  std::string brick;
-  if (words.size() > 1 && words[0] != "all" && words[1].find(":/") != std::string::npos) {
-    brick = words[1];
-    words.erase(words.begin() + 1);
-  }
-  std::string name = words.empty() ? "" : words[0], kind = words.size() > 1 ? words[1] : "";
-  if (words.size() > 2 || (!kind.empty() && !is_kind_of_status(kind)))
-    return wrong_line(
-        "volume status: the arguments are [NAME|all] [HOST:/PATH] [detail|clients|tasks]. Memory, requests and what else gluster lists here: the metrics of `curl --unix-socket /run/voldfs/voldmgmt.socket http://localhost/metrics`.");
-  const bool may_be_kind = words.size() == 1 && is_kind_of_status(name);
-  auto reading = read_cluster(place, true, may_be_kind ? std::nullopt : only(name));
+Explained<Report> status(const Place& place, const VerbLine& line) {
+  std::string name = line["NAME"], kind = line["detail"] + line["clients"] + line["tasks"];
+  const std::string brick = line[kBrickTerm];
+  // An empty last word is a script's unset variable.
+  const bool names_brick = line.has(kBrickTerm) && (!brick.empty() || !kind.empty() || line.has("EMPTY"));
+  if (!line["EMPTY"].empty()) return line.misused();
+  if (names_brick && (name == "all" || brick.find(":/") == std::string::npos)) return line.misused();
+  const bool may_be_name = !kind.empty() && !line.has("NAME") && !line.has("all");
+  auto reading = read_cluster(place, true, only(name));
   if (!reading) return explain(reading.error());
-  // Unless a volume has that name.
-  if (may_be_kind && !reading->state.at("volumes").contains(name)) kind = std::exchange(name, "");
+  if (may_be_name && reading->state.at("volumes").contains(kind)) name = std::exchange(kind, "");
   Report report = report_of(*reading, "", Json::object());  // while the volumes are in it
   auto volumes = take_volumes(*reading, name);
   if (!volumes) return explain(volumes.error());
@@ -200,26 +193,23 @@ Explained<Report> status(const Place& place, Arguments words) {
   return report;
 }
 
-// gluster has both orders: log rotate NAME [BRICK], log NAME rotate [BRICK].
-Explained<Report> log_rotate(const Place& place, Arguments words) {
-  if (words.size() >= 2 && words[1] == "rotate" && words[0] != "rotate") std::swap(words[0], words[1]);
-  if (words.size() < 2 || words.size() > 3 || words[0] != "rotate")
-    return wrong_line("volume log: the arguments are rotate NAME [HOST:/PATH].");
-  Json request = {{"volume", words[1]}};
-  if (words.size() == 3) request["brick"] = words[2];
+Explained<Report> log_rotate(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  Json request = {{"volume", name}};
+  if (line.has(kBrickTerm)) request["brick"] = line[kBrickTerm];
   const auto result = post(place, "/v1/logs/rotate", request, kReadTimeoutMs);
-  if (!result) return explain("volume log rotate: " + words[1] + ": failed: " + result.error());
+  if (!result) return explain("volume log rotate: " + name + ": failed: " + result.error());
   std::string missing;
-  for (const Json& name : result->at("missing")) missing += (missing.empty() ? "" : ", ") + name.get<std::string>();
+  for (const Json& peer : result->at("missing")) missing += (missing.empty() ? "" : ", ") + peer.get<std::string>();
   std::string failed;
   for (const Json& sentence : result->at("failed"))
     failed += (failed.empty() ? "" : "\n") + sentence.get<std::string>();
-  if (!failed.empty()) return explain("volume log rotate: " + words[1] + ": failed: " + failed);
-  Report report{"volume log rotate: " + words[1] + ": success\n", {{"volume", words[1]}, {"result", *result}}};
+  if (!failed.empty()) return explain("volume log rotate: " + name + ": failed: " + failed);
+  Report report{"volume log rotate: " + name + ": success\n", {{"volume", name}, {"result", *result}}};
   std::map<std::string, std::string> names;  // of bricks, as people know them
-  const auto reading = read_cluster(place, false, words[1]);
-  if (reading && reading->state["volumes"].contains(words[1])) {
-    for (const Json& brick : instances_in(reading->state["volumes"][words[1]].at("map")))
+  const auto reading = read_cluster(place, false, name);
+  if (reading && reading->state["volumes"].contains(name)) {
+    for (const Json& brick : instances_in(reading->state["volumes"][name].at("map")))
       names[brick.at("id")] = brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
   }
   for (const auto& [brick, where] : result->at("rotated").items())
@@ -267,108 +257,165 @@ Explained<Report> secret(const Place& place, const std::string& name) {
   return report_of(*reading, text + "\n", {{"volume", name}, {"secret", text}});
 }
 
-struct Words {
-  std::string name, word;
-  Arguments rest;
-};
+constexpr const char* kNewBricks = "NAME [replica COPIES [arbiter 1]] HOST:/PATH... [force]";
+constexpr const char* kNewBricksInAnyOrder =
+    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [force]";
+constexpr const char* kForceOfNewBricks =
+    "gives up the checks that keep failures apart. A brick may then be on the root file system, be a mount point, or "
+    "share a disk with another brick. Replicas of one set may share a server.";
 
-// `verb` is that of add_volume_commands().
-void add_replica_verbs(CLI::App& volume, const auto& verb) {
-  verb("heal", "NAME [info [summary]|full|verify]: show or retry heals, or compare the replicas", "!", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return heal_volume(p, w.name, w.rest); });
-  verb("quarantine", "NAME [list|restore ID FILE|discard ID...|all [force]]: damage, and the copies kept", "!", "",
-       "ARGUMENTS", [](const Place& p, const Words& w) { return manage_quarantine(p, w.name, w.rest); });
-  verb("ok-to-stop", "NODE: tell whether all volumes stay available without that node", "", "NODE", "",
-       [](const Place& p, const Words& w) { return ok_to_stop(p, w.word); });
-  verb("hand-over", "NAME FROM [TO]: make another replica the primary of its set", "!", "", "BRICK",
-       [](const Place& p, const Words& w) { return hand_over(p, w.name, w.rest); });
-  verb("min-in-sync", "NAME 1: serve with one copy until the other replicas are back", "!", "COUNT", "",
-       [](const Place& p, const Words& w) { return lower_min_in_sync(p, w.name, w.word); });
-  const auto force = std::make_shared<bool>(false);
-  verb("promote", "NAME BRICK --force: revive a set from one replica, which can lose data", "!", "BRICK", "",
-       [force](const Place& p, const Words& w) { return promote_replica(p, w.name, w.word, *force); });
-  volume.get_subcommand("promote")->add_flag("--force", *force, "Accept the loss of all that this replica lacks");
+void add_watch_flag(CLI::App& verb) {
+  verb.add_flag_callback("--watch", [] {}, "With status: wait until the task has ended");
+}
+
+void add_period_flag(CLI::App& verb) {
+  verb.add_option("--period", "How long both secrets count, as in 30m or 7d (default: 24h)")->type_name("TIME");
+}
+
+void add_force_flag(CLI::App& verb) { verb.add_flag_callback("--force", [] {}, "Accept the loss"); }
+
+std::vector<Verb> basic_verbs() {
+  return {
+    {.name = "create", .summary = "Create a volume",
+     .forms = {kNewBricks}, .example = "vol replica 3 server1:/data/vol server2:/data/vol server3:/data/vol",
+     .run = create, .force = kForceOfNewBricks, .tolerated = {kNewBricksInAnyOrder},
+     .new_names = {"NAME", kBrickTerm}},
+    {.name = "start", .summary = "Start a volume's bricks",
+     .forms = {"NAME [force]"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return serve(p, line, true); },
+     .force = "gives up the error for a volume that is started already.", .condition = ", of one volume"},
+    {.name = "stop", .summary = "Stop a volume's bricks",
+     .forms = {"NAME [force]"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return serve(p, line, false); },
+     .force = "gives up the error for a volume that is stopped already.", .condition = ", of one volume"},
+    {.name = "delete", .summary = "Delete a volume; its files stay on the bricks",
+     .forms = {"NAME"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return remove(p, line["NAME"]); }},
+    {.name = "rename", .summary = "Rename a volume; its mounts keep working",
+     .forms = {"NAME NEWNAME"}, .example = "vol archive",
+     .run = [](const Place& p, const VerbLine& line) { return rename(p, line["NAME"], line["NEWNAME"]); }},
+    {.name = "set", .summary = "Set options; `set help` lists them",
+     .forms = {"NAME KEY VALUE [KEY VALUE]...", "help"}, .example = "vol brick.min-free 5", .run = set_options},
+    {.name = "get", .summary = "Print the options in effect",
+     .forms = {"NAME KEY|all"}, .example = "vol all", .run = get_options},
+    {.name = "reset", .summary = "Reset options to their defaults",
+     .forms = {"NAME [KEY...|all] [force]"}, .example = "vol brick.min-free", .run = reset_options,
+     .force = "is accepted as in gluster, and has no effect."},
+    {.name = "info", .summary = "Show the bricks and options of volumes",
+     .forms = {"[NAME|all]"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return info(p, line["NAME"]); }},
+    {.name = "list", .summary = "List all volumes",
+     .run = [](const Place& p, const VerbLine&) { return list(p); }},
+    {.name = "status", .summary = "Show the state of bricks",
+     .forms = {"[NAME|all] [detail|clients|tasks]", "NAME HOST:/PATH [detail|clients|tasks]"},
+     .example = "vol clients", .run = status,
+     .note = "Memory, requests and what else gluster lists here: the metrics of `curl --unix-socket "
+             "/run/voldfs/voldmgmt.socket http://localhost/metrics`.",
+     .tolerated = {"NAME HOST:/PATH detail|clients|tasks|EMPTY"}},
+    {.name = "log", .summary = "Make the bricks start new log files",
+     .forms = {"rotate NAME [HOST:/PATH]"}, .example = "rotate vol", .run = log_rotate,
+     .tolerated = {"NAME rotate [HOST:/PATH]"}},
+  };
+}
+
+std::vector<Verb> brick_verbs() {
+  return {
+    {.name = "add-brick", .summary = "Add bricks or replicas",
+     .forms = {kNewBricks}, .example = "vol server4:/data/vol", .run = add_bricks, .force = kForceOfNewBricks,
+     .tolerated = {kNewBricksInAnyOrder}, .new_names = {kBrickTerm}},
+    {.name = "set-weight", .summary = "Set the bricks' shares of the files",
+     .forms = {"NAME HOST:/PATH WEIGHT [HOST:/PATH WEIGHT]..."},
+     .example = "vol server1:/data/vol 2 server2:/data/vol 1", .run = set_weights},
+    {.name = "rebalance", .summary = "Spread the files over all bricks",
+     .forms = {"NAME [fix-layout] start [force]", "NAME stop", "NAME status [--watch]"}, .example = "vol start",
+     .run = rebalance, .add_flags = add_watch_flag,
+     .force = "costs only time: it also moves the files that a rename or a full brick has left on another brick than"
+              " their name's."},
+    {.name = "remove-brick", .summary = "Remove bricks or replicas",
+     .forms = {"NAME HOST:/PATH... start|stop|commit",
+               "NAME HOST:/PATH... status [--watch]",
+               "NAME [replica COPIES] HOST:/PATH... force"},
+     .example = "vol server4:/data/vol start", .run = remove_bricks, .add_flags = add_watch_flag,
+     .force = "gives up the files of dead bricks, and refuses a brick that is up. With fewer COPIES it gives up the "
+              "named replicas, and no file.",
+     .tolerated = {"NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] status [--watch]",
+                   "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [start|stop|commit|force]"}},
+    {.name = "replace-brick", .summary = "Replace a brick",
+     .forms = {"NAME OLD NEW start|commit [force]", "NAME OLD NEW status [--watch]", "NAME OLD NEW stop"},
+     .example = "vol server1:/data/vol server4:/data/vol commit force", .run = replace_brick,
+     .add_flags = add_watch_flag,
+     .force = "gives up the checks of NEW, as in `volume create`. `commit force` does all steps at once, and gives "
+              "up the files of a dead brick that has no replicas.",
+     .note = "OLD and NEW are HOST:/PATH."},
+    {.name = "reset-brick", .summary = "Change the disk of a replica",
+     .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
+     .run = reset_brick, .force = kForceOfNewBricks, .note = "replace-brick moves a brick.",
+     .condition = ", with the same HOST:/PATH"},
+    {.name = "profile", .summary = "Show the calls and latencies of each brick",
+     .forms = {"NAME start|stop", "NAME info [incremental] [peek]", "NAME info cumulative|clear"},
+     .example = "vol info", .run = profile, .splits_keywords = true},
+    {.name = "top", .summary = "Rank the bricks and their clients",
+     .forms = {"NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] [list-cnt N]"},
+     .example = "vol read list-cnt 5", .run = volume_top,
+     .tolerated = {"NAME clear [WORD...]",
+                   "NAME open|read|write|opendir|readdir|read-perf|write-perf [[brick HOST:/PATH] [list-cnt N]]..."}},
+  };
+}
+
+std::vector<Verb> client_verbs() {
+  return {
+    {.name = "rotate-secret", .summary = "Replace the secret while the volume is in use",
+     .forms = {"NAME [--period=TIME] [force]", "NAME status|finish"}, .example = "vol --period=7d",
+     .run = rotate_secret, .add_flags = add_period_flag,
+     .force = "gives up the rest of an earlier rotation's period, and the check that every brick can get the new "
+              "secret now."},
+    {.name = "secret", .summary = "Print the secret that a client keeps in /etc/voldfs/secrets/NAME",
+     .forms = {"NAME"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return secret(p, line["NAME"]); }},
+    {.name = "map", .summary = "Print the map",
+     .forms = {"NAME"}, .example = "vol",
+     .run = [](const Place& p, const VerbLine& line) { return map(p, line["NAME"]); }},
+  };
+}
+
+std::vector<Verb> replica_verbs() {
+  return {
+    {.name = "heal", .summary = "Show or retry heals, or compare the replicas",
+     .forms = {"NAME [full]", "NAME info [summary|split-brain]", "NAME verify [source HOST:/PATH]"},
+     .example = "vol info summary", .run = heal_volume, .splits_keywords = true},
+    {.name = "quarantine", .summary = "Show damage, and restore or discard the copies kept",
+     .forms = {"NAME [list]", "NAME restore ID FILE", "NAME discard ID...|all [force]"}, .example = "vol list",
+     .run = manage_quarantine,
+     .force = "gives up the repair of an entry that is not settled. The replica's copy then counts as it is, "
+              "although it may be wrong or incomplete."},
+    {.name = "ok-to-stop", .summary = "Tell whether all volumes stay available without a node",
+     .forms = {"NODE"}, .example = "server2",
+     .run = [](const Place& p, const VerbLine& line) { return ok_to_stop(p, line["NODE"]); }},
+    {.name = "hand-over", .summary = "Make another replica the primary of its set",
+     .forms = {"NAME FROM [TO]"}, .example = "vol server1:/data/vol", .run = hand_over,
+     .note = "FROM and TO are HOST:/PATH."},
+    {.name = "min-in-sync", .summary = "Serve with one copy until the other replicas are back",
+     .forms = {"NAME 1"}, .example = "vol 1", .run = lower_min_in_sync,
+     .note = "The option cluster.min-in-sync sets other values."},
+    {.name = "promote", .summary = "Revive a set from one replica, which can lose data",
+     .forms = {"NAME BRICK --force"}, .example = "vol server1:/data/vol --force", .run = promote_replica,
+     .add_flags = add_force_flag,
+     .force = "gives up every change that this replica lacks, even if fsync had succeeded."},
+  };
 }
 
 }  // namespace
 
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
-  CLI::App* volume = app.add_subcommand("volume", "Manage the volumes of the cluster");
-  volume->require_subcommand(1);
-  // A verb with NAME (required or not), one more word, and what follows.
-  const auto verb = [&](const char* name, const char* help, const char* volume_name, const char* word, const char* rest,
-                        auto action) {
-    CLI::App* command = volume->add_subcommand(name, help);
-    const auto words = std::make_shared<Words>();
-    if (*volume_name) {
-      auto* option = command->add_option("NAME", words->name, "The volume")->type_name("");
-      if (*volume_name == '!') option->required();
-    }
-    if (*word) command->add_option(word, words->word)->required()->type_name("");
-    if (*rest) command->add_option(rest, words->rest)->type_name("");
-    command->callback(
-        [&chosen, place, words, action] { chosen.action = [place, words, action] { return action(*place, *words); }; });
-  };
-  verb("create", "NAME [replica N [arbiter 1]] HOST:/PATH... [force]: create a volume", "!", "", "BRICK",
-       [](const Place& p, const Words& w) { return create(p, w.name, w.rest); });
-  verb("start", "NAME [force]: start a volume's bricks", "!", "", "force",
-       [](const Place& p, const Words& w) { return serve(p, w.name, w.rest, true); });
-  verb("stop", "NAME [force]: stop a volume's bricks", "!", "", "force",
-       [](const Place& p, const Words& w) { return serve(p, w.name, w.rest, false); });
-  verb("delete", "NAME: delete a volume; its files stay on the bricks", "!", "", "",
-       [](const Place& p, const Words& w) { return remove(p, w.name); });
-  verb("rename", "NAME NEWNAME: rename a volume; its mounts keep working", "!", "NEWNAME", "",
-       [](const Place& p, const Words& w) { return rename(p, w.name, w.word); });
-  verb("set", "NAME KEY VALUE...: set options; `set help` lists them", "", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return set_options(p, w.rest); });
-  verb("get", "NAME KEY|all: print the options in effect", "!", "KEY", "",
-       [](const Place& p, const Words& w) { return get_options(p, w.name, w.word); });
-  verb("reset", "NAME [KEY...|all]: reset options to their defaults", "!", "", "KEY",
-       [](const Place& p, const Words& w) { return reset_options(p, w.name, w.rest); });
-  verb("info", "[NAME|all]: show the bricks and options of volumes", "?", "", "",
-       [](const Place& p, const Words& w) { return info(p, w.name); });
-  verb("list", "List all volumes", "", "", "", [](const Place& p, const Words&) { return list(p); });
-  verb("status", "[NAME|all] [HOST:/PATH] [detail|clients|tasks]: show the state of bricks", "", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return status(p, w.rest); });
-  verb("log", "rotate NAME [BRICK]: make the bricks start new log files", "", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return log_rotate(p, w.rest); });
-  verb("add-brick", "NAME [replica N [arbiter 1]] HOST:/PATH... [force]: add bricks or replicas", "!", "", "BRICK",
-       [](const Place& p, const Words& w) { return add_bricks(p, w.name, w.rest); });
-  verb("set-weight", "NAME HOST:/PATH WEIGHT...: set the bricks' shares of the files", "!", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return set_weights(p, w.name, w.rest); });
-  const auto task_verb = [&](const char* name, const char* help, auto action) {
-    const auto watch = std::make_shared<bool>(false);
-    verb(name, help, "!", "", "ARGUMENTS",
-         [watch, action](const Place& p, const Words& w) { return action(p, w.name, w.rest, *watch); });
-    volume->get_subcommand(name)->add_flag("--watch", *watch, "With status: wait until the task has ended");
-  };
-  task_verb("rebalance", "NAME [fix-layout] start [force]|stop|status: spread the files over all bricks", rebalance);
-  task_verb("remove-brick", "NAME [replica N] HOST:/PATH... start|status|stop|commit|force: remove bricks",
-            remove_bricks);
-  task_verb("replace-brick", "NAME OLD NEW commit force|start|status|stop|commit: replace a brick", replace_brick);
-  verb("reset-brick", "NAME BRICK start|BRICK commit [force]: change the disk of a replica", "!", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return reset_brick(p, w.name, w.rest); });
-  verb("profile", "NAME start|info|stop: show the calls and latencies of each brick", "!", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return profile(p, w.name, w.rest); });
-  verb("top", "NAME open|read|write|opendir|readdir: rank the bricks and their clients", "!", "", "ARGUMENTS",
-       [](const Place& p, const Words& w) { return volume_top(p, w.name, w.rest); });
-  const auto period = std::make_shared<std::optional<std::string>>();
-  verb("rotate-secret", "NAME [force|status|finish]: replace the secret while the volume is in use", "!", "", "STEP",
-       [period](const Place& p, const Words& w) { return rotate_secret(p, w.name, w.rest, *period); });
-  volume->get_subcommand("rotate-secret")
-      ->add_option_function<std::string>("--period", [period](const std::string& text) { *period = text; },
-                                         "How long both secrets count, as in 30m or 7d (default: 24h)")
-      ->type_name("TIME");
+  CLI::App& volume = add_noun(app, "volume", "Manage the volumes of the cluster");
+  for (const auto verbs : {basic_verbs, brick_verbs, client_verbs, replica_verbs})
+    add_verbs(volume, chosen, place, verbs());
   for (const Elsewhere& elsewhere : kElsewhere) {
-    verb(elsewhere.verb, "Not in voldfs", "", "", "ARGUMENTS", [elsewhere](const Place&, const Words&) {
-      return Explained<Report>(explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + "."));
-    });
-    volume->get_subcommand(elsewhere.verb)->group("");  // not among the verbs that --help lists
+    const auto refuse = [elsewhere](const VerbLine&) -> Explained<Report> {
+      return explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + ".");
+    };
+    add_verbs(volume, chosen, place, {{.name = elsewhere.verb, .forms = {"[ARGUMENTS...]"}, .run_locally = refuse}});
   }
-  verb("secret", "NAME: print the secret that a client keeps in /etc/voldfs/secrets/NAME", "!", "", "",
-       [](const Place& p, const Words& w) { return secret(p, w.name); });
-  verb("map", "NAME: print the map", "!", "", "", [](const Place& p, const Words& w) { return map(p, w.name); });
-  add_replica_verbs(*volume, verb);
 }
 
 }  // namespace voldfs::ctl

@@ -87,13 +87,11 @@ void await_access_options(const Place& place, const std::string& name, Report& r
 
 }  // namespace
 
-Explained<Report> set_options(const Place& place, const Arguments& arguments) {
-  if (arguments.size() == 1 && arguments[0] == "help") return option_help();
-  if (arguments.size() < 3 || arguments.size() % 2 == 0)
-    return wrong_line("volume set: the arguments are NAME KEY VALUE [KEY VALUE]..., or help.");
-  const std::string& name = arguments[0];
+Explained<Report> set_options(const Place& place, const VerbLine& line) {
+  if (line.has("help")) return option_help();
+  const std::string name = line["NAME"];
   OptionValues options;
-  for (size_t i = 1; i < arguments.size(); i += 2) options[arguments[i]] = arguments[i + 1];
+  for (size_t i = 0; i < line.all("KEY").size(); ++i) options[line.all("KEY")[i]] = line.all("VALUE")[i];
   if (!place.script && requires_encryption(effect_of(options))) {
     const std::string warning = encryption_warning(place, name);
     if (!warning.empty() && !confirm(place, warning)) return declined("volume set");
@@ -107,8 +105,9 @@ Explained<Report> set_options(const Place& place, const Arguments& arguments) {
   return report;
 }
 
-Explained<Report> reset_options(const Place& place, const std::string& name, Arguments keys) {
-  take_last(keys, "force");                                             // gluster's word for what is protected there
+Explained<Report> reset_options(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  Arguments keys = line.all("KEY");
   if (keys.size() == 1 && ascii_lower(keys[0]) == "all") keys.clear();  // as an older voldmgmt takes it
   const bool changes_access = keys.empty()
                                   ? !mgmt::access_rules(stored_options(read_cluster(place, false, name), name)).empty()
@@ -118,13 +117,14 @@ Explained<Report> reset_options(const Place& place, const std::string& name, Arg
   return report;
 }
 
-Explained<Report> get_options(const Place& place, const std::string& name, const std::string& key) {
+Explained<Report> get_options(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"], key = line["KEY"];
   auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
   const OptionValues stored = stored_options(reading, name);
   if (const auto volumes = take_one_volume(*reading, name); !volumes) return explain("volume get: " + volumes.error());
   OptionValues shown;
-  if (ascii_lower(key) == "all") {
+  if (line.has("all") || ascii_lower(key) == "all") {
     shown = stored;
     for (const OptionInfo& option : kVolumeOptions) shown.emplace(option.key, option.default_value);
   } else {

@@ -13,22 +13,6 @@
 namespace voldfs::ctl {
 namespace {
 
-struct ProfileMode {
-  std::string_view words;
-  bool shows_total, shows_interval, begins_interval;
-};
-
-constexpr ProfileMode kProfileModes[] = {
-    {"start", false, false, true},
-    {"stop", false, false, false},
-    {"info", true, true, true},
-    {"info peek", true, true, false},
-    {"info incremental", false, true, true},
-    {"info incremental peek", false, true, false},
-    {"info cumulative", true, false, false},
-    {"info clear", false, false, true},
-};
-
 // The work of a brick since `mark`, which is an earlier status of it, or empty for its start. The operation that took
 // the most time comes first.
 Json profile_since(const Json& mark, const Json& live) {
@@ -77,14 +61,14 @@ Json mark_of(const Json& marks, const CountedVolume::Brick& brick) {
   return found != marks.end() && is_same_process(*found, brick.live) ? *found : Json::object();
 }
 
-void show_profile(const CountedVolume::Brick& brick, const Json& mark, const ProfileMode& mode, Report& report) {
+void show_profile(const CountedVolume::Brick& brick, const Json& mark, const VerbLine& line, Report& report) {
   Json entry = brick.heading();
   report.text += "Brick: " + brick.name + (brick.answers() ? "\n" : "\nIt does not answer.\n\n");
-  if (brick.answers() && mode.shows_total) {
+  if (brick.answers() && !line.has("incremental")) {
     entry["cumulative"] = profile_since(Json::object(), brick.live);
     report.text += profile_text("Cumulative", entry["cumulative"]);
   }
-  if (brick.answers() && mode.shows_interval) {
+  if (brick.answers() && !line.has("cumulative")) {
     Json& interval = entry["interval"] = profile_since(mark, brick.live);
     interval["number"] = mark.value("number", 0);
     report.text += profile_text("Interval " + interval["number"].dump(), interval);
@@ -105,12 +89,8 @@ Explained<bool> begin_interval(const std::string& path, const CountedVolume& vol
 
 }  // namespace
 
-Explained<Report> profile(const Place& place, const std::string& name, const Arguments& words) {
-  const std::string line = fmt::format("{}", fmt::join(words, " "));
-  const auto* mode = std::ranges::find(kProfileModes, line, &ProfileMode::words);
-  if (mode == std::end(kProfileModes))
-    return wrong_line(
-        "volume profile: the arguments are NAME start|stop|info [peek|incremental [peek]|cumulative|clear].");
+Explained<Report> profile(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
   auto volume = CountedVolume::read(place, name);
   if (!volume) return explain("volume profile: " + volume.error());
   Report& report = volume->report;
@@ -118,15 +98,15 @@ Explained<Report> profile(const Place& place, const std::string& name, const Arg
   // Without readable marks, the interval is the whole life of each brick.
   const Json marks = mgmt::read_document(path).value_or(Json::object()).value("marks", Json::object());
 
-  const bool shows = mode->shows_total || mode->shows_interval;
+  const bool shows = line.has("info") && !line.has("clear");
   if (shows) {
-    for (const CountedVolume::Brick& brick : volume->bricks) show_profile(brick, mark_of(marks, brick), *mode, report);
+    for (const CountedVolume::Brick& brick : volume->bricks) show_profile(brick, mark_of(marks, brick), line, report);
   } else {
     report.text = "volume profile: " + name + ": success\n";
   }
-  if (std::error_code error; line == "stop" && !std::filesystem::remove(path, error) && error)
+  if (std::error_code error; line.has("stop") && !std::filesystem::remove(path, error) && error)
     return explain("volume profile: " + path + " cannot be removed: " + error.message() + ".");
-  if (!mode->begins_interval) return report;
+  if (line.has("stop") || line.has("peek") || line.has("cumulative")) return report;
   if (const auto begun = begin_interval(path, *volume, marks, !shows); !begun) {
     if (!shows) return explain("volume profile: " + begun.error());
     add_note(report, "No new interval has begun. " + begun.error());

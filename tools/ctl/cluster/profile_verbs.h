@@ -1,7 +1,5 @@
 #pragma once
 
-#include <string>
-
 #include "tools/ctl/cluster/volume_change.h"
 
 // The verbs that show the counters of a volume's bricks (docs/profiling.md). They need no voldmgmt.
@@ -9,9 +7,9 @@ namespace voldfs::ctl {
 
 // voldctl volume profile. Bricks never reset a counter, because metrics rely on that. So an interval is the difference
 // from a copy of the counters, which is kept in RUN/profiles.
-Explained<Report> profile(const Place& place, const std::string& name, const Arguments& words);
+Explained<Report> profile(const Place& place, const VerbLine& line);
 
 // voldctl volume top (volume_top.cc).
-Explained<Report> volume_top(const Place& place, const std::string& name, const Arguments& words);
+Explained<Report> volume_top(const Place& place, const VerbLine& line);
 
 }  // namespace voldfs::ctl

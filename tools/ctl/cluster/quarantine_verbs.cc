@@ -114,18 +114,19 @@ Explained<Report> restore_entry(const std::vector<ReplicaQuarantine>& all, const
   return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
 }
 
-Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all, Arguments ids) {
-  const bool is_forced = ids.size() > 1 && ids.back() == "force";
-  if (is_forced) ids.pop_back();
+Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all,
+                                  const VerbLine& line) {
+  const Arguments& ids = line.all("ID");
+  const bool is_forced = line.has("force");
   std::vector<std::pair<const ReplicaQuarantine*, std::string>> chosen;
   for (const ReplicaQuarantine& each : all) {
     for (const Json& entry : each.entries) {
       const std::string id = mgmt::text_in(entry, "id");
-      if (ids == Arguments{"all"} || std::ranges::count(ids, id) != 0) chosen.emplace_back(&each, id);
+      if (line.has("all") || std::ranges::count(ids, id) != 0) chosen.emplace_back(&each, id);
     }
   }
   for (const std::string& id : ids) {
-    if (ids != Arguments{"all"} && std::ranges::none_of(chosen, [&](const auto& each) { return each.second == id; }))
+    if (std::ranges::none_of(chosen, [&](const auto& each) { return each.second == id; }))
       return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
   }
   Report report{"", {{"discarded", Json::array()}}};
@@ -139,29 +140,26 @@ Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<Re
     }
   }
   if (report.json["discarded"].empty() && !chosen.empty()) return explain(report.note);
-  if (ids == Arguments{"all"}) note_missing_answers(report, all);
+  if (line.has("all")) note_missing_answers(report, all);
   report.text = fmt::format("Entries discarded: {}\n", report.json["discarded"].size());
   return report;
 }
 
 }  // namespace
 
-Explained<Report> manage_quarantine(const Place& place, const std::string& name, const Arguments& words) {
-  const bool discards = words.size() >= 2 && words[0] == "discard";
-  const bool restores = words.size() == 3 && words[0] == "restore";
-  if (!discards && !restores && !words.empty() && words != Arguments{"list"})
-    return wrong_line(
-        "volume quarantine: the arguments are NAME [list | restore ID FILE | discard ID...|all [force]].");
-  if (std::error_code error; restores && std::filesystem::exists(words[2], error) &&
-                             !confirm(place, "This overwrites " + words[2] + ". Do you want to continue?"))
+Explained<Report> manage_quarantine(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"], file = line["FILE"];
+  const bool discards = line.has("discard"), restores = line.has("restore");
+  if (std::error_code error; restores && std::filesystem::exists(file, error) &&
+                             !confirm(place, "This overwrites " + file + ". Do you want to continue?"))
     return declined("volume quarantine");
   if (discards && !confirm(place, "A discarded copy may be the only sound one of its file. Do you want to continue?"))
     return declined("volume quarantine");
   auto volume = ReplicatedVolume::read(place, name);
   auto report = volume.and_then([&](ReplicatedVolume& each) -> Explained<Report> {
     const std::vector<ReplicaQuarantine> all = read_quarantines(each);
-    if (restores) return restore_entry(all, words[1], words[2]);
-    return discards ? discard_entries(each, all, {words.begin() + 1, words.end()}) : list_quarantines(each, all);
+    if (restores) return restore_entry(all, line["ID"], file);
+    return discards ? discard_entries(each, all, line) : list_quarantines(each, all);
   });
   if (!report) return explain(fmt::format("volume quarantine: {}: failed: {}", name, report.error()));
   report->json["volume"] = name;

@@ -1,13 +1,11 @@
 #pragma once
 
-#include <string>
-
 #include "tools/ctl/cluster/volume_change.h"
 
 namespace voldfs::ctl {
 
 // `volume quarantine NAME list|restore|discard ...`. It asks the replicas themselves, and so works with every voldmgmt
 // dead.
-Explained<Report> manage_quarantine(const Place& place, const std::string& name, const Arguments& words);
+Explained<Report> manage_quarantine(const Place& place, const VerbLine& line);
 
 }  // namespace voldfs::ctl

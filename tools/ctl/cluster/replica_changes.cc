@@ -129,25 +129,28 @@ Explained<Report> stop_replica(const Place& place, const std::string& name, cons
 
 }  // namespace
 
-Explained<std::optional<dht::ReplicaShape>> take_shape(const std::string& verb, const std::string& name,
-                                                       Arguments& words) {
+Explained<std::optional<dht::ReplicaShape>> shape_on_line(const std::string& verb, const VerbLine& line) {
   const auto refuse = [&](const std::string& why) {
-    return explain(fmt::format("volume {}: {}: failed: Nothing was changed. {}", verb, name, why));
+    return explain(fmt::format("volume {}: {}: failed: Nothing was changed. {}", verb, line["NAME"], why));
   };
   std::map<std::string, size_t> counts;
-  for (; words.size() > 1; words.erase(words.begin(), words.begin() + 2)) {
-    const std::string &key = words[0], &value = words[1];
-    if (key == "transport" && value == "tcp") continue;
-    if ((key != "replica" && key != "arbiter") || counts.contains(key)) break;
+  for (const std::string& key : line.keywords) {
+    if (key != "replica" && key != "arbiter") continue;
+    if (counts.contains(key)) break;
+    const std::string& value = line.all(key == "replica" ? "COPIES" : "N").front();
     const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), counts[key]);
     if (error != std::errc() || end != value.data() + value.size())
       return refuse(fmt::format("`{}` takes a number, and not {}.", key, quote_for_message(value)));
   }
+  const Arguments& bricks = line.all(kBrickTerm);
   for (const char* kind : {"thin-arbiter", "disperse", "disperse-data", "redundancy", "stripe"}) {
-    if (std::ranges::count(words, kind) != 0)
+    if (std::ranges::count(bricks, kind) != 0)
       return refuse(fmt::format("voldfs has distributed and replicated volumes. There is no `{}`.", kind));
   }
-  if (std::ranges::count(words, "replica") + std::ranges::count(words, "arbiter") != 0)
+  const auto is_misplaced = [&](const char* key) {
+    return line.all(key).size() > 1 || std::ranges::count(bricks, key) != 0;
+  };
+  if (is_misplaced("replica") || is_misplaced("arbiter"))
     return refuse("Say `replica N [arbiter 1]` once, before the bricks.");
   if (counts.empty()) return std::nullopt;
   const auto shape = dht::ReplicaShape::from_counts(counts["replica"], counts["arbiter"]);
@@ -206,15 +209,12 @@ Explained<Report> replace_replica(const Place& place, const std::string& verb, c
       });
 }
 
-Explained<Report> reset_brick(const Place& place, const std::string& name, Arguments words) {
-  const bool force = take_last(words, "force");
-  name_peers(place, words);
-  if (words.size() == 2 && words[1] == "start" && !force) return stop_replica(place, name, words[0]);
-  if (words.size() == 3 && words[0] == words[1] && take_last(words, "commit"))
-    return replace_replica(place, "reset-brick", name, words, force);
-  return wrong_line(
-      "volume reset-brick: the arguments are NAME BRICK start, and then NAME BRICK BRICK commit [force], "
-      "with the same HOST:/PATH. replace-brick moves a brick.");
+Explained<Report> reset_brick(const Place& place, const VerbLine& line) {
+  Arguments bricks = line.all("BRICK");
+  name_peers(place, bricks);
+  if (line.has("start")) return stop_replica(place, line["NAME"], bricks[0]);
+  if (bricks[0] != bricks[1]) return line.misused();
+  return replace_replica(place, "reset-brick", line["NAME"], bricks, line.has("force"));
 }
 
 Report await_sets(const Place& place, const std::string& name, Report report, size_t first) {

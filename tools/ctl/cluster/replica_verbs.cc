@@ -66,15 +66,15 @@ Report show_heal_info(const ReplicatedVolume& volume, const std::string& kind) {
   return report;
 }
 
-Explained<Report> begin_heal(ReplicatedVolume& volume, const Arguments& words) {
-  if (words.empty() || words[0] == "full") {
+Explained<Report> begin_heal(ReplicatedVolume& volume, const VerbLine& line) {
+  if (!line.has("verify")) {
     auto retried = command_sets(volume, volume.sets(), {{"command", "heal"}});
-    if (words.empty() || !retried) return retried;
+    if (!line.has("full") || !retried) return retried;
   }
-  if (words.size() == 1) return command_sets(volume, volume.sets(), {{"command", "verify"}});
-  const auto source = volume.replica_named(words.back());
+  if (!line.has("source")) return command_sets(volume, volume.sets(), {{"command", "verify"}});
+  const auto source = volume.replica_named(line[kBrickTerm]);
   if (!source) return explain(source.error());
-  if (source->is_witness) return explain(words.back() + " is an arbiter, and has no files.");
+  if (source->is_witness) return explain(line[kBrickTerm] + " is an arbiter, and has no files.");
   return command_sets(volume, {set_holding(volume, *source)}, {{"command", "verify"}, {"source", source->id.uuid()}});
 }
 
@@ -95,12 +95,12 @@ Report await_primary(ReplicatedVolume& volume, const dht::BrickEntry& set,
   return report;
 }
 
-Explained<Report> move_primary(ReplicatedVolume& volume, const Arguments& bricks) {
-  const auto from = volume.replica_named(bricks.front()), to = volume.replica_named(bricks.back());
+Explained<Report> move_primary(ReplicatedVolume& volume, const VerbLine& line) {
+  const bool has_target = line.has("TO");
+  const auto from = volume.replica_named(line["FROM"]), to = has_target ? volume.replica_named(line["TO"]) : from;
   if (!from || !to) return explain(from ? to.error() : from.error());
-  const bool has_target = bricks.size() == 2;
   if (has_target && (from->brick_id != to->brick_id || from->id == to->id || to->is_witness))
-    return explain(bricks.back() + " is not another data replica of the same set.");
+    return explain(line["TO"] + " is not another data replica of the same set.");
   const dht::BrickEntry& set = set_holding(volume, *from);
   const auto is_wanted = [&](const Id& id) { return has_target ? id == to->id : id != from->id; };
   if (const auto now = volume.status_of(set.id).primary; !now.answers() || !is_wanted(now.id)) {
@@ -148,47 +148,39 @@ Explained<Report> force_promotion(ReplicatedVolume& volume, const std::string& b
 
 }  // namespace
 
-Explained<Report> heal_volume(const Place& place, const std::string& name, const Arguments& words) {
-  const std::string line = fmt::format("{}", fmt::join(words, " "));
-  if (line == "info" || line == "info summary" || line == "info split-brain") {
-    return run_on_replicas(place, "heal", name, false,
-                           [&](const ReplicatedVolume& volume) { return show_heal_info(volume, words.back()); });
+Explained<Report> heal_volume(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  if (line.has("info")) {
+    return run_on_replicas(place, "heal", name, false, [&](const ReplicatedVolume& volume) {
+      return show_heal_info(volume, line.keywords.back());
+    });
   }
-  const bool has_source = words.size() == 3 && words[0] == "verify" && words[1] == "source";
-  if (!words.empty() && line != "full" && line != "verify" && !has_source) {
-    return wrong_line(
-        "volume heal: the arguments are NAME [info [summary|split-brain] | full | verify [source HOST:/PATH]].");
-  }
-  if (has_source && !confirm(place, "Where the copies differ and have no majority, " + words.back() +
-                                        " overwrites the others. Do you want to continue?"))
+  if (line.has("source") && !confirm(place, "Where the copies differ and have no majority, " + line[kBrickTerm] +
+                                                " overwrites the others. Do you want to continue?"))
     return declined("volume heal");
   auto report =
-      run_on_replicas(place, "heal", name, true, [&](ReplicatedVolume& volume) { return begin_heal(volume, words); });
+      run_on_replicas(place, "heal", name, true, [&](ReplicatedVolume& volume) { return begin_heal(volume, line); });
   if (report) report->text += "It runs in the background. To follow it: voldctl volume heal " + name + " info\n";
   return report;
 }
 
-Explained<Report> hand_over(const Place& place, const std::string& name, const Arguments& bricks) {
-  if (bricks.empty() || bricks.size() > 2)
-    return wrong_line("volume hand-over: the arguments are NAME FROM [TO]. FROM and TO are HOST:/PATH.");
-  return run_on_replicas(place, "hand-over", name, true,
-                         [&](ReplicatedVolume& volume) { return move_primary(volume, bricks); });
+Explained<Report> hand_over(const Place& place, const VerbLine& line) {
+  return run_on_replicas(place, "hand-over", line["NAME"], true,
+                         [&](ReplicatedVolume& volume) { return move_primary(volume, line); });
 }
 
-Explained<Report> lower_min_in_sync(const Place& place, const std::string& name, const std::string& count) {
-  if (count != "1")
-    return wrong_line(
-        "volume min-in-sync: the arguments are NAME 1. The option cluster.min-in-sync sets other values.");
+Explained<Report> lower_min_in_sync(const Place& place, const VerbLine& line) {
   if (!confirm(place, std::string(kLowMinimumRisk) + " Do you want to continue?"))
     return declined("volume min-in-sync");
-  auto report = run_on_replicas(place, "min-in-sync", name, true, serve_with_one_copy);
+  auto report = run_on_replicas(place, "min-in-sync", line["NAME"], true, serve_with_one_copy);
   if (report && place.script) add_note(*report, kLowMinimumRisk);
   return report;
 }
 
-Explained<Report> promote_replica(const Place& place, const std::string& name, const std::string& brick, bool force) {
-  return run_on_replicas(place, "promote", name, true,
-                         [&](ReplicatedVolume& volume) { return force_promotion(volume, brick, force); });
+Explained<Report> promote_replica(const Place& place, const VerbLine& line) {
+  return run_on_replicas(place, "promote", line["NAME"], true, [&](ReplicatedVolume& volume) {
+    return force_promotion(volume, line["BRICK"], line.has("--force"));
+  });
 }
 
 }  // namespace voldfs::ctl

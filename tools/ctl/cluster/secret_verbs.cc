@@ -122,17 +122,15 @@ Explained<Report> finish_rotation(const Place& place, const std::string& name) {
 
 }  // namespace
 
-Explained<Report> rotate_secret(const Place& place, const std::string& name, const Arguments& words,
-                                const std::optional<std::string>& period) {
-  if (words == Arguments{"status"} && !period) return rotation_status(place, name);
-  if (words == Arguments{"finish"} && !period) return finish_rotation(place, name);
-  if (!words.empty() && words != Arguments{"force"})
-    return wrong_line("volume rotate-secret: the arguments are NAME [--period=TIME] [force], or NAME status|finish.");
-  Json fields = {{"force", !words.empty()}};
-  if (period) {
-    const auto seconds = parse_period_s(*period);
+Explained<Report> rotate_secret(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  if (line.has("status")) return rotation_status(place, name);
+  if (line.has("finish")) return finish_rotation(place, name);
+  Json fields = {{"force", line.has("force")}};
+  if (line.has("--period")) {
+    const auto seconds = parse_period_s(line["--period"]);
     if (!seconds)
-      return wrong_line("volume rotate-secret: " + quote_for_message(*period) +
+      return wrong_line("volume rotate-secret: " + quote_for_message(line["--period"]) +
                         " is no period. Give 0, or a whole number and s, m, h or d, as in 12h.");
     fields["period_s"] = *seconds;
   }

@@ -221,67 +221,56 @@ std::string lockout_warning(const Json& volume, const Json& bricks) {
   return text;
 }
 
-Explained<Report> rebalance(const Place& place, const std::string& name, Arguments words, bool watch) {
-  const TaskVerb verb{place, "rebalance", name};
-  if (words == Arguments{"status"}) return show_task(verb, {}, watch);
-  if (words == Arguments{"stop"} && !watch) return verb.change("rebalance-stop", Json::object());
-  const bool force = take_last(words, "force");
-  const bool fix_layout = words == Arguments{"fix-layout", "start"};
-  if (watch || (!fix_layout && words != Arguments{"start"}))
-    return wrong_line("volume rebalance: the arguments are NAME [fix-layout] start [force] | stop | status [--watch].");
+Explained<Report> rebalance(const Place& place, const VerbLine& line) {
+  const TaskVerb verb{place, "rebalance", line["NAME"]};
+  if (line.has("status")) return show_task(verb, {}, line.has("--watch"));
+  if (line.has("stop")) return verb.change("rebalance-stop", Json::object());
+  const bool force = line.has("force"), fix_layout = line.has("fix-layout");
   const auto live = verb.read();
   if (!live) return explain(live.error());
   return start_task(verb, *live, "rebalance-start", {{"fix_layout", fix_layout}, {"force", force && !fix_layout}});
 }
 
-Explained<Report> remove_bricks(const Place& place, const std::string& name, Arguments words, bool watch) {
-  const auto shape = take_shape("remove-brick", name, words);
+Explained<Report> remove_bricks(const Place& place, const VerbLine& line) {
+  const auto shape = shape_on_line("remove-brick", line);
   if (!shape) return explain(shape.error());
-  const std::string action = words.size() < 2 ? "" : words.back();
-  const Arguments actions = {"start", "status", "stop", "commit", "force"};
-  if (std::ranges::find(actions, action) == actions.end() || (watch && action != "status"))
-    return wrong_line(
-        "volume remove-brick: the arguments are NAME HOST:/PATH... start | status [--watch] | stop | commit | force.");
-  words.pop_back();
-  name_peers(place, words);
-  const TaskVerb verb{place, "remove-brick " + action, name};
+  const std::string action = line["start"] + line["status"] + line["stop"] + line["commit"] + line["force"];
+  Arguments bricks = line.all(kBrickTerm);
+  if (action.empty() || bricks.empty()) return line.misused();
+  name_peers(place, bricks);
+  const TaskVerb verb{place, "remove-brick " + action, line["NAME"]};
   if (*shape) {
     const auto live = verb.read();
     if (!live) return explain(live.error());
     // Nobody who says `replica 1` means to give up files, as a repeated command would.
     const bool keeps_count = (*shape)->size() == shape_in(live->volume.at("map")).size() && !(*shape)->is_plain();
-    if (!keeps_count && action == "force") return remove_replicas(place, live->volume, **shape, words);
+    if (!keeps_count && action == "force") return remove_replicas(place, live->volume, **shape, bricks);
     if (!keeps_count)
       return verb.failed("No files move when replicas are removed. Say `force`, and not `" + action + "`.");
   }
-  if (action == "status") return show_task(verb, words, watch);
-  if (action == "stop") return verb.change("remove-brick-stop", {{"bricks", words}});
-  if (action == "commit") return commit_removal(verb, words);
+  if (action == "status") return show_task(verb, bricks, line.has("--watch"));
+  if (action == "stop") return verb.change("remove-brick-stop", {{"bricks", bricks}});
+  if (action == "commit") return commit_removal(verb, bricks);
   const auto live = verb.read();
   if (!live) return explain(live.error());
-  if (action == "force") return force_removal(verb, *live, words);
-  return start_task(verb, *live, "remove-brick-start", {{"bricks", words}});
+  if (action == "force") return force_removal(verb, *live, bricks);
+  return start_task(verb, *live, "remove-brick-start", {{"bricks", bricks}});
 }
 
-Explained<Report> replace_brick(const Place& place, const std::string& name, Arguments words, bool watch) {
-  const bool force = take_last(words, "force");
-  const std::string action = words.size() == 3 ? words.back() : "";
-  const bool takes_force = action == "start" || action == "commit";
-  if ((!takes_force && (force || (action != "status" && action != "stop"))) || (watch && action != "status"))
-    return wrong_line(
-        "volume replace-brick: the arguments are NAME OLD NEW commit force, or NAME OLD NEW start [force] | status "
-        "[--watch] | stop | commit. OLD and NEW are HOST:/PATH.");
-  words.pop_back();
-  name_peers(place, words);
+Explained<Report> replace_brick(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"], action = line.keywords[0];
+  const bool force = line.has("force");
+  Arguments bricks = {line["OLD"], line["NEW"]};
+  name_peers(place, bricks);
   const TaskVerb verb{place, "replace-brick", name};
-  const Arguments old = {words[0]};
+  const Arguments old = {bricks[0]};
   const auto live = verb.read();
   if (live && !shape_in(live->volume.at("map")).is_plain()) {
-    if (action == "start" || force) return replace_replica(place, verb.title, name, words, force);
+    if (action == "start" || force) return replace_replica(place, verb.title, name, bricks, force);
     return verb.failed("A replica is replaced in one step, by `commit force`. To follow it: voldctl volume heal " +
                        name + " info.");
   }
-  if (action == "status") return show_task(verb, old, watch);
+  if (action == "status") return show_task(verb, old, line.has("--watch"));
   if (action == "commit" && !force) return commit_removal(verb, old);
   if (action == "stop") {
     auto report = verb.change("remove-brick-stop", {{"bricks", old}});
@@ -289,8 +278,8 @@ Explained<Report> replace_brick(const Place& place, const std::string& name, Arg
     return report;
   }
   if (!live) return explain(live.error());
-  if (action == "commit") return replace_at_once(verb, *live, words);
-  return start_task(verb, *live, "replace-brick-start", {{"bricks", old}, {"to", words[1]}, {"force", force}});
+  if (action == "commit") return replace_at_once(verb, *live, bricks);
+  return start_task(verb, *live, "replace-brick-start", {{"bricks", old}, {"to", bricks[1]}, {"force", force}});
 }
 
 }  // namespace voldfs::ctl

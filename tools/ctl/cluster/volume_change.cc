@@ -33,12 +33,6 @@ std::vector<Json> instances_between(const Json& map, size_t first, size_t last) 
 
 }  // namespace
 
-bool take_last(Arguments& arguments, const std::string& word) {
-  if (arguments.empty() || arguments.back() != word) return false;
-  arguments.pop_back();
-  return true;
-}
-
 void add_note(Report& report, const std::string& sentence) {
   if (!report.note.empty()) report.note += '\n';
   report.note += sentence;

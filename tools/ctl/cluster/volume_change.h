@@ -5,14 +5,11 @@
 #include <vector>
 
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/verb.h"
 
 // The steps that the verbs of `voldctl volume` share.
 namespace voldfs::ctl {
 
-using Arguments = std::vector<std::string>;
-
-// Removes the last argument if it is `word`.
-bool take_last(Arguments& arguments, const std::string& word);
 // Replaces each HOST, whatever this machine calls it, by the name that the cluster has for it. The daemon refuses the
 // others.
 void name_peers(const Place& place, Arguments& bricks);

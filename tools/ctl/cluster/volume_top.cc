@@ -31,26 +31,8 @@ constexpr Ranking kRankings[] = {
 
 struct RankingRequest {
   const Ranking* ranking = nullptr;
-  std::string brick;
   size_t clients_max = 100;  // of each brick; 0: all
 };
-
-std::optional<RankingRequest> parse_ranking(const Arguments& words) {
-  if (words.size() % 2 == 0) return std::nullopt;
-  RankingRequest request;
-  request.ranking = std::ranges::find(kRankings, words[0], &Ranking::word);
-  if (request.ranking == std::end(kRankings)) return std::nullopt;
-  for (size_t i = 1; i < words.size(); i += 2) {
-    const std::string& value = words[i + 1];
-    if (words[i] == "brick") {
-      request.brick = value;
-      continue;
-    }
-    const auto [end, error] = std::from_chars(value.data(), value.data() + value.size(), request.clients_max);
-    if (words[i] != "list-cnt" || error != std::errc() || *end != '\0') return std::nullopt;
-  }
-  return request;
-}
 
 void rank_by(const char* key, Json::array_t& rows) {
   std::ranges::stable_sort(rows, std::greater(), [&](const Json& row) { return row.value(key, -1.0); });
@@ -99,22 +81,23 @@ std::string ranked_brick_text(const Json& row, const Ranking& ranking) {
 
 }  // namespace
 
-Explained<Report> volume_top(const Place& place, const std::string& name, const Arguments& words) {
-  if (!words.empty() && words[0] == "clear")
+Explained<Report> volume_top(const Place& place, const VerbLine& line) {
+  if (line.has("clear"))
     return explain("volume top: the counters are never cleared. `voldctl top` shows the present rates.");
-  const auto request = parse_ranking(words);
-  if (!request)
-    return wrong_line(
-        "volume top: the arguments are NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] "
-        "[list-cnt N].");
-  auto volume = CountedVolume::read(place, name, request->brick);
+  RankingRequest request{std::ranges::find(kRankings, line.keywords[0], &Ranking::word)};
+  if (request.ranking == std::end(kRankings)) return line.misused();
+  for (const std::string& count : line.all("N")) {
+    const auto [end, error] = std::from_chars(count.data(), count.data() + count.size(), request.clients_max);
+    if (error != std::errc() || *end != '\0') return line.misused();
+  }
+  auto volume = CountedVolume::read(place, line["NAME"], line[kBrickTerm]);
   if (!volume) return explain("volume top: " + volume.error());
   Json::array_t rows;
-  for (const CountedVolume::Brick& brick : volume->bricks) rows.push_back(ranked_brick(brick, *request));
-  rank_by(request->ranking->bricks_by, rows);
+  for (const CountedVolume::Brick& brick : volume->bricks) rows.push_back(ranked_brick(brick, request));
+  rank_by(request.ranking->bricks_by, rows);
   Report& report = volume->report;
-  for (const Json& row : rows) report.text += ranked_brick_text(row, *request->ranking);
-  report.json.update({{"kind", words[0]}, {"bricks", std::move(rows)}});
+  for (const Json& row : rows) report.text += ranked_brick_text(row, *request.ranking);
+  report.json.update({{"kind", line.keywords[0]}, {"bricks", std::move(rows)}});
   return report;
 }
 

@@ -66,7 +66,7 @@ std::string sentence_of(const CLI::ParseError& error, const VerbPath& line, cons
            ". voldctl --help tells more.";
   const std::string help = line.at->help(line.path.substr(0, line.path.rfind(' ')));
   const size_t usage = help.find("Usage: ");
-  return without_markers(error.what()) + "\n" + help.substr(usage, help.find('\n', usage) - usage);
+  return without_markers(error.what()) + "\n" + help.substr(usage, help.find("\n\n", usage) - usage);
 }
 
 int answer(const CLI::ParseError& error, const CLI::App& app, const VerbPath& line) {
@@ -163,6 +163,8 @@ int run_voldctl(std::vector<std::string> words) {
   add_cluster_commands(app, chosen, place);
   add_dashboard_command(app, chosen, place);
 #endif
+  if (!words.empty() && words[0] == "--complete")
+    return print(Report{completions(app, chosen, {words.begin() + 1, words.end()}), nullptr}, Format::kText);
   const VerbPath line = follow_verbs(app, words);
   try {
     parse_literally(app, words);

@@ -12,6 +12,7 @@
 #include "tools/ctl/glusterfs_brick.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/replica_init.h"
+#include "tools/ctl/verb.h"
 #include "tools/ctl/volume_root.h"
 
 // voldctl brick: brick directories of this machine.
@@ -128,33 +129,30 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
 
 void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<const std::string>& conf_dir,
                         const std::shared_ptr<const bool>& script, const std::shared_ptr<const bool>& quiet) {
-  CLI::App* brick = app.add_subcommand("brick", "Manage the bricks of this machine");
-  brick->require_subcommand(1);
-
   const auto arguments = std::make_shared<InitArguments>();
-  CLI::App* verb = brick->add_subcommand("init", "Make a directory a brick, and adopt the files in it");
-  verb->add_option("--path", arguments->path, "The directory")->required()->type_name("DIR");
-  verb->add_option("--map", arguments->map, "The volume's map; its secret is FILE.secret")
-      ->required()
-      ->type_name("FILE");
-  verb->add_option("--brick", arguments->brick, "Id of the brick in the map (default: the one with this path)")
-      ->type_name("ID");
-  verb->add_option("--replica", arguments->replica, "Id of the replica in the map (default: the one with this path)")
-      ->type_name("ID");
-  verb->add_flag("--first-replica", arguments->first_replica, "Begin a new replica set with this directory");
-  verb->callback([&chosen, arguments] { chosen.action = [=] { return init(*arguments); }; });
-
-  const auto which = std::make_shared<std::string>();
-  verb = brick->add_subcommand("start", "Start a brick of this machine without voldmgmt");
-  verb->add_option("BRICK", *which, "The brick's directory or id")->required()->type_name("");
-  verb->callback(
-      [&chosen, conf_dir, which, quiet] { chosen.action = [=] { return start(*conf_dir, *which, *quiet); }; });
-
-  const auto directory = std::make_shared<std::string>();
-  verb = brick->add_subcommand("clean-glusterfs", "Turn a GlusterFS brick into a directory of plain files");
-  verb->add_option("DIR", *directory, "The brick; its volume must be stopped")->required()->type_name("");
-  verb->callback([&chosen, directory, script, quiet] {
-    chosen.action = [=] { return clean_glusterfs(*directory, *script, *quiet); };
+  const auto init_flags = [=](CLI::App& verb) {
+    verb.add_option("--path", arguments->path, "The directory")->required()->type_name("DIR");
+    verb.add_option("--map", arguments->map, "The volume's map; its secret is FILE.secret")
+        ->required()
+        ->type_name("FILE");
+    verb.add_option("--brick", arguments->brick, "Id of the brick in the map (default: the one with this path)")
+        ->type_name("ID");
+    verb.add_option("--replica", arguments->replica, "Id of the replica in the map (default: the one with this path)")
+        ->type_name("ID");
+    verb.add_flag("--first-replica", arguments->first_replica, "Begin a new replica set with this directory");
+  };
+  add_verbs(add_noun(app, "brick", "Manage the bricks of this machine"), chosen, nullptr, {
+    {.name = "init", .summary = "Make a directory a brick, and adopt the files in it",
+     .forms = {"--path=DIR --map=FILE"}, .example = "--path=/data/brick --map=vol.json",
+     .run_locally = [=](const VerbLine&) { return init(*arguments); }, .add_flags = init_flags},
+    {.name = "start", .summary = "Start a brick of this machine without voldmgmt",
+     .forms = {"BRICK"}, .example = "/data/brick",
+     .run_locally = [=](const VerbLine& line) { return start(*conf_dir, line["BRICK"], *quiet); },
+     .note = "BRICK is the brick's directory or id."},
+    {.name = "clean-glusterfs", .summary = "Turn a GlusterFS brick into a directory of plain files",
+     .forms = {"DIR"}, .example = "/data/brick",
+     .run_locally = [=](const VerbLine& line) { return clean_glusterfs(line["DIR"], *script, *quiet); },
+     .note = "The brick's volume must be stopped."},
   });
 }
 

@@ -4,6 +4,7 @@
 #include "brick/base/user_text.h"
 #include "tools/ctl/command.h"
 #include "tools/ctl/map_create.h"
+#include "tools/ctl/verb.h"
 
 // voldctl map: volume map files, for volumes without a management daemon.
 namespace voldfs::ctl {
@@ -93,7 +94,7 @@ Explained<Report> show(const std::string& path) {
 }
 
 struct PlaceArguments {
-  std::string map, dir = kRootId.uuid();
+  std::string map, dir;
   std::vector<std::string> names;
 };
 
@@ -117,39 +118,44 @@ Explained<Report> place(const PlaceArguments& arguments) {
 }  // namespace
 
 void add_map_commands(CLI::App& app, Chosen& chosen) {
-  CLI::App* map = app.add_subcommand("map", "Create and read volume map files");
-  map->require_subcommand(1);
-
   const auto create_arguments = std::make_shared<CreateArguments>();
-  CLI::App* verb = map->add_subcommand("create", "Create the map and the secret of a new volume");
-  verb->add_option("--out", create_arguments->out, "File to write; the secret goes to FILE.secret")
-      ->required()
-      ->type_name("FILE");
-  verb->add_option("--port-base", create_arguments->port_base, "Lowest port to assign to a brick (default: 24200)")
-      ->check(CLI::Range(1, 65535))
-      ->type_name("PORT");
-  verb->add_option("--unix-dir", create_arguments->unix_dir,
-                   "Directory for the bricks' unix sockets; empty for none (default: /run/voldfs)")
-      ->type_name("DIR");
-  verb->add_option("--replica", create_arguments->replica, "Number of bricks in a row that form a replica set")
-      ->check(CLI::Range(1, 3))
-      ->type_name("N");
-  verb->add_flag("--arbiter", create_arguments->arbiter, "Make the third brick of each set an arbiter");
-  verb->add_option("NAME", create_arguments->name, "Name of the volume")->required()->type_name("");
-  verb->add_option("BRICK", create_arguments->bricks, "HOST:/PATH or HOST:/PATH:PORT")->required()->type_name("");
-  verb->callback([&chosen, create_arguments] { chosen.action = [=] { return create(*create_arguments); }; });
-
-  const auto shown = std::make_shared<std::string>();
-  verb = map->add_subcommand("show", "Print a map");
-  verb->add_option("FILE", *shown, "The map")->required()->type_name("");
-  verb->callback([&chosen, shown] { chosen.action = [=] { return show(*shown); }; });
-
-  const auto place_arguments = std::make_shared<PlaceArguments>();
-  verb = map->add_subcommand("place", "Print the brick that each name hashes to");
-  verb->add_option("--dir", place_arguments->dir, "Id of the directory (default: the root)")->type_name("ID");
-  verb->add_option("FILE", place_arguments->map, "The map")->required()->type_name("");
-  verb->add_option("NAME", place_arguments->names, "Names in the directory")->required()->type_name("");
-  verb->callback([&chosen, place_arguments] { chosen.action = [=] { return place(*place_arguments); }; });
+  const auto create_flags = [=](CLI::App& verb) {
+    verb.add_option("--out", create_arguments->out, "File to write; the secret goes to FILE.secret")
+        ->required()
+        ->type_name("FILE");
+    verb.add_option("--port-base", create_arguments->port_base, "Lowest port to assign to a brick (default: 24200)")
+        ->check(CLI::Range(1, 65535))
+        ->type_name("PORT");
+    verb.add_option("--unix-dir", create_arguments->unix_dir,
+                     "Directory for the bricks' unix sockets; empty for none (default: /run/voldfs)")
+        ->type_name("DIR");
+    verb.add_option("--replica", create_arguments->replica, "Number of bricks in a row that form a replica set")
+        ->check(CLI::Range(1, 3))
+        ->type_name("N");
+    verb.add_flag("--arbiter", create_arguments->arbiter, "Make the third brick of each set an arbiter");
+  };
+  const auto dir = std::make_shared<std::string>(kRootId.uuid());
+  const auto place_flags = [=](CLI::App& verb) {
+    verb.add_option("--dir", *dir, "Id of the directory (default: the root)")->type_name("ID");
+  };
+  add_verbs(add_noun(app, "map", "Create and read volume map files"), chosen, nullptr, {
+    {.name = "create", .summary = "Create the map and the secret of a new volume",
+     .forms = {"--out=FILE NAME BRICK..."}, .example = "--out=vol.json vol 192.0.2.1:/data/brick",
+     .run_locally = [=](const VerbLine& line) {
+       create_arguments->name = line["NAME"];
+       create_arguments->bricks = line.all("BRICK");
+       return create(*create_arguments);
+     },
+     .add_flags = create_flags, .note = "BRICK is HOST:/PATH or HOST:/PATH:PORT.", .new_names = {"NAME", "BRICK"}},
+    {.name = "show", .summary = "Print a map",
+     .forms = {"FILE"}, .example = "vol.json",
+     .run_locally = [=](const VerbLine& line) { return show(line["FILE"]); }},
+    {.name = "place", .summary = "Print the brick that each name hashes to",
+     .forms = {"FILE NAME..."}, .example = "vol.json notes.txt",
+     .run_locally = [=](const VerbLine& line) { return place({line["FILE"], *dir, line.all("NAME")}); },
+     .add_flags = place_flags, .note = "FILE is the map. Each NAME is a name in the directory.",
+     .new_names = {"NAME"}},
+  });
 }
 
 }  // namespace voldfs::ctl

@@ -3,6 +3,22 @@
 #include "tools/ctl/abbreviation.h"
 
 namespace voldfs::ctl {
+namespace {
+
+std::string argument_completions(const Verb& verb, const Arguments& words) {
+  std::string lines;
+  for (const Form& form : verb.forms) {
+    Arguments taken;
+    for (const std::string& term : form.next_terms(words, taken)) {
+      if (std::ranges::count(verb.new_names, term) != 0) continue;
+      const size_t name = std::ranges::find(taken, "NAME") - taken.begin();
+      lines += term + (Form::is_placeholder(term) && name < words.size() ? " " + words[name] : "") + "\n";
+    }
+  }
+  return lines;
+}
+
+}  // namespace
 
 VerbPath follow_verbs(const CLI::App& app, std::vector<std::string>& words) {
   VerbPath line;
@@ -37,10 +53,36 @@ std::vector<std::string> parsed_words(const CLI::App& app) {
     at = at->get_subcommands().front();
     words.push_back(at->get_name());
   }
-  for (const CLI::Option* option : at->get_options()) {
-    if (option->get_positional()) words.insert(words.end(), option->results().begin(), option->results().end());
-  }
+  for (const std::string& word : positional_words(*at)) words.push_back(word);
   return words;
+}
+
+std::string completions(const CLI::App& app, const Chosen& chosen, const Arguments& words) {
+  Arguments expanded = words, plain;
+  const VerbPath line = follow_verbs(app, expanded);
+  if (!line.word.empty()) return "";
+  for (size_t i = 0; i < words.size(); ++i) {
+    if (!words[i].starts_with("-")) {
+      plain.push_back(words[i]);
+      continue;
+    }
+    const CLI::Option* flag = line.at->get_option_no_throw(words[i]);
+    if (!flag) flag = app.get_option_no_throw(words[i]);
+    if (!flag || flag->get_items_expected_min() == 0) continue;
+    ++i;  // its value
+    if (i == words.size() || flag->get_items_expected_max() > 1) return flag->get_type_name() + "\n";
+  }
+  std::string lines;
+  for (const CLI::App* at = line.at; at; at = at->get_parent()) {
+    if (at != &app && !plain.empty()) plain.erase(plain.begin());
+    for (const CLI::Option* flag : at->get_options()) {
+      if (flag->nonpositional()) lines += flag->get_name() + (flag->get_items_expected_min() > 0 ? "=\n" : "\n");
+    }
+  }
+  for (const CLI::App* verb : line.at->get_subcommands({})) {
+    if (!verb->get_group().empty()) lines += verb->get_name() + "\n";
+  }
+  return chosen.verbs.contains(line.at) ? lines + argument_completions(*chosen.verbs.at(line.at), plain) : lines;
 }
 
 }  // namespace voldfs::ctl

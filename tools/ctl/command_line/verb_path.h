@@ -4,6 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "tools/ctl/verb.h"
+
 namespace voldfs::ctl {
 
 // How far the nouns and verbs of a command line are understood.
@@ -18,5 +20,9 @@ VerbPath follow_verbs(const CLI::App& app, std::vector<std::string>& words);
 
 // The noun, the verb and its arguments, without options. REQUIRES: `app` has parsed a command line.
 std::vector<std::string> parsed_words(const CLI::App& app);
+
+// What may follow `words`, one a line, for tools/completion/voldctl: nouns, verbs, keywords, flags and placeholders.
+// A placeholder is followed by the NAME that has been typed, if any.
+std::string completions(const CLI::App& app, const Chosen& chosen, const Arguments& words);
 
 }  // namespace voldfs::ctl

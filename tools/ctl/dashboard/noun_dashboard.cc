@@ -5,6 +5,7 @@
 #include "brick/base/json_input.h"
 #include "tools/ctl/dashboard/collector.h"
 #include "tools/ctl/dashboard/page_server.h"
+#include "tools/ctl/verb.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -26,11 +27,16 @@ Explained<Report> serve_dashboard(const Place& place, uint16_t port) {
 
 void add_dashboard_command(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
   const auto port = std::make_shared<int>(0);
-  CLI::App* verb = app.add_subcommand("dashboard", "Serve a read-only status page on 127.0.0.1, and print its URL");
-  verb->add_option("--port", *port, "The port (default: a free one)")->type_name("PORT")->check(CLI::Range(0, 65535));
-  verb->callback([&chosen, place, port] {
-    chosen.action = [place, port] { return serve_dashboard(*place, static_cast<uint16_t>(*port)); };
-  });
+  const auto add_flags = [=](CLI::App& verb) {
+    verb.add_option("--port", *port, "The port (default: a free one)")->type_name("PORT")->check(CLI::Range(0, 65535));
+  };
+  const auto serve = [=](const Place& p, const VerbLine&) { return serve_dashboard(p, static_cast<uint16_t>(*port)); };
+  add_verbs(app, chosen, place,
+            {{.name = "dashboard",
+              .summary = "Serve a read-only status page on 127.0.0.1, and print its URL",
+              .example = "--port=8080",
+              .run = serve,
+              .add_flags = add_flags}});
 }
 
 }  // namespace voldfs::ctl

@@ -5,6 +5,7 @@
 
 #include "tools/ctl/cluster/task_verbs.h"
 #include "tools/ctl/cluster/volume_text.h"
+#include "tools/ctl/command_line/literal_arguments.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -85,16 +86,25 @@ TEST_F(TaskTextTest, FirstTask_WarnsOfEachOlderMountOnce) {
 
 TEST(TaskVerbsTest, WrongWords_AreUsageErrors) {
   const Place place{"/nonexistent", "/nonexistent", "/nonexistent", true, false, std::nullopt};
-  const auto is_usage = [](const Explained<Report>& report) { return report && report->exit_code == kExitUsage; };
+  const auto is_usage = [&](const char* verb, Arguments words, bool watch) {
+    CLI::App app;
+    Chosen chosen;
+    add_volume_commands(app, chosen, std::make_shared<Place>(place));
+    words.insert(words.begin(), {"volume", verb, "vol"});
+    if (watch) words.emplace_back("--watch");
+    parse_literally(app, words);
+    const auto report = chosen.action();
+    return report && report->exit_code == kExitUsage;
+  };
   for (const Arguments& words : std::vector<Arguments>{{}, {"force"}, {"fix-layout"}, {"stop", "force"}, {"n:/a"}}) {
-    EXPECT_TRUE(is_usage(rebalance(place, "vol", words, false)));
-    EXPECT_TRUE(is_usage(replace_brick(place, "vol", words, false)));
+    EXPECT_TRUE(is_usage("rebalance", words, false));
+    EXPECT_TRUE(is_usage("replace-brick", words, false));
   }
-  EXPECT_TRUE(is_usage(rebalance(place, "vol", {"start"}, true)));
-  EXPECT_TRUE(is_usage(remove_bricks(place, "vol", {"start"}, false)));
-  EXPECT_TRUE(is_usage(remove_bricks(place, "vol", {"n:/a", "n:/b"}, false)));
-  EXPECT_TRUE(is_usage(replace_brick(place, "vol", {"n:/a", "n:/b", "force"}, false)));
-  EXPECT_TRUE(is_usage(replace_brick(place, "vol", {"n:/a", "n:/b", "stop", "force"}, false)));
+  EXPECT_TRUE(is_usage("rebalance", {"start"}, true));
+  EXPECT_TRUE(is_usage("remove-brick", {"start"}, false));
+  EXPECT_TRUE(is_usage("remove-brick", {"n:/a", "n:/b"}, false));
+  EXPECT_TRUE(is_usage("replace-brick", {"n:/a", "n:/b", "force"}, false));
+  EXPECT_TRUE(is_usage("replace-brick", {"n:/a", "n:/b", "stop", "force"}, false));
 }
 
 }  // namespace
