@@ -71,13 +71,13 @@ Result<void> KernelCaches::drop_old_pages(const dht::OpenFilePtr& file, dht::Ent
   return {};
 }
 
-void KernelCaches::drop_last_page(const dht::Entry& now, const dht::Caller& caller) {
+void KernelCaches::drop_if_longer(const dht::Entry& now, const dht::Caller& caller) {
   const auto pages = inode_of(*now.node).pages();
   const dht::OpenFilePtr reader = pages ? pages->before_size(now.attr, now.attr_grants) : nullptr;
-  const auto end = reader ? pages->size().former_end() : std::nullopt;
-  if (!end || WorkerBuffers::current().is_last()) return;
-  if (!link_.invalidate(*now.node, static_cast<int64_t>(*end)).value_or(false)) return;
-  // The kernel now ignores the reply's size. After an error it learns the size at the next read.
+  if (!reader || WorkerBuffers::current().is_last()) return;
+  // All pages, because the kernel then ignores the reply, and drops none by itself.
+  if (!link_.invalidate(*now.node, kFromStart).value_or(false)) return;
+  // After an error the kernel learns the size at the next read.
   if (const auto extended = extend(reader, *pages, now.attr.size, caller); !extended)
     spdlog::debug("size_not_told file={} error={}", now.node->id().hex(), extended.error().code);
 }

@@ -25,8 +25,8 @@ class KernelCaches {
   Result<void> drop_old_pages(const dht::OpenFilePtr& file, dht::Entry& now, int64_t asked_ms,
                               const dht::Caller& caller);
   // Call before any other reply with attributes. The kernel takes a larger size in before it drops the last page, and
-  // a read in between would return that page's zeros as data. So the page goes first. A worker's thread.
-  void drop_last_page(const dht::Entry& now, const dht::Caller& caller);
+  // a read in between would return that page's zeros as data. So the pages go first. A worker's thread.
+  void drop_if_longer(const dht::Entry& now, const dht::Caller& caller);
   // For a file that has just been locked: calls `then` when no page in the kernel is older than this call. At once if
   // nobody else can have changed the file since the pages were read; otherwise on a thread for the file's brick,
   // because reads that wait for the brick may have pages locked. `ticket`: of the lock; `thread`: the application's,

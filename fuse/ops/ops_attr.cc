@@ -101,7 +101,7 @@ Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info) {
         !done)
       return done;
   } else {
-    request.mount().caches->drop_last_page(*found, request.caller());
+    request.mount().caches->drop_if_longer(*found, request.caller());
   }
   return request.reply_attr(*found);
 }
@@ -119,7 +119,7 @@ Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int va
       touched ? std::move(*touched) : request.volume().setattr(node, open_file(info), wanted, fields, request.caller());
   if (!changed) return fail(changed.error());
   // During a truncation the kernel writes no page back, so none could be dropped.
-  if (!(valid & FUSE_SET_ATTR_SIZE)) request.mount().caches->drop_last_page(*changed, request.caller());
+  if (!(valid & FUSE_SET_ATTR_SIZE)) request.mount().caches->drop_if_longer(*changed, request.caller());
   note_setattr_reply(*changed);
   return request.reply_attr(*changed);
 }
@@ -141,7 +141,7 @@ Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const p
   caller.uid = header.uid, caller.gid = header.gid, caller.pid = header.pid;
   caller.interrupted = &interrupted, caller.only_if_killed = true;
   auto found = attributes(mount, node, file, caller);
-  if (found) mount.caches->drop_last_page(*found, caller);
+  if (found) mount.caches->drop_if_longer(*found, caller);
   return found;
 }
 

@@ -59,7 +59,7 @@ void Request::count(const dht::NodePtr& node) {
 }
 
 Result<void> Request::reply_entry(const dht::Entry& entry, const NameRef& name) {
-  mount_.caches->drop_last_page(entry, caller());
+  mount_.caches->drop_if_longer(entry, caller());
   fuse_entry_param param = entry_param(entry);
   count(entry.node);
   Result<void> result;
@@ -137,7 +137,7 @@ Result<void> Request::reply_data(std::span<const std::byte> data) {
 }
 
 Result<void> Request::reply_directory(const Id& dir, std::span<std::byte> page, std::span<const Looked> looked) {
-  for (const Looked& each : looked) mount_.caches->drop_last_page(each.entry, caller());
+  for (const Looked& each : looked) mount_.caches->drop_if_longer(each.entry, caller());
   Result<void> result;
   {
     const dht::Grants::Delivery delivery(volume().grants());

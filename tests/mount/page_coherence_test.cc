@@ -150,6 +150,19 @@ TEST_P(PageCoherence, Append_WhileAThreadStores_IsNeverZeroed) {
   EXPECT_EQ(at_brick(), expected);
 }
 
+TEST_P(PageCoherence, Stat_AfterAnotherMountsOverwriteAndAppend_RenewsTheMapping) {
+  const unique_fd other = open_elsewhere(O_WRONLY, ",write-behind=off");
+  ASSERT_TRUE(write_whole(other, std::string(64 * kPageBytes, 'a')));
+  const unique_fd fd = open(O_RDONLY);
+  const PageMapping mapping(fd, PROT_READ, MAP_SHARED);
+  ASSERT_EQ(mapping.text(1), "a");
+  ASSERT_EQ(::pwrite(other.get(), "b", 1, 0), 1);
+  ASSERT_TRUE(write_whole(other, "more"));
+  struct stat attr {};
+  ASSERT_EQ(::fstat(fd.get(), &attr), 0);
+  EXPECT_EQ(mapping.text(1), "b");
+}
+
 // The kernel takes a new size in before it drops the last page, which has zeros behind the old end.
 TEST_P(PageCoherence, ReadBesideStat_WhileAnotherMountAppends_ReturnsNoZeros) {
   const unique_fd log = open_elsewhere(O_WRONLY | O_APPEND, ",write-behind=off");
