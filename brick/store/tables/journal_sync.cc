@@ -2,6 +2,9 @@
 
 #include <pthread.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include <array>
 
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
@@ -29,15 +32,18 @@ bool JournalSync::is_pending(uint64_t key) const {
   return all_pending_until_ != 0 || pending_.contains(key);
 }
 
-// An fsync commits the journal only up to the inode's own last change, so the folder is changed first.
+// An fsync commits the journal only up to the inode's own last change, so the folder is changed first: in its atime,
+// which replicas need not agree on.
 Result<void> JournalSync::sync() {
   std::unique_lock lock(mutex_);
   const uint64_t number = ++begun_;
   lock.unlock();
 
+  constexpr std::array<timespec, 2> kAtimeNow{{{0, UTIME_NOW}, {0, UTIME_OMIT}}};
   const RootScope scope;
-  const bool is_done = syncs_all_names(folder_) ? disk().futimens(folder_, nullptr) == 0 && disk().fsync(folder_) == 0
-                                                : disk().syncfs(folder_) == 0;
+  const bool is_done = syncs_all_names(folder_)
+                           ? disk().futimens(folder_, kAtimeNow.data()) == 0 && disk().fsync(folder_) == 0
+                           : disk().syncfs(folder_) == 0;
   if (!is_done) return fail_errno();
 
   lock.lock();
