@@ -248,7 +248,7 @@ Result<void> rename_across(Rename& rename, const std::optional<TreeLock>& lock, 
   if (auto marked = txn.mark(); !marked) return marked;
   if (lock && rename.exchange() && rename.target.is_directory())
     if (auto marked = txn.mark_new_name(); !marked) return marked;
-  if (rename.exchange())
+  if (rename.exchange() || replaces_directory)
     if (auto synced = txn.sync(); !synced) return synced;
   if (lock)
     if (auto safe = lock->check_fresh(); !safe) return safe;
