@@ -148,6 +148,8 @@ class PowerCutTrial {
       promise_.link(object_at(call.path), to);
       return code(volume.link(nodes_.at(object_at(call.path)), nodes_.at(to.first), to.second, kRoot));
     }
+    if (call.verb == "rmfull")
+      return code(volume.rmdir(nodes_.at(name.first), name.second, kRoot)) == ENOTEMPTY ? 0 : EIO;
     promise_.unlink(name);
     const dht::NodePtr& dir = nodes_.at(name.first);
     return code(call.verb == "rm" ? volume.unlink(dir, name.second, kRoot) : volume.rmdir(dir, name.second, kRoot));
@@ -298,6 +300,8 @@ const std::map<std::string, std::string> kCutScripts{
     {"IntoAReusedName", "mv a x; mkdir a; mv b a/y"},
     {"IntoARemadeDirectory", "rmdir e; mkdir e; mv a e/x"},
     {"MoveDirectory", "mv d e/x"},
+    {"MoveDirectoryAndFailToRemove", "mkdir x; mv d x/y; rmfull x"},
+    {"FillAndFailToRemove", "mkdir e/x; mv a e/x/y; rmfull e"},
     {"RotateDirectories", "mv d x; mv e d"},
     {"TurnDirectoriesOver", "mv d e/x; mv e/x y; mv e y/z"},
     {"ReplaceDirectory", "mv d e"},

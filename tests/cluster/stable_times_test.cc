@@ -104,6 +104,21 @@ TEST_F(StableTimes, RandomChanges_ShowOnlyInWhatTheyChange) {
   }
 }
 
+// The brick of the moved directory's home sees no name in the parent, and parks that home to remove its own copy.
+TEST_F(StableTimes, RefusedRmdir_LeavesTheTimesOfASubdirectory) {
+  const std::string outer = cluster_.name_at(1, mount_.root), inner = cluster_.name_at(2, mount_.root);
+  const dht::NodePtr dir = mount_.directory(mount_.root, outer);
+  mount_.file(dir, cluster_.name_at(2, dir));
+  ASSERT_EQ(code(mount_.volume->unlink(dir, cluster_.name_at(2, dir), kRoot)), 0);
+  const dht::NodePtr moved = mount_.directory(mount_.root, inner);
+  ASSERT_EQ(code(mount_.volume->rename(mount_.root, inner, dir, cluster_.name_at(3, dir), 0, kRoot)), 0);
+  ASSERT_EQ(code(mount_.volume->setxattr(moved, "user.a", {}, 0, kRoot)), 0);
+  finish_late_work();
+  const auto before = times_on_bricks();
+  EXPECT_EQ(code(mount_.volume->rmdir(mount_.root, outer, kRoot)), ENOTEMPTY);
+  EXPECT_EQ(times_on_bricks(), before);
+}
+
 TEST_F(StableTimes, AfterHiddenWork_UsersChangesStillShow_AlsoAfterARestart) {
   const std::string name = cluster_.name_at(1, mount_.root);
   const dht::NodePtr dir = mount_.directory(mount_.root, name);

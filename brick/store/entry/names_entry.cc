@@ -12,6 +12,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/kept_ctime.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
@@ -206,6 +207,9 @@ std::string parked_link(const std::string& parked_name, int number) {
 }
 
 Result<void> park(Store& store, int dir, const std::string& name, const std::string& parked_name) {
+  // It may be a directory's home, whose ctime users see.
+  const unique_fd moved(::openat(dir, name.c_str(), O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+  if (moved) keep_ctime(moved.get());
   return park(store.parked(), dir, name, parked_name);
 }
 
