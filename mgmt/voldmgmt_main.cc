@@ -14,18 +14,18 @@
 #include <climits>
 #include <thread>
 
-#include "brick/base/command_line.h"
-#include "brick/base/flag_file.h"
+#include "brick/base/config/command_line.h"
+#include "brick/base/config/flag_file.h"
+#include "brick/base/config/ports.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
-#include "brick/base/ports.h"
+#include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/base/user_text.h"
-#include "mgmt/util/address.h"
 #include "mgmt/api/api.h"
 #include "mgmt/control/events.h"
-#include "mgmt/util/files.h"
 #include "mgmt/control/watch.h"
+#include "mgmt/util/address.h"
+#include "mgmt/util/files.h"
 
 // voldmgmt: the management daemon of a node. Bricks that it started outlive it, however it ends.
 

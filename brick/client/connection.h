@@ -8,7 +8,7 @@
 #include <stop_token>
 #include <vector>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 #include "brick/base/unique_fd.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/limits.h"

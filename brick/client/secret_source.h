@@ -2,7 +2,7 @@
 
 #include <vector>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 
 namespace voldfs::client {
 

@@ -6,7 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/status.h"
 #include "brick/store/disk/credentials.h"

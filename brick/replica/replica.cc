@@ -6,7 +6,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "brick/base/metrics_server.h"
+#include "brick/base/status/metrics_server.h"
 #include "brick/replica/commands.h"
 #include "brick/replica/net/dialer.h"
 #include "brick/replica/role/restore_guard.h"

@@ -5,7 +5,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/clock.h"
-#include "brick/base/operation_metrics.h"
+#include "brick/base/status/operation_metrics.h"
 #include "brick/server/ops/directory_status.h"
 
 namespace voldfs::replica {

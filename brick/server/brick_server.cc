@@ -9,24 +9,24 @@
 #include <list>
 #include <thread>
 
-#include "brick/base/disk_watch.h"
+#include "brick/base/disk/disk_watch.h"
 #include "brick/base/host.h"
-#include "brick/base/metrics_server.h"
-#include "brick/server/ops/slot_recovery.h"
-#include "brick/server/state/grace_period.h"
-#include "brick/server/ops/hand_out.h"
+#include "brick/base/status/metrics_server.h"
 #include "brick/server/net/lane.h"
 #include "brick/server/net/listener.h"
-#include "brick/server/ops/ops_session.h"
 #include "brick/server/net/stream_factory.h"
+#include "brick/server/ops/hand_out.h"
+#include "brick/server/ops/ops_mover.h"
+#include "brick/server/ops/ops_session.h"
+#include "brick/server/ops/slot_recovery.h"
+#include "brick/server/state/grace_period.h"
 #include "brick/store/disk/reserve.h"
+#include "brick/store/entry/txn_log.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/lost_folders.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/open_files.h"
-#include "brick/store/entry/txn_log.h"
-#include "brick/server/ops/ops_mover.h"
 #include "brick/store/tables/replaced_files.h"
 
 namespace voldfs::server {

@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 #include "brick/base/result.h"
 #include "brick/server/state/faults.h"
 #include "brick/server/state/limits.h"

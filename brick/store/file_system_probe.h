@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/base/file_system_trials.h"
+#include "brick/base/disk/file_system_trials.h"
 #include "brick/base/result.h"
 
 // Tries out everything that a brick needs from its file system. The probe works in a directory of its own inside `dir`,

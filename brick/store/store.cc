@@ -11,7 +11,7 @@
 #include <mutex>
 #include <set>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/credentials.h"

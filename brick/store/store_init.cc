@@ -15,27 +15,27 @@
 #include <span>
 #include <vector>
 
-#include "brick/base/former_use.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_limits.h"
-#include "brick/base/listing.h"
-#include "brick/base/mtime_guard.h"
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/disk/mtime_guard.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_limits.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
-#include "brick/store/tables/directories.h"
-#include "brick/store/file_system_probe.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/map_document.h"
-#include "brick/store/entry/names_entry.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/small_file.h"
-#include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/file_system_probe.h"
+#include "brick/store/tables/directories.h"
+#include "brick/store/tables/store.h"
 
 namespace voldfs::store {
 namespace {

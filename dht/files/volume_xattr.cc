@@ -1,6 +1,6 @@
 #include <sys/xattr.h>
 
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
 #include "dht/names/object_call.h"

@@ -4,7 +4,7 @@
 #include <future>
 #include <utility>
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 #include "dht/files/file_ops.h"
 
 namespace voldfs::dht {

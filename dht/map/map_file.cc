@@ -1,7 +1,7 @@
 #include "dht/map/map_file.h"
 
-#include "brick/base/input_file.h"
-#include "brick/base/json_limits.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_limits.h"
 
 namespace voldfs::dht {
 

@@ -8,8 +8,8 @@
 #include <array>
 #include <cstring>
 
+#include "brick/base/config/secret_text.h"
 #include "brick/base/id.h"
-#include "brick/base/secret_text.h"
 #include "brick/base/unique_fd.h"
 #include "dht/map/volume_map.h"
 

@@ -7,9 +7,9 @@
 #include <vector>
 #include <optional>
 
+#include "brick/base/config/map_order.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
-#include "brick/base/map_order.h"
-#include "brick/base/replica_entry.h"
 #include "brick/base/result.h"
 #include "dht/map/layout.h"
 

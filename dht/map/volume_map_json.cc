@@ -7,8 +7,8 @@
 #include <set>
 #include <tuple>
 
-#include "brick/base/json_input.h"
-#include "brick/base/replica_json.h"
+#include "brick/base/config/replica_json.h"
+#include "brick/base/text/json_input.h"
 #include "brick/wire/types.h"
 #include "dht/map/volume_map.h"
 

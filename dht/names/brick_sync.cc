@@ -4,7 +4,7 @@
 #include <set>
 #include <utility>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/wire/barriers.h"
 #include "dht/names/object_path.h"
 #include "dht/names/settle.h"

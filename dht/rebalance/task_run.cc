@@ -6,7 +6,7 @@
 #include <thread>
 #include <spdlog/spdlog.h>
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 #include "dht/util/by_id.h"
 #include "dht/util/retry.h"
 

@@ -4,7 +4,7 @@
 
 #include <utility>
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 
 namespace voldfs::dht {
 

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 
 namespace voldfs::dht {
 

@@ -5,7 +5,7 @@
 #include <cstdint>
 
 #include "brick/base/clock.h"
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/client/brick_client.h"
 
 // The limits of retries, and the classes of errors that decide about them.

@@ -18,8 +18,8 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "brick/base/input_file.h"
-#include "brick/base/mount_entry.h"
+#include "brick/base/disk/mount_entry.h"
+#include "brick/base/text/input_file.h"
 #include "fuse/daemon/under_systemd.h"
 #include "fuse/options/mount_paths.h"
 #include "fuse/protocol/limits.h"

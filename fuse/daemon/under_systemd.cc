@@ -14,7 +14,7 @@
 #include <cstdlib>
 #include <cstring>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::fuse {
 namespace {

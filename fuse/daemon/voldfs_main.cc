@@ -21,24 +21,24 @@
 #include <string>
 #include <thread>
 
-#include "brick/base/command_line.h"
+#include "brick/base/config/command_line.h"
+#include "brick/base/config/volume_options.h"
 #include "brick/base/descriptors.h"
-#include "brick/base/metrics_server.h"
-#include "brick/base/volume_options.h"
+#include "brick/base/status/metrics_server.h"
 #include "brick/client/limits.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel_inode.h"
 #include "fuse/daemon/guard.h"
-#include "fuse/protocol/kernel_version.h"
-#include "fuse/protocol/limits.h"
-#include "fuse/options/mount_options.h"
-#include "fuse/options/mount_paths.h"
 #include "fuse/daemon/mount_point.h"
-#include "fuse/options/mount_source.h"
-#include "fuse/options/option_list.h"
 #include "fuse/daemon/session.h"
 #include "fuse/daemon/shutdown.h"
 #include "fuse/daemon/under_systemd.h"
+#include "fuse/options/mount_options.h"
+#include "fuse/options/mount_paths.h"
+#include "fuse/options/mount_source.h"
+#include "fuse/options/option_list.h"
+#include "fuse/protocol/kernel_version.h"
+#include "fuse/protocol/limits.h"
 
 DEFINE_string(o, "", "Mount options, separated by commas, such as ro,log-level=debug. See mount.voldfs(8)");
 DEFINE_bool(foreground, false, "Stay in the foreground. Log to standard error unless log-file= is given");

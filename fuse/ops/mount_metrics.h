@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-#include "brick/base/operation_metrics.h"
+#include "brick/base/status/operation_metrics.h"
 #include "dht/volume.h"
 
 namespace voldfs::fuse {

@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "dht/volume.h"
 #include "fuse/ops/mount.h"
 

@@ -5,9 +5,9 @@
 
 #include <cstring>
 
-#include "brick/base/disk_health.h"
-#include "fuse/protocol/rate_limit.h"
+#include "brick/base/disk/disk_health.h"
 #include "fuse/ops/request.h"
+#include "fuse/protocol/rate_limit.h"
 
 namespace voldfs::fuse {
 

@@ -1,6 +1,6 @@
 #include "fuse/ops/stub_copies.h"
 
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {

@@ -11,8 +11,8 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/host.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_input.h"
 #include "dht/map/map_file.h"
 
 namespace voldfs::fuse {

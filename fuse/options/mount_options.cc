@@ -9,8 +9,8 @@
 #include <functional>
 #include <optional>
 
-#include "brick/base/edit_distance.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/edit_distance.h"
+#include "brick/base/text/user_text.h"
 #include "fuse/options/glusterfs_options.h"
 #include "fuse/options/option_list.h"
 #include "fuse/options/server_list.h"

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-#include "brick/base/ports.h"
+#include "brick/base/config/ports.h"
 #include "brick/base/result.h"
 #include "brick/client/brick_client.h"
 #include "fuse/options/mount_behaviour.h"

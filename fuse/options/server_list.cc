@@ -1,7 +1,7 @@
 #include "fuse/options/server_list.h"
 
 #include "brick/base/host.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::fuse {
 namespace {

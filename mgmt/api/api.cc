@@ -2,7 +2,7 @@
 
 #include <voldfs_openapi.h>  // generated from openapi.json
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/api/request_fields.h"
 

@@ -6,9 +6,9 @@
 #include <ctime>
 #include <future>
 
-#include "brick/base/former_use.h"
+#include "brick/base/disk/former_use.h"
 #include "brick/base/host.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "dht/map/map_file.h"
 #include "dht/map/replica_shape.h"
 #include "mgmt/host/brick_path.h"

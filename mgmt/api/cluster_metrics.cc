@@ -3,7 +3,7 @@
 #include <utility>
 #include <vector>
 
-#include "brick/base/operation_metrics.h"
+#include "brick/base/status/operation_metrics.h"
 #include "dht/map/replica_shape.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"

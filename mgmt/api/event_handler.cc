@@ -2,7 +2,7 @@
 
 #include <charconv>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/api/replies.h"
 
 namespace voldfs::mgmt {

@@ -1,6 +1,6 @@
 #include "mgmt/api/membership_handler.h"
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/util/secret.h"
 

@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/access_status.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/option_input.h"

@@ -1,6 +1,6 @@
 #include "mgmt/api/replies.h"
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/util/webhook_url.h"
 
 namespace voldfs::mgmt {

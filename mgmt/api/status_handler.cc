@@ -4,7 +4,7 @@
 #include <future>
 
 #include "brick/base/clock.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/host/brick_link.h"
 #include "mgmt/host/brick_pids.h"

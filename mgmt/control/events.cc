@@ -5,7 +5,7 @@
 #include <chrono>
 #include <future>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 
 namespace voldfs::mgmt {
 

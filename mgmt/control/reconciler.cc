@@ -13,16 +13,16 @@
 #include <filesystem>
 
 #include "brick/base/clock.h"
-#include "brick/base/flag_file.h"
-#include "brick/base/keyring.h"
-#include "brick/base/secret_text.h"
+#include "brick/base/config/flag_file.h"
+#include "brick/base/config/keyring.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/base/user_text.h"
 #include "mgmt/host/brick_path.h"
+#include "mgmt/host/hung_disks.h"
 #include "mgmt/host/replica_directory.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
-#include "mgmt/host/hung_disks.h"
 
 namespace voldfs::mgmt {
 

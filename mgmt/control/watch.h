@@ -5,7 +5,7 @@
 #include <mutex>
 #include <thread>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "mgmt/control/events.h"
 #include "mgmt/control/reconciler.h"
 #include "mgmt/control/replica_watch.h"

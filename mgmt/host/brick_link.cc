@@ -8,7 +8,7 @@
 #include <system_error>
 
 #include "brick/base/clock.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "brick/client/connection.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/util/secret.h"

@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "mgmt/state/brick_instance.h"

@@ -11,12 +11,12 @@
 #include <filesystem>
 #include <map>
 
-#include "brick/base/file_system_trials.h"
-#include "brick/base/former_use.h"
+#include "brick/base/disk/file_system_trials.h"
+#include "brick/base/disk/former_use.h"
 #include "brick/base/host.h"
 #include "brick/base/id.h"
+#include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/base/user_text.h"
 
 namespace voldfs::mgmt {
 

@@ -6,7 +6,7 @@
 #include <mutex>
 #include <thread>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 
 namespace voldfs::mgmt {
 namespace {

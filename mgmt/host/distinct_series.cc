@@ -4,8 +4,8 @@
 #include <sstream>
 #include <unordered_map>
 
-#include "brick/base/operation_metrics.h"
-#include "brick/base/user_text.h"
+#include "brick/base/status/operation_metrics.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::mgmt {
 namespace {

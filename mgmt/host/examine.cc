@@ -10,22 +10,22 @@
 #include <fstream>
 #include <sstream>
 
-#include "brick/base/disk_health.h"
-#include "brick/base/former_use.h"
-#include "brick/base/json_input.h"
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/disk/xattr_names.h"
+#include "brick/base/text/json_input.h"
 #include "brick/client/brick_client.h"
 #include "brick/client/connection.h"
-#include "mgmt/host/replica_directory.h"
-#include "mgmt/host/set_status.h"
-#include "mgmt/util/address.h"
-#include "mgmt/util/files.h"
 #include "mgmt/host/brick_link.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
-#include "mgmt/util/secret.h"
+#include "mgmt/host/replica_directory.h"
+#include "mgmt/host/set_status.h"
 #include "mgmt/host/supervisor.h"
 #include "mgmt/host/task_status.h"
+#include "mgmt/util/address.h"
+#include "mgmt/util/files.h"
+#include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
 

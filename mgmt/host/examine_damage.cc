@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/host/task_status.h"

@@ -4,7 +4,7 @@
 #include <map>
 #include <sstream>
 
-#include "brick/base/metrics_server.h"
+#include "brick/base/status/metrics_server.h"
 
 namespace voldfs::mgmt {
 

@@ -17,9 +17,9 @@
 #include <filesystem>
 #include <fstream>
 
-#include "brick/base/former_use.h"
-#include "brick/base/json_input.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/text/json_input.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/status_fields.h"

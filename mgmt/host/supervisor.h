@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/status_fields.h"
 

@@ -6,7 +6,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/host.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/secret.h"

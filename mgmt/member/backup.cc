@@ -5,15 +5,15 @@
 #include <algorithm>
 #include <ctime>
 
-#include "brick/base/input_file.h"
-#include "brick/base/json_input.h"
-#include "brick/base/ports.h"
-#include "brick/base/secret_text.h"
-#include "brick/base/user_text.h"
+#include "brick/base/config/ports.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "dht/map/map_file.h"
-#include "mgmt/util/files.h"
 #include "mgmt/member/identity.h"
 #include "mgmt/state/volume_edits.h"
+#include "mgmt/util/files.h"
 
 namespace voldfs::mgmt {
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/base/ports.h"
+#include "brick/base/config/ports.h"
 
 namespace voldfs::mgmt {
 

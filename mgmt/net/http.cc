@@ -14,13 +14,13 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/host.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_limits.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_limits.h"
 #include "brick/base/unique_fd.h"
-#include "mgmt/util/fault_point.h"
-#include "mgmt/util/secret.h"
 #include "mgmt/net/server_certificate.h"
 #include "mgmt/net/strangers.h"
+#include "mgmt/util/fault_point.h"
+#include "mgmt/util/secret.h"
 #include "mgmt/util/webhook_url.h"
 
 namespace voldfs::mgmt {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/state/volume_edits.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/webhook_url.h"

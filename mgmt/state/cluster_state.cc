@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <utility>
 
-#include "brick/base/json_input.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/state/cluster_commands.h"
 
 namespace voldfs::mgmt {

@@ -12,8 +12,8 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/config/ports.h"
 #include "brick/base/id.h"
-#include "brick/base/ports.h"
 #include "brick/base/result.h"
 #include "dht/map/volume_map.h"
 #include "mgmt/state/brick_instance.h"

@@ -6,7 +6,7 @@
 #include <sstream>
 #include <string>
 
-#include "brick/base/edit_distance.h"
+#include "brick/base/text/edit_distance.h"
 #include "mgmt/state/cluster_state.h"
 #include "mgmt/state/option_aliases.h"
 

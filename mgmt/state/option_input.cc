@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <set>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/state/cluster_state.h"
 #include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"

@@ -4,9 +4,9 @@
 #include <charconv>
 #include <cmath>
 
-#include "brick/base/address_list.h"
-#include "brick/base/edit_distance.h"
-#include "brick/base/user_text.h"
+#include "brick/base/config/address_list.h"
+#include "brick/base/text/edit_distance.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/state/cluster_state.h"
 
 namespace voldfs::mgmt {

@@ -6,8 +6,8 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/base/result.h"
-#include "brick/base/volume_options.h"
 
 // The options of a volume, as `voldctl volume set help` shows them.
 namespace voldfs::mgmt {

@@ -1,5 +1,5 @@
-#include "brick/base/keyring.h"
-#include "brick/base/secret_text.h"
+#include "brick/base/config/keyring.h"
+#include "brick/base/config/secret_text.h"
 #include "mgmt/state/cluster_commands.h"
 #include "mgmt/state/volume_edits.h"
 

@@ -13,8 +13,8 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/id.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_input.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/util/fault_point.h"
 

@@ -9,7 +9,7 @@
 
 #include <cstdlib>
 
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
 #include "mgmt/util/files.h"
 
 namespace voldfs::mgmt {

@@ -6,7 +6,7 @@
 #include <cctype>
 #include <charconv>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::mgmt {
 namespace {

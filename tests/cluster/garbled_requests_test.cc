@@ -7,7 +7,7 @@
 #include <mutex>
 #include <random>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "tests/lib/steps.h"
 
 // A client that has the secret and is out of its mind. The requests of real operations are recorded, and sent again

@@ -5,7 +5,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/embedded_replicas.h"
 #include "tests/lib/eventually.h"

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 #include "dht/map/volume_map.h"
 #include "tests/lib/loopback.h"
 

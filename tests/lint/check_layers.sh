@@ -20,7 +20,7 @@ while read -r file; do
 done < <(grep -L '^#pragma once' "${files[@]}")
 while read -r file; do
 	# The one header is the main files' own.
-	[[ $file == *_main.cc || $file == */main.cc || $file == tests/* || $file == brick/base/command_line.h ]] ||
+	[[ $file == *_main.cc || $file == */main.cc || $file == tests/* || $file == brick/base/config/command_line.h ]] ||
 		complain "$file: includes gflags; flags belong to main files, libraries take an options struct"
 done < <(grep -lE '^ *# *include *<gflags' "${files[@]}")
 while read -r line; do

@@ -22,7 +22,7 @@ __ltrim_colon_completions() { trimmed=$1; }
 complete() { :; }
 # Its functions have these as local variables; here they are the test's.
 # shellcheck source=/dev/null
-source <(sed 's/local cur prev words cword/local prev/' "$source/tools/completion/voldctl")
+source <(sed 's/local cur prev words cword/local prev/' "$source/tools/packaging/completion/voldctl")
 
 manual=$(sed 's/\\-/-/g' "$source/tools/packaging/man/voldctl.8" | sed 's/^\.[A-Z]* //')
 nouns=$(subcommands)

@@ -4,7 +4,7 @@ import re
 
 from browser import Browser
 from fixture import MARKUP, await_value, main
-from upgrade.checks import expect, run
+from harness.checks import expect, run
 
 BRICKS = 100
 

@@ -6,7 +6,7 @@ import re
 import signal
 
 from fixture import DEAD_WEBHOOK, PASSWORD, await_value, main
-from upgrade.checks import expect
+from harness.checks import expect
 from upgrade.interfaces import http_get
 
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from fixture import DEAD_WEBHOOK, await_value, fetch, main
-from upgrade.checks import WAIT_S, Failed, expect, run
+from harness.checks import WAIT_S, Failed, expect, run
+from harness.mounts import Mount
 from upgrade.interfaces import http_get
-from upgrade.mounts import Mount
 
 SOURCE = Path(__file__).resolve().parents[2]
 SHIPPED = SOURCE / "tools/monitoring"

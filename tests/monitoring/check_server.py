@@ -5,7 +5,7 @@ import re
 from urllib.parse import urlsplit
 
 from fixture import DEAD_WEBHOOK, PASSWORD, await_value, fetch, main
-from upgrade.checks import expect, run
+from harness.checks import expect, run
 
 
 def status(url, volume=""):

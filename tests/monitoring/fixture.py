@@ -13,11 +13,11 @@ import urllib.error
 import urllib.request
 from pathlib import Path
 
-from upgrade import sandbox
-from upgrade.builds import Build
-from upgrade.checks import WAIT_S, Failed, eventually, expect, run
-from upgrade.cluster import DONE, Cluster
-from upgrade.mounts import Mount
+from harness import sandbox
+from harness.builds import Build
+from harness.checks import WAIT_S, Failed, eventually, expect, run
+from harness.cluster import DONE, Cluster
+from harness.mounts import Mount
 
 MARKUP = '<img src=x onerror="document.title=1">&amp;\\'
 PASSWORD = "hunter2"

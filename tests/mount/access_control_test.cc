@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <fstream>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 #include "brick/client/connection.h"
 #include "dht/map/brick_address.h"
 #include "dht/map/map_file.h"

@@ -2,7 +2,7 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "tests/lib/endless_rebalance.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/programs.h"

@@ -19,12 +19,13 @@ import tempfile
 import uuid
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from upgrade import growth, logs, rebalance, replication, sandbox, tree  # noqa: E402
-from upgrade.builds import Build  # noqa: E402
-from upgrade.checks import eventually, expect, run  # noqa: E402
-from upgrade.cluster import VOLUME, Cluster, terminate  # noqa: E402
-from upgrade.mounts import Mount  # noqa: E402
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+from harness import sandbox  # noqa: E402
+from harness.builds import Build  # noqa: E402
+from harness.checks import eventually, expect, run  # noqa: E402
+from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
+from harness.mounts import Mount  # noqa: E402
+from upgrade import growth, logs, rebalance, replication, tree  # noqa: E402
 
 WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
 RECORD = WORK / "record.json"

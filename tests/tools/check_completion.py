@@ -89,7 +89,7 @@ def check(completion, locale):
 
 
 def main():
-    completion = Path(sys.argv[1]).resolve() / "tools/completion/voldctl"
+    completion = Path(sys.argv[1]).resolve() / "tools/packaging/completion/voldctl"
     voldctl = Path(sys.argv[2]).resolve() / "bin/voldctl"
     with tempfile.TemporaryDirectory() as directory:
         os.chdir(directory)

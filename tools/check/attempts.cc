@@ -13,8 +13,8 @@
 #include <utility>
 #include <vector>
 
+#include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
-#include "brick/base/listing.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/entry/mover_files.h"

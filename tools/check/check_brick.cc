@@ -8,7 +8,7 @@
 #include <climits>
 #include <map>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/xattr.h"
 

@@ -19,8 +19,8 @@
 #include <utility>
 #include <vector>
 
-#include "brick/base/listing.h"
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/xattr.h"

@@ -14,10 +14,10 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "brick/base/listing.h"
-#include "brick/base/sparse_file.h"
-#include "brick/store/entry/named_copy.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/entry/named_copy.h"
 #include "tools/check/attempts.h"
 #include "tools/check/names.h"
 #include "tools/check/roster.h"

@@ -9,14 +9,14 @@
 #include <cstring>
 #include <functional>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/view/voter.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/handle.h"
-#include "brick/store/entry/named_copy.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/entry/named_copy.h"
 #include "brick/wire/message.h"
 #include "tools/check/attempts.h"
 

@@ -19,7 +19,7 @@ foreach(page ${manuals_8})
   configure_file(${page} man/${name} @ONLY)
   install(FILES ${CMAKE_BINARY_DIR}/man/${name} DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 endforeach()
-install(FILES tools/completion/voldctl DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+install(FILES tools/packaging/completion/voldctl DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
 
 set(CPACK_GENERATOR DEB)
 set(CPACK_SET_DESTDIR ON)  # for /etc, which is not below the prefix

@@ -2,7 +2,7 @@
 
 #include <iostream>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/command.h"
 
 namespace voldfs::ctl {

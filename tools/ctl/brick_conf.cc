@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "brick/base/flag_file.h"
+#include "brick/base/config/flag_file.h"
 
 namespace voldfs::ctl {
 

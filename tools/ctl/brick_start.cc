@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "brick/base/clock.h"
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "brick/base/host.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "brick/client/connection.h"
 #include "dht/map/volume_map.h"
 #include "tools/ctl/brick_conf.h"

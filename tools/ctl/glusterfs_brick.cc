@@ -15,8 +15,8 @@
 #include <span>
 #include <string_view>
 
-#include "brick/base/listing.h"
-#include "brick/base/mtime_guard.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/disk/mtime_guard.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/file_system_probe.h"
 #include "brick/store/tables/store.h"

@@ -7,8 +7,8 @@
 #include <filesystem>
 #include <set>
 
+#include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/base/user_text.h"
 #include "dht/map/map_file.h"
 #include "dht/map/secret.h"
 

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/ports.h"
+#include "brick/base/config/ports.h"
 #include "dht/map/replica_shape.h"
 #include "dht/map/volume_map.h"
 #include "tools/ctl/brick_spec.h"

@@ -6,7 +6,7 @@
 #include <pugixml.hpp>
 #include <sstream>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::ctl {
 namespace {

@@ -17,18 +17,18 @@
 #include <optional>
 #include <string>
 
-#include "brick/base/command_line.h"
+#include "brick/base/config/command_line.h"
+#include "brick/base/config/volume_options.h"
 #include "brick/base/descriptors.h"
 #include "brick/base/host.h"
 #include "brick/base/journal.h"
-#include "brick/base/user_text.h"
-#include "brick/base/volume_options.h"
+#include "brick/base/text/user_text.h"
 #include "brick/client/secret_source.h"
 #include "brick/replica/replica.h"
 #include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
-#include "dht/repair/maintenance.h"
 #include "dht/rebalance/mover.h"
+#include "dht/repair/maintenance.h"
 
 DEFINE_string(path, "", "Directory of the brick");
 DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");

@@ -4,7 +4,7 @@
 #include <cstdio>
 #include <iostream>
 
-#include "brick/base/command_line.h"
+#include "brick/base/config/command_line.h"
 #include "brick/base/descriptors.h"
 #include "dht/map/map_file.h"
 #include "tools/check/check_volume.h"

@@ -6,7 +6,7 @@
 
 #include <algorithm>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/replica/heal/inode_path.h"
 

@@ -10,7 +10,7 @@
 #include <array>
 #include <cstring>
 
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/sparse_file.h"
 
 namespace voldfs::replica {
 

@@ -7,7 +7,7 @@
 #include <algorithm>
 #include <cstring>
 
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/system_call.h"

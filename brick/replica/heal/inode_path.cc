@@ -7,8 +7,8 @@
 
 #include <map>
 
-#include "brick/base/listing.h"
-#include "brick/base/user_text.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/text/user_text.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/store/disk/magic_link.h"
 

@@ -2,8 +2,8 @@
 
 #include <sys/stat.h>
 
-#include "brick/base/encoding.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"

@@ -5,12 +5,12 @@
 
 #include <algorithm>
 
-#include "brick/base/encoding.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
-#include "brick/replica/log/block_io.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 

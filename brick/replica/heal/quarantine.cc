@@ -11,8 +11,8 @@
 #include <chrono>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/json_input.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/text/json_input.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/inode_state.h"

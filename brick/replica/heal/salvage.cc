@@ -7,10 +7,10 @@
 #include <algorithm>
 #include <cstring>
 
-#include "brick/base/disk_health.h"
-#include "brick/base/sparse_file.h"
-#include "brick/base/user_text.h"
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/sparse_file.h"
+#include "brick/base/disk/xattr_names.h"
+#include "brick/base/text/user_text.h"
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"

@@ -2,7 +2,7 @@
 
 #include <spdlog/spdlog.h>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/salvage.h"

@@ -5,8 +5,8 @@
 
 #include <string>
 
+#include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
-#include "brick/base/listing.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/store/disk/small_file.h"
 

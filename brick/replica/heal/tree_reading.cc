@@ -8,7 +8,7 @@
 
 #include <vector>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 
 namespace voldfs::replica {
 

@@ -8,8 +8,8 @@
 #include <map>
 #include <vector>
 
-#include "brick/base/disk_health.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/listing.h"
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/log/range_set.h"

@@ -1,6 +1,6 @@
 #include "brick/replica/role/context.h"
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 
 namespace voldfs::replica {
 

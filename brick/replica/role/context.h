@@ -3,7 +3,7 @@
 #include <functional>
 #include <memory>
 
-#include "brick/base/disk_watch.h"
+#include "brick/base/disk/disk_watch.h"
 #include "brick/replica/net/link.h"
 #include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"

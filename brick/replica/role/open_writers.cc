@@ -8,7 +8,7 @@
 #include <cerrno>
 #include <vector>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs::replica {

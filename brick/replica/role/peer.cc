@@ -3,7 +3,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/clock.h"
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/stream_sender.h"
 #include "brick/store/disk/credentials.h"

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {

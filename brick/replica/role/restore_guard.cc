@@ -9,7 +9,7 @@
 #include <cstdio>
 #include <utility>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/role/limits.h"
 #include "brick/store/disk/credentials.h"

@@ -7,11 +7,11 @@
 #include <filesystem>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/former_use.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_input.h"
-#include "brick/base/listing.h"
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_input.h"
 #include "brick/client/ask_replicas.h"
 #include "brick/replica/role/open_writers.h"
 #include "brick/replica/role/verifier.h"

@@ -3,7 +3,7 @@
 #include <map>
 #include <vector>
 
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/replica/view/view.h"
 
 // Which view a primary proposes next, so that its set follows failures and the map. No I/O.

@@ -5,7 +5,7 @@
 #include <sys/statvfs.h>
 
 #include "brick/base/clock.h"
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/tree/item_codec.h"

@@ -6,7 +6,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"

@@ -4,14 +4,14 @@
 #include <linux/fs.h>
 #include <spdlog/spdlog.h>
 
-#include "brick/base/encoding.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"
+#include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
-#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/write_room.h"
 

@@ -2,7 +2,7 @@
 
 #include <climits>
 
-#include "brick/base/encoding.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

@@ -10,8 +10,8 @@
 #include <cstring>
 #include <thread>
 
+#include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
-#include "brick/base/listing.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/credentials.h"

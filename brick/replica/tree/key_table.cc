@@ -8,7 +8,7 @@
 #include <span>
 #include <string>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/credentials.h"

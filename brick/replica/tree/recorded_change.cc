@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/credentials.h"
 

@@ -6,11 +6,11 @@
 #include <cstdio>
 #include <optional>
 
-#include "brick/base/encoding.h"
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {

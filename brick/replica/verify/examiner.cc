@@ -7,7 +7,7 @@
 #include <ctime>
 #include <set>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/heal_options.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/tree/digest_table.h"

@@ -4,7 +4,7 @@
 #include <compare>
 #include <optional>
 
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/replica/tree/digest_table.h"
 
 namespace voldfs::replica {

@@ -9,8 +9,8 @@
 #include <cstring>
 #include <memory>
 
-#include "brick/base/disk_health.h"
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch.h"
 #include "brick/replica/log/block_io.h"

@@ -7,8 +7,8 @@
 #include <ctime>
 #include <map>
 
-#include "brick/base/disk_health.h"
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/timed_freeze.h"
 #include "brick/replica/heal/tree_reading.h"

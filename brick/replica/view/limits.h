@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 
 namespace voldfs::replica::views {
 

@@ -3,8 +3,8 @@
 #include <cstdint>
 #include <vector>
 
+#include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
-#include "brick/base/replica_entry.h"
 #include "brick/replica/view/heartbeat.h"
 
 namespace voldfs::replica::views {

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "brick/base/encoding.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica::views {
 namespace {

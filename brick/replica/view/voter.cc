@@ -11,7 +11,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/view_file.h"
 #include "brick/replica/view/view_machine.h"

@@ -3,9 +3,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/mount_entry.h"
 #include "brick/base/host.h"
-#include "brick/base/mount_entry.h"
 
 namespace voldfs::server {
 

@@ -1,7 +1,7 @@
 #include "brick/server/ops/disk_error.h"
 
-#include "brick/base/disk_health.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/listing.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/server_state.h"

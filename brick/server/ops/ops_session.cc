@@ -5,7 +5,7 @@
 
 #include <nlohmann/json.hpp>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/tables/directories.h"

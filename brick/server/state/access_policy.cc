@@ -4,7 +4,7 @@
 
 #include <algorithm>
 
-#include "brick/base/volume_options.h"
+#include "brick/base/config/volume_options.h"
 #include "brick/wire/access.h"
 
 namespace voldfs::server {

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/address_list.h"
-#include "brick/base/keyring.h"
+#include "brick/base/config/address_list.h"
+#include "brick/base/config/keyring.h"
 #include "brick/store/disk/map_document.h"
 
 namespace voldfs::server {

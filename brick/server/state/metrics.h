@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/base/operation_metrics.h"
+#include "brick/base/status/operation_metrics.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {

@@ -8,7 +8,7 @@
 #include <cstring>
 #include <system_error>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/server/state/limits.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/tables/open_files.h"

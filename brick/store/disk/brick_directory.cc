@@ -10,13 +10,13 @@
 #include <system_error>
 #include <thread>
 
-#include "brick/base/brick_processes.h"
 #include "brick/base/clock.h"
-#include "brick/base/former_use.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_limits.h"
-#include "brick/base/secret_text.h"
-#include "brick/base/volume_options.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/config/volume_options.h"
+#include "brick/base/disk/brick_processes.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_limits.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle_key.h"
 #include "brick/store/disk/small_file.h"

@@ -12,7 +12,7 @@
 #include <ctime>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::store {

@@ -15,7 +15,7 @@ struct Identity {
   std::string file_system;
   uint32_t generation = 0;  // the brick's in the map, when this directory was made
   bool has_moves = false;   // bit 1 of `incompat`
-  Id replica{};             // its voter id (brick/base/replica_entry.h); none: the brick is not replicated
+  Id replica{};             // its voter id (brick/base/config/replica_entry.h); none: the brick is not replicated
   bool is_witness = false;
 };
 

@@ -9,7 +9,7 @@
 #include <system_error>
 #include <utility>
 
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/base/keyring.h"
+#include "brick/base/config/keyring.h"
 
 namespace voldfs::store {
 

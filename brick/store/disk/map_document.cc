@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/json_input.h"
-#include "brick/base/replica_json.h"
-#include "brick/base/user_text.h"
+#include "brick/base/config/replica_json.h"
+#include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/wire/types.h"
 

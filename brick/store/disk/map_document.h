@@ -5,9 +5,9 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/config/map_order.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
-#include "brick/base/map_order.h"
-#include "brick/base/replica_entry.h"
 #include "brick/base/result.h"
 #include "brick/wire/types.h"
 

@@ -5,8 +5,8 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/disk/xattr_names.h"
 #include "brick/base/result.h"
-#include "brick/base/xattr_names.h"
 #include "brick/wire/types.h"
 
 // The values of `trusted.voldfs.*` (disk-format.md, "Extended attributes"): to and from the structures of the wire.

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-#include "brick/base/file_system_trials.h"
+#include "brick/base/disk/file_system_trials.h"
 #include "brick/base/id.h"
 
 namespace voldfs::store {

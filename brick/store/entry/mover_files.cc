@@ -8,15 +8,15 @@
 #include <charconv>
 #include <spdlog/spdlog.h>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/attr.h"
 
+#include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/wire/message.h"
-#include "brick/store/disk/boot.h"
 
 namespace voldfs::store {
 namespace {

@@ -9,11 +9,11 @@
 #include <array>
 #include <memory>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
-#include "brick/store/tables/store.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/tables/store.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

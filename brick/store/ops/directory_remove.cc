@@ -11,18 +11,18 @@
 #include <tuple>
 #include <vector>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/store/disk/record.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/named_copy.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
-#include "brick/store/entry/named_copy.h"
-#include "brick/store/disk/record.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 #include "brick/wire/statx.h"
 

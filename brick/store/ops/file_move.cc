@@ -5,21 +5,21 @@
 
 #include <algorithm>
 
-#include "brick/base/disk_health.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
-#include "brick/store/tables/name_barriers.h"
-#include "brick/store/tables/name_lock.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/object.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
+#include "brick/store/tables/name_barriers.h"
+#include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/naming_txns.h"
-#include "brick/store/entry/object.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -4,22 +4,22 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "brick/base/disk_health.h"
-#include "brick/store/disk/disk.h"
-#include "brick/store/ops/adoption.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/keep_times.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/named_copy.h"
+#include "brick/store/entry/txn_log.h"
+#include "brick/store/ops/adoption.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
-#include "brick/store/entry/named_copy.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/replaced_files.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
-#include "brick/store/entry/txn_log.h"
-#include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

@@ -10,16 +10,16 @@
 #include <array>
 #include <chrono>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
-#include "brick/store/tables/damage_watch.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/kept_ctime.h"
 #include "brick/store/disk/record.h"
-#include "brick/store/tables/subdirectories.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/tables/damage_watch.h"
+#include "brick/store/tables/subdirectories.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {

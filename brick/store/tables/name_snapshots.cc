@@ -10,7 +10,7 @@
 #include <tuple>
 
 #include "brick/base/clock.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 
 namespace voldfs::store {
 namespace {

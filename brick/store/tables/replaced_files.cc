@@ -10,7 +10,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/record.h"

@@ -10,15 +10,15 @@
 #include <string_view>
 #include <vector>
 
-#include "brick/base/file_system_trials.h"
+#include "brick/base/disk/file_system_trials.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
-#include "brick/wire/types.h"
 #include "brick/store/disk/map_document.h"
 #include "brick/store/disk/room.h"
 #include "brick/store/disk/store_options.h"
+#include "brick/wire/types.h"
 
 // One brick's directory, as disk-format.md describes it. The operations on it are in files of their own
 // (names_*.cc, directory_*.cc, object_*.cc, txn_*.cc), as free functions that take a Store.

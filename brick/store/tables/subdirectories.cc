@@ -6,7 +6,7 @@
 #include <array>
 #include <memory>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/record.h"

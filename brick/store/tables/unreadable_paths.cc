@@ -6,10 +6,10 @@
 #include <filesystem>
 
 #include "brick/base/clock.h"
-#include "brick/base/disk_health.h"
-#include "brick/base/listing.h"
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/listing.h"
+#include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
-#include "brick/base/user_text.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/magic_link.h"
 

@@ -4,7 +4,7 @@
 #include <sys/socket.h>
 #include <sys/xattr.h>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "tests/lib/loopback.h"
 #include "tests/lib/mgmt_nodes.h"
 

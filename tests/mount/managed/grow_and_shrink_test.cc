@@ -12,11 +12,11 @@
 #include <string>
 #include <thread>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/mount.h"
 #include "tests/lib/programs.h"
 #include "tests/lib/seed.h"
-#include "tests/lib/mount.h"
 
 // On the quick start's cluster a brick is added, the volume is rebalanced, and the first brick is removed. Meanwhile
 // workloads run in one mount, a second mount appends and reads, and bricks are killed.

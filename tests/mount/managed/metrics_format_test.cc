@@ -7,7 +7,7 @@
 #include <set>
 #include <sstream>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/net/http.h"
 #include "tests/lib/managed_volume.h"
 

@@ -1,9 +1,9 @@
 #include <algorithm>
 #include <fstream>
 
-#include "brick/base/ports.h"
-#include "mgmt/util/address.h"
+#include "brick/base/config/ports.h"
 #include "mgmt/api/api.h"
+#include "mgmt/util/address.h"
 #include "mgmt/util/secret.h"
 #include "tests/lib/https.h"
 #include "tests/lib/json_schema.h"

@@ -4,7 +4,7 @@
 
 #include <array>
 
-#include "brick/base/json_limits.h"
+#include "brick/base/text/json_limits.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/net/http.h"
 #include "tests/lib/loopback.h"
@@ -128,7 +128,7 @@ TEST_F(MgmtInputTest, BrickPath_WithSpacesAndShellSyntax_IsServedAndCompletedAsT
     _voldctl
     eval "printf '%s\n' ${COMPREPLY[*]}")sh",
                                         "bash", top_, programs(), nodes_[0].dir + "/run",
-                                        std::string(VOLDFS_SOURCE_DIR) + "/tools/completion/voldctl"});
+                                        std::string(VOLDFS_SOURCE_DIR) + "/tools/packaging/completion/voldctl"});
   EXPECT_EQ(completed.out, brick + "\n") << completed;
   EXPECT_FALSE(fs::exists(top_ + "/RAN"));
 }

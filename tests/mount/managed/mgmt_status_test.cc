@@ -5,10 +5,10 @@
 #include <functional>
 #include <memory>
 
+#include "brick/base/disk/brick_processes.h"
 #include "brick/base/id.h"
 #include "dht/map/volume_map.h"
 #include "mgmt/net/http.h"
-#include "brick/base/brick_processes.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/loopback.h"
 #include "tests/mount/managed/mgmt_words.h"

@@ -2,7 +2,7 @@
 #include <sstream>
 #include <thread>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "tests/mount/managed/mgmt_words.h"
 
 // The verbs of voldctl beyond the life of a volume: their words, their JSON, their exit status.

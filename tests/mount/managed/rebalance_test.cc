@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/disk/brick_processes.h"
 #include "tests/lib/managed_volume.h"
-#include "brick/base/brick_processes.h"
 
 namespace voldfs::test {
 namespace {

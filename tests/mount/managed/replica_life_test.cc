@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/brick_processes.h"
 #include "brick/base/clock.h"
+#include "brick/base/disk/brick_processes.h"
 #include "brick/base/unique_fd.h"
 #include "tests/lib/managed_volume.h"
 

@@ -14,7 +14,7 @@
 #include <sstream>
 #include <thread>
 
-#include "brick/base/metrics_server.h"
+#include "brick/base/status/metrics_server.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/managed_volume.h"
 

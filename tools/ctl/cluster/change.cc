@@ -8,9 +8,9 @@
 #include <thread>
 
 #include "brick/base/id.h"
-#include "brick/base/json_input.h"
-#include "mgmt/util/fault_point.h"
+#include "brick/base/text/json_input.h"
 #include "mgmt/net/http.h"
+#include "mgmt/util/fault_point.h"
 #include "tools/ctl/progress.h"
 
 namespace voldfs::ctl {

@@ -6,7 +6,7 @@
 
 #include <filesystem>
 
-#include "brick/base/sparse_file.h"
+#include "brick/base/disk/sparse_file.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs::ctl {

@@ -4,7 +4,7 @@
 #include <optional>
 
 #include "brick/base/clock.h"
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
 #include "brick/client/connection.h"
 #include "mgmt/state/brick_instance.h"
 #include "mgmt/util/files.h"

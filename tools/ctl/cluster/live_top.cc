@@ -12,7 +12,7 @@
 #include <span>
 #include <thread>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "tools/ctl/cluster/activity.h"
 #include "tools/ctl/cluster/volume_change.h"
 #include "tools/ctl/table.h"

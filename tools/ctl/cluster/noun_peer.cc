@@ -1,9 +1,9 @@
 #include <algorithm>
 #include <memory>
 
+#include "brick/base/config/ports.h"
 #include "brick/base/host.h"
 #include "brick/base/id.h"
-#include "brick/base/ports.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"

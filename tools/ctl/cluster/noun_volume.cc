@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "dht/map/volume_map.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/instances.h"

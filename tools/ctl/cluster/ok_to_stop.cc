@@ -2,7 +2,7 @@
 
 #include <fmt/format.h>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/status_fields.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/peer_names.h"

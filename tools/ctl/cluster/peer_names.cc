@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
+#include "brick/base/config/ports.h"
 #include "brick/base/host.h"
-#include "brick/base/ports.h"
 #include "tools/ctl/brick_spec.h"
 
 namespace voldfs::ctl {

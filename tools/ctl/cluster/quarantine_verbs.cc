@@ -4,7 +4,7 @@
 
 #include <filesystem>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/host/task_status.h"
 #include "tools/ctl/cluster/change.h"

@@ -11,7 +11,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/progress.h"

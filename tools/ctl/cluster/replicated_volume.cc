@@ -4,7 +4,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/brick_path.h"
 #include "tools/ctl/cluster/volume_change.h"
 

@@ -5,9 +5,9 @@
 #include <charconv>
 #include <ctime>
 
-#include "brick/base/keyring.h"
-#include "brick/base/secret_text.h"
-#include "brick/base/user_text.h"
+#include "brick/base/config/keyring.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/access_status.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/enforcement.h"

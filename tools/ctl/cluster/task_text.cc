@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {

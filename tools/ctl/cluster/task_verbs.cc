@@ -6,7 +6,7 @@
 #include <mutex>
 #include <thread>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/replica_changes.h"

@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 
 #include "brick/base/clock.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
 #include "tools/ctl/cluster/change.h"

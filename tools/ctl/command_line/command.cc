@@ -3,8 +3,8 @@
 #include <filesystem>
 #include <iostream>
 
-#include "brick/base/json_input.h"
-#include "brick/base/user_text.h"
+#include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/command_line/literal_arguments.h"
 #include "tools/ctl/command_line/verb_path.h"
 #include "tools/ctl/xml.h"

@@ -4,8 +4,8 @@
 #include <filesystem>
 #include <memory>
 
-#include "brick/base/former_use.h"
-#include "brick/base/user_text.h"
+#include "brick/base/disk/former_use.h"
+#include "brick/base/text/user_text.h"
 #include "brick/store/tables/store.h"
 #include "tools/ctl/brick_start.h"
 #include "tools/ctl/command.h"

@@ -1,7 +1,7 @@
 #include <memory>
 #include <sstream>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/command.h"
 #include "tools/ctl/map_create.h"
 #include "tools/ctl/verb.h"

@@ -21,7 +21,7 @@ VerbPath follow_verbs(const CLI::App& app, std::vector<std::string>& words);
 // The noun, the verb and its arguments, without options. REQUIRES: `app` has parsed a command line.
 std::vector<std::string> parsed_words(const CLI::App& app);
 
-// What may follow `words`, one a line, for tools/completion/voldctl: nouns, verbs, keywords, flags and placeholders.
+// What may follow `words`, one a line, for the completion in bash: nouns, verbs, keywords, flags and placeholders.
 // A placeholder is followed by the NAME that has been typed, if any.
 std::string completions(const CLI::App& app, const Chosen& chosen, const Arguments& words);
 

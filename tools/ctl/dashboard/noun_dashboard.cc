@@ -2,7 +2,7 @@
 
 #include <iostream>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "tools/ctl/dashboard/collector.h"
 #include "tools/ctl/dashboard/page_server.h"
 #include "tools/ctl/verb.h"

@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 
 namespace voldfs::ctl {
 namespace {

@@ -5,7 +5,7 @@
 #include <algorithm>
 #include <iostream>
 
-#include "brick/base/json_input.h"
+#include "brick/base/text/json_input.h"
 #include "tools/ctl/abbreviation.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/gluster/failure.h"

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cctype>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/state/options.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"

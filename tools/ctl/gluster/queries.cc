@@ -4,7 +4,7 @@
 
 #include <set>
 
-#include "brick/base/user_text.h"
+#include "brick/base/text/user_text.h"
 #include "tools/ctl/gluster/commands.h"
 
 namespace voldfs::ctl::gluster {

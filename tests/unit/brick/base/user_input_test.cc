@@ -5,12 +5,12 @@
 #include <fstream>
 #include <map>
 
-#include "brick/base/flag_file.h"
-#include "brick/base/input_file.h"
-#include "brick/base/json_input.h"
-#include "brick/base/operation_metrics.h"
-#include "brick/base/secret_text.h"
-#include "brick/base/user_text.h"
+#include "brick/base/config/flag_file.h"
+#include "brick/base/config/secret_text.h"
+#include "brick/base/status/operation_metrics.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "tests/lib/private_directory.h"
 
 // Files, paths and JSON as people type and save them.

@@ -6,7 +6,7 @@
 #include <cstring>
 #include <vector>
 
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
 
 namespace voldfs::wire {
 namespace {

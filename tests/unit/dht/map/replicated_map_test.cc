@@ -4,7 +4,7 @@
 #include <functional>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/replica_json.h"
+#include "brick/base/config/replica_json.h"
 #include "dht/map/brick_address.h"
 
 namespace voldfs::dht {

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <sys/sysmacros.h>
 
-#include "brick/base/mount_entry.h"
+#include "brick/base/disk/mount_entry.h"
 #include "fuse/options/mount_paths.h"
 
 namespace voldfs::fuse {

@@ -5,7 +5,7 @@
 #include <set>
 #include <sstream>
 
-#include "brick/base/file_system_trials.h"
+#include "brick/base/disk/file_system_trials.h"
 #include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/util/files.h"

@@ -1,7 +1,7 @@
 #include <sys/file.h>
 #include <sys/xattr.h>
 
-#include "brick/base/brick_processes.h"
+#include "brick/base/disk/brick_processes.h"
 #include "tests/unit/tools/check/checked_volume.h"
 #include "tools/check/repair.h"
 

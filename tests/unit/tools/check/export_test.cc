@@ -2,7 +2,7 @@
 
 #include <sys/mount.h>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "tests/unit/tools/check/checked_volume.h"
 
 namespace voldfs::check {

@@ -11,7 +11,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "brick/base/former_use.h"
+#include "brick/base/disk/former_use.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/store/scratch_directory.h"
 

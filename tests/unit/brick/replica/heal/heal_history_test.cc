@@ -3,7 +3,7 @@
 
 #include <deque>
 
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/magic_link.h"

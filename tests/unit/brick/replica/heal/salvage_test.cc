@@ -7,7 +7,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "brick/replica/tree/key_map.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 

@@ -7,7 +7,7 @@
 #include <fstream>
 #include <nlohmann/json.hpp>
 
-#include "brick/base/replica_json.h"
+#include "brick/base/config/replica_json.h"
 #include "brick/client/connection.h"
 #include "brick/replica/net/gateway.h"
 #include "brick/server/ops/directory_status.h"

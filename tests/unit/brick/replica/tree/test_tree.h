@@ -10,13 +10,13 @@
 #include <string>
 #include <vector>
 
-#include "brick/base/listing.h"
+#include "brick/base/disk/listing.h"
 #include "brick/replica/tree/applier.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/store/disk/credentials.h"
-#include "brick/replica/tree/ctime_table.h"
 #include "tests/lib/private_directory.h"
 
 namespace voldfs::replica {

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "brick/base/xattr_names.h"
+#include "brick/base/disk/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/key_map.h"
 

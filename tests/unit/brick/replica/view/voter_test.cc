@@ -11,7 +11,7 @@
 #include <mutex>
 #include <thread>
 
-#include "brick/base/replica_entry.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/replica/net/socket_link.h"
 #include "brick/replica/view/view_codec.h"
 #include "tests/lib/private_directory.h"

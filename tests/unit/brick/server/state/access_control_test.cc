@@ -2,7 +2,7 @@
 
 #include <filesystem>
 
-#include "brick/base/secret_text.h"
+#include "brick/base/config/secret_text.h"
 #include "brick/server/state/access_policy.h"
 #include "tests/unit/brick/server/access_fixture.h"
 

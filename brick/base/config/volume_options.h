@@ -1,0 +1,149 @@
+#pragma once
+
+#include <spdlog/common.h>
+
+#include <algorithm>
+#include <charconv>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "brick/base/config/address_list.h"
+
+// The options of a volume. Management checks and stores them (mgmt/state/options.h); bricks and mounts read them from
+// the map. To add one, declare it here, and list it in kVolumeOptions and in docs/options.md.
+namespace voldfs {
+
+using OptionValues = std::map<std::string, std::string>;
+
+enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice, kAddresses };
+
+// The values that users may set.
+struct OptionRange {
+  OptionType type;
+  int64_t low = 0, high = 0;      // both inside
+  std::string_view choices = {};  // separated by '|'
+
+  static constexpr OptionRange one_of(std::string_view choices) { return {OptionType::kChoice, 0, 0, choices}; }
+  // The position of `text` among the choices.
+  std::optional<int> find(std::string_view text) const {
+    int index = 0;
+    for (size_t begin = 0, end = 0; end != std::string_view::npos; begin = end + 1, ++index) {
+      end = choices.find('|', begin);
+      if (choices.substr(begin, end - begin) == text) return index;
+    }
+    return std::nullopt;
+  }
+};
+
+// The mgmt::kCommandsFormat that a voldmgmt needs to store an option. From kAccess on it stores any key.
+enum class OptionFormat : uint32_t { kAny = 0, kGrowth = 3, kAccess = 4 };
+
+struct OptionInfo {
+  const char* key;
+  OptionRange range;
+  const char* default_value;
+  const char* meaning;
+  OptionFormat format = OptionFormat::kAccess;
+};
+
+// An option that is read as a T. An enum lists the option's choices in their order.
+template <typename T>
+struct VolumeOption : OptionInfo {
+  // Nothing: the option is not set, or its text is no T, as "auto" and "-1" are no uint32_t.
+  std::optional<T> stored(const OptionValues& options) const {
+    // map::find() would allocate a key, and each write of a mount comes here.
+    const auto set = std::ranges::find(options, std::string_view(key), &OptionValues::value_type::first);
+    return set == options.end() ? std::nullopt : parse(set->second);
+  }
+  // The stored value, or else the default.
+  T in(const OptionValues& options) const { return stored(options).value_or(parse(default_value).value_or(T())); }
+
+  std::optional<T> parse(std::string_view text) const {
+    if constexpr (std::is_same_v<T, bool>) {
+      return text == "on" || text == "off" ? std::optional(text == "on") : std::nullopt;
+    } else if constexpr (std::is_same_v<T, Explained<AddressList>>) {
+      return AddressList::parse(text);
+    } else if constexpr (std::is_same_v<T, spdlog::level::level_enum>) {
+      return spdlog::level::from_str(std::string(text));
+    } else if constexpr (std::is_enum_v<T>) {
+      const auto index = range.find(text);
+      return index ? std::optional(static_cast<T>(*index)) : std::nullopt;
+    } else {
+      T number = 0;
+      const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+      if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+      // A map that is written by hand may have a longer time than `volume set` takes.
+      const bool is_bounded = range.type == OptionType::kInteger || range.type == OptionType::kPercent;
+      return is_bounded && (number < range.low || number > range.high) ? std::nullopt : std::optional(number);
+    }
+  }
+};
+
+inline constexpr OptionRange kLogLevelRange = OptionRange::one_of("error|warn|info|debug");
+inline constexpr OptionRange kOwnerRange{OptionType::kInteger, -1, UINT32_MAX - 1};
+
+inline constexpr VolumeOption<Explained<AddressList>> kAllowOption{
+    {"auth.allow", OptionRange{OptionType::kAddresses}, "*",
+     "The clients that may mount the volume. The hosts of its bricks need not be listed."}};
+inline constexpr VolumeOption<Explained<AddressList>> kRejectOption{
+    {"auth.reject", OptionRange{OptionType::kAddresses}, "",
+     "The clients that may not mount the volume, even if auth.allow lists them."}};
+inline constexpr VolumeOption<spdlog::level::level_enum> kBrickLogLevelOption{
+    {"brick.log-level", kLogLevelRange, "info", "The least that the bricks of the volume write to their logs.",
+     OptionFormat::kAny}};
+inline constexpr VolumeOption<uint32_t> kMinFreeOption{
+    {"brick.min-free", OptionRange{OptionType::kPercent, 0, 50}, "1",
+     "A brick with less than this free, of space or of inodes, gets no new files; they go to another brick.",
+     OptionFormat::kAny}};
+inline constexpr VolumeOption<uint32_t> kBrickDownTimeoutOption{
+    {"client.brick-down-timeout", OptionRange{OptionType::kSeconds, 0, 86400}, "0",
+     "How long an operation waits for a brick that is down before it fails with EIO (client.on-brick-down=wait); 0: "
+     "without end. A mount's own brick-timeout= wins.",
+     OptionFormat::kAny}};
+inline constexpr VolumeOption<spdlog::level::level_enum> kClientLogLevelOption{
+    {"client.log-level", kLogLevelRange, "info",
+     "The least that mounts write to their logs. A mount's own log-level= wins.", OptionFormat::kAny}};
+enum class BrickDownChoice { kWait, kError };
+inline constexpr VolumeOption<BrickDownChoice> kOnBrickDownOption{
+    {"client.on-brick-down", OptionRange::one_of("wait|error"), "wait",
+     "What an operation does that needs a brick that is down: wait for it, or fail with EIO at once. Other bricks' "
+     "files are not concerned. A mount's own on-brick-down= wins.",
+     OptionFormat::kAny}};
+inline constexpr VolumeOption<uint32_t> kMinInSyncOption{
+    {"cluster.min-in-sync", OptionRange::one_of("auto|1|2|3"), "auto",
+     "How many replicas of a set must be in sync for it to serve, but at most all that store files. auto is 2 with "
+     "three copies, and 1 otherwise."}};
+enum class ThrottleChoice { kLazy, kNormal, kAggressive };
+inline constexpr VolumeOption<ThrottleChoice> kThrottleOption{
+    {"cluster.rebal-throttle", OptionRange::one_of("lazy|normal|aggressive"), "normal",
+     "How much of its time a brick spends on a rebalance or a removal: 10, 50 or 100 percent.", OptionFormat::kGrowth}};
+inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", OptionRange{OptionType::kBool}, "off",
+                                                     "Whether the bricks refuse every change with EROFS."}};
+inline constexpr VolumeOption<bool> kWriteBehindOption{
+    {"performance.write-behind", OptionRange{OptionType::kBool}, "on",
+     "Whether a mount may gather its writes to a file that no other mount uses."}};
+inline constexpr VolumeOption<uint32_t> kOwnerGidOption{
+    {"storage.owner-gid", kOwnerRange, "-1", "The group of the volume's root directory; -1 leaves it as it is."}};
+inline constexpr VolumeOption<uint32_t> kOwnerUidOption{
+    {"storage.owner-uid", kOwnerRange, "-1", "The owner of the volume's root directory; -1 leaves it as it is."}};
+enum class EncryptionChoice { kOn, kOff, kRequired };
+inline constexpr VolumeOption<EncryptionChoice> kEncryptionOption{
+    {"transport.encryption", OptionRange::one_of("on|off|required"), "on",
+     "Whether TCP connections to bricks use TLS. With on, programs of older releases connect in clear text; required"
+     " locks them out."}};
+inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
+    {"volume.dir-copies", OptionRange{OptionType::kInteger, 1, 2}, "2",
+     "On how many bricks the record of a directory is kept that is made from now on. With 1, a lost brick cuts off "
+     "paths through it.",
+     OptionFormat::kAny}};
+
+// Sorted by key.
+inline constexpr OptionInfo kVolumeOptions[] = {
+    kAllowOption,          kRejectOption,      kBrickLogLevelOption, kMinFreeOption,    kBrickDownTimeoutOption,
+    kClientLogLevelOption, kOnBrickDownOption, kMinInSyncOption,     kThrottleOption,   kReadOnlyOption,
+    kWriteBehindOption,    kOwnerGidOption,    kOwnerUidOption,      kEncryptionOption, kDirCopiesOption};
+
+}  // namespace voldfs

@@ -1,0 +1,59 @@
+#include "brick/base/disk/disk_health.h"
+
+#include <fcntl.h>
+#include <sys/statvfs.h>
+
+#include <cerrno>
+
+#include "brick/base/unique_fd.h"
+
+namespace voldfs {
+namespace {
+
+DiskHealth health_after(int error) {
+  switch (error) {
+    case EROFS: return DiskHealth::kReadOnly;
+    case EIO:
+    case EUCLEAN:  // EFSCORRUPTED of ext4 and XFS
+    case EBADMSG:  // their EFSBADCRC
+    case ESHUTDOWN: return DiskHealth::kFailed;
+    default: return DiskHealth::kOk;
+  }
+}
+
+}  // namespace
+
+// The flags of the mount are not enough. Since Linux 6.15 ext4 stays "rw" after an error (emergency_ro), and no file
+// system shows a shutdown in them. Both refuse to open a file for writing.
+DiskHealth disk_health(int dot) {
+  const unique_fd lock(::openat(dot, "lock", O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+  if (lock) return DiskHealth::kOk;
+  if (const DiskHealth health = health_after(errno); health != DiskHealth::kOk) return health;
+  // The brick has never served, or the caller is not root.
+  struct statvfs disk {};
+  if (::fstatvfs(dot, &disk) != 0) return health_after(errno);
+  return (disk.f_flag & ST_RDONLY) != 0 ? DiskHealth::kReadOnly : DiskHealth::kOk;
+}
+
+DiskHealth disk_health(const std::string& brick_path) {
+  const unique_fd dot(::open((brick_path + "/.voldfs").c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
+  return dot ? disk_health(dot.get()) : health_after(errno);
+}
+
+std::string_view to_string(DiskHealth health) {
+  if (health == DiskHealth::kOk) return "ok";
+  return health == DiskHealth::kReadOnly ? "read-only" : "failed";
+}
+
+DiskHealth parse_disk_health(std::string_view text) {
+  if (text == to_string(DiskHealth::kOk)) return DiskHealth::kOk;
+  return text == to_string(DiskHealth::kReadOnly) ? DiskHealth::kReadOnly : DiskHealth::kFailed;
+}
+
+std::string disk_fault(DiskHealth health) {
+  if (health == DiskHealth::kOk) return "";
+  return health == DiskHealth::kReadOnly ? "its file system is read-only"
+                                         : "its file system is shut down, or answers with I/O errors";
+}
+
+}  // namespace voldfs
