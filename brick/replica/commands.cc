@@ -93,7 +93,8 @@ Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool disc
   nlohmann::json entries = nlohmann::json::array();
   size_t bytes = 0;
   for (const auto& entry : with_paths(parts.copy->tree(), quarantine.list(id.get<std::string>(), kEntriesListedMax))) {
-    if (bytes < kEntriesListedBytesMax) bytes += dump_json(entries.emplace_back(describe_entry(entry))).size();
+    if (bytes < kEntriesListedBytesMax)
+      bytes += dump_json(entries.emplace_back(status::written(describe_entry(entry)))).size();
   }
   return nlohmann::json{{"entries", std::move(entries)}};
 }

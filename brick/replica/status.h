@@ -4,6 +4,7 @@
 
 #include <string>
 
+#include "brick/base/status/status.h"
 #include "brick/replica/parts.h"
 
 // What a replica tells people and monitors. A primary's documents include those of its server.
@@ -12,7 +13,7 @@ namespace voldfs::replica {
 std::string status_document(const ReplicaParts& parts);
 std::string prometheus_document(const ReplicaParts& parts);
 
-nlohmann::ordered_json describe_entry(const QuarantineEntry& entry);
+status::QuarantineEntry describe_entry(const QuarantineEntry& entry);
 
 // The id by which people know a voter. One that the map does not list keeps its own.
 Id id_in_map(const SetGoal& goal, const Id& voter);

@@ -3,19 +3,20 @@
 #include <algorithm>
 #include <nlohmann/json.hpp>
 
+#include "brick/base/text/json_input.h"
+
 namespace voldfs::dht {
 namespace {
 
-constexpr const char* kStateWords[] = {"in progress", "completed", "stopped"};  // by Progress::State
 constexpr double kBytesPerFile = 256u << 10;  // what takes about as long to copy as a file takes to move
 
-nlohmann::json seconds_left(const Progress& progress, uint64_t files_left, uint64_t bytes_left) {
+status::Nullable<uint64_t> seconds_left(const Progress& progress, uint64_t files_left, uint64_t bytes_left) {
   if (progress.state == Progress::State::kCompleted) return 0;
   const auto work = [](uint64_t files, uint64_t bytes) {
     return static_cast<double>(files) * kBytesPerFile + static_cast<double>(bytes);
   };
   const double done = work(progress.files, progress.bytes);
-  if (!progress.is_surveyed || done == 0 || progress.state == Progress::State::kStopped) return nullptr;
+  if (!progress.is_surveyed || done == 0 || progress.state == Progress::State::kStopped) return {};
   return static_cast<uint64_t>(static_cast<double>(progress.moving_ms) / 1000 * work(files_left, bytes_left) / done);
 }
 
@@ -33,56 +34,36 @@ std::string Progress::to_json() const {
   const bool is_complete = state == State::kCompleted;
   const uint64_t files_left = is_complete ? 0 : files_due - std::min(files_due, files + skipped);
   const uint64_t bytes_left = is_complete ? 0 : bytes_due - std::min(bytes_due, bytes);
-  nlohmann::json listed = nlohmann::json::array();
+  status::Moves moves{state, layouts_done, directories, scanned, files, bytes, failed.count(), skipped};
+  moves.run_time_s = run_time_ms / 1000;
+  moves.bytes_left = bytes_left;
+  moves.waiting_count = waiting.count() + failed.count();
+  moves.seconds_left = seconds_left(*this, files_left, bytes_left);
   for (const Waiting* list : {&waiting, &failed})
     for (const auto& [path, reason] : list->reasons())
-      if (listed.size() < Waiting::kListedMax) listed.push_back({{"path", path}, {"reason", reason}});
-  const nlohmann::json report = {{"task", task.uuid()},
-                                 {"state", kStateWords[static_cast<size_t>(state)]},
-                                 {"layouts_done", layouts_done},
-                                 {"directories", directories},
-                                 {"scanned", scanned},
-                                 {"files", files},
-                                 {"bytes", bytes},
-                                 {"failures", failed.count()},
-                                 {"skipped", skipped},
-                                 {"run_time_s", run_time_ms / 1000},
-                                 {"bytes_left", bytes_left},
-                                 {"seconds_left", seconds_left(*this, files_left, bytes_left)},
-                                 {"waiting_count", waiting.count() + failed.count()},
-                                 {"waiting", std::move(listed)},
-                                 {"surveyed", is_surveyed},
-                                 {"files_due", files_due},
-                                 {"bytes_due", bytes_due},
-                                 {"moving_ms", moving_ms},
-                                 {"cursor", cursor.hex()},
-                                 {"work_behind", has_work_behind || failed.count() != 0}};
-  return report.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+      if (moves.waiting.size() < Waiting::kListedMax) moves.waiting.push_back({path, reason});
+  return dump_json(status::MoverReport{std::move(moves), task, is_surveyed, has_work_behind || failed.count() != 0,
+                                       files_due, bytes_due, moving_ms, cursor.hex()});
 }
 
 Progress Progress::parse(std::string_view json) {
-  try {
-    const auto report = nlohmann::json::parse(json);
-    Progress progress;
-    progress.task = Id::parse(report.at("task").get<std::string>()).value_or(Id{});
-    if (report.at("state") == kStateWords[static_cast<size_t>(State::kCompleted)]) progress.state = State::kCompleted;
-    report.at("layouts_done").get_to(progress.layouts_done);
-    report.at("directories").get_to(progress.directories);
-    report.at("scanned").get_to(progress.scanned);
-    report.at("files").get_to(progress.files);
-    report.at("bytes").get_to(progress.bytes);
-    report.at("skipped").get_to(progress.skipped);
-    progress.run_time_ms = report.at("run_time_s").get<uint64_t>() * 1000;
-    report.at("surveyed").get_to(progress.is_surveyed);
-    report.at("files_due").get_to(progress.files_due);
-    report.at("bytes_due").get_to(progress.bytes_due);
-    report.at("moving_ms").get_to(progress.moving_ms);
-    progress.cursor = Id::parse(report.at("cursor").get<std::string>()).value_or(Id{});
-    report.at("work_behind").get_to(progress.has_work_behind);
-    return progress;
-  } catch (const nlohmann::json::exception&) {
-    return {};
-  }
+  const auto report = nlohmann::json::parse(json, nullptr, false).get<status::MoverReport>();
+  if (report.origin.absent != 0) return {};
+  return {.task = report.task,
+          .state = report.state == State::kCompleted ? State::kCompleted : State::kInProgress,
+          .layouts_done = report.layouts_done,
+          .directories = report.directories,
+          .scanned = report.scanned,
+          .files = report.files,
+          .bytes = report.bytes,
+          .skipped = report.skipped,
+          .run_time_ms = report.run_time_s * 1000,
+          .is_surveyed = report.surveyed,
+          .files_due = report.files_due,
+          .bytes_due = report.bytes_due,
+          .moving_ms = report.moving_ms,
+          .cursor = Id::parse(report.cursor).value_or(Id{}),
+          .has_work_behind = report.work_behind};
 }
 
 }  // namespace voldfs::dht

@@ -6,12 +6,13 @@
 #include <string_view>
 
 #include "brick/base/id.h"
+#include "brick/base/status/status.h"
 
 namespace voldfs::dht {
 
 // How far a mover has come with its task. It is shown in the brick's status, and lets the next mover go on.
 struct Progress {
-  enum class State : uint8_t { kInProgress, kCompleted, kStopped };
+  using State = status::TaskState;
 
   // What cannot be done yet, or has failed. An empty path stands for the whole brick.
   class Waiting {
@@ -43,7 +44,7 @@ struct Progress {
   Id cursor;                     // the files of the directories up to this one have been looked at
   bool has_work_behind = false;  // but not all of them are done
 
-  Waiting waiting, failed;
+  Waiting waiting{}, failed{};
 
   std::string to_json() const;
   // What is missing or damaged counts as not begun: the task is compared with the brick in any case.

@@ -32,7 +32,9 @@ constexpr int kValidateTimeoutMs = 3000;
 constexpr size_t kSocketPathMax = 108;  // sun_path, unix(7)
 
 // The status of the bricks, if it decides whether the volume's task is over.
-Json ask_if_busy(const Volume& volume) { return volume.map.has_running_task() ? ask_volume(volume) : Json::object(); }
+status::Bricks ask_if_busy(const Volume& volume) {
+  return volume.map.has_running_task() ? ask_volume(volume) : status::Bricks();
+}
 
 // What to ask each node that holds a brick of `volume`, by peer. `before`: the volume without the new bricks, or null.
 std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, bool force) {
@@ -158,9 +160,9 @@ Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::s
   return volume.map.brick(instance->brick_id);
 }
 
-Json ask_volume(const Volume& volume) { return ask_by_id(contacts_of(volume), kValidateTimeoutMs); }
+status::Bricks ask_volume(const Volume& volume) { return ask_bricks(contacts_of(volume), kValidateTimeoutMs); }
 
-Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const Json& live) {
+Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const status::Bricks& live) {
   Json command = {{"id", request.at("id")},
                   {"op", request.at("op")},
                   {"volume", volume.map.name},

@@ -3,6 +3,7 @@
 #include <map>
 #include <vector>
 
+#include "brick/base/status/status.h"
 #include "mgmt/member/node.h"
 
 namespace voldfs::mgmt {
@@ -13,10 +14,10 @@ Explained<Json> plan_bricks(const ClusterState& state, const Json& texts);
 Explained<BrickInstance> instance_named(const Volume& volume, const std::string& text);
 Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text);
 // The status of the volume's instances, by id.
-Json ask_volume(const Volume& volume);
+status::Bricks ask_volume(const Volume& volume);
 // The fields that the commands of kFormatOfGrowth have in common. `live` is from ask_volume(). It tells whether a
 // running task is complete.
-Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const Json& live);
+Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const status::Bricks& live);
 // Returns the volume as the command would leave it. A dry run reports errors in the command itself before any node is
 // asked. The state machine checks it again.
 Explained<VolumePtr> dry_run(ClusterState trial, const Json& command);

@@ -61,13 +61,11 @@ Json unreachable_bricks(const ClusterState& state, const Node& node) {
   const auto closed = ask_peers(state, node.identity().node, [&](const Peer& peer) -> Explained<Json> {
     const auto answer = node.peers().call(peer, "GET", "/v1/local/bricks", nullptr, kPeerTimeoutMs);
     if (!answer) return explain(answer.error());
-    const Json served = answer->value("bricks", Json::object());
+    const status::Bricks served = answer->value("bricks", Json::object());
     const std::set<Id> self{peer.id};
     for (const BrickContact& contact : contacts_of(state, "all", &self)) {
       const dht::BrickEntry& brick = contact.brick;
-      const auto entry = served.find(brick.id.uuid());
-      if (entry != served.end() && entry->value("online", false) &&
-          !can_connect(brick.host, brick.port, kPeerTimeoutMs))
+      if (served.of(brick.id).online && !can_connect(brick.host, brick.port, kPeerTimeoutMs))
         return Json{{"port", std::to_string(brick.port)}, {"path", brick.path}};
     }
     return Json();

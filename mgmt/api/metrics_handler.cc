@@ -2,10 +2,9 @@
 
 #include <future>
 
+#include "brick/base/status/operation_metrics.h"
 #include "mgmt/api/cluster_metrics.h"
 #include "mgmt/api/replies.h"
-#include "mgmt/api/task_metrics.h"
-#include "mgmt/host/distinct_series.h"
 #include "mgmt/host/metrics.h"
 
 namespace voldfs::mgmt {
@@ -15,11 +14,11 @@ namespace {
 constexpr int kMetricsTimeoutMs = 500;
 
 // The entries of `bricks` whose brick is on `node`.
-Json bricks_held_by(const ClusterState& state, const Id& node, const Json& bricks) {
-  Json held = Json::object();
+status::Bricks bricks_held_by(const ClusterState& state, const Id& node, const status::Bricks& bricks) {
+  status::Bricks held;
   for (const auto& [name, volume] : state.volumes) {
     for (const auto& [brick, owner] : volume->owners) {
-      if (owner == node) held[brick.uuid()] = bricks.value(brick.uuid(), Json::object());
+      if (owner == node) held[brick.uuid()] = bricks.of(brick);
     }
   }
   return held;
@@ -36,40 +35,36 @@ HttpReply MetricsHandler::get_metrics(const ApiRequest& request) const {
   if (scope == "node") {
     text = node_metrics(*state, status_.local_bricks(std::nullopt));
   } else {
-    const Json status = status_.cluster_status(std::nullopt);
-    text = node_metrics(*state, bricks_held_by(*state, node_.identity().node, status.at("bricks"))) +
+    const status::Cluster status = status_.cluster_status(std::nullopt);
+    text = node_metrics(*state, bricks_held_by(*state, node_.identity().node, status.bricks)) +
            cluster_metrics(*state, status);
   }
   std::vector<std::string> texts = of_processes.get();
   texts.insert(texts.begin(), std::move(text));
-  return {200, merge_expositions(with_distinct_series(std::move(texts))), "text/plain; version=0.0.4"};
+  return {200, merge_expositions(texts), "text/plain; version=0.0.4"};
 }
 
-std::string MetricsHandler::node_metrics(const ClusterState& state, const Json& bricks) const {
+std::string MetricsHandler::node_metrics(const ClusterState& state, const status::Bricks& bricks) const {
   const ConsensusStatus log = node_.log().status();
   size_t online = 0;
-  for (const auto& [id, brick] : bricks.items()) online += brick.value("online", false);
+  for (const auto& [id, brick] : bricks) online += brick.online;
   size_t faulty = 0;
-  for (const auto& [id, brick] : bricks.items()) faulty += brick.value("disk", "ok") != "ok";
-  std::string text;
-  const auto gauge = [&](const char* name, const char* help, auto value) {
-    text += std::string("# HELP ") + name + " " + help + "\n# TYPE " + name + " gauge\n" + name + " " +
-            std::to_string(value) + "\n";
-  };
-  gauge("voldfs_mgmt_quorum", "Whether a majority of the cluster is in contact.", log.leader != 0);
-  gauge("voldfs_mgmt_leading", "Whether this node leads the cluster.", log.leading);
-  gauge("voldfs_mgmt_log_last_index", "Last entry of the log.", log.last_index);
-  gauge("voldfs_mgmt_log_applied_index", "Last entry applied to the state.", log.applied);
-  gauge("voldfs_mgmt_snapshots", "Snapshots of the state that this daemon has made.", log.snapshots);
-  gauge("voldfs_mgmt_snapshot_seconds", "How long the last of them took, from the state to the disk.",
-        static_cast<double>(log.snapshot_us) / 1e6);
-  gauge("voldfs_mgmt_state_version", "Version of the cluster state.", state.version);
-  gauge("voldfs_mgmt_peers", "Peers in the cluster.", state.peers.size());
-  gauge("voldfs_mgmt_volumes", "Volumes in the cluster.", state.volumes.size());
-  gauge("voldfs_mgmt_bricks", "Bricks of this node.", bricks.size());
-  gauge("voldfs_mgmt_bricks_online", "Bricks of this node that are being served.", online);
-  gauge("voldfs_mgmt_bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
-  return text + task_metrics(state, bricks) + webhook_metrics(state, events_.webhook_failures());
+  for (const auto& [id, brick] : bricks) faulty += brick.has_faulty_disk();
+  Exposition text("voldfs_mgmt_", "");
+  text.add("quorum", "Whether a majority of the cluster is in contact.", log.leader != 0);
+  text.add("leading", "Whether this node leads the cluster.", log.leading);
+  text.add("log_last_index", "Last entry of the log.", log.last_index);
+  text.add("log_applied_index", "Last entry applied to the state.", log.applied);
+  text.add("snapshots", "Snapshots of the state that this daemon has made.", log.snapshots);
+  text.add("snapshot_seconds", "How long the last of them took, from the state to the disk.",
+           static_cast<double>(log.snapshot_us) / 1e6);
+  text.add("state_version", "Version of the cluster state.", state.version);
+  text.add("peers", "Peers in the cluster.", state.peers.size());
+  text.add("volumes", "Volumes in the cluster.", state.volumes.size());
+  text.add("bricks", "Bricks of this node.", bricks.size());
+  text.add("bricks_online", "Bricks of this node that are being served.", online);
+  text.add("bricks_disk_faulty", "Bricks of this node whose disk is read-only or has failed.", faulty);
+  return text.take() + task_metrics(state, bricks) + webhook_metrics(state, events_.webhook_failures());
 }
 
 }  // namespace voldfs::mgmt

@@ -18,7 +18,7 @@ class MetricsHandler {
 
  private:
   // `bricks` is the status of this node's bricks, by id.
-  std::string node_metrics(const ClusterState& state, const Json& bricks) const;
+  std::string node_metrics(const ClusterState& state, const status::Bricks& bricks) const;
 
   const Node& node_;
   const StatusHandler& status_;

@@ -20,7 +20,7 @@ constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
 
 // Renews `live` while it waits.
-Explained<void> check_unmounted(const Volume& volume, Json& live) {
+Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
   for (const int64_t until = boottime_ms() + kUnmountMs;; live = ask_volume(volume)) {
     const std::string mounts = list_mounts(volume.map, live);
     if (mounts.empty()) return {};
@@ -45,7 +45,7 @@ Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntr
 Id voter_in(const Json& directory) { return Id::parse(text_in(directory, "voter")).value_or(Id{}); }
 
 // The rest of a sentence about a plain brick that cannot become a replica now. Empty: it can.
-std::string conversion_obstacle(const Volume& volume, const Json& live, const Json& directory) {
+std::string conversion_obstacle(const Volume& volume, const status::Brick& live, const Json& directory) {
   if (directory.is_null()) return "cannot be examined. Is its disk mounted, and does voldmgmt run there?";
   if (!voter_in(directory).is_none())
     return "is still a replica of its former set. Let it start as a plain brick first.";
@@ -53,9 +53,9 @@ std::string conversion_obstacle(const Volume& volume, const Json& live, const Js
     if (member_of(directory, "has_sessions") != true) return "";
     return "was stopped while it had clients. Start the volume, unmount it everywhere, and give the command again.";
   }
-  if (member_of(live, "online") != true) return "does not answer. Bring it up.";
-  if (member_of(live, "adopting") == true) return "is still adopting its files. Try again later.";
-  if (count_in(live, "pinned_files").value_or(0) != 0)
+  if (!live.online) return "does not answer. Bring it up.";
+  if (*live.adopting) return "is still adopting its files. Try again later.";
+  if (*live.pinned_files != 0)
     return "has files that a program on its server still has open for writing, past any replica. End that program.";
   return "";
 }
@@ -132,7 +132,7 @@ Explained<void> ReplicaPlanner::plan_removal(Draft& draft, const std::vector<Bri
     const SetStatus set = SetStatus::of(brick, draft.live);
     if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
     for (const ReplicaEntry& replica : brick.replicas) {
-      if (replica.is_leaving || (set.primary.in_sync.contains(replica.id) && set.report(replica.id).answers()))
+      if (replica.is_leaving || (set.primary.view->in_sync.contains(replica.id) && set.report(replica.id).answers()))
         continue;
       return explain(
           fmt::format("Nothing was changed: brick {} would stay, but is down or not in sync. Wait for its "
@@ -170,7 +170,7 @@ Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstan
   const SetStatus set = SetStatus::of(brick, draft.live);
   if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
   // One that cannot be reached from here may still serve its set.
-  const bool is_dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).is_reachable);
+  const bool is_dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).reachable);
   if (is_in_place && !is_dead)
     return explain(
         fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "

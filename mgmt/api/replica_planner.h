@@ -24,7 +24,7 @@ class ReplicaPlanner {
     const ClusterState& state;
     const Volume& volume;
     const Json& request;
-    Json live;  // what the volume's instances say, by id
+    status::Bricks live;  // what the volume's instances say, by id
     Json command;
   };
 

@@ -15,10 +15,10 @@ namespace {
 constexpr int64_t kRotationDefaultS = 86'400, kRotationMaxS = 365 * kRotationDefaultS;
 
 // A brick learns the new secret from its own node. Until then it refuses the mounts that have changed over.
-Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const Json& bricks) {
+Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const status::Bricks& bricks) {
   const std::vector<std::string> silent = node.peers().find_unreachable();
   for (const BrickInstance& brick : instances_of(volume.map)) {
-    const bool is_unsure = bricks.value(brick.id.uuid(), Json::object()).value("unsure", false);
+    const bool is_unsure = volume.map.started && *bricks.of(brick.id).unsure;
     if (is_unsure || std::ranges::count(silent, brick.node) != 0)
       return explain("Nothing was changed: brick " + name_of(brick) +
                      " or its voldmgmt does not answer, so the brick would accept only the old secret. Bring it "
@@ -45,7 +45,7 @@ Explained<Json> plan_secret_rotation(const Node& node, const BrickPlanner& plann
 
   const int64_t period_s = request.value("period_s", kRotationDefaultS);
   if (period_s < 0 || period_s > kRotationMaxS) return explain("The period must be between 0 and 365 days.");
-  const Json bricks = ask_volume(*volume);
+  const status::Bricks bricks = ask_volume(*volume);
   if (auto able = check_no_older_brick(*volume, bricks, "cannot change its secret"); !able)
     return explain(able.error());
   const bool force = request.value("force", false);

@@ -33,24 +33,23 @@ int printing_ms(const ClusterState& state, const std::optional<std::string>& vol
 }
 
 // Asks the bricks, and adds the answers that arrive before `until_ms` (CLOCK_BOOTTIME) to their entries in `bricks`.
-void add_answers(const std::vector<BrickContact>& asked, int64_t until_ms, Json& bricks) {
-  const auto answers = ask_bricks(asked, static_cast<uint32_t>(std::max<int64_t>(until_ms - boottime_ms(), 0)));
-  for (size_t i = 0; i < asked.size(); ++i)
-    if (answers[i].value("online", false)) bricks[asked[i].brick.id.uuid()].update(answers[i]);
+void add_answers(const std::vector<BrickContact>& asked, int64_t until_ms, status::Bricks& bricks) {
+  for (auto& [id, answer] : ask_bricks(asked, static_cast<uint32_t>(std::max<int64_t>(until_ms - boottime_ms(), 0)))) {
+    if (!answer.trouble.has_value()) answer.trouble = bricks[id].trouble;
+    if (answer.online) bricks[id] = std::move(answer);
+  }
 }
 
 // Completes the entry of a brick that has not answered, but has a process or may have one.
-void mark_unsure(const std::string& path, const BrickPids& pids, Json& entry) {
-  entry["unsure"] = true;
-  const auto pid = pids.find(path);
-  if (pid == pids.end()) {
-    entry.emplace("trouble",
-                  "The brick directory " + path + " could not be looked at in time: does a disk of this node hang?");
-    return;
-  }
-  entry["pid"] = *pid->second;
-  entry.emplace("trouble", "Process " + std::to_string(*pid->second) + " serves the brick " + path +
-                               " and has not answered in time: it is starting, or the machine is busy, or it hangs.");
+void mark_unsure(const std::string& path, const BrickPids& pids, status::Brick& entry) {
+  entry.unsure = true;
+  if (pids.contains(path)) entry.pid = pids.at(path).value_or(0);
+  if (entry.trouble.has_value()) return;
+  entry.trouble =
+      entry.pid.has_value()
+          ? "Process " + std::to_string(*entry.pid) + " serves the brick " + path +
+                " and has not answered in time: it is starting, or the machine is busy, or it hangs."
+          : "The brick directory " + path + " could not be looked at in time: does a disk of this node hang?";
 }
 
 }  // namespace
@@ -66,7 +65,8 @@ HttpReply StatusHandler::get_status(const ApiRequest& request) {
 HttpReply StatusHandler::get_clients(const ApiRequest& request) const {
   const std::string volume = request.query("volume").value_or("all");
   const auto state = node_.state();
-  return json_reply({{"known", known_field(node_)}, {"bricks", ask_by_id(contacts_of(*state, volume), kAskClientsMs)}});
+  return json_reply(
+      {{"known", known_field(node_)}, {"bricks", ask_bricks(contacts_of(*state, volume), kAskClientsMs)}});
 }
 
 HttpReply StatusHandler::get_counters(const ApiRequest& request) const {
@@ -74,7 +74,8 @@ HttpReply StatusHandler::get_counters(const ApiRequest& request) const {
   const auto state = node_.state();
   const auto contacts =
       only && !state->volume(*only) ? std::vector<BrickContact>() : contacts_of(*state, only.value_or("all"));
-  const Json bricks = ask_by_id(contacts, kBrickTimeoutMs - printing_ms(*state, only), BrickDetail::kCounters);
+  const status::Bricks bricks =
+      ask_bricks(contacts, kBrickTimeoutMs - printing_ms(*state, only), BrickDetail::kCounters);
   return {200, "{\"known\":" + known_field(node_).dump() + ",\"state\":" + state_field(request, *state) +
                    ",\"bricks\":" + dump_json(bricks) + "}\n"};
 }
@@ -83,7 +84,7 @@ HttpReply StatusHandler::get_task(const ApiRequest& request) const {
   const VolumePtr volume = node_.state()->volume(request.name);
   if (!volume) return error_reply(404, no_volume(request.name));
   if (!volume->map.task) return error_reply(404, "Volume " + request.name + " has never had a task.");
-  const Json bricks = ask_by_id(contacts_of(*volume), kAskClientsMs);
+  const status::Bricks bricks = ask_bricks(contacts_of(*volume), kAskClientsMs);
   return json_reply(
       {{"known", known_field(node_)}, {"task", TaskStatus::of(volume->map, volume->task_notes, bricks).to_json()}});
 }
@@ -92,23 +93,23 @@ HttpReply StatusHandler::get_local_bricks(const ApiRequest& request) const {
   return json_reply({{"bricks", local_bricks(request.query("volume"))}});
 }
 
-Json StatusHandler::local_bricks(const VolumeFilter& only) const {
+status::Bricks StatusHandler::local_bricks(const VolumeFilter& only) const {
   const Id me = node_.identity().node;
   const auto state = node_.state();
   const int64_t until = boottime_ms() + kBrickTimeoutMs - printing_ms(*state, only);
   const auto troubles = reconciler_.troubles();
-  Json bricks = Json::object();
+  status::Bricks bricks;
   std::vector<BrickContact> started, silent;
   for (const auto& [name, volume] : state->volumes) {
     if (only && *only != name) continue;
     for (const BrickInstance& brick : volume->instances_on(me)) {
       silent.push_back({volume->map.volume, volume->secret, brick});
       if (volume->map.started) started.push_back(silent.back());
-      Json& entry = bricks[brick.id.uuid()] = {{"online", false}};
-      if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) entry["trouble"] = trouble->second;
+      status::Brick& entry = bricks[brick.id.uuid()];
+      if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) entry.trouble = trouble->second;
     }
   }
-  const auto is_online = [&](const BrickContact& each) { return bricks[each.brick.id.uuid()].value("online", false); };
+  const auto is_online = [&](const BrickContact& each) { return bricks.of(each.brick.id).online; };
   add_answers(started, until, bricks);
   // Reading /proc/locks blocks every process that locks a file meanwhile. So it is read only for silent bricks.
   std::erase_if(silent, is_online);
@@ -119,7 +120,7 @@ Json StatusHandler::local_bricks(const VolumeFilter& only) const {
   // A brick may be down because of its disk. That disk has just answered, so it does not hang.
   for (const BrickContact& each : silent) {
     const DiskHealth health = pids.contains(each.brick.path) ? disk_health(each.brick.path) : DiskHealth::kOk;
-    if (health != DiskHealth::kOk) bricks[each.brick.id.uuid()].update(disk_status(each.brick.path, health));
+    if (health != DiskHealth::kOk) note_disk(each.brick.path, health, bricks[each.brick.id.uuid()]);
   }
   std::erase_if(silent,
                 [&](const BrickContact& each) { return pids.contains(each.brick.path) && !pids.at(each.brick.path); });
@@ -130,7 +131,7 @@ Json StatusHandler::local_bricks(const VolumeFilter& only) const {
 }
 
 // Asks the peers in parallel; for one volume, only those that hold its bricks. "missing" names the silent ones.
-Json StatusHandler::cluster_status(const VolumeFilter& only) const {
+status::Cluster StatusHandler::cluster_status(const VolumeFilter& only) const {
   const auto state = node_.state();
   const Identity me = node_.identity();
   std::vector<std::pair<const Peer*, std::future<PeerStatus>>> answers;
@@ -143,15 +144,14 @@ Json StatusHandler::cluster_status(const VolumeFilter& only) const {
       answers.emplace_back(
           &peer, std::async(std::launch::async, [&, peer = &peer] { return peer_status(*state, *peer, only); }));
   }
-  Json bricks = local_bricks(only), peers = Json::object(), missing = Json::array();
-  peers[me.node.uuid()] = {{"connected", true}};
+  status::Cluster cluster{local_bricks(only), {{me.node.uuid(), {true}}}};
   for (auto& [peer, future] : answers) {
     PeerStatus answer = future.get();
-    peers[peer->id.uuid()] = {{"connected", answer.connected}};
-    if (!answer.connected) missing.push_back(peer->name);
-    bricks.update(answer.bricks);
+    cluster.peers[peer->id.uuid()] = {answer.connected};
+    if (!answer.connected) cluster.missing.push_back(peer->name);
+    cluster.bricks.merge(answer.bricks);
   }
-  return {{"bricks", std::move(bricks)}, {"peers", std::move(peers)}, {"missing", std::move(missing)}};
+  return cluster;
 }
 
 // The bricks of a silent peer may be alive. They are asked directly while the request to the peer is still pending.
@@ -165,19 +165,16 @@ StatusHandler::PeerStatus StatusHandler::peer_status(const ClusterState& state, 
   });
   std::optional<Explained<Json>> answer;
   if (called.wait_for(kPeerSilent) == std::future_status::ready) answer = called.get();
-  Json bricks = Json::object();
+  status::Bricks bricks;
   if ((!answer || !*answer) && !(only && only->empty())) {
     const std::set<Id> self{peer.id};
-    bricks = ask_by_id(contacts_of(state, only.value_or("all"), &self),
-                       static_cast<uint32_t>(std::max<int64_t>(until - boottime_ms(), 1)));
+    bricks = ask_bricks(contacts_of(state, only.value_or("all"), &self),
+                        static_cast<uint32_t>(std::max<int64_t>(until - boottime_ms(), 1)));
   }
   if (!answer) answer = called.get();
   if (!*answer) return {false, std::move(bricks)};
-  const Json reported = (*answer)->value("bricks", Json::object());
-  for (const auto& [id, entry] : reported.items()) {
-    const bool online = bricks.contains(id) && bricks[id].value("online", false);
-    if (!online || entry.value("online", false)) bricks[id] = entry;
-  }
+  for (auto& [id, entry] : (*answer)->value("bricks", status::Bricks()))
+    if (entry.online || !bricks.of(id).online) bricks[id] = std::move(entry);
   return {true, std::move(bricks)};
 }
 

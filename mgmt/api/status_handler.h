@@ -5,6 +5,7 @@
 #include <string>
 #include <utility>
 
+#include "brick/base/status/status.h"
 #include "mgmt/api/api_request.h"
 #include "mgmt/control/reconciler.h"
 #include "mgmt/member/node.h"
@@ -28,14 +29,13 @@ class StatusHandler {
   HttpReply get_local_bricks(const ApiRequest& request) const;
 
   // Returns the status of this node's bricks, by id. It also reports what is known of a brick that does not answer.
-  Json local_bricks(const VolumeFilter& only) const;
-  // Returns {bricks, peers, missing} of the whole cluster.
-  Json cluster_status(const VolumeFilter& only) const;
+  status::Bricks local_bricks(const VolumeFilter& only) const;
+  status::Cluster cluster_status(const VolumeFilter& only) const;
 
  private:
   struct PeerStatus {
     bool connected = false;
-    Json bricks;
+    status::Bricks bricks;
   };
 
   PeerStatus peer_status(const ClusterState& state, const Peer& peer, const VolumeFilter& only) const;

@@ -16,12 +16,11 @@ namespace {
 
 constexpr int kAskOwnerMs = 2000;
 
-bool answers(const Json& live, const dht::BrickEntry& brick) {
-  return serving_entry(brick, live).value("online", false);
-}
+bool answers(const status::Bricks& live, const dht::BrickEntry& brick) { return serving_entry(brick, live).online; }
 
 // Fails unless the bricks of the volume, but for `lost`, are up and have a mover.
-Explained<void> check_movers(const Volume& volume, const Json& live, const std::vector<const dht::BrickEntry*>& lost) {
+Explained<void> check_movers(const Volume& volume, const status::Bricks& live,
+                             const std::vector<const dht::BrickEntry*>& lost) {
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (is_gone(brick) || std::ranges::find(lost, &brick) != lost.end()) continue;
     if (!answers(live, brick) && !brick.replicas.empty())
@@ -30,7 +29,7 @@ Explained<void> check_movers(const Volume& volume, const Json& live, const std::
       return explain("Nothing was changed: brick " + name_of(brick) + " does not answer. Bring it up. If its disk is " +
                      "lost: voldctl volume replace-brick " + volume.map.name + " " + name_of(brick) +
                      " HOST:/PATH commit force.");
-    if (serving_entry(brick, live).value("follows_moves", Json()) != true)
+    if (!*serving_entry(brick, live).follows_moves)
       return explain("Nothing was changed: brick " + name_of(brick) +
                      " runs an older voldbrick, which cannot move files. Update voldfs there, and restart the brick.");
   }
@@ -45,9 +44,10 @@ unsigned min_free_of(const dht::VolumeMap& map) {
 
 // The stand-in for `lost`, in a directory beside the brick `host`.
 Json stand_in_beside(const Volume& volume, const BrickInstance& host, const dht::BrickEntry& lost) {
-  const std::string suffix = ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.generation + 1);
+  const std::string suffix =
+      ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.view->generation + 1);
   return {{"id", lost.id.uuid()},
-          {"generation", lost.generation},
+          {"generation", lost.view->generation},
           {"peer", volume.owners.at(host.id).uuid()},
           {"path", host.path + suffix}};
 }
@@ -161,7 +161,7 @@ Explained<void> TaskPlanner::plan_forced_replacement(Draft& draft) const {
   auto stand_in = successor_of(draft.state, draft.request);
   if (!stand_in) return explain(stand_in.error());
   const dht::BrickEntry& lost = *draft.named.front();
-  stand_in->front().update({{"id", lost.id.uuid()}, {"generation", lost.generation}});
+  stand_in->front().update({{"id", lost.id.uuid()}, {"generation", lost.view->generation}});
   draft.command["bricks"] = std::move(*stand_in);
   draft.command.erase("leaving");
   const auto after = dry_run(draft.state, draft.command);
@@ -177,8 +177,8 @@ Explained<void> TaskPlanner::check_dead(const Draft& draft, const std::string& i
   if (!draft.volume.map.started) return {};  // the state machine refuses that
   for (const BrickInstance& brick : instances_of(draft.volume.map)) {
     if (brick.is_witness || std::ranges::count(draft.named, draft.volume.map.brick(brick.brick_id)) == 0) continue;
-    const ReplicaReport report = ReplicaReport::of(serving_entry(brick, draft.live));
-    if (report.answers() && !report.has_view) continue;  // a blank replica has no files
+    const status::Replica report = *serving_entry(brick, draft.live).replica;
+    if (report.answers() && !report.view.has_value()) continue;  // a blank replica has no files
     if (answers(draft.live, brick))
       return explain("Nothing was changed: brick " + name_of(brick) +
                      " is up, and `force` gives up the files of a dead one. " + instead);
@@ -215,8 +215,7 @@ Explained<void> TaskPlanner::check_room(const Draft& draft, const Volume& after)
                        disk.at("free").get<uint64_t>(), disk.at("used").get<uint64_t>()});
       continue;
     }
-    const Json live = draft.live.value(brick.id.uuid(), Json::object());
-    const auto total = live.value("total_bytes", uint64_t{0}), free = live.value("free_bytes", uint64_t{0});
+    const uint64_t total = *draft.live.of(brick.id).total_bytes, free = *draft.live.of(brick.id).free_bytes;
     rooms.push_back({brick.id.uuid(), is_leaving(brick), total, free, total - std::min(total, free)});
   }
   return check_room_to_leave(rooms, min_free_of(after.map));

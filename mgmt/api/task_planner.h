@@ -25,7 +25,7 @@ class TaskPlanner {
     const ClusterState& state;
     const Volume& volume;
     const Json& request;
-    Json live;  // what the volume's bricks say, by id
+    status::Bricks live;  // what the volume's bricks say, by id
     Json command;
     std::vector<const dht::BrickEntry*> named;  // the bricks that are to go
   };

@@ -15,8 +15,8 @@ constexpr int64_t kPushRetryMs = 3'000;
 constexpr std::chrono::milliseconds kCollectTimeout{100};  // most bricks answer at once
 
 bool reports_other_endpoint(const BrickContact& contact) {
-  const Json status = ask_bricks({contact}, kPushTimeoutMs).front();
-  return status.contains("listen") && status.at("listen") != endpoint_of(contact.brick);
+  const auto listen = ask_bricks({contact}, kPushTimeoutMs).of(contact.brick.id).listen;
+  return listen.has_value() && *listen != endpoint_of(contact.brick);
 }
 
 }  // namespace
@@ -45,9 +45,9 @@ void MapPusher::start(const Volume& volume, const BrickInstance& brick, bool is_
   push.is_retry = is_retry;
   push.result = std::async(std::launch::async, [&push, here = node_address_]() -> Result<void> {
     if (push.contact.brick.set_version != 0) {
-      const Json status = ask_bricks({push.contact}, kPushTimeoutMs).front();
-      if (!status.value("online", false)) return fail(EHOSTDOWN);
-      if (status.contains("replica") != push.contact.brick.is_replica) {
+      const status::Brick status = ask_bricks({push.contact}, kPushTimeoutMs).of(push.contact.brick.id);
+      if (!status.online) return fail(EHOSTDOWN);
+      if (status.replica.has_value() != push.contact.brick.is_replica) {
         push.of_other_kind = !is_brick_in_use(status);
         return fail(push.of_other_kind ? ERESTART : EBUSY);
       }

@@ -7,7 +7,6 @@
 #include "brick/base/clock.h"
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/conversion.h"
-#include "mgmt/host/status_fields.h"
 
 namespace voldfs::mgmt {
 
@@ -18,27 +17,32 @@ constexpr int64_t kPlainLookMs = 10'000;
 
 }  // namespace
 
-std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
-                                                     const ReplicaReport& now) {
+std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const status::Replica& before,
+                                                     const status::Replica& now) {
   std::vector<std::pair<std::string, Json>> events;
   for (const ReplicaEntry& replica : brick.replicas) {
     const auto add = [&](const char* type, Json data = Json::object()) {
-      data.update({{"brick", brick.id.uuid()}, {"replica", name_of(replica)}, {"in_sync", now.in_sync.size()}});
+      data.update({{"brick", brick.id.uuid()}, {"replica", name_of(replica)}, {"in_sync", now.view->in_sync.size()}});
       events.emplace_back(type, std::move(data));
     };
     // Also at the first look, because the damage may be from a time without voldmgmt.
-    if (const auto& held = now.quarantine; replica.id == now.id && held.newest_id > before.quarantine.newest_id)
-      add("replica.damage", {{"path", held.newest_path}, {"reason", held.newest_reason}, {"disputed", held.disputed}});
-    if (!before.has_view || now.primary != now.id) continue;
-    const bool was_in_sync = before.in_sync.contains(replica.id), is_in_sync = now.in_sync.contains(replica.id);
+    if (const auto& held = *now.quarantine; replica.id == now.id && held.newest->id > before.quarantine->newest->id)
+      add("replica.damage",
+          {{"path", held.newest->path}, {"reason", held.newest->reason}, {"disputed", held.disputed}});
+    if (!before.view.has_value() || now.view->primary != now.id) continue;
+    const bool was_in_sync = before.view->in_sync.contains(replica.id),
+               is_in_sync = now.view->in_sync.contains(replica.id);
     if (was_in_sync && !is_in_sync && !replica.is_leaving) add("replica.degraded");
     if (!was_in_sync && is_in_sync && replica.id != now.id) add("replica.healed");
-    const std::string error = now.peer(replica.id).heal_error;
-    if (!error.empty() && error != before.peer(replica.id).heal_error) add("replica.heal-failing", {{"reason", error}});
+    const std::string error = now.peer(replica.id).heal->error;
+    if (!error.empty() && error != before.peer(replica.id).heal->error)
+      add("replica.heal-failing", {{"reason", error}});
     if (replica.id != now.id) continue;
-    if (before.primary != now.id) add("replica.failover", {{"forced", now.generation != before.generation}});
-    if (now.differences != 0 && now.verified_at != before.verified_at)
-      add("replica.differences", {{"differences", now.differences}, {"unrepaired", now.unrepaired}});
+    if (before.view->primary != now.id)
+      add("replica.failover", {{"forced", now.view->generation != before.view->generation}});
+    if (!now.verification->differences.empty() && now.verification->finished_at != before.verification->finished_at)
+      add("replica.differences",
+          {{"differences", now.verification->differences.size()}, {"unrepaired", now.verification->unrepaired()}});
   }
   return events;
 }
@@ -54,12 +58,11 @@ void ReplicaWatch::look_at_plain_bricks(const ClusterState& state) {
       volumes.push_back(name);
     }
   }
-  const std::vector<Json> answers = ask_bricks(contacts, kAskReplicasMs);
-  std::map<Id, Json> before = std::exchange(unreadable_, {});
+  const status::Bricks answers = ask_bricks(contacts, kAskReplicasMs);
+  auto before = std::exchange(unreadable_, {});
   for (size_t i = 0; i < contacts.size(); ++i) {
     const BrickInstance& brick = contacts[i].brick;
-    const Json& paths = member_of(answers[i], "unreadable");
-    unreadable_[brick.id] = paths.is_array() ? paths : before[brick.id];
+    const auto& paths = unreadable_[brick.id] = answers.of(brick.id).unreadable.held.value_or(before[brick.id]);
     if (paths.empty() || paths == before[brick.id]) continue;
     events_.seen("brick.damage",
                  {{"brick", brick.id.uuid()}, {"volume", volumes[i]}, {"path", brick.path}, {"unreadable", paths}});
@@ -82,13 +85,13 @@ void ReplicaWatch::look(const ClusterState& state) {
       volumes.push_back(volume.get());
     }
   }
-  const std::vector<Json> answers = ask_bricks(contacts, kAskReplicasMs);
-  std::map<Id, ReplicaReport> before = std::exchange(last_, {});
+  const status::Bricks answers = ask_bricks(contacts, kAskReplicasMs);
+  std::map<Id, status::Replica> before = std::exchange(last_, {});
   const Volume* changed = nullptr;  // its other sets must confirm the new map first
   for (size_t i = 0; i < contacts.size(); ++i) {
     const Id& id = contacts[i].brick.id;
-    const ReplicaReport now = ReplicaReport::of(answers[i]);
-    const bool is_known = now.id == id && now.has_view;
+    const status::Replica& now = *answers.of(id).replica;
+    const bool is_known = now.id == id && now.view.has_value();
     last_[id] = is_known ? now : before[id];
     if (!is_known) continue;
     const dht::BrickEntry& brick = *volumes[i]->map.brick(contacts[i].brick.brick_id);
@@ -97,16 +100,16 @@ void ReplicaWatch::look(const ClusterState& state) {
       events_.seen(type, std::move(data));
     }
     // Only a primary that serves knows its mounts.
-    if (is_becoming_plain(brick) && (!now.serves || is_brick_in_use(answers[i]))) continue;
-    if (volumes[i] != changed && drop_released(state, *volumes[i], brick, now)) changed = volumes[i];
+    if (is_becoming_plain(brick) && (!now.serves || is_brick_in_use(answers.of(id)))) continue;
+    if (volumes[i] != changed && drop_released(state, *volumes[i], brick, answers.of(id))) changed = volumes[i];
   }
 }
 
 // Returns whether it has proposed a change. A failure is tried again at the next look.
 bool ReplicaWatch::drop_released(const ClusterState& state, const Volume& volume, const dht::BrickEntry& brick,
-                                 const ReplicaReport& report) {
+                                 const status::Brick& report) {
   if (std::ranges::none_of(brick.replicas, &ReplicaEntry::is_leaving)) return false;
-  if (!report.has_released(brick, volume.map.version) || !node_.knowledge().led) return false;
+  if (!has_released(report, brick, volume.map.version) || !node_.knowledge().led) return false;
   const Json done = node_.commit(new_command("volume-drop-replicas", {{"volume", volume.map.name},
                                                                       {"volume_id", volume.map.volume.uuid()},
                                                                       {"voters", state.voter_numbers()},

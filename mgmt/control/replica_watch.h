@@ -12,8 +12,8 @@
 namespace voldfs::mgmt {
 
 // The events between two reports of one replica, as type and data. Only the primary's tell of the set. Pure.
-std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const ReplicaReport& before,
-                                                     const ReplicaReport& now);
+std::vector<std::pair<std::string, Json>> set_events(const dht::BrickEntry& brick, const status::Replica& before,
+                                                     const status::Replica& now);
 
 // Asks this node's replicas about their sets. Where one is the primary, it reports the set's changes as events, and
 // drops from the map the leaving replicas that the set has released. It also reports the damage of plain bricks. One
@@ -27,12 +27,12 @@ class ReplicaWatch {
  private:
   void look_at_plain_bricks(const ClusterState& state);
   bool drop_released(const ClusterState& state, const Volume& volume, const dht::BrickEntry& brick,
-                     const ReplicaReport& report);
+                     const status::Brick& report);
 
   Node& node_;
   Events& events_;
-  std::map<Id, ReplicaReport> last_;  // by replica: its last report with a view
-  std::map<Id, Json> unreadable_;     // by plain brick: the paths that were reported
+  std::map<Id, status::Replica> last_;                 // by replica: its last report with a view
+  std::map<Id, std::vector<std::string>> unreadable_;  // by plain brick: the paths that were reported
   int64_t plain_look_ms_ = 0;
 };
 

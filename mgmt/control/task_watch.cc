@@ -25,17 +25,16 @@ void TaskWatch::look(const ClusterState& state) {
     for (BrickContact& contact : contacts_of(*volume)) contacts.push_back(std::move(contact));
   }
   std::erase_if(reported_, [&](const Id& task) { return !running.contains(task); });
-  const Json bricks = ask_by_id(contacts, kAskMoversMs);
+  const status::Bricks bricks = ask_bricks(contacts, kAskMoversMs);
   for (const VolumePtr& volume : watched) {
     const TaskStatus status = TaskStatus::of(volume->map, volume->task_notes, bricks);
     if (!status.is_complete()) continue;
     if (reported_.insert(status.task.id).second) {
-      const Json task = status.to_json();
       events_.seen("volume.task-completed", {{"volume", volume->map.name},
-                                             {"task", task.at("id")},
-                                             {"kind", task.at("kind")},
-                                             {"files", task.at("files")},
-                                             {"bytes", task.at("bytes")}});
+                                             {"task", status.task.id.uuid()},
+                                             {"kind", to_string(status.task.kind)},
+                                             {"files", status.sum(&MoverStatus::files)},
+                                             {"bytes", status.sum(&MoverStatus::bytes)}});
     }
     if (volume->task_notes.auto_commit) commit_removal(state, *volume);
   }

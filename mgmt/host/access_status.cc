@@ -8,7 +8,6 @@
 #include "mgmt/host/examine.h"
 #include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_sets.h"
-#include "mgmt/host/status_fields.h"
 #include "mgmt/state/options.h"
 
 namespace voldfs::mgmt {
@@ -18,12 +17,12 @@ namespace {
 constexpr uint32_t kAskAccessMs = 2000;
 constexpr const char* kUpdateBrick = "Update voldfs there, and restart the brick.";
 
-std::set<std::string> hosts_of_mounts(const Json& bricks, bool (*is_wanted)(const Json& client)) {
+std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client)) {
   std::set<std::string> hosts;
-  for (const Json& live : bricks) {
-    for (const Json& client : live.value("clients", Json::array())) {
-      if (client.value("internal", false) || !is_wanted(client)) continue;
-      const std::string address = client.value("address", ""), listen = live.value("listen", "");
+  for (const auto& [id, live] : bricks) {
+    for (const status::Client& client : *live.clients) {
+      if (client.internal || !is_wanted(client)) continue;
+      const std::string &address = client.address, &listen = *live.listen;
       hosts.insert(address.empty() ? listen.substr(0, listen.rfind(':')) : address);  // the unix socket has none
     }
   }
@@ -31,15 +30,13 @@ std::set<std::string> hosts_of_mounts(const Json& bricks, bool (*is_wanted)(cons
 }
 
 // A brick that is down or older, or a mount that has not come back after a restart, may hide a clear connection.
-bool all_know_tls(const Json& bricks) {
-  return std::ranges::all_of(bricks, [](const Json& live) {
-    return live.contains("encryption") && std::ranges::all_of(member_of(live, "clients"), [](const Json& client) {
-             return client.value("knows_tls", false);
-           });
+bool all_know_tls(const status::Bricks& bricks) {
+  return std::ranges::all_of(bricks, [](const auto& each) {
+    return each.second.encryption.has_value() && std::ranges::all_of(*each.second.clients, &status::Client::knows_tls);
   });
 }
 
-void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, const Json& live, Json& findings) {
+void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, const status::Brick& live, Json& findings) {
   const std::vector<std::string> rules = access_rules(map.options);
   if (rules.empty()) return;
   const std::string subject = fmt::format("Brick {} of volume {}", name_of(brick), map.name);
@@ -47,7 +44,7 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
     findings.push_back(finding(
         "error", "versions",
         fmt::format("{} runs an older voldbrick, which ignores {}.", subject, fmt::join(rules, ", ")), kUpdateBrick));
-  } else if (live.value("map_version", map.version) != map.version) {
+  } else if (live.map_version.held.value_or(map.version) != map.version) {
     findings.push_back(finding(
         "warning", "maps",
         fmt::format("{} has another map than this node, and may not enforce {}.", subject, fmt::join(rules, ", ")),
@@ -55,12 +52,10 @@ void examine_rules(const dht::VolumeMap& map, const dht::BrickEntry& brick, cons
   }
 }
 
-void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, AccessReport& report) {
-  Json bricks = Json::array();
-  for (const BrickInstance& brick : instances_of(map)) {
-    bricks.push_back(all_bricks.value(brick.id.uuid(), Json::object()));
-    examine_rules(map, brick, bricks.back(), report.findings);
-  }
+void examine_volume_access(const dht::VolumeMap& map, const status::Bricks& all_bricks, AccessReport& report) {
+  status::Bricks bricks;
+  for (const BrickInstance& brick : instances_of(map))
+    examine_rules(map, brick, bricks[brick.id.uuid()] = all_bricks.of(brick.id), report.findings);
   if (const auto hosts = mounts_with_previous_secret(bricks); !hosts.empty()) {
     report.findings.push_back(finding(
         "warning", "bricks",
@@ -79,38 +74,35 @@ void examine_volume_access(const dht::VolumeMap& map, const Json& all_bricks, Ac
 
 }  // namespace
 
-bool is_older_brick(const Json& live) {
-  return live.is_object() && live.value("online", false) && !live.contains("encryption");
-}
+bool is_older_brick(const status::Brick& live) { return live.online && !live.encryption.has_value(); }
 
-Explained<void> check_no_older_brick(const Volume& volume, const Json& bricks, const std::string& lack) {
+Explained<void> check_no_older_brick(const Volume& volume, const status::Bricks& bricks, const std::string& lack) {
   for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (is_older_brick(bricks.value(brick.id.uuid(), Json())))
+    if (is_older_brick(bricks.of(brick.id)))
       return explain(fmt::format("Nothing was changed: brick {} runs an older voldbrick, which {}. {}", name_of(brick),
                                  lack, kUpdateBrick));
   }
   return {};
 }
 
-std::set<std::string> older_mounts(const Json& bricks) {
-  return hosts_of_mounts(bricks, [](const Json& client) {
-    return !client.value("transport", "").empty() && !client.value("knows_tls", false);
-  });
+std::set<std::string> older_mounts(const status::Bricks& bricks) {
+  return hosts_of_mounts(bricks,
+                         [](const status::Client& client) { return !client.transport->empty() && !client.knows_tls; });
 }
 
-std::set<std::string> mounts_with_previous_secret(const Json& bricks) {
-  return hosts_of_mounts(bricks, [](const Json& client) { return client.value("previous_secret", false); });
+std::set<std::string> mounts_with_previous_secret(const status::Bricks& bricks) {
+  return hosts_of_mounts(bricks, [](const status::Client& client) { return client.previous_secret; });
 }
 
 AccessReport examine_volumes(const ClusterState& state) {
-  const Json bricks = ask_by_id(contacts_of(state, "all"), kAskAccessMs);
+  const status::Bricks bricks = ask_bricks(contacts_of(state, "all"), kAskAccessMs);
   AccessReport report = examine_access(state, bricks);
   for (Json& each : examine_damage(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
   return report;
 }
 
-AccessReport examine_access(const ClusterState& state, const Json& bricks) {
+AccessReport examine_access(const ClusterState& state, const status::Bricks& bricks) {
   AccessReport report;
   for (const auto& [name, volume] : state.volumes) {
     if (volume->map.started) examine_volume_access(volume->map, bricks, report);

@@ -44,63 +44,31 @@ client::ClientOptions options_of(const BrickContact& contact, uint32_t timeout_m
 // Whether the error tells that the brick is down: its host has answered, and nobody listens there, or another brick.
 bool says_down(int error) { return error == ECONNREFUSED || error == EXDEV || error == ENODEV; }
 
-json ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail) {
-  const json unsure = {{"online", false}, {"unsure", true}};
-  if (timeout_ms <= 0) return unsure;
+status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail) {
+  if (timeout_ms <= 0) return status::Brick::silent(true);
   const int64_t until = boottime_ms() + timeout_ms;
   const auto answer =
       client::ask(address_of(contact), options_of(contact, static_cast<uint32_t>(timeout_ms)), wire::Op::kStatus);
   if (!answer && answer.error().code == EACCES && std::time(nullptr) < contact.previous_until)
     return ask_one({contact.volume, contact.previous_secret, contact.brick}, until - boottime_ms(), detail);
-  if (!answer) return says_down(answer.error().code) ? json{{"online", false}} : unsure;
-  const auto* text = reinterpret_cast<const char*>(answer->data());
-  const json status = parse_json_or_null({text, answer->size()}, kSmallJson);
-  if (!status.is_object()) return unsure;
-  json out = {{"online", true}};
-  const std::pair<const char*, const char*> fields[] = {{"pid", "pid"},
-                                                        {"listen", "listen"},
-                                                        {"started", "since"},
-                                                        {"map_version", "map_version"},
-                                                        {"bytes_total", "total_bytes"},
-                                                        {"bytes_available", "free_bytes"},
-                                                        {"inodes_total", "total_inodes"},
-                                                        {"inodes_free", "free_inodes"},
-                                                        {"clients", "clients"},
-                                                        {"unclean", "unclean"},
-                                                        {"unreadable", "unreadable"},
-                                                        {"follows_moves", "follows_moves"},
-                                                        {"encryption", "encryption"},
-                                                        {"read_only", "read_only"},
-                                                        {"secret_id", "secret_id"},
-                                                        {"previous_secret_until", "rotation_ends"},
-                                                        {"file_system", "file_system"},
-                                                        {"adopting", "adopting"},
-                                                        {"replica", "replica"},
-                                                        {"mover", "mover"}};
-  for (const auto& [theirs, ours] : fields) {
-    if (const auto found = status.find(theirs); found != status.end()) out[ours] = *found;
-  }
-  for (const char* key : {"operations", "uptime_s", "open_files"}) {
-    if (detail == BrickDetail::kCounters && status.contains(key)) out[key] = status.at(key);
-  }
-  if (const auto found = status.find("descriptors"); found != status.end() && found->contains("pinned"))
-    out["pinned_files"] = found->at("pinned");
-  if (const auto disk = status.find("disk"); disk != status.end() && disk->is_string())  // an older brick has none
-    out.update(disk_status(contact.brick.path, parse_disk_health(disk->get<std::string>())));
-  return out;
+  if (!answer) return status::Brick::silent(!says_down(answer.error().code));
+  auto brick = status::Brick::from_wire({reinterpret_cast<const char*>(answer->data()), answer->size()});
+  brick.origin = {};
+  if (detail != BrickDetail::kCounters) brick.operations = {}, brick.uptime_s = brick.open_files = {};
+  if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(*brick.disk), brick);
+  return brick;
 }
 
 }  // namespace
 
-json disk_status(const std::string& brick_path, DiskHealth health) {
-  json fields = {{"disk", to_string(health)}};
+void note_disk(const std::string& path, DiskHealth health, status::Brick& brick) {
+  brick.disk = {to_string(health)};
   if (health != DiskHealth::kOk)
-    fields["trouble"] = "The brick " + brick_path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
-  return fields;
+    brick.trouble = "The brick " + path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
 }
 
-std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms, BrickDetail detail) {
-  std::vector<json> answers(bricks.size());
+status::Bricks ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms, BrickDetail detail) {
+  std::vector<status::Brick> answers(bricks.size());
   std::atomic<size_t> next{0};
   const int64_t until = boottime_ms() + timeout_ms;
   const auto work = [&] {
@@ -112,7 +80,9 @@ std::vector<json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t t
     workers.push_back(std::async(std::launch::async, work));
   work();
   workers.clear();  // waits for them
-  return answers;
+  status::Bricks by_id;
+  for (size_t i = 0; i < bricks.size(); ++i) by_id[bricks[i].brick.id.uuid()] = std::move(answers[i]);
+  return by_id;
 }
 
 std::string endpoint_of(const dht::BrickEntry& brick) {

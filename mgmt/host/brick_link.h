@@ -8,6 +8,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
+#include "brick/base/status/status.h"
 #include "mgmt/state/brick_instance.h"
 
 // What management says to bricks themselves, over their unix socket or TCP, with the volume's secret: so it works in
@@ -26,19 +27,15 @@ struct BrickContact {
 // Where a brick is to listen, HOST:PORT.
 std::string endpoint_of(const dht::BrickEntry& brick);
 
-// The fields of a brick's status that describe its disk: {disk}, and {trouble} if the disk has a fault.
-nlohmann::json disk_status(const std::string& brick_path, DiskHealth health);
+// Sets `disk`, and `trouble` if the disk has a fault.
+void note_disk(const std::string& path, DiskHealth health, status::Brick& brick);
 
 // kCounters adds operations, uptime_s and open_files to a status, which makes it several times as large.
 enum class BrickDetail { kStatus, kCounters };
 
-// {online: true, pid, listen, since, map_version, total_bytes, free_bytes, total_inodes, free_inodes, clients: [...]}
-// with the other fields of the schema Brick in openapi.json if the brick reports them, and
-// with the fields of disk_status(), or {online: false} of a brick that is down, or {online: false, unsure: true} where
-// nobody can say: its host does not answer, or the brick has not in time, which is for all of them together.
-// kAskedAtOnce are asked at once; in the order of `bricks`.
-std::vector<nlohmann::json> ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms,
-                                       BrickDetail detail = BrickDetail::kStatus);
+// A brick is unsure if its host does not answer, or the brick has not in time, which is for all of them together.
+status::Bricks ask_bricks(const std::vector<BrickContact>& bricks, uint32_t timeout_ms,
+                          BrickDetail detail = BrickDetail::kStatus);
 
 // Hands the brick a map, which it keeps if it is newer than its own, and tells its clients of.
 // ESTALE: its own is newer, or neither descends from the other.

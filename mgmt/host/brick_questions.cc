@@ -23,11 +23,4 @@ std::vector<BrickContact> contacts_of(const Volume& volume) {
   return contacts;
 }
 
-Json ask_by_id(const std::vector<BrickContact>& bricks, uint32_t timeout_ms, BrickDetail detail) {
-  const auto answers = ask_bricks(bricks, timeout_ms, detail);
-  Json by_id = Json::object();
-  for (size_t i = 0; i < bricks.size(); ++i) by_id[bricks[i].brick.id.uuid()] = answers[i];
-  return by_id;
-}
-
 }  // namespace voldfs::mgmt

@@ -10,7 +10,5 @@ std::vector<BrickContact> contacts_of(const ClusterState& state, const std::stri
                                       const std::set<Id>* peers = nullptr);
 // Those of one volume; none if it is stopped. Gone bricks are always left out.
 std::vector<BrickContact> contacts_of(const Volume& volume);
-// What they say of themselves, by id, as ask_bricks() has it.
-Json ask_by_id(const std::vector<BrickContact>& bricks, uint32_t timeout_ms, BrickDetail detail = BrickDetail::kStatus);
 
 }  // namespace voldfs::mgmt

@@ -160,8 +160,8 @@ void Examination::examine_task(const Volume& volume, const BrickInstance& brick,
         volume.task_notes.auto_commit ? "It goes by itself when it is empty: " + status
                                       : "When `" + status + "` says completed: " + commit);
   if (!volume.map.started) return;
-  const Json live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).front();
-  if (brick.is_replica && !ReplicaReport::of(live).serves) return;  // only the primary has a mover
+  const status::Brick live = ask_bricks({{volume.map.volume, volume.secret, brick}}, kMapTimeoutMs).of(brick.id);
+  if (brick.is_replica && !live.replica->serves) return;  // only the primary has a mover
   const MoverStatus mover = MoverStatus::of(brick, live, volume.map.task->id);
   const std::string task = std::string("the task ") + to_string(volume.map.task->kind);
   if (mover.state == TaskState::kNotStarted)

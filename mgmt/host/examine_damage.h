@@ -2,6 +2,7 @@
 
 #include <string>
 
+#include "brick/base/status/status.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/state/cluster_state.h"
 
@@ -13,10 +14,10 @@ struct DamageReport {
   std::string mend{};
   bool is_repaired = false;
 
-  static DamageReport of(const Json& live, const std::string& volume);
+  static DamageReport of(const status::Brick& live, const std::string& volume);
 };
 
 // The findings of doctor. Pure.
-Json examine_damage(const ClusterState& state, const Json& bricks);
+Json examine_damage(const ClusterState& state, const status::Bricks& bricks);
 
 }  // namespace voldfs::mgmt

@@ -24,14 +24,14 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
                fmt::format("voldctl volume reset-brick {0} {1} start; move its directory aside; then: voldctl volume "
                            "reset-brick {0} {1} {1} commit",
                            volume, name));
-  const ReplicaReport::Peer peer = set.primary.peer(replica.id);
-  if (!peer.is_reachable)
+  const status::Peer peer = set.primary.peer(replica.id);
+  if (!peer.reachable)
     return say("error", "cannot be reached by its primary.",
                fmt::format("Bring it back. If it is lost: voldctl volume replace-brick {} {} HOST:/PATH commit force",
                            volume, name));
-  if (replica.is_witness || set.primary.in_sync.contains(replica.id)) return nullptr;
-  if (!peer.heal_error.empty())
-    return say("error", "cannot be healed: " + printable(peer.heal_error),
+  if (replica.is_witness || set.primary.view->in_sync.contains(replica.id)) return nullptr;
+  if (!peer.heal->error.empty())
+    return say("error", "cannot be healed: " + printable(peer.heal->error),
                "Remove the cause. The heal is tried again by itself.");
   return say("warning", "is not in sync yet.", follow);
 }
@@ -48,15 +48,16 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
   for (const ReplicaEntry& replica : brick.replicas) {
     if (Json found = replica_finding(volume, set, replica); !found.is_null()) findings.push_back(std::move(found));
   }
-  if (set.primary.unrepaired != 0)
+  if (set.primary.verification->unrepaired() != 0)
     findings.push_back(finding(
-        "error", "bricks", fmt::format("{} has copies that differ ({} not repaired).", subject, set.primary.unrepaired),
+        "error", "bricks",
+        fmt::format("{} has copies that differ ({} not repaired).", subject, set.primary.verification->unrepaired()),
         "Choose the right copy. This lists them: " + info));
 }
 
 }  // namespace
 
-Json examine_sets(const ClusterState& state, const Json& bricks) {
+Json examine_sets(const ClusterState& state, const status::Bricks& bricks) {
   Json findings = Json::array();
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {

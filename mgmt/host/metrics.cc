@@ -5,6 +5,8 @@
 #include <sstream>
 
 #include "brick/base/status/metrics_server.h"
+#include "brick/base/status/operation_metrics.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::mgmt {
 
@@ -34,8 +36,11 @@ std::vector<std::string> local_metrics(int timeout_ms) {
 
 std::string merge_expositions(const std::vector<std::string>& texts) {
   std::map<std::string, Family> families;
+  std::map<std::string, size_t> last_number;  // by series, of the processes that have it
   for (const std::string& text : texts) {
-    std::istringstream lines(text);
+    std::istringstream lines(escape_invalid_utf8(text, "\\\\x"));
+    std::vector<std::tuple<Family*, std::string, std::string>> samples;  // with series and value
+    size_t number = 1;
     Family* family = nullptr;
     bool head_is_ours = false;
     for (std::string line; std::getline(lines, line);) {
@@ -45,9 +50,17 @@ std::string merge_expositions(const std::vector<std::string>& texts) {
         if (family != &named) head_is_ours = named.head.empty();
         family = &named;
         if (head_is_ours) family->head += line + "\n";
-      } else if (family && !line.empty() && line[0] != '#') {
-        family->samples += line + "\n";
+      } else if (const size_t space = line.rfind(' '); family && space != std::string::npos && line[0] != '#') {
+        samples.emplace_back(family, line.substr(0, space), line.substr(space));
+        number = std::max(number, last_number[line.substr(0, space)] + 1);
       }
+    }
+    const std::string added = label("duplicate", std::to_string(number));
+    for (auto& [owner, series, value] : samples) {
+      last_number[series] = number;
+      if (number > 1 && series.ends_with('}')) series.insert(series.size() - 1, "," + added);
+      else if (number > 1) series += "{" + added + "}";
+      owner->samples += series + value + "\n";
     }
   }
   std::string out;

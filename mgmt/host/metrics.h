@@ -10,7 +10,11 @@ namespace voldfs::mgmt {
 std::vector<std::string> local_metrics(int timeout_ms);
 
 // Expositions of several processes as one: every family once, with the samples of all. Lines that belong to no family
-// are left out.
+// are left out. This is the only reader of the format: bricks and mounts of earlier releases have nothing else to give.
+//
+// Prometheus rejects a whole scrape for one byte that is not UTF-8, so those are escaped as label() escapes them. It
+// also drops a series that appears twice, as when one volume is mounted twice on one directory. So a process that
+// repeats a series of an earlier one gets the label duplicate="2", "3", ... on all its samples.
 std::string merge_expositions(const std::vector<std::string>& texts);
 
 }  // namespace voldfs::mgmt

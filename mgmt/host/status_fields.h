@@ -5,7 +5,7 @@
 #include <optional>
 #include <string>
 
-// Reads fields of what a brick has reported. A field of the wrong type counts as absent.
+// Reads fields of what another node or a replica has answered. A field of the wrong type counts as absent.
 namespace voldfs::mgmt {
 
 inline const nlohmann::json& member_of(const nlohmann::json& object, const char* key) {

@@ -4,39 +4,12 @@
 
 #include "brick/base/text/user_text.h"
 #include "mgmt/host/set_status.h"
-#include "mgmt/host/status_fields.h"
 
 namespace voldfs::mgmt {
 
 namespace {
 
 constexpr size_t kWaitingNamedMax = 10;  // of each brick, in a refusal
-
-Json json_of(const std::optional<uint64_t>& number) { return number ? Json(*number) : Json(); }
-
-Json json_of(const MoverStatus& mover) {
-  Json waiting = Json::array();
-  for (const MoverStatus::Waiting& each : mover.waiting)
-    waiting.push_back({{"path", each.path}, {"reason", each.reason}});
-  return {{"id", mover.id.uuid()},
-          {"node", mover.node},
-          {"path", mover.path},
-          {"leaving", mover.leaving},
-          {"unclean", mover.unclean},
-          {"state", to_string(mover.state)},
-          {"layouts_done", mover.layouts_done},
-          {"directories", mover.directories},
-          {"scanned", mover.scanned},
-          {"files", mover.files},
-          {"bytes", mover.bytes},
-          {"failures", mover.failures},
-          {"skipped", mover.skipped},
-          {"run_time_s", mover.run_time_s},
-          {"bytes_left", mover.bytes_left},
-          {"seconds_left", json_of(mover.seconds_left)},
-          {"waiting_count", mover.waiting_count},
-          {"waiting", std::move(waiting)}};
-}
 
 // The rest of a sentence about the brick. Empty: it is done.
 std::string obstacle_of(const MoverStatus& mover) {
@@ -51,50 +24,21 @@ std::string obstacle_of(const MoverStatus& mover) {
 
 }  // namespace
 
-const char* to_string(TaskState state) {
-  constexpr const char* kWords[] = {"not started", "in progress", "completed", "stopped", "down"};
-  return kWords[static_cast<size_t>(state)];
+MoverStatus MoverStatus::of(const dht::BrickEntry& brick, const status::Brick& live, const Id& task) {
+  const status::Moves none{live.online ? TaskState::kNotStarted : TaskState::kDown};
+  MoverStatus mover{live.online && live.mover->task == task ? *live.mover : none,
+                    brick.id,
+                    brick.node,
+                    brick.path,
+                    is_leaving(brick),
+                    *live.unclean};
+  const auto primary = std::ranges::find(brick.replicas, live.replica->id, &ReplicaEntry::id);
+  if (primary != brick.replicas.end()) mover.node = primary->node, mover.path = primary->path;
+  mover.waiting_count = std::max<uint64_t>(mover.waiting_count, mover.waiting.size());
+  return mover;
 }
 
-MoverStatus MoverStatus::of(const dht::BrickEntry& brick, const Json& live, const Id& task) {
-  MoverStatus status;
-  status.id = brick.id;
-  status.node = brick.node;
-  status.path = brick.path;
-  status.leaving = is_leaving(brick);
-  if (member_of(live, "online") != true) return status;
-  const auto primary = std::ranges::find(brick.replicas, ReplicaReport::of(live).id, &ReplicaEntry::id);
-  if (primary != brick.replicas.end()) {
-    status.node = primary->node;
-    status.path = primary->path;
-  }
-  status.unclean = member_of(live, "unclean") == true;
-  status.state = TaskState::kNotStarted;
-  const Json& mover = member_of(live, "mover");
-  if (Id::parse(text_in(mover, "task")) != task) return status;
-  const std::string state = text_in(mover, "state");
-  status.state = state == "completed" ? TaskState::kCompleted
-                 : state == "stopped" ? TaskState::kStopped
-                                      : TaskState::kInProgress;
-  status.layouts_done = member_of(mover, "layouts_done") == true;
-  const auto count = [&](const char* key) { return count_in(mover, key).value_or(0); };
-  status.directories = count("directories");
-  status.scanned = count("scanned");
-  status.files = count("files");
-  status.bytes = count("bytes");
-  status.failures = count("failures");
-  status.skipped = count("skipped");
-  status.run_time_s = count("run_time_s");
-  status.bytes_left = count("bytes_left");
-  status.seconds_left = count_in(mover, "seconds_left");
-  for (const Json& each : member_of(mover, "waiting")) {
-    if (each.is_object()) status.waiting.push_back({text_in(each, "path"), text_in(each, "reason")});
-  }
-  status.waiting_count = std::max<uint64_t>(count("waiting_count"), status.waiting.size());
-  return status;
-}
-
-TaskStatus TaskStatus::of(const dht::VolumeMap& map, const TaskNotes& notes, const Json& bricks) {
+TaskStatus TaskStatus::of(const dht::VolumeMap& map, const TaskNotes& notes, const status::Bricks& bricks) {
   TaskStatus status{*map.task, notes, {}};
   for (const dht::BrickEntry& brick : map.bricks) {
     if (is_gone(brick)) continue;
@@ -133,32 +77,31 @@ std::optional<uint64_t> TaskStatus::seconds_left() const {
   uint64_t longest = 0;
   for (const MoverStatus& mover : movers) {
     if (obstacle_of(mover).empty()) continue;
-    if (!mover.seconds_left) return std::nullopt;
+    if (!mover.seconds_left.has_value()) return std::nullopt;
     longest = std::max(longest, *mover.seconds_left);
   }
   return longest;
 }
 
+uint64_t TaskStatus::sum(uint64_t status::Moves::*field) const {
+  uint64_t total = 0;
+  for (const MoverStatus& mover : movers) total += mover.*field;
+  return total;
+}
+
 Json TaskStatus::to_json() const {
-  Json bricks = Json::array();
-  uint64_t files = 0, bytes = 0, bytes_left = 0;
-  for (const MoverStatus& mover : movers) {
-    bricks.push_back(json_of(mover));
-    files += mover.files;
-    bytes += mover.bytes;
-    bytes_left += mover.bytes_left;
-  }
-  return {{"id", task.id.uuid()},
-          {"kind", to_string(task.kind)},
-          {"force", task.force},
-          {"running", task.running},
-          {"auto_commit", notes.auto_commit},
-          {"state", to_string(state())},
-          {"files", files},
-          {"bytes", bytes},
-          {"bytes_left", bytes_left},
-          {"seconds_left", json_of(seconds_left())},
-          {"bricks", std::move(bricks)}};
+  TaskSummary summary{task.id.uuid(),
+                      to_string(task.kind),
+                      task.force,
+                      task.running,
+                      notes.auto_commit,
+                      state(),
+                      sum(&MoverStatus::files),
+                      sum(&MoverStatus::bytes),
+                      sum(&MoverStatus::bytes_left)};
+  summary.seconds_left.held = seconds_left();
+  summary.bricks = movers;
+  return status::written(summary);
 }
 
 std::string printable(std::string_view text) {
@@ -180,7 +123,7 @@ std::string printable(std::string_view text) {
   return out;
 }
 
-std::string describe(const MoverStatus::Waiting& waiting) {
+std::string describe(const status::Waiting& waiting) {
   return printable(waiting.path.empty() ? waiting.reason : waiting.path + ": " + waiting.reason);
 }
 

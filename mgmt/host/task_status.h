@@ -5,35 +5,34 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/status/status.h"
 #include "mgmt/state/cluster_state.h"
 
 // The progress of a volume's task, put together from what its bricks report. Pure.
 namespace voldfs::mgmt {
 
-enum class TaskState { kNotStarted, kInProgress, kCompleted, kStopped, kDown };
+using status::TaskState;
 
-// gluster's words, and "down" for a brick that does not answer.
-const char* to_string(TaskState state);
-
-// What one brick reports of the task.
-struct MoverStatus {
-  struct Waiting {
-    std::string path;  // empty: the brick as a whole
-    std::string reason;
-  };
-
+// One brick's part in the task.
+struct MoverStatus : status::Moves {
   Id id;
   std::string node, path;
-  bool leaving = false, unclean = false, layouts_done = false;
-  TaskState state = TaskState::kDown;
-  uint64_t directories = 0, scanned = 0, files = 0, bytes = 0, failures = 0, skipped = 0;
-  uint64_t run_time_s = 0, bytes_left = 0, waiting_count = 0;
-  std::optional<uint64_t> seconds_left;
-  std::vector<Waiting> waiting;  // may be fewer than waiting_count
+  bool leaving = false, unclean = false;
+  VOLDFS_FIELDS_AFTER(status::Moves, id, node, path, leaving, unclean);
 
-  // `live` is the brick's entry from ask_bricks(), or null. A field of the wrong type counts as absent.
-  static MoverStatus of(const dht::BrickEntry& brick, const Json& live, const Id& task);
+  static MoverStatus of(const dht::BrickEntry& brick, const status::Brick& live, const Id& task);
   std::string name() const { return node + ":" + path; }
+};
+
+// The schema Task of openapi.json.
+struct TaskSummary {
+  std::string id, kind;
+  bool force = false, running = false, auto_commit = false;
+  TaskState state = TaskState::kInProgress;
+  uint64_t files = 0, bytes = 0, bytes_left = 0;
+  status::Nullable<uint64_t> seconds_left{};
+  std::vector<MoverStatus> bricks{};
+  VOLDFS_FIELDS(id, kind, force, running, auto_commit, state, files, bytes, bytes_left, seconds_left, bricks);
 };
 
 struct TaskStatus {
@@ -41,8 +40,8 @@ struct TaskStatus {
   TaskNotes notes;
   std::vector<MoverStatus> movers;  // of the bricks that are not gone
 
-  // `bricks` has the entries from ask_bricks(), by id. REQUIRES: the map has a task.
-  static TaskStatus of(const dht::VolumeMap& map, const TaskNotes& notes, const Json& bricks);
+  // REQUIRES: the map has a task.
+  static TaskStatus of(const dht::VolumeMap& map, const TaskNotes& notes, const status::Bricks& bricks);
 
   // kInProgress, kCompleted or kStopped.
   TaskState state() const;
@@ -52,13 +51,13 @@ struct TaskStatus {
   std::string what_is_left() const;
   // The longest estimate of a brick. No value: a brick that is not done has none.
   std::optional<uint64_t> seconds_left() const;
-  // The schema Task of openapi.json.
-  Json to_json() const;
+  uint64_t sum(uint64_t status::Moves::*field) const;
+  Json to_json() const;  // of a TaskSummary
 };
 
 // Untrusted text, whole and on one line, without anything that a terminal would act on.
 std::string printable(std::string_view text);
 // "PATH: REASON", or the reason alone. Printable.
-std::string describe(const MoverStatus::Waiting& waiting);
+std::string describe(const status::Waiting& waiting);
 
 }  // namespace voldfs::mgmt

@@ -1,5 +1,7 @@
 #include "brick/base/status/operation_metrics.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <bit>
 
@@ -31,31 +33,32 @@ uint64_t OperationMetrics::quantile_us(double share) const {
   return uint64_t{1} << kBuckets;
 }
 
-void Exposition::family(std::string_view name, std::string_view type, std::string_view help) {
-  text_.append("# HELP ").append(prefix_).append(name).append(" ").append(help).append("\n");
-  text_.append("# TYPE ").append(prefix_).append(name).append(" ").append(type).append("\n");
+void Exposition::family(std::string_view name, std::string_view help, bool is_histogram) {
+  current_ = static_cast<size_t>(std::ranges::find(names_, name) - names_.begin());
+  if (current_ != names_.size()) return;
+  const char* const type = is_histogram ? "histogram" : name.ends_with("_total") ? "counter" : "gauge";
+  names_.emplace_back(name);
+  texts_.push_back(fmt::format("# HELP {0}{1} {2}\n# TYPE {0}{1} {3}\n", prefix_, name, help, type));
 }
 
-void Exposition::sample(std::string_view name, std::string_view labels, uint64_t value) {
-  text_.append(prefix_).append(name);
-  if (!labels_.empty() || !labels.empty()) {
-    text_.append("{").append(labels_).append(labels_.empty() || labels.empty() ? "" : ",").append(labels).append("}");
-  }
-  text_.append(" ").append(std::to_string(value)).append("\n");
+void Exposition::line(std::string_view suffix, std::string_view labels, const std::string& value) {
+  const std::string all = fmt::format("{{{}{}{}}}", labels_, labels_.empty() || labels.empty() ? "" : ",", labels);
+  texts_.at(current_) +=
+      fmt::format("{}{}{}{} {}\n", prefix_, names_.at(current_), suffix, all == "{}" ? "" : all, value);
 }
 
-void Exposition::histogram(std::string_view name, std::string_view labels, const OperationMetrics& counts) {
-  const std::string own(name), separator = labels.empty() ? "" : ",";
+void Exposition::histogram(std::string_view labels, const OperationMetrics& counts) {
   uint64_t sum = 0;
   for (size_t i = 0; i < OperationMetrics::kBuckets; ++i) {
     sum += counts.latency[i].load(std::memory_order_relaxed);
-    const bool last = i + 1 == OperationMetrics::kBuckets;
-    sample(own + "_bucket",
-           std::string(labels) + separator + label("le", last ? "+Inf" : std::to_string(uint64_t{1} << i)), sum);
+    const std::string bound = i + 1 == OperationMetrics::kBuckets ? "+Inf" : std::to_string(uint64_t{1} << i);
+    line("_bucket", std::string(labels) + (labels.empty() ? "" : ",") + label("le", bound), std::to_string(sum));
   }
-  sample(own + "_sum", labels, counts.microseconds.load(std::memory_order_relaxed));
-  sample(own + "_count", labels, sum);
+  line("_sum", labels, std::to_string(counts.microseconds.load(std::memory_order_relaxed)));
+  line("_count", labels, std::to_string(sum));
 }
+
+std::string Exposition::take() { return fmt::to_string(fmt::join(texts_, "")); }
 
 std::string label(std::string_view key, std::string_view value) {
   std::string text(key);

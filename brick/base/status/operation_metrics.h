@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <vector>
 
 namespace voldfs {
 
@@ -27,15 +28,24 @@ class Exposition {
   // `prefix` begins every name. `labels`: KEY="VALUE" separated by commas, or empty.
   Exposition(std::string prefix, std::string labels) : prefix_(std::move(prefix)), labels_(std::move(labels)) {}
 
-  void family(std::string_view name, std::string_view type, std::string_view help);
-  void sample(std::string_view name, std::string_view labels, uint64_t value);
-  // Buckets, sum and count of the durations; `name` without _bucket.
-  void histogram(std::string_view name, std::string_view labels, const OperationMetrics& counts);
-  std::string take() { return std::move(text_); }
+  // Makes this the family of the samples that follow. A name that ends in _total is a counter's, any other a gauge's.
+  void family(std::string_view name, std::string_view help, bool is_histogram = false);
+  void sample(std::string_view labels, auto value) { line("", labels, std::to_string(value)); }
+  // Buckets, sum and count of the durations.
+  void histogram(std::string_view labels, const OperationMetrics& counts);
+  void add(std::string_view name, std::string_view help, auto value, std::string_view labels = "") {
+    family(name, help);
+    sample(labels, value);
+  }
+  // The samples of each family stand together, as the format demands.
+  std::string take();
 
  private:
+  void line(std::string_view suffix, std::string_view labels, const std::string& value);
+
   const std::string prefix_, labels_;
-  std::string text_;
+  std::vector<std::string> names_, texts_;  // of the families
+  size_t current_ = 0;
 };
 
 std::string label(std::string_view key, std::string_view value);  // KEY="VALUE", escaped

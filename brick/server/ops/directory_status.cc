@@ -9,33 +9,31 @@
 
 namespace voldfs::server {
 
-nlohmann::ordered_json directory_status(store::BrickDirectory& directory, AccessControl& access) {
+status::Brick directory_status(store::BrickDirectory& directory, AccessControl& access) {
   const store::Identity& identity = directory.identity();
   const auto policy = access.policy();
-  nlohmann::ordered_json out = {{"brick", identity.brick.uuid()},
-                                {"volume", identity.volume.uuid()},
-                                {"ordinal", identity.ordinal},
-                                {"pid", ::getpid()},
-                                {"started", directory.opened_at()},
-                                {"uptime_s", directory.uptime_s()},
-                                {"map_version", directory.map_version()},
-                                {"disk", to_string(disk_health(directory.dot()))},
-                                {"follows_moves", true},
-                                {"encryption", policy->encryption_name()},
-                                {"read_only", policy->is_read_only},
-                                {"secret_id", secret_id(policy->keyring.current)}};
-  if (!policy->keyring.previous.empty()) out["previous_secret_until"] = policy->keyring.previous_until_s;
+  status::Brick out{.follows_moves = true,
+                    .read_only = policy->is_read_only,
+                    .disk = {to_string(disk_health(directory.dot()))},
+                    .encryption = {policy->encryption_name()},
+                    .secret_id = secret_id(policy->keyring.current),
+                    .pid = ::getpid(),
+                    .since = directory.opened_at(),
+                    .map_version = directory.map_version(),
+                    .uptime_s = directory.uptime_s()};
+  out.origin.unknown = {
+      {"brick", identity.brick.uuid()}, {"volume", identity.volume.uuid()}, {"ordinal", identity.ordinal}};
+  if (!policy->keyring.previous.empty()) out.rotation_ends = policy->keyring.previous_until_s;
   for (const ReplicaEntry& entry : directory.replicas())
-    if (is_same_replica(entry.id, identity.replica)) out["listen"] = endpoint_text(entry.host, entry.port);
+    if (is_same_replica(entry.id, identity.replica)) out.listen = endpoint_text(entry.host, entry.port);
   struct statvfs space {};
   if (::fstatvfs(directory.root(), &space) == 0) {
-    out["bytes_total"] = uint64_t{space.f_blocks} * space.f_frsize;
-    out["bytes_available"] = uint64_t{space.f_bavail} * space.f_frsize;
-    out["inodes_total"] = uint64_t{space.f_files};
-    out["inodes_free"] = uint64_t{space.f_favail};
+    out.total_bytes = uint64_t{space.f_blocks} * space.f_frsize;
+    out.free_bytes = uint64_t{space.f_bavail} * space.f_frsize;
+    out.total_inodes = uint64_t{space.f_files};
+    out.free_inodes = uint64_t{space.f_favail};
     if (const auto mount = mount_entry_of(directory.root()))
-      out["file_system"] = {
-          {"type", mount->type}, {"device", mount->device}, {"options", mount->options}, {"block_size", space.f_bsize}};
+      out.file_system = {{mount->type, mount->device, mount->options, space.f_bsize}};
   }
   return out;
 }

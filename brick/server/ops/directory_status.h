@@ -1,13 +1,12 @@
 #pragma once
 
-#include <nlohmann/json.hpp>
-
+#include "brick/base/status/status.h"
 #include "brick/server/state/access_control.h"
 #include "brick/store/disk/brick_directory.h"
 
 namespace voldfs::server {
 
-// The keys of a brick's status that need no server: identity, process, map version, access, disk and space.
-nlohmann::ordered_json directory_status(store::BrickDirectory& directory, AccessControl& access);
+// The fields of a brick's status that need no server: identity, process, map version, access, disk and space.
+status::Brick directory_status(store::BrickDirectory& directory, AccessControl& access);
 
 }  // namespace voldfs::server

@@ -6,18 +6,13 @@ namespace voldfs::server {
 
 void Metrics::expose(Exposition& text) const {
   constexpr auto relaxed = std::memory_order_relaxed;
-  const auto one = [&](std::string_view name, std::string_view type, std::string_view help, uint64_t value) {
-    text.family(name, type, help);
-    text.sample(name, "", value);
-  };
-  one("connections", "gauge", "Open connections.", connections.load(relaxed));
-  one("connections_refused_total", "counter", "Connections over a limit, or that failed the handshake.",
-      connections_refused.load(relaxed));
-  one("protocol_errors_total", "counter", "Frames that closed their connection.", protocol_errors.load(relaxed));
-  one("sessions_expired_total", "counter", "Clients that were not heard of for too long.",
-      sessions_expired.load(relaxed));
-  one("descriptors_handed_out_total", "counter", "Files that local clients read and write by themselves.",
-      descriptors.load(relaxed));
+  text.add("connections", "Open connections.", connections.load(relaxed));
+  text.add("connections_refused_total", "Connections over a limit, or that failed the handshake.",
+           connections_refused.load(relaxed));
+  text.add("protocol_errors_total", "Frames that closed their connection.", protocol_errors.load(relaxed));
+  text.add("sessions_expired_total", "Clients that were not heard of for too long.", sessions_expired.load(relaxed));
+  text.add("descriptors_handed_out_total", "Files that local clients read and write by themselves.",
+           descriptors.load(relaxed));
 
   using Field = std::atomic<uint64_t> OperationMetrics::*;
   struct Counter {
@@ -33,19 +28,18 @@ void Metrics::expose(Exposition& text) const {
       {"operation_sent_bytes_total", &OperationMetrics::bytes_out, "Payload sent."},
   };
   for (const Counter& counter : kCounters) {
-    text.family(counter.name, "counter", counter.help);
+    text.family(counter.name, counter.help);
     for (const wire::OpInfo& info : wire::all_op_infos()) {
       const OperationMetrics& counts = operation(info.op);
       if (counts.count.load(relaxed) != 0)
-        text.sample(counter.name, label("operation", info.name), (counts.*counter.field).load(relaxed));
+        text.sample(label("operation", info.name), (counts.*counter.field).load(relaxed));
     }
   }
-  text.family("operation_microseconds", "histogram",
-              "How long operations took, from the request's receipt to its reply.");
+  text.family("operation_microseconds", "How long operations took, from the request's receipt to its reply.",
+              /*is_histogram=*/true);
   for (const wire::OpInfo& info : wire::all_op_infos()) {
     const OperationMetrics& counts = operation(info.op);
-    if (counts.count.load(relaxed) != 0)
-      text.histogram("operation_microseconds", label("operation", info.name), counts);
+    if (counts.count.load(relaxed) != 0) text.histogram(label("operation", info.name), counts);
   }
 }
 

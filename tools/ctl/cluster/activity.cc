@@ -7,11 +7,6 @@
 namespace voldfs::ctl {
 namespace {
 
-Work work_in(const Json& counters, const char* calls) {
-  const auto number = [&](const char* key) { return counters.value(key, uint64_t{0}); };
-  return {number(calls), number("errors"), number("microseconds"), number("bytes_out"), number("bytes_in")};
-}
-
 Json with_rates(Json row, const Work& work, double seconds) {
   const auto rate = [&](uint64_t amount) { return seconds > 0 ? static_cast<double>(amount) / seconds : 0.0; };
   row["ops_per_s"] = rate(work.calls);
@@ -40,9 +35,9 @@ class WorkSums {
 };
 
 // Returns the brick's total.
-Work add_operations(const Json& before, const Json& after, WorkSums& sums) {
+Work add_operations(const status::Brick& before, const status::Brick& after, WorkSums& sums) {
   Work total;
-  for (const auto& [name, counters] : after.at("operations").items()) {
+  for (const auto& [name, counters] : *after.operations) {
     const Work work = Work::of_operation(after, name).since(Work::of_operation(before, name));
     if (work.calls == 0 || !is_file_operation(name)) continue;
     sums.add(name, {{"name", name}}, work);
@@ -52,24 +47,27 @@ Work add_operations(const Json& before, const Json& after, WorkSums& sums) {
 }
 
 // A client's counters begin anew with each session.
-void add_clients(const std::string& volume, const Json& before, const Json& after, WorkSums& sums) {
+void add_clients(const std::string& volume, const status::Brick& before, const status::Brick& after, WorkSums& sums) {
   std::map<uint64_t, Work> earlier;
-  for (const Json& client : before.at("clients")) earlier[client.at("session")] = Work::of_client(client);
-  for (const Json& client : after.at("clients")) {
-    const std::string id = client.at("client");
-    sums.add(volume + id, {{"volume", volume}, {"client", id}, {"host", client.value("host", "")}},
-             Work::of_client(client).since(earlier[client.at("session")]));
+  for (const status::Client& client : *before.clients) earlier[client.session] = Work::of_client(client);
+  for (const status::Client& client : *after.clients) {
+    const std::string id = client.client;
+    sums.add(volume + id, {{"volume", volume}, {"client", id}, {"host", client.host}},
+             Work::of_client(client).since(earlier[client.session]));
   }
 }
 
 }  // namespace
 
-Work Work::of_operation(const Json& live, const std::string& name) {
-  const auto operations = live.find("operations");
-  return operations != live.end() && operations->contains(name) ? work_in(operations->at(name), "count") : Work{};
+Work Work::of_operation(const status::Brick& live, const std::string& name) {
+  if (!live.operations->contains(name)) return {};
+  const status::Operation& sums = live.operations->at(name);
+  return {sums.count, sums.errors, sums.microseconds, sums.bytes_out, sums.bytes_in};
 }
 
-Work Work::of_client(const Json& client) { return work_in(client, "requests"); }
+Work Work::of_client(const status::Client& client) {
+  return {client.requests, 0, client.microseconds, client.bytes_out, client.bytes_in};
+}
 
 Work& Work::operator+=(const Work& other) {
   calls += other.calls;
@@ -99,10 +97,9 @@ bool is_file_operation(const std::string& name) {
   return std::ranges::find(kOthers, name) == std::end(kOthers);
 }
 
-bool is_same_process(const Json& live_before, const Json& live_after) {
-  return live_before.contains("operations") && live_after.contains("operations") &&
-         live_before.value("pid", Json()) == live_after.at("pid") &&
-         live_before.value("since", Json()) == live_after.at("since");
+bool is_same_process(const status::Brick& live_before, const status::Brick& live_after) {
+  return live_before.operations.has_value() && live_after.operations.has_value() &&
+         *live_before.pid == *live_after.pid && *live_before.since == *live_after.since;
 }
 
 Json activity_between(const Reading& before, const Reading& after, double seconds) {
@@ -112,9 +109,9 @@ Json activity_between(const Reading& before, const Reading& after, double second
     if (!volume.value("started", false)) continue;
     for (const Json& brick : volume.at("map").at("bricks")) {
       if (is_gone(brick)) continue;
-      const Json &was = before.live(brick), &now = after.live(brick);
+      const status::Brick &was = before.live(brick), &now = after.live(brick);
       const std::string place = host_and_path(serving_instance(brick, now));
-      Json row = {{"volume", name}, {"id", brick.at("id")}, {"brick", place}, {"online", now.at("online")}};
+      Json row = {{"volume", name}, {"id", brick.at("id")}, {"brick", place}, {"online", now.online}};
       if (is_same_process(was, now)) {
         row = with_rates(std::move(row), add_operations(was, now, operations), seconds);
         add_clients(name, was, now, clients);

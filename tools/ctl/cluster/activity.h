@@ -13,8 +13,8 @@ namespace voldfs::ctl {
 struct Work {
   uint64_t calls = 0, errors = 0, microseconds = 0, read_bytes = 0, written_bytes = 0;
 
-  static Work of_operation(const Json& live, const std::string& name);  // zeros if it was never called
-  static Work of_client(const Json& client);
+  static Work of_operation(const status::Brick& live, const std::string& name);  // zeros if it was never called
+  static Work of_client(const status::Client& client);
 
   Work& operator+=(const Work& other);
   Work since(const Work& before) const;  // a counter that has gone back gives 0
@@ -25,7 +25,7 @@ struct Work {
 bool is_file_operation(const std::string& name);
 
 // Whether both entries have counters of the same process, so that they can be subtracted.
-bool is_same_process(const Json& live_before, const Json& live_after);
+bool is_same_process(const status::Brick& live_before, const status::Brick& live_after);
 
 // The rates between two readings that are `seconds` apart:
 //

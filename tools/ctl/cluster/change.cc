@@ -1,5 +1,6 @@
 #include "tools/ctl/cluster/change.h"
 
+#include <fmt/format.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -89,9 +90,7 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
 std::string what_holds_up(const Place& place) {
   const auto reading = read_cluster(place, true, "");
   if (!reading || reading->from_files) return "waiting for voldmgmt on " + node_text(place);
-  std::string names;
-  for (const Json& name : reading->status.value("missing", Json::array()))
-    names += (names.empty() ? "" : ", ") + name.get<std::string>();
+  const std::string names = fmt::to_string(fmt::join(reading->status->missing, ", "));
   const std::string silent = names.empty() ? "" : "; these peers do not answer: " + names;
   return (reading->quorum ? "waiting for the cluster's answer" : "waiting for the voters to agree on a leader") +
          silent;

@@ -21,7 +21,7 @@ Explained<CountedVolume> CountedVolume::read(const Place& place, const std::stri
   counted.id = map.at("volume").at("id").get<std::string>();
   for (const Json& entry : map.at("bricks")) {
     if (is_gone(entry)) continue;
-    const Json& live = reading->live(entry);
+    const status::Brick& live = reading->live(entry);
     counted.bricks.push_back({entry.at("id").get<std::string>(), host_and_path(serving_instance(entry, live)), live});
     if (counted.bricks.back().answers()) continue;
     add_note(counted.report, "The counters of brick " + host_and_path(entry) + " are missing.");

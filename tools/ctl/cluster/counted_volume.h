@@ -10,9 +10,9 @@ namespace voldfs::ctl {
 struct CountedVolume {
   struct Brick {
     std::string id, name;  // the name is HOST:/PATH
-    Json live;             // as from read_counters()
+    status::Brick live;    // as from read_counters()
 
-    bool answers() const { return live.contains("operations"); }
+    bool answers() const { return live.operations.has_value(); }
     Json heading() const { return {{"id", id}, {"brick", name}, {"online", answers()}}; }
   };
 

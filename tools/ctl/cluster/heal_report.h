@@ -1,16 +1,34 @@
 #pragma once
 
-#include <string>
+#include "tools/ctl/cluster/state_source.h"
 
-#include "tools/ctl/cluster/instances.h"
-
-// What `volume heal NAME info` shows. Pure.
+// What `volume heal NAME info` shows; voldctl(8) describes the fields. Pure.
 namespace voldfs::ctl {
 
-// One entry for each replica set of the map; voldctl(8) lists the fields. `bricks` is the status, by instance.
-Json heal_report(const Json& map, const Json& bricks);
+struct HealReplica {
+  Id id;
+  std::string brick, state;
+  bool online = false, leaving = false;
+  status::Nullable<std::string> condition{};
+  status::Nullable<status::Position> position{};
+  status::Nullable<uint64_t> items_pending{};
+  status::Nullable<status::Heal> heal{};
+  status::Nullable<status::Quarantine> quarantine{};
+  VOLDFS_FIELDS(id, brick, state, online, leaving, condition, position, items_pending, heal, quarantine);
+};
 
-std::string heal_info_text(const Json& sets);
-std::string heal_summary_text(const Json& sets);
+struct HealSet {
+  uint64_t ordinal = 0, data_replicas = 0, in_sync = 0;
+  std::string state;
+  status::Nullable<std::string> primary;
+  status::Nullable<uint64_t> min_in_sync, items_pending;
+  std::vector<HealReplica> replicas;
+  status::Nullable<status::Verification> verification;
+  VOLDFS_FIELDS(ordinal, data_replicas, in_sync, state, primary, min_in_sync, items_pending, replicas, verification);
+};
+
+std::vector<HealSet> heal_report(const Json& map, const status::Bricks& bricks);
+std::string heal_info_text(const std::vector<HealSet>& sets);
+std::string heal_summary_text(const std::vector<HealSet>& sets);
 
 }  // namespace voldfs::ctl

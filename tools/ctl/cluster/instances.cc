@@ -9,7 +9,7 @@ namespace voldfs::ctl {
 namespace {
 
 size_t count_sets(const Json& map) {
-  const Json& bricks = map.at("bricks");
+  const auto& bricks = map.at("bricks");
   return static_cast<size_t>(
       std::count_if(bricks.begin(), bricks.end(), [](const Json& brick) { return !instances_of(brick).empty(); }));
 }
@@ -17,10 +17,10 @@ size_t count_sets(const Json& map) {
 std::string data_role_text(const mgmt::SetStatus& set, const Id& id) {
   if (!set.primary.answers()) return "no primary";
   if (set.primary.id == id) return set.primary.serves ? "primary" : "primary, not serving";
-  if (set.primary.in_sync.contains(id)) return "in sync";
-  const mgmt::ReplicaReport::Peer peer = set.primary.peer(id);
-  if (!peer.is_reachable) return "out of sync";
-  if (!peer.heal_error.empty()) return "heal failing: " + mgmt::printable(peer.heal_error);
+  if (set.primary.view->in_sync.contains(id)) return "in sync";
+  const status::Peer peer = set.primary.peer(id);
+  if (!peer.reachable) return "out of sync";
+  if (!peer.heal->error.empty()) return "heal failing: " + mgmt::printable(peer.heal->error);
   if (peer.state == "healing") return "healing, " + std::to_string(peer.items_pending) + " items left";
   return peer.state == "catching-up" ? "catching up" : "out of sync";
 }
@@ -49,9 +49,14 @@ std::vector<Id> instance_ids(const Json& brick) {
   return ids;
 }
 
-const Json& serving_instance(const Json& brick, const Json& live) {
+const status::Brick& live_in(const status::Bricks& bricks, const Json& brick) {
+  if (brick.contains("replicas")) return mgmt::serving_entry(instance_ids(brick), bricks);
+  return bricks.of(brick.at("id").get_ref<const std::string&>());
+}
+
+const Json& serving_instance(const Json& brick, const status::Brick& live) {
   const std::span<const Json> instances = instances_of(brick);
-  const auto found = std::ranges::find(instances, mgmt::ReplicaReport::of(live).id, instance_id);
+  const auto found = std::ranges::find(instances, live.replica->id, instance_id);
   return found == instances.end() ? brick : *found;
 }
 
@@ -75,7 +80,7 @@ std::string type_text(const Json& map) { return shape_in(map).type_text(count_se
 
 std::string brick_count_text(const Json& map) { return shape_in(map).count_text(count_sets(map)); }
 
-std::string role_text(const Json& brick, const Json& replica, const Json& bricks) {
+std::string role_text(const Json& brick, const Json& replica, const status::Bricks& bricks) {
   const auto set = mgmt::SetStatus::of(instance_ids(brick), bricks);
   const Id id = instance_id(replica);
   if (set.is_superseded(id)) return "left behind by a promotion";

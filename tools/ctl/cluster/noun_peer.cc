@@ -28,9 +28,11 @@ bool is_retired(const Reading& reading, const Json& peer) {
 }
 
 std::string state_text(const Reading& reading, const Json& peer) {
-  const Json live = reading.status.at("peers").value(peer.at("id").get<std::string>(), Json());
+  const std::string id = peer.at("id");
   if (is_retired(reading, peer)) return "Lost, its vote is refused";
-  return live.is_null() ? "Unknown" : live.value("connected", false) ? "Connected" : "Disconnected";
+  return !reading.status->peers.contains(id) ? "Unknown"
+         : reading.status->is_connected(id)  ? "Connected"
+                                             : "Disconnected";
 }
 
 struct ProbeWords {
@@ -177,7 +179,7 @@ Explained<Report> status(const Place& place) {
             (peer.value("role", "") == "standby" ? "Role: stand-by, without a vote\n" : "");
   }
   return report_of(*reading, "Number of Peers: " + std::to_string(others) + "\n" + text,
-                   {{"peers", reading->state.at("peers")}, {"status", reading->status.at("peers")}});
+                   {{"peers", reading->state.at("peers")}, {"status", reading->status->peers}});
 }
 
 Explained<Report> pool_list(const Place& place) {
@@ -193,8 +195,7 @@ Explained<Report> pool_list(const Place& place) {
                        : state == "Unknown" ? Colour::kWarning
                                             : Colour::kBad}});
   }
-  return report_of(*reading, table.text(),
-                   {{"peers", reading->state.at("peers")}, {"status", reading->status.at("peers")}});
+  return report_of(*reading, table.text(), {{"peers", reading->state.at("peers")}, {"status", reading->status->peers}});
 }
 
 Explained<Report> token(const Place& place) {
@@ -228,7 +229,7 @@ Explained<Report> get_state(const Place& place) {
   if (!reading) return explain(reading.error());
   Report report = report_of(*reading, "", Json::object());  // while the state is in it
   report.json["state"] = std::move(reading->state);         // of thousands of volumes every copy takes its time
-  report.json["status"] = std::move(reading->status);
+  report.json["status"] = *reading->status;
   if (place.json) return report;
   report.json.erase("about");
   report.text = report.json.dump(2) + "\n";

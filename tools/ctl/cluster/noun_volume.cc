@@ -161,7 +161,7 @@ Explained<Report> status(const Place& place, const VerbLine& line) {
   Report report = report_of(*reading, "", Json::object());  // while the volumes are in it
   auto volumes = take_volumes(*reading, name);
   if (!volumes) return explain(volumes.error());
-  const Json& bricks = reading->status.at("bricks");
+  const status::Bricks& bricks = reading->status->bricks;
   std::map<std::string, std::optional<mgmt::TaskStatus>> task_by_volume;  // while the maps are whole
   for (const auto& [each, volume] : volumes->items()) task_by_volume[each] = task_of(volume, bricks);
   if (!brick.empty())

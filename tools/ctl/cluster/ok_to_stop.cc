@@ -3,17 +3,16 @@
 #include <fmt/format.h>
 
 #include "brick/base/text/user_text.h"
-#include "mgmt/host/status_fields.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/peer_names.h"
 
 namespace voldfs::ctl {
 namespace {
 
-bool may_run_on(const Json& brick, const Json& bricks, const std::string& node) {
+bool may_run_on(const Json& brick, const status::Bricks& bricks, const std::string& node) {
   return std::ranges::any_of(instances_of(brick), [&](const Json& instance) {
-    const Json& live = mgmt::member_of(bricks, instance_id(instance).uuid().c_str());
-    return instance.at("node") == node && (is_unsure(live) || live.value("online", false));
+    const status::Brick& live = live_in(bricks, instance);
+    return instance.at("node") == node && (*live.unsure || live.online);
   });
 }
 
@@ -29,28 +28,29 @@ Explained<std::string> node_named(const Place& place, const Reading& reading, co
 
 }  // namespace
 
-std::string why_node_is_needed(const Json& brick, const Json& bricks, const std::string& node) {
+std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, const std::string& node) {
   if (!may_run_on(brick, bricks, node)) return "";
   if (!brick.contains("replicas")) return host_and_path(brick) + " has the only copy of its files";
   const auto set = mgmt::SetStatus::of(instance_ids(brick), bricks);
-  const mgmt::ReplicaReport& primary = set.primary;
+  const status::Replica& primary = set.primary;
   const std::string subject = "set " + brick.at("ordinal").dump();
   if (!primary.serves) return subject + " does not serve, and may need this node to recover";
-  if (primary.is_changing_voters) return subject + " is changing its members";
+  if (primary.view->changing_voters) return subject + " is changing its members";
   size_t voters = 0, copies = 0;
   for (const Json& replica : instances_of(brick)) {
     const Id id = instance_id(replica);
-    const bool is_in_touch = set.report(id).has_view && (id == primary.id || primary.peer(id).is_reachable);
-    if (replica.at("node") == node || !is_in_touch || !primary.voters.contains(id)) continue;
+    const bool is_in_touch = set.report(id).view.has_value() && (id == primary.id || primary.peer(id).reachable);
+    if (replica.at("node") == node || !is_in_touch || !primary.view->voters.contains(id)) continue;
     ++voters;
     if (id == primary.id || primary.peer(id).state == "in-sync") ++copies;
   }
-  if (copies < primary.min_in_sync)
-    return fmt::format("{} would keep {} of its copies in sync, and needs {}", subject, copies, primary.min_in_sync);
+  if (copies < primary.view->min_in_sync)
+    return fmt::format("{} would keep {} of its copies in sync, and needs {}", subject, copies,
+                       primary.view->min_in_sync);
   // Of two voters, the primary goes on alone.
-  if (primary.voters.size() > 2 && 2 * voters <= primary.voters.size())
+  if (primary.view->voters.size() > 2 && 2 * voters <= primary.view->voters.size())
     return fmt::format("{} would keep {} of its {} votes, and needs a majority", subject, voters,
-                       primary.voters.size());
+                       primary.view->voters.size());
   return "";
 }
 
@@ -64,7 +64,7 @@ Explained<Report> ok_to_stop(const Place& place, const std::string& host) {
   for (const auto& [name, volume] : volumes.items()) {
     if (!volume.value("started", false)) continue;
     for (const Json& brick : volume.at("map").at("bricks")) {
-      const std::string why = why_node_is_needed(brick, reading->status.at("bricks"), *node);
+      const std::string why = why_node_is_needed(brick, reading->status->bricks, *node);
       if (why.empty()) continue;
       reasons.push_back({{"volume", name}, {"ordinal", brick.at("ordinal")}, {"reason", why}});
       lines += fmt::format("  Volume {}: {}.\n", name, why);

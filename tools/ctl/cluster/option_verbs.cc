@@ -56,7 +56,7 @@ std::string encryption_warning(const Place& place, const std::string& name) {
   const auto reading = read_cluster(place, true, name);
   if (requires_encryption(stored_options(reading, name))) return "";
   std::string warning = "Required encryption locks out the mounts and other programs of older releases.";
-  const auto hosts = reading ? mgmt::older_mounts(reading->status.at("bricks")) : std::set<std::string>();
+  const auto hosts = reading ? mgmt::older_mounts(reading->status->bricks) : std::set<std::string>();
   if (!hosts.empty()) warning += fmt::format(" Such mounts are connected from {}.", fmt::join(hosts, ", "));
   return warning + " Do you want to continue?";
 }
@@ -70,14 +70,14 @@ bool locks_out_older_nodes(const Place& place, const std::string& name, const Op
   return reading && reading->state.value("commands_format", uint32_t{0}) < format;
 }
 
-bool has_newest_map(const Json& volume, const Json& live) {
-  return live.at("map_version") == volume.at("map").at("version");
+bool has_newest_map(const Json& volume, const status::Brick& live) {
+  return *live.map_version == volume.at("map").at("version");
 }
 
 void await_access_options(const Place& place, const std::string& name, Report& report) {
   uint64_t writable = 0;
-  for (const Json& live : await_enforcement(place, name, has_newest_map, report)) {
-    if (live.value("read_only", false)) writable += live.value("pinned_files", uint64_t{0});
+  for (const auto& [id, live] : await_enforcement(place, name, has_newest_map, report)) {
+    if (*live.read_only) writable += *live.pinned_files;
   }
   if (writable != 0)
     add_note(report, fmt::format("Mounts on the bricks' hosts have files open for writing by passthrough ({}). "

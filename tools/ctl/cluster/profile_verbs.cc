@@ -15,10 +15,10 @@ namespace {
 
 // The work of a brick since `mark`, which is an earlier status of it, or empty for its start. The operation that took
 // the most time comes first.
-Json profile_since(const Json& mark, const Json& live) {
+Json profile_since(const status::Brick& mark, const status::Brick& live) {
   Work total;
   Json::array_t rows;
-  for (const auto& [name, counters] : live.at("operations").items()) {
+  for (const auto& [name, counters] : *live.operations) {
     const Work work = Work::of_operation(live, name).since(Work::of_operation(mark, name));
     if (work.calls == 0 || !is_file_operation(name)) continue;
     total += work;
@@ -27,15 +27,14 @@ Json profile_since(const Json& mark, const Json& live) {
                 {"errors", work.errors},
                 {"total_us", work.microseconds},
                 {"average_us", work.average_us()}};
-    if (mark.empty()) {  // quantiles cannot be subtracted
-      for (const char* key : {"p50_us_below", "p99_us_below"}) row[key] = counters.at(key);
-    }
+    if (!mark.operations.has_value())  // quantiles cannot be subtracted
+      row.update({{"p50_us_below", counters.p50_us_below}, {"p99_us_below", counters.p99_us_below}});
     rows.push_back(std::move(row));
   }
   const auto time_of = [](const Json& row) { return row.at("total_us").get<double>(); };
   std::ranges::stable_sort(rows, std::greater(), time_of);
   for (Json& row : rows) row["percent"] = 100 * time_of(row) / std::max(static_cast<double>(total.microseconds), 1.0);
-  return {{"seconds", live.at("uptime_s").get<int64_t>() - mark.value("uptime_s", int64_t{0})},
+  return {{"seconds", *live.uptime_s - *mark.uptime_s},
           {"read_bytes", total.read_bytes},
           {"written_bytes", total.written_bytes},
           {"operations", std::move(rows)}};
@@ -65,7 +64,7 @@ void show_profile(const CountedVolume::Brick& brick, const Json& mark, const Ver
   Json entry = brick.heading();
   report.text += "Brick: " + brick.name + (brick.answers() ? "\n" : "\nIt does not answer.\n\n");
   if (brick.answers() && !line.has("incremental")) {
-    entry["cumulative"] = profile_since(Json::object(), brick.live);
+    entry["cumulative"] = profile_since({}, brick.live);
     report.text += profile_text("Cumulative", entry["cumulative"]);
   }
   if (brick.answers() && !line.has("cumulative")) {
@@ -80,8 +79,10 @@ void show_profile(const CountedVolume::Brick& brick, const Json& mark, const Ver
 Explained<bool> begin_interval(const std::string& path, const CountedVolume& volume, Json marks, bool is_first) {
   for (const CountedVolume::Brick& brick : volume.bricks) {
     if (!brick.answers()) continue;
-    Json mark = {{"number", is_first ? 0 : mark_of(marks, brick).value("number", 0) + 1}};
-    for (const char* key : {"pid", "since", "uptime_s", "operations"}) mark[key] = brick.live.at(key);
+    const status::Brick& live = brick.live;
+    Json mark =
+        status::Brick{.pid = live.pid, .since = live.since, .operations = live.operations, .uptime_s = live.uptime_s};
+    mark["number"] = is_first ? 0 : mark_of(marks, brick).value("number", 0) + 1;
     marks[brick.id] = std::move(mark);
   }
   return mgmt::ensure_file(path, mgmt::document_text({{"marks", std::move(marks)}}), 0600);

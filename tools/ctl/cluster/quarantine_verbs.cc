@@ -5,7 +5,6 @@
 #include <filesystem>
 
 #include "brick/base/text/user_text.h"
-#include "mgmt/host/status_fields.h"
 #include "mgmt/host/task_status.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/kept_copy.h"
@@ -17,7 +16,7 @@ namespace {
 
 struct ReplicaQuarantine {
   mgmt::BrickInstance replica;
-  Json entries = Json::array();
+  std::vector<status::QuarantineEntry> entries{};
   std::string error{};  // why they may be incomplete
 
   std::string brick() const { return replica.node + ":" + replica.path; }
@@ -29,10 +28,10 @@ ReplicaQuarantine read_quarantine(ReplicatedVolume& volume, const mgmt::BrickIns
   for (std::string after;;) {
     const auto answer = volume.ask(replica, {{"command", "list-quarantine"}, {"id", after}});
     if (!answer) read.error = answer.error();
-    const Json page = answer ? mgmt::member_of(*answer, "entries") : Json();
-    if (page.empty() || mgmt::text_in(page.back(), "id") <= after) return read;
-    for (const Json& entry : page) read.entries.push_back(entry);
-    after = mgmt::text_in(page.back(), "id");
+    const auto page = answer.value_or(Json::object()).value("entries", std::vector<status::QuarantineEntry>());
+    if (page.empty() || page.back().id <= after) return read;
+    for (const status::QuarantineEntry& entry : page) read.entries.push_back(entry);
+    after = page.back().id;
   }
 }
 
@@ -43,21 +42,20 @@ std::vector<ReplicaQuarantine> read_quarantines(ReplicatedVolume& volume) {
     for (const mgmt::BrickInstance& replica : mgmt::instances_of(set)) {
       if (replica.is_witness) continue;
       if (status.report(replica.id).answers()) all.push_back(read_quarantine(volume, replica));
-      else all.push_back({replica, Json::array(), "It does not answer."});
+      else all.push_back({replica, {}, "It does not answer."});
     }
   }
   return all;
 }
 
-std::string quarantine_entry_text(const Json& entry) {
-  const auto text = [&](const char* key) { return mgmt::printable(mgmt::text_in(entry, key)); };
-  const std::string size = bytes_text(mgmt::count_in(entry, "bytes").value_or(0));
-  const std::string kept = text("content") == "whole"    ? "the whole file, " + size
-                           : text("content") == "ranges" ? "the replaced ranges, " + size
-                                                         : "nothing";
-  return fmt::format("  {}  {} UTC  {}\n    {} Kept: {}.{}\n", text("id"),
-                     time_text(static_cast<int64_t>(mgmt::count_in(entry, "time").value_or(0))), text("path"),
-                     text("reason"), kept, text("state") == "settled" ? "" : " Not repaired: " + text("state") + ".");
+std::string quarantine_entry_text(const status::QuarantineEntry& entry) {
+  const std::string size = bytes_text(entry.bytes);
+  const std::string kept = entry.content == "whole"    ? "the whole file, " + size
+                           : entry.content == "ranges" ? "the replaced ranges, " + size
+                                                       : "nothing";
+  return fmt::format("  {}  {} UTC  {}\n    {} Kept: {}.{}\n", mgmt::printable(entry.id), time_text(entry.time),
+                     mgmt::printable(entry.path), mgmt::printable(entry.reason), kept,
+                     entry.state == "settled" ? "" : " Not repaired: " + mgmt::printable(entry.state) + ".");
 }
 
 void note_missing_answers(Report& report, const std::vector<ReplicaQuarantine>& all) {
@@ -71,7 +69,7 @@ void note_missing_answers(Report& report, const std::vector<ReplicaQuarantine>& 
 Report list_quarantines(const ReplicatedVolume& volume, const std::vector<ReplicaQuarantine>& all) {
   Report report{"", {{"bricks", Json::array()}}};
   for (const ReplicaQuarantine& each : all) {
-    const auto held = volume.status_of(each.replica.brick_id).report(each.replica.id).quarantine;
+    const auto held = *volume.status_of(each.replica.brick_id).report(each.replica.id).quarantine;
     const std::string folder = each.folder();
     report.json["bricks"].push_back({{"brick", each.brick()},
                                      {"folder", folder},
@@ -82,15 +80,16 @@ Report list_quarantines(const ReplicatedVolume& volume, const std::vector<Replic
     if (each.entries.empty()) continue;
     report.text += fmt::format("{}:{} holds {}, and takes disputed copies up to {}:\n", each.replica.node, folder,
                                bytes_text(held.bytes), bytes_text(held.disputed_bytes_max));
-    for (const Json& entry : each.entries) report.text += quarantine_entry_text(entry);
+    for (const status::QuarantineEntry& entry : each.entries) report.text += quarantine_entry_text(entry);
   }
   if (report.text.empty()) report.text = "No replica that answers has anything in its quarantine.\n";
   note_missing_answers(report, all);
   return report;
 }
 
-Explained<Report> restore_entry(const ReplicaQuarantine& holder, const Json& entry, const std::string& to) {
-  const std::string id = mgmt::text_in(entry, "id"), content = mgmt::text_in(entry, "content");
+Explained<Report> restore_entry(const ReplicaQuarantine& holder, const status::QuarantineEntry& entry,
+                                const std::string& to) {
+  const std::string id = entry.id, content = entry.content;
   const std::string copy = holder.folder() + "/" + id;
   std::error_code error;
   if (content == "none") return explain("Nothing was changed: the entry only tells of damage, and holds no copy.");
@@ -108,8 +107,8 @@ Explained<Report> restore_entry(const ReplicaQuarantine& holder, const Json& ent
 Explained<Report> restore_entry(const std::vector<ReplicaQuarantine>& all, const std::string& id,
                                 const std::string& to) {
   for (const ReplicaQuarantine& each : all) {
-    for (const Json& entry : each.entries)
-      if (mgmt::text_in(entry, "id") == id) return restore_entry(each, entry, to);
+    for (const status::QuarantineEntry& entry : each.entries)
+      if (entry.id == id) return restore_entry(each, entry, to);
   }
   return explain("Nothing was changed: no replica that answers has the entry " + quote_for_message(id) + ".");
 }
@@ -120,8 +119,8 @@ Explained<Report> discard_entries(ReplicatedVolume& volume, const std::vector<Re
   const bool is_forced = line.has("force");
   std::vector<std::pair<const ReplicaQuarantine*, std::string>> chosen;
   for (const ReplicaQuarantine& each : all) {
-    for (const Json& entry : each.entries) {
-      const std::string id = mgmt::text_in(entry, "id");
+    for (const status::QuarantineEntry& entry : each.entries) {
+      const std::string id = entry.id;
       if (line.has("all") || std::ranges::count(ids, id) != 0) chosen.emplace_back(&each, id);
     }
   }

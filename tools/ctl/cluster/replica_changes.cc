@@ -62,21 +62,20 @@ Report await_outstanding(const Place& place, const std::string& name, Report rep
 
 void look_at_set(const Reading& reading, const Json& brick, Outstanding& left) {
   if (!brick.contains("replicas")) return;
-  const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status.at("bricks"));
+  const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status->bricks);
   if (!set.primary.serves) return left.add(brick, "its replica set does not serve");
   const auto has_joined = [&](const Json& replica) {
-    return !replica.value("leaving", false) && set.primary.voters.contains(instance_id(replica));
+    return !replica.value("leaving", false) && set.primary.view->voters.contains(instance_id(replica));
   };
-  left.is_healing |= !set.primary.is_settled || !std::ranges::all_of(instances_of(brick), has_joined);
+  left.is_healing |= !*set.primary.settled || !std::ranges::all_of(instances_of(brick), has_joined);
 }
 
 void look_at_removal(const Reading& reading, const Json& brick, Outstanding& left) {
   for (const Json& replica : instances_of(brick)) {
     if (replica.value("leaving", false)) left.add(replica, "it is still leaving; see voldctl doctor");
   }
-  const Json& live = reading.live(brick);
-  if (live.at("online") != true || live.contains("replica") != brick.contains("replicas"))
-    left.add(brick, "it does not serve");
+  const status::Brick& live = reading.live(brick);
+  if (!live.online || live.replica.has_value() != brick.contains("replicas")) left.add(brick, "it does not serve");
 }
 
 Arguments shape_warnings(const Place& place, const dht::ReplicaShape& shape) {
@@ -120,8 +119,8 @@ Explained<Report> stop_replica(const Place& place, const std::string& name, cons
   return await_outstanding(place, name, std::move(*report),
                            [&](const Reading& reading, const Json& brick, Outstanding& left) {
                              for (const Json& replica : instances_of(brick)) {
-                               const Json& live = reading.live(replica);
-                               if (is_named(replica, text) && (live.at("online") == true || is_unsure(live)))
+                               const status::Brick& live = reading.live(replica);
+                               if (is_named(replica, text) && (live.online || *live.unsure))
                                  left.add(replica, "it may still run");
                              }
                            });
@@ -200,7 +199,7 @@ Explained<Report> replace_replica(const Place& place, const std::string& verb, c
       place, name, std::move(*report), [&](const Reading& reading, const Json& brick, Outstanding& left) {
         for (const Json& replica : instances_of(brick)) {
           if (!is_named(replica, pair[1])) continue;
-          const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status.at("bricks"));
+          const auto set = mgmt::SetStatus::of(instance_ids(brick), reading.status->bricks);
           const auto is_usable = [&](const Id& id) { return set.report(id).answers() && !set.is_superseded(id); };
           if (!is_usable(instance_id(replica))) left.add(replica, "it is down, or must be emptied; see voldctl doctor");
           // With another replica still to be replaced, the set cannot settle.

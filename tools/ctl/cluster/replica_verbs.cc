@@ -54,14 +54,15 @@ const dht::BrickEntry& set_holding(const ReplicatedVolume& volume, const mgmt::B
 }
 
 Report show_heal_info(const ReplicatedVolume& volume, const std::string& kind) {
-  const Json sets = heal_report(volume.json().at("map"), volume.reading().status.at("bricks"));
+  const std::vector<HealSet> sets = heal_report(volume.json().at("map"), volume.reading().status->bricks);
   Report report = report_of(volume.reading(), kind == "summary" ? heal_summary_text(sets) : heal_info_text(sets),
-                            {{"sets", sets}, {"split_brain", 0}});
+                            {{"sets", status::written(sets)}, {"split_brain", 0}});
   if (kind == "split-brain") report.text = "No file is in split brain: only the primary of a set accepts changes.\n";
   report.exit_code = kExitDone;  // a primary knows all of its set, whoever else is missing
-  for (const Json& set : sets) {
-    if (set.at("primary").is_null())
-      mark_incomplete(report, "No primary of set " + set.at("ordinal").dump() + " answers, so its backlog is unknown.");
+  for (const HealSet& set : sets) {
+    if (set.primary->empty())
+      mark_incomplete(report,
+                      "No primary of set " + std::to_string(set.ordinal) + " answers, so its backlog is unknown.");
   }
   return report;
 }
@@ -82,7 +83,7 @@ Explained<Report> begin_heal(ReplicatedVolume& volume, const VerbLine& line) {
 Report await_primary(ReplicatedVolume& volume, const dht::BrickEntry& set,
                      const std::function<bool(const Id&)>& wanted) {
   Report report{"", {{"ordinal", set.ordinal}, {"primary", nullptr}}};
-  mgmt::ReplicaReport primary;
+  status::Replica primary;
   const bool is_done = volume.await([&] {
     primary = volume.status_of(set.id).primary;
     return primary.serves && wanted(primary.id);

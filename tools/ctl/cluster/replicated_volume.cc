@@ -39,7 +39,7 @@ Explained<ReplicatedVolume> ReplicatedVolume::read(const Place& place, const std
 
 mgmt::SetStatus ReplicatedVolume::status_of(const Id& brick) const {
   const auto set = std::ranges::find(sets_, brick, &dht::BrickEntry::id);
-  return set == sets_.end() ? mgmt::SetStatus{} : mgmt::SetStatus::of(*set, reading_.status.at("bricks"));
+  return set == sets_.end() ? mgmt::SetStatus{} : mgmt::SetStatus::of(*set, reading_.status->bricks);
 }
 
 Explained<mgmt::BrickInstance> ReplicatedVolume::replica_named(const std::string& text) const {

@@ -45,8 +45,8 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, Js
   report->text +=
       "On a client with an older release, do that only when the period has ended, and mount again.\n"
       "Make a new backup: voldctl backup FILE\n";
-  const auto has_secret = [&](const Json&, const Json& live) {
-    return live.value("secret_id", Json()) == result.at("secret_id");
+  const auto has_secret = [&](const Json&, const status::Brick& live) {
+    return Json(*live.secret_id) == result.at("secret_id");
   };
   if (const auto hosts = mgmt::older_mounts(await_enforcement(place, name, has_secret, *report)); !hosts.empty())
     add_note(*report, fmt::format("Mounts of older releases must be mounted again when the period ends, on {}.",
@@ -60,8 +60,8 @@ Json bricks_behind(const Reading& reading, const Json& volume, const std::string
   Json behind = Json::array();
   for (const Json& brick : instances_in(volume.at("map"))) {
     if (!volume.value("started", false)) continue;
-    const Json& live = reading.live(brick);
-    if (is_unsure(live) || live.value("secret_id", id) != id)
+    const status::Brick& live = reading.live(brick);
+    if (*live.unsure || live.secret_id.held.value_or(id) != id)
       behind.push_back({{"brick", host_and_path(brick)}, {"trouble", "it gets the secret from its own voldmgmt"}});
   }
   return behind;
@@ -73,11 +73,11 @@ Explained<Report> rotation_status(const Place& place, const std::string& name) {
   Report report = report_of(*reading, "", {{"volume", name}});  // while the volume is in it
   const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain(volumes.error());
-  const Json& bricks = reading->status.at("bricks");
+  const status::Bricks& bricks = reading->status->bricks;
   int64_t ends = volumes->at(name).value("rotation_ends", int64_t{0});
   if (ends <= std::time(nullptr)) ends = 0;
   // A brick has its own clock, and may not have heard of `finish`.
-  for (const Json& live : bricks) ends = std::max(ends, live.value("rotation_ends", int64_t{0}));
+  for (const auto& [id, live] : bricks) ends = std::max(ends, *live.rotation_ends);
   const auto hosts = mgmt::mounts_with_previous_secret(bricks);
   report.json.update({{"rotation_ends", ends == 0 ? Json() : Json(ends)}, {"previous_secret_hosts", hosts}});
   const auto secrets = read_secrets(place);
@@ -113,8 +113,8 @@ Explained<Report> finish_rotation(const Place& place, const std::string& name) {
   if (!report) return report;
   if (!hosts.empty()) add_note(*report, warning);
   const Json id = report->json.at("result").at("secret_id");
-  const auto has_one_secret = [&](const Json&, const Json& live) {
-    return live.value("secret_id", Json()) == id && !live.contains("rotation_ends");
+  const auto has_one_secret = [&](const Json&, const status::Brick& live) {
+    return Json(*live.secret_id) == id && !live.rotation_ends.has_value();
   };
   await_enforcement(place, name, has_one_secret, *report);
   return report;

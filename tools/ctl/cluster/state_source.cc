@@ -100,7 +100,7 @@ struct Wanted {
 
 // Every brick of a started volume, asked itself. Of the document only what that takes is read: to make a whole state of
 // thousands of volumes would take longer than the bricks.
-Json ask_all(const Json& document, const Wanted& wanted) {
+status::Bricks ask_all(const Json& document, const Wanted& wanted) {
   std::vector<mgmt::BrickContact> contacts;
   for (const auto& [name, volume] : document.at("volumes").items()) {
     if (!volume.at("started").get<bool>()) continue;
@@ -121,7 +121,7 @@ Json ask_all(const Json& document, const Wanted& wanted) {
       }
     }
   }
-  return mgmt::ask_by_id(contacts, wanted.bricks_ms(), wanted.detail);
+  return mgmt::ask_bricks(contacts, wanted.bricks_ms(), wanted.detail);
 }
 
 // What the maps of volumes tell that are left on this node.
@@ -145,9 +145,8 @@ Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std
     }
   }
   if (wanted.status)
-    reading.status = {{"bricks", mgmt::ask_by_id(contacts, wanted.bricks_ms(), wanted.detail)},
-                      {"peers", Json::object()},
-                      {"missing", nodes}};
+    reading.status = {
+        {mgmt::ask_bricks(contacts, wanted.bricks_ms(), wanted.detail), {}, {nodes.begin(), nodes.end()}}};
   return reading;
 }
 
@@ -174,10 +173,9 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
   const auto written_ms = mgmt::written_ms(kept.path);
   reading.age_ms = written_ms ? boottime_ms() - *written_ms : -1;
   if (wanted.status) {
-    Json missing = Json::array();
+    std::vector<std::string> missing;
     for (const Json& peer : reading.state["peers"]) missing.push_back(peer.at("name"));
-    reading.status = {
-        {"bricks", ask_all(reading.state, wanted)}, {"peers", Json::object()}, {"missing", std::move(missing)}};
+    reading.status = {{ask_all(reading.state, wanted), {}, std::move(missing)}};
   }
   reading.state.erase("remembered");
   for (auto& [name, volume] : reading.state["volumes"].items()) {
@@ -254,47 +252,33 @@ std::string daemon_trouble(const Place& place) {
                                       : "voldmgmt does not run on this node";
 }
 
-bool is_unsure(const Json& live) { return !live.is_object() || live.value("unsure", false); }
-
 std::vector<std::string> Reading::unsure_bricks() const {
   std::vector<std::string> names;
-  if (status.is_null()) return names;
-  const Json& bricks = status.at("bricks");
+  if (!status.has_value()) return names;
   const Json& volumes = state.at("volumes");
   for (const auto& [name, volume] : volumes.items()) {
     if (!volume.value("started", false)) continue;
-    for (const Json& brick : instances_in(volume.at("map"))) {
-      const auto live = bricks.find(brick.at("id").get_ref<const std::string&>());
-      if (live == bricks.end() || is_unsure(*live))
-        names.push_back(brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>());
-    }
+    for (const Json& brick : instances_in(volume.at("map")))
+      if (*live(brick).unsure) names.push_back(host_and_path(brick));
   }
   return names;
 }
 
-const Json& Reading::live(const Json& brick) const {
-  static const Json unknown = {{"online", false}, {"unsure", true}};
-  const Json& bricks = status.at("bricks");
-  if (brick.contains("replicas")) return mgmt::serving_entry(instance_ids(brick), bricks);
-  const auto found = bricks.find(brick.at("id").get_ref<const std::string&>());
-  return found == bricks.end() ? unknown : *found;
-}
+const status::Brick& Reading::live(const Json& brick) const { return live_in(status->bricks, brick); }
 
-bool Reading::complete() const {
-  return quorum && (status.is_null() || (status.value("missing", Json::array()).empty() && unsure_bricks().empty()));
-}
+bool Reading::complete() const { return quorum && status->missing.empty() && unsure_bricks().empty(); }
 
 std::string Reading::note() const {
   if (complete()) return "";
   std::string text;
   if (from_maps) {
     return trouble + ": this is from the maps of volumes that are left on this node, and there may be more volumes" +
-           (status.is_null() ? "." : "; the bricks were asked themselves.");
+           (!status.has_value() ? "." : "; the bricks were asked themselves.");
   }
   if (from_files) {
     text = trouble + ": this is from " + source;
     if (age_ms >= 0) text += ", last changed " + age_text(age_ms) + " ago";
-    if (!status.is_null()) text += "; the bricks were asked themselves";
+    if (status.has_value()) text += "; the bricks were asked themselves";
     return text + ".";
   }
   if (!quorum) {
@@ -304,14 +288,14 @@ std::string Reading::note() const {
   const auto add = [&](const char* what, const std::vector<std::string>& names) {
     if (!names.empty()) text += (text.empty() ? "" : " ") + std::string(what) + listed(names) + ".";
   };
-  if (!status.is_null()) add("These peers do not answer: ", status.at("missing").get<std::vector<std::string>>());
+  if (status.has_value()) add("These peers do not answer: ", status->missing);
   add("Nobody can say whether these bricks are up: ", unsure_bricks());
   return text;
 }
 
 Json Reading::about() const {
   Json json = {{"complete", complete()}, {"quorum", quorum}, {"age_ms", age_ms}, {"from_files", from_files}};
-  if (!status.is_null()) json["missing"] = status.value("missing", Json::array());
+  if (status.has_value()) json["missing"] = status->missing;
   return json;
 }
 
@@ -358,7 +342,7 @@ Explained<Reading> read_cluster(const Place& place, bool with_status, const std:
                      {.status = with_status, .volume = volume, .until_ms = boottime_ms() + status_ms(place, volume)},
                      [&](Reading& reading, Json& json) {
                        reading.state = std::move(json.at("state"));
-                       if (with_status) reading.status = std::move(json.at("status"));
+                       if (with_status) reading.status = json.at("status").get<status::Cluster>();
                      });
 }
 
@@ -366,7 +350,7 @@ Explained<Reading> read_counters(const Place& place, const std::optional<std::st
   const Wanted wanted{.status = true, .volume = volume, .detail = mgmt::BrickDetail::kCounters};
   return ask_or_read(place, "/v1/counters" + volume_query(volume), wanted, [](Reading& reading, Json& json) {
     reading.state = std::move(json.at("state"));
-    reading.status = {{"bricks", std::move(json.at("bricks"))}, {"peers", Json::object()}, {"missing", Json::array()}};
+    reading.status = {{json.at("bricks").get<status::Bricks>()}};
   });
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "brick/base/result.h"
+#include "brick/base/status/status.h"
 #include "tools/ctl/command.h"
 
 namespace voldfs::mgmt {
@@ -57,7 +58,7 @@ inline constexpr int kReadTimeoutMs = 2000;  // for a daemon that runs; a missin
 // What is known of the cluster, and how well.
 struct Reading {
   Json state;        // as GET /v1/state has it; from_maps: the volumes alone
-  Json status;       // {bricks, peers, missing}; null if it was not asked for
+  status::Optional<status::Cluster> status;  // none if it was not asked for
   std::string self;  // id of this node
   bool from_files = false;
   bool from_maps = false;  // from_files too, and there is no state.json: what maps of volumes tell (left_maps.h)
@@ -68,8 +69,7 @@ struct Reading {
   // last known to be up to date. -1: not known
   int64_t age_ms = 0;
   // The status of this entry of a map's "bricks", or of a replica. For a replicated brick it is that of the primary.
-  // It has at least "online".
-  const Json& live(const Json& brick) const;
+  const status::Brick& live(const Json& brick) const;
   bool complete() const;
   std::vector<std::string> unsure_bricks() const;  // of started volumes: nobody can say whether they are up
   std::string note() const;                        // for people, when it is not complete; else empty
@@ -83,9 +83,6 @@ inline bool is_gone(const Json& brick) { return brick.value("state", "") == "gon
 inline std::string host_and_path(const Json& brick) {
   return brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
 }
-
-// Whether nobody can say if the brick is up. `live`: of the brick, from Reading::status; null: it has nothing.
-bool is_unsure(const Json& live);
 
 // Reads the state from the daemon. Without one, from the state directory, its copy or what is left of them, and asks
 // the bricks themselves. Answers within a second. `volume`: only that one is in it (none, if it is ""), which is much

@@ -29,7 +29,7 @@ std::vector<Table::Cell> mover_row(const dht::Task& task, const MoverStatus& mov
                         : mover.state == TaskState::kDown    ? Colour::kBad
                                                              : Colour::kNone;
   const auto known = [&](std::string text) { return mover.state == TaskState::kDown ? "-" : std::move(text); };
-  const bool has_estimate = mover.state == TaskState::kInProgress && mover.seconds_left;
+  const bool has_estimate = mover.state == TaskState::kInProgress && mover.seconds_left.has_value();
   return {mgmt::printable(mover.name()),           known(std::to_string(mover.files)),
           known(bytes_text(mover.bytes)),          known(std::to_string(mover.scanned)),
           known(std::to_string(mover.failures)),   known(std::to_string(mover.skipped)),
@@ -40,7 +40,7 @@ std::vector<Table::Cell> mover_row(const dht::Task& task, const MoverStatus& mov
 std::string waiting_text(const MoverStatus& mover) {
   std::string text;
   if (mover.unclean) text += "  The brick is being scrubbed, after a crash or the loss of its disk.\n";
-  for (const MoverStatus::Waiting& waiting : mover.waiting) text += "  " + mgmt::describe(waiting) + "\n";
+  for (const status::Waiting& waiting : mover.waiting) text += "  " + mgmt::describe(waiting) + "\n";
   if (mover.waiting_count > mover.waiting.size())
     text += "  and " + std::to_string(mover.waiting_count - mover.waiting.size()) + " more\n";
   return text.empty() ? "" : "Waiting on " + mgmt::printable(mover.name()) + ":\n" + text;
@@ -48,7 +48,7 @@ std::string waiting_text(const MoverStatus& mover) {
 
 }  // namespace
 
-std::optional<mgmt::TaskStatus> task_of(const Json& volume, const Json& bricks) {
+std::optional<mgmt::TaskStatus> task_of(const Json& volume, const status::Bricks& bricks) {
   if (!volume.at("map").contains("task")) return std::nullopt;
   const auto map = dht::VolumeMap::parse(volume.at("map").dump());
   if (!map) throw BadField(map.error());
@@ -81,17 +81,11 @@ std::string task_summary_text(const mgmt::TaskStatus& status) {
 
 // The bar shows bytes. It stays short of its end, because the rest is an estimate.
 std::string task_progress_text(const mgmt::TaskStatus& status) {
-  uint64_t files = 0, bytes = 0, left = 0, directories = 0, waiting = 0, down = 0;
-  bool layouts_done = true;
-  for (const MoverStatus& mover : status.movers) {
-    files += mover.files;
-    bytes += mover.bytes;
-    left += mover.bytes_left;
-    directories += mover.directories;
-    waiting += mover.waiting_count;
-    down += mover.state == TaskState::kDown ? 1 : 0;
-    layouts_done = layouts_done && (mover.layouts_done || mover.state == TaskState::kDown);
-  }
+  const uint64_t files = status.sum(&MoverStatus::files), directories = status.sum(&MoverStatus::directories);
+  const uint64_t bytes = status.sum(&MoverStatus::bytes), left = status.sum(&MoverStatus::bytes_left);
+  const uint64_t waiting = status.sum(&MoverStatus::waiting_count);
+  const auto down = std::ranges::count(status.movers, TaskState::kDown, &MoverStatus::state);
+  const bool layouts_done = std::ranges::count(status.movers, false, &MoverStatus::layouts_done) == down;
   const double share =
       static_cast<double>(bytes) / std::max(static_cast<double>(bytes) + static_cast<double>(left), 1.0);
   const size_t percent = status.is_complete() ? 100 : std::min<size_t>(static_cast<size_t>(100 * share), 99);

@@ -11,7 +11,7 @@ namespace voldfs::ctl {
 
 // `volume` is from Reading::state, and `bricks` from Reading::status. No value: the volume has never had a task.
 // Throws if the map is damaged.
-std::optional<mgmt::TaskStatus> task_of(const Json& volume, const Json& bricks);
+std::optional<mgmt::TaskStatus> task_of(const Json& volume, const status::Bricks& bricks);
 
 // The table of `rebalance status`, the time left, and all that waits.
 std::string task_status_text(const mgmt::TaskStatus& status);

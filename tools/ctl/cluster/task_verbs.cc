@@ -20,14 +20,12 @@ constexpr std::chrono::milliseconds kWatchPeriod{500};
 
 // One volume, and what its bricks say now.
 struct LiveVolume {
-  Json volume, bricks;
+  Json volume;
+  status::Bricks bricks;
   Report report;  // says how complete the reading is
 
   bool is_started() const { return volume.value("started", false); }
-  bool is_up(const Json& brick) const {
-    if (brick.contains("replicas")) return mgmt::serving_entry(instance_ids(brick), bricks).at("online");
-    return bricks.value(brick.at("id").get<std::string>(), Json::object()).value("online", false);
-  }
+  bool is_up(const Json& brick) const { return live_in(bricks, brick).online; }
   // The latest brick of that name, which may be gone. Null: there is none.
   const Json* brick_named(const std::string& text) const {
     const Json* found = nullptr;
@@ -57,7 +55,7 @@ struct TaskVerb {
     Report report = report_of(*reading, "", Json::object());
     auto volumes = take_one_volume(*reading, name);
     if (!volumes) return failed(volumes.error());
-    return LiveVolume{std::move(volumes->at(name)), std::move(reading->status.at("bricks")), std::move(report)};
+    return LiveVolume{std::move(volumes->at(name)), reading->status->bricks, std::move(report)};
   }
   Explained<Report> change(const std::string& op, Json fields) const {
     return changed(title, name, change_volume(place, op, name, std::move(fields)));
@@ -204,14 +202,12 @@ Explained<Report> replace_at_once(const TaskVerb& verb, const LiveVolume& live, 
 
 }  // namespace
 
-std::string lockout_warning(const Json& volume, const Json& bricks) {
+std::string lockout_warning(const Json& volume, const status::Bricks& bricks) {
   if (volume.at("map").contains("requires")) return "";
   std::map<std::string, std::string> hosts;  // of the older mounts, by their ids
   for (const Json& brick : volume.at("map").at("bricks")) {
-    const Json live = bricks.value(brick.at("id").get<std::string>(), Json::object());
-    for (const Json& client : live.value("clients", Json::array())) {
-      if (client.value("follows_moves", Json()) != true) hosts[client.value("client", "")] = client.value("host", "?");
-    }
+    for (const status::Client& client : *live_in(bricks, brick).clients)
+      if (!client.follows_moves) hosts[client.client] = client.host;
   }
   std::string text =
       "Once files can move, older releases of voldfs cannot use this volume any more. Their mounts wait or fail with "

@@ -13,6 +13,6 @@ Explained<Report> replace_brick(const Place& place, const VerbLine& line);
 
 // What the first task of a volume does to older programs, with the mounts that it would lock out. Empty: the volume
 // has had a task, or has replicas. `volume` is from Reading::state, and `bricks` from Reading::status.
-std::string lockout_warning(const Json& volume, const Json& bricks);
+std::string lockout_warning(const Json& volume, const status::Bricks& bricks);
 
 }  // namespace voldfs::ctl

@@ -112,8 +112,8 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
       return missing;
     }
     for (const Json& brick : instances_between(reading->state["volumes"][name].at("map"), first, last)) {
-      const Json live = reading->status.at("bricks").value(brick.at("id").get<std::string>(), Json());
-      const bool unsure = is_unsure(live), answers = !unsure && live.value("online", false);
+      const status::Brick& live = reading->live(brick);
+      const bool unsure = *live.unsure, answers = !unsure && live.online;
       const bool is_down = !unsure && !answers;
       if (online ? answers : is_down) {
         ++settled;
@@ -121,10 +121,10 @@ Json await_bricks(const Place& place, const std::string& verb, const std::string
       }
       const std::string spec = brick.at("node").get<std::string>() + ":" + brick.at("path").get<std::string>();
       names += (names.empty() ? "" : ", ") + spec;
-      const bool troubled = live.is_object() && live.contains("trouble");
-      missing.push_back({{"brick", spec}, {"trouble", troubled ? live.at("trouble") : Json("")}});
+      const bool troubled = live.trouble.has_value();
+      missing.push_back({{"brick", spec}, {"trouble", *live.trouble}});
       // Or it is to end on a host that does not answer.
-      hopeless &= (troubled || (unsure && !online)) && !(live.is_object() && live.contains("pid"));
+      hopeless &= (troubled || (unsure && !online)) && !live.pid.has_value();
     }
     if (missing.empty() || boottime_ms() > begun + (hopeless ? kTroubleTimeoutMs : kBricksTimeoutMs)) return missing;
     const size_t all = settled + missing.size();

@@ -21,13 +21,11 @@ std::string field(const char* name, const std::string& value) {
   return text + " : " + value + "\n";
 }
 
-std::string pid_of(const Json& live) {
-  return live.is_object() && live.contains("pid") ? std::to_string(live.at("pid").get<int>()) : "N/A";
-}
+std::string pid_of(const status::Brick& live) { return live.pid.has_value() ? std::to_string(*live.pid) : "N/A"; }
 
-std::string online_word(const Json& live) { return is_unsure(live) ? "?" : live.value("online", false) ? "Y" : "N"; }
+std::string online_word(const status::Brick& live) { return *live.unsure ? "?" : live.online ? "Y" : "N"; }
 
-std::string brick_row(const Json& brick, const Json& live, const std::string& role) {
+std::string brick_row(const Json& brick, const status::Brick& live, const std::string& role) {
   const std::string name = "Brick " + host_and_path(brick);
   const std::string online = online_word(live);
   std::string rest = pid_of(live);
@@ -52,18 +50,18 @@ std::string brick_row(const Json& brick, const Json& live, const std::string& ro
   return row.append(kNameColumn + 1 - column, ' ') + text;
 }
 
-std::string brick_detail(const Json& brick, const Json& live, const std::string& role, const Json& weight) {
+std::string brick_detail(const Json& brick, const status::Brick& live, const std::string& role, const Json& weight) {
   std::string text = field("Brick", "Brick " + host_and_path(brick));
   text += field("TCP Port", std::to_string(brick.at("port").get<int>()));
   text += field("Online", online_word(live));
   text += field("Pid", pid_of(live));
   if (!role.empty()) text += field("Role", role);
-  if (live.is_object() && live.contains("since")) text += field("Up Since", time_text(live.at("since")) + " UTC");
-  if (live.is_object() && live.contains("total_bytes")) {
-    text += field("Disk Space Free", bytes_text(live.at("free_bytes")));
-    text += field("Total Disk Space", bytes_text(live.at("total_bytes")));
-    text += field("Inode Count", std::to_string(live.at("total_inodes").get<uint64_t>()));
-    text += field("Free Inodes", std::to_string(live.at("free_inodes").get<uint64_t>()));
+  if (live.since.has_value()) text += field("Up Since", time_text(*live.since) + " UTC");
+  if (live.total_bytes.has_value()) {
+    text += field("Disk Space Free", bytes_text(*live.free_bytes));
+    text += field("Total Disk Space", bytes_text(*live.total_bytes));
+    text += field("Inode Count", std::to_string(*live.total_inodes));
+    text += field("Free Inodes", std::to_string(*live.free_inodes));
   }
   if (!weight.is_null()) text += field("Weight", weight.dump());
   return text;
@@ -75,7 +73,7 @@ std::string status_word(const Json& volume) {
   return volume.contains("ready") && volume.at("ready").empty() ? "Created" : "Stopped";
 }
 
-std::string ignored_rules_text(const Json& volume, const Json& live) {
+std::string ignored_rules_text(const Json& volume, const status::Brick& live) {
   std::string text;
   if (!mgmt::is_older_brick(live)) return text;
   for (const std::string& key : mgmt::access_rules(volume.at("map").value("options", OptionValues())))
@@ -107,7 +105,7 @@ std::string volume_info_text(const std::string& name, const Json& volume) {
   return text;
 }
 
-std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail,
+std::string volume_status_text(const std::string& name, const Json& volume, const status::Bricks& bricks, bool detail,
                                const std::string& task) {
   std::string text = "Status of volume: " + name + "\n";
   if (!detail) text += "Voldfs process                               TCP Port  Online  Pid";
@@ -115,11 +113,11 @@ std::string volume_status_text(const std::string& name, const Json& volume, cons
   if (!detail) text += kLine;
   for (const Json& brick : volume.at("map").at("bricks")) {
     for (const Json& instance : instances_of(brick)) {
-      const Json live = bricks.value(instance.at("id").get<std::string>(), Json());
+      const status::Brick& live = live_in(bricks, instance);
       const std::string role = brick.contains("replicas") ? role_text(brick, instance, bricks) : "";
       text += detail ? kLine + brick_detail(instance, live, role, brick.value("weight", Json()))
                      : brick_row(instance, live, role);
-      if (live.is_object() && live.contains("trouble")) text += "  ! " + live.at("trouble").get<std::string>() + "\n";
+      if (live.trouble.has_value()) text += "  ! " + *live.trouble + "\n";
       text += ignored_rules_text(volume, live);
     }
   }
@@ -132,28 +130,27 @@ std::string volume_tasks_text(const std::string& name, const std::string& task) 
          " \n";
 }
 
-std::string encryption_word(const Json& client) {
-  const std::string transport = client.value("transport", "tcp");  // an older brick does not say
+std::string encryption_word(const status::Client& client) {
+  const std::string transport = client.transport.held.value_or("tcp");  // an older brick does not say
   return transport == "tls" ? "yes" : transport == "unix" ? "local" : transport.empty() ? "?" : "no";
 }
 
-std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks) {
+std::string volume_clients_text(const std::string& name, const Json& volume, const status::Bricks& bricks) {
   std::string text = "Client connections for volume " + name + "\n";
   for (const Json& brick : instances_in(volume.at("map"))) {
-    const Json live = bricks.value(brick.at("id").get<std::string>(), Json());
+    const status::Brick& live = live_in(bricks, brick);
     text += std::string(kLine) + "Brick : " + host_and_path(brick) + "\n";
-    if (!live.contains("clients") && !live.contains("replica")) {
+    if (!live.clients.has_value() && !live.replica.has_value()) {
       text += coloured("It does not answer.", Colour::kBad) + "\n";
       continue;
     }
-    const Json clients = live.value("clients", Json::array());  // only a primary has any
+    const std::vector<status::Client>& clients = *live.clients;  // only a primary has any
     text += "Clients connected : " + std::to_string(clients.size()) + "\n";
     Table table({"Hostname", "BytesRead", "BytesWritten", "Requests", "Since", "Client", "Encrypted"});
-    for (const Json& client : clients) {
-      table.add({client.value("host", "?"), std::to_string(client.value("bytes_out", uint64_t{0})),
-                 std::to_string(client.value("bytes_in", uint64_t{0})),
-                 std::to_string(client.value("requests", uint64_t{0})), time_text(client.value("since", int64_t{0})),
-                 client.value("client", "").substr(0, 8), encryption_word(client)});
+    for (const status::Client& client : clients) {
+      table.add({client.host, std::to_string(client.bytes_out), std::to_string(client.bytes_in),
+                 std::to_string(client.requests), time_text(client.since), client.client.substr(0, 8),
+                 encryption_word(client)});
     }
     if (!clients.empty()) text += table.text();
   }

@@ -10,11 +10,11 @@ namespace voldfs::ctl {
 std::string volume_info_text(const std::string& name, const Json& volume);
 // `bricks`: what is known of each now, by its id.
 // `task`: from task_summary_text(); empty if there is none.
-std::string volume_status_text(const std::string& name, const Json& volume, const Json& bricks, bool detail,
+std::string volume_status_text(const std::string& name, const Json& volume, const status::Bricks& bricks, bool detail,
                                const std::string& task = "");
 // "yes", "no", "local" for the unix socket, or "?" for a client that has not come back after the brick's restart.
-std::string encryption_word(const Json& client);
-std::string volume_clients_text(const std::string& name, const Json& volume, const Json& bricks);
+std::string encryption_word(const status::Client& client);
+std::string volume_clients_text(const std::string& name, const Json& volume, const status::Bricks& bricks);
 std::string volume_tasks_text(const std::string& name, const std::string& task);
 std::string option_help_text();
 

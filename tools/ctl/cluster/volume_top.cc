@@ -42,10 +42,10 @@ Json ranked_brick(const CountedVolume::Brick& brick, const RankingRequest& reque
   Json row = brick.heading();
   if (!brick.answers()) return row;
   Json::array_t clients;
-  for (const Json& client : brick.live.at("clients")) {
+  for (const status::Client& client : *brick.live.clients) {
     const Work work = Work::of_client(client);
-    clients.push_back({{"client", client.at("client")},
-                       {"host", client.value("host", "")},
+    clients.push_back({{"client", client.client},
+                       {"host", client.host},
                        {"requests", work.calls},
                        {"read_bytes", work.read_bytes},
                        {"written_bytes", work.written_bytes}});
@@ -59,7 +59,7 @@ Json ranked_brick(const CountedVolume::Brick& brick, const RankingRequest& reque
               {"bytes", bytes},
               {"average_us", work.average_us()},
               {"bytes_per_s", busy_s > 0 ? static_cast<double>(bytes) / busy_s : 0.0},
-              {"open_files", brick.live.value("open_files", uint64_t{0})},
+              {"open_files", *brick.live.open_files},
               {"clients", std::move(clients)}});
   return row;
 }
@@ -71,10 +71,9 @@ std::string ranked_brick_text(const Json& row, const Ranking& ranking) {
                       row.at("calls").dump(), row.at("average_us").get<double>(), bytes_text(row.at("bytes")),
                       bytes_text(row.at("bytes_per_s")), row.at("open_files").dump());
   Table table({"Hostname", "Client", "Requests", "Read", "Written"});
-  for (const Json& client : row.at("clients")) {
-    table.add({client.at("host").get<std::string>(), client.at("client").get<std::string>().substr(0, 8),
-               client.at("requests").dump(), bytes_text(client.at("read_bytes")),
-               bytes_text(client.at("written_bytes"))});
+  for (const Json& each : row.at("clients")) {
+    table.add({each.at("host").get<std::string>(), each.at("client").get<std::string>().substr(0, 8),
+               each.at("requests").dump(), bytes_text(each.at("read_bytes")), bytes_text(each.at("written_bytes"))});
   }
   return text + (row.at("clients").empty() ? "" : table.text()) + "\n";
 }

@@ -24,7 +24,7 @@ Explained<Reading> read_status_patiently(const Place& place) {
   reading.quorum = answer->at("known").at("quorum");
   reading.age_ms = answer->at("known").at("age_ms");
   reading.state = std::move(answer->at("state"));
-  reading.status = std::move(answer->at("status"));
+  reading.status = answer->at("status").get<status::Cluster>();
   return reading;
 }
 

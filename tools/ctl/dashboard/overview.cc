@@ -15,15 +15,15 @@ namespace {
 Json overview_of_nodes(const Reading& reading) {
   Json nodes = Json::array();
   if (reading.from_maps) {  // they name only the nodes that hold bricks
-    for (const Json& name : reading.status.at("missing"))
+    for (const std::string& name : reading.status->missing)
       nodes.push_back({{"name", name}, {"address", ""}, {"role", ""}, {"state", "unknown"}});
     return nodes;
   }
-  const Json& asked = reading.status.at("peers");
+  const auto& asked = reading.status->peers;
   for (const Json& peer : reading.state.at("peers")) {
     const std::string id = peer.at("id");
     const char* state = "unknown";
-    if (asked.contains(id)) state = asked.at(id).value("connected", false) ? "up" : "down";
+    if (asked.contains(id)) state = asked.at(id).connected ? "up" : "down";
     nodes.push_back({{"name", peer.at("name")},
                      {"address", peer.at("address")},
                      {"role", peer.value("witness", false) ? Json("witness") : peer.at("role")},
@@ -32,62 +32,59 @@ Json overview_of_nodes(const Reading& reading) {
   return nodes;
 }
 
-const char* brick_state_word(const Json& live, bool is_started) {
+const char* brick_state_word(const status::Brick& live, bool is_started) {
   if (!is_started) return "stopped";
-  if (live.value("online", false)) return live.value("disk", "ok") == "ok" ? "up" : "faulty";
-  return live.empty() || is_unsure(live) ? "silent" : "down";
+  if (live.online) return live.has_faulty_disk() ? "faulty" : "up";
+  return *live.unsure ? "silent" : "down";
 }
 
 // `entry` is an instance of `whole`.
 Json overview_of_brick(const std::string& volume, bool is_started, const Json& whole, const Json& entry,
-                       const Json& live) {
+                       const status::Brick& live) {
   const auto damage = mgmt::DamageReport::of(live, volume);
-  Json brick = {{"id", entry.at("id")},
-                {"volume", volume},
-                {"host", entry.at("node")},
-                {"path", entry.at("path")},
-                {"leaving", whole.value("state", "") == "leaving" || entry.value("leaving", false)},
-                {"state", brick_state_word(live, is_started)},
-                {"trouble", live.value("trouble", damage.what.empty() ? "" : "It " + damage.what + " " + damage.mend)},
-                {"device", live.value("file_system", Json::object()).value("device", "")}};
-  for (const char* key : {"total_bytes", "free_bytes", "total_inodes", "free_inodes"})
-    brick[key] = live.value(key, uint64_t{0});
-  return brick;
+  return {{"id", entry.at("id")},
+          {"volume", volume},
+          {"host", entry.at("node")},
+          {"path", entry.at("path")},
+          {"leaving", whole.value("state", "") == "leaving" || entry.value("leaving", false)},
+          {"state", brick_state_word(live, is_started)},
+          {"trouble", live.trouble.held.value_or(damage.what.empty() ? "" : "It " + damage.what + " " + damage.mend)},
+          {"device", live.file_system->device},
+          {"total_bytes", *live.total_bytes},
+          {"free_bytes", *live.free_bytes},
+          {"total_inodes", *live.total_inodes},
+          {"free_inodes", *live.free_inodes}};
 }
 
-Json overview_of_replica(const Json& whole, const Json& replica, const Json& answers) {
-  const mgmt::ReplicaReport primary = mgmt::SetStatus::of(instance_ids(whole), answers).primary;
+Json overview_of_replica(const Json& whole, const Json& replica, const status::Bricks& answers) {
+  const status::Replica primary = mgmt::SetStatus::of(instance_ids(whole), answers).primary;
   const bool is_arbiter = replica.value("witness", false);
   return {{"set", whole.at("id")},
           {"set_serves", primary.serves},
           {"arbiter", is_arbiter},
-          {"joined", (is_arbiter ? primary.voters : primary.in_sync).contains(instance_id(replica))},
+          {"joined", (is_arbiter ? primary.view->voters : primary.view->in_sync).contains(instance_id(replica))},
           {"role", role_text(whole, replica, answers)}};
 }
 
 // A client has a session with each brick. Its entry is from the first session that uses the network, if one does.
-void merge_sessions(const std::string& volume, const Json& sessions, std::map<std::string, Json>& clients) {
-  for (const Json& session : sessions) {
-    if (session.value("internal", false)) continue;  // a brick's mover or maintenance
-    Json& client = clients[session.at("client").get<std::string>()];
+void merge_sessions(const std::string& volume, const std::vector<status::Client>& sessions,
+                    std::map<std::string, Json>& clients) {
+  for (const status::Client& session : sessions) {
+    if (session.internal) continue;  // a brick's mover or maintenance
+    Json& client = clients[session.client];
     if (!client.is_null() && client.at("encryption") != "local") continue;
-    client = {{"id", session.at("client")},
-              {"volume", volume},
-              {"host", session.at("host")},
-              {"encryption", encryption_word(session)}};
+    client = {
+        {"id", session.client}, {"volume", volume}, {"host", session.host}, {"encryption", encryption_word(session)}};
   }
 }
 
 Json overview_of_task(const std::string& volume, const mgmt::TaskStatus& status) {
   Json task = status.to_json();
   task.erase("bricks");  // with the names of thousands of files
-  uint64_t waiting = 0, failures = 0, bricks_down = 0;
-  for (const mgmt::MoverStatus& mover : status.movers) {
-    waiting += mover.waiting_count;
-    failures += mover.failures;
-    bricks_down += mover.state == mgmt::TaskState::kDown ? 1 : 0;
-  }
-  task.update({{"volume", volume}, {"waiting", waiting}, {"failures", failures}, {"bricks_down", bricks_down}});
+  task.update({{"volume", volume},
+               {"waiting", status.sum(&status::Moves::waiting_count)},
+               {"failures", status.sum(&status::Moves::failures)},
+               {"bricks_down", std::ranges::count(status.movers, mgmt::TaskState::kDown, &status::Moves::state)}});
   return task;
 }
 
@@ -96,7 +93,7 @@ Json overview_of_task(const std::string& volume, const mgmt::TaskStatus& status)
 Json overview_of(const Reading& reading) {
   Json overview = {{"about", reading.about()}, {"note", reading.note()}, {"nodes", overview_of_nodes(reading)}};
   for (const char* list : {"volumes", "bricks", "clients", "tasks"}) overview[list] = Json::array();
-  const Json& answers = reading.status.at("bricks");
+  const status::Bricks& answers = reading.status->bricks;
   const Json& volumes = reading.state.at("volumes");
   for (const auto& [name, volume] : volumes.items()) {
     const bool is_started = volume.at("started");
@@ -104,10 +101,10 @@ Json overview_of(const Reading& reading) {
     std::map<std::string, Json> clients;
     for (const Json& whole : volume.at("map").at("bricks")) {
       for (const Json& entry : instances_of(whole)) {
-        const Json live = answers.value(entry.at("id").get<std::string>(), Json::object());
+        const status::Brick& live = live_in(answers, entry);
         Json& brick = overview["bricks"].emplace_back(overview_of_brick(name, is_started, whole, entry, live));
         if (is_started && whole.contains("replicas")) brick["replica"] = overview_of_replica(whole, entry, answers);
-        if (live.contains("clients")) merge_sessions(name, live.at("clients"), clients);
+        merge_sessions(name, *live.clients, clients);
       }
     }
     for (auto& [id, client] : clients) overview["clients"].push_back(std::move(client));

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "tools/ctl/cluster/heal_report.h"
 #include "tools/ctl/gluster/failure.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
@@ -19,15 +20,12 @@ struct HealRow {
 
 // GlusterFS counts entries at the brick that has the good copy. Scripts wait for 0 everywhere before they restart the
 // next server, so a set counts at least 1 while it is down, or has replicas that run and have not joined.
-uint64_t entries_to_heal(const Json& set) {
-  const Json& replicas = set.at("replicas");
-  const bool all_run =
-      std::all_of(replicas.begin(), replicas.end(), [](const Json& each) { return each.at("online") == true; });
-  const bool is_joining = std::any_of(replicas.begin(), replicas.end(), [](const Json& each) {
-    return each.at("state") == "healing" || each.at("state") == "catching-up";
-  });
-  const bool is_busy = set.at("state") == "down" || is_joining || (all_run && set.at("state") != "healthy");
-  return std::max<uint64_t>(set.at("primary").is_null() ? 0 : set.at("items_pending").get<uint64_t>(), is_busy ? 1 : 0);
+uint64_t entries_to_heal(const HealSet& set) {
+  const bool all_run = std::ranges::all_of(set.replicas, &HealReplica::online);
+  const auto has = [&](const char* state) { return std::ranges::count(set.replicas, state, &HealReplica::state) != 0; };
+  const bool is_busy =
+      set.state == "down" || has("healing") || has("catching-up") || (all_run && set.state != "healthy");
+  return std::max<uint64_t>(*set.items_pending, is_busy ? 1 : 0);
 }
 
 Explained<std::vector<HealRow>> read_heal_rows(Context& context, const std::string& name) {
@@ -38,11 +36,13 @@ Explained<std::vector<HealRow>> read_heal_rows(Context& context, const std::stri
   std::map<std::string, std::string> peer_ids;
   for (const BrickView& view : brick_views(*volume)) peer_ids[view.id] = view.peer_id;
   std::vector<HealRow> rows;
-  for (const Json& set : info->at("sets")) {
-    for (const Json& replica : set.at("replicas")) {
-      const bool is_source = replica.at("state") == "primary" || set.at("primary").is_null();
-      rows.push_back({replica.at("brick"), peer_ids[replica.at("id")], replica.at("online"),
-                      is_source ? entries_to_heal(set) : 0});
+  std::vector<HealSet> sets;
+  status::read_value(info->at("sets"), sets);
+  for (const HealSet& set : sets) {
+    for (const HealReplica& replica : set.replicas) {
+      const bool is_source = replica.state == "primary" || set.primary->empty();
+      rows.push_back(
+          {replica.brick, peer_ids[replica.id.uuid()], replica.online, is_source ? entries_to_heal(set) : 0});
     }
   }
   return rows;

@@ -32,8 +32,8 @@ Explained<Pool> read_pool(Context& context) {
   Pool pool{{reading->self, "localhost", !reading->from_files}, {}};
   for (const Json& peer : reading->state.at("peers")) {
     const std::string id = peer.at("id");
-    const bool is_connected = reading->status.at("peers").value(id, Json::object()).value("connected", false);
-    if (id != reading->self) pool.others.push_back({id, peer.at("name"), is_connected});
+
+    if (id != reading->self) pool.others.push_back({id, peer.at("name"), reading->status->is_connected(id)});
   }
   std::ranges::sort(pool.others, {}, &PeerRow::name);
   return pool;

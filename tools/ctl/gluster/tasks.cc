@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <set>
 
+#include "mgmt/host/task_status.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
 #include "tools/ctl/table.h"
@@ -21,14 +22,14 @@ struct TaskRow {
   bool is_complete = true;
   TaskPhase phase;
 
-  void add(const Json& brick) {
-    files += brick.at("files").get<uint64_t>();
-    bytes += brick.at("bytes").get<uint64_t>();
-    scanned += brick.at("scanned").get<uint64_t>();
-    failures += brick.at("failures").get<uint64_t>();
-    skipped += brick.at("skipped").get<uint64_t>();
-    run_time_s = std::max(run_time_s, brick.at("run_time_s").get<uint64_t>());
-    is_complete = is_complete && brick.at("state") == "completed" && !brick.value("unclean", false);
+  void add(const mgmt::MoverStatus& brick) {
+    files += brick.files;
+    bytes += brick.bytes;
+    scanned += brick.scanned;
+    failures += brick.failures;
+    skipped += brick.skipped;
+    run_time_s = std::max(run_time_s, brick.run_time_s);
+    is_complete = is_complete && brick.state == mgmt::TaskState::kCompleted && !brick.unclean;
   }
 };
 
@@ -41,19 +42,19 @@ struct TaskTable {
   TaskRow total;
 };
 
-TaskTable make_task_table(const Json& task, const Reading& cluster) {
+TaskTable make_task_table(const mgmt::TaskSummary& task, const Reading& cluster) {
   TaskTable table;
-  table.id = task.at("id");
-  table.fix_layout = task.at("kind") == "fix-layout";
-  if (task.at("seconds_left").is_number()) table.seconds_left = task.at("seconds_left").get<uint64_t>();
-  table.total.phase = task_phase(task.at("state"), table.fix_layout);
+  table.id = task.id;
+  table.fix_layout = task.kind == "fix-layout";
+  table.seconds_left = task.seconds_left.held;
+  table.total.phase = task_phase(task.state, table.fix_layout);
   std::map<std::string, TaskRow> nodes;
   std::set<std::string> leaving;
-  for (const Json& brick : task.at("bricks")) {
-    const std::string node = brick.at("node");
+  for (const mgmt::MoverStatus& brick : task.bricks) {
+    const std::string node = brick.node;
     nodes[node].add(brick);
     table.total.add(brick);
-    if (brick.value("leaving", false)) leaving.insert(node);
+    if (brick.leaving) leaving.insert(node);
   }
   for (const Json& peer : cluster.state.value("peers", Json::array())) {
     if (const auto node = nodes.find(peer.value("name", "")); node != nodes.end()) node->second.peer_id = peer.at("id");
@@ -63,7 +64,8 @@ TaskTable make_task_table(const Json& task, const Reading& cluster) {
     if (!leaving.empty() && !leaving.contains(name)) continue;
     row.name = !cluster.self.empty() && row.peer_id == cluster.self ? "localhost" : name;
     // Tools commit a removal as soon as any row says "completed".
-    row.phase = row.is_complete && leaving.empty() ? task_phase("completed", table.fix_layout) : table.total.phase;
+    row.phase = row.is_complete && leaving.empty() ? task_phase(mgmt::TaskState::kCompleted, table.fix_layout)
+                                                   : table.total.phase;
     table.rows.push_back(row);
   }
   std::stable_partition(table.rows.begin(), table.rows.end(),
@@ -80,15 +82,16 @@ Explained<TaskTable> read_or_stop_task(Context& context, const std::string& verb
   query.back() = "status";
   auto status = context.run("volume", verb, query);
   if (!status) return explain(status.error());
-  Json& task = status->at("task");
-  const bool is_running = task.value("running", false);
+  mgmt::TaskSummary task;
+  status::read_value(status->at("task"), task);
+  const bool is_running = task.running;
   if (verb == "remove-brick" && !is_running)
     return explain("remove-brick not started for volume " + arguments[0] + ".");
   if (arguments.back() == "stop" && is_running) {
     const auto stopped = context.run("volume", verb, arguments);
     if (!stopped) return explain(stopped.error());
-    if (task.at("state") != "completed") task["state"] = "stopped";
-    task["seconds_left"] = nullptr;
+    if (task.state != mgmt::TaskState::kCompleted) task.state = mgmt::TaskState::kStopped;
+    task.seconds_left = {};
   }
   return make_task_table(task, *cluster);
 }
@@ -145,9 +148,8 @@ std::string stop_advice(const char* verb) {
 bool has_mount_too_old_for_moves(const Place& place, const std::string& volume) {
   const auto reading = read_cluster(place, true, volume);
   if (!reading) return false;  // the verb reports that
-  for (const Json& brick : reading->status.value("bricks", Json::object()))
-    for (const Json& client : brick.value("clients", Json::array()))
-      if (client.value("follows_moves", Json()) != true) return true;
+  for (const auto& [id, brick] : reading->status->bricks)
+    if (!std::ranges::all_of(*brick.clients, &status::Client::follows_moves)) return true;
   return false;
 }
 

@@ -25,14 +25,13 @@ struct StatusQuery {
 // A brick, and what it reports. One that does not answer counts as offline.
 struct LiveBrick {
   BrickView view;
-  Json live;
+  const status::Brick& live;
 
-  bool is_online() const { return live.value("online", false); }
-  uint64_t number(const char* key) const { return live.value(key, uint64_t{0}); }
+  bool is_online() const { return live.online; }
+
   std::string if_online(const std::string& value) const { return is_online() ? value : kUnknown; }
   std::string port() const { return if_online(std::to_string(view.port)); }
-  std::string count(const char* key) const { return if_online(std::to_string(number(key))); }
-  Json file_system() const { return live.value("file_system", Json::object()); }  // an older brick has none
+  std::string count(const auto& field) const { return if_online(std::to_string(*field)); }
 };
 
 Explained<StatusQuery> parse_status_query(Context& context, const Arguments& arguments) {
@@ -65,33 +64,33 @@ std::string process_row(const LiveBrick& brick) {
   }
   row.append(kProcessWidth + 1 - column, ' ');
   return row + fmt::format("{:<10}{:<11}{:<8}{:<5}\n", brick.port(), brick.if_online("0"),
-                           brick.is_online() ? "Y" : "N", brick.count("pid"));
+                           brick.is_online() ? "Y" : "N", brick.count(brick.live.pid));
 }
 
 XmlElement& append_process(XmlElement& volume, const LiveBrick& brick) {
   XmlElement& node = volume.open("node").add("hostname", brick.view.host).add("path", brick.view.path);
   node.add("peerid", brick.view.peer_id).add("status", brick.is_online()).add("port", brick.port());
   node.open("ports").add("tcp", brick.port()).add("rdma", kUnknown);
-  return node.add("pid", brick.is_online() ? brick.count("pid") : "-1");
+  return node.add("pid", brick.is_online() ? brick.count(brick.live.pid) : "-1");
 }
 
 // The XML has all elements even for a brick that is down, because parsers convert them without looking at its status.
 void show_detail(const LiveBrick& brick, std::string& text, XmlElement& node) {
-  const Json mount = brick.file_system();
-  const std::string type = mount.value("type", kUnknown), device = mount.value("device", kUnknown);
-  const std::string options = mount.value("options", kUnknown);
+  const auto mount = brick.live.file_system.held.value_or(
+      status::FileSystem{kUnknown, kUnknown, kUnknown});  // an older brick has none
+  const std::string &type = mount.type, &device = mount.device, &options = mount.options;
   text += kLongRule + status_field("Brick", "Brick " + brick.view.name());
   text += status_field("TCP Port", brick.port()) + status_field("RDMA Port", brick.if_online("0"));
-  text += status_field("Online", brick.is_online() ? "Y" : "N") + status_field("Pid", brick.count("pid"));
+  text += status_field("Online", brick.is_online() ? "Y" : "N") + status_field("Pid", brick.count(brick.live.pid));
   text += status_field("File System", type) + status_field("Device", device);
   text += status_field("Mount Options", options) + status_field("Inode Size", kUnknown);
-  text += status_field("Disk Space Free", brick.if_online(bytes_text(brick.number("free_bytes"))));
-  text += status_field("Total Disk Space", brick.if_online(bytes_text(brick.number("total_bytes"))));
-  text += status_field("Inode Count", brick.count("total_inodes"));
-  text += status_field("Free Inodes", brick.count("free_inodes"));
-  node.add("sizeTotal", brick.number("total_bytes")).add("sizeFree", brick.number("free_bytes")).add("device", device);
-  node.add("blockSize", mount.value("block_size", 0)).add("mntOptions", options).add("fsName", type);
-  node.add("inodesTotal", brick.number("total_inodes")).add("inodesFree", brick.number("free_inodes"));
+  text += status_field("Disk Space Free", brick.if_online(bytes_text(*brick.live.free_bytes)));
+  text += status_field("Total Disk Space", brick.if_online(bytes_text(*brick.live.total_bytes)));
+  text += status_field("Inode Count", brick.count(brick.live.total_inodes));
+  text += status_field("Free Inodes", brick.count(brick.live.free_inodes));
+  node.add("sizeTotal", *brick.live.total_bytes).add("sizeFree", *brick.live.free_bytes).add("device", device);
+  node.add("blockSize", mount.block_size).add("mntOptions", options).add("fsName", type);
+  node.add("inodesTotal", *brick.live.total_inodes).add("inodesFree", *brick.live.free_inodes);
 }
 
 // "Read" is what the brick has read from the connection.
@@ -102,16 +101,16 @@ void show_clients(const LiveBrick& brick, std::string& text, XmlElement& node) {
     text += "Brick is offline\n";
     return;
   }
-  const Json clients = brick.live.value("clients", Json::array());
+  const std::vector<status::Client>& clients = *brick.live.clients;
   text += fmt::format("Clients connected : {}\n", clients.size());
   XmlElement& list = node.open("clientsStatus").add("clientCount", clients.size());
   if (clients.empty()) return;
   text += fmt::format(kRow, "Hostname", "BytesRead", "BytesWritten", "OpVersion");
   text += fmt::format(kRow, "--------", "---------", "------------", "---------");
-  for (const Json& client : clients) {
+  for (const status::Client& client : clients) {
     // Parsers split off a port. A mount has several connections, or a unix socket.
-    const std::string host = mgmt::printable(client.value("host", "?")) + ":0";
-    const uint64_t read = client.value("bytes_in", uint64_t{0}), written = client.value("bytes_out", uint64_t{0});
+    const std::string host = mgmt::printable(client.host) + ":0";
+    const uint64_t read = client.bytes_in, written = client.bytes_out;
     text += fmt::format(kRow, host, read, written, kOpVersion);
     XmlElement& entry = list.open("client").add("hostname", host);
     entry.add("bytesRead", read).add("bytesWrite", written).add("opVersion", kOpVersion);
@@ -120,23 +119,24 @@ void show_clients(const LiveBrick& brick, std::string& text, XmlElement& node) {
 
 void show_tasks(const std::string& name, const Json& tasks, std::string& text, XmlElement& list) {
   text += fmt::format("Task Status of Volume {}\n{}", name, kLongRule);
-  for (const Json& task : tasks) {
-    const bool is_removal = task.at("kind") == "remove-brick";
+  std::vector<mgmt::TaskSummary> summaries;
+  status::read_value(tasks, summaries);
+  for (const mgmt::TaskSummary& task : summaries) {
+    const bool is_removal = task.kind == "remove-brick";
     // GlusterFS forgets a task that was stopped or committed.
-    if (!task.value("running", false) && (is_removal || task.at("state") == "stopped")) continue;
-    const std::string type = is_removal ? "Remove brick" : "Rebalance", id = task.at("id");
-    const TaskPhase phase = task_phase(task.at("state"), false);
+    if (!task.running && (is_removal || task.state == mgmt::TaskState::kStopped)) continue;
+    const std::string type = is_removal ? "Remove brick" : "Rebalance", id = task.id;
+    const TaskPhase phase = task_phase(task.state, false);
     text += status_field("Task", type) + status_field("ID", id);
     XmlElement& entry = list.open("task").add("type", type).add("id", id);
     entry.add("status", phase.code).add("statusStr", phase.text);
     if (is_removal) {
       text += fmt::format("{:<20}\n", "Removed bricks:");
       XmlElement& params = entry.open("params");
-      for (const Json& brick : task.at("bricks")) {
-        if (!brick.value("leaving", false)) continue;
-        const std::string leaving = brick.value("node", "") + ":" + brick.value("path", "");
-        text += fmt::format("{:<20}\n", leaving);
-        params.add("brick", leaving);
+      for (const mgmt::MoverStatus& brick : task.bricks) {
+        if (!brick.leaving) continue;
+        text += fmt::format("{:<20}\n", brick.name());
+        params.add("brick", brick.name());
       }
     }
     text += status_field("Status", phase.text);
@@ -144,16 +144,16 @@ void show_tasks(const std::string& name, const Json& tasks, std::string& text, X
   text += list.children.empty() ? "There are no active volume tasks\n \n" : " \n";
 }
 
-void show_bricks(const std::string& name, const Json& status, const StatusQuery& query, std::string& text,
-                 XmlElement& volume) {
+void show_bricks(const std::string& name, const Json& state, const status::Bricks& bricks, const StatusQuery& query,
+                 std::string& text, XmlElement& volume) {
   const std::string& kind = query.kind;
   text += (kind == "clients" ? "Client connections for volume " : "Status of volume: ") + name + "\n";
   if (kind.empty())
     text += fmt::format("{:<{}} TCP Port  RDMA Port  Online  Pid\n{}", "Gluster process", kProcessWidth, kLongRule);
-  const std::vector<BrickView> views = brick_views(status.at("volumes").at(name), query.brick);
+  const std::vector<BrickView> views = brick_views(state, query.brick);
   volume.add("nodeCount", views.size());
   for (const BrickView& view : views) {
-    const LiveBrick brick{view, status.at("bricks").value(view.id, Json::object())};
+    const LiveBrick brick{view, bricks.of(view.id)};
     XmlElement& node = append_process(volume, brick);
     if (kind == "detail") show_detail(brick, text, node);
     else if (kind == "clients") show_clients(brick, text, node);
@@ -172,6 +172,7 @@ Explained<Answer> volume_status(Context& context, const Arguments& arguments) {
   const auto status = context.run("volume", "status", selection);
   if (!status) return explain(status.error());
   const Json& volumes = status->at("volumes");
+  const status::Bricks bricks = status->at("bricks");
   // voldctl has read `status detail` as `status all detail`.
   if (query->volume != "all" && !volumes.contains(query->volume)) query->kind = std::exchange(query->volume, "all");
   Answer answer;
@@ -185,11 +186,11 @@ Explained<Answer> volume_status(Context& context, const Arguments& arguments) {
       continue;
     }
     XmlElement& element = list.open("volume").add("volName", name);
-    if (query->kind != "tasks") show_bricks(name, *status, *query, answer.text, element);
+    if (query->kind != "tasks") show_bricks(name, volume, bricks, *query, answer.text, element);
     if (query->kind == "tasks" || (query->kind.empty() && query->brick.empty()))
       show_tasks(name, status->at("tasks").at(name), answer.text, element.open("tasks"));
   }
-  for (const Json& brick : status->at("bricks")) context.note(brick.value("trouble", ""));
+  for (const auto& [id, brick] : bricks) context.note(*brick.trouble);
   if (volumes.empty()) answer.error_text = "No volumes present\n";
   return answer;
 }

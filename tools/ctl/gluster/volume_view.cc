@@ -33,7 +33,8 @@ std::map<std::string, std::string> reconfigured_options(const Json& volume) {
   return shown;
 }
 
-TaskPhase task_phase(const std::string& state, bool fix_layout) {
+TaskPhase task_phase(status::TaskState task, bool fix_layout) {
+  const std::string state = to_string(task);
   constexpr int kStarted = 1, kStopped = 2, kComplete = 3, kFixLayoutOffset = 4;
   const int code = state == "completed" ? kComplete : state == "stopped" ? kStopped : kStarted;
   return fix_layout ? TaskPhase{code + kFixLayoutOffset, "fix-layout " + state} : TaskPhase{code, state};

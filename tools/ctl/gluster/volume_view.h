@@ -38,7 +38,6 @@ struct TaskPhase {
   int code = 0;
   std::string text;
 };
-// `state` is that of a whole task: "in progress", "stopped" or "completed".
-TaskPhase task_phase(const std::string& state, bool fix_layout);
+TaskPhase task_phase(status::TaskState state, bool fix_layout);
 
 }  // namespace voldfs::ctl::gluster

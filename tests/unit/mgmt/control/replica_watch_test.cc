@@ -28,7 +28,7 @@ class ReplicaSetTest : public testing::Test {
   Id id(size_t i) const { return brick_.replicas[i].id; }
   Json& said(size_t i) { return live_[id(i).uuid()]["replica"]; }
   SetStatus status() const { return SetStatus::of(brick_, live_); }
-  std::string events_since(const ReplicaReport& before) const {
+  std::string events_since(const status::Replica& before) const {
     std::string text;
     for (const auto& [type, data] : set_events(brick_, before, status().report(before.id)))
       text += type + " " + data.value("replica", "") + ";";
@@ -47,10 +47,10 @@ class ReplicaSetTest : public testing::Test {
 };
 
 TEST_F(ReplicaSetTest, DeposedOrLonelyPrimary_IsNotTrusted) {
-  EXPECT_EQ(&serving_entry(brick_, live_), &live_[id(1).uuid()]);
+  EXPECT_EQ(serving_entry(brick_, live_).replica->id, id(1));
   said(0)["view"]["term"] = 6;
   EXPECT_FALSE(status().has_current_primary());
-  EXPECT_EQ(serving_entry(brick_, live_).at("online"), false);
+  EXPECT_FALSE(serving_entry(brick_, live_).online);
   live_.erase(id(0).uuid());
   said(1)["serves"] = false;
   EXPECT_TRUE(status().has_current_primary());
@@ -63,19 +63,19 @@ TEST_F(ReplicaSetTest, DeposedOrLonelyPrimary_IsNotTrusted) {
 TEST_F(ReplicaSetTest, LeavingReplica_IsReleasedOnlyByASettledViewOfThisMap) {
   brick_.replicas[2].is_leaving = true;
   said(1)["view"]["in_sync"].erase(2);
-  EXPECT_FALSE(status().primary.has_released(brick_, 7));
+  EXPECT_FALSE(has_released(live_[id(1).uuid()], brick_, 7));
   said(1)["view"]["voters"].erase(2);
-  EXPECT_TRUE(status().primary.has_released(brick_, 7));
-  EXPECT_FALSE(status().primary.has_released(brick_, 8));
+  EXPECT_TRUE(has_released(live_[id(1).uuid()], brick_, 7));
+  EXPECT_FALSE(has_released(live_[id(1).uuid()], brick_, 8));
   said(1)["view"]["changing_voters"] = true;
-  EXPECT_FALSE(status().primary.has_released(brick_, 7));
+  EXPECT_FALSE(has_released(live_[id(1).uuid()], brick_, 7));
 }
 
 TEST_F(ReplicaSetTest, Changes_GiveEventsOnce_AndFindings) {
   EXPECT_EQ(findings(), "[]");
   EXPECT_TRUE(status().can_spare(id(2)));
-  ReplicaReport before = status().primary;
-  before.primary = id(0);
+  status::Replica before = status().primary;
+  before.view.held->primary = id(0);
   said(1)["view"]["in_sync"].erase(0);
   said(1)["peers"][0]["heal"]["error"] = "The disk is full.";
   said(1)["verification"] = Json::parse(R"({"finished_at": 9, "differences": [{"repaired": false}]})");
@@ -113,7 +113,7 @@ TEST_F(ReplicaSetTest, Mounts_HoldUpTheSwitchToAPlainBrick) {
   primary["listen"] = "192.0.2.1:24200";
   primary["clients"].push_back({{"client", Id::random_adopted().hex()}, {"host", "192.0.2.2:1"}});
   EXPECT_FALSE(is_brick_in_use(primary));
-  EXPECT_TRUE(is_brick_in_use({{"pinned_files", 1}}));
+  EXPECT_TRUE(is_brick_in_use({.pinned_files = 1}));
   for (const char* host : {"pid:7", "192.0.2.3:1"})
     primary["clients"].push_back({{"client", Id::random().hex()}, {"host", host}});
   EXPECT_EQ(mounts_of(primary).size(), 2U);

@@ -3,7 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "mgmt/api/task_metrics.h"
+#include "mgmt/api/cluster_metrics.h"
 
 namespace voldfs::mgmt {
 namespace {

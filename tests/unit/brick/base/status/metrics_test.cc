@@ -77,9 +77,10 @@ TEST(ExpositionTest, Text_IsPrometheusFormat) {
   counts.add(0, 3, 0, 0);
   counts.add(5, 1'000'000, 0, 0);
   Exposition text("p_", label("brick", "a\"b"));
-  text.family("x_total", "counter", "Help.");
-  text.sample("x_total", label("op", "read"), 7);
-  text.histogram("d", "", counts);
+  text.family("x_total", "Help.");
+  text.sample(label("op", "read"), 7);
+  text.family("d", "Help.", /*is_histogram=*/true);
+  text.histogram("", counts);
   const std::string out = text.take();
   EXPECT_EQ(out.substr(0, 72), "# HELP p_x_total Help.\n# TYPE p_x_total counter\np_x_total{brick=\"a\\\"b\",o");
   EXPECT_NE(out.find("p_d_bucket{brick=\"a\\\"b\",le=\"4\"} 1\n"), std::string::npos) << out;

@@ -97,7 +97,7 @@ class GatewayFixture : public testing::Test {
     if (!member.directory) open_replica(member);
     Gateway::Handlers handlers;
     handlers.view = [this, &member] { return wire::ViewBody{7, first_.id, member.id, set_.is_serving(), {}}; };
-    handlers.status = [&member] { return server::directory_status(*member.directory, *member.access).dump(); };
+    handlers.status = [&member] { return server::directory_status(*member.directory, *member.access).to_wire(); };
     handlers.command = [](std::string_view text) { return "did " + std::string(text); };
     handlers.map_changed = [&member] { ++member.maps_heard; };
     handlers.link = [](LinkKind kind, Link& link) {

@@ -29,7 +29,7 @@ class ReportedSet {
   Json& peer(size_t index) { return status(0)["peers"][index - 1]; }
   void kill(size_t index) { bricks_[ids_[index]] = {{"online", false}}; }
   std::string needs(const std::string& node) const { return why_node_is_needed(brick_, bricks_, node); }
-  Json report() const { return heal_report({{"bricks", Json::array({brick_})}}, bricks_); }
+  std::vector<HealSet> report() const { return heal_report({{"bricks", Json::array({brick_})}}, bricks_); }
 
  private:
   std::vector<std::string> ids_;
@@ -61,10 +61,10 @@ TEST(OkToStop, SetWithoutAPrimary_NeedsAllThatRun) {
 
 TEST(HealReport, RunningHeal_ShowsItsProgressOrItsError) {
   ReportedSet set({"a", "b"}, 1);
-  EXPECT_EQ(set.report()[0]["state"], "healthy");
+  EXPECT_EQ(set.report()[0].state, "healthy");
   set.status(0)["settled"] = false;
   set.peer(1).update({{"state", "healing"}, {"items_pending", 7}, {"heal", {{"round", 2}, {"items_done", 30}}}});
-  EXPECT_EQ(set.report()[0]["items_pending"], 7);
+  EXPECT_EQ(*set.report()[0].items_pending, 7U);
   EXPECT_THAT(heal_info_text(set.report()), HasSubstr("degraded; 1 of 2 copies in sync"));
   EXPECT_THAT(heal_info_text(set.report()), HasSubstr("round 2: 30 items"));
   set.peer(1)["heal"]["error"] = "No space.";
@@ -75,8 +75,8 @@ TEST(HealReport, DeposedPrimary_GivesNoBacklogButKeepsItsVerification) {
   ReportedSet set({"a", "b", "c"}, 2);
   set.status(1)["view"]["term"] = 3;
   set.status(0)["verification"] = {{"finished_at", 1}, {"differences", Json::array({{{"path", "/x\033[2J"}}})}};
-  EXPECT_EQ(set.report()[0]["state"], "down");
-  EXPECT_TRUE(set.report()[0]["items_pending"].is_null());
+  EXPECT_EQ(set.report()[0].state, "down");
+  EXPECT_FALSE(set.report()[0].items_pending.has_value());
   EXPECT_THAT(heal_info_text(set.report()), HasSubstr("no majority; not repaired"));
   EXPECT_THAT(heal_info_text(set.report()), testing::Not(HasSubstr("\033[2J")));
 }

@@ -51,7 +51,7 @@ TEST(VolumeTextTest, Status_Online_SaysWhatIsKnown) {
   Reading reading;
   reading.quorum = true;
   reading.state = {{"volumes", {{"vol", volume}}}};
-  reading.status = {{"bricks", bricks}, {"missing", Json::array()}};
+  reading.status = {{bricks.get<status::Bricks>()}};
   EXPECT_FALSE(reading.complete());
   EXPECT_EQ(reading.note(),
             "Nobody can say whether these bricks are up: server:/hangs, server:/unreachable, server:/untold.");

@@ -1,0 +1,201 @@
+#pragma once
+
+#include "brick/base/status/record.h"
+
+// What bricks and nodes report, and all outputs show. mgmt/openapi.json describes the fields.
+namespace voldfs::status {
+
+struct Operation {
+  uint64_t count = 0, errors = 0, replayed = 0, microseconds = 0, p50_us_below = 0, p99_us_below = 0;
+  uint64_t bytes_in = 0, bytes_out = 0;
+  VOLDFS_FIELDS(count, errors, replayed, microseconds, p50_us_below, p99_us_below, bytes_in, bytes_out);
+};
+
+// One session of a brick.
+struct Client {
+  std::string client, host, address;
+  Optional<std::string> transport;  // empty: the client has not come back since the brick's restart
+  int64_t since = 0, lease_left_ms = 0, connections = 0;
+  uint64_t session = 0, requests = 0, microseconds = 0, bytes_in = 0, bytes_out = 0;
+  bool reclaiming = false, internal = false, follows_moves = false;
+  bool encrypted = false, knows_tls = false, previous_secret = false;
+  VOLDFS_FIELDS(client, host, address, transport, since, lease_left_ms, connections, session, requests, microseconds,
+                bytes_in, bytes_out, reclaiming, internal, follows_moves, encrypted, knows_tls, previous_secret);
+};
+
+struct FileSystem {
+  std::string type, device, options;
+  uint64_t block_size = 0;
+  VOLDFS_FIELDS(type, device, options, block_size);
+};
+
+struct Ids : std::vector<Id> {
+  bool contains(const Id& id) const { return std::find(begin(), end(), id) != end(); }
+};
+
+struct View {
+  uint64_t generation = 0, term = 0, number = 0, min_in_sync = 0;
+  Id primary;
+  Ids in_sync, voters;
+  bool changing_voters = false;
+  VOLDFS_FIELDS(generation, term, number, min_in_sync, primary, in_sync, voters, changing_voters);
+};
+
+struct Position {
+  uint64_t term = 0, index = 0;
+  VOLDFS_FIELDS(term, index);
+};
+
+struct Heal {
+  bool full = false;
+  uint64_t round = 0, items_done = 0, items_left = 0, bytes_read = 0, bytes_sent = 0;
+  double seconds = 0;
+  std::string error;
+  VOLDFS_FIELDS(full, round, items_done, items_left, bytes_read, bytes_sent, seconds, error);
+};
+
+// Another replica, as its primary sees it.
+struct Peer {
+  Id id;
+  std::string state;  // "in-sync", "catching-up", "healing", "away" or "witness"
+  bool reachable = false;
+  uint64_t lag_updates = 0, items_pending = 0, heals = 0;
+  Optional<Heal> heal{};
+  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal);
+};
+
+struct Difference {
+  std::string path, what;
+  Nullable<Id> replica;  // none: the copies have no majority
+  bool repaired = false;
+  VOLDFS_FIELDS(path, what, replica, repaired);
+};
+
+struct Verification {
+  bool running = false;
+  int64_t finished_at = 0;
+  uint64_t inodes = 0, bytes = 0;
+  std::string error;
+  std::vector<Difference> differences{};
+  VOLDFS_FIELDS(running, finished_at, inodes, bytes, error, differences);
+
+  auto unrepaired() const { return std::ranges::count(differences, false, &Difference::repaired); }
+};
+
+struct QuarantineEntry {
+  std::string id, path, reason, state, content;
+  bool disputed = false;
+  int64_t time = 0;
+  uint64_t bytes = 0;
+  VOLDFS_FIELDS(id, path, reason, state, content, disputed, time, bytes);
+};
+
+struct Quarantine {
+  uint64_t disputed = 0, unrepaired = 0, unexplained = 0, bytes = 0, disputed_bytes = 0, disputed_bytes_max = 0;
+  Nullable<QuarantineEntry> newest{}, newest_unrepaired{};  // of the disputed entries
+  VOLDFS_FIELDS(disputed, unrepaired, unexplained, bytes, disputed_bytes, disputed_bytes_max, newest,
+                newest_unrepaired);
+};
+
+struct Replica {
+  Id id;  // none: no replica has answered
+  std::string role, condition;
+  bool serves = false, superseded = false, rolled_back = false;
+  uint64_t elections_won = 0;
+  Position position;
+  Nullable<View> view{};  // the newest that it has stored; a blank replica has none
+  Optional<Quarantine> quarantine{};
+  Optional<Verification> verification{};
+  Optional<bool> settled{}, swept{};  // only from a primary, as `peers` is
+  Optional<std::vector<Peer>> peers{};
+  VOLDFS_FIELDS(id, role, condition, serves, superseded, rolled_back, elections_won, position, view, quarantine,
+                verification, settled, swept, peers);
+
+  bool answers() const { return !id.is_none(); }
+  bool is_primary() const { return role == "primary"; }
+  Peer peer(const Id& replica) const;  // empty if it reports nothing of that one
+};
+
+// In gluster's words, and "down" for a brick that does not answer. An unknown word reads as the first.
+enum class TaskState : uint8_t { kInProgress, kNotStarted, kCompleted, kStopped, kDown };
+const char* to_string(TaskState state);
+inline void to_json(Json& json, TaskState state) { json = to_string(state); }
+void from_json(const Json& json, TaskState& state);
+
+struct Waiting {
+  std::string path, reason;  // an empty path stands for the whole brick
+  VOLDFS_FIELDS(path, reason);
+};
+
+// One brick's work on its volume's task.
+struct Moves {
+  TaskState state = TaskState::kInProgress;
+  bool layouts_done = false;  // all directories whose home is this brick have the newest layout
+  uint64_t directories = 0, scanned = 0, files = 0, bytes = 0, failures = 0, skipped = 0;
+  uint64_t run_time_s = 0, bytes_left = 0, waiting_count = 0;
+  Nullable<uint64_t> seconds_left{};
+  std::vector<Waiting> waiting{};  // may be fewer than waiting_count
+  VOLDFS_FIELDS(state, layouts_done, directories, scanned, files, bytes, failures, skipped, run_time_s, bytes_left,
+                waiting_count, seconds_left, waiting);
+};
+
+// With what the next mover needs to go on (dht/rebalance/progress.h).
+struct MoverReport : Moves {
+  Id task;
+  bool surveyed = false, work_behind = false;
+  uint64_t files_due = 0, bytes_due = 0, moving_ms = 0;
+  std::string cursor;
+  VOLDFS_FIELDS_AFTER(Moves, task, surveyed, work_behind, files_due, bytes_due, moving_ms, cursor);
+};
+
+struct Brick {
+  bool online = false;
+  Optional<bool> unsure{};  // nobody can say whether it is up
+  Optional<bool> unclean{}, adopting{}, follows_moves{}, read_only{};
+  Optional<std::string> listen{}, disk{}, trouble{}, encryption{}, secret_id{};
+  Optional<int64_t> pid{}, since{}, rotation_ends{};
+  Optional<uint64_t> map_version{}, total_bytes{}, free_bytes{}, total_inodes{}, free_inodes{}, pinned_files{};
+  Optional<FileSystem> file_system{};
+  Optional<std::vector<std::string>> unreadable{};
+  Optional<std::vector<Client>> clients{};
+  Optional<Replica> replica{};
+  Optional<MoverReport> mover{};
+  // The counters, which management passes on only if it is asked for them.
+  Optional<std::map<std::string, Operation>> operations{};
+  Optional<uint64_t> uptime_s{}, open_files{};
+  VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
+                secret_id, pid, since, rotation_ends, map_version, total_bytes, free_bytes, total_inodes, free_inodes,
+                pinned_files, file_system, unreadable, clients, replica, mover, operations, uptime_s, open_files);
+
+  static const Brick& silent(bool is_unsure);
+  bool has_faulty_disk() const { return disk.has_value() && *disk != "ok"; }
+  // The reply to Op::kStatus, which has other keys for some fields.
+  std::string to_wire() const;
+  static Brick from_wire(std::string_view text);
+};
+
+// By the UUID of the plain brick or the replica. One that is missing counts as unsure.
+struct Bricks : std::map<std::string, Brick> {
+  const Brick& of(const std::string& uuid) const { return contains(uuid) ? at(uuid) : Brick::silent(true); }
+  const Brick& of(const Id& id) const { return of(id.uuid()); }
+};
+void to_json(Json& json, const Bricks& bricks);
+void from_json(const Json& json, Bricks& bricks);
+extern template Json written(const Brick&);
+extern template bool read_value(const Json&, Brick&);
+
+struct Node {
+  bool connected = false;
+  VOLDFS_FIELDS(connected);
+};
+
+struct Cluster {
+  Bricks bricks{};
+  std::map<std::string, Node> peers{};  // by UUID; those that were asked
+  std::vector<std::string> missing{};   // the names of the peers that do not answer
+  VOLDFS_FIELDS(bricks, peers, missing);
+
+  bool is_connected(const std::string& uuid) const { return peers.contains(uuid) && peers.at(uuid).connected; }
+};
+
+}  // namespace voldfs::status
