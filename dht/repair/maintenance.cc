@@ -32,35 +32,27 @@ bool was_added(const std::string& map_text, uint16_t ordinal) {
 
 }  // namespace
 
-Maintenance::Maintenance(Brick brick, Options options)
-    : brick_(std::move(brick)), options_(std::move(options)), thread_([this] { run(); }) {}
+Maintenance::Maintenance(Brick brick, Options options) : brick_(std::move(brick)), options_(std::move(options)) {
+  thread_.start("maintenance", [this] { run(); });
+}
 
 void Maintenance::ask_to_stop() {
-  {
-    std::lock_guard lock(mutex_);
-    stop_ = true;
-  }
-  changed_.notify_all();
+  stop_ = true;
+  thread_.stop();
 }
 
 void Maintenance::stop() {
   ask_to_stop();
   stop_limit_.enforce();
-  if (thread_.joinable()) thread_.join();
-}
-
-bool Maintenance::sleep(uint32_t milliseconds) {
-  std::unique_lock lock(mutex_);
-  return !changed_.wait_for(lock, std::chrono::milliseconds(milliseconds), [this] { return stop_.load(); });
+  thread_.join();
 }
 
 void Maintenance::run() {
-  ::pthread_setname_np(::pthread_self(), "maintenance");
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNiceness);
   owes_root_ = was_added(brick_.map(), brick_.ordinal);
   root_owner_.heed(brick_.map());
   if (owes_root_ || root_owner_.is_due()) look();
-  while (sleep(options_.look_ms)) look();
+  while (thread_.wait(options_.look_ms)) look();
   leave();
   stop_limit_.note_ended();
 }

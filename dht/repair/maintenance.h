@@ -1,15 +1,13 @@
 #pragma once
 
 #include <atomic>
-#include <condition_variable>
 #include <functional>
 #include <memory>
-#include <mutex>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
+#include "brick/base/background_thread.h"
 #include "dht/repair/housework.h"
 #include "dht/repair/root_owner.h"
 #include "dht/repair/stop_limit.h"
@@ -52,8 +50,6 @@ class Maintenance {
 
   Maintenance(Brick brick, Options options);
   ~Maintenance() { stop(); }
-  Maintenance(const Maintenance&) = delete;
-  Maintenance& operator=(const Maintenance&) = delete;
 
   // Has the thread begin nothing new. Returns at once.
   void ask_to_stop();
@@ -67,7 +63,6 @@ class Maintenance {
   using Clock = std::chrono::steady_clock;
 
   void run();
-  bool sleep(uint32_t milliseconds);
   void look();
   Explained<void> mount();
   void leave();
@@ -77,8 +72,6 @@ class Maintenance {
 
   const Brick brick_;
   const Options options_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
   std::atomic<bool> stop_ = false;
   std::atomic<bool> mounted_ = false;
   StopLimit stop_limit_;
@@ -94,7 +87,7 @@ class Maintenance {
   uint64_t deaths_seen_ = 0;                // clients whose orphans were looked for
   std::vector<Housework::Orphan> orphans_;  // found, to be looked at again
   Clock::time_point park_at_{}, find_at_{};
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::dht

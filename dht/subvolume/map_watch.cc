@@ -18,48 +18,21 @@ MapWatch::MapWatch(Fetch fetch) : fetch_(std::move(fetch)) {
   sigset_t all, before;
   ::sigfillset(&all);
   ::pthread_sigmask(SIG_SETMASK, &all, &before);
-  thread_ = std::thread([this] { run(); });
+  thread_.start("map_watch", [this] { run(); });
   ::pthread_sigmask(SIG_SETMASK, &before, nullptr);
 }
 
 void MapWatch::behind(uint16_t ordinal) {
-  {
-    const std::lock_guard lock(mutex_);
-    ordinal_ = ordinal;
-    told_ = true;
-  }
-  changed_.notify_all();
-}
-
-void MapWatch::stop() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  changed_.notify_all();
-  if (thread_.joinable()) thread_.join();
+  told_ = ordinal;
+  thread_.notify();
 }
 
 void MapWatch::run() {
-  ::pthread_setname_np(::pthread_self(), "map_watch");
   std::chrono::milliseconds retry = kRetryFirst;
-  std::unique_lock lock(mutex_);
-  for (;;) {
-    const auto due = [this] { return stopping_ || told_; };
-    if (ordinal_ == 0) {
-      changed_.wait(lock, due);
-    } else {
-      changed_.wait_for(lock, retry, due);  // somebody else's word comes first
-    }
-    if (stopping_) return;
-    if (told_) retry = kRetryFirst;
-    told_ = false;
-    const uint16_t ordinal = ordinal_;
-    lock.unlock();
-    const bool fetched = fetch_(ordinal);
-    lock.lock();
-    if (fetched && !told_) ordinal_ = 0;
-    retry = fetched ? kRetryFirst : std::min(retry * 2, kRetryLast);
+  for (uint16_t ordinal = 0; ordinal == 0 ? thread_.wait() : thread_.wait(retry.count());) {
+    if (const uint16_t told = told_.exchange(0); told != 0) ordinal = told, retry = kRetryFirst;
+    if (ordinal != 0 && fetch_(ordinal)) ordinal = 0;
+    retry = std::min(retry * 2, kRetryLast);
   }
 }
 

@@ -1,10 +1,10 @@
 #pragma once
 
-#include <condition_variable>
+#include <atomic>
 #include <cstdint>
 #include <functional>
-#include <mutex>
-#include <thread>
+
+#include "brick/base/background_thread.h"
 
 namespace voldfs::dht {
 
@@ -16,21 +16,16 @@ class MapWatch {
   using Fetch = std::function<bool(uint16_t ordinal)>;
 
   explicit MapWatch(Fetch fetch);
-  ~MapWatch() { stop(); }
 
   void behind(uint16_t ordinal);
-  void stop();
+  void stop() { thread_.join(); }
 
  private:
   void run();
 
   const Fetch fetch_;
-  std::mutex mutex_;
-  std::condition_variable changed_;
-  uint16_t ordinal_ = 0;   // guarded by mutex_; of the brick to ask; 0: none
-  bool told_ = false;      // guarded by mutex_; since the last attempt
-  bool stopping_ = false;  // guarded by mutex_
-  std::thread thread_;
+  std::atomic<uint16_t> told_ = 0;  // by this brick, since the last attempt; 0: none
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::dht

@@ -92,24 +92,7 @@ std::string keyring_text(const Volume& volume) {
 
 Reconciler::Reconciler(Node& node, Supervisor::Options supervisor)
     : node_(node), supervisor_(std::move(supervisor)), pusher_(node.options().address) {
-  thread_ = std::thread([this] { run(); });
-}
-
-Reconciler::~Reconciler() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  thread_.join();
-}
-
-void Reconciler::wake() {
-  {
-    const std::lock_guard lock(mutex_);
-    changed_ = true;
-  }
-  wake_.notify_all();
+  thread_.start("reconciler", [this] { run(); });
 }
 
 std::map<Id, std::string> Reconciler::troubles() const {
@@ -119,18 +102,14 @@ std::map<Id, std::string> Reconciler::troubles() const {
 
 void Reconciler::run() {
   for (;;) {
-    {
-      std::unique_lock lock(mutex_);
-      const bool soon = !stopping_since_ms_.empty() || !pusher_.is_idle() || boottime_ms() < state_next_ms_;
-      const std::chrono::milliseconds to_all(all_next_ms_ + 1 - boottime_ms());
-      const auto period = to_all.count() > 0 ? std::min(to_all, kPassPeriod) : kPassPeriod;
-      const bool woken = wake_.wait_for(lock, soon ? kSoonPeriod : period, [&] { return changed_ || stopping_; });
-      if (stopping_) return;
-      changed_ = false;
-      // The documents that files are made of leave holes all over the heap.
-      if (!woken && !soon && files_.take_generated()) ::malloc_trim(0);
-    }
     pass();
+    const bool soon = !stopping_since_ms_.empty() || !pusher_.is_idle() || boottime_ms() < state_next_ms_;
+    const std::chrono::milliseconds to_all(all_next_ms_ + 1 - boottime_ms());
+    const auto period = to_all.count() > 0 ? std::min(to_all, kPassPeriod) : kPassPeriod;
+    const int64_t idle_at_ms = boottime_ms() + period.count();
+    if (!thread_.wait((soon ? kSoonPeriod : period).count())) return;
+    // The documents that files are made of leave holes all over the heap.
+    if (!soon && boottime_ms() >= idle_at_ms && files_.take_generated()) ::malloc_trim(0);
   }
 }
 

@@ -1,12 +1,11 @@
 #pragma once
 
-#include <condition_variable>
 #include <map>
 #include <mutex>
 #include <set>
 #include <string>
-#include <thread>
 
+#include "brick/base/background_thread.h"
 #include "mgmt/control/derived_files.h"
 #include "mgmt/control/map_pusher.h"
 #include "mgmt/member/node.h"
@@ -29,8 +28,7 @@ namespace voldfs::mgmt {
 class Reconciler {
  public:
   Reconciler(Node& node, Supervisor::Options supervisor);
-  ~Reconciler();
-  void wake();
+  void wake() { thread_.notify(); }
   // Of this node's bricks: what is in the way of one. Any thread.
   std::map<Id, std::string> troubles() const;
   Explained<std::string> rotate_log(const Id& brick, const std::string& path) const {
@@ -84,10 +82,8 @@ class Reconciler {
   int64_t all_next_ms_ = 0,
           state_next_ms_ = 0;  // the thread's: when everything is looked at; when state.json may be written
   mutable std::mutex mutex_;
-  std::condition_variable wake_;            // with mutex_
-  bool changed_ = true, stopping_ = false;  // guarded by mutex_
   std::map<Id, std::string> troubles_;      // guarded by mutex_
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::mgmt

@@ -11,7 +11,7 @@ namespace voldfs::mgmt {
 
 namespace {
 
-constexpr auto kPeriod = std::chrono::seconds(1);
+constexpr int64_t kPeriodMs = 1000;
 constexpr int64_t kPatienceMs = 5000;     // with a brick that is to come up
 constexpr int64_t kPeersPeriodMs = 3000;  // peers are asked over the network
 
@@ -19,25 +19,11 @@ constexpr int64_t kPeersPeriodMs = 3000;  // peers are asked over the network
 
 Watch::Watch(Node& node, Reconciler& reconciler, Events& events)
     : node_(node), reconciler_(reconciler), events_(events) {
-  thread_ = std::thread([this] { run(); });
-}
-
-Watch::~Watch() {
-  {
-    const std::lock_guard lock(mutex_);
-    stopping_ = true;
-  }
-  wake_.notify_all();
-  thread_.join();
+  thread_.start("watch", [this] { run(); });
 }
 
 void Watch::run() {
-  for (;;) {
-    {
-      std::unique_lock lock(mutex_);
-      wake_.wait_for(lock, kPeriod, [&] { return stopping_; });
-      if (stopping_) return;
-    }
+  while (thread_.wait(kPeriodMs)) {
     const auto state = node_.state();
     if (state->cluster.is_none()) continue;
     look_at_bricks(*state);

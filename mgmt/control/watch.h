@@ -1,10 +1,8 @@
 #pragma once
 
-#include <condition_variable>
 #include <map>
-#include <mutex>
-#include <thread>
 
+#include "brick/base/background_thread.h"
 #include "brick/base/disk/disk_health.h"
 #include "mgmt/control/events.h"
 #include "mgmt/control/reconciler.h"
@@ -19,7 +17,6 @@ namespace voldfs::mgmt {
 class Watch {
  public:
   Watch(Node& node, Reconciler& reconciler, Events& events);
-  ~Watch();
 
  private:
   struct Silence {
@@ -50,10 +47,7 @@ class Watch {
   TaskWatch tasks_{node_, events_};
   ReplicaWatch replicas_{node_, events_};
 
-  std::mutex mutex_;
-  std::condition_variable wake_;  // with mutex_
-  bool stopping_ = false;         // guarded by mutex_
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::mgmt

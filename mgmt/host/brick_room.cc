@@ -1,5 +1,6 @@
 #include "mgmt/host/brick_room.h"
 
+#include <fcntl.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
@@ -8,6 +9,7 @@
 #include <map>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk/listing.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/host/hung_disks.h"
 
@@ -25,17 +27,14 @@ struct Usage {
 
 // Sums up the files below a brick's root, without its `.voldfs`, until `until_ms`.
 Usage usage_of(const std::string& brick, int64_t until_ms) {
-  namespace fs = std::filesystem;
   Usage usage;
-  std::error_code error;
-  for (fs::recursive_directory_iterator at(brick, error); !error && at != fs::end(at); at.increment(error)) {
-    if (boottime_ms() > until_ms) return {usage.bytes, false};
-    if (at.depth() == 0 && at->path().filename() == ".voldfs") at.disable_recursion_pending();
+  usage.is_whole = walk_tree(AT_FDCWD, (brick + "/.").c_str(), [&](const WalkedEntry& entry) {
     struct stat st {};
-    if (::lstat(at->path().c_str(), &st) == 0 && S_ISREG(st.st_mode))
+    if (entry.type == DT_REG && ::fstatat(entry.dir, entry.name, &st, AT_SYMLINK_NOFOLLOW) == 0)
       usage.bytes += static_cast<uint64_t>(st.st_blocks) * kStatBlockBytes / std::max<uint64_t>(st.st_nlink, 1);
-  }
-  return usage;  // after an error, as when a directory has just been removed, it is a lower bound
+    return boottime_ms() > until_ms ? Walk::kStop : entry.path == "/.voldfs" ? Walk::kSkipBelow : Walk::kGoOn;
+  });
+  return usage;  // a lower bound if a directory cannot be read
 }
 
 // Whether the brick is the mount point of a disk, or the only directory in it.

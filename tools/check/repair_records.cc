@@ -5,6 +5,7 @@
 #include <unordered_map>
 #include <utility>
 
+#include "brick/base/config/volume_options.h"
 #include "brick/store/disk/xattr.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/directory_builder.h"
@@ -202,8 +203,7 @@ class RecordRepair {
 
   // 0: the volume keeps no backups, or has one brick.
   uint16_t choose_backup(const wire::DirRecord& record, const std::string& name) const {
-    const auto copies = pass_.map().options.find("volume.dir-copies");
-    if (copies != pass_.map().options.end() && copies->second == "1") return 0;
+    if (kDirCopiesOption.in(pass_.map().options) == 1) return 0;
     for (const uint16_t ordinal : pass_.map().newest_layout().rank(record.parent, name, 2))
       if (ordinal != record.home) return ordinal;
     return 0;

@@ -155,24 +155,17 @@ void count(std::atomic<uint64_t>* seen) {
 template <class Each>
 Explained<void> for_each_name(const std::string& brick, std::atomic<uint64_t>* seen, Each each) {
   const fs::path top = fs::path(brick) / ".";  // the brick's own path may be a symbolic link
-  for (std::vector<fs::path> left{top}; !left.empty();) {
-    const fs::path directory = std::move(left.back());
-    left.pop_back();
-    Explained<void> done;
-    const auto read = each_entry(AT_FDCWD, directory.c_str(), [&](const dirent& entry) {
-      if (directory == top && std::string_view(entry.d_name) == ".glusterfs") return true;
-      const fs::path path = (directory == top ? fs::path(brick) : directory) / entry.d_name;
-      done = each(path);
-      std::error_code error;  // `each` has reported it
-      if (entry.d_type == DT_DIR || (entry.d_type == DT_UNKNOWN && fs::is_directory(fs::symlink_status(path, error))))
-        left.push_back(path);
-      count(seen);
-      return done.has_value();
-    });
-    if (!done) return done;
-    if (!read) return explain("it cannot be read: " + failed(directory, read.error().code).value());
-  }
-  return {};
+  Explained<void> done;
+  const auto visit = [&](const WalkedEntry& entry) {
+    if (entry.path == "/.glusterfs") return Walk::kSkipBelow;
+    if (done) done = each(fs::path(brick) / entry.path.substr(1));
+    count(seen);
+    return done ? Walk::kGoOn : Walk::kStop;
+  };
+  walk_tree(AT_FDCWD, top.c_str(), visit, [&](const WalkedEntry& entry, Error error) {
+    done = explain("it cannot be read: " + failed(brick + entry.path, error.code).value());
+  });
+  return done;
 }
 
 unique_fd open_folder(const fs::path& path) {

@@ -27,26 +27,12 @@ void put(const std::string& text) { static_cast<void>(!::write(STDERR_FILENO, te
 }  // namespace
 
 Progress::Progress(bool quiet, Describe describe) : describe_(std::move(describe)), begun_ms_(boottime_ms()) {
-  if (!quiet && ::isatty(STDERR_FILENO)) thread_ = std::thread([this] { run(); });
-}
-
-Progress::~Progress() {
-  if (!thread_.joinable()) return;
-  {
-    const std::lock_guard lock(mutex_);
-    over_ = true;
-  }
-  over_changed_.notify_all();
-  thread_.join();
+  if (!quiet && ::isatty(STDERR_FILENO)) thread_.start("progress", [this] { run(); });
 }
 
 void Progress::run() {
   bool shown = false;
-  const auto over = [&](std::chrono::milliseconds wait) {
-    std::unique_lock lock(mutex_);
-    return over_changed_.wait_for(lock, wait, [this] { return over_; });
-  };
-  for (auto wait = kSilentFirst; !over(wait); wait = kPeriod) {
+  for (auto wait = kSilentFirst; thread_.wait(wait.count()); wait = kPeriod) {
     const std::string text = describe_();
     if (text.empty()) continue;
     put("\r" + fitted(text + " (" + std::to_string((boottime_ms() - begun_ms_) / 1000) + " s)") + "\033[K");

@@ -30,8 +30,6 @@ size_t width(const std::string& text) {
 
 }  // namespace
 
-void force_colour(bool on) { colour_on() = on; }
-
 std::string coloured(const std::string& text, Colour colour) {
   static constexpr const char* codes[] = {"", "\033[32m", "\033[31m", "\033[33m", "\033[1m"};
   if (colour == Colour::kNone || !colour_on()) return text;

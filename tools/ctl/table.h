@@ -11,7 +11,6 @@ enum class Colour { kNone, kGood, kBad, kWarning, kStrong };
 
 // The text in a colour, if standard output is a terminal (and neither NO_COLOR nor TERM=dumb says otherwise).
 std::string coloured(const std::string& text, Colour colour);
-void force_colour(bool on);  // for tests
 
 // Rows of cells below a head; every column is as wide as its widest cell.
 class Table {

@@ -1,6 +1,7 @@
 #include "brick/base/disk/listing.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 
 #include <algorithm>
 #include <memory>
@@ -36,6 +37,34 @@ Result<std::vector<std::string>> names_in(int dir, const char* path) {
   if (!read) return fail(read.error());
   std::ranges::sort(names);
   return names;
+}
+
+bool walk_tree(int dir, const char* path, const std::function<Walk(const WalkedEntry&)>& visit,
+               const std::function<void(const WalkedEntry&, Error)>& on_failure) {
+  // A directory stays open only while a subdirectory of it waits, so a long chain needs no descriptor for each.
+  std::vector<std::tuple<std::shared_ptr<unique_fd>, size_t, std::string>> waiting{{nullptr, 0, path}};
+  Walk verdict = Walk::kGoOn;
+  for (std::string whole; !waiting.empty() && verdict != Walk::kStop;) {
+    const auto [parent, parent_size, name] = std::move(waiting.back());
+    waiting.pop_back();
+    const int above = parent ? parent->get() : dir;
+    const size_t size = parent ? whole.erase(parent_size).append("/").append(name).size() : 0;
+    const auto fd =
+        std::make_shared<unique_fd>(::openat(above, name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
+    const auto listed = !*fd ? fail_errno() : each_entry(fd->get(), ".", [&](const dirent& entry) {
+      struct stat st {};
+      const bool has_stat =
+          entry.d_type == DT_UNKNOWN && ::fstatat(fd->get(), entry.d_name, &st, AT_SYMLINK_NOFOLLOW) == 0;
+      const auto type = static_cast<unsigned char>(has_stat ? IFTODT(st.st_mode) : entry.d_type);
+      verdict = visit({fd->get(), entry.d_name, whole.erase(size).append("/").append(entry.d_name), type, entry.d_ino});
+      if (verdict == Walk::kGoOn && (type == DT_DIR || type == DT_UNKNOWN))
+        waiting.emplace_back(fd, size, entry.d_name);
+      return verdict != Walk::kStop;
+    });
+    if (!listed && on_failure && listed.error().code != ENOENT && listed.error().code != ENOTDIR)
+      on_failure({above, name.c_str(), whole.erase(size)}, listed.error());
+  }
+  return verdict != Walk::kStop;
 }
 
 }  // namespace voldfs

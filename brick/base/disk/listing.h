@@ -19,4 +19,18 @@ Result<void> each_entry(int dir, const char* path, const std::function<bool(cons
 // All names, sorted.
 Result<std::vector<std::string>> names_in(int dir, const char* path = ".");
 
+struct WalkedEntry {
+  int dir;  // may be O_PATH
+  const char* name;
+  const std::string& path;  // from the top of the walk, as "/a/b"
+  unsigned char type = DT_DIR;
+  ino_t inode = 0;
+};
+enum class Walk : uint8_t { kGoOn, kSkipBelow, kStop };
+
+// Visits everything below `path` in `dir`. It does not recurse, because users choose the depth. `on_failure` gets each
+// directory that cannot be listed, unless that has gone. Returns false if `visit` has stopped it.
+bool walk_tree(int dir, const char* path, const std::function<Walk(const WalkedEntry&)>& visit,
+               const std::function<void(const WalkedEntry&, Error)>& on_failure = {});
+
 }  // namespace voldfs

@@ -29,18 +29,6 @@ ino_t inode_number_at(int dir, const std::string& path) {
   return ::fstatat(dir, path.c_str(), &status, AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH) == 0 ? status.st_ino : 0;
 }
 
-// Sets the paths of the inodes in `wanted` that it finds below "." + `path`, and removes them.
-void search_paths(int root, const std::string& path, std::multimap<ino_t, std::string*>& wanted, uint64_t& budget) {
-  // A directory that cannot be read only leaves inodes without a path.
-  static_cast<void>(each_entry(root, ("." + path).c_str(), [&](const dirent& entry) {
-    if (wanted.empty() || budget == 0) return false;
-    --budget;
-    while (const auto found = wanted.extract(entry.d_ino)) *found.mapped() = path + "/" + entry.d_name;
-    if (entry.d_type == DT_DIR) search_paths(root, path + "/" + entry.d_name, wanted, budget);
-    return true;
-  }));
-}
-
 }  // namespace
 
 std::string known_path_of(const Tree& tree, int fd) {
@@ -65,7 +53,11 @@ std::vector<std::string> paths_of(const Tree& tree, std::span<const InodeKey> ke
     wanted.emplace(number, &paths[i]);
   }
   uint64_t budget = kPathSearchEntriesMax;
-  search_paths(tree.root(), "", wanted, budget);
+  // A directory that cannot be read only leaves inodes without a path.
+  walk_tree(tree.root(), ".", [&](const WalkedEntry& entry) {
+    while (const auto found = wanted.extract(entry.inode)) *found.mapped() = entry.path;
+    return wanted.empty() || --budget == 0 ? Walk::kStop : Walk::kGoOn;
+  });
   for (std::string& path : paths) path = escape_invalid_utf8(path);
   return paths;
 }

@@ -26,7 +26,6 @@ namespace voldfs::store {
 namespace {
 
 constexpr int kOpenDirectory = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC;
-constexpr unsigned kWalkDepthMax = 2048;  // PATH_MAX / 2
 constexpr int64_t kJournal_s = 60;        // that a file system may take to write down what was done
 constexpr int kEvictionTries = 16;        // entries looked at for one that nobody holds
 constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are counted while others wait
@@ -34,11 +33,6 @@ constexpr off_t kCountedMax = 1 << 20;    // size of a directory whose names are
 bool same_object(int fd1, int fd2) {
   struct stat one, two;
   return fstat(fd1, &one) == 0 && fstat(fd2, &two) == 0 && one.st_dev == two.st_dev && one.st_ino == two.st_ino;
-}
-
-bool is_dot(int root, int dir) {
-  const unique_fd dot(openat(root, ".voldfs", kOpenDirectory));
-  return same_object(dot.get(), dir);
 }
 
 // The id of a directory that was put on a brick by hand (disk-format.md, rule 3): the same on every brick.
@@ -403,32 +397,22 @@ Result<std::vector<Id>> Directories::list(const Id& after, size_t max) const {
 
 Result<void> Directories::rebuild_index() {
   RootScope scope;
-  if (auto below = index_below(root_fd_, 0); !below) return below;
+  Result<void> done;
+  const auto visit = [&](const WalkedEntry& entry) {
+    if (!done) return Walk::kStop;
+    // Into .voldfs too: what is parked there is in the index. What an unfinished heal has set aside is not.
+    if (entry.path == "/.voldfs/replica") return Walk::kSkipBelow;
+    if (entry.type != DT_DIR) return Walk::kGoOn;
+    const unique_fd fd(openat(entry.dir, entry.name, kOpenDirectory));
+    if (!fd) done = fail_errno();
+    else if (const auto id = get_id(fd.get())) done = write_index(*id, fd.get());
+    return Walk::kGoOn;
+  };
+  walk_tree(root_fd_, ".", visit, [&](const WalkedEntry&, Error error) { done = fail(error); });
+  if (!done) return done;
   return index_root();  // last: it says that the index is complete
 }
 
 Result<void> Directories::index_root() { return write_index(kRootId, root_fd_); }
-
-Result<void> Directories::index_below(int dir, unsigned depth) {
-  if (depth > kWalkDepthMax) return fail(ELOOP);
-  std::vector<std::string> names;
-  auto read = each_entry(dir, ".", [&](const dirent& entry) {
-    if (entry.d_type == DT_DIR || entry.d_type == DT_UNKNOWN) names.emplace_back(entry.d_name);
-    return true;
-  });
-  if (!read) return read;
-  for (const std::string& name : names) {
-    unique_fd fd(openat(dir, name.c_str(), kOpenDirectory));
-    if (!fd && errno == ENOTDIR) continue;
-    if (!fd) return fail_errno();
-    if (auto id = get_id(fd.get())) {
-      if (auto written = write_index(*id, fd.get()); !written) return written;
-    }
-    // Into .voldfs too: what is parked there is in the index. What an unfinished heal has set aside is not.
-    if (depth == 1 && name == "replica" && is_dot(root_fd_, dir)) continue;
-    if (auto below = index_below(fd.get(), depth + 1); !below) return below;
-  }
-  return {};
-}
 
 }  // namespace voldfs::store

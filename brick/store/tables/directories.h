@@ -163,7 +163,6 @@ class Directories {
   Result<void> write_index(const Id& id, int fd, bool may_replace = true);
   Result<DirectoryPtr> load(unique_fd fd, const Id& expected);
   Result<void> adopt(int fd, const Id& id, const Id& parent);
-  Result<void> index_below(int dir, unsigned depth);
   bool may_be_miscounted(int fd) const;
 
   const int root_fd_;

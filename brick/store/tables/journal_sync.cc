@@ -12,19 +12,19 @@
 
 namespace voldfs::store {
 
-JournalSync::JournalSync(int folder, bool is_synced)
-    : folder_(folder),
-      all_pending_until_(is_synced ? 0 : 1),
-      thread_([this, &own = disk()](const std::stop_token& stop) {
-        const DiskScope scope(&own);
-        run(stop);
-      }) {}
+JournalSync::JournalSync(int folder, bool is_synced) : folder_(folder), all_pending_until_(is_synced ? 0 : 1) {
+  thread_.start("journal-sync", [this, &own = disk()] {
+    const DiskScope scope(&own);
+    run();
+  });
+}
 
 void JournalSync::note(uint64_t key) {
   const std::lock_guard lock(mutex_);
-  if (pending_.size() < 2 * kKeysMax) pending_[key] = begun_;
+  const size_t before = pending_.size();
+  if (before < 2 * kKeysMax) pending_[key] = begun_;
   else all_pending_until_ = begun_ + 1;
-  if (pending_.size() == kKeysMax) filled_.notify_one();
+  if (before < kKeysMax && pending_.size() == kKeysMax) thread_.notify();
 }
 
 bool JournalSync::is_pending(uint64_t key) const {
@@ -57,15 +57,9 @@ uint64_t JournalSync::count() const {
   return begun_;
 }
 
-void JournalSync::run(const std::stop_token& stop) {
-  ::pthread_setname_np(::pthread_self(), "journal-sync");
-  for (bool has_failed = false;;) {
-    {
-      std::unique_lock lock(mutex_);
-      filled_.wait_for(lock, stop, kPeriod, [&] { return !has_failed && pending_.size() >= kKeysMax; });
-      if (stop.stop_requested()) return;
-      if (pending_.empty() && all_pending_until_ == 0) continue;
-    }
+void JournalSync::run() {
+  for (bool has_failed = false; thread_.wait(std::chrono::milliseconds(kPeriod).count());) {
+    if (const std::lock_guard lock(mutex_); pending_.empty() && all_pending_until_ == 0) continue;
     const auto synced = sync();
     if (!synced && !has_failed) spdlog::warn("names_not_synced error={}", synced.error().code);
     has_failed = !synced;

@@ -1,12 +1,11 @@
 #pragma once
 
 #include <chrono>
-#include <condition_variable>
 #include <cstdint>
 #include <mutex>
-#include <thread>
 #include <unordered_map>
 
+#include "brick/base/background_thread.h"
 #include "brick/base/result.h"
 
 namespace voldfs::store {
@@ -35,15 +34,14 @@ class JournalSync {
  private:
   static constexpr size_t kKeysMax = 1 << 17;  // then the thread syncs early
 
-  void run(const std::stop_token& stop);
+  void run();
 
   const int folder_;
   mutable std::mutex mutex_;                        // guards the next three
   std::unordered_map<uint64_t, uint64_t> pending_;  // to the number of syncs that had begun before the change
   uint64_t begun_ = 0;
   uint64_t all_pending_until_;  // every key is pending until the sync of this number has ended; 0: not so
-  std::condition_variable_any filled_;
-  std::jthread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::store

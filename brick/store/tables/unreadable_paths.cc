@@ -52,39 +52,14 @@ bool UnreadablePaths::are_directories_readable() {
          was_readable_;
 }
 
-// Without recursion, because users choose the depth.
 bool UnreadablePaths::walk(const std::stop_token& stop) {
-  struct Level {
-    unique_fd fd;
-    std::vector<std::string> subdirectories{};
-  };
-  std::vector<Level> levels;
   bool is_readable = true;
-  const auto enter = [&](int parent, const std::string& name) {
-    Level level{unique_fd(::openat(parent, name.c_str(), O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC))};
-    const auto collect = [&](const dirent& entry) {
-      if (entry.d_type == DT_DIR || entry.d_type == DT_UNKNOWN) level.subdirectories.emplace_back(entry.d_name);
-      return true;
-    };
-    const auto listed = level.fd ? each_entry(level.fd.get(), ".", collect) : fail_errno();
-    if (listed) levels.push_back(std::move(level));
-    if (listed || listed.error().code == ENOENT || listed.error().code == ENOTDIR) return;
+  const auto visit = [&](const WalkedEntry&) { return stop.stop_requested() ? Walk::kStop : Walk::kGoOn; };
+  const bool is_whole = walk_tree(root_, ".", visit, [&](const WalkedEntry& entry, Error error) {
     is_readable = false;
-    if (is_unreadable(listed.error())) note(parent, name);
-  };
-  for (enter(root_, "."); !levels.empty() && !stop.stop_requested();) {
-    Level& level = levels.back();
-    if (level.subdirectories.empty()) {
-      levels.pop_back();
-      continue;
-    }
-    const std::string name = std::move(level.subdirectories.back());
-    level.subdirectories.pop_back();
-    // A long chain of directories then needs no descriptor for each.
-    const unique_fd last = level.subdirectories.empty() ? std::move(level.fd) : unique_fd();
-    enter(last ? last.get() : level.fd.get(), name);
-  }
-  return is_readable && levels.empty();
+    if (is_unreadable(error)) note(entry.dir, entry.name);
+  });
+  return is_whole && is_readable;
 }
 
 }  // namespace voldfs::store
