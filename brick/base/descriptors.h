@@ -10,4 +10,7 @@ namespace voldfs {
 // before the process starts its threads. On an error the limit stays what it was.
 Result<void> make_room_for_descriptors();
 
+// The socket's SO_SNDTIMEO bounds how long a peer that does not read is waited for.
+bool send_all(int fd, std::string_view text);
+
 }  // namespace voldfs

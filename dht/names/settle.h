@@ -67,8 +67,7 @@ Result<std::vector<Txn>> parse_txn_list(uint16_t authority, std::span<const std:
 // The transactions that a brick decides.
 Result<std::vector<Txn>> transactions_at(const Namespace& ns, uint16_t authority, const Caller& caller);
 
-// Ends the transactions that dead clients have left: at one brick, or at all that answer. Returns how many.
+// Ends the transactions that dead clients have left at one brick. Returns how many.
 Result<size_t> settle_at(const Namespace& ns, uint16_t authority, const Caller& caller);
-Result<size_t> settle_all(const Namespace& ns, const Caller& caller);
 
 }  // namespace voldfs::dht

@@ -21,38 +21,13 @@ namespace {
 
 constexpr size_t kAskedAtOnce = 32;
 
-client::BrickAddress address_of(const BrickContact& contact) {
-  client::BrickAddress address;
-  address.brick = contact.brick.brick_id;
-  address.ordinal = contact.brick.ordinal;
-  address.host = contact.brick.host;
-  address.port = contact.brick.port;
-  address.unix_socket = contact.brick.unix_socket;
-  return address;
-}
-
-client::ClientOptions options_of(const BrickContact& contact, uint32_t timeout_ms) {
-  client::ClientOptions options;
-  options.volume = contact.volume;
-  options.client = Id::random();
-  const std::string secret = from_hex(contact.secret).value_or("");
-  options.secret.assign(secret.begin(), secret.end());
-  options.connect_timeout_ms = timeout_ms;
-  return options;
-}
-
 // Whether the error tells that the brick is down: its host has answered, and nobody listens there, or another brick.
 bool says_down(int error) { return error == ECONNREFUSED || error == EXDEV || error == ENODEV; }
 
 status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDetail detail) {
-  if (timeout_ms <= 0) return status::Brick::silent(true);
-  const int64_t until = boottime_ms() + timeout_ms;
-  const auto answer =
-      client::ask(address_of(contact), options_of(contact, static_cast<uint32_t>(timeout_ms)), wire::Op::kStatus);
-  if (!answer && answer.error().code == EACCES && std::time(nullptr) < contact.previous_until)
-    return ask_one({contact.volume, contact.previous_secret, contact.brick}, until - boottime_ms(), detail);
+  const auto answer = call_brick(contact, timeout_ms, wire::Op::kStatus);
   if (!answer) return status::Brick::silent(!says_down(answer.error().code));
-  auto brick = status::Brick::from_wire({reinterpret_cast<const char*>(answer->data()), answer->size()});
+  auto brick = status::Brick::from_wire(*answer);
   brick.origin = {};
   if (detail != BrickDetail::kCounters) brick.operations = {}, brick.uptime_s = brick.open_files = {};
   if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(*brick.disk), brick);
@@ -85,26 +60,33 @@ status::Bricks ask_bricks(const std::vector<BrickContact>& bricks, uint32_t time
   return by_id;
 }
 
-std::string endpoint_of(const dht::BrickEntry& brick) {
-  return (brick.host.find(':') == std::string::npos ? brick.host : "[" + brick.host + "]") + ":" +
-         std::to_string(brick.port);
+Result<std::string> call_brick(const BrickContact& contact, int64_t timeout_ms, wire::Op op, std::string_view data) {
+  if (timeout_ms <= 0) return fail(ETIMEDOUT);
+  const int64_t until = boottime_ms() + timeout_ms;
+  const BrickInstance& brick = contact.brick;
+  const std::string secret = from_hex(contact.secret).value_or("");
+  client::ClientOptions options;
+  options.volume = contact.volume;
+  options.client = Id::random();
+  options.secret.assign(secret.begin(), secret.end());
+  options.connect_timeout_ms = static_cast<uint32_t>(timeout_ms);
+  const auto answer = client::ask({brick.brick_id, brick.ordinal, brick.host, brick.port, brick.unix_socket}, options,
+                                  op, std::as_bytes(std::span(data)));
+  if (answer) return std::string(reinterpret_cast<const char*>(answer->data()), answer->size());
+  if (answer.error().code != EACCES || std::time(nullptr) >= contact.previous_until) return fail(answer.error());
+  return call_brick({contact.volume, contact.previous_secret, brick}, until - boottime_ms(), op, data);
 }
 
 Result<void> push_map(const BrickContact& brick, const std::string& map, uint32_t timeout_ms) {
-  const auto bytes = std::as_bytes(std::span(map));
-  const auto put = client::ask(address_of(brick), options_of(brick, timeout_ms), wire::Op::kMapPut, bytes);
-  return put ? Result<void>{} : fail(put.error());
+  return call_brick(brick, timeout_ms, wire::Op::kMapPut, map).map([](const std::string&) {});
 }
 
 Explained<json> command_replica(const BrickContact& replica, const json& command, uint32_t timeout_ms) {
-  const std::string text = command.dump(), name = replica.brick.node + ":" + replica.brick.path;
-  const auto answer = client::ask(address_of(replica), options_of(replica, timeout_ms), wire::Op::kReplicaCommand,
-                                  std::as_bytes(std::span(text)));
-  if (!answer && answer.error().code == EACCES && std::time(nullptr) < replica.previous_until)
-    return command_replica({replica.volume, replica.previous_secret, replica.brick}, command, timeout_ms);
+  const std::string name = replica.brick.node + ":" + replica.brick.path;
+  const auto answer = call_brick(replica, timeout_ms, wire::Op::kReplicaCommand, command.dump());
   if (!answer)
     return explain("Brick " + name + " does not answer: " + std::generic_category().message(answer.error().code) + ".");
-  const json reply = parse_json_or_null({reinterpret_cast<const char*>(answer->data()), answer->size()}, kSmallJson);
+  const json reply = parse_json_or_null(*answer, kSmallJson);
   if (!reply.is_object()) return explain("The answer of brick " + name + " cannot be read.");
   return reply.contains("error") ? explain(text_in(reply, "error")) : Explained<json>(reply);
 }

@@ -6,9 +6,11 @@
 #include <vector>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/host.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/base/status/status.h"
+#include "brick/wire/ops.h"
 #include "mgmt/state/brick_instance.h"
 
 // What management says to bricks themselves, over their unix socket or TCP, with the volume's secret: so it works in
@@ -19,13 +21,17 @@ struct BrickContact {
   Id volume;
   std::string secret;  // 64 hexadecimal digits
   BrickInstance brick;
-  // Until that time, in seconds since 1970, a brick that has missed a rotation is asked for its status with this one.
+  // Until that time, in seconds since 1970, a brick that has missed a rotation is asked with this one.
   std::string previous_secret{};
   int64_t previous_until = 0;
 };
 
 // Where a brick is to listen, HOST:PORT.
-std::string endpoint_of(const dht::BrickEntry& brick);
+inline std::string endpoint_of(const dht::BrickEntry& brick) { return endpoint_text(brick.host, brick.port); }
+
+// One request without a session. Returns the payload of the reply.
+Result<std::string> call_brick(const BrickContact& contact, int64_t timeout_ms, wire::Op op,
+                               std::string_view data = "");
 
 // Sets `disk`, and `trouble` if the disk has a fault.
 void note_disk(const std::string& path, DiskHealth health, status::Brick& brick);

@@ -14,8 +14,6 @@
 #include "brick/base/disk/former_use.h"
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/json_input.h"
-#include "brick/client/brick_client.h"
-#include "brick/client/connection.h"
 #include "mgmt/host/brick_link.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
@@ -298,20 +296,9 @@ void Examination::examine_port(const BrickInstance& brick, const std::string& na
   }
 }
 
-// The map that a running brick has; empty: it does not answer.
-std::string map_of(const Volume& volume, const BrickInstance& brick) {
-  client::ClientOptions options;
-  options.volume = volume.map.volume;
-  options.connect_timeout_ms = kMapTimeoutMs;
-  const std::string secret = from_hex(volume.secret).value_or("");
-  options.secret.assign(secret.begin(), secret.end());
-  const auto answer = client::ask({brick.brick_id, brick.ordinal, brick.host, brick.port, brick.unix_socket}, options,
-                                  wire::Op::kMapGet);
-  return answer ? std::string(reinterpret_cast<const char*>(answer->data()), answer->size()) : "";
-}
-
 void Examination::examine_map(const VolumePtr& volume, const BrickInstance& brick, const std::string& name) {
-  std::string text = map_of(*volume, brick);
+  std::string text =
+      call_brick({volume->map.volume, volume->secret, brick}, kMapTimeoutMs, wire::Op::kMapGet).value_or("");
   if (text.empty()) text = read_file(brick.path + "/.voldfs/map.json").value_or("");
   const auto map = dht::VolumeMap::parse(text);
   if (!map)

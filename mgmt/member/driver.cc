@@ -16,20 +16,19 @@ constexpr int64_t kLeaderlessMs = 2'000;  // after this time without a leader, t
 }  // namespace
 
 void Driver::start() {
-  thread_ = std::thread([this] { run(); });
+  thread_.start("driver", [this] { run(); });
 }
 
 Driver::~Driver() {
-  stopping_ = true;
+  thread_.stop();
   local_.wake_waiters();
-  if (thread_.joinable()) thread_.join();
 }
 
 void Driver::run() {
   int64_t next_look_ms = boottime_ms() + kLeaderlessMs;
   for (;;) {
     local_.await_wakeup(kDriverPeriod);
-    if (stopping_) return;
+    if (thread_.stop_token().stop_requested()) return;
     lifecycle_.check();
     const ConsensusStatus status = log_.status();
     if (is_joining()) fault_point("join.waiting");

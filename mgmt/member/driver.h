@@ -1,8 +1,6 @@
 #pragma once
 
-#include <atomic>
-#include <thread>
-
+#include "brick/base/background_thread.h"
 #include "mgmt/member/joiner.h"
 #include "mgmt/member/reconfigurer.h"
 #include "mgmt/member/recovery.h"
@@ -24,8 +22,6 @@ class Driver {
         recovery_(recovery) {}
   // Waits for the step in progress.
   ~Driver();
-  Driver(const Driver&) = delete;
-  Driver& operator=(const Driver&) = delete;
 
   void start();
 
@@ -43,8 +39,7 @@ class Driver {
   Reconfigurer& reconfigurer_;
   Joiner& joiner_;
   Recovery& recovery_;
-  std::atomic<bool> stopping_ = false;
-  std::thread thread_;
+  BackgroundThread thread_;
 };
 
 }  // namespace voldfs::mgmt

@@ -4,18 +4,13 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "brick/base/text/user_text.h"
 
 namespace voldfs::mgmt {
 
 namespace {
 
 constexpr int64_t kElectionWaitMinMs = 5'000;
-
-std::string comma_separated(const std::vector<std::string>& names) {
-  std::string text;
-  for (const std::string& name : names) text += (text.empty() ? "" : ", ") + name;
-  return text;
-}
 
 }  // namespace
 
@@ -78,15 +73,14 @@ std::string Quorum::why_nobody_leads(const std::vector<std::string>& missing) co
     const std::string trouble = answer ? answer->value("log", Json::object()).value("trouble", "") : "";
     if (!trouble.empty())
       return "the log of " + peer.name + " is closed: " + trouble + " Mend that." +
-             (missing.empty() ? "" : " These peers do not answer: " + comma_separated(missing) + ".");
+             (missing.empty() ? "" : " These peers do not answer: " + joined(missing) + ".");
   }
-  const std::string lost_logs =
-      without_log.empty() ? "" : "these have lost their logs: " + comma_separated(without_log);
+  const std::string lost_logs = without_log.empty() ? "" : "these have lost their logs: " + joined(without_log);
   if (missing.empty())
     return (without_log.empty() ? "they have not agreed on a leader yet"
                                 : lost_logs + ", and the newest is being looked for") +
            ". Try again in a moment.";
-  return "these peers do not answer: " + comma_separated(missing) + (without_log.empty() ? "" : "; " + lost_logs) +
+  return "these peers do not answer: " + joined(missing) + (without_log.empty() ? "" : "; " + lost_logs) +
          ". Start voldmgmt where it does not answer; if they are lost for good: voldctl peer recover.";
 }
 

@@ -33,15 +33,7 @@ std::string random_bytes(size_t size) {
   return result;
 }
 
-std::string to_hex(std::string_view text) {
-  static constexpr char digits[] = "0123456789abcdef";
-  std::string result;
-  for (const char c : text) {
-    result += digits[static_cast<unsigned char>(c) >> 4];
-    result += digits[static_cast<unsigned char>(c) & 15];
-  }
-  return result;
-}
+std::string to_hex(std::string_view text) { return secret_digits(std::vector<uint8_t>(text.begin(), text.end())); }
 
 Explained<std::string> from_hex(std::string_view digits) {
   const auto value = [](char c) {

@@ -12,6 +12,7 @@
 #include "dht/files/open_file.h"
 #include "dht/names/settle.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/settle_all.h"
 #include "tests/lib/steps.h"
 
 // One brick is down: what has nothing to do with it goes on.

@@ -18,6 +18,7 @@
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/meanwhile.h"
+#include "tests/lib/settle_all.h"
 #include "tests/lib/steps.h"
 
 // What a stat shows of a directory that lies on several bricks, while one of them is away and after it is back, and

@@ -15,6 +15,7 @@
 #include "dht/names/settle.h"
 #include "tests/lib/mount.h"
 #include "tests/lib/check.h"
+#include "tests/lib/settle_all.h"
 #include "tests/lib/steps.h"
 
 // A step of an operation that arrives when another client has ended that operation, and the names have changed again

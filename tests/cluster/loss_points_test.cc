@@ -7,6 +7,7 @@
 
 #include "dht/names/settle.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/settle_all.h"
 #include "tests/lib/step_points.h"
 
 // Every operation of several steps, while at each of them the client's connection is lost, or its session ends: because

@@ -9,6 +9,7 @@
 
 #include "dht/names/settle.h"
 #include "tests/lib/cluster.h"
+#include "tests/lib/settle_all.h"
 
 namespace voldfs::test {
 namespace {

@@ -6,6 +6,7 @@
 
 #include "dht/repair/housework.h"
 #include "dht/names/settle.h"
+#include "tests/lib/settle_all.h"
 
 namespace voldfs::test {
 

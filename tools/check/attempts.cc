@@ -16,6 +16,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
+#include "brick/base/text/input_file.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/entry/mover_files.h"
 #include "brick/wire/steps.h"
@@ -33,20 +34,6 @@ void note_unread_mover_file(BrickScan& scan, const std::string& path, const Erro
     scan.find_unreadable("/.voldfs/" + path, "cannot be read: " + std::generic_category().message(error.code));
 }
 
-// A journal may be larger than store::read_small_file() allows.
-Result<std::vector<std::byte>> read_whole_journal(int dot) {
-  const unique_fd fd(::openat(dot, "mover/journal", O_RDONLY | O_NOFOLLOW | O_CLOEXEC));
-  if (!fd) return fail_errno();
-  std::vector<std::byte> bytes;
-  std::vector<std::byte> piece(wire::kCopyChunk);
-  for (;;) {
-    const ssize_t size = ::read(fd.get(), piece.data(), piece.size());
-    if (size < 0) return fail_errno();
-    if (size == 0) return bytes;
-    wire::append_bytes(bytes, std::span(piece).first(static_cast<size_t>(size)));
-  }
-}
-
 void add_handed_over_files(std::span<const std::byte> steps, std::vector<Id>& files) {
   while (auto step = wire::take_step(steps)) {
     if (step->step != wire::Step::kHandOver) continue;
@@ -55,12 +42,12 @@ void add_handed_over_files(std::span<const std::byte> steps, std::vector<Id>& fi
 }
 
 void scan_journal(BrickScan& scan) {
-  const auto bytes = read_whole_journal(scan.dot.get());
+  const auto bytes = read_at_most(scan.dot.get(), "mover/journal", SIZE_MAX, O_NOFOLLOW);
   if (!bytes) {
     note_unread_mover_file(scan, "mover/journal", bytes.error());
     return;
   }
-  const std::optional<dht::MoverJournal> journal = dht::MoverJournal::decode(*bytes);
+  const std::optional<dht::MoverJournal> journal = dht::MoverJournal::decode(std::as_bytes(std::span(*bytes)));
   if (!journal) return;
   scan.committed_attempt = journal->attempt;
   for (const dht::MoverJournal::Phase& phase : journal->phases)

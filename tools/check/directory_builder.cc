@@ -11,6 +11,7 @@
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
+#include "dht/names/name_mend.h"
 
 namespace voldfs::check {
 namespace {
@@ -152,7 +153,7 @@ Result<void> DirectoryBuilder::place(const BrickScan& scan, const Source& source
   const auto above = source_of(source_of(record.parent) ? record.parent : kRootId);
   if (!above) return fail(ENOENT);
   const bool has_place = !source.name.empty() && above->record.id == record.parent;
-  for (const std::string& name : {has_place ? source.name : std::string(), lost_name(source.name, record.id)}) {
+  for (const std::string& name : {has_place ? source.name : std::string(), dht::lost_name(source.name, record.id)}) {
     if (name.empty()) continue;
     const bool is_authority = pass_.hashed(above->record, name) == scan.identity.ordinal;
     const auto parent = open_in_tree(scan, above->record.id, is_home && is_authority);

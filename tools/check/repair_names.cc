@@ -10,6 +10,7 @@
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/disk/xattr.h"
+#include "dht/names/name_mend.h"
 #include "tools/check/directory_builder.h"
 
 // Repairs of names: stubs and the objects that they lead to.
@@ -162,7 +163,7 @@ Result<void> name_again(DirectoryBuilder& builder, const BrickScan& scan, const 
 
 // The next pass leads to it there.
 Result<void> move_beside(const BrickScan& scan, const ScannedEntry& object) {
-  const std::string beside = lost_name(object.name, *object.id);
+  const std::string beside = dht::lost_name(object.name, *object.id);
   return change_parent(scan, object, [&](int dir) {
     return system_result(::renameat2(dir, object.name.c_str(), dir, beside.c_str(), RENAME_NOREPLACE));
   });

@@ -69,9 +69,4 @@ Result<void> remove_empty_directory(const BrickScan& scan, const ScannedDirector
                        [&] { return system_result(::unlinkat(parent->get(), entry->name.c_str(), AT_REMOVEDIR)); });
 }
 
-std::string lost_name(const std::string& name, const Id& id) {
-  const std::string lost = "lost-" + id.hex().substr(0, 8);
-  return name.empty() ? lost : name.substr(0, wire::kNameMax - lost.size() - 1) + '.' + lost;
-}
-
 }  // namespace voldfs::check

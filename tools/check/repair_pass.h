@@ -55,9 +55,6 @@ class RepairPass {
 // Opens a scanned directory by its handle, wherever it has been moved since.
 Result<unique_fd> open_scanned(const BrickScan& scan, const ScannedDirectory& directory);
 
-// The name for an object whose own name is taken or unknown: NAME.lost-ID, or lost-ID.
-std::string lost_name(const std::string& name, const Id& id);
-
 // Runs a change of the directory's names and puts its mtime back.
 template <class Change>
 Result<void> keeping_mtime(int dir, const Change& change) {

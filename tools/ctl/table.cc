@@ -18,10 +18,7 @@ bool terminal_shows_colour() {
   return ::isatty(STDOUT_FILENO) && !(none && *none) && kind && std::strcmp(kind, "dumb") != 0;
 }
 
-bool& colour_on() {
-  static bool on = terminal_shows_colour();
-  return on;
-}
+const bool kShowsColour = terminal_shows_colour();
 
 // Characters, not bytes: names may be UTF-8.
 size_t width(const std::string& text) {
@@ -32,7 +29,7 @@ size_t width(const std::string& text) {
 
 std::string coloured(const std::string& text, Colour colour) {
   static constexpr const char* codes[] = {"", "\033[32m", "\033[31m", "\033[33m", "\033[1m"};
-  if (colour == Colour::kNone || !colour_on()) return text;
+  if (colour == Colour::kNone || !kShowsColour) return text;
   return codes[static_cast<size_t>(colour)] + text + "\033[0m";
 }
 

@@ -16,6 +16,7 @@
 #include <vector>
 
 #include "brick/base/clock.h"
+#include "brick/base/descriptors.h"
 
 namespace voldfs {
 
@@ -64,16 +65,6 @@ bool may_read(int client) {
   if (::getsockopt(client, SOL_SOCKET, SO_PEERGROUPS, groups.data(), &size) != 0) return false;
   const auto* end = groups.data() + size / sizeof(gid_t);
   return std::find(static_cast<const gid_t*>(groups.data()), end, entry.gr_gid) != end;
-}
-
-bool send_all(int fd, std::string_view text) {
-  while (!text.empty()) {
-    const ssize_t n = ::send(fd, text.data(), text.size(), MSG_NOSIGNAL);
-    if (n < 0 && errno == EINTR) continue;
-    if (n <= 0) return false;
-    text.remove_prefix(static_cast<size_t>(n));
-  }
-  return true;
 }
 
 }  // namespace

@@ -27,8 +27,8 @@ Result<std::string> read_at_most(const std::string& path, size_t size_max) {
   return read_at_most(AT_FDCWD, path, size_max);
 }
 
-Result<std::string> read_at_most(int directory, const std::string& path, size_t size_max) {
-  const unique_fd fd(::openat(directory, path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY));
+Result<std::string> read_at_most(int directory, const std::string& path, size_t size_max, int flags) {
+  const unique_fd fd(::openat(directory, path.c_str(), O_RDONLY | O_CLOEXEC | O_NOCTTY | flags));
   if (!fd) return fail_errno();
   std::string content;
   struct stat st {};

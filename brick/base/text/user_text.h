@@ -1,8 +1,11 @@
 #pragma once
 
+#include <fmt/format.h>
+
 #include <cstddef>
 #include <string>
 #include <string_view>
+#include <vector>
 
 // Text and paths that people type. They may hold any bytes.
 namespace voldfs {
@@ -29,5 +32,9 @@ size_t line_number_at(std::string_view text, size_t offset);
 // Returns `path` as an absolute path without ".", "..", repeated slashes or a trailing slash. The path need not exist.
 // Symbolic links are resolved only where ".." follows them. An empty path stays empty.
 std::string absolute_path(const std::string& path);
+
+inline std::string joined(const std::vector<std::string>& words, const char* separator = ", ") {
+  return fmt::to_string(fmt::join(words, separator));
+}
 
 }  // namespace voldfs

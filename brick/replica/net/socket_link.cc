@@ -140,15 +140,4 @@ void SocketLink::shut_down() {
   ::shutdown(socket_.get(), SHUT_RDWR);
 }
 
-Result<LinkPair> make_link_pair(const Id& first, const Id& second, uint64_t features) {
-  int ends[2];
-  if (::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) != 0) return fail_errno();
-  auto one = SocketLink::make(unique_fd(ends[0]), second);
-  auto other = SocketLink::make(unique_fd(ends[1]), first);
-  if (!one || !other) return fail(one ? other.error() : one.error());
-  (*one)->set_features(features);
-  (*other)->set_features(features);
-  return LinkPair(std::move(*one), std::move(*other));
-}
-
 }  // namespace voldfs::replica

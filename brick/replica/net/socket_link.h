@@ -50,8 +50,4 @@ class SocketLink final : public Link {
   size_t begin_ = 0, end_ = 0;  // of what input_ holds and receive() has not returned
 };
 
-// Both ends of a link within this process. The first is that of the replica `first`, so its peer() is `second`.
-using LinkPair = std::pair<std::unique_ptr<Link>, std::unique_ptr<Link>>;
-Result<LinkPair> make_link_pair(const Id& first = {}, const Id& second = {}, uint64_t features = kLinkFeatures);
-
 }  // namespace voldfs::replica

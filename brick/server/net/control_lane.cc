@@ -9,6 +9,7 @@
 #include <array>
 #include <cstring>
 
+#include "brick/base/descriptors.h"
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
 #include "brick/wire/frame.h"
@@ -16,19 +17,6 @@
 namespace voldfs::server {
 
 namespace {
-
-// Sends all of it; the socket's SO_SNDTIMEO bounds how long a peer that does not read is waited for.
-bool send_all(int socket, const void* data, size_t size) {
-  const auto* at = static_cast<const char*>(data);
-  while (size != 0) {
-    const ssize_t sent = ::send(socket, at, size, MSG_NOSIGNAL);
-    if (sent < 0 && errno == EINTR) continue;
-    if (sent <= 0) return false;
-    at += sent;
-    size -= static_cast<size_t>(sent);
-  }
-  return true;
-}
 
 // Does not wait; 0: nothing is there. ECONNRESET: the peer has closed.
 Result<size_t> receive_ready(int socket, std::span<std::byte> into) {
@@ -66,11 +54,11 @@ class ControlLane {
 
  private:
   bool send(const void* data, size_t size) {
-    if (tls_ == nullptr) return send_all(socket_, data, size);
+    if (tls_ == nullptr) return send_all(socket_, {static_cast<const char*>(data), size});
     for (wire::Gather rest = wire::gather(std::span(static_cast<const std::byte*>(data), size)); rest.bytes != 0;) {
       if (!tls_->encrypt(rest)) return false;
       const auto output = tls_->take_output();
-      if (!send_all(socket_, output.data(), output.size())) return false;
+      if (!send_all(socket_, {reinterpret_cast<const char*>(output.data()), output.size()})) return false;
     }
     return true;
   }

@@ -2,17 +2,7 @@
 
 #include <array>
 
-#include "brick/server/ops/ops_barrier.h"
-#include "brick/server/ops/ops_directory.h"
-#include "brick/server/ops/ops_io.h"
-#include "brick/server/ops/ops_lock.h"
-#include "brick/server/ops/ops_name.h"
-#include "brick/server/ops/ops_object.h"
-#include "brick/server/ops/ops_session.h"
-#include "brick/server/ops/ops_txn.h"
-#include "brick/server/ops/ops_xattr.h"
 #include "brick/wire/op_info.h"
-#include "brick/server/ops/ops_mover.h"
 
 namespace voldfs::server {
 

@@ -5,10 +5,6 @@
 namespace voldfs::server {
 
 // The operations of brick/wire/barriers.h.
-Result<void> op_sync_names(Call& call);
-Result<void> op_vacated(Call& call);
-Result<void> op_replaced_get(Call& call);
-Result<void> op_replaced_free(Call& call);
 
 // For a client that does not know kUnsynced: takes the refusal back, so that the request can run again.
 void waive_barrier(Call& call);

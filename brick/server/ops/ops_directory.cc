@@ -1,6 +1,5 @@
-#include "brick/server/ops/ops_directory.h"
-
 #include "brick/server/ops/ops_barrier.h"
+#include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_name.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/ops/backups.h"
@@ -11,6 +10,7 @@
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/frame.h"
 
+// Operations on directories themselves: making, removing, copies on other bricks, records.
 namespace voldfs::server {
 namespace {
 

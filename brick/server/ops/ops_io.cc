@@ -1,5 +1,3 @@
-#include "brick/server/ops/ops_io.h"
-
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <xxhash.h>
@@ -8,6 +6,7 @@
 #include <cstring>
 #include <numeric>
 
+#include "brick/server/ops/operations.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/entry/object.h"
@@ -15,6 +14,7 @@
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/tables/store.h"
 
+// Operations on the data of files.
 namespace voldfs::server {
 
 namespace {

@@ -5,9 +5,6 @@
 
 namespace voldfs::server {
 
-// Runs the steps of a mover (wire-protocol.md, "Movers").
-Result<void> op_mover(Call& call);
-
 // Takes up the holds and the report that an earlier process has left. Call it before the brick listens.
 Result<void> load_movers(ServerState& server);
 

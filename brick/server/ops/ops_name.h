@@ -4,20 +4,8 @@
 #include "brick/store/tables/directories.h"
 #include "brick/store/ops/names_create.h"
 
-// Operations on names in directories. The directories themselves: ops_directory.h.
+// Operations on names in directories. The directories themselves: ops_directory.cc.
 namespace voldfs::server {
-
-Result<void> op_lookup(Call& call);
-Result<void> op_create(Call& call);
-Result<void> op_mknod(Call& call);
-Result<void> op_symlink(Call& call);
-Result<void> op_unlink(Call& call);
-Result<void> op_rename(Call& call);
-Result<void> op_link(Call& call);
-Result<void> op_tmpfile(Call& call);
-Result<void> op_readdir(Call& call);
-Result<void> op_park(Call& call);
-Result<void> op_settle(Call& call);
 
 // For the handlers of names, directories and transactions.
 

@@ -1,13 +1,13 @@
-#include "brick/server/ops/ops_txn.h"
-
 #include <cstring>
 
+#include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_name.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
 #include "brick/store/tables/volume_lock.h"
 
+// Steps of operations over several bricks (disk-format.md, "Transactions").
 namespace voldfs::server {
 namespace {
 

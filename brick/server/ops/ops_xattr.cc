@@ -1,5 +1,3 @@
-#include "brick/server/ops/ops_xattr.h"
-
 #include <fcntl.h>
 #include <sys/xattr.h>
 
@@ -8,11 +6,13 @@
 #include <functional>
 #include <string>
 
+#include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_object.h"
 #include "brick/store/entry/object.h"
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/tables/store.h"
 
+// Operations on extended attributes, ACLs among them.
 namespace voldfs::server {
 
 namespace {

@@ -4,24 +4,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "brick/base/text/input_file.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/disk.h"
 
 namespace voldfs::store {
 
 Result<std::string> read_small_file(int dir, const char* name) {
-  unique_fd fd(openat(dir, name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
-  if (!fd) return fail_errno();
-  std::string content;
-  char page[4096];
-  while (true) {
-    const ssize_t size = read(fd.get(), page, sizeof page);
-    if (size < 0 && errno == EINTR) continue;
-    if (size < 0) return fail_errno();
-    if (size == 0) return content;
-    content.append(page, static_cast<size_t>(size));
-    if (content.size() > kSmallFileMax) return fail(EFBIG);
-  }
+  return read_at_most(dir, name, kSmallFileMax, O_NOFOLLOW);
 }
 
 Result<void> write_small_file(int dir, const char* name, std::string_view content, mode_t mode) {

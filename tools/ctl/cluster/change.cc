@@ -1,6 +1,5 @@
 #include "tools/ctl/cluster/change.h"
 
-#include <fmt/format.h>
 #include <signal.h>
 #include <unistd.h>
 
@@ -10,6 +9,7 @@
 
 #include "brick/base/id.h"
 #include "brick/base/text/json_input.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/net/http.h"
 #include "mgmt/util/fault_point.h"
 #include "tools/ctl/progress.h"
@@ -90,7 +90,7 @@ Explained<Json> change_by(const Place& place, const std::string& path, Json comm
 std::string what_holds_up(const Place& place) {
   const auto reading = read_cluster(place, true, "");
   if (!reading || reading->from_files) return "waiting for voldmgmt on " + node_text(place);
-  const std::string names = fmt::to_string(fmt::join(reading->status->missing, ", "));
+  const std::string names = joined(reading->status->missing);
   const std::string silent = names.empty() ? "" : "; these peers do not answer: " + names;
   return (reading->quorum ? "waiting for the cluster's answer" : "waiting for the voters to agree on a leader") +
          silent;

@@ -5,7 +5,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/config/secret_text.h"
-#include "brick/client/connection.h"
+#include "mgmt/host/brick_link.h"
 #include "mgmt/state/brick_instance.h"
 #include "mgmt/util/files.h"
 #include "tools/ctl/brick_conf.h"
@@ -53,17 +53,6 @@ struct Gathering {
   std::map<std::string, LeftVolume> volumes;
 };
 
-// The map of a brick that runs, from itself: over its unix socket root needs no secret.
-std::string map_of(const std::string& socket, int64_t timeout_ms) {
-  client::BrickAddress address;
-  address.unix_socket = socket;
-  client::ClientOptions options;
-  options.client = Id::random();
-  options.connect_timeout_ms = static_cast<uint32_t>(timeout_ms);
-  const auto answer = client::ask(address, options, wire::Op::kMapGet);
-  return answer ? std::string(reinterpret_cast<const char*>(answer->data()), answer->size()) : "";
-}
-
 void ask_running(Gathering& gathering, const std::string& run_dir) {
   const int64_t until = boottime_ms() + kAskMapsMs;
   std::error_code ignored;
@@ -71,7 +60,9 @@ void ask_running(Gathering& gathering, const std::string& run_dir) {
     const auto id = Id::parse(entry.path().stem().string());
     const int64_t left_ms = until - boottime_ms();
     if (entry.path().extension() != ".socket" || !id || left_ms <= 0 || gathering.knows_brick(*id)) continue;
-    const std::string text = map_of(entry.path(), left_ms);
+    mgmt::BrickContact contact;  // over its unix socket root needs no secret
+    contact.brick.unix_socket = entry.path();
+    const std::string text = mgmt::call_brick(contact, left_ms, wire::Op::kMapGet).value_or("");
     const auto map = dht::VolumeMap::parse(text);
     const std::string path = map ? path_of_instance(*map, *id) : "";
     if (!path.empty()) gathering.take(text, path + "/.voldfs/secret");

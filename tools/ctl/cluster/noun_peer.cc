@@ -4,6 +4,7 @@
 #include "brick/base/config/ports.h"
 #include "brick/base/host.h"
 #include "brick/base/id.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
@@ -136,9 +137,7 @@ Explained<Report> change_peer(const Place& place, const std::string& verb, const
   const auto result = change_cluster(place, op, std::move(fields));
   if (!result) return explain("peer " + verb + ": failed: " + result.error());
   Report report{"peer " + verb + ": " + success_text(*result) + "\n", *result};
-  std::string behind;
-  for (const Json& name : result->value("behind", Json::array()))
-    behind += (behind.empty() ? "" : ", ") + name.get<std::string>();
+  const std::string behind = joined(result->value("behind", Arguments()));
   if (behind.empty()) return report;
   report.note = "These peers have not heard of it yet: " + behind + ".";
   report.exit_code = kExitPartial;
@@ -205,8 +204,7 @@ Explained<Report> token(const Place& place) {
 }
 
 Explained<Report> recover(const Place& place, const std::vector<std::string>& lost) {
-  std::string names;
-  for (const std::string& host : lost) names += (names.empty() ? "" : ", ") + host;
+  const std::string names = joined(lost);
   if (!confirm(
           place,
           "This node goes on alone, with what it knows, and " + names +

@@ -199,11 +199,7 @@ Explained<Report> log_rotate(const Place& place, const VerbLine& line) {
   if (line.has(kBrickTerm)) request["brick"] = line[kBrickTerm];
   const auto result = post(place, "/v1/logs/rotate", request, kReadTimeoutMs);
   if (!result) return explain("volume log rotate: " + name + ": failed: " + result.error());
-  std::string missing;
-  for (const Json& peer : result->at("missing")) missing += (missing.empty() ? "" : ", ") + peer.get<std::string>();
-  std::string failed;
-  for (const Json& sentence : result->at("failed"))
-    failed += (failed.empty() ? "" : "\n") + sentence.get<std::string>();
+  const std::string missing = joined(result->at("missing")), failed = joined(result->at("failed"), "\n");
   if (!failed.empty()) return explain("volume log rotate: " + name + ": failed: " + failed);
   Report report{"volume log rotate: " + name + ": success\n", {{"volume", name}, {"result", *result}}};
   std::map<std::string, std::string> names;  // of bricks, as people know them

@@ -62,14 +62,8 @@ struct TaskVerb {
   }
 };
 
-std::string joined_words(const Json& words) {
-  std::string text;
-  for (const Json& word : words) text += (text.empty() ? "" : " ") + word.get<std::string>();
-  return text;
-}
-
 std::string loss_warning(const Arguments& bricks) {
-  return "The files that are stored on " + joined_words(bricks) +
+  return "The files that are stored on " + joined(bricks, " ") +
          " will be LOST to the volume. Its directories, and all files on other bricks, stay. The old disk cannot serve "
          "the volume again; if it comes back, copy its files in through a mount.";
 }
@@ -97,7 +91,7 @@ Explained<Report> start_task(const TaskVerb& verb, const LiveVolume& live, const
   report->text +=
       "ID: " + result.value("task", "") + "\nTo follow it: voldctl volume rebalance " + verb.name + " status --watch\n";
   if (!result.contains("leaving")) return report;
-  const std::string leaving = joined_words(result.at("leaving"));
+  const std::string leaving = joined(result.at("leaving"), " ");
   if (!loss.empty())
     report->text += "An empty stand-in rebuilds the directories and hands them over: " + leaving + "\n";
   const bool has_others = result.contains("lost") && result.at("lost").size() < result.at("leaving").size();
@@ -176,7 +170,7 @@ Explained<Report> force_removal(const TaskVerb& verb, const LiveVolume& live, co
     if (live.is_up(*brick))
       return verb.failed("Nothing was changed: brick " + text +
                          " is up, and `force` gives up the files of a dead one. To move them to the other bricks: " +
-                         "voldctl volume remove-brick " + verb.name + " " + joined_words(bricks) + " start.");
+                         "voldctl volume remove-brick " + verb.name + " " + joined(bricks, " ") + " start.");
   }
   return start_task(verb, live, "remove-brick-force", {{"bricks", bricks}}, loss_warning(bricks));
 }

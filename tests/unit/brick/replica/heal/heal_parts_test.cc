@@ -7,8 +7,8 @@
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/patch.h"
 #include "brick/replica/heal/work_list.h"
-#include "brick/replica/net/socket_link.h"
 #include "tests/lib/seed.h"
+#include "tests/unit/brick/replica/net/link_pair.h"
 
 namespace voldfs::replica {
 namespace {

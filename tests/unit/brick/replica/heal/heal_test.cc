@@ -7,6 +7,7 @@
 #include "tests/lib/eventually.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
+#include "tests/unit/brick/replica/net/link_pair.h"
 #include "tests/unit/brick/replica/tree/random_changes.h"
 
 namespace voldfs::replica {

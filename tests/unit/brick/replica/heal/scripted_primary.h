@@ -12,10 +12,10 @@
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/heal_source.h"
 #include "brick/replica/heal/heal_target.h"
-#include "brick/replica/net/socket_link.h"
 #include "brick/replica/tree/applier.h"
 #include "brick/replica/tree/recording_disk.h"
 #include "tests/unit/brick/replica/log/journaled_tree.h"
+#include "tests/unit/brick/replica/net/link_pair.h"
 
 namespace voldfs::replica {
 

@@ -1,4 +1,3 @@
-#include "brick/replica/net/socket_link.h"
 
 #include <gtest/gtest.h>
 #include <sys/socket.h>
@@ -6,6 +5,7 @@
 #include <algorithm>
 #include <thread>
 
+#include "tests/unit/brick/replica/net/link_pair.h"
 #include "tests/unit/brick/server/server_requests.h"
 
 namespace voldfs::replica {

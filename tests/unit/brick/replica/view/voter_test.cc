@@ -12,9 +12,9 @@
 #include <thread>
 
 #include "brick/base/config/replica_entry.h"
-#include "brick/replica/net/socket_link.h"
 #include "brick/replica/view/view_codec.h"
 #include "tests/lib/private_directory.h"
+#include "tests/unit/brick/replica/net/link_pair.h"
 
 namespace voldfs::replica::views {
 namespace {
