@@ -44,10 +44,9 @@ unsigned min_free_of(const dht::VolumeMap& map) {
 
 // The stand-in for `lost`, in a directory beside the brick `host`.
 Json stand_in_beside(const Volume& volume, const BrickInstance& host, const dht::BrickEntry& lost) {
-  const std::string suffix =
-      ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.view->generation + 1);
+  const std::string suffix = ".stand-in-" + std::to_string(lost.ordinal) + "-" + std::to_string(lost.generation + 1);
   return {{"id", lost.id.uuid()},
-          {"generation", lost.view->generation},
+          {"generation", lost.generation},
           {"peer", volume.owners.at(host.id).uuid()},
           {"path", host.path + suffix}};
 }
@@ -161,7 +160,7 @@ Explained<void> TaskPlanner::plan_forced_replacement(Draft& draft) const {
   auto stand_in = successor_of(draft.state, draft.request);
   if (!stand_in) return explain(stand_in.error());
   const dht::BrickEntry& lost = *draft.named.front();
-  stand_in->front().update({{"id", lost.id.uuid()}, {"generation", lost.view->generation}});
+  stand_in->front().update({{"id", lost.id.uuid()}, {"generation", lost.generation}});
   draft.command["bricks"] = std::move(*stand_in);
   draft.command.erase("leaving");
   const auto after = dry_run(draft.state, draft.command);

@@ -37,7 +37,7 @@ status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDeta
 }  // namespace
 
 void note_disk(const std::string& path, DiskHealth health, status::Brick& brick) {
-  brick.disk = {to_string(health)};
+  brick.disk = std::string(to_string(health));
   if (health != DiskHealth::kOk)
     brick.trouble = "The brick " + path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
 }

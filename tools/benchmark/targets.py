@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import tempfile
 
+from benchmark.bricks import make_bricks, mount_command
 from benchmark.machine import ADDRESS, answers, drop_caches, fresh_ext4, run, start, unmount, wait_for
 
 BRICKS = 2
@@ -122,20 +123,13 @@ class Voldfs(Target):
         first += 20 if self.against else 0
         specs = [f"127.0.0.{first + n}:{path}" for n, path in enumerate(bricks)]
         sockets = "" if self.tcp else self.place.work
-        voldctl = f"{self.programs}/voldctl"
-        run(voldctl, "map", "create", f"--out={self.map_file}", "--unix-dir", sockets, self.name, *specs)
-        with open(self.map_file, encoding="utf-8") as file:
-            volume = json.load(file)
-        for brick in volume["bricks"]:
-            os.mkdir(brick["path"])
-            run(voldctl, "brick", "init", f"--path={brick['path']}", f"--map={self.map_file}")
-            start(f"{self.programs}/voldbrick", f"--path={brick['path']}", f"--map={self.map_file}",
-                  f"--listen={brick['host']}:{brick['port']}", f"--unix={brick['unix']}", log=f"{self.mount}-bricks.log")
-            wait_for(f"voldbrick {brick['path']}", lambda b=brick: answers(b["host"], b["port"]))
+        for brick in make_bricks(run, self.programs, self.map_file, "--unix-dir", sockets, self.name, *specs):
+            start(*brick.command, log=f"{self.mount}-bricks.log")
+            wait_for(f"voldbrick at {brick.host}", lambda b=brick: answers(b.host, b.port))
         self.bricks = [f"{path}/bench" for path in bricks]
 
     def attach(self, mount):
-        run(f"{self.programs}/mount.voldfs", self.map_file, mount, "-o", ",".join(filter(None, (f"log-file={mount}.log", self.place.voldfs_options))))
+        run(*mount_command(self.programs, self.map_file, mount, self.place.voldfs_options))
 
     def facts(self):
         key = "against_fuse_over_io_uring" if self.against else "fuse_over_io_uring"

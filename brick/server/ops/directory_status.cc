@@ -14,8 +14,8 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
   const auto policy = access.policy();
   status::Brick out{.follows_moves = true,
                     .read_only = policy->is_read_only,
-                    .disk = {to_string(disk_health(directory.dot()))},
-                    .encryption = {policy->encryption_name()},
+                    .disk = std::string(to_string(disk_health(directory.dot()))),
+                    .encryption = std::string(policy->encryption_name()),
                     .secret_id = secret_id(policy->keyring.current),
                     .pid = ::getpid(),
                     .since = directory.opened_at(),

@@ -58,7 +58,7 @@ status::Client client_of(const Session& session) {
   return {.client = session.client().hex(),
           .host = session.peer(),
           .address = connection.address,
-          .transport = {known ? transport : ""},
+          .transport = std::string(known ? transport : ""),
           .since = session.since(),
           .lease_left_ms = session.lease_end() - boottime_ms(),
           .connections = session.connections,

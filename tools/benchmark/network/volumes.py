@@ -1,13 +1,12 @@
 """Volumes of two bricks that are mounted across the link, and a local disk to compare them with."""
 
-import hashlib
 import json
 import os
 import secrets
 from abc import ABC, abstractmethod
-from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from ..bricks import make_bricks, mount_command
 from ..rebalance import volumes
 from ..rebalance.files import WrongResult
 from .link import Link
@@ -97,31 +96,16 @@ class Volume(Target):
         self.attach()
 
 
-def set_map_option(map_file: Path, key: str, value: str) -> None:
-    document = json.loads(map_file.read_text())
-    document["options"][key] = value
-    del document["checksum"]
-    canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
-    map_file.write_text(json.dumps(document | {"checksum": hashlib.sha256(canonical.encode()).hexdigest()}))
-
-
 class Voldfs(Volume):
     def serve(self, bricks: list[str]) -> None:
-        voldctl, map_file = f"{self.place.programs}/voldctl", Path(f"{self.mount}.json")
-        self.machine.run(voldctl, "map", "create", f"--out={map_file}", "--unix-dir", "",
-                         f"--port-base={PORT_BASE + BRICKS * NAMES.index(self.name)}", self.name, *bricks)
-        set_map_option(map_file, "transport.encryption", "on" if self.is_encrypted else "off")
-        for brick in json.loads(map_file.read_text())["bricks"]:
-            os.mkdir(brick["path"])
-            flags = (f"--path={brick['path']}", f"--map={map_file}")
-            self.machine.run(voldctl, "brick", "init", *flags)
-            self.machine.start(f"{self.place.programs}/voldbrick", *flags, f"--listen={brick['host']}:{brick['port']}",
-                               "--unix=", log=f"{self.mount}-bricks.log")
-            self.machine.wait_for("voldbrick", lambda: self.machine.answers(brick["host"], brick["port"]))
+        ports = f"--port-base={PORT_BASE + BRICKS * NAMES.index(self.name)}"
+        for brick in make_bricks(self.machine.run, self.place.programs, f"{self.mount}.json", "--unix-dir", "", ports,
+                                 self.name, *bricks, encryption="on" if self.is_encrypted else "off"):
+            self.machine.start(*brick.command, log=f"{self.mount}-bricks.log")
+            self.machine.wait_for("voldbrick", lambda: self.machine.answers(brick.host, brick.port))
 
     def mount_command(self) -> list[str]:
-        options = ",".join(filter(None, (f"log-file={self.mount}.log", self.place.mount_options)))
-        return [f"{self.place.programs}/mount.voldfs", f"{self.mount}.json", self.mount, "-o", options]
+        return mount_command(self.place.programs, f"{self.mount}.json", self.mount, self.place.mount_options)
 
     def counters(self) -> dict[str, int]:
         status = json.loads(os.getxattr(self.mount, "trusted.voldfs.status"))

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import NamedTuple, Protocol
 
+from ..bricks import mount_command
 from .files import WrongResult
 
 BRICKS_BEFORE = 2
@@ -88,8 +89,7 @@ class Voldfs(Cluster):
     def mount(self, volume: str, directory: str) -> None:
         map_file = f"{self.daemon.directory}/var/maps/{volume}.json"
         self.place.machine.wait_for(map_file, lambda: os.path.exists(map_file))
-        options = ",".join(filter(None, (f"log-file={directory}.log", self.mount_options)))
-        self.place.machine.run(f"{self.daemon.programs}/mount.voldfs", map_file, directory, "-o", options)
+        self.place.machine.run(*mount_command(self.daemon.programs, map_file, directory, self.mount_options))
 
     def rebalance_status(self, volume: str) -> str:
         return str(json.loads(self.daemon.ctl("--json", "volume", "rebalance", volume, "status"))["task"]["state"])

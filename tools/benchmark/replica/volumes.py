@@ -1,6 +1,5 @@
 """One set of three replicas, of voldfs and of GlusterFS, both in the clear. The mount is on the caller's host."""
 
-import json
 import os
 import re
 import signal
@@ -12,7 +11,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from ..network.volumes import DISK_GIB, PORT_BASE, Machine, set_map_option
+from ..bricks import make_bricks, mount_command
+from ..network.volumes import DISK_GIB, PORT_BASE, Machine
 from ..rebalance.files import WrongResult
 from .switch import Switch, address
 
@@ -126,30 +126,19 @@ class Volume(ABC):
 
 
 class Voldfs(Volume):
-    def flags(self, host: int) -> list[str]:
-        return [f"--path={self.brick(host)}", f"--map={self.mount}.json"]
-
     def serve(self, bricks: list[str]) -> None:
-        voldctl, map_file = f"{self.place.programs}/voldctl", Path(f"{self.mount}.json")
-        self.machine.run(voldctl, "map", "create", f"--out={map_file}", f"--replica={REPLICAS}", "--unix-dir", "",
-                         f"--port-base={PORT_BASE}", self.name, *bricks)
-        set_map_option(map_file, "transport.encryption", "off")
+        self.replicas = make_bricks(self.machine.run, self.place.programs, f"{self.mount}.json",
+                                    f"--replica={REPLICAS}", "--unix-dir", "", f"--port-base={PORT_BASE}", self.name,
+                                    *bricks, encryption="off")
         for host in self.hosts:
-            os.mkdir(self.brick(host))
-            first = ["--first-replica"] if host == self.hosts[0] else []
-            self.machine.run(voldctl, "brick", "init", *self.flags(host), *first)
             self.restart_replica(host)
         self.machine.wait_for("the replicas", self.is_healed)
 
     def restart_replica(self, host: int) -> None:
-        replicas = json.loads(Path(f"{self.mount}.json").read_text())["bricks"][0]["replicas"]
-        (port,) = (replica["port"] for replica in replicas if replica["host"] == address(host))
-        self.start_server(host, f"{self.place.programs}/voldbrick", *self.flags(host),
-                          f"--listen={address(host)}:{port}")
+        self.start_server(host, *self.replicas[self.hosts.index(host)].command)
 
     def mount_command(self) -> list[str]:
-        options = ",".join(filter(None, (f"log-file={self.mount}.log", self.place.mount_options)))
-        return [f"{self.place.programs}/mount.voldfs", f"{self.mount}.json", self.mount, "-o", options]
+        return mount_command(self.place.programs, f"{self.mount}.json", self.mount, self.place.mount_options)
 
     def pid(self, host: int) -> int:
         return int(Path(self.brick(host), ".voldfs/lock").read_text())

@@ -27,6 +27,17 @@ TEST_F(Listing, Names_OfALinkOrOfNothing_AreRefused) {
   EXPECT_FALSE(names_in(top_.fd(), "missing"));
 }
 
+TEST_F(Listing, Walk_GivesPaths_AndEntersNeitherLinksNorWhatIsSkipped) {
+  for (const char* path : {"a/x/y", "a/z", "b/skipped"}) std::filesystem::create_directories(top_ / path);
+  std::filesystem::create_directory_symlink("a", top_ / "link");
+  std::vector<std::string> paths;
+  EXPECT_TRUE(walk_tree(top_.fd(), ".", [&](const WalkedEntry& entry) {
+    return paths.emplace_back(entry.path) == "/b" ? Walk::kSkipBelow : Walk::kGoOn;
+  }));
+  EXPECT_THAT(paths, testing::UnorderedElementsAre("/.hidden", "/a", "/a/x", "/a/x/y", "/a/z", "/b", "/link"));
+  EXPECT_FALSE(walk_tree(top_.fd(), ".", [](const WalkedEntry&) { return Walk::kStop; }));
+}
+
 TEST_F(Listing, Visitor_Stops_IsNotCalledAgain) {
   int calls = 0;
   EXPECT_TRUE(each_entry(top_.fd(), ".", [&](const dirent&) { return ++calls < 2; }));

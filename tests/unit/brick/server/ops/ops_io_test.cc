@@ -1,4 +1,4 @@
-#include "brick/server/ops/ops_io.h"
+#include "brick/server/ops/operations.h"
 
 #include <linux/falloc.h>
 

@@ -1,4 +1,4 @@
-#include "brick/server/ops/ops_xattr.h"
+#include "brick/server/ops/operations.h"
 
 #include <sys/xattr.h>
 

@@ -1,0 +1,43 @@
+"""The commands that make, serve and mount a volume of voldfs without management."""
+
+import hashlib
+import json
+import os
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any, NamedTuple
+
+
+def mount_command(programs: str, map_file: str, directory: str, options: str) -> list[str]:
+    every = ",".join(filter(None, (f"log-file={directory}.log", options)))
+    return [f"{programs}/mount.voldfs", map_file, directory, "-o", every]
+
+
+class Brick(NamedTuple):
+    """Or a replica."""
+
+    host: str
+    port: int
+    command: list[str]  # that serves it
+
+
+def make_bricks(run: Callable[..., object], programs: str, map_file: str, *arguments: str,
+                encryption: str | None = None) -> list[Brick]:
+    """Writes the map, and prepares the directories. `arguments` are those of `voldctl map create`."""
+    run(f"{programs}/voldctl", "map", "create", f"--out={map_file}", *arguments)
+    document: dict[str, Any] = json.loads(Path(map_file).read_text())
+    if encryption:
+        document["options"]["transport.encryption"] = encryption
+        del document["checksum"]
+        canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+        Path(map_file).write_text(json.dumps(document | {"checksum": hashlib.sha256(canonical.encode()).hexdigest()}))
+    bricks = []
+    for whole in document["bricks"]:
+        for number, each in enumerate(whole.get("replicas", [whole])):
+            os.mkdir(each["path"])
+            flags = [f"--path={each['path']}", f"--map={map_file}"]
+            first = ["--first-replica"] if "replicas" in whole and number == 0 else []
+            run(f"{programs}/voldctl", "brick", "init", *flags, *first)
+            flags += [f"--listen={each['host']}:{each['port']}", f"--unix={each['unix']}"]
+            bricks.append(Brick(each["host"], each["port"], [f"{programs}/voldbrick", *flags]))
+    return bricks
