@@ -17,6 +17,16 @@ Weights weights_of(const Layout& base, const Layout& now, SubvolumeId brick) {
   return {before == base.targets().end() ? 0 : before->weight, target->weight};
 }
 
+// The id that the brick has hashed with last. None: it is in no layout.
+Id hashing_id(const VolumeMap& map, SubvolumeId brick) {
+  Id id;
+  for (const Layout& layout : map.layouts) {
+    const auto target = std::ranges::find(layout.targets(), brick, &Target::ordinal);
+    if (target != layout.targets().end()) id = target->brick;
+  }
+  return id;
+}
+
 }  // namespace
 
 bool moves_to_authority(const VolumeMap& map, SubvolumeId source, SubvolumeId authority) {
@@ -34,6 +44,22 @@ std::vector<SubvolumeId> destinations(const VolumeMap& map, SubvolumeId source, 
   if (map.brick(source)->state != BrickState::kActive) return layout.rank(dir, name, layout.targets().size());
   const SubvolumeId authority = layout.place(dir, name);
   return moves_to_authority(map, source, authority) ? std::vector{authority} : std::vector<SubvolumeId>();
+}
+
+std::vector<SubvolumeId> destinations_of_linked(const VolumeMap& map, SubvolumeId source, const Id& file) {
+  const Layout& layout = map.newest_layout();
+  if (map.brick(source)->state != BrickState::kActive) {
+    std::vector<SubvolumeId> bricks = layout.rank(file, "", layout.targets().size());
+    const auto successor = std::ranges::find(layout.targets(), hashing_id(map, source), &Target::brick);
+    if (successor != layout.targets().end())
+      std::ranges::stable_partition(bricks, [&](SubvolumeId brick) { return brick == successor->ordinal; });
+    return bricks;
+  }
+  // The file was made where its first name hashed, whatever its id. If such files moved only towards a brick that has
+  // grown, that brick would get its whole share on top of what it has.
+  const SubvolumeId place = layout.place(file, "");
+  const bool moves = moves_to_authority(map, source, place) || moves_to_authority(map, place, source);
+  return moves ? std::vector{place} : std::vector<SubvolumeId>();
 }
 
 }  // namespace voldfs::dht

@@ -15,4 +15,8 @@ bool moves_to_authority(const VolumeMap& map, SubvolumeId source, SubvolumeId au
 // The bricks to try for a file of `source` under this name, the best first. Empty: it stays.
 std::vector<SubvolumeId> destinations(const VolumeMap& map, SubvolumeId source, const Id& dir, std::string_view name);
 
+// The same for a file with several names. Its id places it, because its names have different authorities, and come and
+// go.
+std::vector<SubvolumeId> destinations_of_linked(const VolumeMap& map, SubvolumeId source, const Id& file);
+
 }  // namespace voldfs::dht

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <cmath>
 #include <system_error>
 #include <spdlog/spdlog.h>
 
@@ -23,23 +24,30 @@ bool is_listed_file(const DirentView& entry) {
 
 uint64_t occupied_bytes(const wire::Attr& attr) { return std::min(attr.size, attr.blocks * 512); }
 
+std::vector<SubvolumeId> destinations_of(const TaskRun& run, const Id& dir, const DirentView& file) {
+  return file.attr.nlink > 1 ? destinations_of_linked(*run.map, run.own, file.header.id)
+                             : destinations(*run.map, run.own, dir, file.name);
+}
+
 }  // namespace
 
 Result<void> survey_files(TaskRun& run) {
-  uint64_t files = 0, bytes = 0;
+  double files = 0;  // each name counts for its part of a file
+  uint64_t bytes = 0;
   const auto surveyed = each_own_directory(run, {}, [&](const Id& dir) {
     auto read = each_page(run, run.own, dir, WithAttributes::kYes, [&](std::span<const DirentView> page, bool) {
       for (const DirentView& entry : page) {
-        if (!is_listed_file(entry) || destinations(*run.map, run.own, dir, entry.name).empty()) continue;
-        ++files;
-        bytes += occupied_bytes(entry.attr) / std::max(entry.attr.nlink, uint32_t{1});
+        if (!is_listed_file(entry) || destinations_of(run, dir, entry).empty()) continue;
+        const uint32_t links = std::max(entry.attr.nlink, uint32_t{1});
+        files += 1.0 / links;
+        bytes += occupied_bytes(entry.attr) / links;
       }
       return Result<void>();
     });
     return read || !is_unreadable(read.error()) ? read : Result<void>();  // FilePass reports it
   });
   if (!surveyed) return surveyed;
-  run.progress.files_due = run.progress.files + files;
+  run.progress.files_due = run.progress.files + static_cast<uint64_t>(std::llround(files));
   run.progress.bytes_due = run.progress.bytes + bytes;
   run.progress.is_surveyed = true;
   return {};
@@ -114,24 +122,17 @@ Result<void> FilePass::visit_page(const NodePtr& dir, std::span<const DirentView
       continue;
     }
     if (run_.task.kind == TaskKind::kFixLayout || (is_at_authority && entry.attr.nlink <= 1)) continue;
+    std::vector<SubvolumeId> bricks = destinations_of(run_, dir->id(), entry);
+    if (entry.header.with_attr && bricks.empty()) continue;
     MovingFile file{{entry.header.id, entry.handle}, {{dir, std::string(entry.name)}}, occupied_bytes(entry.attr)};
     if (!entry.header.with_attr) note_failure(file, Error(entry.header.id.is_none() ? ENOLINK : EBUSY));
     else if (entry.attr.nlink > kLinksMax && !run_.is_leaving(run_.own)) ++run_.progress.skipped;
     else if (entry.attr.nlink > kLinksMax) note_failure(file, Error(EMLINK));
-    else if (entry.attr.nlink <= 1) choose_destination(std::move(file));
-    else if (auto whole = links_.add(std::move(file), entry.attr.nlink)) choose_destination(std::move(*whole));
+    else if (entry.attr.nlink <= 1) enqueue(std::move(file), std::move(bricks));
+    else if (auto whole = links_.add(std::move(file), entry.attr.nlink)) enqueue(std::move(*whole), std::move(bricks));
     if (auto moved = flush(true); !moved) return moved;
   }
   return run_.coordinator.run(sweeps);
-}
-
-void FilePass::choose_destination(MovingFile file) {
-  std::vector<SubvolumeId> bricks;
-  for (const MovingFile::Name& name : file.names) {
-    if (run_.layout.place(name.dir->id(), name.name) == run_.own) return;
-    if (bricks.empty()) bricks = destinations(*run_.map, run_.own, name.dir->id(), name.name);
-  }
-  if (!bricks.empty()) enqueue(std::move(file), std::move(bricks));
 }
 
 void FilePass::enqueue(MovingFile file, std::vector<SubvolumeId> bricks) {
@@ -214,6 +215,8 @@ Result<void> FilePass::finish() {
     } else if (run_.is_leaving(run_.own)) {
       needs_whole_walk_ = true;
       postpone(file, "Not all of its hard links have been found.");
+    } else {
+      ++partly_found_;
     }
   }
   has_found_any_ |= links_.ceiling().has_value();

@@ -35,6 +35,8 @@ class FilePass {
   const std::set<Id>& again() const { return again_; }
   bool needs_whole_walk() const { return needs_whole_walk_; }
   const std::optional<Id>& link_ceiling() const { return links_.ceiling(); }
+  // Files that have stayed because some of their names were not met. A leaving brick has none: it waits for them.
+  uint64_t partly_found() const { return partly_found_; }
 
  private:
   struct Batch {
@@ -44,7 +46,6 @@ class FilePass {
   };
 
   Result<void> visit_page(const NodePtr& dir, std::span<const DirentView> page);
-  void choose_destination(MovingFile file);
   void enqueue(MovingFile file, std::vector<SubvolumeId> bricks);
   Result<void> flush(bool only_full);
   Result<void> move_batch(SubvolumeId target, Batch batch);
@@ -57,7 +58,7 @@ class FilePass {
   HardLinks links_;
   std::map<SubvolumeId, Batch> batches_;
   std::set<Id> again_;
-  uint64_t unflipped_ = 0;
+  uint64_t unflipped_ = 0, partly_found_ = 0;
   bool needs_whole_walk_ = false, has_found_any_ = false;
 };
 

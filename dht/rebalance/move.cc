@@ -1,11 +1,15 @@
 #include "dht/rebalance/move.h"
 
+#include <algorithm>
+
 #include "dht/rebalance/file_copies.h"
 #include "dht/util/retry.h"
 #include <dirent.h>
 
 namespace voldfs::dht {
 namespace {
+
+constexpr uint64_t kStubsOnLoanMax = 256;  // of a batch; the smallest reserve keeps so many blocks for upkeep
 
 class Move {
  public:
@@ -22,7 +26,8 @@ class Move {
     std::set<SubvolumeId> bricks{target_};
     each_name([&](FileCopy&, const MovingFile::Name& name) { bricks.insert(authority_of(name)); });
     return run_.coordinator.attempt_on(bricks, [this] {
-      return join_directories()
+      return check_room_for_stubs()
+          .and_then([this] { return join_directories(); })
           .and_then([this] { return check_names(); })
           .and_then([this] { return copier_.copy_most(); })
           .and_then([this] { return hold_and_commit(); });
@@ -52,6 +57,30 @@ class Move {
         if (copies_[i].result) visit(copies_[i], name);
   }
 
+  uint64_t stubs_left_by(const MovingFile& file) const {
+    const auto is_own = [this](const MovingFile::Name& name) { return authority_of(name) == run_.own; };
+    return static_cast<uint64_t>(std::ranges::count_if(file.names, is_own));
+  }
+
+  // The stubs are made after the commit, while clients wait. Each takes an inode, and at worst a block. A disk without
+  // free blocks borrows from its reserve for a file that gives as many back.
+  Result<void> check_room_for_stubs() {
+    if (std::ranges::all_of(files_, [this](const MovingFile& file) { return stubs_left_by(file) == 0; })) return {};
+    const auto reply = run_.ns.rpc.call(run_.own, wire::Request(wire::Op::kStatfs), run_.caller);
+    const auto disk = reply ? reply->body<wire::StatfsReply>() : fail(reply.error());
+    if (!disk) return fail(disk.error());
+    const bool has_fewer_inodes = disk->files != 0 && disk->files_free < disk->blocks_available;
+    uint64_t room = has_fewer_inodes ? disk->files_free : disk->blocks_available;
+    uint64_t loan = has_fewer_inodes ? 0 : kStubsOnLoanMax;
+    for (size_t i = 0; i < files_.size(); ++i) {
+      const uint64_t stubs = stubs_left_by(files_[i]);
+      if (stubs <= room) room -= stubs;
+      else if (stubs <= loan && stubs * disk->block_size <= files_[i].bytes) loan -= stubs;
+      else copies_[i].result = fail(ENOSPC);
+    }
+    return {};
+  }
+
   // The authority of a name that exists has its directory.
   Result<void> join_directories() {
     std::map<Id, Result<void>> joined;
@@ -76,7 +105,7 @@ class Move {
         });
   }
 
-  // Each name is a settled stub that leads here, and the file lies under its path.
+  // The file lies under the path of each name. Any other authority has a settled stub that leads here.
   Result<void> check_names() {
     const Id here = run_.ns.topology.brick_id(run_.own);
     std::map<std::pair<SubvolumeId, Id>, std::vector<FileCopy*>> dirs;
@@ -94,7 +123,8 @@ class Move {
         };
       };
       plan.add(run_.own, wire::Step::kNameGet, arguments, check(wire::EntryKind::kObject));
-      plan.add(authority_of(name), wire::Step::kNameGet, arguments, check(wire::EntryKind::kStub));
+      if (authority_of(name) != run_.own)
+        plan.add(authority_of(name), wire::Step::kNameGet, arguments, check(wire::EntryKind::kStub));
       for (const SubvolumeId brick : {authority_of(name), target_}) dirs[{brick, name.dir->id()}].push_back(&copy);
     });
     for (auto& [place, users] : dirs) check_directory(plan, place.first, place.second, std::move(users));
@@ -120,6 +150,17 @@ class Move {
     return keys;
   }
 
+  void plan_old_name(const MovingFile::Name& name, const wire::Link& copy, MoverJournal& journal) const {
+    const SubvolumeId authority = authority_of(name);
+    const wire::LinkStep stub{name.dir->id(), copy};
+    wire::LinkStep drop = stub;
+    if (authority == run_.own) drop.link.state = wire::LinkState::kPending;  // the drop leaves the stub
+    journal.add(4, run_.own, wire::Step::kDrop, wire::bytes_of(drop), name.name);
+    // Also after such a drop: a replica of an older release may complete this journal, and its drop leaves nothing.
+    if (authority != target_)
+      journal.add(authority == run_.own ? 4 : 3, authority, wire::Step::kRepoint, wire::bytes_of(stub), name.name);
+  }
+
   void plan_switch(const MovingFile& file, const FileCopy& copy, MoverJournal& journal) const {
     wire::Link link{};
     link.brick = run_.ns.topology.brick_id(target_);
@@ -133,15 +174,12 @@ class Move {
     for (uint32_t i = 0; i < file.names.size(); ++i) {
       const MovingFile::Name& name = file.names[i];
       wire::InstallStep install{copy.copy, name.dir->id(), i, file.names.size() == 1 ? copy.info.flags : 0};
-      const wire::LinkStep stub{name.dir->id(), link};
       journal.add(2, target_, wire::Step::kInstall, wire::bytes_of(install), name.name);
       if (i == 1) {  // an immutable file takes no further path, so its flags wait until it has them all
         install.flags = copy.info.flags;
         journal.add(3, target_, wire::Step::kInstall, wire::bytes_of(install), name.name);
       }
-      if (authority_of(name) != target_)
-        journal.add(3, authority_of(name), wire::Step::kRepoint, wire::bytes_of(stub), name.name);
-      journal.add(4, run_.own, wire::Step::kDrop, wire::bytes_of(stub), name.name);
+      plan_old_name(name, link, journal);
     }
   }
 

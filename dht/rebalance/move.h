@@ -8,7 +8,7 @@
 
 namespace voldfs::dht {
 
-// A file of the mover's brick with all its names, none of which has that brick as its authority.
+// A file of the mover's brick with all its names.
 struct MovingFile {
   struct Name {
     NodePtr dir;  // it has the newest layout
@@ -25,6 +25,7 @@ struct MovingFile {
 //   ENOLINK  one of the names does not lead to it, or not any more
 //   EBUSY    a name is in a transaction, the file has other names too, or it is written too fast
 //   ETXTBSY  a process uses it on this host
+//   ENOSPC   the target has no room for it, or this brick has none for the stubs that it leaves
 //   EBADMSG  the copy differs
 Result<std::vector<Result<void>>> move_files(TaskRun& run, SubvolumeId target, std::span<const MovingFile> files);
 

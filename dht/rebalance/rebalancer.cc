@@ -20,7 +20,18 @@ Result<void> Rebalancer::begin_run() {
   walks_all_ = true;
   again_.clear();
   link_floor_ = {};
+  partly_found_ = 0;
+  link_searches_ = 0;
   return {};
+}
+
+// A walk misses the links that are made behind it, as by a backup that runs meanwhile. But no walk finds a link outside
+// the brick.
+void Rebalancer::search_links_again() {
+  constexpr int kLinkSearchesMax = 3;
+  if (++link_searches_ < kLinkSearchesMax) walks_all_ = has_progressed_ = true;
+  else run_->progress.skipped += partly_found_;
+  partly_found_ = 0;
 }
 
 // Returns whether no file is left to move. A leaving brick knows that only from a whole walk that finds nothing.
@@ -53,6 +64,8 @@ Result<bool> Rebalancer::pass_over_files(Progress::Waiting& waiting) {
   link_floor_ = is_whole ? pass.link_ceiling().value_or(Id{}) : Id{};
   walks_all_ = had_work_behind || pass.needs_whole_walk() || pass.link_ceiling() || again_.size() > FilePass::kAgainMax;
   has_progressed_ |= had_work_behind || !link_floor_.is_none() || was_partial;
+  partly_found_ += pass.partly_found();
+  if (partly_found_ != 0 && !walks_all_ && again_.empty()) search_links_again();
   progress.cursor = {};
   progress.has_work_behind = false;
   return !walks_all_ && again_.empty() && (!is_leaving || (pass.has_found_nothing() && !was_partial));

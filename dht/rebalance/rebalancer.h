@@ -28,6 +28,7 @@ class Rebalancer {
  private:
   Result<void> begin_run();
   Result<bool> work(Progress::Waiting& waiting);
+  void search_links_again();
   Result<bool> pass_over_files(Progress::Waiting& waiting);
 
   Components& volume_;
@@ -39,6 +40,8 @@ class Rebalancer {
   bool walks_all_ = true;  // otherwise the next pass looks only at again_
   std::set<Id> again_;
   Id link_floor_;
+  uint64_t partly_found_ = 0;    // files, in this search for hard links
+  int link_searches_ = 0;        // that have ended with such files
   bool has_progressed_ = false;  // in this pass
 };
 

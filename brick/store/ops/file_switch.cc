@@ -82,6 +82,7 @@ Result<void> repoint_stub(Store& store, const wire::LinkStep& step, const std::s
     const auto entry = read_name(store, dir, name);
     if (!entry && entry.error().code != ENOENT) return fail(entry.error());
     if (entry && is_object(*entry) && !is_directory(*entry)) return fail(EUCLEAN);
+    if (entry && entry->link.txn == step.link.txn && entry->link.brick == step.link.brick) return {};
     return write_stub(store, dir, name, step.link);
   });
 }
@@ -100,7 +101,11 @@ Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const 
     const unique_fd inode(::openat(dir.fd(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (!inode) return fail_errno();
     large = hold_large(dir.fd(), name, *entry);
-    if (disk().unlinkat(dir.fd(), name.c_str(), 0) != 0) return fail_errno();
+    if (step.link.state == wire::LinkState::kPending) {
+      if (auto replaced = write_stub(store, dir, name, step.link); !replaced) return replaced;
+    } else if (disk().unlinkat(dir.fd(), name.c_str(), 0) != 0) {
+      return fail_errno();
+    }
     // Its handle would still open the inode for as long as any process on this host has a descriptor of it.
     return entry->attr.nlink == 1 ? remove_xattr(inode.get(), kXattrId) : Result<void>();
   });

@@ -18,7 +18,8 @@ Result<void> install_copy(Store& store, const wire::MoverBody& mover, const wire
 // Points the name's stub at the copy.
 Result<void> repoint_stub(Store& store, const wire::LinkStep& step, const std::string& name);
 
-// Removes one name of the original. The blocks of a large one are freed when the returned descriptor is closed.
+// Removes one name of the original. If the link is pending, a stub of the copy takes its place in the same step.
+// The blocks of a large one are freed when the returned descriptor is closed.
 Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const std::string& name);
 
 }  // namespace voldfs::store

@@ -2,7 +2,9 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <cstdint>
+#include <cstring>
 #include <vector>
 
 #include "brick/base/id.h"
@@ -48,6 +50,39 @@ TEST(MoverDestination, LeavingBrick_TriesTheAuthorityAndThenTheOthers) {
   const uint16_t authority = map.newest_layout().place(kRootId, "name");
   const uint16_t other = authority == 2 ? 3 : 2;
   EXPECT_EQ((std::vector{authority, other}), destinations(map, 1, kRootId, "name"));
+}
+
+// The percentage of linked files that each brick has after the task, by ordinal. Bricks 1 and 2 had half each.
+std::array<double, 4> linked_shares(const VolumeMap& map) {
+  constexpr uint32_t kFiles = 40'000;  // 2 % are eight standard deviations
+  std::array<double, 4> shares{};
+  for (uint32_t i = 0; i < kFiles; ++i) {
+    Id file;
+    std::memcpy(file.bytes.data(), &i, sizeof i);
+    SubvolumeId brick = i % 2 == 0 ? 1 : 2;
+    if (const auto bricks = destinations_of_linked(map, brick, file); !bricks.empty()) brick = bricks.front();
+    EXPECT_TRUE(destinations_of_linked(map, brick, file).empty());
+    shares.at(brick) += 100.0 / kFiles;
+  }
+  return shares;
+}
+
+TEST(MoverDestination, LinkedFiles_AreSharedByWeight_AndThenStay) {
+  for (const bool force : {false, true}) {
+    for (const uint32_t weight : {0U, 50U, 100U, 300U}) {
+      const VolumeMap map = map_with_third_brick({.id = {}, .force = force}, weight);
+      const auto shares = linked_shares(map);
+      for (const Target& target : map.newest_layout().targets())
+        EXPECT_NEAR(shares.at(target.ordinal), 100.0 * target.weight / (weight + 200), 2) << weight << " " << force;
+    }
+  }
+}
+
+TEST(MoverDestination, LinkedFilesOfAReplacedBrick_GoToItsSuccessor) {
+  VolumeMap map = map_with_third_brick({}, 100);
+  map.bricks.front().state = BrickState::kLeaving;
+  map.layouts.back() = Layout(2, HashRule::kXxh3Rendezvous1, {{2, map.bricks[1].id, 100}, {3, map.bricks[0].id, 100}});
+  EXPECT_NEAR(linked_shares(map)[3], 50, 0.001);
 }
 
 }  // namespace
