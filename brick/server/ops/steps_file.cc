@@ -141,10 +141,13 @@ Result<void> step_repoint(StepCall& call) {
 
 Result<void> step_drop(StepCall& call) {
   const auto step = call.body<wire::LinkStep>();
-  auto large = store::drop_original(call.server.store, step, call.name());
+  const auto dropped = call.with_reserve([&] {
+    return store::drop_original(call.server.store, step, call.name()).map([&](unique_fd large) {
+      if (large) call.claim.dropped.push_back(std::move(large));
+    });
+  });
   call.server.movers.logs.note_name(step.dir, call.step.name);
-  if (!large) return fail(large.error());
-  if (*large) call.claim.dropped.push_back(std::move(*large));
+  if (!dropped) return dropped;
   call.server.locks.drop_file(step.link.object);
   return {};
 }
