@@ -25,7 +25,7 @@ constexpr int kParentHasGone = SIGUSR1;
   const bool can_abort = ::dup2(point.abort_file(), kAbortFile) >= 0;
   const int null = ::open("/dev/null", O_RDWR);
   for (const int fd : {STDIN_FILENO, STDOUT_FILENO, STDERR_FILENO}) ::dup2(null, fd);
-  ::close_range(can_abort ? kAbortFile + 1 : kAbortFile, UINT_MAX, 0);
+  ::closefrom(can_abort ? kAbortFile + 1 : kAbortFile);
   ::prctl(PR_SET_NAME, "voldfs-guard");  // for who kills by name
 
   // Whoever ends the parent in an orderly way ends this, too.

@@ -39,7 +39,7 @@ class Apart {
   template <class Ask>
   explicit Apart(const Ask& ask) : pid_(::fork()) {
     if (pid_ != 0) return;
-    ::close_range(STDERR_FILENO + 1, UINT_MAX, 0);  // the connection above all
+    ::closefrom(STDERR_FILENO + 1);  // the connection above all
     ::_exit(ask());
   }
   // By then the connection has ended, or there is an answer.
@@ -56,10 +56,14 @@ class Apart {
     if (pid_ < 0) return EAGAIN;
     const unique_fd process(static_cast<int>(::syscall(SYS_pidfd_open, pid_, 0)));
     pollfd ready{process.get(), POLLIN, 0};
-    while (::poll(&ready, 1, milliseconds) < 0)
-      if (errno != EINTR) return errno;
+    constexpr int kLookEveryMs = 10;  // a seccomp filter may refuse the pidfd, and poll(2) then only sleeps
     int status = 0;
-    if (::waitpid(pid_, &status, WNOHANG) != pid_) return ETIMEDOUT;
+    for (int64_t waited_ms = 0;; waited_ms += kLookEveryMs) {
+      const pid_t ended = ::waitpid(pid_, &status, WNOHANG);
+      if (ended == pid_) break;
+      if (ended < 0 || (milliseconds >= 0 && waited_ms >= milliseconds)) return ETIMEDOUT;
+      ::poll(&ready, 1, kLookEveryMs);
+    }
     pid_ = 0;
     return WIFEXITED(status) ? WEXITSTATUS(status) : EIO;
   }
