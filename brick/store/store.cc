@@ -11,6 +11,7 @@
 #include <mutex>
 #include <set>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/brick_directory.h"
@@ -140,7 +141,7 @@ Explained<void> Store::Impl::open_folders() {
   };
   const Folder folders[] = {{"tmp", tmp}, {"open", open_dir}, {"parked", parked}, {"backup", backups}, {"txn", txn}};
   for (const Folder& folder : folders) {
-    if (faccessat(dot, folder.name, F_OK, AT_SYMLINK_NOFOLLOW) != 0 && disk().mkdirat(dot, folder.name, 0700) != 0) {
+    if (!exists_at(dot, folder.name) && disk().mkdirat(dot, folder.name, 0700) != 0) {
       return explain(directory->complaint(std::string("lacks .voldfs/") + folder.name, Error::from_errno()));
     }
     folder.fd.reset(openat(dot, folder.name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

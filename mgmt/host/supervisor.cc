@@ -132,7 +132,7 @@ Explained<pid_t> Supervisor::spawn(const std::vector<std::string>& arguments, co
     ::dup2(out, 1);
     ::dup2(out, 2);
   }
-  ::close_range(3, ~0u, 0);
+  ::closefrom(3);
   ::execvp(argv[0], argv.data());
   ::_exit(127);
 }

@@ -14,6 +14,7 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/xattr.h"
@@ -254,7 +255,7 @@ class Export {
   // Where another brick's has the name already: one like those of cp --backup=numbered.
   static std::string free_name(int dir, const std::string& wanted) {
     std::string name = wanted;
-    for (int i = 1; ::faccessat(dir, name.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0; ++i) {
+    for (int i = 1; exists_at(dir, name.c_str()); ++i) {
       const std::string suffix = ".~" + std::to_string(i) + "~";
       name = wanted.substr(0, NAME_MAX - suffix.size()) + suffix;
     }

@@ -74,7 +74,7 @@ pid_t spawn(const std::vector<std::string>& words, const std::string& log) {
   const int out = ::open(log.c_str(), O_WRONLY | O_CREAT | O_APPEND, 0640);
   ::dup2(null, 0);
   ::dup2(out < 0 ? null : out, 1), ::dup2(out < 0 ? null : out, 2);
-  ::close_range(3, ~0u, 0);
+  ::closefrom(3);
   ::execvp(argv[0], argv.data());
   ::_exit(127);
 }

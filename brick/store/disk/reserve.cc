@@ -13,6 +13,7 @@
 #include <string>
 #include <utility>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/small_file.h"
 
@@ -129,7 +130,7 @@ Result<void> Reserve::load() {
   }
   if (is_loaded_) return {};
   uint64_t found = 0;
-  while (::faccessat(dot_, placeholder(found).c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0) ++found;
+  while (exists_at(dot_, placeholder(found).c_str())) ++found;
   inodes_ = found;
   is_loaded_ = true;
   return {};

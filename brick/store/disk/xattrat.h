@@ -2,7 +2,8 @@
 
 #include <unistd.h>
 
-#include <atomic>
+#include <algorithm>
+#include <array>
 #include <cerrno>
 #include <cstdint>
 
@@ -20,17 +21,19 @@ struct XattrArgs {
 };
 static_assert(sizeof(XattrArgs) == 16);
 
-inline std::atomic<bool> has_xattrat = true;  // until the kernel says ENOSYS
+// A kernel that has the calls refuses unknown flags with EINVAL. A seccomp filter that does not know them answers with
+// an error of its own choice, often EPERM, which a real call could not tell from the file's.
+inline bool has_xattrat() {
+  static const bool has_all = std::ranges::all_of(
+      std::array{kSetxattrat, kGetxattrat, kListxattrat, kRemovexattrat},
+      [](long number) { return ::syscall(number, -1, "", ~0U, "user.probe", nullptr, 0UL) < 0 && errno == EINVAL; });
+  return has_all;
+}
 
-// Makes one of the calls, or runs `otherwise` if the kernel lacks them.
+// Makes one of the calls, or runs `otherwise` if this process cannot use them.
 template <class Fallback, class... Args>
 ssize_t xattrat_or(Fallback otherwise, long number, Args... args) {
-  if (has_xattrat.load(std::memory_order_relaxed)) {
-    const ssize_t done = ::syscall(number, args...);
-    if (done >= 0 || errno != ENOSYS) return done;
-    has_xattrat.store(false, std::memory_order_relaxed);
-  }
-  return otherwise();
+  return has_xattrat() ? ::syscall(number, args...) : otherwise();
 }
 
 }  // namespace voldfs::store

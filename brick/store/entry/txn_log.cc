@@ -9,6 +9,7 @@
 #include <array>
 #include <memory>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -79,7 +80,7 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
   };
   unique_fd fd(make());
   if (!fd && errno == EEXIST) {
-    const bool is_recorded = faccessat(store.txn(), record.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+    const bool is_recorded = exists_at(store.txn(), record.c_str());
     if (is_recorded || !is_unprepared(store.txn(), stub)) return fail(EEXIST);
     disk().unlinkat(store.txn(), stub.c_str(), 0);  // of an attempt that failed
     fd.reset(make());

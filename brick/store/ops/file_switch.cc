@@ -6,6 +6,7 @@
 
 #include <cstdio>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -61,7 +62,7 @@ Result<void> install_copy(Store& store, const wire::MoverBody& mover, const wire
   if (!staging) return fail(staging.error());
   const std::string staged = staged_name(step.file.id, step.link);
   const auto installed = change_unseen(store, step.dir, name, [&](const Directory& dir) -> Result<void> {
-    if (::faccessat(staging->get(), staged.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) != 0) {
+    if (!exists_at(staging->get(), staged.c_str())) {
       if (errno != ENOENT) return fail_errno();
       // Installed before, unless the copy is lost. Then the original must stay.
       return get_id_at(dir.fd(), name.c_str()) == step.file.id ? Result<void>() : fail(EUCLEAN);

@@ -5,6 +5,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
@@ -87,8 +88,7 @@ Result<void> check_takes_names(const Directory& dir) {
 
 Result<void> vacate(Store& store, const Directory& dir, const std::string& name, wire::EntryBody& met) {
   // First what is nearly always so, and what read_entry() says of a skeleton too.
-  if (faccessat(dir.fd(), name.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) != 0)
-    return errno == ENOENT ? Result<void>() : fail_errno();
+  if (!exists_at(dir.fd(), name.c_str())) return errno == ENOENT ? Result<void>() : fail_errno();
   auto found = read_entry(store, dir, name);
   if (found && !is_mere_copy(*found)) {
     met = *found;

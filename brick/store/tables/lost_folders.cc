@@ -8,6 +8,7 @@
 #include <array>
 #include <utility>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
@@ -47,8 +48,7 @@ void restore_lost_folders(Store& store) {
     spdlog::warn("folder_made_again name={} error={}", name, made ? 0 : made.error().code);
   }
   const std::string root_entry = IdFolder::path(kRootId);
-  if (::faccessat(directories.index_fd(), root_entry.c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT)
-    return;
+  if (exists_at(directories.index_fd(), root_entry.c_str()) || errno != ENOENT) return;
   const auto built = directories.rebuild_index();
   spdlog::warn("index_rebuilt error={}", built ? 0 : built.error().code);
 }

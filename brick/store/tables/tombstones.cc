@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -17,9 +18,7 @@ constexpr time_t kTombstoneLife_s = 25 * 3600;  // of those that share a file, t
 
 }  // namespace
 
-bool Tombstones::has(const Id& id) const {
-  return faccessat(folder_.fd(), IdFolder::path(id).c_str(), F_OK, AT_SYMLINK_NOFOLLOW) == 0;
-}
+bool Tombstones::has(const Id& id) const { return exists_at(folder_.fd(), IdFolder::path(id).c_str()); }
 
 Result<void> Tombstones::make(const Id& id) {
   RootScope scope;
