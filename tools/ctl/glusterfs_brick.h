@@ -17,6 +17,12 @@ inline constexpr char kNameless[] = "glusterfs-nameless";
 // How often remove_glusterfs() comes by a file: to look at it, to clean it, and by its link in `.glusterfs`.
 inline constexpr uint64_t kTimesSeen = 3;
 
+struct GlusterfsQuota {
+  std::string directory;
+  uint64_t limit = 0;           // the hard one
+  bool counts_objects = false;  // files and directories; otherwise bytes
+};
+
 struct GlusterfsRemains {
   size_t links = 0;                   // files that lead to another brick
   size_t attributed = 0;              // files and directories with its attributes
@@ -24,6 +30,8 @@ struct GlusterfsRemains {
   std::vector<std::string> nameless;  // files whose only name was in `.glusterfs`; they are in kNameless now
   bool is_replica = false;            // it has attributes of replication
   size_t files = 0, empty_files = 0;  // regular ones, without the links
+  size_t other_times = 0;             // names for which GlusterFS has recorded another mtime than the inode has
+  std::vector<GlusterfsQuota> quotas;
 };
 
 // Looks at everything and changes nothing. A sentence: why the brick must stay as it is, which includes a file system

@@ -12,6 +12,7 @@
 #include "tools/ctl/glusterfs_brick.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/replica_init.h"
+#include "tools/ctl/table.h"
 #include "tools/ctl/verb.h"
 #include "tools/ctl/volume_root.h"
 
@@ -87,6 +88,25 @@ Explained<GlusterfsRemains> remove_remains(const std::string& path, bool quiet, 
   return remove_glusterfs(path, &seen);
 }
 
+// Lines that come before the question, or with the result if there is none.
+std::string cautions_about(const GlusterfsRemains& remains) {
+  std::string text;
+  if (remains.is_replica)
+    text +=
+        "This is a replica. Adopt only one of each set, and only if `gluster volume heal VOLUME "
+        "info` listed nothing for any of them: a replica cannot tell that it is behind.\n";
+  if (remains.other_times != 0)
+    text += "Files and directories that take the modification time which GlusterFS has recorded: " +
+            std::to_string(remains.other_times) + ". If features.ctime was turned off, see voldctl(8).\n";
+  if (!remains.quotas.empty()) text += "voldfs does not take over GlusterFS's quotas. These limits end:\n";
+  for (const GlusterfsQuota& quota : remains.quotas) {
+    const std::string limit =
+        quota.counts_objects ? std::to_string(quota.limit) + " files and directories" : bytes_text(quota.limit);
+    text += "  " + quota.directory + ": " + limit + "\n";
+  }
+  return text;
+}
+
 Explained<Report> clean_glusterfs(const std::string& directory, bool script, bool quiet) {
   std::error_code error;
   const std::string path = std::filesystem::canonical(directory, error);
@@ -98,16 +118,17 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
   const auto found = find_remains(path, quiet, names);
   if (!found) return failed(found.error());
   const auto report = [&](const GlusterfsRemains& remains, std::string text) {
-    return Report{
+    Report made{
         std::move(text),
         {{"path", path}, {"links", remains.links}, {"attributed", remains.attributed}, {"nameless", remains.nameless}}};
+    for (const GlusterfsQuota& quota : remains.quotas)
+      made.json["quotas"].push_back(
+          {{"path", quota.directory}, {quota.counts_objects ? "objects" : "bytes", quota.limit}});
+    return made;
   };
   if (found->links + found->attributed == 0 && !found->has_store)
     return report(*found, path + " has nothing of GlusterFS.\n");
-  const std::string caution =
-      found->is_replica ? "This is a replica. Adopt only one of each set, and only if `gluster volume heal VOLUME "
-                          "info` listed nothing for any of them: a replica cannot tell that it is behind.\n"
-                        : "";
+  const std::string caution = cautions_about(*found);
   if (!script &&
       !ask("This removes from " + path + " what GlusterFS has put beside the files: " + std::to_string(found->links) +
            " empty files that lead to other bricks, the attributes of " + std::to_string(found->attributed) +

@@ -112,6 +112,49 @@ TEST_F(GlusterfsBrick, CutOff_IsRefusedAsABrickAndCleanedByTheNext) {
   expect_plain();
 }
 
+void set_big_endian(const std::string& path, const char* name, std::string value,
+                    const std::vector<uint64_t>& numbers) {
+  for (const uint64_t number : numbers)
+    for (int shift = 56; shift >= 0; shift -= 8) value += static_cast<char>(number >> shift);
+  EXPECT_EQ(0, ::lsetxattr(path.c_str(), name, value.data(), value.size(), 0)) << path;
+}
+
+TEST_F(GlusterfsBrick, RecordedMtimes_BecomeThoseOfTheInodes) {
+  const std::vector<std::string> paths{brick_, brick_ + "/dir", brick_ + "/dir/file", brick_ + "/dir/link"};
+  for (size_t i = 0; i < paths.size(); ++i)
+    set_big_endian(paths[i], "trusted.glusterfs.mdata", "\1", {0, 1, 2, 1'700'000'000, i, 3, 4});
+  EXPECT_EQ("cleaned", refusal());
+  for (size_t i = 0; i < paths.size(); ++i) {
+    struct stat st {};
+    ASSERT_EQ(0, ::lstat(paths[i].c_str(), &st));
+    EXPECT_EQ(1'700'000'000, st.st_mtim.tv_sec) << paths[i];
+    EXPECT_EQ(static_cast<long>(i), st.st_mtim.tv_nsec) << paths[i];
+  }
+  expect_plain();
+}
+
+TEST_F(GlusterfsBrick, UnsetOrDamagedMtimes_AreIgnored) {
+  const std::string dir = brick_ + "/dir", file = dir + "/file";
+  set(brick_, "trusted.glusterfs.mdata");
+  set_big_endian(dir, "trusted.glusterfs.mdata", "\1", {0, 1, 2, 0, 0, 3, 4});
+  set_big_endian(file, "trusted.glusterfs.mdata", "\1", {0, 1, 2, 5, 1'000'000'000, 3, 4});
+  const auto times = [&] {
+    return std::vector{fs::last_write_time(brick_), fs::last_write_time(dir), fs::last_write_time(file)};
+  };
+  const auto before = times();
+  EXPECT_EQ("cleaned", refusal());
+  EXPECT_TRUE(before == times());
+}
+
+TEST_F(GlusterfsBrick, QuotaLimits_AreReported) {
+  set_big_endian(brick_, "trusted.glusterfs.quota.limit-objects", "", {500, UINT64_MAX});
+  set_big_endian(brick_ + "/dir", "trusted.glusterfs.quota.limit-set.1", "", {4096, 80});
+  set_big_endian(brick_ + "/dir", "trusted.glusterfs.quota.size.1", "", {1, 2, 3});
+  EXPECT_THAT(remove_glusterfs(brick_).value().quotas,
+              ElementsAre(testing::FieldsAre(brick_, 500U, true), testing::FieldsAre(brick_ + "/dir", 4096U, false)));
+  expect_plain();
+}
+
 TEST_F(GlusterfsBrick, FileWithoutAName_IsKept) {
   fs::remove(brick_ + "/dir/file");
   fs::remove(brick_ + "/dir/second");
