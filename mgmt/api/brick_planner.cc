@@ -119,6 +119,10 @@ std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
   return refusals;
 }
 
+// Cleaning cannot be undone, so that advice is withheld if the cleaned brick would be refused too. It is told by its
+// text, which is all that nodes send.
+bool advises_cleaning(const std::string& refusal) { return refusal.find("brick clean-glusterfs") != std::string::npos; }
+
 }  // namespace
 
 Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
@@ -196,7 +200,14 @@ Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   const auto volume = dry_run(*state, planned);
   if (!volume) return explain(volume.error());
   const Answers answers = ask_nodes(*state, questions_about(**volume, nullptr, request.value("force", false)));
-  if (const auto taken = take_answers(*state, answers, planned); !taken) return explain(taken.error());
+  if (const auto taken = take_answers(*state, answers, planned); !taken) {
+    const auto fit =
+        advises_cleaning(taken.error()) ? check_sets(*state, **volume, /*force=*/true, planned) : Explained<void>();
+    if (fit) return explain(taken.error());
+    return explain(
+        fit.error() +
+        " Only one GlusterFS brick of each set is cleaned and adopted. Name new, empty directories beside it, and keep the other GlusterFS bricks as they are until the heal has ended.");
+  }
   if (auto fit = check_sets(*state, **volume, request.value("force", false), planned); !fit)
     return explain(fit.error());
   // An older release sends no weights. Then all bricks weigh the same.
@@ -351,7 +362,9 @@ Json BrickPlanner::validate_here(const Json& request) const {
   auto refusals = check_brick_paths(data_paths, request.value("force", false), beside);
   // A witness may share a disk, also the root file system.
   if (refusals.empty() && !witness_paths.empty()) refusals = check_brick_paths(paths, /*force=*/true, beside);
-  if (refusals.empty() && are_added) refusals = check_empty(paths);
+  if (are_added && (refusals.empty() || std::ranges::any_of(refusals, advises_cleaning))) {
+    if (auto occupied = check_empty(paths); !occupied.empty()) refusals = std::move(occupied);
+  }
   if (!refusals.empty()) return {{"ok", false}, {"refusals", refusals}};
   Json disks = Json::object();
   for (const std::string& path : paths) disks[path] = mount_point_of(path);

@@ -171,8 +171,13 @@ TEST_F(ReplicaLifeFault, Create_ChecksItsWordsAndBricks) {
   expect_refused("create vol replica 3 0:a 1:a force", "multiple of 3");
   in(top_, "mkdir -p " + path("0:c/d") + " " + path("1:c/d"));
   expect_refused("create vol replica 2 0:c 1:c force", "both hold files");
+  in(top_, "mkdir -p " + path("2:g/.glusterfs"));
+  expect_refused("create vol replica 3 0:a 1:a 2:g force", "brick clean-glusterfs");
+  expect_refused("create vol replica 3 0:c 1:a 2:g force", "keep the other GlusterFS bricks");
+  expect_refused("create vol replica 3 arbiter 1 0:a 1:a 2:g force", "an arbiter stores no files");
   EXPECT_THAT(volume("create vol replica 2 transport tcp 0:a 1:a 0:b 1:b force"),
               testing::AllOf(HasSubstr("does not stay available"), HasSubstr("same disk")));
+  expect_refused("add-brick vol replica 3 2:a 2:g force", "it is not empty");
   volume("add-brick vol replica 3 arbiter 1 2:a 2:b force");
   EXPECT_THAT(volume("info vol"), testing::AllOf(HasSubstr("Type: Distributed-Replicate"), HasSubstr("2 x (2 + 1) = 6"),
                                                  HasSubstr(path("2:b") + " (arbiter)")));
