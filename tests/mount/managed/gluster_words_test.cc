@@ -41,6 +41,18 @@ TEST_F(GlusterWordsTest, Status_OfOneBrick_ShowsItAlone) {
   EXPECT_EQ(ctl(nodes_[0], {"volume", "status", "vol", nodes_[1].address + ":/elsewhere"}).code, 1);
 }
 
+TEST_F(GlusterWordsTest, OpVersion_OfAVolume_IsThatOfTheCluster) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(1));
+  create_volume("vol");
+  const Node& node = nodes_[0];
+  ASSERT_EQ(shell("ln -s \"$(command -v voldctl)\" " + top_ + "/gluster").code, 0);
+  const std::string get = "VOLDFS_RUN_DIR=" + node.dir + "/run VOLDFS_STATE_DIR=" + node.state() +
+                          " VOLDFS_CONF_DIR=" + node.conf() + " " + top_ + "/gluster --xml volume get ";
+  EXPECT_TRUE(has(shell(get + "vol cluster.op-version").out, "<Value>100000<"));
+  EXPECT_TRUE(has(shell(get + "vol cluster.max-op-version").out, "<Value>100000<"));
+  EXPECT_TRUE(has(shell(get + "other cluster.op-version").out, "<opRet>-1<"));
+}
+
 TEST_F(GlusterWordsTest, Detach_Force_DetachesTheSame) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(2));
   join_all();

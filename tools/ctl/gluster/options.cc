@@ -42,6 +42,7 @@ Explained<ShownOptions> cluster_options(const std::string& key) {
 Explained<ShownOptions> volume_options(Context& context, const std::string& name, const std::string& key) {
   const auto volume = context.volume(name);
   if (!volume) return explain(volume.error());
+  if (auto of_cluster = cluster_options(key); of_cluster && key != "all") return of_cluster;
   const auto result = context.run("volume", "get", {name, key});
   if (!result) return explain(result.error());
   const auto stored = volume->at("map").value("options", OptionValues{});
