@@ -211,9 +211,10 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
       say("warning", "bricks",
           name + ": only " + std::to_string(static_cast<int>(percent)) + " % of its file system is free.",
           "New files go to other bricks when it is full; files on it cannot grow. Make room, or enlarge it.");
-    if (space.f_files && space.f_favail * 20 < space.f_files)
-      say("warning", "bricks", name + ": fewer than 5 % of its inodes are free.",
-          "New files go to other bricks. Remove files, or make the file system anew with more inodes.");
+    if (space.f_files && space.f_favail * 10 < space.f_files)
+      say("warning", "bricks", name + ": fewer than 10 % of its inodes are free.",
+          "Without inodes, new names that hash to it fail with ENOSPC, whatever other bricks have free. Remove files, "
+          "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.");
   }
   if (brick.is_witness) return true;
   char value[64];

@@ -88,7 +88,9 @@ groups:
           summary: >-
             Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} has
             {{ $value | humanizePercentage }} of its inodes left.
-          description: Remove files, or add a brick and rebalance.
+          description: >-
+            Without inodes, new names that hash to this brick fail with ENOSPC, whatever other bricks have free.
+            Remove files, enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.
 
       - alert: VoldfsBrickFillingUp
         expr: |

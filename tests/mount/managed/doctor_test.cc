@@ -102,6 +102,18 @@ TEST_F(DoctorTest, Attributes_NotSupportedOrLost) {
               AllOf(HasSubstr("attributes: "), HasSubstr("no extended attributes of the trusted kind. -> Use ext4")));
 }
 
+TEST_F(DoctorTest, Inodes_RunLow_ItSaysWhatHelps) {
+  ASSERT_NO_FATAL_FAILURE(make_quiet_brick());
+  const std::string identity = read_text(brick() + "/.voldfs/brick.json");
+  ASSERT_EQ(::mount("tmpfs", brick().c_str(), "tmpfs", 0, "nr_inodes=100"), 0);
+  fs::create_directory(brick() + "/.voldfs");
+  std::ofstream(brick() + "/.voldfs/brick.json") << identity;
+  EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("inodes")));
+  for (int i = 0; i < 89; ++i) fs::create_directory(brick() + "/" + std::to_string(i));
+  EXPECT_THAT(findings(nodes_[0]),
+              AllOf(HasSubstr("10 % of its inodes"), HasSubstr("ENOSPC"), HasSubstr("set-weight")));
+}
+
 TEST_F(DoctorTest, Locks_HeldByAnotherProgram) {
   ASSERT_NO_FATAL_FAILURE(make_quiet_brick());
   const pid_t holder = spawn({"/usr/bin/flock", "--no-fork", brick() + "/.voldfs/lock", "/usr/bin/sleep", "1000"},
