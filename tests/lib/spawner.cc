@@ -1,17 +1,28 @@
 #include "tests/lib/spawner.h"
 
+#include <fcntl.h>
+#include <sched.h>
 #include <unistd.h>
 
 #include <cstdio>
 #include <cstdlib>
+#include <string>
+
+#include "brick/base/disk/listing.h"
 
 namespace voldfs::test {
 
 Spawner::Spawner() : thread_([this] { serve(); }) {
   run([] {
     if (::close_range(STDERR_FILENO + 1, ~0U, CLOSE_RANGE_UNSHARE) == 0) return;
-    std::perror("close_range");
-    std::abort();
+    // A test's seccomp filter refuses that call. closefrom(3) would list the descriptors of the main thread.
+    const auto open = ::unshare(CLONE_FILES) == 0 ? names_in(AT_FDCWD, "/proc/thread-self/fd") : fail_errno();
+    if (!open) {
+      std::perror("closing the spawner's descriptors");
+      std::abort();
+    }
+    for (const std::string& name : *open)
+      if (const int fd = std::stoi(name); fd > STDERR_FILENO) ::close(fd);
   });
 }
 
