@@ -71,6 +71,7 @@ const std::vector<Api::Route>& Api::routes() {
       {"POST", "/v1/local/commit", kNodes, call<&Api::commands_, &CommandHandler::post_local_commit>},
       {"POST", "/v1/local/probe", kNodes, call<&Api::membership_, &MembershipHandler::post_local_probe>},
       {"POST", "/v1/local/renew", kNodes, call<&Api::membership_, &MembershipHandler::post_local_renew>},
+      {"POST", "/v1/local/addresses", kNodes, call<&Api::membership_, &MembershipHandler::post_local_addresses>},
       {"POST", "/v1/local/rotate", kNodes, call<&Api::rotation_, &RotationHandler::post_local_rotate>},
       {"POST", "/v1/local/event", kNodes, call<&Api::events_, &EventHandler::post_local_event>},
       {"POST", "/v1/local/validate", kNodes, call<&Api::commands_, &CommandHandler::post_local_validate>},

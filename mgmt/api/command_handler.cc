@@ -154,17 +154,9 @@ Json CommandHandler::commit_with_notes(const Json& command, std::vector<std::str
   return result;
 }
 
-// The administrator moves the peer next, and a node that has not heard of the new address then cannot find it. With two
-// nodes, no third one could pass it on. So this waits for all peers, and asks the moving one at its old address.
 Json CommandHandler::set_peer_address(const Json& command) {
   if (auto within = check_limits_after(command); !within) return refused_command(within.error());
-  const auto before = node_.state();
-  Json result = node_.commit(command);
-  if (!result.value("ok", false)) return result;
-  const auto id = Id::parse(command.value("peer", ""));
-  const Peer* moving = id ? before->peer(*id) : nullptr;
-  result["behind"] = node_.peers().await_version(result.value("version", uint64_t{0}), moving);
-  return result;
+  return node_.set_peer_address(command);
 }
 
 }  // namespace voldfs::mgmt

@@ -55,6 +55,11 @@ HttpReply MembershipHandler::post_local_probe(const ApiRequest& request) const {
   return result_reply(node_.answer_probe(request.body));
 }
 
+HttpReply MembershipHandler::post_local_addresses(const ApiRequest& request) const {
+  node_.learn_addresses(request.body.at("peers"));
+  return json_reply({{"ok", true}});
+}
+
 HttpReply MembershipHandler::post_local_renew(const ApiRequest& request) const {
   return result_reply(node_.renew_peer(request.body));
 }

@@ -18,6 +18,7 @@ class MembershipHandler {
   HttpReply post_restore(const ApiRequest& request) const;
   HttpReply get_ping(const ApiRequest& request) const;
   HttpReply post_local_probe(const ApiRequest& request) const;
+  HttpReply post_local_addresses(const ApiRequest& request) const;
   HttpReply post_local_renew(const ApiRequest& request) const;
 
  private:

@@ -36,6 +36,7 @@ void Driver::run() {
     repair_secret_file();
     if (recovery_.is_in_progress()) recovery_.finish();
     else if (status.leading) reconfigurer_.step(status);
+    relocator_.step();
     if (is_joining()) joiner_.request_renewal();
     if (status.leader != 0) next_look_ms = boottime_ms() + kLeaderlessMs;
     if (boottime_ms() < next_look_ms) continue;

@@ -4,6 +4,7 @@
 #include "mgmt/member/joiner.h"
 #include "mgmt/member/reconfigurer.h"
 #include "mgmt/member/recovery.h"
+#include "mgmt/member/relocator.h"
 
 namespace voldfs::mgmt {
 
@@ -12,14 +13,15 @@ namespace voldfs::mgmt {
 class Driver {
  public:
   Driver(LocalState& local, const LogHandle& log, LogLifecycle& lifecycle, const PeerClient& peers,
-         Reconfigurer& reconfigurer, Joiner& joiner, Recovery& recovery)
+         Reconfigurer& reconfigurer, Joiner& joiner, Recovery& recovery, const Relocator& relocator)
       : local_(local),
         log_(log),
         lifecycle_(lifecycle),
         peers_(peers),
         reconfigurer_(reconfigurer),
         joiner_(joiner),
-        recovery_(recovery) {}
+        recovery_(recovery),
+        relocator_(relocator) {}
   // Waits for the step in progress.
   ~Driver();
 
@@ -39,6 +41,7 @@ class Driver {
   Reconfigurer& reconfigurer_;
   Joiner& joiner_;
   Recovery& recovery_;
+  const Relocator& relocator_;
   BackgroundThread thread_;
 };
 

@@ -226,8 +226,15 @@ std::optional<Endpoint> LocalState::resolve(uint64_t voter) const {
   const std::lock_guard lock(mutex_);
   const Peer* const peer = state_->peer_of_voter(voter);
   const auto contact = identity_.contacts.find(voter);
-  if (contact != identity_.contacts.end() && (!peer || state_ == older_than_contacts_.lock())) return contact->second;
-  return peer ? std::optional(Endpoint{peer->address, peer->raft_port}) : std::nullopt;
+  const bool by_contact = contact != identity_.contacts.end() && (!peer || state_ == older_than_contacts_.lock());
+  if (!by_contact && !peer) return std::nullopt;
+  Endpoint endpoint = by_contact ? contact->second : Endpoint{peer->address, peer->raft_port};
+  if (const auto found = detours_.find(voter); found != detours_.end()) {
+    const Detour& detour = found->second;
+    if (endpoint.address == detour.from.address && endpoint.port == detour.from.raft_port)
+      endpoint = {detour.to.address, detour.to.raft_port};
+  }
+  return endpoint;
 }
 
 Peer LocalState::contact(uint64_t voter) const {
@@ -238,6 +245,7 @@ Peer LocalState::contact(uint64_t voter) const {
   if (endpoint == identity_.contacts.end() || port == identity_.contact_api_ports.end()) return peer;
   peer.address = endpoint->second.address;
   peer.api_port = port->second;
+  peer.raft_port = endpoint->second.port;
   peer.voter = voter;
   return peer;
 }
@@ -256,6 +264,35 @@ void LocalState::adopt_contacts(const Json& peer_state) {
   if (is_same_incarnation && peer_state.value("version", uint64_t{0}) <= state_->version) return;
   if (peer_state.value("cluster", "") != identity_.cluster.uuid()) return;
   if (identity_.take_contacts(peer_state.at("peers"))) older_than_contacts_ = state_;
+}
+
+Peer LocalState::locate(Peer peer) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = detours_.find(peer.voter);
+  if (found == detours_.end() || !is_same_place(peer, found->second.from)) return peer;
+  peer.address = found->second.to.address;
+  peer.api_port = found->second.to.api_port;
+  peer.raft_port = found->second.to.raft_port;
+  return peer;
+}
+
+std::vector<Detour> LocalState::detours() const {
+  const std::lock_guard lock(mutex_);
+  std::vector<Detour> all;
+  all.reserve(detours_.size());
+  for (const auto& [voter, detour] : detours_) all.push_back(detour);
+  return all;
+}
+
+void LocalState::add_detour(const Detour& detour) {
+  const std::lock_guard lock(mutex_);
+  detours_[detour.from.voter] = detour;
+}
+
+void LocalState::drop_detour(const Detour& detour) {
+  const std::lock_guard lock(mutex_);
+  std::erase_if(detours_,
+                [&](const auto& entry) { return entry.second.from == detour.from && entry.second.to == detour.to; });
 }
 
 }  // namespace voldfs::mgmt

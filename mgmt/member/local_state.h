@@ -4,10 +4,12 @@
 #include <chrono>
 #include <condition_variable>
 #include <functional>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <string>
+#include <vector>
 
 #include "mgmt/member/identity.h"
 #include "mgmt/member/node_options.h"
@@ -15,6 +17,16 @@
 #include "mgmt/state/cluster_state.h"
 
 namespace voldfs::mgmt {
+
+// A peer that the state lists as `from` has answered at the address and ports of `to`.
+struct Detour {
+  Peer from, to;
+  Json command;  // the peer-set-address that waits for a majority; null if none was given on this node
+};
+
+inline bool is_same_place(const Peer& one, const Peer& other) {
+  return one.address == other.address && one.api_port == other.api_port && one.raft_port == other.raft_port;
+}
 
 // What this node knows: its identity, the cluster's secret and the last published cluster state. One mutex guards all
 // three, because they change together when the node enters another cluster.
@@ -99,6 +111,15 @@ class LocalState {
   // Takes the contacts from a peer's public state, if that is newer than state().
   void adopt_contacts(const Json& peer_state);
 
+  // Detours, at most one for a voter. They are kept in memory only. resolve() follows them too.
+
+  // Returns `peer` with the address and ports at which it is reached.
+  Peer locate(Peer peer) const;
+  std::vector<Detour> detours() const;
+  void add_detour(const Detour& detour);
+  // Does nothing if another detour has replaced this one.
+  void drop_detour(const Detour& detour);
+
  private:
   const NodeOptions options_;
   std::optional<int64_t> loaded_state_written_ms_;  // constant after load()
@@ -112,6 +133,7 @@ class LocalState {
   std::shared_ptr<const ClusterState> state_ = std::make_shared<ClusterState>();
   std::weak_ptr<const ClusterState> older_than_contacts_;  // state_ at the time of adopt_contacts()
   std::string seed_command_id_;
+  std::map<uint64_t, Detour> detours_;  // by voter
 };
 
 }  // namespace voldfs::mgmt

@@ -21,6 +21,7 @@
 #include "mgmt/member/reconfigurer.h"
 #include "mgmt/member/recovery.h"
 #include "mgmt/member/recovery_intent.h"
+#include "mgmt/member/relocator.h"
 
 namespace voldfs::mgmt {
 
@@ -61,6 +62,8 @@ class Node {
   Explained<Json> probe(const Probe& probe) { return admission_.probe(probe); }
   Explained<Json> renew_peer(const Json& request) { return admission_.renew(request); }
   Explained<Json> answer_probe(const Json& request) { return joiner_.answer_probe(request); }
+  Json set_peer_address(const Json& command) { return relocator_.set_address(command); }
+  void learn_addresses(const Json& peers) { relocator_.learn_addresses(peers); }
 
   // Disaster recovery.
   Explained<Json> recover(const std::vector<std::string>& lost_names, const std::string& command_id) {
@@ -85,11 +88,12 @@ class Node {
   Quorum quorum_{local_, log_, intent_, peers_};
   Proposer proposer_{local_, applier_, log_, intent_, peers_, quorum_};
   Reconfigurer reconfigurer_{local_, applier_, log_, proposer_};
+  Relocator relocator_{local_, peers_, quorum_, proposer_};
   Joiner joiner_{local_, lifecycle_, peers_};
   Admission admission_{local_, log_, lifecycle_, peers_, quorum_, proposer_, joiner_};
   Recovery recovery_{local_, applier_, log_, lifecycle_, intent_, peers_, proposer_};
   BackupService backups_{local_, log_, lifecycle_, peers_, quorum_, proposer_};
-  Driver driver_{local_, log_, lifecycle_, peers_, reconfigurer_, joiner_, recovery_};
+  Driver driver_{local_, log_, lifecycle_, peers_, reconfigurer_, joiner_, recovery_, relocator_};
 };
 
 }  // namespace voldfs::mgmt

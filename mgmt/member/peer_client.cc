@@ -17,7 +17,8 @@ constexpr int kAwaitVersionMs = 4'000;
 
 Explained<Json> PeerClient::call(const Peer& peer, const std::string& method, const std::string& path, const Json& body,
                                  int timeout_ms, bool* sent) const {
-  const HttpTarget target{"", peer.address, peer.api_port, local_.tls(), nullptr, sent};
+  const Peer place = local_.locate(peer);
+  const HttpTarget target{"", place.address, place.api_port, local_.tls(), nullptr, sent};
   const auto reply = http_call(target, method, path, body.is_null() ? "" : dump_json(body), timeout_ms);
   if (!reply) return explain(reply.error());
   return parse_json(reply->body, kStateJson, "The answer of peer " + peer.name);

@@ -81,7 +81,8 @@ std::string Quorum::why_nobody_leads(const std::vector<std::string>& missing) co
                                 : lost_logs + ", and the newest is being looked for") +
            ". Try again in a moment.";
   return "these peers do not answer: " + joined(missing) + (without_log.empty() ? "" : "; " + lost_logs) +
-         ". Start voldmgmt where it does not answer; if they are lost for good: voldctl peer recover.";
+         ". Start voldmgmt where it does not answer; if they are lost for good: voldctl peer recover. If they have "
+         "new addresses: voldctl peer set-address.";
 }
 
 }  // namespace voldfs::mgmt

@@ -72,7 +72,7 @@ void Reconfigurer::change_configuration(Consensus& log, const ConsensusStatus& s
     const auto member = members.find(peer.voter);
     const bool matches = member != members.end() && member->second == member_role_of(peer);
     // A node that starts now cannot answer a leader that has not yet moved to its new address.
-    if (peer.voter == mine) must_step_down = !matches || peer.address != local_.options().address;
+    if (peer.voter == mine) must_step_down = !matches || local_.locate(peer).address != local_.options().address;
     else if (!matches && (!next || (next->id <= last_failed_ && last_failed_ < id))) next = &peer;
   }
   bool changed = false;

@@ -74,6 +74,35 @@ TEST_F(MgmtPlacesFault, SetAddress_OfEachOfTwo_ClusterGoesOn) {
   }
 }
 
+TEST_F(MgmtPlacesFault, SetAddress_AfterAllHaveMoved_OnOneNodeIsEnough) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(3));
+  join_all();
+  create_volume("vol");
+  const std::vector<Node> before = nodes_;
+  for (const Node& node : nodes_)
+    ASSERT_TRUE(
+        eventually([&] { return read_text(node.state() + "/state.json").find("vol-brick") != std::string::npos; }));
+  for (Node& node : nodes_) kill_node(node);
+  for (Node& node : nodes_) {
+    node.address.replace(0, 7, "127.0.1");
+    ASSERT_NO_FATAL_FAILURE(start_node(node));
+  }
+  Output last = ctl(nodes_[0], {"peer", "set-address", before[1].address, nodes_[2].address});
+  EXPECT_EQ(last.code, 1) << "another node answers there\n" << last;
+  const auto tell = [&](size_t i) {
+    last = ctl(nodes_[0], {"peer", "set-address", before[i].address, nodes_[i].address});
+    return last.out;
+  };
+  ASSERT_TRUE(eventually([&] { return tell(0) == "peer set-address: noted\n"; })) << last;
+  EXPECT_EQ(last.code, 3);
+  ASSERT_TRUE(eventually([&] { return tell(1).find("success") != std::string::npos; })) << last;
+  ASSERT_TRUE(eventually([&] { return !tell(2).empty() && last.code == 0; })) << last;
+  EXPECT_TRUE(eventually([&] {
+    const auto map = dht::VolumeMap::parse(ctl(nodes_[2], {"volume", "map", "vol"}).out);
+    return map && std::ranges::equal(map->bricks, nodes_, {}, &dht::BrickEntry::host, &Node::address);
+  }));
+}
+
 // It would look for the node where it was.
 TEST_F(MgmtPlacesFault, SetAddress_PeerIsDown_IsSaidAndNotComplete) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));

@@ -152,8 +152,17 @@ Explained<Report> set_address(const Place& place, const std::string& host, const
     fields = {{"address", with_port->host}, {"api_port", with_port->port}, {"raft_port", with_port->port - 1}};
   if (raft_port != 0) fields["raft_port"] = raft_port;
   auto report = change_peer(place, "set-address", host, "peer-set-address", std::move(fields));
-  if (report && !report->note.empty())
-    report->note += " Do not move the node before they have (voldctl pool list, there).";
+  if (report && report->json.value("pending", false)) {
+    report->text = "peer set-address: noted\n";
+    report->note =
+        "The cluster records it as soon as a majority of the voters is in contact. Go on here with the other "
+        "nodes that have moved.";
+    report->exit_code = kExitPartial;
+  } else if (report && !report->note.empty()) {
+    report->note +=
+        " Do not move the node before they have (voldctl pool list, there). If they have moved too, set "
+        "their addresses next.";
+  }
   return report;
 }
 
