@@ -1,5 +1,6 @@
 #include "mgmt/member/admission.h"
 
+#include <fmt/format.h>
 #include <spdlog/spdlog.h>
 
 #include <thread>
@@ -47,6 +48,16 @@ Explained<Json> send_probe_step(const Probe& probe, const std::shared_ptr<const 
   if (!json.is_object()) return explain("The node at " + probe.address + " did not answer as a voldmgmt does.");
   if (json.contains("error")) return explain(json.value("error", ""));
   return json;
+}
+
+// For a new node that has the name or the address of a silent peer.
+std::string successor_advice(const Peer& silent, const Peer& node) {
+  const bool has_its_name = silent.name == node.name;
+  return fmt::format(
+      "The node at {0} is new, and has the {1} of peer {2}, which does not answer. If that server was reinstalled or "
+      "exchanged, give this command again with --replace={2}. If it still exists, first: voldctl peer {3} {2} {4}.",
+      node.address, has_its_name ? "name" : "address", silent.name, has_its_name ? "rename" : "set-address",
+      has_its_name ? "NEWNAME" : "ADDRESS");
 }
 
 // Holds Joiner::block_joining() for a scope.
@@ -176,6 +187,11 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t
   const auto known = local_.state();
   Json command;
   if (probe.replace.empty()) {
+    for (const auto& [id, other] : known->peers) {
+      const bool has_its_address = other.address == peer.address && other.api_port == peer.api_port;
+      if (id != peer.id && (has_its_address || other.name == peer.name) && !peers_.ping(other, kProbeTimeoutMs))
+        return explain(successor_advice(other, peer));
+    }
     command = new_command("peer-add", {{"peer", peer_to_json(peer)}});
   } else {
     const Peer* old = known->peer_named(probe.replace);

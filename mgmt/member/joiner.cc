@@ -14,6 +14,12 @@ constexpr int kRenewalTimeoutMs = 12'000;
 // A probe is committed within this number of election timeouts after its step "join".
 constexpr int64_t kProbeCommitElections = 20;
 
+bool has_retired(const Json& majority_state, uint64_t voter) {
+  if (majority_state.is_null()) return false;
+  const Json& retired = majority_state.at("retired");
+  return std::find(retired.begin(), retired.end(), Json(voter)) != retired.end();
+}
+
 }  // namespace
 
 Explained<Json> Joiner::answer_probe(const Json& request) {
@@ -98,11 +104,13 @@ void Joiner::request_renewal() {
 bool Joiner::is_left_out(const Json& majority_state) const {
   const Identity me = local_.identity();
   const auto known = local_.state();
-  // A node that holds bricks is never detached. If the others do not list it, they have gone back to a backup, and its
-  // bricks must not be given up.
+  // A detach retires the node's voter number. If the others neither list nor have retired a node that holds bricks,
+  // they have gone back to a backup, and its bricks must not be given up.
+  const Peer* const self = known->peer(me.node);
+  const bool is_retired = self != nullptr && has_retired(majority_state, self->voter);
   for (const auto& [name, volume] : known->volumes) {
     for (const auto& [brick, owner] : volume->owners) {
-      if (owner == me.node) return false;
+      if (owner == me.node && !is_retired) return false;
     }
   }
   // A node that is detached right after its probe has never recorded that it was a member.
@@ -124,12 +132,12 @@ bool Joiner::is_retired_standby(const Json& majority_state) const {
   const auto known = local_.state();
   const Peer* const self = known->peer(me.node);
   if (!self || self->role != PeerRole::kStandby || me.standing != Identity::Standing::kMember) return false;
-  const Json &peers = majority_state.at("peers"), &retired = majority_state.at("retired");
+  const Json& peers = majority_state.at("peers");
   // If the peer has another voter number there, another machine has replaced this one.
   const bool is_peer = std::any_of(peers.begin(), peers.end(), [&](const Json& each) {
     return each.value("id", "") == me.node.uuid() && each.value("voter", uint64_t{0}) == me.voter;
   });
-  return is_peer && std::find(retired.begin(), retired.end(), Json(me.voter)) != retired.end();
+  return is_peer && has_retired(majority_state, me.voter);
 }
 
 void Joiner::leave() {

@@ -103,6 +103,15 @@ TEST_F(MgmtPlacesFault, SetAddress_AfterAllHaveMoved_OnOneNodeIsEnough) {
   }));
 }
 
+TEST_F(MgmtPlacesFault, Probe_OfAReinstalledPeer_AdvisesToReplaceIt) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  join_all();
+  reinstall(nodes_[1]);
+  const Output refused = ctl(nodes_[0], {"peer", "probe", nodes_[1].address});
+  EXPECT_EQ(refused.code, 1);
+  EXPECT_NE(refused.err.find("--replace=" + nodes_[1].address), std::string::npos) << refused;
+}
+
 // It would look for the node where it was.
 TEST_F(MgmtPlacesFault, SetAddress_PeerIsDown_IsSaidAndNotComplete) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));

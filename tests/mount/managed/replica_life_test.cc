@@ -204,6 +204,18 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
   expect_said("events", "replica.healed");
 }
 
+TEST_F(ReplicaLifeFault, DetachedServer_Returns_AndGivesUpItsBricks) {
+  volume("create vol 2:a force");
+  volume("start vol");
+  ASSERT_TRUE(settles());
+  kill_node(nodes_[2]);
+  for (const char* line : {"stop vol", "delete vol"}) volume(line);
+  run(nodes_[0], {"peer", "detach", nodes_[2].address});
+  start_node(nodes_[2]);
+  EXPECT_TRUE(eventually([&] { return !process_of_brick(path("2:a")); }));
+  EXPECT_EQ(ctl(nodes_[2], {"pool", "list", "--json"}).json().at("peers").size(), 1U);
+}
+
 TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
   EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
