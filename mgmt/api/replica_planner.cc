@@ -6,9 +6,11 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "mgmt/host/brick_room.h"
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/status_fields.h"
+#include "mgmt/util/address.h"
 #include "mgmt/util/refusals.h"
 
 namespace voldfs::mgmt {
@@ -18,6 +20,7 @@ namespace {
 // umount(8) returns before the mount's daemon has ended its sessions.
 constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
+constexpr int kTryPortMs = 1'000;
 
 // Renews `live` while it waits.
 Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
@@ -177,7 +180,51 @@ Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstan
                     "volume reset-brick {1} {0} start.",
                     name_of(old), draft.volume.map.name));
   draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
+  if (is_in_place) plan_port(draft, old);
   return validate(draft);
+}
+
+// The firewall may let only the old port through. But a set gets its replica back even if that port cannot be kept.
+void ReplicaPlanner::plan_port(Draft& draft, const BrickInstance& old) const {
+  const bool is_in_use = can_connect(old.host, old.port, kTryPortMs);
+  if (is_in_use || !bricks_.check_peers_know(draft.state, kFormatOfKeptPorts)) {
+    draft.command["notes"].push_back(fmt::format(
+        "The brick cannot keep port {}, because {}. Let its new port through the firewall: voldctl volume status {}.",
+        old.port, is_in_use ? "a process still listens there" : "a peer is down or runs an older voldmgmt",
+        draft.volume.map.name));
+    return;
+  }
+  draft.command["keep_port"] = true;
+  if (draft.state.commands_format < kFormatOfKeptPorts)
+    draft.command["notes"].push_back("From now on, an older voldmgmt cannot join this cluster.");
+}
+
+// Compares each new data replica with the copy that it will be healed from. What cannot be measured passes.
+Explained<void> ReplicaPlanner::check_room(const Draft& draft, const Volume& after) const {
+  std::vector<std::pair<BrickInstance, BrickInstance>> heals;
+  std::map<Id, Json> questions;
+  for (const BrickInstance& target : instances_of(after.map)) {
+    if (target.is_witness || draft.volume.owners.contains(target.id)) continue;
+    const dht::BrickEntry& brick = *draft.volume.map.brick(target.brick_id);
+    const std::vector<BrickInstance> copies = instances_of(brick);
+    const auto primary = std::ranges::find(copies, SetStatus::of(brick, draft.live).primary.id, &BrickInstance::id);
+    const BrickInstance& source = primary == copies.end() ? copies.front() : *primary;
+    if (heals.empty() || heals.back().first.id != source.id)
+      questions[draft.volume.owners.at(source.id)]["measure"].push_back({{"path", source.path}, {"leaving", true}});
+    questions[after.owners.at(target.id)]["measure"].push_back({{"path", target.path}, {"leaving", false}});
+    heals.emplace_back(source, target);
+  }
+  const BrickPlanner::Answers answers = bricks_.ask_nodes(draft.state, questions);
+  const auto measured = [&](const Volume& volume, const BrickInstance& each) {
+    const auto& answer = answers.at(volume.owners.at(each.id));
+    return answer ? room_in(*answer, each.host, each.path) : std::nullopt;
+  };
+  std::vector<PlannedCopy> planned;
+  for (const auto& [source, target] : heals) {
+    const auto from = measured(draft.volume, source), to = measured(after, target);
+    if (from && to) planned.push_back({name_of(target), *from, *to});
+  }
+  return check_room_to_copy(planned);
 }
 
 Explained<void> ReplicaPlanner::validate(Draft& draft) const {
@@ -185,7 +232,7 @@ Explained<void> ReplicaPlanner::validate(Draft& draft) const {
   if (!after) return explain(after.error());
   const auto valid =
       bricks_.validate(draft.state, draft.volume, **after, draft.request.value("force", false), draft.command);
-  return valid ? Explained<void>() : explain(valid.error());
+  return valid ? check_room(draft, **after) : explain(valid.error());
 }
 
 }  // namespace voldfs::mgmt

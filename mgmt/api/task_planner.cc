@@ -208,10 +208,8 @@ Explained<void> TaskPlanner::check_room(const Draft& draft, const Volume& after)
   std::vector<BrickRoom> rooms;
   for (const BrickInstance& brick : counted) {
     const auto& answer = answered.at(after.owners.at(brick.id));
-    if (answer && answer->contains(brick.path)) {
-      const Json& disk = answer->at(brick.path);
-      rooms.push_back({brick.host + " " + disk.at("device").dump(), is_leaving(brick), disk.at("total").get<uint64_t>(),
-                       disk.at("free").get<uint64_t>(), disk.at("used").get<uint64_t>()});
+    if (const auto room = answer ? room_in(*answer, brick.host, brick.path) : std::nullopt) {
+      rooms.emplace_back(*room).leaving = is_leaving(brick);
       continue;
     }
     const uint64_t total = *draft.live.of(brick.id).total_bytes, free = *draft.live.of(brick.id).free_bytes;

@@ -19,6 +19,7 @@
 #include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/brick_path.h"
+#include "mgmt/host/brick_pids.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/replica_directory.h"
 #include "mgmt/util/fault_point.h"
@@ -174,9 +175,13 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   }
   const std::set<std::string> hung = find_hung(paths);
   for (const auto& [volume, brick] : own) {
-    if (hung.contains(brick.path))
+    if (hung.contains(brick.path)) {
       note_trouble(brick, "The disk of " + brick.path + " does not answer. Look at the kernel's log (dmesg).");
-    else if (end_former_founder(brick)) reachable.push_back({volume, brick});
+      if (is_current_ && !volume.should_run(brick))
+        supervisor_.bring_down(brick.id, process_with_flag_file(conf_path(brick.id)), brick.path);
+    } else if (end_former_founder(brick)) {
+      reachable.push_back({volume, brick});
+    }
   }
   return reachable;
 }
@@ -187,7 +192,8 @@ bool Reconciler::end_former_founder(const BrickInstance& brick) {
   if (brick.is_replica || brick.set_version == 0) return true;
   const std::string former = path_in_conf(read_file(conf_path(brick.id)).value_or(""));
   if (former.empty() || former == brick.path) return true;
-  const auto server = find_hung({former}).empty() ? process_of_brick(former) : std::nullopt;
+  auto server = process_with_flag_file(conf_path(brick.id));
+  if (!server && find_hung({former}).empty()) server = process_of_brick(former);
   return is_current_ && supervisor_.bring_down(brick.id, server, former, /*for_good=*/true);
 }
 
@@ -372,7 +378,7 @@ bool Reconciler::end_predecessor(const BrickInstance& brick) {
   uint32_t& cleared = cleared_generations_[brick.id];
   if (cleared == brick.generation) return true;
   if (!locks_.process_of_brick(brick.path) &&
-      !supervisor_.bring_down(brick.id, std::nullopt, brick.path, /*for_good=*/true))
+      !supervisor_.bring_down(brick.id, process_with_flag_file(conf_path(brick.id)), brick.path, /*for_good=*/true))
     return false;
   cleared = brick.generation;
   return true;
@@ -407,16 +413,23 @@ std::string Reconciler::prepare(const BrickInstance& brick) {
          note;
 }
 
+// On a disk that has failed or is gone, the lock cannot be found.
+std::optional<pid_t> Reconciler::process_to_end(const Id& brick, const std::string& path) const {
+  if (const auto server = locks_.process_of_brick(path)) return server;
+  struct stat st {};
+  return ::stat((path + "/.voldfs/lock").c_str(), &st) == 0 ? std::nullopt : process_with_flag_file(conf_path(brick));
+}
+
 void Reconciler::bring_down(const Volume& volume, const BrickInstance& brick) {
-  const auto server = locks_.process_of_brick(brick.path);
-  if (server) {
+  if (locks_.process_of_brick(brick.path)) {
     const int64_t now = boottime_ms();
     const int64_t since = stopping_since_ms_.try_emplace(brick.id, now).first->second;
     const auto told_ms = pusher_.accepted_ms(brick.id, volume.map);
     const bool farewell = told_ms && now >= *told_ms + kFarewellMs;
     if (!farewell && now < since + kFarewellMaxMs) return;
   }
-  if (supervisor_.bring_down(brick.id, server, brick.path)) stopping_since_ms_.erase(brick.id);
+  if (supervisor_.bring_down(brick.id, process_to_end(brick.id, brick.path), brick.path))
+    stopping_since_ms_.erase(brick.id);
 }
 
 // Running bricks of this node get the newest map, and tell their clients. One that does not take it is asked again
@@ -463,8 +476,13 @@ void Reconciler::remove_strays(const ClusterState& state) {
       continue;
     }
     const std::string path = path_in_conf(text.value_or(""));
-    if (!find_hung({path}).empty()) continue;
-    const auto server = served.contains(path) ? std::nullopt : locks_.process_of_brick(path);
+    auto server = path.empty() ? std::nullopt : process_with_flag_file(file.path());
+    if (find_hung({path}).empty()) {
+      const auto holder = locks_.process_of_brick(path);
+      if (!server || server == holder) server = served.contains(path) ? std::nullopt : holder;
+    } else if (!server) {
+      continue;
+    }
     if (!path.empty() && !supervisor_.bring_down(*id, server, path, /*for_good=*/true)) continue;
     files_.remove(file.path());
   }

@@ -31,6 +31,7 @@ class Reconciler {
   void wake() { thread_.notify(); }
   // Of this node's bricks: what is in the way of one. Any thread.
   std::map<Id, std::string> troubles() const;
+  std::string conf_path(const Id& brick) const;  // the flag file; any thread
   Explained<std::string> rotate_log(const Id& brick, const std::string& path) const {
     return supervisor_.rotate_log(brick, path);
   }
@@ -66,7 +67,7 @@ class Reconciler {
   std::string conf_text(const Volume& volume, const BrickInstance& brick) const;
   void tell_bricks(const OwnBricks& bricks);
   void remove_strays(const ClusterState& state);
-  std::string conf_path(const Id& brick) const;
+  std::optional<pid_t> process_to_end(const Id& brick, const std::string& path) const;
   std::string prepared_path(const BrickInstance& brick) const;
 
   Node& node_;

@@ -1,12 +1,17 @@
 #include "mgmt/host/brick_pids.h"
 
+#include <fcntl.h>
+#include <unistd.h>
+
 #include <atomic>
 #include <condition_variable>
+#include <fstream>
 #include <memory>
 #include <mutex>
 #include <thread>
 
 #include "brick/base/disk/brick_processes.h"
+#include "brick/base/disk/listing.h"
 
 namespace voldfs::mgmt {
 namespace {
@@ -37,6 +42,14 @@ struct PidSearch {
   bool is_done = false;
 };
 
+bool has_record(const std::string& file, const std::string& wanted, char separator) {
+  std::ifstream records(file);
+  for (std::string record; std::getline(records, record, separator);) {
+    if (record == wanted) return true;
+  }
+  return false;
+}
+
 }  // namespace
 
 BrickPids find_brick_pids(std::vector<std::string> paths, int64_t timeout_ms) {
@@ -46,6 +59,19 @@ BrickPids find_brick_pids(std::vector<std::string> paths, int64_t timeout_ms) {
   std::unique_lock lock(search->mutex);
   search->done.wait_for(lock, std::chrono::milliseconds(timeout_ms), [&] { return search->is_done; });
   return search->found;
+}
+
+// /proc/PID/fd would need CAP_SYS_PTRACE. A process of a container has several ids in NSpid, and other files.
+std::optional<pid_t> process_with_flag_file(const std::string& flag_file) {
+  if (::access(flag_file.c_str(), F_OK) != 0) return std::nullopt;
+  for (const std::string& pid : names_in(AT_FDCWD, "/proc").value_or(std::vector<std::string>())) {
+    const std::string process = "/proc/" + pid;
+    if (has_record(process + "/comm", "voldbrick", '\n') &&
+        has_record(process + "/cmdline", "--flagfile=" + flag_file, '\0') &&
+        has_record(process + "/status", "NSpid:\t" + pid, '\n'))
+      return std::stoi(pid);
+  }
+  return std::nullopt;
 }
 
 }  // namespace voldfs::mgmt

@@ -18,4 +18,8 @@ using BrickPids = std::map<std::string, std::optional<pid_t>>;
 // too many such threads hang already. Any thread.
 BrickPids find_brick_pids(std::vector<std::string> paths, int64_t timeout_ms);
 
+// The voldbrick that was started with this flag file. This touches no brick's disk, so it also finds a process whose
+// disk has failed, hangs, or was unmounted lazily. It looks at every process of the host. Any thread.
+std::optional<pid_t> process_with_flag_file(const std::string& flag_file);
+
 }  // namespace voldfs::mgmt

@@ -19,6 +19,7 @@ namespace {
 
 constexpr int64_t kMeasureMs = 1000;
 constexpr uint64_t kStatBlockBytes = 512;
+constexpr uint64_t kEmptyFreePercent = 90;  // the rest of a new file system is metadata and root's reserve
 
 struct Usage {
   uint64_t bytes = 0;
@@ -75,6 +76,13 @@ nlohmann::json measure_bricks(const nlohmann::json& bricks) {
   return measured;
 }
 
+std::optional<BrickRoom> room_in(const nlohmann::json& measured, const std::string& host, const std::string& path) {
+  if (!measured.contains(path)) return std::nullopt;
+  const nlohmann::json& disk = measured.at(path);
+  return BrickRoom{host + " " + disk.at("device").dump(), false, disk.at("total").get<uint64_t>(),
+                   disk.at("free").get<uint64_t>(), disk.at("used").get<uint64_t>()};
+}
+
 Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsigned min_free_percent) {
   std::map<std::string, uint64_t> room_by_disk;
   for (const BrickRoom& brick : bricks) {
@@ -88,6 +96,20 @@ Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsign
   return explain("Nothing was changed: there is too little room. " + mebibytes_text(needed) +
                  " must move, and the other bricks have " + mebibytes_text(room) +
                  " free above brick.min-free. Add a brick, or remove files first.");
+}
+
+Explained<void> check_room_to_copy(const std::vector<PlannedCopy>& copies) {
+  std::map<std::string, uint64_t> needed_by_disk;
+  for (const auto& [name, from, to] : copies) {
+    uint64_t& needed = needed_by_disk[to.disk];
+    needed += std::min(from.used, from.total - std::min(from.total, from.free));  // the disk may compress
+    const bool is_as_large_and_empty = to.total >= from.total && to.free >= to.total / 100 * kEmptyFreePercent;
+    if (needed <= (is_as_large_and_empty ? to.total : to.free)) continue;
+    return explain("Nothing was changed: there is too little room for brick " + name + ". Its disk must take " +
+                   mebibytes_text(needed) + ", and has " + mebibytes_text(to.free) +
+                   " free. Choose a larger disk, or remove files first.");
+  }
+  return {};
 }
 
 }  // namespace voldfs::mgmt

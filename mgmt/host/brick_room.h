@@ -2,12 +2,13 @@
 
 #include <cstdint>
 #include <nlohmann/json.hpp>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "brick/base/result.h"
 
-// Whether the bricks that stay have room for the files of those that leave.
+// Whether the bricks that stay have room for the files of those that leave, and new replicas for those of their sets.
 namespace voldfs::mgmt {
 
 // Measures directories of this node, [{path, leaving}]. Returns {PATH: {device, total, free, used}} in bytes, without
@@ -21,7 +22,18 @@ struct BrickRoom {
   uint64_t total = 0, free = 0, used = 0;
 };
 
+// What `measured`, the result of measure_bricks() on `host`, says of a directory.
+std::optional<BrickRoom> room_in(const nlohmann::json& measured, const std::string& host, const std::string& path);
+
 // `bricks` are the leaving ones and those that take files. Files that can stay on their file system need no room.
 Explained<void> check_room_to_leave(const std::vector<BrickRoom>& bricks, unsigned min_free_percent);
+
+struct PlannedCopy {
+  std::string name;  // of the new replica
+  BrickRoom from, to;
+};
+
+// Fails only if the files are sure not to fit, because no word of the user overrides it.
+Explained<void> check_room_to_copy(const std::vector<PlannedCopy>& copies);
 
 }  // namespace voldfs::mgmt

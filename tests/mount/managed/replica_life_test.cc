@@ -216,6 +216,36 @@ TEST_F(ReplicaLifeFault, DetachedServer_Returns_AndGivesUpItsBricks) {
   EXPECT_EQ(ctl(nodes_[2], {"pool", "list", "--json"}).json().at("peers").size(), 1U);
 }
 
+// The restarted daemon is not the brick's parent, and cannot reach its lock.
+TEST_F(ReplicaLifeFault, ResetBrick_OfALostDisk_EndsItsProcess_AndKeepsItsPort) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  const auto port = [&] { return attempt("map vol").json().at("bricks").at(0).at("replicas").at(2).at("port"); };
+  const Json before = port();
+  kill_node(nodes_[2]);
+  const std::string aside = put_aside(path("2:a"));
+  start_node(nodes_[2]);
+  ASSERT_TRUE(eventually([&] { return all_see("vol\n"); }));
+  volume("reset-brick vol 2:a start");
+  ASSERT_TRUE(eventually([&] { return !process_of_brick(aside); }));
+  const std::string said = volume("reset-brick vol 2:a 2:a commit force");
+  if (said.find("a peer is down") == std::string::npos) {  // a busy machine may miss a ping
+    EXPECT_EQ(port(), before) << said;
+  }
+  expect_copies({"0:a", "1:a", "2:a"});
+}
+
+TEST_F(ReplicaLifeFault, NewReplica_OnTooSmallADisk_IsRefused) {
+  for (const auto& [disk, size] : {std::pair("0:d", "32M"), std::pair("1:d", "32M"), std::pair("2:d", "8M")})
+    in(top_,
+       fmt::format("mkdir {0}; mkfs.ext4 -q -b 4096 -I 256 {0}.img {1}; mount -o loop {0}.img {0}", path(disk), size));
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:d/a 1:d/a"));
+  in(mnt_, "dd if=/dev/urandom of=large bs=1M count=9 conv=fsync");
+  expect_refused("replace-brick vol 1:d/a 2:d/a commit force", "too little room");
+  expect_refused("add-brick vol replica 3 2:d/a force", "too little room");
+  unmount(mnt_);
+  in(top_, "umount -l */d");
+}
+
 TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
   EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
