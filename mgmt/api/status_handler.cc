@@ -100,11 +100,13 @@ status::Bricks StatusHandler::local_bricks(const VolumeFilter& only) const {
   const auto troubles = reconciler_.troubles();
   status::Bricks bricks;
   std::vector<BrickContact> started, silent;
+  std::map<std::string, std::string> being_reset;  // flag files, by path
   for (const auto& [name, volume] : state->volumes) {
     if (only && *only != name) continue;
     for (const BrickInstance& brick : volume->instances_on(me)) {
       silent.push_back({volume->map.volume, volume->secret, brick});
       if (volume->map.started) started.push_back(silent.back());
+      if (volume->offline.contains(brick.id)) being_reset[brick.path] = reconciler_.conf_path(brick.id);
       status::Brick& entry = bricks[brick.id.uuid()];
       if (const auto trouble = troubles.find(brick.id); trouble != troubles.end()) entry.trouble = trouble->second;
     }
@@ -116,7 +118,11 @@ status::Bricks StatusHandler::local_bricks(const VolumeFilter& only) const {
   std::vector<std::string> paths;
   paths.reserve(silent.size());
   for (const BrickContact& each : silent) paths.push_back(each.brick.path);
-  const BrickPids pids = find_brick_pids(std::move(paths), std::max(until - boottime_ms(), kFindPidsMinMs));
+  BrickPids pids = find_brick_pids(std::move(paths), std::max(until - boottime_ms(), kFindPidsMinMs));
+  // `reset-brick start` waits for the process, whose lock cannot be found on a failed disk.
+  for (const auto& [path, flag_file] : being_reset) {
+    if (pids.contains(path) && !pids.at(path)) pids[path] = process_with_flag_file(flag_file);
+  }
   // A brick may be down because of its disk. That disk has just answered, so it does not hang.
   for (const BrickContact& each : silent) {
     const DiskHealth health = pids.contains(each.brick.path) ? disk_health(each.brick.path) : DiskHealth::kOk;

@@ -126,7 +126,7 @@ void Examination::examine_address() {
                       "/etc/voldfs/voldmgmt.conf. If the node is to stay where it is now: "
                     : "") +
             std::string("voldctl peer set-address ") + me->name + " " + here +
-            ". Where that is refused for want of a majority, start the daemon where it was before, and say it then.");
+            ". If other nodes have moved too, set their addresses here as well.");
 }
 
 void Examination::examine_brick(const VolumePtr& volume, const BrickInstance& brick) {
