@@ -238,7 +238,7 @@ bool Consensus::Impl::start_log() {
   raft_set_snapshot_threshold(&raft, kSnapshotThreshold);
   raft_set_snapshot_trailing(&raft, kSnapshotTrailing);
   raft_set_max_catch_up_rounds(&raft, 100);
-  raft_set_capacity_threshold(&raft, kCapacityMinKiB);
+  raft_set_capacity_threshold(&raft, 0);  // but see request()
   raft_seed(&raft, static_cast<unsigned>(options.voter ^ static_cast<uint64_t>(boottime_ms())));
   if ((options.bootstrap || options.recover) && !begin_alone()) return false;
   io.wrap();
@@ -410,7 +410,11 @@ void Consensus::Impl::request(Done done, Call call) {
     auto pending = std::make_unique<Pending<Request>>();
     pending->done = std::move(*shared);
     pending->request.data = pending.get();
+    // Only a caller can be refused for want of space. libraft submits the promotion of a member that has caught up by
+    // itself, and asserts that this succeeds (0.22, legacy.c, recvCb()).
+    raft_set_capacity_threshold(&raft, kCapacityMinKiB);
     const int failed = stopping ? static_cast<int>(RAFT_SHUTDOWN) : call(&pending->request);
+    raft_set_capacity_threshold(&raft, 0);
     if (failed) {
       pending->done(failed == RAFT_SHUTDOWN ? Outcome::kNotLeading : outcome_of(failed));
       return;
@@ -465,7 +469,10 @@ void Consensus::add(uint64_t voter, Done done) {
 void Consensus::assign(uint64_t voter, MemberRole role, Done done) {
   impl_->request<raft_change>(std::move(done), [impl = impl_.get(), voter, role](raft_change* request) {
     const int to = role == MemberRole::kVoter ? RAFT_VOTER : role == MemberRole::kStandby ? RAFT_STANDBY : RAFT_SPARE;
-    return raft_assign(&impl->raft, request, voter, to, change_done);
+    const int failed = raft_assign(&impl->raft, request, voter, to, change_done);
+    // libraft 0.22 keeps a request whose entry it has refused, and would call it back after it was freed.
+    if (failed && impl->raft.legacy.change == request) impl->raft.legacy.change = nullptr;
+    return failed;
   });
 }
 

@@ -21,6 +21,7 @@ constexpr size_t kMagicSize = 8;
 constexpr size_t kHelloSize = kMagicSize + 8 + 8 + 16;
 constexpr size_t kPiece = 64 << 10;  // that a connection holds at most, in each direction, of what libraft sends
 constexpr int kUnacknowledgedMaxMs = 5000;
+constexpr unsigned kIdleProbeS = 3;
 constexpr int64_t kWarningMs = 10'000;  // between two warnings of strangers
 constexpr uint64_t kHandshakeTimeoutMs = 3000;
 constexpr size_t kStrangersMax = 128;  // who have not proved anything yet; above, who came first is hung up on
@@ -143,6 +144,8 @@ class RaftTransport::Impl::Connection {
 
   void begin(SSL_CTX* context) {
     uv_tcp_nodelay(&tcp_, 1);
+    // The listening end never writes, so only a probe shows that the other end has given up during an outage.
+    uv_tcp_keepalive(&tcp_, 1, kIdleProbeS);
     uv_os_fd_t fd = -1;
     // A peer that has gone is noticed; TCP alone would try for a quarter of an hour, and wait minutes between two
     // tries.

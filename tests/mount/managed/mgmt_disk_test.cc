@@ -1,3 +1,7 @@
+#include <sys/wait.h>
+
+#include <csignal>
+
 #include "tests/lib/mgmt_nodes.h"
 
 // The disk under a node's state: full, failing, or without what was not flushed.
@@ -93,6 +97,36 @@ TEST_F(MgmtDiskFault, Full_ChangesAreRefusedInWordsAndGoOnWhenThereIsRoom) {
   EXPECT_TRUE(eventually([&] { return (last = set(nodes_[0], "after")).code == 0; })) << last;
   EXPECT_TRUE(has(nodes_[0], "after"));
   EXPECT_FALSE(ended(nodes_[0]));
+}
+
+TEST_F(MgmtDiskFault, FullWhenAPeerIsToGetItsVote_GoesOnWhenThereIsRoom) {
+  with_fault_points();
+  give_tmpfs(0, "16m");
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  Node& leader = nodes_[0];
+  arm(leader, "members.assign");
+  const pid_t probe = spawn({programs() / "voldctl", "--run-dir=" + leader.dir + "/run",
+                             "--state-dir=" + leader.state(), "peer", "probe", nodes_[1].address},
+                            "/dev/null", "/dev/null");
+  EXPECT_TRUE(eventually([&] { return ended(leader); }));
+  ::kill(probe, SIGKILL);
+  ::waitpid(probe, nullptr, 0);
+
+  // A clean end gives back the segments that the log has set aside. The spare room is too little for a new one.
+  cut(leader, nodes_[1]);
+  ASSERT_NO_FATAL_FAILURE(start_node(leader));
+  ASSERT_TRUE(leader.pid != 0 && ::kill(leader.pid, SIGTERM) == 0);
+  ASSERT_TRUE(eventually([&] { return ended(leader); }));
+  std::ofstream(leader.state() + "/spare") << std::string(200 << 10, 'x');
+  fill(leader.state());
+  fs::remove(leader.state() + "/spare");
+  mend(leader, nodes_[1]);
+
+  ASSERT_NO_FATAL_FAILURE(start_node(leader));
+  EXPECT_TRUE(eventually([&] { return ctl(nodes_[1], {"peer", "status"}).out.find("Peers: 1") != std::string::npos; }));
+  fs::remove(leader.state() + "/filler");
+  EXPECT_TRUE(eventually([&] { return ctl(leader, {"peer", "probe", nodes_[1].address}).code == 0; }));
+  EXPECT_FALSE(ended(leader));
 }
 
 // Of two, both must have room: it is the other one's disk that is named, also by the one that leads.

@@ -56,6 +56,16 @@ class Listener {
 
 class MgmtNetwork : public MgmtNodes {};
 
+TEST_F(MgmtNetwork, Outage_LeavesNoAcceptedLogConnection) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  join_all();
+  const auto accepted = [] { return shell("ss -Htn state established '( sport = :24106 )'").out; };
+  ASSERT_TRUE(eventually([&] { return !accepted().empty(); }));
+  ASSERT_EQ(shell("ip link set lo down").code, 0);
+  EXPECT_TRUE(eventually([&] { return accepted().empty(); })) << accepted();
+  EXPECT_EQ(shell("ip link set lo up").code, 0);
+}
+
 TEST_F(MgmtNetwork, Listener_SeesNoSecretOfWhateverIsDone) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(3));
   // The third has a secret of its own, and joins with its token.
