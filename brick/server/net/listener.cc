@@ -79,6 +79,19 @@ bool is_same_host(int fd, const sockaddr_storage& peer) {
          std::memcmp(&reinterpret_cast<const sockaddr_in6&>(own).sin6_addr, &b, sizeof b) == 0;
 }
 
+Result<unique_fd> listen_on_wildcard(const char* wildcard, uint16_t port) {
+  const AddressPtr resolved = resolve(wildcard, port);
+  if (!resolved) return fail(EAFNOSUPPORT);
+  unique_fd fd(::socket(resolved->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
+  if (!fd) return fail_errno();
+  set(fd.get(), SOL_SOCKET, SO_REUSEADDR, 1);
+  set(fd.get(), SOL_SOCKET, SO_REUSEPORT, 1);
+  if (resolved->ai_family == AF_INET6) set(fd.get(), IPPROTO_IPV6, IPV6_V6ONLY, 1);
+  if (::bind(fd.get(), resolved->ai_addr, resolved->ai_addrlen) != 0 || ::listen(fd.get(), kListenBacklog) != 0)
+    return fail_errno();
+  return fd;
+}
+
 // Whether somebody answers at the path.
 bool is_served(const sockaddr_un& address) {
   const unique_fd probe(::socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0));
@@ -114,7 +127,7 @@ Explained<void> Listener::listen_tcp(const std::string& address, uint16_t port, 
     port_ = ntohs(own.ss_family == AF_INET6 ? reinterpret_cast<sockaddr_in6&>(own).sin6_port
                                             : reinterpret_cast<sockaddr_in&>(own).sin_port);
   }
-  sockets_.push_back({std::move(fd), map_port ? Kind::kMapPort : Kind::kTcp});
+  sockets_.push_back({std::move(fd), map_port ? Kind::kMapPort : Kind::kTcp, map_port ? port : port_});
   return {};
 }
 
@@ -154,6 +167,26 @@ Explained<void> Listener::listen(const std::string& address, uint16_t port, cons
   if (listening && map_port != 0) listening = listen_tcp(address, map_port, true);
   if (!listening) close();
   return listening;
+}
+
+// A wildcard can stand beside a single address only if both sockets have SO_REUSEPORT. The brick's own port gets it
+// after its bind(2), so a second brick is still refused there.
+void Listener::listen_on_all_addresses() {
+  for (size_t i = 0, count = sockets_.size(); i < count; ++i) {
+    const Kind kind = sockets_[i].kind;
+    const uint16_t port = sockets_[i].port;
+    if (kind == Kind::kUnix) continue;
+    set(sockets_[i].fd.get(), SOL_SOCKET, SO_REUSEPORT, 1);
+    for (const char* wildcard : {"0.0.0.0", "::"}) {
+      auto fd = listen_on_wildcard(wildcard, port);
+      if (fd) {
+        sockets_.push_back({std::move(*fd), kind, port});
+      } else if (fd.error().code != EAFNOSUPPORT) {
+        spdlog::warn("other_addresses_not_served at={} error=\"{}\"", endpoint_text(wildcard, port),
+                     error_text(fd.error().code));
+      }
+    }
+  }
 }
 
 bool Listener::accept(const std::function<void(Incoming)>& take) {

@@ -23,6 +23,9 @@ class Listener {
   Explained<void> listen_unix(const std::string& path);
   // All sockets of a brick. An empty `unix_path`, and a `map_port` of 0, mean none.
   Explained<void> listen(const std::string& address, uint16_t port, const std::string& unix_path, uint16_t map_port);
+  // Opens the TCP ports on every other address that the host has or gets, IPv4 and IPv6. A port that somebody else uses
+  // there is a warning in the log. Call it once, before accept().
+  void listen_on_all_addresses();
   uint16_t port() const { return port_; }
 
   // Waits for the next connections and hands each on. False: woken, and nothing to accept.
@@ -35,6 +38,7 @@ class Listener {
   struct Socket {
     unique_fd fd;
     Kind kind;
+    uint16_t port = 0;
   };
   bool accept_one(const Socket& socket, const std::function<void(Incoming)>& take);
 
