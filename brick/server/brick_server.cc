@@ -215,6 +215,7 @@ Explained<void> BrickServer::Impl::watch_damage() {
 Explained<void> BrickServer::Impl::listen() {
   auto listening = listener.listen(options.listen_address, options.port, options.unix_socket, options.map_port);
   if (!listening) return listening;
+  if (options.all_addresses) listener.listen_on_all_addresses();
   state.listens_on = endpoint_text(options.listen_address, listener.port());
   streams.probe();
   accept_thread = std::thread([this] { accept_loop(); });

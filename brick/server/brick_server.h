@@ -41,6 +41,7 @@ struct BrickServerOptions {
   uint16_t port = 0;                         // 0: any; port() tells
   std::string unix_socket;                   // path; empty: none
   uint16_t map_port = 0;                     // shared by the node's bricks; 0: none
+  bool all_addresses = false;                // both ports are open on the host's other addresses too
   uint32_t lease_ms = kLeaseMsDefault;       // how long a session lives without a heartbeat
   uint32_t connections_max = kConnectionsMaxDefault;
   uint32_t silent_ms = kSilentMsDefault;  // beyond that, one that was silent for so long gives way to a new one

@@ -62,6 +62,7 @@ class Gateway::Impl {
 Explained<void> Gateway::Impl::start() {
   auto listening = listener_.listen(options_.listen_address, options_.port, options_.unix_socket, options_.map_port);
   if (!listening) return listening;
+  if (options_.all_addresses) listener_.listen_on_all_addresses();
   if (options_.heed_options) options_.heed_options(context_.directory.map_options());
   accepting_.start("accept", [this] {
     const std::stop_token stop = accepting_.stop_token();
