@@ -50,6 +50,7 @@ enum class OnBrickDown : uint8_t {
   kStopped,  // ENOTCONN at once: the volume is stopped, and nobody is to wait for its bricks
 };
 
+class Routes;        // routes.h
 class SecretSource;  // secret_source.h
 
 struct ClientOptions {
@@ -71,6 +72,7 @@ struct ClientOptions {
   // Cuts every connection for good, also those that are being made. From then on every brick is down, and no request
   // waits for one.
   std::stop_token cancel{};
+  std::shared_ptr<Routes> routes{};  // null: only the addresses in the map are used
 };
 
 // Whose request it is; and how a wait for a brick that is down ends early.

@@ -15,6 +15,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/client/ask_replicas.h"
+#include "brick/client/routes.h"
 #include "brick/client/secret_source.h"
 #include "brick/wire/access.h"
 #include "brick/wire/barriers.h"
@@ -134,12 +135,29 @@ Result<std::unique_ptr<Connection>> Connection::open_with_secret(const Attempt& 
     if (address.port == 0 || left_ms <= 0) return local;
   }
   const auto timeout_ms = static_cast<uint32_t>(left_ms);
+  if (options.routes) return open_routed(attempt, timeout_ms);
   const auto open_from = [&](const std::string& source) {
     return open_one(attempt, connect_tcp(address.host, address.port, source), false, timeout_ms);
   };
   auto remote = open_from({});
   if (remote || remote.error().code != wire::kAddressRefused || options.source_address.empty()) return remote;
   return open_from(options.source_address);
+}
+
+Result<std::unique_ptr<Connection>> Connection::open_routed(const Attempt& attempt, uint32_t timeout_ms) {
+  std::unique_ptr<Connection> connection;
+  Routes::Dial dial;
+  dial.begin = [&](const std::string& address) { return connect_tcp(address, attempt.address.port, {}); };
+  dial.finish = [&](unique_fd socket) -> Result<void> {
+    auto opened = open_one(attempt, std::move(socket), false, timeout_ms);
+    if (!opened) return fail(opened.error());
+    connection = std::move(*opened);
+    return {};
+  };
+  dial.is_cancelled = [&] { return attempt.cut.stop_requested() || attempt.options.cancel.stop_requested(); };
+  const auto connected = attempt.options.routes->connect(attempt.address.host, timeout_ms, dial);
+  if (!connected) return fail(connected.error());
+  return connection;
 }
 
 Result<std::unique_ptr<Connection>> Connection::open_one(const Attempt& attempt, Result<unique_fd> socket, bool local,

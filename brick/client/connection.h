@@ -73,6 +73,7 @@ class Connection {
     const std::stop_token& cut;
   };
   static Result<std::unique_ptr<Connection>> open_with_secret(const Attempt& attempt);
+  static Result<std::unique_ptr<Connection>> open_routed(const Attempt& attempt, uint32_t timeout_ms);
   static Result<std::unique_ptr<Connection>> open_one(const Attempt& attempt, Result<unique_fd> socket, bool local,
                                                       uint32_t timeout_ms);
   Result<void> shake_hands(const Attempt& attempt);

@@ -27,6 +27,11 @@ inline constexpr uint32_t kHeartbeatsPerLease = 3;
 // Per term of short grants. With wire::kGrantsMsMax, 3.6 s of it are always left: a name's whole validity and margin.
 inline constexpr uint32_t kHeartbeatsPerGrant = 5;
 
+// Routes.
+inline constexpr int64_t kRouteHeadStartMs = 250;  // of the preferred address of a server, before the others are tried
+inline constexpr int kRouteLookMs = 10;            // between two looks for further addresses, or a cancellation
+inline constexpr int64_t kRouteLookupMs = 5'000;   // at least, between two lookups of a server's names
+
 // Replica sets.
 inline constexpr int64_t kSilenceMs = 1'000;   // of a primary, before the other replicas are asked for the view
 inline constexpr int64_t kSetDownMs = 10'000;  // without a primary, before a set counts as down
