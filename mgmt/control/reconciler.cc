@@ -22,6 +22,7 @@
 #include "mgmt/host/brick_pids.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/replica_directory.h"
+#include "mgmt/util/address.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
 
@@ -82,6 +83,16 @@ Result<void> make_brick_directory(const std::string& path) {
 
 bool has_brick_on(const Volume& volume, const Id& peer) {
   return std::ranges::any_of(volume.owners, [&](const auto& owner) { return owner.second == peer; });
+}
+
+// Such a peer's bricks have the same ports, on another address.
+bool shares_host_with_peer(const Node& node) {
+  const auto state = node.state();
+  const Id me = node.identity().node;
+  return std::ranges::any_of(state->peers, [&](const auto& entry) {
+    const Peer& peer = entry.second;
+    return peer.id != me && peer.address != node.options().address && has_address(peer.address);
+  });
 }
 
 std::string keyring_text(const Volume& volume) {
@@ -272,10 +283,11 @@ std::string Reconciler::conf_path(const Id& brick) const {
 
 // Before any brick is started that reads them. A volume that was never started has no bricks yet.
 void Reconciler::write_confs(const OwnBricks& bricks) {
+  const bool all_addresses = node_.options().all_addresses && !bricks.empty() && !shares_host_with_peer(node_);
   for (const auto& [volume, brick] : bricks) {
     if (!volume.map.started && volume.ready.empty()) continue;
     if (!fits_flag_file(brick.path)) continue;  // bring_up() reports it
-    const std::string conf = conf_text(volume, brick);
+    const std::string conf = conf_text(volume, brick, all_addresses);
     files_.write(conf_path(brick.id), XXH3_64bits(conf.data(), conf.size()), 0644, [&] { return conf; });
   }
 }
@@ -295,10 +307,11 @@ void Reconciler::note_disks(const OwnBricks& bricks) {
   }
 }
 
-std::string Reconciler::conf_text(const Volume& volume, const BrickInstance& brick) const {
+std::string Reconciler::conf_text(const Volume& volume, const BrickInstance& brick, bool all_addresses) const {
   std::string conf =
       "--path=" + brick.path + "\n--map=" + node_.options().state_dir + "/maps/" + volume.map.name + ".json\n";
   conf += "--listen=" + endpoint_of(brick) + "\n--brick=" + brick.brick_id.uuid() + "\n";
+  if (all_addresses) conf += "--all_addresses\n";
   if (brick.is_replica) conf += "--replica=" + brick.id.uuid() + "\n";
   if (!brick.unix_socket.empty()) conf += "--unix=" + brick.unix_socket + "\n";
   if (node_.options().map_port) conf += "--map_port=" + std::to_string(node_.options().map_port) + "\n";

@@ -64,7 +64,7 @@ class Reconciler {
   bool end_predecessor(const BrickInstance& brick);
   std::string prepare(const BrickInstance& brick);
   void bring_down(const Volume& volume, const BrickInstance& brick);
-  std::string conf_text(const Volume& volume, const BrickInstance& brick) const;
+  std::string conf_text(const Volume& volume, const BrickInstance& brick, bool all_addresses) const;
   void tell_bricks(const OwnBricks& bricks);
   void remove_strays(const ClusterState& state);
   std::optional<pid_t> process_to_end(const Id& brick, const std::string& path) const;

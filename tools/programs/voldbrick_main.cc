@@ -33,6 +33,7 @@
 DEFINE_string(path, "", "Directory of the brick");
 DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");
 DEFINE_string(listen, "", "ADDRESS:PORT to listen on, such as 192.0.2.1:24200 or [2001:db8::1]:24200. Port 0: any");
+DEFINE_bool(all_addresses, false, "Also listen on all other addresses of this host, for clients on other networks");
 DEFINE_string(unix, "", "Also listen on this unix socket, for mounts on this host. Empty: none");
 DEFINE_bool(init, false, "Make the directory a brick if it is not one");
 DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the path identifies the brick");
@@ -296,6 +297,7 @@ int main(int argc, char** argv) {
   options.store.grace_ms = FLAGS_lease_ms;  // who does not come back for so long has lost its session anyway
   options.listen_address = listen->host;
   options.port = listen->port;
+  options.all_addresses = FLAGS_all_addresses;
   options.unix_socket = FLAGS_unix;
   options.map_port = static_cast<uint16_t>(FLAGS_map_port);
   options.lease_ms = FLAGS_lease_ms;
