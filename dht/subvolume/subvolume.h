@@ -50,6 +50,9 @@ class Subvolume {
   virtual void set_on_down(client::OnBrickDown how, uint32_t down_timeout_ms) = 0;
   // Makes it look for unfinished work when the session ends, as after a client's death.
   virtual void leave_unfinished() = 0;
+  // For one that has left the volume. Later requests fail with ENOTCONN. Ends its session, threads and connections, or
+  // returns false while requests still use them. One thread, which is in no callback of a subvolume.
+  virtual bool close() { return true; }
 };
 
 using SubvolumeFactory = std::function<std::unique_ptr<Subvolume>(const BrickEntry& entry,

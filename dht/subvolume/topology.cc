@@ -6,10 +6,23 @@
 #include <utility>
 
 #include "brick/base/config/volume_options.h"
+#include "brick/client/routes.h"
 
 namespace voldfs::dht {
 
 namespace {
+
+constexpr std::chrono::milliseconds kClosePeriod{100};  // between two attempts, while requests use a subvolume
+
+// By address.
+std::map<std::string, std::string> node_names_of(const VolumeMap& map) {
+  std::map<std::string, std::string> names;
+  for (const BrickEntry& brick : map.bricks) {
+    if (brick.state == BrickState::kGone) continue;
+    for (const ReplicaEntry& member : brick.members()) names.emplace(member.host, member.node);
+  }
+  return names;
+}
 
 client::OnBrickDown on_down_of(const VolumeMap& map, const VolumeOptions& options) {
   if (!map.started) return client::OnBrickDown::kStopped;
@@ -56,6 +69,7 @@ void Topology::start(VolumeMap map, Subscribe subscribe) {
 
 void Topology::stop() {
   map_watch_.stop();
+  closings_.stop();
   decltype(subvolumes_) ending;  // they end after the mutex is released, because their threads take it
   const std::lock_guard lock(mutex_);
   ending.swap(subvolumes_);
@@ -201,9 +215,16 @@ Result<void> Topology::adopt_map(std::string_view json) {
 bool Topology::probe_map(SubvolumeId ordinal) {
   Subvolume* source = subvolume(ordinal);
   if (!source) return true;
-  const auto text = source->probe_map();
-  if (text) static_cast<void>(adopt_map(*text));  // it has logged a refusal, which would be the same next time
-  return text.has_value();
+  const auto take_from = [this](Subvolume& teller) {
+    const auto text = teller.probe_map();
+    if (text) static_cast<void>(adopt_map(*text));  // it has logged a refusal, which would be the same next time
+    return text.has_value();
+  };
+  if (!is_gone(ordinal) && take_from(*source)) return true;
+  // Its news may have been its own removal, and may have displaced that of the others.
+  for (const SubvolumeId other : all_ordinals())
+    if (other != ordinal && is_up(other) && take_from(*subvolume(other))) break;
+  return is_gone(ordinal);
 }
 
 client::Notifications Topology::notifications(SubvolumeId ordinal) {
@@ -220,9 +241,11 @@ client::Notifications Topology::notifications(SubvolumeId ordinal) {
 }
 
 void Topology::apply(const VolumeMap& map) {
+  if (client_options_->routes) client_options_->routes->set_nodes(node_names_of(map));
+  std::vector<SubvolumeId> newly_gone;
   for (const BrickEntry& brick : map.bricks) {
     if (brick.state == BrickState::kGone) {
-      gone_[brick.ordinal] = true;
+      if (!gone_[brick.ordinal].exchange(true)) newly_gone.push_back(brick.ordinal);
       has_gone_bricks_ = true;
       note_unclean(brick.ordinal, false);
       continue;
@@ -236,6 +259,15 @@ void Topology::apply(const VolumeMap& map) {
   const uint32_t timeout_ms = down_timeout_ms_of(map, options_);
   for (const auto& [ordinal, each] : subvolumes_)
     each->set_on_down(is_gone(ordinal) ? client::OnBrickDown::kStopped : how, timeout_ms);
+  for (const SubvolumeId ordinal : newly_gone)
+    if (const auto known = subvolumes_.find(ordinal); known != subvolumes_.end()) close_later(*known->second);
+}
+
+// Not at once, because the map may have come to the subvolume's own thread.
+void Topology::close_later(Subvolume& gone) {
+  closings_.run(kClosePeriod, [this, &gone] {
+    if (!gone.close()) close_later(gone);
+  });
 }
 
 }  // namespace voldfs::dht

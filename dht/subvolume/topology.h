@@ -12,6 +12,7 @@
 
 #include "dht/subvolume/map_watch.h"
 #include "dht/subvolume/volume_options.h"
+#include "dht/util/later.h"
 
 namespace voldfs::dht {
 
@@ -78,6 +79,7 @@ class Topology {
   bool probe_map(SubvolumeId ordinal);
   client::Notifications notifications(SubvolumeId ordinal);
   void apply(const VolumeMap& map);  // REQUIRES: mutex_
+  void close_later(Subvolume& gone);
 
   const VolumeOptions options_;
   const std::shared_ptr<const client::ClientOptions> client_options_;
@@ -92,6 +94,7 @@ class Topology {
   std::unordered_map<SubvolumeId, uint64_t> maps_passed_on_;  // versions
   std::unordered_map<SubvolumeId, std::unique_ptr<Subvolume>> subvolumes_;  // only grows
 
+  Later closings_;
   MapWatch map_watch_{[this](SubvolumeId ordinal) { return probe_map(ordinal); }};
 };
 
