@@ -12,8 +12,8 @@ if(NOT RAFT_FOUND OR NOT LIBUV_FOUND OR NOT HTTPLIB_FOUND)
   return()
 endif()
 
-voldfs_layer(voldfs_mgmt voldfs_map voldfs_client OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV PkgConfig::HTTPLIB
-  PCH pch_light)
+voldfs_layer(voldfs_mgmt voldfs_map voldfs_client voldfs_server OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV
+  PkgConfig::HTTPLIB PCH pch_light)
 voldfs_compile_lightly(voldfs_mgmt)
 # In a batch, GCC 12 at -O1 reports an overflow on the growing path of a std::string::resize() that only shrinks.
 target_compile_options(voldfs_mgmt PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overflow>)

@@ -24,6 +24,7 @@
 #include "mgmt/api/api.h"
 #include "mgmt/control/events.h"
 #include "mgmt/control/watch.h"
+#include "mgmt/net/map_service.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/files.h"
 
@@ -35,7 +36,11 @@ DEFINE_string(listen, "",
               "address of the default route, and port 24107");
 DEFINE_int32(raft_port, 0, "Port of the replicated log, on the same address. 0: one below the API's port");
 DEFINE_int32(brick_port_first, voldfs::kBrickPortFirst, "Lowest port for new bricks of this node");
-DEFINE_int32(map_port, voldfs::kMapPort, "Port on which the bricks of this node serve their volumes' maps. 0: none");
+DEFINE_int32(map_port, voldfs::kMapPort,
+             "Port on which the bricks of this node serve their volumes' maps. This daemon serves the maps of all "
+             "volumes on the next port. 0: neither");
+DEFINE_bool(all_addresses, true,
+            "Serve mounts on all addresses of this host. The API and the replicated log stay on that of --listen");
 DEFINE_string(name, "",
               "Name of this node, the HOST in HOST:/PATH. Empty: the host name, or the address if that is in "
               "127.0.0.0/8");
@@ -128,6 +133,7 @@ Explained<mgmt::NodeOptions> node_options() {
   options.raft_port = static_cast<uint16_t>(FLAGS_raft_port ? FLAGS_raft_port : listen->port - 1);
   options.brick_port_first = static_cast<uint16_t>(FLAGS_brick_port_first);
   options.map_port = static_cast<uint16_t>(FLAGS_map_port);
+  options.all_addresses = FLAGS_all_addresses && !options.address.starts_with("127.") && options.address != "::1";
   if (options.raft_port == options.api_port) exit_for_wrong_flags("--listen and --raft_port name the same port.");
   options.election_ms = static_cast<uint32_t>(FLAGS_election_ms);
   options.voter_lost_ms = static_cast<uint32_t>(FLAGS_voter_lost_s) * 1000;
@@ -166,6 +172,20 @@ Explained<unique_fd> lock_state(const std::string& directory) {
   return fd;
 }
 
+// Null: there is no port for it. The node works all the same.
+std::unique_ptr<mgmt::MapService> serve_maps(const mgmt::Node& node) {
+  const mgmt::NodeOptions& options = node.options();
+  const uint16_t port = daemon_map_port(options.map_port);
+  if (port == 0) return nullptr;
+  const bool is_reserved = port == options.api_port || port == options.raft_port || port == options.brick_port_first;
+  auto service = is_reserved ? explain("This node has another use for that port. Give another --map_port.")
+                             : mgmt::MapService::start(options.address, port, options.all_addresses,
+                                                       [&node] { return node.state(); });
+  if (service) return std::move(*service);
+  spdlog::warn("maps_not_served port={} reason=\"{}\"", port, service.error());
+  return nullptr;
+}
+
 Explained<void> serve(const mgmt::NodeOptions& options, const sigset_t& ends) {
   const auto lock = lock_state(options.state_dir);
   if (!lock) return explain(lock.error());
@@ -191,6 +211,7 @@ Explained<void> serve(const mgmt::NodeOptions& options, const sigset_t& ends) {
   auto remote = mgmt::HttpServer::on_tcp(
       options.address, options.api_port, [&] { return (*node)->credentials(); }, handler);
   if (!remote) return explain(remote.error());
+  const auto maps = serve_maps(**node);
   // Last: who is answered there may give a command, for which nodes ask each other, and this one itself.
   auto local = mgmt::HttpServer::on_unix_socket(control_socket(), handler);
   if (!local) return explain(local.error());

@@ -26,6 +26,7 @@
 #include "brick/base/descriptors.h"
 #include "brick/base/status/metrics_server.h"
 #include "brick/client/limits.h"
+#include "brick/client/routes.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel_inode.h"
 #include "fuse/daemon/guard.h"
@@ -112,6 +113,7 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job, FoundVolume 
   options.client.connections_max = job.options.connections;
   options.client.use_unix_sockets = job.options.unix_sockets;
   options.client.secret_source = follow_secret(found, job.directory);
+  if (!found.servers.empty()) options.client.routes = std::make_shared<client::Routes>(found.servers);
   options.on_brick_down = job.options.on_brick_down;
   if (job.options.brick_timeout_s) options.down_timeout_ms = *job.options.brick_timeout_s * 1000;
   options.write_behind = job.options.write_behind;

@@ -98,10 +98,11 @@ std::optional<MapCopy> find_map_copy(const std::string& volume, const std::vecto
   for (const std::string& server : servers)
     hosts.push_back({server, resolve_all(server).value_or(std::vector<std::string>())});
 
+  const bool is_this_machine = names_this_machine(hosts);
   ServerMatch node_match = of_node ? match_bricks(hosts, *of_node) : ServerMatch::kNone;
   if (of_node && node_match != ServerMatch::kCertain)
     node_match = std::max({node_match, match_peers(hosts, places.node_state),
-                           names_this_machine(hosts) ? ServerMatch::kLikely : ServerMatch::kNone});
+                           is_this_machine ? ServerMatch::kLikely : ServerMatch::kNone});
   ServerMatch cache_match = cached ? match_bricks(hosts, *cached) : ServerMatch::kNone;
   if (cached && of_node && cached->volume == of_node->volume) cache_match = std::max(cache_match, node_match);
 
@@ -111,10 +112,11 @@ std::optional<MapCopy> find_map_copy(const std::string& volume, const std::vecto
   if (cached && (cache_match > node_match || (cache_match == node_match && is_cache_newer)) &&
       cache_match != ServerMatch::kNone) {
     const bool is_nodes_volume = of_node && of_node->volume == cached->volume;
-    return MapCopy{std::move(*cached), cache_match == ServerMatch::kCertain, is_nodes_volume};
+    return MapCopy{std::move(*cached), cache_match == ServerMatch::kCertain, is_nodes_volume,
+                   is_nodes_volume && is_this_machine};
   }
   if (!of_node || node_match == ServerMatch::kNone) return std::nullopt;
-  return MapCopy{std::move(*of_node), node_match == ServerMatch::kCertain, true};
+  return MapCopy{std::move(*of_node), node_match == ServerMatch::kCertain, true, is_this_machine};
 }
 
 }  // namespace voldfs::fuse

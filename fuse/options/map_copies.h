@@ -15,7 +15,8 @@ struct MapCopy {
   // True: a server has the address of one of the map's bricks, or of a peer of this node. False: a server only has the
   // name of one, or is this machine. The servers are then asked first.
   bool is_certain = false;
-  bool is_of_node = false;  // the volume is one of this node's cluster
+  bool is_of_node = false;     // the volume is one of this node's cluster
+  bool is_named_node = false;  // it is, and one of the servers is this machine
 };
 
 struct CopyPlaces {

@@ -34,9 +34,9 @@ bool path_exists(const std::string& path) { return ::access(path.c_str(), F_OK) 
 
 // The map of the volume from a brick at the server's map port. Bricks of all volumes of the node share that port, and
 // the kernel chooses one by the connection's ports: another attempt meets another brick. Sets `met_others` if only
-// bricks of other volumes answer.
+// bricks of other volumes answer, and `is_silent` if the server does not answer in time.
 Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::string& volume, uint16_t port,
-                                     const client::ClientOptions& asking, bool& met_others) {
+                                     const client::ClientOptions& asking, bool& met_others, bool& is_silent) {
   client::BrickAddress address;
   address.host = literal;
   address.port = port;
@@ -45,6 +45,7 @@ Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::stri
     const auto answer = client::ask(address, asking, wire::Op::kMapGet);
     if (!answer) {
       why = answer.error().is_errno() ? std::strerror(answer.error().code) : "refused";
+      is_silent = answer.error().code == ETIMEDOUT || answer.error().code == EHOSTUNREACH;
       if (answer.error().code != EACCES) return explain(why);
       why = "its bricks are of other volumes, or have another secret";
       continue;
@@ -57,6 +58,20 @@ Explained<dht::VolumeMap> ask_server(const std::string& literal, const std::stri
   return explain(why);
 }
 
+// The management daemon has the maps of all volumes of its cluster.
+std::optional<dht::VolumeMap> ask_daemon(const std::string& literal, const std::string& volume, uint16_t port,
+                                         const client::ClientOptions& asking) {
+  const auto answer = client::ask({{}, 0, literal, port, {}}, asking, wire::Op::kMapGet);
+  if (!answer) return std::nullopt;
+  auto map = dht::VolumeMap::parse({reinterpret_cast<const char*>(answer->data()), answer->size()});
+  if (!map || map->name != volume) return std::nullopt;
+  return std::move(*map);
+}
+
+std::string stopped_text(const std::string& volume) {
+  return "volume " + volume + " is stopped; on one of its nodes: voldctl volume start " + volume;
+}
+
 Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,
                                       const std::vector<uint8_t>& secret, bool& met_others) {
   client::ClientOptions asking;
@@ -65,15 +80,26 @@ Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, c
   asking.connect_timeout_ms = kMapAskMs;
   asking.use_unix_sockets = false;
   std::string tried;
+  std::vector<std::string> reachable;
   for (const std::string& server : servers) {
     const auto literals = resolve_all(server).value_or(std::vector<std::string>());
     if (literals.empty()) tried += " " + server + ": unknown host;";
     for (const std::string& literal : literals) {
-      auto map = ask_server(literal, volume, port, asking, met_others);
+      bool is_silent = false;
+      auto map = ask_server(literal, volume, port, asking, met_others, is_silent);
       if (map) return map;
+      if (!is_silent) reachable.push_back(literal);
       tried += " " + server + ": " + map.error() + ";";
     }
   }
+  // Last, so that a daemon that hangs delays no mount that a brick can serve.
+  bool is_stopped = false;
+  for (const std::string& literal : reachable) {
+    auto map = ask_daemon(literal, volume, daemon_map_port(port), asking);
+    if (map && map->started) return std::move(*map);
+    is_stopped = is_stopped || map.has_value();
+  }
+  if (is_stopped) return explain(stopped_text(volume));
   return explain("no server told where volume " + volume + " is (port " + std::to_string(port) + "):" + tried);
 }
 
@@ -96,6 +122,7 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
   auto copy = find_map_copy(source.volume, servers, {cache, kNodeStateDirectory});
   const bool is_certain = copy && copy->is_certain;
   FoundVolume out;
+  out.servers = servers;
   out.secret_file = secret_of(source, options, is_certain && copy->is_of_node);
   auto secret = dht::read_secret(out.secret_file);
   if (!secret) return explain(std::move(secret.error()));
@@ -115,11 +142,9 @@ Explained<FoundVolume> find_named_volume(const MountSource& source, const MountO
       save_map(out.cached_map, out.map.to_json());
       return out;
     }
-    // The bricks of the copy's cluster do not listen at such an address, so those that have answered are another's.
-    if (!copy || (!is_certain && met_others)) return explain(std::move(map.error()));
-    if (!copy->map.started)
-      return explain("volume " + source.volume + " is stopped; on one of its nodes: voldctl volume start " +
-                     source.volume);
+    // The bricks that have answered may be another cluster's, unless they are this node's.
+    if (!copy || (!is_certain && met_others && !copy->is_named_node)) return explain(std::move(map.error()));
+    if (!copy->map.started) return explain(stopped_text(source.volume));
     if (copy->is_of_node) {
       out.secret_file = secret_of(source, options, true);
       secret = dht::read_secret(out.secret_file);

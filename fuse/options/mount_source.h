@@ -28,6 +28,7 @@ struct FoundVolume {
   std::string secret_file;
   std::string cached_map;  // where a newer map is to be kept; empty: nowhere
   bool from_copy = false;  // the map may be of a volume that has gone
+  std::vector<std::string> servers;  // all that the user has named; none for a map file
 };
 
 enum class Copies { kWelcome, kNot };
@@ -35,8 +36,9 @@ enum class Copies { kWelcome, kNot };
 // Reads the map and the secret. The secret of a map file is in the file beside it.
 //
 // The map of a named volume comes from a copy that belongs to one of the servers (map_copies.h), or from the first
-// server on whose map port a brick of the volume answers. The secret is voldmgmt's for a volume of this node's cluster,
-// and otherwise /etc/voldfs/secrets/VOLUME. Copies::kNot: no copy will do, because one has turned out to be of no use.
+// server on whose map port a brick of the volume answers, or else from a server's voldmgmt. The secret is voldmgmt's
+// for a volume of this node's cluster, and otherwise /etc/voldfs/secrets/VOLUME. Copies::kNot: no copy will do, because
+// one has turned out to be of no use.
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options,
                                    Copies copies = Copies::kWelcome);
 

@@ -79,6 +79,31 @@ TEST_F(NamedServer, TwoClustersHaveAVolumeOfOneName_TheNamedOneIsMounted) {
   EXPECT_TRUE(fs::exists(top_ + "/new/cache/vol.json"));
 }
 
+TEST_F(NamedServer, PeerWithoutABrick_GivesTheMapToHoldersOfTheSecret) {
+  ASSERT_NO_FATAL_FAILURE(add_nodes(2));
+  join_all();
+  const Node &peer = nodes_[0], &holder = nodes_[1];
+  start_volume(holder, holder.address, "own");
+  const std::string source = peer.address + ":/vol", secret = top_ + "/secret";
+  run(peer, {"volume", "set", "vol", "transport.encryption", "required"});
+  std::ofstream(secret) << run(peer, {"volume", "secret", "vol"});
+  fs::permissions(secret, fs::perms::owner_read);
+  int caches = 0;
+  const auto fresh = [&] { return "secret=" + secret + ",map-cache=" + top_ + "/cache" + std::to_string(++caches); };
+  EXPECT_EQ(mounted(source, fresh()), "own");
+
+  run(peer, {"volume", "create", "other", spec(peer, "other"), "force"});
+  run(peer, {"volume", "start", "other"});
+  run(peer, {"volume", "rotate-secret", "vol", "--period=1h"});
+  EXPECT_EQ(mounted(source, fresh()), "own");
+  EXPECT_THAT(mounted(peer.address + ":/other", fresh()), testing::HasSubstr("no server told"));
+
+  run(peer, {"volume", "stop", "vol"});
+  EXPECT_THAT(mounted(source, fresh()), testing::HasSubstr("is stopped"));
+  run(peer, {"volume", "rotate-secret", "vol", "finish"});
+  EXPECT_THAT(mounted(source, fresh()), testing::HasSubstr("no server told"));
+}
+
 TEST_F(NamedServer, DefaultPortOfGlusterfs_StandsForTheMapPort) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
   start_volume(nodes_[0], nodes_[0].address, "own");
