@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/base/config/replica_entry.h"
 #include "brick/base/host.h"
 #include "brick/client/background_thread.h"
 
@@ -107,6 +108,7 @@ void Locator::watch(const std::stop_token& stop) {
     for (auto& [id, heard] : heard_) heard.error = Error(ETIMEDOUT);
     const BrickAddress set = address_;
     const uint64_t number = search_;
+    warns_at_ms_ = boottime_ms() + kSetDownMs / 2;
     lock.unlock();
     search(set, number, stop);
   }
@@ -123,6 +125,24 @@ void Locator::search(const BrickAddress& set, uint64_t number, const std::stop_t
   else changed_.wait_for(lock, stop, std::chrono::milliseconds(kViewPollLastMs), is_over);
 }
 
+// Once in a search. The others would have elected another primary by now if they did not reach it either.
+void Locator::log_broken_path() {
+  if (boottime_ms() < warns_at_ms_) return;
+  for (size_t index = 0; index < address_.replicas.size(); ++index) {
+    const Id& replica = address_.replicas[index].id;
+    const auto names_it = [&](const auto& each) {
+      return each.second.error.code == wire::kNotPrimary && each.second.term == term_ &&
+             is_same_replica(each.second.primary, replica);
+    };
+    if (heard_[replica].error.code == wire::kNotPrimary || std::ranges::none_of(heard_, names_it)) continue;
+    const BrickAddress primary = address_.of_replica(index);
+    spdlog::warn(
+        "primary_unreachable ordinal={} at={} error={} reason=\"other replicas answer, and name it as their primary\"",
+        address_.ordinal, endpoint_text(primary.host, primary.port), heard_[replica].error.code);
+    warns_at_ms_ = INT64_MAX;
+  }
+}
+
 void Locator::note(size_t index, const Result<ViewPoller::Answer>& answer) {
   Heard& heard = heard_[address_.replicas[index].id];
   heard.error = answer ? Error(wire::kNotPrimary) : answer.error();
@@ -130,6 +150,7 @@ void Locator::note(size_t index, const Result<ViewPoller::Answer>& answer) {
   map_version_ = std::max(map_version_, answer->map_version);
   // A replica's own term goes back only if it was initialized anew, perhaps for a new set that counts from the start.
   heard.term = answer->view.term;
+  heard.primary = answer->view.primary;
   uint64_t newest = 0;
   for (const auto& [id, each] : heard_) newest = std::max(newest, each.term);
   if (std::exchange(term_, newest) != newest) {
@@ -137,7 +158,7 @@ void Locator::note(size_t index, const Result<ViewPoller::Answer>& answer) {
     is_deposed_ = true;
     is_confirmed_ = false;
   }
-  if (answer->view.serves == 0 || heard.term != term_) return;
+  if (answer->view.serves == 0 || heard.term != term_) return log_broken_path();
   endpoint_ = address_.of_replica(index);
   if (std::exchange(is_deposed_, false)) {
     spdlog::info("primary_found ordinal={} at={} term={}", address_.ordinal,

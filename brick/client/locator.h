@@ -42,14 +42,16 @@ class Locator {
   struct Heard {
     uint64_t term = 0;       // stays while it is away, so that an older primary is not followed
     Error error{ETIMEDOUT};  // of this search; kNotPrimary if it has answered
+    Id primary{};
   };
 
   void watch(const std::stop_token& stop);
   void search(const BrickAddress& set, uint64_t number, const std::stop_token& stop);
-  // REQUIRES, these three: mutex_ is held.
+  // REQUIRES, these four: mutex_ is held.
   void start_watch();
   void note(size_t index, const Result<ViewPoller::Answer>& answer);
   Error why_not_found() const;
+  void log_broken_path();
 
   const ClientOptions& options_;
   mutable std::mutex mutex_;  // guards all below
@@ -63,8 +65,9 @@ class Locator {
   std::map<Id, Heard> heard_;  // by the id in the map
   uint64_t map_version_ = 0;
   int64_t trusted_until_ms_ = INT64_MAX;
-  uint64_t search_ = 0;  // a search ends when this changes
-  std::jthread watch_;   // last: it uses the others
+  int64_t warns_at_ms_ = 0;  // of a primary that only others reach
+  uint64_t search_ = 0;      // a search ends when this changes
+  std::jthread watch_;       // last: it uses the others
 };
 
 }  // namespace voldfs::client

@@ -1,5 +1,6 @@
 #pragma once
 
+#include "brick/replica/net/primary_searches.h"
 #include "brick/replica/role/role_switch.h"
 
 namespace voldfs::replica {
@@ -11,6 +12,7 @@ struct ReplicaParts {
   Voter& voter;
   LocalCopy* copy;    // null at a witness
   RoleSwitch* roles;  // likewise
+  const PrimarySearches& searches;
 
   std::shared_ptr<Primary> primary() const { return roles == nullptr ? nullptr : roles->primary(); }
   bool serves() const { return roles != nullptr && roles->serves(); }

@@ -7,6 +7,8 @@
 #include <unistd.h>
 
 #include "brick/base/status/metrics_server.h"
+#include "brick/base/text/input_file.h"
+#include "brick/base/text/json_limits.h"
 #include "brick/replica/commands.h"
 #include "brick/replica/net/dialer.h"
 #include "brick/replica/role/restore_guard.h"
@@ -34,7 +36,7 @@ class Replica::Impl {
   void stop(bool is_killed);
 
   uint16_t port() const { return gateway_->port(); }
-  ReplicaParts parts() { return {*directory_, access_, *voter_, copy_.get(), roles_.get()}; }
+  ReplicaParts parts() { return {*directory_, access_, *voter_, copy_.get(), roles_.get(), searches_}; }
 
  private:
   Explained<void> refuse_if_restored();
@@ -43,6 +45,7 @@ class Replica::Impl {
   wire::ViewBody view();
   void serve_link(LinkKind kind, Link& link);
   void follow_map();
+  void take_map_if_stopped();
   void wake_roles();
 
   const ReplicaOptions options_;
@@ -51,6 +54,8 @@ class Replica::Impl {
   server::AccessControl access_;
   Wakeup role_wakeup_;
   HandOverBudget hand_overs_;
+  std::atomic<int64_t> unavailable_until_ms_{0};
+  PrimarySearches searches_;
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
   std::optional<DiskWatch> disk_;
@@ -102,7 +107,7 @@ Explained<void> Replica::Impl::open() {
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
     context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, hand_overs_, dial, patience_,
-                             [this] { role_wakeup_.notify(); }});
+                             [this] { role_wakeup_.notify(); }, unavailable_until_ms_});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }
@@ -137,6 +142,7 @@ Explained<void> Replica::Impl::listen() {
       .command = [this](std::string_view json) { return run_command(parts(), json); },
       .link = [this](LinkKind kind, Link& link) { serve_link(kind, link); },
       .map_changed = [this] { follow_map(); },
+      .searches = &searches_,
   };
   auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), patience_.stall_ms());
   if (!gateway) return explain(gateway.error());
@@ -158,6 +164,7 @@ void Replica::Impl::stop(bool is_killed) {
   if (std::exchange(is_stopped_, true)) return;
   const store::RootScope root;
   metrics_.reset();
+  if (roles_ && !is_killed) take_map_if_stopped();
   if (roles_) roles_->stop(is_killed);
   if (voter_) voter_->stop();
   if (gateway_) gateway_->stop();
@@ -167,6 +174,14 @@ void Replica::Impl::stop(bool is_killed) {
   if (is_killed) return;
   if (const auto closed = copy_->journal().close(); !closed)
     spdlog::warn("journal_not_closed path={} error={}", directory_->path(), closed.error().code);
+}
+
+// voldmgmt writes the file of --map before it stops a volume's bricks. The gateway passes the map on to the others.
+void Replica::Impl::take_map_if_stopped() {
+  const auto map =
+      read_text_file(options_.server.store.map_file, kSmallJson.size_max).and_then(store::MapDocument::parse);
+  if (!map || map->is_started) return;
+  if (const auto put = directory_->put_map(map->text); !put) spdlog::info("map_not_taken error={}", put.error().code);
 }
 
 wire::ViewBody Replica::Impl::view() {

@@ -34,12 +34,13 @@ const char* state_name(const MemberState& member) {
   return member.is_in_sync ? "in-sync" : "catching-up";
 }
 
-// An estimate. Of a replica that has not been seen in this term, it counts from the term's beginning.
+// An estimate, in inodes. Of a replica that has not been seen in this term, it counts from the term's beginning.
 uint64_t items_pending(const MemberState& member, LocalCopy& copy, const Primary& primary) {
   if (member.is_in_sync && member.follower.is_streaming) return 0;
   if (member.peer.phase == PeerState::Phase::kHealing) return member.peer.heal.progress->items_left.load();
   const Position first = primary.first_position();
-  return copy.journal().items_since({first.term, std::max(first.index, member.follower.report.applied)});
+  const uint64_t applied = std::max(first.index, member.follower.report.applied);
+  return std::min(primary.sequencer().inodes_changed_after(applied), copy.journal().items_since({first.term, applied}));
 }
 
 status::Heal describe_heal(const PeerState::Heal& heal) {
@@ -66,7 +67,9 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
                      .reachable = std::ranges::any_of(voter.reachable, is_this),
                      .lag_updates = has_data ? last - std::min(last, applied) : 0,
                      .items_pending = has_data ? items_pending(member, *parts.copy, primary) : 0,
-                     .heals = member.peer.heals});
+                     .heals = member.peer.heals,
+                     .slow = to_string(member.slowness),
+                     .wait_ms = member.follower.is_awaited ? member.wait_ms : 0});
     if (member.peer.heal.progress) peers.back().heal = describe_heal(member.peer.heal);
   }
   return peers;
@@ -113,6 +116,9 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
                           .rolled_back = voter.is_rolled_back,
                           .elections_won = parts.roles != nullptr ? parts.roles->elections_won() : 0,
                           .position = {tree.position.term, tree.position.index}};
+  const ReplicaEntry* const own = goal.find(replica.id);
+  for (const std::string& host : parts.searches.lasting())
+    replica.searching_hosts.push_back(host.empty() && own != nullptr ? own->host : host);
   if (view) replica.view = describe_view(*view, goal);
   if (parts.copy != nullptr) replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
   if (leads) {
@@ -144,7 +150,7 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
   text.add("set_in_sync", "Data replicas of the set that are in sync and answer.", in_sync);
   text.add("set_data_replicas", "Data replicas that the set should have.", goal.data_replicas());
   text.add("set_min_in_sync", "Below this many replicas in sync the set does not serve.", view.min_in_sync);
-  text.add("heal_items_pending", "Estimate of the changes that other replicas lack.", pending);
+  text.add("heal_items_pending", "Estimate of the files whose changes other replicas lack.", pending);
   text.add("heal_sent_bytes_total", "Bytes that heals have sent in this term.", sent_bytes);
   text.add("heal_failing", "Replicas whose last heal has ended with an error.", failing);
   text.add("verification_differences", "Differences that the last verification has not repaired.",

@@ -4,6 +4,8 @@
 
 #include <utility>
 
+#include "brick/wire/barriers.h"
+#include "brick/wire/frame.h"
 #include "dht/files/open_file_table.h"
 #include "dht/node/refs.h"
 
@@ -103,8 +105,7 @@ Result<uint32_t> OpenFile::reclaim_at(const Address& at, const Caller& caller) {
   const wire::Handle& handle = entry->object.handle;
   if (handle.size != 0 && handle.type != at.object.handle.type && node_->location().brick == at.brick)
     node_->set_location({at.brick, handle});
-  durability_->note_brick(at.brick, rpc_.last_verifier(durability_->brick()));
-  durability_->note(reply->header.verifier, false);
+  note_reclaimed(at.brick, *reply);
   return entry->open;
 }
 
@@ -113,6 +114,38 @@ Result<void> OpenFile::reopen(const Caller& caller) {
   const auto open = reclaim_at(at, caller);
   is_refused_ = !open && !open.error().is_errno();
   return open.map([&](uint32_t number) { location_.set({at.brick, number}); });
+}
+
+std::vector<OpenFilePtr> OpenFile::reopen_others(std::span<const OpenFilePtr> files) {
+  const Address own = address();
+  std::vector<OpenFilePtr> sent, left;
+  std::vector<std::byte> requests;
+  for (const OpenFilePtr& file : files) {
+    const Address at = file->address();
+    // A batch gives no new handle, and says nothing of descriptors.
+    const bool fits = !file->handed_out_ && !file->is_closed() && at.brick == own.brick &&
+                      at.object.handle.type == own.object.handle.type;
+    (fits ? sent : left).push_back(file);
+    if (fits) wire::append_request(requests, {wire::Op::kOpen, wire::OpenBody{at.object, file->flags_, at.open}});
+  }
+  // A brick that does not know kVacated would refuse the batch until its grace period has ended.
+  if (sent.size() <= 2 || !rpc_.call(own.brick, wire::Request(wire::Op::kVacated, wire::VacatedBody{}), {}))
+    return {files.begin(), files.end()};
+  wire::Request batch(wire::Op::kBatch, std::span<const std::byte>(requests));
+  batch.header().flags |= wire::kRequestFlagReclaim;
+  const auto reply = rpc_.call(own.brick, std::move(batch), {});
+  const auto statuses = reply ? wire::parse_array<uint32_t>(reply->data) : fail(reply.error());
+  for (size_t i = 0; i < sent.size(); ++i) {
+    if (statuses && statuses->size() == sent.size() && (*statuses)[i] == 0)
+      sent[i]->note_reclaimed(own.brick, *reply), sent[i]->is_refused_ = false;
+    else left.push_back(sent[i]);
+  }
+  return left;
+}
+
+void OpenFile::note_reclaimed(SubvolumeId brick, const wire::Reply& reply) {
+  durability_->note_brick(brick, rpc_.last_verifier(durability_->brick()));
+  durability_->note(reply.header.verifier, false);
 }
 
 Result<OpenFile::Address> OpenFile::open_copy(SubvolumeId brick, const wire::Handle& handle) {

@@ -3,6 +3,8 @@
 #include <atomic>
 #include <cstdint>
 #include <memory>
+#include <span>
+#include <vector>
 
 #include "brick/base/unique_fd.h"
 #include "dht/files/file_types.h"
@@ -76,6 +78,9 @@ class OpenFile {
 
   // Opens the file again under its number, with the opener's rights, and waits for the brick as `caller` does.
   Result<void> reopen(const Caller& caller);
+  // Reopens files of the same brick as this one, which has just been reopened, with one request for many. Returns those
+  // that still need reopen().
+  std::vector<std::shared_ptr<OpenFile>> reopen_others(std::span<const std::shared_ptr<OpenFile>> files);
   // Call after a refusal with kMoved: brings this mount's opens of the file to its new brick.
   Result<void> follow(const wire::Reply& refusal, const Caller& caller);
   Result<void> find_again(const Caller& caller);  // as in OpenFileTable
@@ -93,6 +98,7 @@ class OpenFile {
 
  private:
   Result<uint32_t> reclaim_at(const Address& at, const Caller& caller);
+  void note_reclaimed(SubvolumeId brick, const wire::Reply& reply);
 
   inline static std::atomic<uint64_t> last_id_ = 0;
   const uint64_t id_ = last_id_.fetch_add(1) + 1;

@@ -1,5 +1,6 @@
 #include "dht/files/open_file_table.h"
 
+#include <algorithm>
 #include <utility>
 #include <vector>
 #include <spdlog/spdlog.h>
@@ -38,16 +39,28 @@ std::vector<OpenFilePtr> OpenFileTable::all_files() {
 
 bool OpenFileTable::reclaim(SubvolumeId ordinal, bool lost) {
   ++reclaims_;
-  const std::vector<OpenFilePtr> files = all_files();
+  constexpr size_t kBatchFiles = 1'024;
+  std::vector<OpenFilePtr> files = all_files();
   if (lost) releases_.forget(ordinal);
-  for (const OpenFilePtr& file : files) {
-    if (file->brick() != ordinal || file->is_closed()) continue;
-    // A file may not come back: it was removed by hand, or its handle has changed with a copied brick. It is opened
-    // again when it is used, and the application gets that error.
-    if (const auto open = file->reopen(file->opener()); !open && open.error().code == EHOSTDOWN) return false;
-    if (!locks_.reclaim(*file, lost)) return false;
+  const auto is_gone = [ordinal](const OpenFilePtr& file) { return file->brick() != ordinal || file->is_closed(); };
+  std::erase_if(files, is_gone);
+  // A file may not come back: it was removed by hand, or its handle has changed with a copied brick. It is opened
+  // again when it is used, and the application gets that error.
+  const auto reopen = [&](const OpenFilePtr& file) {
+    return is_gone(file) ? fail(EBADF) : file->reopen(file->opener());
+  };
+  for (size_t next = 0; next < files.size();) {
+    const OpenFilePtr& first = files[next++];
+    const auto open = reopen(first);
+    if (open == fail(EHOSTDOWN)) return false;
+    if (!open) continue;
+    const auto others = std::span(files).subspan(next, std::min(files.size() - next, kBatchFiles));
+    for (const OpenFilePtr& file : first->reopen_others(others))
+      if (reopen(file) == fail(EHOSTDOWN)) return false;
+    next += others.size();
   }
-  return true;
+  return std::ranges::all_of(files,
+                             [&](const OpenFilePtr& file) { return is_gone(file) || locks_.reclaim(*file, lost); });
 }
 
 Result<void> OpenFileTable::follow_one(OpenFile& file, SubvolumeId brick, const wire::Handle& handle) {

@@ -5,6 +5,7 @@
 
 #include "brick/base/status/operation_metrics.h"
 #include "dht/map/replica_shape.h"
+#include "mgmt/host/delays.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/util/webhook_url.h"
@@ -13,8 +14,9 @@ namespace voldfs::mgmt {
 
 namespace {
 
-void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, const status::Brick& live,
+void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, const status::Bricks& bricks,
                       Exposition& gauges) {
+  const status::Brick& live = bricks.of(brick.id);
   const std::string labels =
       label("volume", map.name) + "," + label("host", brick.node) + "," + label("path", brick.path);
   const std::string ids = label("brick", brick.brick_id.uuid()) + "," + label("ordinal", std::to_string(brick.ordinal));
@@ -27,6 +29,8 @@ void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, con
                labels + "," + ids + "," + label("replica", brick.id.uuid()));
   if (!map.started) return;
   gauges.add("brick_up", "Whether the brick of a started volume answers.", live.online, labels);
+  gauges.add("brick_slow", "Whether the brick holds up clients, or is far slower than the other replicas.",
+             std::ranges::count(delays_in(*map.brick(brick.brick_id), bricks), brick.id, &Delay::instance), labels);
   const auto add_number = [&](const char* name, const char* help, const status::Optional<uint64_t>& value) {
     if (value.has_value()) gauges.add(name, help, *value, labels);
   };
@@ -45,7 +49,10 @@ void add_brick_gauges(const dht::VolumeMap& map, const BrickInstance& brick, con
 void add_set_gauges(const dht::VolumeMap& map, const dht::BrickEntry& brick, const status::Bricks& bricks,
                     Exposition& gauges) {
   const std::string labels = label("volume", map.name) + "," + label("ordinal", std::to_string(brick.ordinal));
-  const status::Replica primary = SetStatus::of(brick, bricks).primary;
+  const SetStatus set = SetStatus::of(brick, bricks);
+  const status::Replica& primary = set.primary;
+  gauges.add("set_cut_off_hosts", "Hosts whose mounts reach the set, but not its primary.",
+             hosts_without_primary(set).size(), labels);
   gauges.add("set_serving", "Whether the replica set of a started volume serves its files.", primary.serves, labels);
   gauges.add("set_in_sync", "Replicas that are in sync; 0 without a primary.", primary.view->in_sync.size(), labels);
   gauges.add("set_data_replicas", "Replicas that should be in sync.", dht::ReplicaShape::of(brick).data, labels);
@@ -82,8 +89,7 @@ std::string cluster_metrics(const ClusterState& state, const status::Cluster& st
   const status::Bricks& bricks = status.bricks;
   for (const auto& [name, volume] : state.volumes) {
     gauges.add("volume_started", "Whether the volume is started.", volume->map.started, label("volume", name));
-    for (const BrickInstance& brick : instances_of(volume->map))
-      add_brick_gauges(volume->map, brick, bricks.of(brick.id), gauges);
+    for (const BrickInstance& brick : instances_of(volume->map)) add_brick_gauges(volume->map, brick, bricks, gauges);
     for (const dht::BrickEntry& brick : volume->map.bricks) {
       if (volume->map.started && !brick.replicas.empty()) add_set_gauges(volume->map, brick, bricks, gauges);
     }

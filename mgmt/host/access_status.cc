@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "mgmt/host/brick_questions.h"
+#include "mgmt/host/delays.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_sets.h"
@@ -98,6 +99,7 @@ AccessReport examine_volumes(const ClusterState& state) {
   const status::Bricks bricks = ask_bricks(contacts_of(state, "all"), kAskAccessMs);
   AccessReport report = examine_access(state, bricks);
   for (Json& each : examine_damage(state, bricks)) report.findings.push_back(std::move(each));
+  for (Json& each : examine_delays(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
   return report;
 }

@@ -132,6 +132,19 @@ tests:
           - {labels: '{alertname="VoldfsReplicaSetDown",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsReplicaSetDegraded",ordinal="2"}', value: 1}
 
+  - name: Clients wait although every process runs
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_slow{volume="often",host="a",path="/b"}', values: 0 0 0 0 0 1 0 1 1 0 1}
+      - {series: 'voldfs_cluster_brick_slow{volume="once",host="a",path="/c"}', values: 0 0 0 0 0 0 0 0 1 0 0}
+      - {series: 'voldfs_cluster_set_cut_off_hosts{volume="cut",ordinal="1"}', values: 0+0x7 1+0x2}
+    promql_expr_test:
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="VoldfsBrickSlow",volume="often"}', value: 1}
+          - {labels: '{alertname="VoldfsPrimaryUnreachable",volume="cut"}', value: 1}
+
   - name: What replicas report of their set
     interval: 1m
     input_series:

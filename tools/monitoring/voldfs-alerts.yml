@@ -140,6 +140,23 @@ groups:
           summary: Replica set {{ $labels.ordinal }} of volume {{ $labels.volume }} has too few copies in sync.
           description: Stop no other server. voldctl volume heal VOLUME info shows the progress of the heal.
 
+      - alert: VoldfsBrickSlow
+        # A slow replica returns whenever the load ends, so the gauge comes and goes.
+        expr: max by (job, volume, host, path) (avg_over_time(voldfs_cluster_brick_slow[10m])) > 0.2
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Brick {{ $labels.host }}:{{ $labels.path }} of volume {{ $labels.volume }} is slow.
+          description: voldctl doctor says whether clients wait for it, and whether its link or its disk is at fault.
+
+      - alert: VoldfsPrimaryUnreachable
+        expr: max by (job, volume, ordinal) (voldfs_cluster_set_cut_off_hosts) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: Some mounts cannot reach the primary of set {{ $labels.ordinal }} of volume {{ $labels.volume }}.
+          description: voldctl doctor names their hosts and the port.
+
       - alert: VoldfsHealFailing
         expr: |
           max by (job, volume, ordinal) (

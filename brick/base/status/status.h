@@ -61,7 +61,9 @@ struct Peer {
   bool reachable = false;
   uint64_t lag_updates = 0, items_pending = 0, heals = 0;
   Optional<Heal> heal{};
-  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal);
+  std::string slow{};   // "link" or "disk" if it is far slower than the others
+  int64_t wait_ms = 0;  // for how long clients have been waiting for it
+  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms);
 };
 
 struct Difference {
@@ -108,8 +110,9 @@ struct Replica {
   Optional<Verification> verification{};
   Optional<bool> settled{}, swept{};  // only from a primary, as `peers` is
   Optional<std::vector<Peer>> peers{};
+  std::vector<std::string> searching_hosts{};  // whose mounts keep asking for the primary
   VOLDFS_FIELDS(id, role, condition, serves, superseded, rolled_back, elections_won, position, view, quarantine,
-                verification, settled, swept, peers);
+                verification, settled, swept, peers, searching_hosts);
 
   bool answers() const { return !id.is_none(); }
   bool is_primary() const { return role == "primary"; }
@@ -153,7 +156,7 @@ struct Brick {
   Optional<bool> unsure{};  // nobody can say whether it is up
   Optional<bool> unclean{}, adopting{}, follows_moves{}, read_only{};
   Optional<std::string> listen{}, disk{}, trouble{}, encryption{}, secret_id{};
-  Optional<int64_t> pid{}, since{}, rotation_ends{};
+  Optional<int64_t> pid{}, since{}, rotation_ends{}, longest_request_ms{};
   Optional<uint64_t> map_version{}, total_bytes{}, free_bytes{}, total_inodes{}, free_inodes{}, pinned_files{};
   Optional<FileSystem> file_system{};
   Optional<std::vector<std::string>> unreadable{};
@@ -164,8 +167,9 @@ struct Brick {
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
-                secret_id, pid, since, rotation_ends, map_version, total_bytes, free_bytes, total_inodes, free_inodes,
-                pinned_files, file_system, unreadable, clients, replica, mover, operations, uptime_s, open_files);
+                secret_id, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
+                total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, operations,
+                uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != "ok"; }

@@ -7,6 +7,7 @@
 #include <string_view>
 
 #include "brick/replica/net/link.h"
+#include "brick/replica/net/primary_searches.h"
 #include "brick/server/brick_server.h"
 #include "brick/wire/view.h"
 
@@ -24,6 +25,7 @@ class Gateway {
     std::function<std::string(std::string_view)> command;
     std::function<void(LinkKind, Link&)> link;  // the link ends when it returns
     std::function<void()> map_changed;          // one call at a time
+    PrimarySearches* searches = nullptr;
   };
 
   // `directory` and `access` outlive the gateway. A link outlasts its secret by `secret_grace_ms`, because the replicas

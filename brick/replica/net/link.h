@@ -17,7 +17,8 @@ enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4 
 
 inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the primary's ctimes
 inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss
-inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes;  // that this program knows
+inline constexpr uint64_t kLinkProbes = 4;    // a stream carries kStreamProbe
+inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes;  // that this program knows
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 
@@ -26,8 +27,13 @@ struct Message {
   std::span<const std::byte> payload;  // not aligned; valid until the next receive()
 };
 
+// Where the bytes are that a link was given to send.
+struct Transit {
+  uint64_t unsent = 0, in_flight = 0, acknowledged = 0;
+};
+
 // An authenticated connection between two replicas of a set, which carries messages in both directions. One thread at a
-// time; wake() and shut_down() are for any thread. After an error other than EAGAIN it is of no use.
+// time; wake(), shut_down() and transit() are for any thread. After an error other than EAGAIN it is of no use.
 class Link {
  public:
   virtual ~Link() = default;
@@ -42,6 +48,7 @@ class Link {
   virtual void wake() = 0;
   // Makes every call fail, also one that waits.
   virtual void shut_down() = 0;
+  virtual Transit transit() const { return {}; }
 };
 
 // Connects to a replica of the set, named by its voter id or its id in the map. Gives up within a second or two.

@@ -1,7 +1,9 @@
 #include "brick/replica/net/socket_link.h"
 
+#include <linux/sockios.h>
 #include <poll.h>
 #include <sys/eventfd.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 
 #include <algorithm>
@@ -62,6 +64,7 @@ Result<void> SocketLink::send_to_socket(wire::Gather parts) {
     message.msg_iovlen = parts.count;
     if (const ssize_t sent = ::sendmsg(socket_.get(), &message, MSG_NOSIGNAL | MSG_DONTWAIT); sent >= 0) {
       parts.advance(static_cast<size_t>(sent));
+      sent_bytes_ += static_cast<size_t>(sent);
       continue;
     }
     if (errno != EAGAIN && errno != EINTR) return fail_errno();
@@ -131,6 +134,13 @@ Result<void> SocketLink::await_input(int64_t deadline_ms) {
   eventfd_t ignored = 0;
   ::eventfd_read(wake_.get(), &ignored);
   return fail(EAGAIN);
+}
+
+Transit SocketLink::transit() const {
+  unsigned queued = 0, unsent = 0;
+  if (::ioctl(socket_.get(), SIOCOUTQNSD, &unsent) != 0 || ::ioctl(socket_.get(), SIOCOUTQ, &queued) != 0) return {};
+  const uint64_t sent = sent_bytes_.load();
+  return {unsent, queued - std::min(queued, unsent), sent - std::min<uint64_t>(sent, queued)};
 }
 
 void SocketLink::wake() { ::eventfd_write(wake_.get(), 1); }

@@ -28,6 +28,7 @@ class SocketLink final : public Link {
   Result<Message> receive(int64_t timeout_ms) override;
   void wake() override;
   void shut_down() override;
+  Transit transit() const override;
 
  private:
   SocketLink(unique_fd socket, unique_fd wake, const Id& peer, std::unique_ptr<wire::TlsSession> tls)
@@ -46,6 +47,7 @@ class SocketLink final : public Link {
   Id peer_;
   uint64_t features_ = 0;
   std::atomic<bool> is_shut_down_{false};
+  std::atomic<uint64_t> sent_bytes_{0};
   std::vector<std::byte> input_;
   size_t begin_ = 0, end_ = 0;  // of what input_ holds and receive() has not returned
 };

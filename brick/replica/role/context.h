@@ -25,9 +25,14 @@ struct Context {
   HandOverBudget& hand_overs;
   const Dialer dial;
   const Patience patience;
-  const std::function<void()> review_role;  // has the replica look whether its role should end; does not wait
+  const std::function<void()> review_role;     // has the replica look whether its role should end; does not wait
+  std::atomic<int64_t>& unavailable_until_ms;  // it takes no stream or heal before, because its disk was slow
+  const uint64_t first_map = directory->maps_taken();
 
   const Id& self() const { return directory->identity().replica; }
+  // Whether the volume was stopped since this process began. Its set then keeps the view as it is. A replica that is
+  // started by hand serves whatever its map says.
+  bool is_volume_stopping() const { return !directory->is_volume_started() && directory->maps_taken() != first_map; }
 };
 
 // By the newest map.

@@ -8,10 +8,12 @@
 
 namespace voldfs::replica {
 
-// Keeps the primary's role from circling among replicas that each have damage. It outlasts the terms. Any thread.
+// Keeps the primary's role from circling among replicas that each have damage, or each seem slow. It outlasts the
+// terms. Any thread.
 class HandOverBudget {
  public:
-  // Counts a hand-over for `cause`. False: there have been `count_max` within `period_ms` of the first.
+  // Counts a hand-over for the inode `cause`, or for slowness if that is none. False: there have been `count_max`
+  // within `period_ms` of the first.
   bool spend(const InodeKey& cause, unsigned count_max, int64_t period_ms) {
     const std::lock_guard lock(mutex_);
     std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 
@@ -15,12 +16,18 @@ struct Patience {
   int64_t recovery_ms() const { return silence_ms / 5; }    // for all to answer again when a lease is back
   int64_t stall_ms() const { return 4 * silence_ms; }       // without a report: the same
   int64_t disk_hang_ms() const { return 12 * silence_ms; }  // in one call: removal, or a handover
+  // Far behind the others for so long, a replica is slow. A shorter time would take a busy machine for that.
+  int64_t slow_ms() const { return std::max<int64_t>(silence_ms, kElectionTimeoutMsDefault) * 8 / 5; }
+  int64_t slow_hand_overs_ms() const { return 12 * stable_ms(); }  // for kSlowHandOversMax
   // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
   int64_t stable_ms() const { return 120 * silence_ms; }
   // A replica that was removed too often follows the stream for stall_ms() before it joins, doubled up to this.
   int64_t probation_max_ms() const { return 240 * silence_ms; }
 };
 inline constexpr unsigned kRemovalsWithoutProbation = 2;
+inline constexpr unsigned kSlowHandOversMax = 2;
+// A replica that has missed no more records is healed beside another.
+inline constexpr uint64_t kShortHealRecords = 100'000;
 
 inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
 inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join

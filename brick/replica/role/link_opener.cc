@@ -39,6 +39,13 @@ Result<std::unique_ptr<Panel>> LinkOpener::open_panel(std::span<const Id> voters
   return std::make_unique<Panel>(term_.context.copy.examined(), term_.context.self(), std::move(links));
 }
 
+Transit LinkOpener::transit() {
+  std::unique_lock lock(mutex_);
+  const auto link = links_.empty() ? nullptr : links_.back().lock();
+  lock.unlock();
+  return link ? link->transit() : Transit{};
+}
+
 void LinkOpener::cut() {
   const std::lock_guard lock(mutex_);
   for (const auto& known : links_)

@@ -30,7 +30,8 @@ class LinkOpener {
   Result<std::shared_ptr<Link>> open_verification(const Id& voter, std::span<const std::byte> rest = {});
   // Of this replica and those secondaries.
   Result<std::unique_ptr<Panel>> open_panel(std::span<const Id> voters);
-  // Shuts the open links down.
+  Transit transit();  // of the newest link
+                      // Shuts the open links down.
   void cut();
   // The same for all later ones too.
   void cancel();

@@ -102,11 +102,7 @@ void Membership::run() {
     stored_ = *voter.led;
     reachable_ = voter.reachable;
     follow_map(goal);
-    if (should_abdicate(voter)) {
-      spdlog::warn("primary_abdicates term={} reason=\"its disk fails or hangs\"", stored_.term);
-      term_.sequencer.cut();
-      return term_.context.voter.resign(successor_among(goal));
-    }
+    if (should_abdicate(voter)) return abdicate(Slowness::kDisk, goal);
     // Without a lease it is this replica that is cut off, or was frozen.
     const bool has_lease = term_.context.voter.has_lease(stored_.term);
     const int64_t now_ms = boottime_ms();
@@ -116,9 +112,58 @@ void Membership::run() {
       acts_from_ms = now_ms + patience_.recovery_ms();
     }
     looked_ms = now_ms;
-    const bool may_act = has_lease && now_ms >= acts_from_ms && !voter.is_proposing && !term_.commits.is_closed();
+    const bool may_act = has_lease && now_ms >= acts_from_ms && !voter.is_proposing && !term_.commits.is_closed() &&
+                         !term_.context.is_volume_stopping();
+    if (const Slowness own = may_act ? judge_paces() : Slowness::kNone;
+        own != Slowness::kNone && !successor_among(goal).is_none() &&
+        term_.context.hand_overs.spend({}, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
+      return abdicate(own, goal);
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
   }
+}
+
+void Membership::abdicate(Slowness cause, const SetGoal& goal) {
+  spdlog::warn("primary_abdicates term={} reason=\"{}\"", stored_.term,
+               cause == Slowness::kLink ? "its link is slow" : "its disk fails or hangs");
+  const Id successor = successor_among(goal);
+  // Or the successor would wait for this disk all over again.
+  if (cause == Slowness::kDisk && !successor.is_none() && term_.sequencer.disk_wait_ms() != 0)
+    term_.context.unavailable_until_ms = boottime_ms() + patience_.stall_ms();
+  term_.sequencer.cut();
+  term_.context.voter.resign(successor);
+}
+
+Slowness Membership::judge_paces() {
+  const int64_t now_ms = boottime_ms();
+  if (now_ms - judged_ms_ < kRoleTickMs) return Slowness::kNone;
+  judged_ms_ = now_ms;
+  pace_.sample_primary(now_ms, term_.sequencer.change_wait_ms(), term_.sequencer.sync_wait_ms());
+  std::vector<const Pace*> current;
+  const uint64_t sent = term_.commits.flushed();
+  for (Member& member : members_) {
+    const MemberState state = assess(member);
+    member.pace.sample_secondary(now_ms, state.follower, sent, member.peer.transit());
+    if (state.can_succeed()) current.push_back(&member.pace);
+  }
+  for (Member& member : members_) {
+    const MemberState state = assess(member);
+    std::vector<const Pace*> others{&pace_};
+    std::ranges::remove_copy(current, std::back_inserter(others), &member.pace);
+    const Slowness verdict = member.pace.judge(others, patience_.slow_ms());
+    if (verdict != Slowness::kNone) {
+      if (std::exchange(member.slowness, verdict) == Slowness::kNone) {
+        spdlog::warn("replica_slow replica={} cause={}", member.replica.uuid(), to_string(verdict));
+        member.removals = std::max(member.removals, kRemovalsWithoutProbation) + (state.is_in_sync ? 0 : 1);
+      }
+      member.slow_ms = now_ms;
+    } else if (!member.pace.is_late() && now_ms - member.slow_ms >= probation_ms(member)) {
+      member.slowness = Slowness::kNone;
+    }
+    const bool is_slow = member.slowness != Slowness::kNone || member.pace.has_choked_link();
+    member.peer.set_slow(is_slow);
+    term_.commits.set_slow(state.peer.voter, is_slow);
+  }
+  return pace_.judge_uplink(current, patience_.slow_ms()) ? Slowness::kLink : pace_.judge(current, patience_.slow_ms());
 }
 
 // Decided here, because every other thread of the primary may hang with the disk.
@@ -142,14 +187,14 @@ Id Membership::best_successor() const {
 }
 
 Id Membership::successor_among(const SetGoal& goal) const {
-  Id leaving;
+  Id second_best;
   for (const Member& member : members_) {
     const MemberState state = assess(member);
     if (!state.can_succeed()) continue;
-    if (goal.stays(state.peer.voter)) return state.peer.voter;
-    leaving = state.peer.voter;
+    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone) return state.peer.voter;
+    second_best = state.peer.voter;
   }
-  return leaving;
+  return second_best;
 }
 
 void Membership::follow_map(const SetGoal& goal) {
@@ -185,6 +230,10 @@ bool Membership::step(const SetGoal& goal) {
       joining.push_back(voter);
     }
   }
+  const auto keeps_up = [](const MemberState& each) { return each.can_succeed() && each.slowness == Slowness::kNone; };
+  const bool can_spare_slow = std::ranges::count_if(states, keeps_up) + 1 >= stored_.min_in_sync;
+  for (const MemberState& each : states)
+    if (can_spare_slow && each.can_succeed() && !keeps_up(each)) facts.health[each.peer.voter] = Health::kFailed;
   if (!settle_dispute(states, facts)) return false;
   term_.commits.set_awaited(stored_, joining);
   auto state = states.begin();
@@ -240,7 +289,7 @@ void Membership::propose(const SetGoal& goal, const SetFacts& facts) {
 void Membership::note_changes(Member& member, const MemberState& state) {
   const int64_t now_ms = boottime_ms();
   if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms;
-  if (state.in_sync_for_ms >= patience_.stable_ms()) member.removals = 0;
+  if (state.in_sync_for_ms >= patience_.stable_ms() && member.slowness == Slowness::kNone) member.removals = 0;
   if (!state.is_in_sync && std::exchange(member.in_sync_since_ms, 0) != 0) {
     const bool was_orderly =
         state.follower.report.is_stopping != 0 || state.peer.phase == PeerState::Phase::kUnavailable;
@@ -276,11 +325,21 @@ bool Membership::may_join(const Member& member, const MemberState& state) const 
   if (was_just_removed || state.health < Health::kPending || !term_.is_sound()) return false;
   if (state.peer.phase != PeerState::Phase::kStreaming || report.checkpointed < state.peer.join_checkpoint)
     return false;
-  if (state.follower.is_awaited || !term_.commits.is_serving()) return true;
-  if (member.removals <= kRemovalsWithoutProbation) return true;
+  if (!term_.commits.is_serving()) return true;
+  if (member.slowness != Slowness::kNone) return lacks_minimum();
+  return state.follower.is_awaited ||
+         boottime_ms() - std::max(state.peer.phase_began_ms, member.removed_ms) >= probation_ms(member);
+}
+
+bool Membership::lacks_minimum() const {
+  const auto is_current = [this](const Member& member) { return assess(member).can_succeed(); };
+  return std::ranges::count_if(members_, is_current) + 1 < stored_.min_in_sync;
+}
+
+int64_t Membership::probation_ms(const Member& member) const {
+  if (member.removals <= kRemovalsWithoutProbation) return 0;
   const unsigned doublings = std::min(member.removals - kRemovalsWithoutProbation - 1, 16U);
-  return boottime_ms() - std::max(state.peer.phase_began_ms, member.removed_ms) >=
-         std::min(patience_.stall_ms() << doublings, patience_.probation_max_ms());
+  return std::min(patience_.stall_ms() << doublings, patience_.probation_max_ms());
 }
 
 MemberState Membership::assess(const Member& member) const {
@@ -290,6 +349,9 @@ MemberState Membership::assess(const Member& member) const {
   state.is_in_sync = stored_.is_in_sync(state.peer.voter);
   if (state.is_in_sync && member.in_sync_since_ms != 0) state.in_sync_for_ms = boottime_ms() - member.in_sync_since_ms;
   state.health = health_of(state);
+  state.slowness = member.slowness;
+  state.was_slow = member.slow_ms != 0;
+  state.wait_ms = member.pace.wait_ms();
   return state;
 }
 

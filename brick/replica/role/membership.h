@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "brick/base/background_thread.h"
+#include "brick/replica/role/pace.h"
 #include "brick/replica/role/peer.h"
 #include "brick/replica/util/lock_order.h"
 
@@ -19,6 +20,9 @@ struct MemberState {
   Health health = Health::kFailed;
   bool is_in_sync = false;
   int64_t in_sync_for_ms = 0;
+  Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
+  bool was_slow = false;                // ever in this term
+  int64_t wait_ms = 0;                  // of its oldest work
 
   bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
 };
@@ -72,6 +76,9 @@ class Membership {
     bool was_reachable = false;
     uint64_t heal_work = 0;
     int64_t heal_moved_ms = 0;
+    Pace pace;
+    Slowness slowness = Slowness::kNone;
+    int64_t slow_ms = 0;  // when it was last found slow; 0: never
   };
 
   void run();
@@ -80,6 +87,10 @@ class Membership {
   bool step(const SetGoal& goal);                                             // whether a replica is about to join
   bool settle_dispute(std::span<const MemberState> states, SetFacts& facts);  // false: the primary has lost
   bool should_abdicate(const VoterState& voter) const;
+  void abdicate(Slowness cause, const SetGoal& goal);
+  Slowness judge_paces();      // returns the verdict on the primary
+  bool lacks_minimum() const;  // of replicas that are in sync and answer
+  int64_t probation_ms(const Member& member) const;
   Id successor_among(const SetGoal& goal) const;
   void follow_map(const SetGoal& goal);
   void note_changes(Member& member, const MemberState& state);
@@ -98,6 +109,8 @@ class Membership {
   View stored_;
   std::vector<Id> reachable_;
   int64_t watching_since_ms_;
+  Pace pace_;
+  int64_t judged_ms_ = 0;
   uint32_t lowered_minimum_ = 0;  // 0: none was asked for
   Id full_member_;
   std::optional<Defeat> defeat_;

@@ -75,7 +75,15 @@ int64_t Peer::attempt() {
   // It is awaited until a stored view excludes it, and not again before it streams.
   if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;
   std::unique_lock turn(term_.healing, std::defer_lock);
-  return greeting.condition == Condition::kUnusable || turn.try_lock() ? try_heal(voter) : next_redial_ms();
+  const bool may_heal =
+      greeting.condition == Condition::kUnusable || turn.try_lock() || may_heal_out_of_turn(greeting.position);
+  return may_heal ? try_heal(voter) : next_redial_ms();
+}
+
+// The other heal is a long one. This one is short, or clients wait for it.
+bool Peer::may_heal_out_of_turn(Position position) const {
+  if (boottime_ms() - state().phase_began_ms < term_.context.patience.slow_ms()) return false;
+  return !term_.commits.is_serving() || term_.commits.flushed() <= position.index + kShortHealRecords;
 }
 
 int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
@@ -122,7 +130,7 @@ int64_t Peer::try_heal(const Id& voter) {
     state_.is_promotable = false;
   }
   enter(PeerState::Phase::kHealing);
-  StreamHealHost host(term_, {voter});
+  StreamHealHost host(term_, {voter}, &is_slow_);
   // A read error halfway would leave the set without any whole copy.
   const HealOptions options{.reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
   const auto healed = heal(copy.tree(), copy.journal(), copy.quarantine(), *opened->link, host, *progress, options);

@@ -50,6 +50,9 @@ class Peer {
   void wake() { thread_.notify(); }
   // Drops the connection, and makes a new one.
   void reconnect() { opener_.cut(); }
+  Transit transit() { return opener_.transit(); }
+  // The heal of a slow replica does not slow the writers down.
+  void set_slow(bool is_slow) { is_slow_ = is_slow; }
   // Does not wait.
   void stop();
   bool has_stopped() const { return has_stopped_.load(); }
@@ -59,6 +62,7 @@ class Peer {
   int64_t attempt();  // returns the pause before the next one
   int64_t stream(const OpenLink& opened, ResendBuffer::Cursor cursor);
   void detach();
+  bool may_heal_out_of_turn(Position position) const;
   int64_t try_heal(const Id& voter);
   void enter(PeerState::Phase phase);
   int64_t next_redial_ms();
@@ -68,7 +72,7 @@ class Peer {
   const std::function<void()> news_;
   const std::function<bool()> has_spare_;
   LinkOpener opener_;
-  std::atomic<bool> has_stopped_{false};
+  std::atomic<bool> has_stopped_{false}, is_slow_{false};
   int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
   std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 

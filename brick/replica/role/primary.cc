@@ -76,6 +76,7 @@ void Primary::stop() {
 std::optional<Retirement> Primary::due_retirement() const {
   const VoterState voter = context_.voter.state();
   if (!term_.lasts_in(voter)) return Retirement{"deposed"};
+  if (context_.is_volume_stopping()) return Retirement{"the volume stops"};
   if (const std::lock_guard lock(retirement_mutex_); requested_) return requested_;
   if (const auto defeat = membership_.defeat()) return Retirement{"it is outvoted", defeat->successor, true};
   if (const Id full = membership_.indispensable_full_member(); !full.is_none())
@@ -95,7 +96,8 @@ std::optional<Retirement> Primary::due_retirement() const {
   if (!goal.stays(context_.self())) return Retirement{"it leaves the set", successor};
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
-    if (is_preferred && member.in_sync_for_ms >= patience.stable_ms() && verifier_.has_found_sound(successor))
+    if (is_preferred && !member.was_slow && member.in_sync_for_ms >= patience.stable_ms() &&
+        verifier_.has_found_sound(successor))
       return Retirement{"another is preferred", successor};
   }
   return std::nullopt;

@@ -53,6 +53,7 @@ class Primary final : public server::ReplicaSet {
   uint64_t term() const { return term_.first_view.term; }
   bool has_failed() const { return term_.sequencer.has_failed(); }
   Position first_position() const { return first_position_; }
+  const Sequencer& sequencer() const { return term_.sequencer; }
   Membership& membership() { return membership_; }
   Verifier& verifier() { return verifier_; }
   // Does nothing while there is no server.

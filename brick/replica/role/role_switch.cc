@@ -15,7 +15,7 @@ void RoleSwitch::start(Gateway& gateway) {
 void RoleSwitch::stop(bool is_killed) {
   is_killed_ = is_killed;
   is_stopping_ = true;
-  if (!is_killed) secondary_.announce_stop();
+  if (!is_killed && !context_.is_volume_stopping()) secondary_.announce_stop();
   if (const auto leading = primary()) leading->withhold_replies();
   wakeup_.notify();
   if (thread_.joinable()) thread_.join();
@@ -28,7 +28,7 @@ void RoleSwitch::wake() {
 }
 
 TreeState RoleSwitch::candidacy() const {
-  const bool stands_back = boottime_ms() < stands_back_until_ms_.load();
+  const bool stands_back = boottime_ms() < stands_back_until_ms_.load() || context_.is_volume_stopping();
   const auto leading = primary();
   const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
   TreeState state = context_.copy.journal().state();
@@ -68,7 +68,9 @@ void RoleSwitch::run(Gateway& gateway) {
     const VoterState voter = context_.voter.state();
     if (voter.was_rolled_back && !std::exchange(has_told_rollback, true))
       context_.copy.tell("/", "The disk was rolled back, as to a snapshot. The other replicas bring it up to date.");
-    if (!voter.led || voter.led->term == last_term) continue;
+    if (!voter.led || context_.is_volume_stopping()) continue;
+    if (voter.led->term == std::exchange(kept_term_, 0)) context_.voter.resign({});  // the volume was started again
+    if (voter.led->term == last_term) continue;
     last_term = voter.led->term;
     secondary_.suspend();
     // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
@@ -106,8 +108,9 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
   spdlog::info("primary_ends term={} reason=\"{}\" successor={}", primary->term(), retirement.reason,
                retirement.successor.uuid());
   primary->drain(retirement);
-  // A deposed replica may have won the next term already.
-  if (const auto led = context_.voter.state().led; led && led->term == primary->term() && !is_killed_.load())
+  // Nobody is to take over while the volume stops. A deposed replica may have won the next term already.
+  if (context_.is_volume_stopping()) kept_term_ = primary->term();
+  else if (const auto led = context_.voter.state().led; led && led->term == primary->term() && !is_killed_.load())
     context_.voter.resign(retirement.successor);
   primary->stop_server();
   companion.reset();
@@ -127,6 +130,10 @@ Retirement RoleSwitch::await_retirement(Primary& primary) {
 void RoleSwitch::await_removal() {
   const int64_t deadline_ms = boottime_ms() + context_.patience.silence_ms;
   for (; boottime_ms() < deadline_ms; wakeup_.wait(kRoleTickMs)) {
+    if (context_.is_volume_stopping()) {
+      if (!secondary_.has_link()) return;  // the primary has heard of it, and has sent its last record
+      continue;
+    }
     const VoterState voter = context_.voter.state();
     if (voter.led) context_.voter.resign({});
     if (!voter.view || !voter.view->is_in_sync(context_.self())) return;

@@ -46,6 +46,7 @@ class RoleSwitch {
   const ReplicaOptions& options_;
   Wakeup& wakeup_;
   Secondary secondary_;
+  uint64_t kept_term_ = 0;  // the thread's; it has ended without a resignation
   std::atomic<bool> is_stopping_{false}, is_killed_{false}, has_server_{false};
   std::atomic<uint64_t> elections_won_{0};
   std::atomic<int64_t> stands_back_until_ms_{0};  // after its server has failed to start

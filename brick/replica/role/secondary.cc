@@ -70,7 +70,8 @@ bool Secondary::follows(const Opening& opening) const {
 // An accepted `writer` is the only one until serve() gives its place up.
 Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
   using Answer = Greeting::Answer;
-  if (follower_.is_stopping() || !context_.disk.is_ok()) return Answer::kUnavailable;
+  if (follower_.is_stopping() || !context_.disk.is_ok() || boottime_ms() < context_.unavailable_until_ms.load())
+    return Answer::kUnavailable;
   std::unique_lock lock(mutex_);
   // The opening may overtake the view that announces its term, or the end of our own term.
   changed_.wait_for(lock, std::chrono::milliseconds(kRoleChangeMs), [&] { return !is_suspended_ && follows(opening); });

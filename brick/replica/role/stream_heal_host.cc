@@ -19,6 +19,7 @@ void StreamHealHost::follow(Position position) {
 }
 
 void StreamHealHost::slow_writers(uint32_t level) {
+  if (is_slow_ != nullptr && is_slow_->load()) level = 0;
   const int64_t wanted_us = level == 0 ? 0 : kSlowdownFirstUs << (std::min(level, kSlowdownLevelMax) - 1);
   term_.sequencer.add_slowdown(wanted_us - std::exchange(slowdown_us_, wanted_us));
 }

@@ -10,8 +10,9 @@ namespace voldfs::replica {
 // Gives one heal or verification its hold on the primary's stream. One thread.
 class StreamHealHost final : public HealHost {
  public:
-  // `targets`: the voter ids of the other ends.
-  StreamHealHost(Term& term, std::vector<Id> targets) : term_(term), targets_(std::move(targets)) {}
+  // `targets`: the voter ids of the other ends. No writer is slowed while `is_slow` is set.
+  StreamHealHost(Term& term, std::vector<Id> targets, const std::atomic<bool>* is_slow = nullptr)
+      : term_(term), targets_(std::move(targets)), is_slow_(is_slow) {}
 
   Position settled_position() override { return term_.sequencer.settled_position(); }
   std::optional<Position> freeze() override;
@@ -24,6 +25,7 @@ class StreamHealHost final : public HealHost {
  private:
   Term& term_;
   const std::vector<Id> targets_;
+  const std::atomic<bool>* const is_slow_;
   int64_t slowdown_us_ = 0;
 };
 

@@ -32,7 +32,8 @@ struct Term {
   CommitTracker commits;
   Sequencer sequencer;
   const GiveWay give_way;
-  // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time.
+  // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
+  // that takes long.
   Mutex<LockLevel::kHealTurn> healing;
   std::atomic<uint64_t> attempts{0};  // Opening::attempt
   std::atomic<uint64_t> replies{0};   // to clients

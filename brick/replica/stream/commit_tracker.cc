@@ -59,7 +59,8 @@ void CommitTracker::reserve_room(size_t bytes) {
   std::unique_lock lock(mutex_);
   const auto holds_writers = [this, bytes](const auto& entry) {
     const Entry& follower = entry.second;
-    const bool catches_up = follower.is_streaming && boottime_ms() - follower.progressed_ms < kCatchUpMs &&
+    const bool catches_up = follower.is_streaming && !follower.is_slow &&
+                            boottime_ms() - follower.progressed_ms < kCatchUpMs &&
                             boottime_ms() - follower.disk_moved_ms < kCatchUpMs;
     if (!follower.is_awaited && !catches_up) return false;
     return (bytes != 0 && follower.report.unwritten_bytes > kUnwrittenBytesMax) ||
@@ -179,6 +180,16 @@ void CommitTracker::take_report(const Id& voter, Report report) {
   const bool wakes = was_last || !has_advanced || was_congested || !before.syncing.empty() || is_closed_;
   lock.unlock();
   if (wakes) changed_.notify_all();
+}
+
+void CommitTracker::set_slow(const Id& voter, bool is_slow) {
+  const std::lock_guard lock(mutex_);
+  if (const auto found = followers_.find(voter); found != followers_.end()) found->second.is_slow = is_slow;
+}
+
+uint64_t CommitTracker::flushed() const {
+  const std::lock_guard lock(mutex_);
+  return flushed_;
 }
 
 void CommitTracker::keep_after(const Id& voter, uint64_t index) {

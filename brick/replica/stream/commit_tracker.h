@@ -18,6 +18,7 @@ struct FollowerState {
   uint64_t kept_after = 0;  // the resend buffer keeps the records after this index for it, as long as they fit
   bool is_streaming = false;
   bool is_awaited = false;
+  bool is_slow = false;        // no writer waits for it to catch up
   uint64_t awaited_after = 0;  // replies for the records up to this index may have left without it
   int64_t reported_ms = 0;     // 0: never
   int64_t progressed_ms = 0;   // when it last applied a record, or had all
@@ -35,6 +36,7 @@ class CommitTracker {
 
   // Has the senders send what the buffer holds.
   void flush();
+  uint64_t flushed() const;  // the index up to which they were told to
   // Each of these flushes and waits for the awaited secondaries. False: the tracker is closed.
   bool await_commit(uint64_t index);  // applied, with the minimum in sync and under the lease
   bool await_synced(uint64_t index);  // of a kSync or kCover record
@@ -61,6 +63,7 @@ class CommitTracker {
   std::optional<ResendBuffer::Cursor> attach(Link& link, Position position);
   void detach(const Id& voter);
   void take_report(const Id& voter, Report report);
+  void set_slow(const Id& voter, bool is_slow);
   // A heal has brought it to `index`.
   void keep_after(const Id& voter, uint64_t index);
   // Frees the records that nobody needs again. Returns the last index of those.

@@ -46,7 +46,7 @@ Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
     const auto message = link.receive(holds_up_writers ? kRecheckMs : kReportEveryMs);
     if (!is_current()) return Error(ESTALE);
     if (!message && message.error().code != EAGAIN) return message.error();
-    if (!message) continue;
+    if (!message || message->type == kStreamProbe) continue;
     if (message->type != kStreamRecords) return Error(EPROTO);
     if (const auto taken = take_records(link, applier, message->payload); !taken) return taken.error();
     heard_ms = boottime_ms();

@@ -21,6 +21,9 @@ inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end clos
 inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
 inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary; further syncs queue
 
+inline constexpr size_t kStreamProbeBytes = 9'216;  // more than a jumbo frame
+inline constexpr int64_t kProbeEveryMs = 2'000;
+
 // After a kill, all that was written since the last checkpoints is compared. So they follow a large write at once.
 inline constexpr int64_t kCheckpointEveryMs = 30'000;
 inline constexpr uint64_t kBurstBytes = uint64_t{16} << 20;

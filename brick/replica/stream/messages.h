@@ -16,6 +16,7 @@ enum StreamMessage : uint16_t {
   kStreamGreeting = 257,  // Greeting
   kStreamRecords = 258,   // u64: no replica needs the records up to this index again; then records
   kStreamReport = 259,    // ReportHead; then u64 each: the indexes of the syncs under way, ascending
+  kStreamProbe = 260,     // bytes without meaning, which a path that drops large frames does not deliver
 };
 
 struct Opening {

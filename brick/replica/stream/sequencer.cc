@@ -87,7 +87,9 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
                         std::span<const std::byte> data, std::span<const InodeCtime> ctimes) {
   const std::lock_guard lock(mutex_);
   ++last_.index;
-  copy_.journal().append(last_, kind == RecordKind::kUpdate ? items : std::span<const Item>(), ctimes);
+  const std::span<const Item> changed = kind == RecordKind::kUpdate ? items : std::span<const Item>();
+  copy_.journal().append(last_, changed, ctimes);
+  for (const Item& item : changed) changed_inodes_.note(item.inode, last_.index);
   if (!items.empty()) {
     checkpoints_due_ = kCheckpointsToClean;
     changed_ms_ = boottime_ms();
@@ -169,6 +171,11 @@ bool Sequencer::is_checkpoint_due() const {
   const bool has_burst_ended = dirty_bytes_ >= kBurstBytes && now_ms - changed_ms_ >= kBurstEndMs;
   return checkpoints_due_ != 0 &&
          (checkpointed_ms_ == 0 || has_burst_ended || now_ms - checkpointed_ms_ >= kCheckpointEveryMs);
+}
+
+uint64_t Sequencer::inodes_changed_after(uint64_t index) const {
+  const std::lock_guard lock(mutex_);
+  return changed_inodes_.count_after(index);
 }
 
 void Sequencer::cut() {

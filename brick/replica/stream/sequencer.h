@@ -5,6 +5,7 @@
 #include <map>
 
 #include "brick/replica/stream/barrier.h"
+#include "brick/replica/stream/changed_inodes.h"
 #include "brick/replica/stream/commit_tracker.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/tree/update_sink.h"
@@ -46,7 +47,11 @@ class Sequencer final : public UpdateSink {
   void cut();
   bool has_failed() const { return has_failed_.load(); }
   // For how long the oldest change or sync has waited for the disk.
-  int64_t disk_wait_ms() const { return std::max(changes_.oldest_age_ms(), syncs_.oldest_age_ms()); }
+  int64_t change_wait_ms() const { return changes_.oldest_age_ms(); }
+  int64_t sync_wait_ms() const { return syncs_.oldest_age_ms(); }
+  int64_t disk_wait_ms() const { return std::max(change_wait_ms(), sync_wait_ms()); }
+  // Of this term, as ChangedInodes::count_after().
+  uint64_t inodes_changed_after(uint64_t index) const;
 
  private:
   Position add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
@@ -67,6 +72,7 @@ class Sequencer final : public UpdateSink {
   Position last_;  // guarded by mutex_, as all below
   std::vector<std::byte> encoded_items_;
   std::map<Ticket, size_t> reserved_bytes_;
+  ChangedInodes changed_inodes_;
   unsigned checkpoints_due_ = 0;
   int64_t changed_ms_ = 0, checkpointed_ms_ = 0;
   uint64_t dirty_bytes_ = 0;  // written since no checkpoint was due

@@ -1,5 +1,7 @@
 #include "brick/replica/stream/stream_sender.h"
 
+#include <array>
+
 #include "brick/base/clock.h"
 #include "brick/replica/stream/limits.h"
 
@@ -17,7 +19,7 @@ Result<void> send_records(Link& link, uint64_t unneeded, std::span<const std::by
 
 Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& buffer, CommitTracker& commits,
                   const std::function<void()>& news) {
-  int64_t sent_ms = 0, heard_ms = boottime_ms();
+  int64_t sent_ms = 0, probed_ms = 0, heard_ms = boottime_ms();
   ReportHead last;
   for (;;) {
     const auto slice = buffer.read(cursor);
@@ -27,6 +29,11 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
       sent_ms = boottime_ms();
     }
 
+    if ((link.features() & kLinkProbes) != 0 && boottime_ms() - probed_ms >= kProbeEveryMs) {
+      static constexpr std::array<std::byte, kStreamProbeBytes> kProbe{};
+      if (const auto sent = link.send(kStreamProbe, {kProbe}); !sent) return sent.error();
+      probed_ms = boottime_ms();
+    }
     // All reports are taken before more is sent. Otherwise both ends could wait in a send.
     auto message = link.receive(slice->has_more ? 0 : kReportEveryMs);
     for (; message; message = link.receive(0)) {

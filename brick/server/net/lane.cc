@@ -130,6 +130,7 @@ bool Lane::is_still_admitted() {
 
 void Lane::serve_requests(Stream& stream) {
   wire::ReplyBuilder reply;  // outlives the sending of what it holds
+  RequestTimers::Timer timer(server_.metrics.requests);
   for (;;) {
     silent_since_us_.store(monotonic_us(), std::memory_order_relaxed);
     const Received header = receive_header(stream, 0);
@@ -142,6 +143,8 @@ void Lane::serve_requests(Stream& stream) {
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
     if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
+    const int64_t begin_us = monotonic_us();
+    if (session_ && !wire::caches_nothing(session_->client())) timer.start(begin_us);
     if (!server_.is_serving() && !server_.await_commit()) return;
 
     reply.header = {};
@@ -157,6 +160,8 @@ void Lane::serve_requests(Stream& stream) {
     }
     give_back_payloads(reply);
     if (!await_commit(server_, session_.get()) || server_.killed.load(std::memory_order_relaxed)) return;
+    timer.stop();
+    count_request(server_.metrics, session_.get(), request_, reply, monotonic_us() - begin_us);
     drop_request();
     send_deadline_us_ = peer_.trusted ? deadline_in(kSendMs) : 0;  // of others TCP sees to it (listener.cc)
     stream.begin_send(gather(reply), std::move(reply.descriptor));

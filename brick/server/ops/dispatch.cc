@@ -174,6 +174,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
 // Whether it may be sent in a batch: a second run does no harm, so that no slot has to remember it, and nor does one
 // after the session's end.
 bool may_be_batched(const wire::RequestView& request) {
+  if (request.header.flags & wire::kRequestFlagReclaim) return request.op() == wire::Op::kOpen;
   if (request.op() == wire::Op::kMaterialize || request.op() == wire::Op::kTxnFinish) return true;
   if (request.op() != wire::Op::kRmdir) return request.op() == wire::Op::kAccess;
   const auto body = request.as<wire::RmdirBody>();
@@ -220,7 +221,8 @@ class Batch {
     payloads.clear();
     requests_ = wire::parse_batch(data_);
     if (!requests_) return;
-    for (wire::RequestView& request : *requests_) request.header.slot = whole.header.slot, request.header.flags = 0;
+    for (wire::RequestView& request : *requests_)
+      request.header.slot = whole.header.slot, request.header.flags = whole.header.flags & wire::kRequestFlagReclaim;
   }
   const Result<std::vector<wire::RequestView>>& requests() const { return requests_; }
 
@@ -234,8 +236,9 @@ int run_batch(ServerState& server, const std::shared_ptr<Session>& session, cons
   const Batch batch(whole, payloads);
   if (!batch.requests()) return batch.requests().error().code;
   // Not for as long as others reclaim: the client has other bricks to tell.
-  if (server.holds_changes.load()) server.await_grace_end(kGraceAnswerMs);
-  if (server.holds_changes.load()) return wire::kGrace;
+  const bool reclaims = (whole.header.flags & wire::kRequestFlagReclaim) != 0;
+  if (!reclaims && server.holds_changes.load()) server.await_grace_end(kGraceAnswerMs);
+  if (!reclaims && server.holds_changes.load()) return wire::kGrace;
   for (const wire::RequestView& request : *batch.requests()) {
     wire::ReplyBuilder own;
     const auto status = static_cast<uint32_t>(run_in_batch(server, session, request, own));
@@ -376,17 +379,23 @@ int check_and_run(ServerState& server, const std::shared_ptr<Session>& session, 
   return run_in_slot(server, session, *operation, request, connection, payloads, reply);
 }
 
+}  // namespace
+
 // Monitoring finds all data of files under "read" and "write", whichever request has carried it.
-void count_operation(Metrics& metrics, const wire::RequestView& request, const wire::ReplyBuilder& reply,
-                     int64_t duration_us) {
+void count_request(Metrics& metrics, Session* session, const wire::RequestView& request,
+                   const wire::ReplyBuilder& reply, int64_t duration_us) {
   const uint32_t content = reply.header.flags & wire::kReplyFlagContent ? reply.header.data_size : 0;
   if (content != 0) metrics.operation(wire::Op::kRead).add(0, duration_us, 0, content);
   metrics.operation(request.op() == wire::Op::kWriteBack ? wire::Op::kWrite : request.op())
       .add(static_cast<int>(reply.header.status), duration_us, request.header.data_size,
            reply.header.data_size - content);
+  if (session) {
+    session->requests.fetch_add(1, std::memory_order_relaxed);
+    session->microseconds.fetch_add(static_cast<uint64_t>(duration_us), std::memory_order_relaxed);
+    session->bytes_in.fetch_add(request.header.data_size, std::memory_order_relaxed);
+    session->bytes_out.fetch_add(reply.header.data_size, std::memory_order_relaxed);
+  }
 }
-
-}  // namespace
 
 void complete_header(ServerState& server, const wire::RequestView& request, int status, wire::ReplyBuilder& reply) {
   wire::ReplyHeader& header = reply.header;
@@ -405,19 +414,10 @@ bool dispatch(ServerState& server, const std::shared_ptr<Session>& session, cons
               std::vector<Payload>& payloads, wire::ReplyBuilder& reply) {
   const bool faulty = server.faults.any.load(std::memory_order_relaxed);
   if (faulty && spend(server.faults.dial(request.op()).cut_before)) return false;
-  const int64_t begin_us = monotonic_us();
   reply.data_room = data_room;
   const int status = check_and_run(server, session, operation, request, connection, payloads, reply);
   complete_header(server, request, status, reply);
   if (!reply.data.empty()) reply.header.data_size = static_cast<uint32_t>(reply.data.size());
-  const int64_t duration_us = monotonic_us() - begin_us;
-  count_operation(server.metrics, request, reply, duration_us);
-  if (session) {
-    session->requests.fetch_add(1, std::memory_order_relaxed);
-    session->microseconds.fetch_add(static_cast<uint64_t>(duration_us), std::memory_order_relaxed);
-    session->bytes_in.fetch_add(request.header.data_size, std::memory_order_relaxed);
-    session->bytes_out.fetch_add(reply.header.data_size, std::memory_order_relaxed);
-  }
   if (reply.withheld) return false;
   if (!faulty) return true;
   Faults::Dial& dial = server.faults.dial(request.op());

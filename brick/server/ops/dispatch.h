@@ -21,4 +21,8 @@ bool dispatch(ServerState& server, const std::shared_ptr<Session>& session, cons
 // Fills the header of a reply to `request`.
 void complete_header(ServerState& server, const wire::RequestView& request, int status, wire::ReplyBuilder& reply);
 
+// Call it when the reply leaves, so that the wait for other replicas counts. `session` may be null.
+void count_request(Metrics& metrics, Session* session, const wire::RequestView& request,
+                   const wire::ReplyBuilder& reply, int64_t duration_us);
+
 }  // namespace voldfs::server

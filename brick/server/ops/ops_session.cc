@@ -86,6 +86,7 @@ std::string status_document(ServerState& server) {
   out.unreadable = server.store.directories().unreadable().list();
   out.open_files = server.store.open_files().count();
   out.pinned_files = server.pins.pinned();
+  out.longest_request_ms = metrics.requests.longest_ms();
   out.operations = operations_of(metrics);
   std::vector<status::Client>& clients = out.clients.held.emplace();
   for (const auto& session : server.sessions.all()) clients.push_back(client_of(*session));

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "brick/base/status/operation_metrics.h"
+#include "brick/server/state/request_timers.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {
@@ -21,6 +22,7 @@ class Metrics {
   std::atomic<uint64_t> protocol_errors{0};      // frames that closed their connection
   std::atomic<uint64_t> sessions_expired{0};
   std::atomic<uint64_t> descriptors{0};  // handed out
+  RequestTimers requests;
 
   void expose(Exposition& text) const;
 

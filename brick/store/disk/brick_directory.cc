@@ -172,6 +172,11 @@ std::string BrickDirectory::map() const {
   return map_.text;
 }
 
+bool BrickDirectory::is_volume_started() const {
+  const std::lock_guard lock(map_mutex_);
+  return map_.is_started;
+}
+
 uint64_t BrickDirectory::map_version() const {
   const std::lock_guard lock(map_mutex_);
   return map_.version;

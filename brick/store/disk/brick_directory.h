@@ -40,6 +40,7 @@ class BrickDirectory {
   std::string map() const;  // the newest map document
   MapDocument map_document() const;
   uint64_t map_version() const;
+  bool is_volume_started() const;
   // From 1, and grows with each map that is taken. The version need not: a restored volume counts anew.
   uint64_t maps_taken() const { return maps_taken_.load(); }
   std::map<std::string, std::string> map_options() const;

@@ -85,6 +85,7 @@ MapDocument document_of(const json& root) {
     for (const json& entry : *ancestors) map.ancestors.push_back(id_of(entry));
   }
   map.version = root.at("version").get<uint64_t>();
+  map.is_started = root.value("started", true);
   map.root_home = root.at("root_home").get<uint16_t>();
   for (const json& entry : root.at("bricks")) map.bricks.push_back(brick_of(entry));
   std::sort(map.bricks.begin(), map.bricks.end(), [](const auto& a, const auto& b) { return a.ordinal < b.ordinal; });

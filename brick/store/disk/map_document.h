@@ -40,6 +40,7 @@ struct MapDocument {
   Id incarnation;
   std::vector<Id> ancestors;  // its parent and those before it
   uint64_t version = 0;
+  bool is_started = true;
   std::vector<Brick> bricks;
   std::vector<Brick> first_bricks;   // those that the volume was created with
   std::vector<std::string> layouts;  // as JSON, the newest last; empty while there is only one

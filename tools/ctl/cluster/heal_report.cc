@@ -42,7 +42,8 @@ HealSet set_heal_entry(const Json& brick, const status::Bricks& bricks) {
   uint64_t pending = 0;
   bool is_whole = *set.primary.settled;
   for (const Json& replica : instances_of(brick)) {
-    const HealReplica& entry = shown.replicas.emplace_back(replica_heal_entry(set, replica));
+    HealReplica& entry = shown.replicas.emplace_back(replica_heal_entry(set, replica));
+    entry.online &= !bricks.of(entry.id).has_faulty_disk();
     if (entry.state == "primary") shown.primary = entry.brick;
     if (entry.state == "primary" || entry.state == "in-sync") ++shown.in_sync;
     if (!replica.value("witness", false)) ++shown.data_replicas;

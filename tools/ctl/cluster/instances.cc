@@ -17,8 +17,10 @@ size_t count_sets(const Json& map) {
 std::string data_role_text(const mgmt::SetStatus& set, const Id& id) {
   if (!set.primary.answers()) return "no primary";
   if (set.primary.id == id) return set.primary.serves ? "primary" : "primary, not serving";
-  if (set.primary.view->in_sync.contains(id)) return "in sync";
   const status::Peer peer = set.primary.peer(id);
+  const bool is_in_sync = set.primary.view->in_sync.contains(id);
+  if (!peer.slow.empty()) return (is_in_sync ? "in sync, slow " : "out of sync, slow ") + mgmt::printable(peer.slow);
+  if (is_in_sync) return "in sync";
   if (!peer.reachable) return "out of sync";
   if (!peer.heal->error.empty()) return "heal failing: " + mgmt::printable(peer.heal->error);
   if (peer.state == "healing") return "healing, " + std::to_string(peer.items_pending) + " items left";

@@ -22,12 +22,12 @@ struct StatusQuery {
   std::string kind;   // empty, "detail", "clients" or "tasks"
 };
 
-// A brick, and what it reports. One that does not answer counts as offline.
+// A brick, and what it reports. One that does not answer, or whose disk has failed, counts as offline.
 struct LiveBrick {
   BrickView view;
   const status::Brick& live;
 
-  bool is_online() const { return live.online; }
+  bool is_online() const { return live.online && !live.has_faulty_disk(); }
 
   std::string if_online(const std::string& value) const { return is_online() ? value : kUnknown; }
   std::string port() const { return if_online(std::to_string(view.port)); }

@@ -85,8 +85,8 @@ export function showInventory({volumes, bricks, clients}, activity, filter) {
     const text = `${nameOf(brick)} ${brick.volume} ${brickHealth(brick).text}`.toLowerCase();
     return words.every((word) => text.includes(word));
   });
-  const brickRates = new Map(activity.bricks.map((rates) => [rates.id, rates]));
-  brickTable.show(matching.map((brick) => ({...brickRates.get(brick.id), ...brick})));
+  const brickRates = new Map(activity.bricks.map((rates) => [rates.brick, rates]));
+  brickTable.show(matching.map((brick) => ({...brickRates.get(`${brick.host}:${brick.path}`), ...brick})));
 
   const clientRates = new Map(activity.clients.map((rates) => [rates.client, rates]));
   clientTable.show(clients.map((client) => ({...clientRates.get(client.id), ...client})));

@@ -53,7 +53,7 @@ type Figure = number | null | undefined;
 
 interface Rates { ops_per_s?: Figure; read_bytes_per_s?: Figure; written_bytes_per_s?: Figure; latency_us?: Figure }
 interface Sample extends Rates { age_ms: number }
-interface Activity { bricks: (Rates & {id: string})[]; clients: (Rates & {client: string})[] }
+interface Activity { bricks: (Rates & {brick: string})[]; clients: (Rates & {client: string})[] }
 
 /** A colour of style.css. */
 type Tone = 'good' | 'warn' | 'bad' | 'idle' | 'accent' | 'second';

@@ -1,0 +1,83 @@
+#include "brick/replica/role/pace.h"
+
+#include <algorithm>
+
+#include "brick/replica/stream/limits.h"
+
+namespace voldfs::replica {
+namespace {
+
+constexpr int64_t kSampleMaxMs = 500;     // a longer gap is the sampler's own delay
+constexpr int64_t kOthersBusyWeight = 4;  // so a replica must take five times as long as the others
+constexpr int64_t kIdleDivisor = 4;
+// The primary makes each change before the others, so one long change, such as the removal of a huge file, proves
+// nothing.
+constexpr int64_t kOneChangeMaxMs = 3'000;
+constexpr int64_t kChokedBytesPerMs = 2'000;  // 16 Mbit/s
+
+}  // namespace
+
+const char* to_string(Slowness slowness) { return std::array{"", "link", "disk"}.at(static_cast<size_t>(slowness)); }
+
+void Pace::advance(int64_t now_ms) {
+  elapsed_ms_ = std::min(now_ms - std::exchange(sampled_ms_, now_ms), kSampleMaxMs);
+}
+
+void Pace::sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit) {
+  advance(now_ms);
+  const Report& report = follower.report;
+  if (!follower.is_streaming || report.applied >= record_.index) record_ = {sent, now_ms};
+  const uint64_t sync = follower.is_streaming && !report.syncing.empty() ? report.syncing.front() : 0;
+  if (sync == 0 || sync != sync_.index) sync_ = {sync, now_ms};
+  const bool is_congested = follower.is_streaming && report.unwritten_bytes > kUnwrittenBytesMax;
+  queues_[kChanges].is_busy = report.applied < sent;
+  queues_[kChanges].wait_ms = now_ms - record_.since_ms;
+  queues_[kSyncs].is_busy = sync != 0 || report.unwritten_bytes != 0;
+  queues_[kSyncs].wait_ms = now_ms - (is_congested ? std::min(follower.disk_moved_ms, sync_.since_ms) : sync_.since_ms);
+  // One that catches up has more work than the others.
+  for (Queue& queue : queues_) queue.is_late = follower.is_awaited && queue.wait_ms >= kLateMs;
+
+  // Nothing is in flight to a replica that does not read, so this is about the network alone.
+  const Transit before = std::exchange(transit_, transit);
+  delivered_bytes_ = transit.acknowledged - std::min(transit.acknowledged, before.acknowledged);
+  is_choked_ = before.in_flight != 0 && transit.in_flight != 0 &&
+               (transit.unsent != 0 || delivered_bytes_ < before.in_flight) &&
+               std::cmp_less(delivered_bytes_, kChokedBytesPerMs * elapsed_ms_);
+  choked_ms_ = std::max<int64_t>(choked_ms_ + (is_choked_ ? elapsed_ms_ : -elapsed_ms_), 0);
+}
+
+void Pace::sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms) {
+  advance(now_ms);
+  queues_[kChanges] = {change_wait_ms != 0, change_wait_ms >= kLateMs && change_wait_ms < kOneChangeMaxMs,
+                       change_wait_ms, queues_[kChanges].debt_ms};
+  queues_[kSyncs] = {sync_wait_ms != 0, sync_wait_ms >= kLateMs, sync_wait_ms, queues_[kSyncs].debt_ms};
+}
+
+Slowness Pace::judge(std::span<const Pace* const> others, int64_t patience_ms) {
+  choked_ms_ = std::min(choked_ms_, patience_ms);
+  bool is_slow = choked_ms_ == patience_ms && std::ranges::none_of(others, &Pace::has_choked_link);
+  for (const Kind kind : {kChanges, kSyncs}) {
+    Queue& queue = queues_[kind];
+    if (std::ranges::any_of(others, [kind](const Pace* other) { return other->queues_[kind].is_busy; }))
+      queue.debt_ms -= kOthersBusyWeight * elapsed_ms_;
+    else if (queue.is_late) queue.debt_ms += elapsed_ms_;
+    else if (!queue.is_busy) queue.debt_ms -= std::clamp(queue.debt_ms, -elapsed_ms_, elapsed_ms_ / kIdleDivisor);
+    queue.debt_ms = std::clamp(queue.debt_ms, -patience_ms / 2, patience_ms);
+    is_slow |= queue.is_late && queue.debt_ms == patience_ms;
+  }
+  // Of two replicas nobody can say which one the link belongs to, or which one is as it should be.
+  if (!is_slow || others.size() < 2) return Slowness::kNone;
+  return has_choked_link() ? Slowness::kLink : Slowness::kDisk;
+}
+
+bool Pace::judge_uplink(std::span<const Pace* const> secondaries, int64_t patience_ms) {
+  uint64_t delivered_bytes = 0;
+  for (const Pace* secondary : secondaries) delivered_bytes += secondary->delivered_bytes_;
+  const bool is_choked = secondaries.size() >= 2 && std::ranges::all_of(secondaries, &Pace::has_choked_link) &&
+                         std::ranges::any_of(secondaries, &Pace::is_choked_) &&
+                         std::cmp_less(delivered_bytes, kChokedBytesPerMs * elapsed_ms_);
+  choked_ms_ = std::clamp<int64_t>(choked_ms_ + (is_choked ? elapsed_ms_ : -elapsed_ms_), 0, patience_ms);
+  return choked_ms_ == patience_ms;
+}
+
+}  // namespace voldfs::replica

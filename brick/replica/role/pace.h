@@ -1,0 +1,56 @@
+#pragma once
+
+#include <array>
+#include <span>
+
+#include "brick/replica/net/link.h"
+#include "brick/replica/stream/commit_tracker.h"
+
+namespace voldfs::replica {
+
+enum class Slowness : uint8_t { kNone, kLink, kDisk };
+const char* to_string(Slowness slowness);  // "", "link" or "disk"
+
+// How one replica keeps up, from a sample about every 100 ms (docs/design/replication.md, "Slow replicas"). All
+// replicas of a set have the same work, so one that is busy while the others are idle is the slower one. No I/O; one
+// thread.
+class Pace {
+ public:
+  // `sent`: the index of the last record that the secondary is to have.
+  void sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit);
+  void sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms);
+
+  // Call these once after each sample of all. `others`: the other replicas in sync.
+  Slowness judge(std::span<const Pace* const> others, int64_t patience_ms);
+  bool judge_uplink(std::span<const Pace* const> secondaries, int64_t patience_ms);  // of the primary; true: slow
+
+  int64_t wait_ms() const { return std::max(queues_[kChanges].wait_ms, queues_[kSyncs].wait_ms); }
+  bool is_late() const { return wait_ms() >= kLateMs || has_choked_link(); }
+  bool has_choked_link() const { return choked_ms_ >= kLateMs; }
+
+ private:
+  static constexpr int64_t kLateMs = 500;  // shorter waits hold nobody up, however fast the others are
+  enum Kind : uint8_t { kChanges, kSyncs };
+  struct Queue {
+    bool is_busy = false, is_late = false;
+    int64_t wait_ms = 0;
+    int64_t debt_ms = 0;  // for how long it has been late alone, less a multiple of the time that others were busy
+  };
+  // Follows one piece of work until it is done.
+  struct Mark {
+    uint64_t index = 0;
+    int64_t since_ms = 0;
+  };
+
+  void advance(int64_t now_ms);
+
+  int64_t sampled_ms_ = 0, elapsed_ms_ = 0;
+  std::array<Queue, 2> queues_;
+  Mark record_, sync_;
+  Transit transit_;
+  bool is_choked_ = false;
+  uint64_t delivered_bytes_ = 0;  // since the sample before
+  int64_t choked_ms_ = 0;
+};
+
+}  // namespace voldfs::replica

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <algorithm>
+#include <atomic>
+#include <list>
+#include <mutex>
+
+#include "brick/base/clock.h"
+
+namespace voldfs::server {
+
+// Tells for how long the oldest request of a mount has been waiting for its reply. Any thread; the mutex is a leaf.
+class RequestTimers {
+ public:
+  // Of one connection.
+  class Timer {
+   public:
+    explicit Timer(RequestTimers& all) : all_(all) {
+      const std::lock_guard lock(all_.mutex_);
+      began_us_ = all_.began_us_.emplace(all_.began_us_.end(), INT64_MAX);
+    }
+    ~Timer() {
+      const std::lock_guard lock(all_.mutex_);
+      all_.began_us_.erase(began_us_);
+    }
+    Timer(const Timer&) = delete;
+    Timer& operator=(const Timer&) = delete;
+
+    void start(int64_t now_us) { began_us_->store(now_us, std::memory_order_relaxed); }
+    void stop() { start(INT64_MAX); }
+
+   private:
+    RequestTimers& all_;
+    std::list<std::atomic<int64_t>>::iterator began_us_;
+  };
+
+  int64_t longest_ms() const {
+    const std::lock_guard lock(mutex_);
+    const int64_t now_us = monotonic_us();
+    int64_t oldest_us = now_us;
+    for (const auto& each : began_us_) oldest_us = std::min(oldest_us, each.load(std::memory_order_relaxed));
+    return (now_us - oldest_us) / 1000;
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::list<std::atomic<int64_t>> began_us_;  // the list is guarded by mutex_
+};
+
+}  // namespace voldfs::server

@@ -1,0 +1,75 @@
+#include "mgmt/host/delays.h"
+
+#include <fmt/format.h>
+
+#include "mgmt/host/examine.h"
+#include "mgmt/host/task_status.h"
+
+namespace voldfs::mgmt {
+namespace {
+
+constexpr int64_t kReplicaWaitMs = 3'000;
+constexpr int64_t kRequestWaitMs = 7'000;  // longer than a silent mount's grants can hold a request up
+constexpr const char* kCheckLink =
+    "Check the speed and the MTU of its network port, and its cable (ethtool, ping -M do -s SIZE).";
+constexpr const char* kCheckDisk =
+    "Check its disk (dmesg, iostat -x, smartctl), and the load and the network of its server.";
+
+}  // namespace
+
+std::vector<Delay> delays_in(const dht::BrickEntry& brick, const status::Bricks& bricks) {
+  const status::Brick& serving = serving_entry(brick, bricks);
+  std::vector<Delay> delays;
+  for (const status::Peer& peer : *serving.replica->peers) {
+    const char* const mend = peer.slow == "link" ? kCheckLink : kCheckDisk;
+    if (peer.wait_ms >= kReplicaWaitMs)
+      delays.push_back(
+          {peer.id, fmt::format("is slow, and has held up clients for {} s.", peer.wait_ms / 1000), mend, true});
+    else if (!peer.slow.empty())
+      delays.push_back(
+          {peer.id, fmt::format("has a far slower {} than the other replicas.", printable(peer.slow)), mend});
+  }
+  if (*serving.longest_request_ms >= kRequestWaitMs && std::ranges::none_of(delays, &Delay::holds_up_clients))
+    delays.push_back(
+        {serving.replica->answers() ? serving.replica->id : brick.id,
+         fmt::format("is slow, and has not answered a request for {} s.", *serving.longest_request_ms / 1000),
+         kCheckDisk, true});
+  return delays;
+}
+
+std::set<std::string> hosts_without_primary(const SetStatus& set) {
+  std::set<std::string> hosts;
+  if (!set.primary.serves) return hosts;
+  for (const status::Replica& replica : set.reports)
+    hosts.insert(replica.searching_hosts.begin(), replica.searching_hosts.end());
+  for (const std::string& host : set.primary.searching_hosts) hosts.erase(host);
+  return hosts;
+}
+
+Json examine_delays(const ClusterState& state, const status::Bricks& bricks) {
+  Json findings = Json::array();
+  for (const auto& [name, volume] : state.volumes) {
+    for (const dht::BrickEntry& whole : volume->map.bricks) {
+      const std::vector<Delay> delays = delays_in(whole, bricks);
+      const SetStatus set = SetStatus::of(whole, bricks);
+      const std::set<std::string> hosts = hosts_without_primary(set);
+      for (const BrickInstance& brick : instances_of(whole)) {
+        const std::string subject =
+            fmt::format("{} {} of volume {} ", brick.is_replica ? "Replica" : "Brick", name_of(brick), name);
+        if (const auto delay = std::ranges::find(delays, brick.id, &Delay::instance); delay != delays.end())
+          findings.push_back(
+              finding(delay->holds_up_clients ? "error" : "warning", "bricks", subject + delay->what, delay->mend));
+        if (brick.id != set.primary.id || hosts.empty()) continue;
+        findings.push_back(finding(
+            "error", "ports",
+            printable(
+                fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject, fmt::join(hosts, ", "))),
+            fmt::format("Let them through to its port {}. Until then: voldctl volume hand-over {} {}", brick.port, name,
+                        name_of(brick))));
+      }
+    }
+  }
+  return findings;
+}
+
+}  // namespace voldfs::mgmt

@@ -1,0 +1,97 @@
+#include <gtest/gtest.h>
+
+#include <functional>
+
+#include "brick/replica/role/pace.h"
+#include "brick/replica/stream/changed_inodes.h"
+
+namespace voldfs::replica {
+namespace {
+
+// A primary and two secondaries in simulated time.
+class PaceTest : public testing::Test {
+ protected:
+  struct Secondary {
+    FollowerState state{.report = {}, .is_streaming = true, .is_awaited = true};
+    Transit transit;
+    Pace pace;
+  };
+
+  // Returns the first verdict within `seconds`. `step` gets the number of the sample.
+  std::string verdict_within(int64_t seconds, const std::function<void(int64_t)>& step) {
+    const int64_t patience_ms = 4'000;
+    for (int64_t tick = 0; tick < 10 * seconds; ++tick) {
+      step(tick);
+      now_ms_ += 100;
+      primary_.sample_primary(now_ms_, change_wait_ms_, sync_wait_ms_);
+      for (Secondary* each : {&a_, &b_}) each->pace.sample_secondary(now_ms_, each->state, sent_, each->transit);
+      using Two = std::array<const Pace*, 2>;
+      const std::string of_a = to_string(a_.pace.judge(Two{&primary_, &b_.pace}, patience_ms));
+      if (!of_a.empty()) return "a " + of_a;
+      if (b_.pace.judge(Two{&primary_, &a_.pace}, patience_ms) != Slowness::kNone) return "b";
+      if (primary_.judge_uplink(Two{&a_.pace, &b_.pace}, patience_ms)) return "primary link";
+      if (primary_.judge(Two{&a_.pace, &b_.pace}, patience_ms) != Slowness::kNone) return "primary disk";
+    }
+    return "";
+  }
+  static void saturate(Secondary& secondary, uint64_t mbit_per_s) {
+    secondary.transit = {100'000, 30'000, secondary.transit.acknowledged + 12'500 * mbit_per_s};
+  }
+  // A sync begins every `period` samples, and takes `length` of them.
+  static void sync(Secondary& secondary, int64_t tick, int64_t period, int64_t length) {
+    secondary.state.report.syncing.assign(tick % period < length ? 1 : 0, static_cast<uint64_t>(1 + tick / period));
+  }
+
+  Pace primary_;
+  Secondary a_, b_;
+  uint64_t sent_ = 0;
+  int64_t now_ms_ = 0, change_wait_ms_ = 0, sync_wait_ms_ = 0;
+};
+
+TEST_F(PaceTest, LinkOfTenMbit_IsSlow) {
+  EXPECT_EQ(verdict_within(5, [&](int64_t) { saturate(a_, 10); }), "a link");
+}
+
+TEST_F(PaceTest, ProbeThatNeverArrives_IsASlowLink) {
+  EXPECT_EQ(verdict_within(5, [&](int64_t) { a_.transit.in_flight = 9'000; }), "a link");
+}
+
+TEST_F(PaceTest, BothLinks_AreThePrimarysFault_OnlyIfTheirSumIsLow) {
+  EXPECT_EQ(verdict_within(600, [&](int64_t) { ++sent_, saturate(a_, 10), saturate(b_, 10); }), "");
+  EXPECT_EQ(verdict_within(5, [&](int64_t) { ++sent_, saturate(a_, 5), saturate(b_, 5); }), "primary link");
+}
+
+TEST_F(PaceTest, SyncsOfSeconds_AreSlow_OnlyBesideFarQuickerOnes) {
+  EXPECT_EQ(verdict_within(600, [&](int64_t tick) { sync(a_, tick, 60, 60), sync(b_, tick, 60, 20); }), "");
+  EXPECT_EQ(verdict_within(600, [&](int64_t tick) { sync(a_, tick, 3, 3), sync(b_, tick, 3, 0); }), "");
+  EXPECT_EQ(verdict_within(9, [&](int64_t tick) { sync(a_, tick, 20, 20); }), "a disk");
+}
+
+TEST_F(PaceTest, FullLoad_WithOneReplicaAtHalfTheSpeed_DropsNobody) {
+  sent_ = 30;
+  EXPECT_EQ(verdict_within(600,
+                           [&](int64_t tick) {
+                             a_.state.report.applied = ++sent_ - 30;
+                             b_.state.report.applied = sent_ - static_cast<uint64_t>(tick % 2);
+                           }),
+            "");
+}
+
+TEST_F(PaceTest, Primary_IsSlowByASync_ButNotByOneLongChange) {
+  EXPECT_EQ(verdict_within(25, [&](int64_t) { change_wait_ms_ += 100; }), "");
+  EXPECT_EQ(verdict_within(5, [&](int64_t) { sync_wait_ms_ += 100; }), "primary disk");
+}
+
+TEST(ChangedInodesTest, Count_IsOfInodesAndNotOfChanges) {
+  ChangedInodes changed;
+  uint64_t index = 0;
+  while (index < 50'000) ++index, changed.note({1, index}, index);
+  for (int write = 0; write < 1'000; ++write) changed.note({1, 7}, ++index);
+  EXPECT_NEAR(static_cast<double>(changed.count_after(0)), 50'000, 2'000);
+  EXPECT_EQ(changed.count_after(50'000), 1U);
+  EXPECT_EQ(changed.count_after(index), 0U);
+}
+
+}  // namespace
+
+}  // namespace voldfs::replica
