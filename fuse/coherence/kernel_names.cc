@@ -41,14 +41,26 @@ void KernelNames::expire_names_of(const dht::NodePtr& node, Done done) {
                                                 recall->note, std::move(completion)}] { enqueue(invalidation); });
 }
 
-void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name) {
+void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name, uint32_t thread) {
+  constexpr int64_t kGiveUpMs = 1'000;
   constexpr std::chrono::milliseconds kWait{50};
-  const auto dropped = std::make_shared<std::promise<void>>();
-  const std::future<void> end = dropped->get_future();
-  enqueue({dir, std::string(name), Kernel::Entry::kDrop, {}, std::make_shared<Completion>([dropped] {
-             dropped->set_value();
-           })});
-  end.wait_for(kWait);
+  if (!options_.may_wait_for_lock()) return;
+  std::unique_lock lock(mutex_);
+  const auto drop = dropping_for_.insert(thread);
+  lock.unlock();
+  auto completion = complete_at(kernel_ms() + kGiveUpMs, [this, drop] {
+    const std::lock_guard ending(mutex_);
+    dropping_for_.erase(drop);
+    name_ended_.notify_all();
+  });
+  enqueue({dir, std::string(name), Kernel::Entry::kDrop, {}, std::move(completion)});
+  lock.lock();
+  name_ended_.wait_for(lock, kWait, [&] { return !dropping_for_.contains(thread); });
+}
+
+void KernelNames::await_former(uint32_t thread) {
+  std::unique_lock lock(mutex_);
+  name_ended_.wait(lock, [&] { return stopped_ || !dropping_for_.contains(thread); });
 }
 
 bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, kernel_ms()); }

@@ -9,6 +9,7 @@
 #include <list>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <string>
 #include <string_view>
 #include <unordered_map>
@@ -53,7 +54,10 @@ class KernelNames {
 
   // Drops the dentry of a directory that has left the name, whether it is valid or not. Waits for that only briefly,
   // because the call in hand may hold the lock of `dir`.
-  void drop_former(const dht::NodePtr& dir, std::string_view name);
+  void drop_former(const dht::NodePtr& dir, std::string_view name, uint32_t thread);
+  // Call before a lookup. A rename that held that lock has failed, and the kernel walks its paths once more, without
+  // locks. Waiting here lets the drop come before the second try.
+  void await_former(uint32_t thread);
   // Whether the kernel may still cache any name of the directory.
   bool has_names_in(const Id& dir);
   // Blocks until the kernel no longer takes the name to lead to anything but `object`: a recall has dropped the name,
@@ -95,7 +99,8 @@ class KernelNames {
   NameTable table_;
   std::mutex mutex_;
   std::condition_variable name_ended_;
-  bool stopped_ = false;  // guarded by mutex_
+  std::multiset<uint32_t> dropping_for_;  // guarded by mutex_; the threads of drop_former()
+  bool stopped_ = false;                  // guarded by mutex_
   // Guarded by mutex_. A directory is in here while a thread works for it.
   std::unordered_map<const dht::Node*, std::deque<Invalidation>> queues_;
   std::list<std::future<void>> threads_;  // guarded by mutex_

@@ -89,7 +89,7 @@ void drop_former_name(Request& request, dht::Node& found, const NameRef& name) {
   KnownDirectories& known = request.mount().known_directories;
   const dht::NodePtr there = known.take(nodes, *parent, former.name);
   if (there && there.get() != &found) known.note(*parent, former.name, there.get());
-  else request.mount().coherence->names.drop_former(parent, former.name);
+  else request.mount().coherence->names.drop_former(parent, former.name, request.caller().pid);
 }
 
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
@@ -106,6 +106,7 @@ Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   const std::string_view wanted = name;
   if (wanted == "." || wanted == "..") return lookup_by_handle(request, parent, wanted == "..");
   const dht::NodePtr dir = request.node(parent);
+  request.mount().coherence->names.await_former(request.caller().pid);
   dht::Grant missing;
   const auto found = request.mount().second_looks.lookup(request.volume(), dir, name, request.caller(), &missing);
   request.mount().known_directories.note(*dir, name, found ? found->node.get() : nullptr);
