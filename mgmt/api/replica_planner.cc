@@ -20,7 +20,6 @@ namespace {
 // umount(8) returns before the mount's daemon has ended its sessions.
 constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
-constexpr int kTryPortMs = 1'000;
 
 // Renews `live` while it waits.
 Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
@@ -180,23 +179,7 @@ Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstan
                     "volume reset-brick {1} {0} start.",
                     name_of(old), draft.volume.map.name));
   draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
-  if (is_in_place) plan_port(draft, old);
   return validate(draft);
-}
-
-// The firewall may let only the old port through. But a set gets its replica back even if that port cannot be kept.
-void ReplicaPlanner::plan_port(Draft& draft, const BrickInstance& old) const {
-  const bool is_in_use = can_connect(old.host, old.port, kTryPortMs);
-  if (is_in_use || !bricks_.check_peers_know(draft.state, kFormatOfKeptPorts)) {
-    draft.command["notes"].push_back(fmt::format(
-        "The brick cannot keep port {}, because {}. Let its new port through the firewall: voldctl volume status {}.",
-        old.port, is_in_use ? "a process still listens there" : "a peer is down or runs an older voldmgmt",
-        draft.volume.map.name));
-    return;
-  }
-  draft.command["keep_port"] = true;
-  if (draft.state.commands_format < kFormatOfKeptPorts)
-    draft.command["notes"].push_back("From now on, an older voldmgmt cannot join this cluster.");
 }
 
 // Compares each new data replica with the copy that it will be healed from. What cannot be measured passes.

@@ -33,7 +33,6 @@ class ReplicaPlanner {
   static Explained<void> plan_removal(Draft& draft, const std::vector<BrickInstance>& named);
   static Explained<void> plan_stop(Draft& draft, const BrickInstance& replica);
   Explained<void> plan_replacement(Draft& draft, const BrickInstance& old) const;
-  void plan_port(Draft& draft, const BrickInstance& old) const;
   Explained<void> check_room(const Draft& draft, const Volume& after) const;
   Explained<void> check_conversion(Draft& draft) const;
   Explained<void> validate(Draft& draft) const;

@@ -129,8 +129,7 @@ inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several vol
 inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weights, tasks, cluster.rebal-throttle
 inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, rotation of secrets
 inline constexpr uint32_t kFormatOfReplicas = 5;  // replicated volumes
-inline constexpr uint32_t kFormatOfKeptPorts = 6;  // volume-replace-replica with keep_port
-inline constexpr uint32_t kCommandsFormat = kFormatOfKeptPorts;
+inline constexpr uint32_t kCommandsFormat = kFormatOfReplicas;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

@@ -138,8 +138,8 @@ Explained<Json> ReplicaCommands::remove(ClusterState& state, const Json& command
   return Json{{"leaving", std::move(names)}};
 }
 
-// {old: ID, bricks: [NEW], dead, keep_port?, busy?}: a dead replica goes at once, so that its directory and its node
-// are free. It adds no layout, so it is also allowed while a task runs.
+// {old: ID, bricks: [NEW], dead, busy?}: a dead replica goes at once, so that its directory and its node are free.
+// It adds no layout, so it is also allowed while a task runs.
 Explained<Json> ReplicaCommands::replace(ClusterState& state, const Json& command) {
   auto volume = volume_as_planned(state, command);
   if (!volume) return explain(volume.error());
@@ -157,12 +157,6 @@ Explained<Json> ReplicaCommands::replace(ClusterState& state, const Json& comman
   auto successor = place_replica(state, taken, *volume, command.at("bricks").at(0));
   if (!successor) return explain(successor.error());
   successor->is_witness = old.is_witness;
-  if (command.value("keep_port", false)) {
-    if (auto known = require_format(state, command, kFormatOfKeptPorts); !known) return explain(known.error());
-    if (!is_dead || volume->owners.at(successor->id) != volume->owners.at(old.id))
-      return explain("Only a dead replica passes on its port, and only on its own node.");
-    successor->port = old.port;
-  }
   *found->replica = std::move(*successor);
   old.is_leaving = true;
   if (is_dead) volume->forget(old.id);

@@ -165,22 +165,6 @@ TEST_F(ReplicaCommandsTest, DeadReplica_GoesAtOnce_AndItsSuccessorFoundsNothing)
   expect_ok(detach(2));
 }
 
-TEST_F(ReplicaCommandsTest, DeadReplica_PassesOnItsPort_OnlyInTheNewerFormat) {
-  start(2, 0, {"0/a", "1/a"});
-  const auto port = [&] { return instances_of(volume().map)[1].port; };
-  expect_ok(replace("1/a", "1/a", true));
-  EXPECT_EQ(port(), kBrickPortFirst + 1);
-  EXPECT_EQ(state_.commands_format, kFormatOfReplicas);
-  const auto keep_port = [&](const std::string& to, bool dead) {
-    return give("replace-replica", {{"old", id("1/a")}, {"bricks", places({to})}, {"dead", dead}, {"keep_port", true}});
-  };
-  expect_refused(keep_port("1/b", false), "Only a dead replica");
-  expect_refused(keep_port("2/a", true), "its own node");
-  expect_ok(keep_port("1/a", true));
-  EXPECT_EQ(port(), kBrickPortFirst + 1);
-  EXPECT_EQ(state_.commands_format, kFormatOfKeptPorts);
-}
-
 TEST_F(ReplicaCommandsTest, LiveReplica_StaysUntilItIsDropped) {
   start(3, 0, {"0/a", "1/a", "2/a"});
   expect_refused(replace("0/a", "0/a", false), "already part");
