@@ -131,9 +131,12 @@ std::vector<OpenFilePtr> OpenFile::reopen_others(std::span<const OpenFilePtr> fi
   // A brick that does not know kVacated would refuse the batch until its grace period has ended.
   if (sent.size() <= 2 || !rpc_.call(own.brick, wire::Request(wire::Op::kVacated, wire::VacatedBody{}), {}))
     return {files.begin(), files.end()};
-  wire::Request batch(wire::Op::kBatch, std::span<const std::byte>(requests));
-  batch.header().flags |= wire::kRequestFlagReclaim;
-  const auto reply = rpc_.call(own.brick, std::move(batch), {});
+  const auto batch = [&] {
+    wire::Request request(wire::Op::kBatch, std::span<const std::byte>(requests));
+    request.header().flags |= wire::kRequestFlagReclaim;
+    return request;
+  };
+  const auto reply = rpc_.call(own.brick, batch(), {});
   const auto statuses = reply ? wire::parse_array<uint32_t>(reply->data) : fail(reply.error());
   for (size_t i = 0; i < sent.size(); ++i) {
     if (statuses && statuses->size() == sent.size() && (*statuses)[i] == 0)

@@ -30,8 +30,9 @@ class LinkOpener {
   Result<std::shared_ptr<Link>> open_verification(const Id& voter, std::span<const std::byte> rest = {});
   // Of this replica and those secondaries.
   Result<std::unique_ptr<Panel>> open_panel(std::span<const Id> voters);
-  Transit transit();  // of the newest link
-                      // Shuts the open links down.
+  // Of the newest link.
+  Transit transit();
+  // Shuts the open links down.
   void cut();
   // The same for all later ones too.
   void cancel();
