@@ -90,12 +90,19 @@ class Site(Cluster):
         return seconds
 
 
+def dialled_from(node):
+    """The local ports of the brick's connections to other replicas. On loopback they do not have its address."""
+    return re.findall(rf":(\d+) +\S+:24200 .*pid={node.brick_pid()},", run("ss", "-tnp"))
+
+
 def limit_links(*nodes, mbit=10):
     sh("tc qdisc add dev lo root handle 1: htb")
     for number, (node, way) in enumerate(((node, way) for node in nodes for way in ("dst", "src")), 1):
         sh(f"tc class add dev lo parent 1: classid 1:{number} htb rate {mbit}mbit;"
-           f"tc qdisc add dev lo parent 1:{number} bfifo limit 100k;"
-           f"tc filter add dev lo parent 1: protocol ip u32 match ip {way} {node.address} flowid 1:{number}")
+           f"tc qdisc add dev lo parent 1:{number} bfifo limit 100k")
+        ports = dialled_from(node) if way == "src" else []
+        for match in (f"{way} {node.address}", *(f"sport {port} 0xffff" for port in ports)):
+            sh(f"tc filter add dev lo parent 1: protocol ip prio 1 u32 match ip {match} flowid 1:{number}")
     return "tc qdisc del dev lo root"
 
 
@@ -108,7 +115,7 @@ def drop(*rules):
 def drop_large_frames(node):
     """At the ports of bricks, so that management can still tell."""
     return drop(f"ip daddr {node.address} tcp dport 24200 meta length > 1400",
-                f"ip saddr {node.address} tcp dport 24200 meta length > 1400")
+                *(f"tcp sport {port} meta length > 1400" for port in dialled_from(node)))
 
 
 def hang_disk(node):
@@ -211,9 +218,9 @@ def client_that_reaches_only_secondaries(site):
 def short_heal_beside_a_long_one(site):
     site.sound = [site.primary, site.observer]
     with site.without_management():
+        limit_links(site.secondary)
         os.kill(site.secondary.brick_pid(), signal.SIGKILL)
         site.write("missed", 100)
-        limit_links(site.secondary)
     await_value("whether the long heal has begun", (site.secondary.brick / "missed").exists, True)
     os.kill(site.observer.brick_pid(), signal.SIGKILL)
     expect("whether the set serves again within 20 s", site.write("small", 1) < 20, True)

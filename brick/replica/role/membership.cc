@@ -127,7 +127,8 @@ void Membership::abdicate(Slowness cause, const SetGoal& goal) {
                cause == Slowness::kLink ? "its link is slow" : "its disk fails or hangs");
   const Id successor = successor_among(goal);
   // Or the successor would wait for this disk all over again.
-  if (cause == Slowness::kDisk && !successor.is_none() && term_.sequencer.disk_wait_ms() != 0)
+  if (cause == Slowness::kDisk && !successor.is_none() && stored_.in_sync.size() > stored_.min_in_sync &&
+      term_.sequencer.disk_wait_ms() != 0)
     term_.context.unavailable_until_ms = boottime_ms() + patience_.stall_ms();
   term_.sequencer.cut();
   term_.context.voter.resign(successor);
@@ -156,10 +157,12 @@ Slowness Membership::judge_paces() {
         member.removals = std::max(member.removals, kRemovalsWithoutProbation) + (state.is_in_sync ? 0 : 1);
       }
       member.slow_ms = now_ms;
-    } else if (!member.pace.is_late() && now_ms - member.slow_ms >= probation_ms(member)) {
+    } else if (member.pace.is_late()) {
+      if (member.slowness != Slowness::kNone) member.slow_ms = now_ms;
+    } else if (now_ms - member.slow_ms >= std::max(probation_ms(member), patience_.stall_ms())) {
       member.slowness = Slowness::kNone;
     }
-    const bool is_slow = member.slowness != Slowness::kNone || member.pace.has_choked_link();
+    const bool is_slow = member.slowness != Slowness::kNone || (others.size() >= 2 && member.pace.has_choked_link());
     member.peer.set_slow(is_slow);
     term_.commits.set_slow(state.peer.voter, is_slow);
   }

@@ -80,10 +80,10 @@ int64_t Peer::attempt() {
   return may_heal ? try_heal(voter) : next_redial_ms();
 }
 
-// The other heal is a long one. This one is short, or clients wait for it.
+// The other heal is a long one, and this one is short.
 bool Peer::may_heal_out_of_turn(Position position) const {
   if (boottime_ms() - state().phase_began_ms < term_.context.patience.slow_ms()) return false;
-  return !term_.commits.is_serving() || term_.commits.flushed() <= position.index + kShortHealRecords;
+  return term_.commits.flushed() <= position.index + kShortHealRecords;
 }
 
 int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
