@@ -11,6 +11,7 @@
 #include "brick/base/text/json_limits.h"
 #include "brick/replica/commands.h"
 #include "brick/replica/net/dialer.h"
+#include "brick/replica/net/link_probe.h"
 #include "brick/replica/role/restore_guard.h"
 #include "brick/replica/role/setup.h"
 #include "brick/replica/status.h"
@@ -192,6 +193,7 @@ wire::ViewBody Replica::Impl::view() {
 
 void Replica::Impl::serve_link(LinkKind kind, Link& link) {
   if (kind == LinkKind::kVotes) voter_->serve(link);
+  else if (kind == LinkKind::kProbe) answer_probes(link);
   else if (roles_) roles_->secondary().serve(kind, link);
 }
 

@@ -95,15 +95,19 @@ def dialled_from(node):
     return re.findall(rf":(\d+) +\S+:24200 .*pid={node.brick_pid()},", run("ss", "-tnp"))
 
 
-def limit_links(*nodes, mbit=10):
+def limit_links(*nodes, mbit=10, ways=("dst", "src")):
     sh("tc qdisc add dev lo root handle 1: htb")
-    for number, (node, way) in enumerate(((node, way) for node in nodes for way in ("dst", "src")), 1):
+    for number, (node, way) in enumerate(((node, way) for node in nodes for way in ways), 1):
         sh(f"tc class add dev lo parent 1: classid 1:{number} htb rate {mbit}mbit;"
            f"tc qdisc add dev lo parent 1:{number} bfifo limit 100k")
         ports = dialled_from(node) if way == "src" else []
         for match in (f"{way} {node.address}", *(f"sport {port} 0xffff" for port in ports)):
             sh(f"tc filter add dev lo parent 1: protocol ip prio 1 u32 match ip {match} flowid 1:{number}")
     return "tc qdisc del dev lo root"
+
+
+def limit_inbound(node):
+    return limit_links(node, ways=("dst",))
 
 
 def drop(*rules):
@@ -114,8 +118,7 @@ def drop(*rules):
 
 def drop_large_frames(node):
     """At the ports of bricks, so that management can still tell."""
-    return drop(f"ip daddr {node.address} tcp dport 24200 meta length > 1400",
-                *(f"tcp sport {port} meta length > 1400" for port in dialled_from(node)))
+    return drop(f"ip daddr {node.address} tcp dport 24200 meta length > 1400")
 
 
 def hang_disk(node):
@@ -145,6 +148,7 @@ SLOW, DEGRADED = r'brick_slow\{.*host="HOST".*\} 1', r"set_in_sync\{.*\} 2"
 FAULTS = (
     Fault("secondary", limit_links, "slower link", SLOW),
     Fault("primary", limit_links, "slower link", SLOW, seconds=15),
+    Fault("primary", limit_inbound, "slower link", SLOW, seconds=15),
     Fault("secondary", drop_large_frames, "slower link", SLOW),
     Fault("primary", drop_large_frames, "slower link", SLOW, seconds=15),
     Fault("secondary", hang_disk, "slower disk", SLOW),
@@ -191,6 +195,13 @@ def equal_replicas_under_full_load(site):
     expect("removals", re.findall("replica_removed|replica_slow|primary_abdicates", site.logs()), [])
 
 
+def reads_from_a_primary_with_a_slow_link(site):
+    site.sound = site.nodes
+    site.write("file", 64)
+    limit_links(site.primary)
+    run("timeout", "15", "dd", f"if={site.mount.path}/file", "of=/dev/null", "bs=1M", "iflag=direct")
+
+
 def slow_replica_that_the_set_needs(site):
     site.first.ctl("volume", "set", "vol", "cluster.min-in-sync", "3")
     await_value("the minimum", lambda: site.set()["min_in_sync"], 3)
@@ -228,9 +239,11 @@ def short_heal_beside_a_long_one(site):
 
 def hand_over_with_open_files(site):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    files = []
+    (other := site.mount.path.parent / "other").mkdir()
+    # A brick that may have 20,000 descriptors gives one mount 7,500.
+    files, mounts = [], (site.mount, site.mount, Mount(other, site, site.first.build, "tcp"))
     for count in (100, 10_000):
-        files += [os.open(site.mount.path / str(n), os.O_RDWR | os.O_CREAT) for n in range(len(files), count)]
+        files += [os.open(mounts[n % 3].path / str(n), os.O_RDWR | os.O_CREAT) for n in range(len(files), count)]
         os.unlink(site.mount.path / str(count - 1))
         trips = site.mount.status()["bricks"][0]["round_trips"]
         primary, begun = site.set()["primary"], time.monotonic()
@@ -273,6 +286,7 @@ def passes(name, test):
 TESTS = {f"{each.role}_{each.inflict.__name__}": lambda site, fault=each: survive(site, fault) for each in FAULTS}
 TESTS |= {test.__name__: test for test in (
     equal_replicas_under_full_load, slow_replica_that_the_set_needs, client_that_reaches_only_secondaries,
+    reads_from_a_primary_with_a_slow_link,
     short_heal_beside_a_long_one, hand_over_with_open_files, stopped_volume_keeps_all_in_sync)}
 failed = [name for name, test in TESTS.items()
           if re.search(os.environ.get("VOLDFS_FAULTS", ""), name) and not passes(name, test)]

@@ -13,7 +13,7 @@
 namespace voldfs::replica {
 
 // What a link is for. Each kind numbers its own message types.
-enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4 };
+enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4, kProbe = 5 };
 
 inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the primary's ctimes
 inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss

@@ -146,8 +146,12 @@ Slowness Membership::judge_paces() {
     member.pace.sample_secondary(now_ms, state.follower, sent, member.peer.transit());
     if (state.can_succeed()) current.push_back(&member.pace);
   }
+  const bool probes = current.size() >= 2 && now_ms >= probes_from_ms_;
+  bool do_all_probes_doubt = probes;
   for (Member& member : members_) {
     const MemberState state = assess(member);
+    member.probe.set_wanted(probes && state.can_succeed());
+    if (state.can_succeed() && !member.probe.is_in_doubt()) do_all_probes_doubt = false;
     std::vector<const Pace*> others{&pace_};
     std::ranges::remove_copy(current, std::back_inserter(others), &member.pace);
     const Slowness verdict = member.pace.judge(others, patience_.slow_ms());
@@ -166,7 +170,10 @@ Slowness Membership::judge_paces() {
     member.peer.set_slow(is_slow);
     term_.commits.set_slow(state.peer.voter, is_slow);
   }
-  return pace_.judge_uplink(current, patience_.slow_ms()) ? Slowness::kLink : pace_.judge(current, patience_.slow_ms());
+  if (!pace_.judge_uplink(current, do_all_probes_doubt, term_.client_bytes.exchange(0), patience_.slow_ms()))
+    return pace_.judge(current, patience_.slow_ms());
+  probes_from_ms_ = now_ms + patience_.probation_max_ms();
+  return Slowness::kLink;
 }
 
 // Decided here, because every other thread of the primary may hang with the disk.
@@ -211,9 +218,9 @@ void Membership::follow_map(const SetGoal& goal) {
       wanted.emplace_back(
           term_, entry.id, [this] { wake(); }, [this] { return has_promotable_member(); });
   }
-  for (Member& member : members_) member.peer.stop();
+  for (Member& member : members_) member.peer.stop(), member.probe.stop();
   former_.splice(former_.end(), members_);
-  former_.remove_if([](const Member& member) { return member.peer.has_stopped(); });
+  former_.remove_if([](const Member& member) { return member.peer.has_stopped() && member.probe.has_stopped(); });
   members_.swap(wanted);
 }
 

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "brick/base/background_thread.h"
+#include "brick/replica/net/link_probe.h"
 #include "brick/replica/role/pace.h"
 #include "brick/replica/role/peer.h"
 #include "brick/replica/util/lock_order.h"
@@ -66,10 +67,11 @@ class Membership {
  private:
   struct Member {
     Member(Term& term, const Id& id, std::function<void()> news, std::function<bool()> has_spare)
-        : replica(id), peer(term, id, std::move(news), std::move(has_spare)) {}
+        : replica(id), peer(term, id, std::move(news), std::move(has_spare)), probe(term.context.dial, id) {}
 
     const Id replica;
     Peer peer;
+    LinkProbe probe;
     int64_t in_sync_since_ms = 0;  // 0: it is not
     int64_t removed_ms = 0;
     unsigned removals = 0;  // since it was last stable
@@ -111,6 +113,7 @@ class Membership {
   int64_t watching_since_ms_;
   Pace pace_;
   int64_t judged_ms_ = 0;
+  int64_t probes_from_ms_ = 0;    // they rest if the primary stays on a slow link
   uint32_t lowered_minimum_ = 0;  // 0: none was asked for
   Id full_member_;
   std::optional<Defeat> defeat_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "brick/replica/net/link_probe.h"
 #include "brick/replica/stream/limits.h"
 
 namespace voldfs::replica {
@@ -13,7 +14,6 @@ constexpr int64_t kIdleDivisor = 4;
 // The primary makes each change before the others, so one long change, such as the removal of a huge file, proves
 // nothing.
 constexpr int64_t kOneChangeMaxMs = 3'000;
-constexpr int64_t kChokedBytesPerMs = 2'000;  // 16 Mbit/s
 
 }  // namespace
 
@@ -40,10 +40,10 @@ void Pace::sample_secondary(int64_t now_ms, const FollowerState& follower, uint6
   // Nothing is in flight to a replica that does not read, so this is about the network alone.
   const Transit before = std::exchange(transit_, transit);
   delivered_bytes_ = transit.acknowledged - std::min(transit.acknowledged, before.acknowledged);
-  is_choked_ = before.in_flight != 0 && transit.in_flight != 0 &&
-               (transit.unsent != 0 || delivered_bytes_ < before.in_flight) &&
-               std::cmp_less(delivered_bytes_, kChokedBytesPerMs * elapsed_ms_);
-  choked_ms_ = std::max<int64_t>(choked_ms_ + (is_choked_ ? elapsed_ms_ : -elapsed_ms_), 0);
+  const bool is_choked = before.in_flight != 0 && transit.in_flight != 0 &&
+                         (transit.unsent != 0 || delivered_bytes_ < before.in_flight) &&
+                         std::cmp_less(delivered_bytes_, kSlowLinkBytesPerMs * elapsed_ms_);
+  choked_ms_ = std::max<int64_t>(choked_ms_ + (is_choked ? elapsed_ms_ : -elapsed_ms_), 0);
 }
 
 void Pace::sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms) {
@@ -70,14 +70,14 @@ Slowness Pace::judge(std::span<const Pace* const> others, int64_t patience_ms) {
   return has_choked_link() ? Slowness::kLink : Slowness::kDisk;
 }
 
-bool Pace::judge_uplink(std::span<const Pace* const> secondaries, int64_t patience_ms) {
-  uint64_t delivered_bytes = 0;
-  for (const Pace* secondary : secondaries) delivered_bytes += secondary->delivered_bytes_;
-  const bool is_choked = secondaries.size() >= 2 && std::ranges::all_of(secondaries, &Pace::has_choked_link) &&
-                         std::ranges::any_of(secondaries, &Pace::is_choked_) &&
-                         std::cmp_less(delivered_bytes, kChokedBytesPerMs * elapsed_ms_);
-  choked_ms_ = std::clamp<int64_t>(choked_ms_ + (is_choked ? elapsed_ms_ : -elapsed_ms_), 0, patience_ms);
-  return choked_ms_ == patience_ms;
+bool Pace::judge_uplink(std::span<const Pace* const> secondaries, bool is_in_doubt, uint64_t client_bytes,
+                        int64_t patience_ms) {
+  doubt_.ms += elapsed_ms_;
+  doubt_.client_bytes += client_bytes;
+  for (const Pace* secondary : secondaries) doubt_.stream_bytes += secondary->delivered_bytes_;
+  if (is_in_doubt && doubt_.ms < patience_ms) return false;
+  const Doubt doubt = std::exchange(doubt_, {});
+  return is_in_doubt && std::cmp_less(std::max(doubt.stream_bytes, doubt.client_bytes), kSlowLinkBytesPerMs * doubt.ms);
 }
 
 }  // namespace voldfs::replica

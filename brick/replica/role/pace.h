@@ -22,7 +22,10 @@ class Pace {
 
   // Call these once after each sample of all. `others`: the other replicas in sync.
   Slowness judge(std::span<const Pace* const> others, int64_t patience_ms);
-  bool judge_uplink(std::span<const Pace* const> secondaries, int64_t patience_ms);  // of the primary; true: slow
+  // Whether the primary's link is slow, and not merely full. `is_in_doubt`: by the probes to all secondaries.
+  // `client_bytes`: since the sample before.
+  bool judge_uplink(std::span<const Pace* const> secondaries, bool is_in_doubt, uint64_t client_bytes,
+                    int64_t patience_ms);
 
   int64_t wait_ms() const { return std::max(queues_[kChanges].wait_ms, queues_[kSyncs].wait_ms); }
   bool is_late() const { return wait_ms() >= kLateMs || has_choked_link(); }
@@ -41,6 +44,11 @@ class Pace {
     uint64_t index = 0;
     int64_t since_ms = 0;
   };
+  // For how long the primary's link has been in doubt, and what it has carried meanwhile.
+  struct Doubt {
+    int64_t ms = 0;
+    uint64_t stream_bytes = 0, client_bytes = 0;
+  };
 
   void advance(int64_t now_ms);
 
@@ -48,9 +56,9 @@ class Pace {
   std::array<Queue, 2> queues_;
   Mark record_, sync_;
   Transit transit_;
-  bool is_choked_ = false;
   uint64_t delivered_bytes_ = 0;  // since the sample before
   int64_t choked_ms_ = 0;
+  Doubt doubt_;
 };
 
 }  // namespace voldfs::replica

@@ -67,6 +67,7 @@ class Primary final : public server::ReplicaSet {
   std::optional<Room> least_room() const override { return term_.commits.least_room(); }
   void check_disk(bool is_corrupt, std::string_view name) override;
   void met_unreadable(int dir, std::string_view name) override;
+  void count_transfer(size_t bytes) override { term_.client_bytes.fetch_add(bytes, std::memory_order_relaxed); }
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:

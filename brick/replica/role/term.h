@@ -35,8 +35,9 @@ struct Term {
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
   // that takes long.
   Mutex<LockLevel::kHealTurn> healing;
-  std::atomic<uint64_t> attempts{0};  // Opening::attempt
-  std::atomic<uint64_t> replies{0};   // to clients
+  std::atomic<uint64_t> attempts{0};      // Opening::attempt
+  std::atomic<uint64_t> replies{0};       // to clients
+  std::atomic<uint64_t> client_bytes{0};  // over TCP, since the membership last looked
 };
 
 }  // namespace voldfs::replica

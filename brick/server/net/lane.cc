@@ -161,6 +161,7 @@ void Lane::serve_requests(Stream& stream) {
     give_back_payloads(reply);
     if (!await_commit(server_, session_.get()) || server_.killed.load(std::memory_order_relaxed)) return;
     timer.stop();
+    if (server_.set && !peer_.address.empty()) server_.set->count_transfer(header_.data_size + reply.header.data_size);
     count_request(server_.metrics, session_.get(), request_, reply, monotonic_us() - begin_us);
     drop_request();
     send_deadline_us_ = peer_.trusted ? deadline_in(kSendMs) : 0;  // of others TCP sees to it (listener.cc)

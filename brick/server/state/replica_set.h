@@ -26,6 +26,8 @@ class ReplicaSet {
   virtual void check_disk(bool is_corrupt, std::string_view name) = 0;
   // The same for the entry `name` of a directory, or with an empty name for its listing, which cannot be read.
   virtual void met_unreadable(int dir, std::string_view name) = 0;
+  // A request over TCP and its reply have carried so much data.
+  virtual void count_transfer(size_t bytes) = 0;
   // The scrub that the view has asked for is complete.
   virtual void scrubbed() = 0;
 };

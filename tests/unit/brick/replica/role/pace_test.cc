@@ -29,7 +29,8 @@ class PaceTest : public testing::Test {
       const std::string of_a = to_string(a_.pace.judge(Two{&primary_, &b_.pace}, patience_ms));
       if (!of_a.empty()) return "a " + of_a;
       if (b_.pace.judge(Two{&primary_, &a_.pace}, patience_ms) != Slowness::kNone) return "b";
-      if (primary_.judge_uplink(Two{&a_.pace, &b_.pace}, patience_ms)) return "primary link";
+      if (primary_.judge_uplink(Two{&a_.pace, &b_.pace}, do_probes_doubt_, client_bytes_, patience_ms))
+        return "primary link";
       if (primary_.judge(Two{&a_.pace, &b_.pace}, patience_ms) != Slowness::kNone) return "primary disk";
     }
     return "";
@@ -44,7 +45,8 @@ class PaceTest : public testing::Test {
 
   Pace primary_;
   Secondary a_, b_;
-  uint64_t sent_ = 0;
+  bool do_probes_doubt_ = false;
+  uint64_t sent_ = 0, client_bytes_ = 0;
   int64_t now_ms_ = 0, change_wait_ms_ = 0, sync_wait_ms_ = 0;
 };
 
@@ -57,8 +59,15 @@ TEST_F(PaceTest, ProbeThatNeverArrives_IsASlowLink) {
 }
 
 TEST_F(PaceTest, BothLinks_AreThePrimarysFault_OnlyIfTheirSumIsLow) {
+  do_probes_doubt_ = true;
   EXPECT_EQ(verdict_within(600, [&](int64_t) { ++sent_, saturate(a_, 10), saturate(b_, 10); }), "");
   EXPECT_EQ(verdict_within(5, [&](int64_t) { ++sent_, saturate(a_, 5), saturate(b_, 5); }), "primary link");
+}
+
+TEST_F(PaceTest, SlowProbes_AreASlowLink_UnlessTheyPassOrClientsFillIt) {
+  EXPECT_EQ(verdict_within(600, [&](int64_t tick) { do_probes_doubt_ = tick % 30 != 0; }), "");
+  EXPECT_EQ(verdict_within(600, [&](int64_t) { client_bytes_ = 1'250'000; }), "");
+  EXPECT_EQ(verdict_within(9, [&](int64_t) { client_bytes_ = 125'000; }), "primary link");
 }
 
 TEST_F(PaceTest, SyncsOfSeconds_AreSlow_OnlyBesideFarQuickerOnes) {
