@@ -5,7 +5,7 @@
 #include <atomic>
 #include <chrono>
 #include <future>
-#include <thread>
+#include <vector>
 
 #include "tests/lib/no_threads.h"
 
@@ -62,18 +62,18 @@ TEST(InterruptsTest, ParkedWhereNoThreadCanBeHad_IsLookedAfterWithTheNextRequest
 
 // Whenever it comes while a look is under way.
 TEST(InterruptsTest, Parked_IsLookedAfter) {
-  using Clock = std::chrono::steady_clock;
   constexpr uint64_t kRequests = 10'000;
   std::atomic<uint64_t> seen = 0;
+  std::vector<std::promise<void>> looks(kRequests + 1);
   Interrupts interrupts(std::chrono::milliseconds(0));
-  interrupts.look_after_parked([&seen](uint64_t ticket, uint32_t) { seen = ticket; });
+  interrupts.look_after_parked([&](uint64_t ticket, uint32_t) {
+    if (seen.exchange(ticket) != ticket) looks[ticket].set_value();
+  });
   for (uint64_t ticket = 1; ticket <= kRequests; ++ticket) {
     std::atomic<bool> flag = false;
     interrupts.begin(2 * ticket, flag);
     interrupts.park(2 * ticket, ticket, 1);
-    const auto until = Clock::now() + std::chrono::seconds(20);
-    while (seen != ticket && Clock::now() < until) std::this_thread::yield();
-    ASSERT_EQ(seen, ticket);
+    ASSERT_EQ(looks[ticket].get_future().wait_for(std::chrono::seconds(20)), std::future_status::ready) << ticket;
     interrupts.end(2 * ticket);
   }
   interrupts.stop();
