@@ -139,6 +139,10 @@ Result<std::unique_ptr<Connection>> Connection::open_with_secret(const Attempt& 
   const auto open_from = [&](const std::string& source) {
     return open_one(attempt, connect_tcp(address.host, address.port, source), false, timeout_ms);
   };
+  // The kernel would give all nodes on loopback the same source, and no packet filter could tell their links apart.
+  if (attempt.kind == wire::ConnectionKind::kPeer && address.host.starts_with("127.") &&
+      options.source_address.starts_with("127."))
+    return open_from(options.source_address);
   auto remote = open_from({});
   if (remote || remote.error().code != wire::kAddressRefused || options.source_address.empty()) return remote;
   return open_from(options.source_address);

@@ -90,19 +90,12 @@ class Site(Cluster):
         return seconds
 
 
-def dialled_from(node):
-    """The local ports of the brick's connections to other replicas. On loopback they do not have its address."""
-    return re.findall(rf":(\d+) +\S+:24200 .*pid={node.brick_pid()},", run("ss", "-tnp"))
-
-
 def limit_links(*nodes, mbit=10, ways=("dst", "src")):
     sh("tc qdisc add dev lo root handle 1: htb")
     for number, (node, way) in enumerate(((node, way) for node in nodes for way in ways), 1):
         sh(f"tc class add dev lo parent 1: classid 1:{number} htb rate {mbit}mbit;"
-           f"tc qdisc add dev lo parent 1:{number} bfifo limit 100k")
-        ports = dialled_from(node) if way == "src" else []
-        for match in (f"{way} {node.address}", *(f"sport {port} 0xffff" for port in ports)):
-            sh(f"tc filter add dev lo parent 1: protocol ip prio 1 u32 match ip {match} flowid 1:{number}")
+           f"tc qdisc add dev lo parent 1:{number} bfifo limit 100k;"
+           f"tc filter add dev lo parent 1: protocol ip u32 match ip {way} {node.address} flowid 1:{number}")
     return "tc qdisc del dev lo root"
 
 
@@ -118,7 +111,7 @@ def drop(*rules):
 
 def drop_large_frames(node):
     """At the ports of bricks, so that management can still tell."""
-    return drop(f"ip daddr {node.address} tcp dport 24200 meta length > 1400")
+    return drop(*(f"ip daddr {node.address} tcp {end} 24200 meta length > 1400" for end in ("dport", "sport")))
 
 
 def hang_disk(node):
@@ -147,10 +140,10 @@ class Fault(NamedTuple):
 SLOW, DEGRADED = r'brick_slow\{.*host="HOST".*\} 1', r"set_in_sync\{.*\} 2"
 FAULTS = (
     Fault("secondary", limit_links, "slower link", SLOW),
-    Fault("primary", limit_links, "slower link", SLOW, seconds=15),
-    Fault("primary", limit_inbound, "slower link", SLOW, seconds=15),
+    Fault("primary", limit_links, "slower link", SLOW, seconds=20),
+    Fault("primary", limit_inbound, "slower link", SLOW, seconds=20),
     Fault("secondary", drop_large_frames, "slower link", SLOW),
-    Fault("primary", drop_large_frames, "slower link", SLOW, seconds=15),
+    Fault("primary", drop_large_frames, "slower link", SLOW, seconds=20),
     Fault("secondary", hang_disk, "slower disk", SLOW),
     Fault("primary", hang_disk, "not in sync", DEGRADED, seconds=36),
     Fault("secondary", fail_disk, "", r'brick_disk_faulty\{.*host="HOST".*\} 1', online=2),
@@ -241,9 +234,9 @@ def hand_over_with_open_files(site):
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     (other := site.mount.path.parent / "other").mkdir()
     # A brick that may have 20,000 descriptors gives one mount 7,500.
-    files, mounts = [], (site.mount, site.mount, Mount(other, site, site.first.build, "tcp"))
+    files, mounts = [], (site.mount, Mount(other, site, site.first.build, "tcp"))
     for count in (100, 10_000):
-        files += [os.open(mounts[n % 3].path / str(n), os.O_RDWR | os.O_CREAT) for n in range(len(files), count)]
+        files += [os.open(mounts[n // 7000].path / str(n), os.O_RDWR | os.O_CREAT) for n in range(len(files), count)]
         os.unlink(site.mount.path / str(count - 1))
         trips = site.mount.status()["bricks"][0]["round_trips"]
         primary, begun = site.set()["primary"], time.monotonic()

@@ -74,7 +74,7 @@ bool Pace::judge_uplink(std::span<const Pace* const> secondaries, bool is_in_dou
                         int64_t patience_ms) {
   doubt_.ms += elapsed_ms_;
   doubt_.client_bytes += client_bytes;
-  for (const Pace* secondary : secondaries) doubt_.stream_bytes += secondary->delivered_bytes_;
+  for (const Pace* secondary : secondaries) doubt_.stream_bytes += secondary->delivered_bytes_ / secondaries.size();
   if (is_in_doubt && doubt_.ms < patience_ms) return false;
   const Doubt doubt = std::exchange(doubt_, {});
   return is_in_doubt && std::cmp_less(std::max(doubt.stream_bytes, doubt.client_bytes), kSlowLinkBytesPerMs * doubt.ms);

@@ -58,10 +58,10 @@ TEST_F(PaceTest, ProbeThatNeverArrives_IsASlowLink) {
   EXPECT_EQ(verdict_within(5, [&](int64_t) { a_.transit.in_flight = 9'000; }), "a link");
 }
 
-TEST_F(PaceTest, BothLinks_AreThePrimarysFault_OnlyIfTheirSumIsLow) {
+TEST_F(PaceTest, BothLinks_AreThePrimarysFault_OnlyIfTheyCarryLittle) {
   do_probes_doubt_ = true;
-  EXPECT_EQ(verdict_within(600, [&](int64_t) { ++sent_, saturate(a_, 10), saturate(b_, 10); }), "");
-  EXPECT_EQ(verdict_within(5, [&](int64_t) { ++sent_, saturate(a_, 5), saturate(b_, 5); }), "primary link");
+  EXPECT_EQ(verdict_within(600, [&](int64_t) { ++sent_, saturate(a_, 20), saturate(b_, 20); }), "");
+  EXPECT_EQ(verdict_within(5, [&](int64_t) { ++sent_, saturate(a_, 10), saturate(b_, 10); }), "primary link");
 }
 
 TEST_F(PaceTest, SlowProbes_AreASlowLink_UnlessTheyPassOrClientsFillIt) {
