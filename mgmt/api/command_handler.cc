@@ -2,6 +2,7 @@
 
 #include <map>
 
+#include "mgmt/api/kept_port.h"
 #include "mgmt/api/option_planner.h"
 #include "mgmt/api/replica_planner.h"
 #include "mgmt/api/replies.h"
@@ -114,12 +115,15 @@ Json CommandHandler::change_replicas(const Json& command) {
   return commit_plan(ReplicaPlanner(node_, planner_).plan(command));
 }
 
-// A plan's "notes" are for the user, and not for the log.
+// A plan's "notes" for the user and its "wanted_port" are not for the log.
 Json CommandHandler::commit_plan(Explained<Json> planned) {
   if (!planned) return refused_command(planned.error());
   Json notes = planned->value("notes", Json::array());
   planned->erase("notes");
-  Json result = node_.commit(*planned);
+  const uint16_t port = planned->value("wanted_port", uint16_t{0});
+  planned->erase("wanted_port");
+  Json result = port == 0 ? node_.commit(*planned) : commit_keeping_port(node_, *planned, port);
+  for (const Json& note : result.value("notes", Json::array())) notes.push_back(note);
   if (result.value("ok", false) && !notes.empty()) result["notes"] = std::move(notes);
   return result;
 }

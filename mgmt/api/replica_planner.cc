@@ -10,6 +10,7 @@
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/status_fields.h"
+#include "mgmt/state/interim_replica.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/refusals.h"
 
@@ -20,6 +21,7 @@ namespace {
 // umount(8) returns before the mount's daemon has ended its sessions.
 constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
+constexpr int kTryPortMs = 1'000;
 
 // Renews `live` while it waits.
 Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
@@ -179,7 +181,12 @@ Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstan
                     "volume reset-brick {1} {0} start.",
                     name_of(old), draft.volume.map.name));
   draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
-  return validate(draft);
+  if (auto valid = validate(draft); !valid || !is_in_place) return valid;
+  const uint16_t port = port_kept_by(old.id).value_or(old.port);
+  draft.command["wanted_port"] = port;
+  if (can_connect(old.host, port, kTryPortMs))  // a process that hangs on its disk may keep it
+    draft.command["busy"][draft.volume.owners.at(old.id).uuid()].push_back(port);
+  return {};
 }
 
 // Compares each new data replica with the copy that it will be healed from. What cannot be measured passes.

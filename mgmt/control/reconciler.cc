@@ -22,6 +22,7 @@
 #include "mgmt/host/brick_pids.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/replica_directory.h"
+#include "mgmt/state/interim_replica.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/files.h"
@@ -180,6 +181,7 @@ Reconciler::OwnBricks Reconciler::reachable_bricks(const Volumes& volumes) {
   std::vector<std::string> paths;
   for (const auto& [name, volume] : volumes) {
     for (const BrickInstance& brick : volume->instances_on(me)) {
+      if (is_interim(*volume, brick.id)) continue;
       own.push_back({*volume, brick});
       paths.push_back(brick.path);
     }

@@ -21,6 +21,7 @@
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/supervisor.h"
 #include "mgmt/host/task_status.h"
+#include "mgmt/state/interim_replica.h"
 #include "mgmt/util/address.h"
 #include "mgmt/util/files.h"
 #include "mgmt/util/secret.h"
@@ -174,6 +175,12 @@ void Examination::examine_task(const Volume& volume, const BrickInstance& brick,
 
 // False: there is nothing more to look at.
 bool Examination::examine_directory(const Volume& volume, const BrickInstance& brick, const std::string& name) {
+  if (is_interim(volume, brick.id)) {
+    say("error", "bricks", name + ": its reset is not finished.",
+        "Give the command again: voldctl volume reset-brick " + volume.map.name + " " + name_of(brick) + " " +
+            name_of(brick) + " commit");
+    return false;
+  }
   struct stat st {};
   if (::stat(brick.path.c_str(), &st) != 0) {
     say("error", "bricks", name + ": its directory is missing (" + std::strerror(errno) + ").",

@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "mgmt/state/interim_replica.h"
+
 namespace voldfs::mgmt {
 
 namespace {
@@ -68,6 +70,11 @@ void add_bricks(const ClusterState& before, const Json& command, Json& data) {
   }
 }
 
+bool places_interim_replica(const Json& command) {
+  if (command.at("op") != "volume-replace-replica") return false;
+  return port_kept_by(Id::parse(command.at("bricks").at(0).at("id").get<std::string>()).value_or(Id{})).has_value();
+}
+
 }  // namespace
 
 bool places_bricks(const Json& command) {
@@ -87,7 +94,7 @@ Json event_of(const ClusterState& before, const Json& command, const Json& resul
   const std::string op = command.value("op", "");
   const auto* kind =
       std::find_if(std::begin(kKinds), std::end(kKinds), [&](const EventKind& each) { return op == each.op; });
-  if (kind == std::end(kKinds)) return nullptr;
+  if (kind == std::end(kKinds) || places_interim_replica(command)) return nullptr;
   // Only these fields are copied, because a command may carry secrets.
   Json data = {{"command", command.at("id")}, {"version", result.at("version")}};
   for (const char* key : {"volume", "to", "options", "keys", "address", "role", "force"}) {

@@ -114,6 +114,7 @@ class ReplicaLifeFault : public ManagedVolume {
   void expect_said(const std::string& noun, const std::string& text) const {
     EXPECT_TRUE(comes_to_say([&] { return ctl(nodes_[0], {noun}); }, text)) << text << "\n" << ctl(nodes_[0], {noun});
   }
+  Json third_port() const { return attempt("map vol").json().at("bricks").at(0).at("replicas").at(2).at("port"); }
   std::string put_aside(const std::string& directory) {
     std::string aside = top_ + "/aside" + std::to_string(++asides_);
     fs::rename(directory, aside);
@@ -219,8 +220,7 @@ TEST_F(ReplicaLifeFault, DetachedServer_Returns_AndGivesUpItsBricks) {
 // The restarted daemon is not the brick's parent, and cannot reach its lock.
 TEST_F(ReplicaLifeFault, ResetBrick_OfALostDisk_EndsItsProcess_AndKeepsItsPort) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
-  const auto port = [&] { return attempt("map vol").json().at("bricks").at(0).at("replicas").at(2).at("port"); };
-  const Json before = port();
+  const Json before = third_port();
   kill_node(nodes_[2]);
   const std::string aside = put_aside(path("2:a"));
   start_node(nodes_[2]);
@@ -228,9 +228,29 @@ TEST_F(ReplicaLifeFault, ResetBrick_OfALostDisk_EndsItsProcess_AndKeepsItsPort) 
   volume("reset-brick vol 2:a start");
   ASSERT_TRUE(eventually([&] { return !process_of_brick(aside); }));
   const std::string said = volume("reset-brick vol 2:a 2:a commit force");
-  if (said.find("a peer is down") == std::string::npos) {  // a busy machine may miss a ping
-    EXPECT_EQ(port(), before) << said;
-  }
+  EXPECT_EQ(third_port(), before) << said;
+  expect_copies({"0:a", "1:a", "2:a"});
+}
+
+class ReplicaResetFault : public ReplicaLifeFault {
+ protected:
+  ReplicaResetFault() { with_fault_points(); }
+};
+
+TEST_F(ReplicaResetFault, Commit_KilledBetweenItsEntries_KeepsThePortWhenRepeated) {
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 3 0:a 1:a 2:a"));
+  const Json before = third_port();
+  volume("reset-brick vol 2:a start");
+  lose("2:a");
+  arm(nodes_[0], "reset.interim");
+  EXPECT_NE(attempt("reset-brick vol 2:a 2:a commit force").code, 0);
+  ASSERT_TRUE(eventually([&] { return ended(nodes_[0]); }));
+  start_node(nodes_[0]);
+  expect_said("doctor", "its reset is not finished");
+  EXPECT_FALSE(fs::exists(path("2:a")));
+  // The restarted node may still be reading its log.
+  ASSERT_TRUE(eventually([&] { return attempt("reset-brick vol 2:a 2:a commit force").code != 1; }));
+  EXPECT_EQ(third_port(), before);
   expect_copies({"0:a", "1:a", "2:a"});
 }
 

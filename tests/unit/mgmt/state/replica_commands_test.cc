@@ -3,8 +3,10 @@
 #include <string>
 #include <vector>
 
+#include "mgmt/api/kept_port.h"
 #include "mgmt/member/backup.h"
 #include "mgmt/state/command_event.h"
+#include "mgmt/state/interim_replica.h"
 #include "tests/unit/mgmt/state/cluster_state_fixture.h"
 
 namespace voldfs::mgmt {
@@ -163,6 +165,61 @@ TEST_F(ReplicaCommandsTest, DeadReplica_GoesAtOnce_AndItsSuccessorFoundsNothing)
   EXPECT_EQ(event_.at("data").at("lost"), Json::array({"node2:/a"}));
   EXPECT_EQ(sets(), "[0/a 1/a 3/a?]");
   expect_ok(detach(2));
+}
+
+// The port of 1/a has two free ones below it.
+class KeptPortTest : public ReplicaCommandsTest {
+ protected:
+  static constexpr uint16_t kPort = kBrickPortFirst + 2;
+
+  KeptPortTest() {
+    start(2, 0, {"0/a", "1/a"});
+    expect_ok(state_.apply(replacement({kPort - 1})));
+    EXPECT_EQ(replica().port, kPort);
+  }
+
+  BrickInstance replica() const { return instances_of(volume().map).at(1); }
+  Json replacement(const std::vector<int>& busy = {}) {
+    Json given = command("volume-replace-replica", {{"volume", "vol"},
+                                                    {"volume_id", id_of(9).uuid()},
+                                                    {"voters", state_.voter_numbers()},
+                                                    {"map_version", volume().map.version},
+                                                    {"old", id("1/a")},
+                                                    {"bricks", places({"1/a"})},
+                                                    {"dead", true}});
+    given["busy"][peer(1).at("id").get<std::string>()] = busy;
+    return given;
+  }
+};
+
+TEST_F(KeptPortTest, Reset_KeepsThePortAndTheFormat_AndMakesOneEvent) {
+  const Json planned = replacement();
+  const std::vector<Json> entries = entries_keeping_port(state_, planned, kPort);
+  ASSERT_EQ(entries.size(), 2U);
+  expect_ok(give("replace-replica", entries.front()));
+  EXPECT_TRUE(is_interim(volume(), replica().id));
+  EXPECT_EQ(port_kept_by(replica().id), kPort);
+  EXPECT_TRUE(event_.is_null());
+  expect_ok(give("replace-replica", entries.back()));
+  EXPECT_FALSE(is_interim(volume(), replica().id));
+  EXPECT_EQ(replica().port, kPort);
+  EXPECT_EQ(event_.at("data").at("command"), planned.at("id"));
+  EXPECT_EQ(state_.commands_format, kFormatOfReplicas);
+}
+
+TEST_F(KeptPortTest, Reset_OvertakenBetweenItsEntries_IsRefused) {
+  const std::vector<Json> overtaken = entries_keeping_port(state_, replacement(), kPort);
+  expect_ok(state_.apply(overtaken.front()));
+  for (const Json& entry : entries_keeping_port(state_, replacement({kPort - 1}), kPort))
+    expect_ok(state_.apply(entry));
+  expect_refused(state_.apply(overtaken.back()), "changed meanwhile");
+  EXPECT_EQ(replica().port, kPort);
+}
+
+TEST_F(KeptPortTest, Port_BusyOrOutOfRange_IsGivenUp) {
+  const Json planned = replacement({kPort});
+  EXPECT_EQ(entries_keeping_port(state_, planned, kPort), std::vector<Json>(1, planned));
+  EXPECT_EQ(entries_keeping_port(state_, planned, kBrickPortFirst - 1), std::vector<Json>(1, planned));
 }
 
 TEST_F(ReplicaCommandsTest, LiveReplica_StaysUntilItIsDropped) {
