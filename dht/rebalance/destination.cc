@@ -52,7 +52,8 @@ std::vector<SubvolumeId> destinations_of_linked(const VolumeMap& map, SubvolumeI
     std::vector<SubvolumeId> bricks = layout.rank(file, "", layout.targets().size());
     const auto successor = std::ranges::find(layout.targets(), hashing_id(map, source), &Target::brick);
     if (successor != layout.targets().end())
-      std::ranges::stable_partition(bricks, [&](SubvolumeId brick) { return brick == successor->ordinal; });
+      std::stable_partition(bricks.begin(), bricks.end(),
+                            [&](SubvolumeId brick) { return brick == successor->ordinal; });
     return bricks;
   }
   // The file was made where its first name hashed, whatever its id. If such files moved only towards a brick that has

@@ -19,7 +19,7 @@
 namespace voldfs::mgmt {
 
 // A peer that the state lists as `from` has answered at the address and ports of `to`.
-struct Detour {
+struct Detour {  // NOLINT(bugprone-exception-escape): making a null Json does not throw
   Peer from, to;
   Json command;  // the peer-set-address that waits for a majority; null if none was given on this node
 };

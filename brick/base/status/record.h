@@ -47,7 +47,7 @@ using Nullable = Optional<T, true>;
 // How the JSON that a record was read from differs from this release's.
 struct Origin {
   uint64_t absent = 0;  // a bit for each field
-  Json unknown{};
+  Json::object_t unknown{};
 };
 template <class T>
 concept Record = requires(T record) {
@@ -97,7 +97,7 @@ bool read_value(const Json& json, T& value) {
 template <class T>
 Json written(const T& value) {
   if constexpr (Record<T>) {
-    Json json = value.origin.unknown.is_null() ? Json::object() : value.origin.unknown;
+    Json json = value.origin.unknown;
     uint64_t absent = value.origin.absent;
     T::each_field(value, [&]<class Field>(const char* key, const Field& field) {
       bool is_there = (std::exchange(absent, absent >> 1U) & 1U) == 0;

@@ -92,17 +92,17 @@ std::string status_document(ServerState& server) {
   for (const auto& session : server.sessions.all()) clients.push_back(client_of(*session));
   status::read_value(json::parse(server.movers.report(), nullptr, false), out.mover);
   // For developers. Management does not pass these on.
-  out.origin.unknown.update(
-      {{"grace", server.store.in_grace()},
-       {"reserve", reserve_of(server.reserve)},
-       {"connections", metrics.connections.load()},
-       {"connections_refused", metrics.connections_refused.load()},
-       {"protocol_errors", metrics.protocol_errors.load()},
-       {"sessions_expired", metrics.sessions_expired.load()},
-       {"locks", server.locks.count()},
-       {"open_descriptors", server.store.open_files().descriptors()},
-       {"leases", leases_of(server.leases)},
-       {"descriptors", {{"handed_out", metrics.descriptors.load()}, {"held", server.pins.handed_out()}}}});
+  out.origin.unknown.merge(json::object_t{
+      {"grace", server.store.in_grace()},
+      {"reserve", reserve_of(server.reserve)},
+      {"connections", metrics.connections.load()},
+      {"connections_refused", metrics.connections_refused.load()},
+      {"protocol_errors", metrics.protocol_errors.load()},
+      {"sessions_expired", metrics.sessions_expired.load()},
+      {"locks", server.locks.count()},
+      {"open_descriptors", server.store.open_files().descriptors()},
+      {"leases", leases_of(server.leases)},
+      {"descriptors", {{"handed_out", metrics.descriptors.load()}, {"held", server.pins.handed_out()}}}});
   return out.to_wire();
 }
 

@@ -2,7 +2,9 @@
 
 #include <fmt/format.h>
 
+#include "mgmt/host/set_status.h"
 #include "mgmt/host/task_status.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/state_source.h"
 #include "tools/ctl/table.h"
 
