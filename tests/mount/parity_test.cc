@@ -429,8 +429,7 @@ void compare(const Case& each) {
   MountedVolume volume(bricks());
   Transcript local, mounted;
   const auto& [calls, way] = each;
-  const auto native = volume.file_system() == "ext4" ? volume.native() : volume.brick_path(0).parent_path();
-  const std::string there = native / "case", here = volume.mount(way.options) / "case";
+  const std::string there = volume.native() / "case", here = volume.mount(way.options) / "case";
   ASSERT_EQ(::mkdir(there.c_str(), 0755), 0);
   ASSERT_EQ(::mkdir(here.c_str(), 0755), 0) << std::strerror(errno) << volume.logs();
   ::umask(022);
