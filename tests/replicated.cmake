@@ -23,9 +23,9 @@ voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 1
 
 # And on btrfs, with the replicas' own tests of power cuts and full disks.
 set(on_btrfs "VOLDFS_TEST_FILE_SYSTEM=btrfs")
-# These need a disk that is too small for btrfs, or new times after a truncation to the same size (docs/limits.md).
+# These need a disk that is too small for btrfs, or ext4's own limits of sizes and times.
 string(JOIN : ext4_only "*/DirectIoAtBrick.*" "FailedDirectWrite.*" "FullDiskFault.*" "*.DirectWrite_ThatFails_*"
-  "*/TimesContent*")
+  "*/LargestFiles*" "*/TimesContent*" "*/TimesExtreme*")
 voldfs_discover_kind(mount_tests "-${excluded}:${ext4_only}" mount.btrfs.slow 1800
   VARIANT btrfs PROPERTIES ENVIRONMENT ${on_btrfs} ENVIRONMENT_MODIFICATION VOLDFS_TEST_REPLICAS=set:3)
 voldfs_discover_kind(mount_tests "Replica*Power*:Replica*Full*:Replica*FillUp*" mount.btrfs.slow 1800

@@ -248,7 +248,6 @@ MountedVolume::MountedVolume(const Options& options) : options_(with_file_system
   spawner_.emplace();
   std::filesystem::permissions(directory_, std::filesystem::perms(0755));
   std::filesystem::create_directory(native());
-  if (options.file_system.empty() && file_system() != "ext4" && !options.disks_in_memory) make_disk(native(), 4096);
   if (options.disks_in_memory) {
     const uint64_t mib = std::accumulate(options.disk_mib.begin(), options.disk_mib.end(), uint64_t{4});
     const std::string size = "size=" + std::to_string(mib) + "M";
