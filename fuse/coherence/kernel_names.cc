@@ -11,6 +11,8 @@
 namespace voldfs::fuse {
 namespace {
 
+constexpr std::chrono::milliseconds kFormerDropMax{1'000};
+
 std::chrono::milliseconds time_until(int64_t until) { return std::chrono::milliseconds(until - kernel_ms()); }
 
 // The recall is still right, but it takes until the name's validity has ended.
@@ -42,13 +44,12 @@ void KernelNames::expire_names_of(const dht::NodePtr& node, Done done) {
 }
 
 void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name, uint32_t thread) {
-  constexpr int64_t kGiveUpMs = 1'000;
   constexpr std::chrono::milliseconds kWait{50};
   if (!options_.may_wait_for_lock()) return;
   std::unique_lock lock(mutex_);
   const auto drop = dropping_for_.insert(thread);
   lock.unlock();
-  auto completion = complete_at(kernel_ms() + kGiveUpMs, [this, drop] {
+  auto completion = complete_at(kernel_ms() + kFormerDropMax.count(), [this, drop] {
     const std::lock_guard ending(mutex_);
     dropping_for_.erase(drop);
     name_ended_.notify_all();
@@ -60,7 +61,7 @@ void KernelNames::drop_former(const dht::NodePtr& dir, std::string_view name, ui
 
 void KernelNames::await_former(uint32_t thread) {
   std::unique_lock lock(mutex_);
-  name_ended_.wait(lock, [&] { return stopped_ || !dropping_for_.contains(thread); });
+  name_ended_.wait_for(lock, kFormerDropMax, [&] { return stopped_ || !dropping_for_.contains(thread); });
 }
 
 bool KernelNames::has_names_in(const Id& dir) { return table_.has_names_in(dir, kernel_ms()); }

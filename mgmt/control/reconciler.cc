@@ -313,7 +313,8 @@ std::string Reconciler::conf_text(const Volume& volume, const BrickInstance& bri
   std::string conf =
       "--path=" + brick.path + "\n--map=" + node_.options().state_dir + "/maps/" + volume.map.name + ".json\n";
   conf += "--listen=" + endpoint_of(brick) + "\n--brick=" + brick.brick_id.uuid() + "\n";
-  if (all_addresses) conf += "--all_addresses\n";
+  // The voldbrick of e75e22b1 refuses a flag that it does not know, unless --undefok lists it.
+  if (all_addresses) conf += "--undefok=all_addresses\n--all_addresses\n";
   if (brick.is_replica) conf += "--replica=" + brick.id.uuid() + "\n";
   if (!brick.unix_socket.empty()) conf += "--unix=" + brick.unix_socket + "\n";
   if (node_.options().map_port) conf += "--map_port=" + std::to_string(node_.options().map_port) + "\n";

@@ -82,6 +82,7 @@ TEST_F(SecondNetworkFault, PlainVolume_IsMountedThroughAPeerWithoutABrick) {
   write_files();
   must(fmt::format("ls {}/f* {}/f*", nodes_[1].brick("b"), nodes_[2].brick("b")));
   EXPECT_THAT(shell(on(1) + "ss -Hltn").out, testing::Not(testing::ContainsRegex("(0\\.0|]|\\*):2410[67]")));
+  must("grep -qx -e --undefok=all_addresses " + nodes_[1].conf() + "/bricks/*.conf");  // for an older voldbrick
 }
 
 TEST_F(SecondNetworkFault, ReplicatedVolume_FailsOverWithoutManagement) {
