@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests tools/bench --replica: how it judges goals, and one short run. usage: check_bench_replica.py BUILD"""
+"""Tests tools/bench --replica and --converged: goals, and short runs. usage: check_bench_replica.py BUILD"""
 
 import json
 import subprocess
@@ -44,6 +44,19 @@ class ReplicaTest(unittest.TestCase):
             rows = json.load(output)["replica"]
         self.assertLess(rows["fsync-4k"]["cells"]["voldfs"], 20)
         self.assertGreater(rows["standstill"]["cells"]["voldfs"], 1)
+
+    def test_converged_measures_each_seat_behind_a_gigabit_port(self) -> None:
+        for words in ("--seat=all", "--converged --replica=3", "--converged --row=tar-x"):
+            self.assertEqual(bench(*words.split()).returncode, 2, words)
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--converged", "--quick", "--rounds=1", "--settle=0", "--targets=voldfs", "--row=*-stream",
+                         "--row=small-read-beside-writer", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            seats = json.load(output)["converged"]
+        self.assertEqual(list(seats), ["secondary", "primary", "all"])
+        for rows in seats.values():
+            self.assertLess(rows["write-stream"]["cells"]["voldfs"], 120)
+            self.assertGreater(rows["read-stream"]["cells"]["voldfs CPU"], 0)
 
 
 if __name__ == "__main__":

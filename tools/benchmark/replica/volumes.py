@@ -1,4 +1,4 @@
-"""One set of three replicas, of voldfs and of GlusterFS, both in the clear. The mount is on the caller's host."""
+"""One set of three replicas, of voldfs and of GlusterFS. The mount is on the caller's host."""
 
 import os
 import re
@@ -34,6 +34,7 @@ class Place(NamedTuple):
     mount_options: str  # of voldfs
     sync_delay_s: float
     against_programs: str = ""
+    encryption: str | None = "off"  # of voldfs; None: its default
 
 
 class Volume(ABC):
@@ -50,7 +51,7 @@ class Volume(ABC):
         """Creates and starts the volume. Each brick is HOST:/PATH."""
 
     @abstractmethod
-    def mount_command(self) -> list[str]: ...
+    def mount_command(self, directory: str) -> list[str]: ...
 
     @abstractmethod
     def pid(self, host: int) -> int: ...
@@ -85,13 +86,14 @@ class Volume(ABC):
         with self.place.switch.on(host):
             self.machine.start(*command, log=f"{self.mount}-host{host}.log")
 
-    def attach(self) -> None:
+    def attach(self, directory: str = "", host: int = 0) -> None:
         """Returns once a new file reaches all replicas."""
         self.await_heal()
-        self.machine.run(*self.mount_command())
+        with self.place.switch.on(host):
+            self.machine.run(*self.mount_command(directory or self.mount))
 
         def reaches_all() -> bool:
-            probe = Path(self.mount, "probe")
+            probe = Path(directory or self.mount, "probe")
             probe.touch()
             found = all(Path(self.brick(host), probe.name).exists() for host in self.hosts)
             probe.unlink()
@@ -129,7 +131,7 @@ class Voldfs(Volume):
     def serve(self, bricks: list[str]) -> None:
         self.replicas = make_bricks(self.machine.run, self.place.programs, f"{self.mount}.json",
                                     f"--replica={REPLICAS}", "--unix-dir", "", f"--port-base={PORT_BASE}", self.name,
-                                    *bricks, encryption="off")
+                                    *bricks, encryption=self.place.encryption)
         for host in self.hosts:
             self.restart_replica(host)
         self.machine.wait_for("the replicas", self.is_healed)
@@ -137,8 +139,8 @@ class Voldfs(Volume):
     def restart_replica(self, host: int) -> None:
         self.start_server(host, *self.replicas[self.hosts.index(host)].command)
 
-    def mount_command(self) -> list[str]:
-        return mount_command(self.place.programs, f"{self.mount}.json", self.mount, self.place.mount_options)
+    def mount_command(self, directory: str) -> list[str]:
+        return mount_command(self.place.programs, f"{self.mount}.json", directory, self.place.mount_options)
 
     def pid(self, host: int) -> int:
         return int(Path(self.brick(host), ".voldfs/lock").read_text())
@@ -191,9 +193,9 @@ class Gluster(Volume):
         self.insist(self.hosts[0], "volume", "create", self.name, "replica", str(REPLICAS), *bricks, "force")
         self.insist(self.hosts[0], "volume", "start", self.name)
 
-    def mount_command(self) -> list[str]:
-        return ["mount", "-t", "glusterfs", "-o", f"log-file={self.mount}.log",
-                f"{address(self.hosts[1])}:/{self.name}", self.mount]
+    def mount_command(self, directory: str) -> list[str]:
+        return ["mount", "-t", "glusterfs", "-o", f"log-file={directory}.log",
+                f"{address(self.hosts[1])}:/{self.name}", directory]
 
     def pid(self, host: int) -> int:
         (file,) = self.state(host).glob(f"run/gluster/vols/{self.name}/*.pid")

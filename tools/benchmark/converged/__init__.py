@@ -1,0 +1,1 @@
+"""Three servers that are also the clients: tools/bench --converged."""

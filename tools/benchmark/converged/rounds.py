@@ -1,0 +1,80 @@
+"""The order of the measurements."""
+
+import multiprocessing
+import shutil
+import sqlite3
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from ..rebalance.files import WrongResult
+from ..replica.volumes import Place, make
+from .rows import ROWS, Row, Sizes, Work
+from .site import Site
+
+
+class Sample(NamedTuple):
+    rate: float  # of all mounts together
+    cpu_s: float  # of mounts and bricks, for one operation or MiB
+
+
+@dataclass
+class Results:
+    """Each list has one item for each round."""
+
+    sizes: Sizes
+    seats: dict[str, dict[str, dict[str, list[Sample]]]]  # by seat, row and target
+    rtt_ms: list[float] = field(default_factory=list)
+    was_idle: list[bool] = field(default_factory=list)
+    failures: dict[str, str] = field(default_factory=dict)  # by target
+
+
+def run_at_once(site: Site, row: Row, works: list[Work]) -> Sample:
+    with ProcessPoolExecutor(len(works), multiprocessing.get_context("fork")) as pool:
+        before = site.cpu_s()
+        done = list(pool.map(row.run, works))
+        cpu_s = sum(now - before.get(pid, 0) for pid, now in site.cpu_s().items())
+    amount = sum(each.amount for each in done)
+    return Sample(amount / max(each.seconds for each in done), cpu_s / amount)
+
+
+def run_rows(site: Site, seat: str, wanted: list[str], sizes: Sizes) -> Iterator[tuple[str, Sample]]:
+    hosts = site.hosts(seat)
+    works = [Work(site.directory(host) / f"work{host}", sizes) for host in hosts]
+    needed = {need for name in wanted for need in (name, *ROWS[name].needs)}
+    for name in filter(needed.__contains__, ROWS):
+        for host in hosts if ROWS[name].is_cold else ():
+            site.mount_again(host)
+        time.sleep(ROWS[name].rest_s)
+        site.volume.machine.await_quiet()
+        sample = run_at_once(site, ROWS[name], works)
+        if name in wanted:
+            yield name, sample
+    for work in works:
+        shutil.rmtree(work.top)
+
+
+def measure(place: Place, names: list[str], seats: list[str], rows: list[str], sizes: Sizes, rounds: int,
+            settle_s: float) -> Results:
+    """A target that fails is left out from then on."""
+    results = Results(sizes, {seat: {row: {} for row in rows} for seat in seats})
+    # GlusterFS starts first: the mount namespaces of its daemons would keep an earlier mount alive.
+    sites = {name: Site(make(name, place)) for name in sorted(names, key=lambda name: name != "glusterfs")}
+    for site in sites.values():
+        site.start()
+    for number in range(rounds):
+        results.rtt_ms.append(1000 * place.switch.measure_rtt_s())
+        for seat in seats:
+            for name in [name for name in (names[::-1] if number % 2 else names) if name not in results.failures]:
+                print(f"{name}, {seat}, round {number + 1}", file=sys.stderr)
+                results.was_idle.append(place.machine.settle(settle_s))
+                try:
+                    for row, sample in run_rows(sites[name], seat, rows, sizes):
+                        results.seats[seat][row].setdefault(name, []).append(sample)
+                except (WrongResult, OSError, sqlite3.Error, subprocess.SubprocessError, place.machine.Failed) as error:
+                    results.failures[name] = f"{seat}: {error}"
+    return results

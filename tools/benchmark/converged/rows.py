@@ -1,0 +1,175 @@
+"""What applications do in one mount's directory, and the goals."""
+
+import itertools
+import json
+import os
+import random
+import sqlite3
+import subprocess
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import NamedTuple
+
+from ..rebalance.files import MIB, WrongResult
+
+FOLDERS = 10
+PAGE = random.Random(0).randbytes(9000)
+BLOCK = random.Random(1).randbytes(MIB)
+WRITER_HEAD_START_S = 0.5
+WRITER_FILE_MIB = 256
+
+
+class Sizes(NamedTuple):
+    seconds: float  # of a row that repeats a call
+    file_mib: int
+    pages: int
+
+
+class Done(NamedTuple):
+    amount: float  # operations, or MiB
+    seconds: float
+
+
+def timed(amount: int, action: Callable[[], object]) -> Done:
+    begun = time.monotonic()
+    action()
+    return Done(amount, time.monotonic() - begun)
+
+
+def repeat(count: int, call: Callable[[int], object], threads: int = 1) -> Done:
+    with ThreadPoolExecutor(threads) as pool:
+        return timed(count, lambda: list(pool.map(call, range(count)) if threads > 1 else map(call, range(count))))
+
+
+def store(path: str, syncs: bool = False) -> None:
+    with open(path, "xb", buffering=0) as file:
+        file.write(PAGE)
+        if syncs:
+            os.fsync(file)
+
+
+class Work:
+    def __init__(self, top: Path, sizes: Sizes) -> None:
+        self.top, self.sizes = top, sizes
+        self.pages = [f"{top}/{n % FOLDERS}/page{n}" for n in range(sizes.pages)]
+        random.Random(2).shuffle(self.pages)  # so that nobody can read ahead
+        for folder in range(FOLDERS):
+            (top / str(folder)).mkdir(parents=True)
+
+    def write_stream(self) -> Done:
+        def write() -> None:
+            with open(self.top / "large", "xb", buffering=0) as file:
+                file.writelines([BLOCK] * self.sizes.file_mib)
+                os.fsync(file)
+
+        return timed(self.sizes.file_mib, write)
+
+    def read_stream(self) -> Done:
+        def read() -> None:
+            buffer = bytearray(MIB // 8)
+            with open(self.top / "large", "rb", buffering=0) as file:
+                size = sum(iter(lambda: file.readinto(buffer) or 0, 0))
+            if size != self.sizes.file_mib * MIB or not BLOCK.endswith(buffer):
+                raise WrongResult("the large file is not as it was written")
+
+        return timed(self.sizes.file_mib, read)
+
+    def fio(self, name: str, side: str, *options: str) -> Done:
+        output = subprocess.run(["fio", "--name=row", f"--filename={self.top / name}", f"--rw=rand{side}", "--bs=4k",
+                                 "--direct=1", "--ioengine=libaio", "--randrepeat=0", "--time_based",
+                                 f"--runtime={round(1000 * self.sizes.seconds)}ms", "--output-format=json", *options],
+                                check=True, stdout=subprocess.PIPE, text=True).stdout
+        job = json.loads(output[output.index("{"):])["jobs"][0][side]
+        return Done(job["total_ios"], job["runtime"] / 1000)
+
+    def read_direct(self) -> Done:
+        return self.fio("large", "read")
+
+    def read_direct_x16(self) -> Done:
+        return self.fio("large", "read", "--iodepth=16")
+
+    def write_image(self) -> Done:
+        return self.fio("image", "write", "--iodepth=16", "--fsync=64", "--size=8g", "--fallocate=truncate")
+
+    def commit(self) -> Done:
+        with closing(sqlite3.connect(self.top / "database", isolation_level=None)) as database:
+            database.executescript("pragma journal_mode=wal; create table numbers(n)")
+            return repeat(self.sizes.pages // 3, lambda n: database.execute("insert into numbers values(?)", (n,)))
+
+    def create(self) -> Done:
+        return repeat(self.sizes.pages, lambda n: store(self.pages[n]), threads=16)
+
+    def deliver_mail(self) -> Done:
+        def deliver(n: int) -> None:
+            store(f"{self.top}/0/mail{n}", syncs=True)
+            os.rename(f"{self.top}/0/mail{n}", f"{self.top}/1/mail{n}")
+
+        return repeat(self.sizes.pages // 2, deliver, threads=8)
+
+    def read_page(self, n: int) -> None:
+        with open(self.pages[n % len(self.pages)], "rb", buffering=0) as file:
+            if file.read(1 << 16) != PAGE:
+                raise WrongResult(f"page {n} is not as it was written")
+
+    def read_pages(self) -> Done:
+        return repeat(self.sizes.pages, self.read_page)
+
+    def read_pages_thrice(self) -> Done:
+        return repeat(3 * self.sizes.pages, self.read_page)
+
+    def beside_writer(self, call: Callable[[int], object]) -> Done:
+        stop = threading.Event()
+
+        def write() -> None:
+            with open(self.top / "copy", "wb", buffering=0) as file:
+                for n in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                    os.pwrite(file.fileno(), BLOCK, n % WRITER_FILE_MIB * MIB)
+
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                time.sleep(WRITER_HEAD_START_S)
+                calls, begun = 0, time.monotonic()
+                while calls == 0 or (calls < self.sizes.pages and time.monotonic() < begun + self.sizes.seconds):
+                    call(calls)
+                    calls += 1
+                return Done(calls, time.monotonic() - begun)
+            finally:
+                stop.set()
+                writer.result()
+
+    def read_beside_writer(self) -> Done:
+        return self.beside_writer(self.read_page)
+
+    def create_beside_writer(self) -> Done:
+        return self.beside_writer(lambda n: store(f"{self.top}/2/new{n}"))
+
+
+class Row(NamedTuple):
+    run: Callable[[Work], Done]
+    ratio_min: float | None = None  # to GlusterFS, beside a secondary
+    needs: tuple[str, ...] = ()  # earlier rows
+    is_cold: bool = False  # on a new mount
+    rest_s: float = 0  # before it
+    is_bulk: bool = False  # counts MiB
+    is_alone: bool = True  # otherwise its CPU time cannot be told
+
+
+ROWS = {
+    "write-stream": Row(Work.write_stream, 0.95, is_bulk=True),
+    "read-stream": Row(Work.read_stream, 1.2, ("write-stream",), is_cold=True, is_bulk=True),
+    "read-4k-direct": Row(Work.read_direct, 1.5, ("write-stream",)),
+    "read-4k-direct-x16": Row(Work.read_direct_x16, 2, ("write-stream",)),
+    "write-4k-image-x16": Row(Work.write_image),
+    "sqlite-commits": Row(Work.commit),
+    "create-x16": Row(Work.create),
+    "mail-x8": Row(Work.deliver_mail),
+    "small-read-cold": Row(Work.read_pages, 1.3, ("create-x16",), is_cold=True),
+    "small-read-again": Row(Work.read_pages_thrice, 3, ("create-x16", "small-read-cold"), rest_s=4),
+    "small-read-beside-writer": Row(Work.read_beside_writer, 2, ("create-x16",), is_cold=True, is_alone=False),
+    "create-beside-writer": Row(Work.create_beside_writer, 4, is_alone=False),
+}

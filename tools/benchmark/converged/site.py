@@ -1,0 +1,83 @@
+"""Servers with a name and a Gigabit port each, and a volume that is mounted on all of its servers."""
+
+import os
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from ..network.link import DEVICE, check, libc
+from ..replica.switch import Switch
+from ..replica.volumes import Gluster, Volume
+
+CLONE_NEWUTS = 0x04000000
+PORT = "rate 1gbit burst 256k latency 20ms"
+MTU = 30_000  # a quarter of a millisecond at that rate; smaller packets would make the switch the limit
+SEATS = {"secondary": "The mount beside a secondary", "primary": "The mount beside the primary",
+         "all": "A mount on each server, in sum"}
+
+
+class Servers(Switch):
+    """GlusterFS recognizes its local brick by the host's name."""
+
+    def __init__(self, hosts: int, rtt_s: float) -> None:
+        self._names: list[int] = []
+        for host in range(hosts):
+            if host:
+                check(libc.unshare(CLONE_NEWUTS))
+                socket.sethostname(f"server{host}")
+            self._names.append(os.open("/proc/thread-self/ns/uts", os.O_RDONLY))
+        super().__init__(hosts, rtt_s)
+        for host in range(1, hosts):
+            with self.on(host):
+                for command in (f"ip link set {DEVICE} mtu {MTU}", f"tc qdisc add dev {DEVICE} root tbf {PORT}"):
+                    subprocess.run(command.split(), check=True)
+
+    @contextmanager
+    def on(self, host: int) -> Iterator[None]:
+        check(libc.setns(self._names[host], CLONE_NEWUTS))
+        try:
+            with super().on(host):
+                yield
+        finally:
+            check(libc.setns(self._names[0], CLONE_NEWUTS))
+
+
+class Site:
+    def __init__(self, volume: Volume) -> None:
+        self.volume = volume
+
+    def start(self) -> None:
+        self.volume.start()
+        self.volume.machine.unmount(self.volume.mount)
+        for host in self.volume.hosts:
+            self.directory(host).mkdir()
+            self.mount(host)
+
+    def hosts(self, seat: str) -> list[int]:
+        primary = self.volume.leader()
+        secondary = next(host for host in self.volume.hosts if host != primary)
+        return {"secondary": [secondary], "primary": [primary], "all": self.volume.hosts}[seat]
+
+    def directory(self, host: int) -> Path:
+        return Path(f"{self.volume.mount}-on{host}")
+
+    def mount(self, host: int) -> None:
+        self.volume.attach(str(self.directory(host)), host)
+
+    def mount_again(self, host: int) -> None:
+        self.volume.machine.unmount(str(self.directory(host)))
+        self.mount(host)
+
+    def cpu_s(self) -> dict[int, float]:
+        """Of each of the file system's processes so far, by its id."""
+        prefix = "gluster" if isinstance(self.volume, Gluster) else "vold"
+        used = {}
+        for process in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):  # it has ended
+                if (process / "comm").read_text().startswith(prefix):
+                    pid = int(process.name)
+                    used[pid] = time.clock_gettime(~pid << 3 | 2)  # as clock_getcpuclockid(3)
+        return used
