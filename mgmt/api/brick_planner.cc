@@ -11,6 +11,7 @@
 #include "brick/base/text/user_text.h"
 #include "dht/map/map_file.h"
 #include "dht/map/replica_shape.h"
+#include "mgmt/api/primary_order.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/brick_room.h"
@@ -210,6 +211,7 @@ Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
   }
   if (auto fit = check_sets(*state, **volume, request.value("force", false), planned); !fit)
     return explain(fit.error());
+  order_by_primaries(*state, (*volume)->map.name, dht::ReplicaShape::of((*volume)->map), planned.at("bricks"));
   // An older release sends no weights. Then all bricks weigh the same.
   if (!std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) return planned;
   for (Json& brick : planned.at("bricks"))
@@ -233,6 +235,7 @@ Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
   if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
   const auto answers = validate(*state, *before, **volume, request.value("force", false), planned);
   if (!answers) return explain(answers.error());
+  order_by_primaries(*state, before->map.name, shape, planned.at("bricks"));
   std::map<Id, uint64_t> sizes;  // by brick; a set has that of its smallest data replica
   std::map<Id, Id> brick_ids;    // by instance
   for (const BrickInstance& brick : instances_of((*volume)->map)) {
