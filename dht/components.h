@@ -4,6 +4,7 @@
 #include <memory>
 
 #include "dht/files/content_cache.h"
+#include "dht/files/local_reads.h"
 #include "dht/files/open_ahead.h"
 #include "dht/files/open_file_table.h"
 #include "dht/files/write_behind.h"
@@ -42,6 +43,7 @@ struct Components {
   OpenFileTable opens;
   WriteBehind writes;
   ContentCache contents{rpc, coherence.grants()};
+  LocalReads local_reads{topology, rpc, coherence.grants()};
   OpenAhead open_ahead{names};
   ListAhead list_ahead{names};
   // Bytes of the pages that open directories keep for their next read. A stream may outlive the volume.

@@ -197,6 +197,7 @@ Result<wire::StatfsReply> Volume::statfs(const Caller& caller) { return stat_vol
 
 void Volume::release(const OpenFilePtr& file, const Caller& caller) {
   parts_->contents.drop(*file);
+  parts_->local_reads.drop(*file);
   parts_->locks.drop_open(*file, caller);
   parts_->writes.release(file, [&opens = parts_->opens, file] { opens.release(file); });
 }
@@ -225,6 +226,8 @@ Result<size_t> Volume::read(const OpenFilePtr& file, uint64_t offset, std::span<
                             uint32_t io_flags) {
   if (auto flushed = parts_->writes.flush(*file->node(), caller); !flushed) return fail(flushed.error());
   if (const auto size = io_flags == 0 ? parts_->contents.read(*file, offset, into) : std::nullopt) return *size;
+  file->node()->state().suspend_attr();
+  if (const auto size = parts_->local_reads.read(file, offset, into, caller)) return *size;
   return read_file(parts_->rpc, file, offset, into, caller, io_flags);
 }
 
@@ -261,6 +264,7 @@ Result<uint64_t> Volume::lseek(const OpenFilePtr& file, uint64_t offset, uint32_
 Result<wire::WriteReply> Volume::copy_range(const OpenFilePtr& from, uint64_t offset_from, const OpenFilePtr& to,
                                             uint64_t offset_to, uint64_t size, const Caller& caller) {
   if (auto flushed = parts_->writes.flush(*from->node(), caller); !flushed) return fail(flushed.error());
+  from->node()->state().suspend_attr();
   return in_order(*parts_, *to, caller,
                   [&] { return copy_between(parts_->rpc, from, offset_from, to, offset_to, size, caller); });
 }

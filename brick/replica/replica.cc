@@ -144,6 +144,7 @@ Explained<void> Replica::Impl::listen() {
       .map_changed = [this] { follow_map(); },
       .searches = &searches_,
   };
+  if (roles_) handlers.read = std::bind_front(&Secondary::read, &roles_->secondary());
   auto gateway = Gateway::start(options_.server, *directory_, access_, std::move(handlers), patience_.stall_ms());
   if (!gateway) return explain(gateway.error());
   gateway_ = std::move(*gateway);

@@ -202,6 +202,10 @@ std::string prometheus_document(const ReplicaParts& parts) {
     text.add("quarantine_unrepaired", "Those of them that are not repaired.", kept.unrepaired);
     text.add("quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
   }
+  if (parts.roles != nullptr) {
+    text.add("local_read_bytes_total", "Bytes that mounts on its host have read from it as a secondary.",
+             parts.roles->secondary().read_bytes());
+  }
   if (!primary) return text.take();
   expose_set(text, parts, *primary, *voter.led, goal);
   std::string document = text.take();

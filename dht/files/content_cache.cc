@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "brick/wire/frame.h"
+#include "dht/cache/speculation.h"
 
 namespace voldfs::dht {
 
@@ -61,7 +62,8 @@ std::optional<size_t> ContentCache::read(const OpenFile& file, uint64_t offset, 
   const OpenFile::Address at = file.address();
   {
     const std::lock_guard lock(mutex_);
-    unreported_[at.object.id] = {at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}};
+    unreported_[at.object.id] = {
+        at.brick, {at.object, content->attr.ctime, content->attr.ctime_ns, 0}, file.node(), content->is_scanned};
   }
   reports_.add(at.brick, at.object.id);
   return size;
@@ -92,10 +94,35 @@ void ContentCache::report_read(const Node& node) {
 
 void ContentCache::report(SubvolumeId brick, const std::vector<Id>& files) {
   std::vector<std::byte> requests;
-  for (const Id& file : files)
-    if (const auto read = find_read(file)) wire::append_request(requests, wire::Request(wire::Op::kAccess, read->body));
+  std::vector<Read> to_refresh;  // a scan does not come back
+  for (const Id& file : files) {
+    const auto read = find_read(file);
+    if (!read) continue;
+    wire::append_request(requests, wire::Request(wire::Op::kAccess, read->body));
+    if (!read->is_scanned) to_refresh.push_back(*read);
+  }
   if (!requests.empty())
     send_report(brick, wire::Request(wire::Op::kBatch, std::span<const std::byte>(requests)), files);
+  if (to_refresh.size() > 1) refresh_attributes(brick, to_refresh);
+}
+
+// One request now saves one for each file that is used again. After an error those are sent.
+void ContentCache::refresh_attributes(SubvolumeId brick, std::span<const Read> reads) {
+  std::vector<wire::ObjectRef> objects(reads.size());
+  std::ranges::transform(reads, objects.begin(), [](const Read& read) { return read.body.object; });
+  const SpeculationScope speculation;
+  Caller quick;
+  quick.only_if_up = quick.fails_if_held = true;
+  const auto reply = rpc_.call(brick, wire::Request(wire::Op::kGetattrMany, std::as_bytes(std::span(objects))), quick);
+  const auto entries = reply ? wire::parse_array<wire::EntryBody>(reply->data) : fail(reply.error());
+  if (!entries || entries->size() != reads.size()) return;
+  for (size_t i = 0; i < reads.size(); ++i) {
+    const wire::Attr& attr = (*entries)[i].attr;
+    const Grant grant = attr_grant_of(*reply, attr);
+    const NodePtr node = reads[i].node.lock();
+    if (node && attr.mode != 0 && grant.may_be_kept && node->location().brick == brick)
+      node->state().note_attr({attr, grant});
+  }
 }
 
 // A read does not fail for its time of access, here as on a local file system.
@@ -104,6 +131,9 @@ void ContentCache::send_report(SubvolumeId brick, wire::Request request, std::sp
   quick.only_if_up = true;
   if (const auto sent = rpc_.call(brick, std::move(request), quick); !sent)
     spdlog::debug("access_times_not_set brick={} files={} error={}", brick, files.size(), sent.error().code);
+  for (const Id& file : files)
+    if (const auto read = find_read(file))
+      if (const NodePtr node = read->node.lock()) node->state().forget_attr();
   const std::lock_guard lock(mutex_);
   for (const Id& file : files) unreported_.erase(file);
 }

@@ -47,11 +47,14 @@ class ContentCache {
   struct Read {
     SubvolumeId brick;
     wire::AccessBody body;
+    std::weak_ptr<Node> node;
+    bool is_scanned;
   };
 
   std::shared_ptr<Content> find_valid(const Node& node) const;
   std::optional<Read> find_read(const Id& file) const;
   void report(SubvolumeId brick, const std::vector<Id>& files);
+  void refresh_attributes(SubvolumeId brick, std::span<const Read> reads);
   void send_report(SubvolumeId brick, wire::Request request, std::span<const Id> files);
 
   Rpc& rpc_;

@@ -47,6 +47,8 @@ Result<Entry> note_removed(const NodePtr& node, Result<Entry> entry) {
 Result<Entry> get_attr(const Namespace& ns, const NodePtr& node, const OpenFilePtr& file, const Caller& caller) {
   const auto last = node->removed();
   if (node->is_directory()) return last ? removed_entry(node, *last) : stat_directory(ns, node, caller);
+  if (!last)
+    if (auto known = ns.cache.entries.attr(node)) return std::move(*known);
   if (file) {
     const auto reply = call_file(
         ns.rpc, file, false,
@@ -56,8 +58,6 @@ Result<Entry> get_attr(const Namespace& ns, const NodePtr& node, const OpenFileP
         caller);
     return note_removed(node, entry_of_node(ns, node, reply, file->brick()));
   }
-  if (!last)
-    if (auto known = ns.cache.entries.attr(node)) return std::move(*known);
   uint16_t brick = 0;
   wire::Reply refusal;
   const auto reply = call_object(

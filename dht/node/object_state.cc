@@ -15,7 +15,7 @@ ObjectState::InUse& ObjectState::in_use() {
 
 void ObjectState::note_attr(const Attr& told) {
   const std::lock_guard lock(mutex_);
-  if (!is_open_locked()) attr_.note(told.attr, told.grant);
+  if (!in_use_ || !in_use_->suspends_attr) attr_.note(told.attr, told.grant);
 }
 
 void ObjectState::forget_attr(const Grant& since) {
@@ -23,9 +23,20 @@ void ObjectState::forget_attr(const Grant& since) {
   attr_.forget(since);
 }
 
+void ObjectState::forget_attr() {
+  const std::lock_guard lock(mutex_);
+  attr_.forget();
+}
+
+void ObjectState::suspend_attr() {
+  const std::lock_guard lock(mutex_);
+  attr_.forget();
+  in_use().suspends_attr = true;
+}
+
 std::optional<ObjectState::Attr> ObjectState::attr() const {
   const std::lock_guard lock(mutex_);
-  const auto known = is_open_locked() ? std::nullopt : attr_.get();
+  const auto known = attr_.get();
   if (!known) return std::nullopt;
   return Attr{*known, attr_.grant()};
 }
@@ -84,8 +95,8 @@ bool ObjectState::is_open() const {
 void ObjectState::end_open(std::shared_ptr<Durability> used) {
   used.reset();
   const std::lock_guard lock(mutex_);
-  attr_.forget();  // they do not show what was done through the open, reading included
   if (!in_use_) return;
+  in_use_->suspends_attr &= is_open_locked();
   std::shared_ptr<Durability>& durability = in_use_->durability;
   if (durability && durability.use_count() == 1 && durability->is_clean()) durability.reset();
   if (!durability && in_use_->xattrs_changed.sequence == 0) in_use_.reset();

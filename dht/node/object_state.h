@@ -15,7 +15,7 @@ namespace voldfs::dht {
 
 class Durability;
 
-// The cached attributes of one object, and whether this mount has it open, which suspends the caching. Of a directory
+// The cached attributes of one object, and whether this mount has it open. Of a directory
 // it holds only the extended attributes; the others are in BrickAttrs. Any thread; the mutex is a leaf.
 class ObjectState {
  public:
@@ -27,7 +27,11 @@ class ObjectState {
   void note_attr(const Attr& told);
   // What the brick has reported before `since` is out of date.
   void forget_attr(const Grant& since);
-  // Empty once this mount has changed the attributes or opened the file.
+  // The time of access may have changed.
+  void forget_attr();
+  // An open is used in a way that may change the attributes at any time. None are cached until all opens have ended.
+  void suspend_attr();
+  // Empty once this mount has changed the attributes.
   std::optional<Attr> attr() const;
   // Whether the brick has reported something after the reply that one of these grants came with.
   bool has_newer(std::span<const Grant> grants) const;
@@ -57,6 +61,7 @@ class ObjectState {
   struct InUse {
     std::shared_ptr<Durability> durability;
     Grant xattrs_changed, no_capability;
+    bool suspends_attr = false;
   };
 
   // These REQUIRE mutex_.

@@ -43,7 +43,7 @@ tl::unexpected<Error> refuse_for_gone(wire::Reply& refusal) {
 bool is_speculative(const wire::Request& request) {
   const auto op = static_cast<wire::Op>(request.header().op);
   return SpeculationScope::is_active() &&
-         (op == wire::Op::kLookup || op == wire::Op::kGetattr || op == wire::Op::kOpen);
+         (op == wire::Op::kLookup || op == wire::Op::kGetattr || op == wire::Op::kGetattrMany || op == wire::Op::kOpen);
 }
 
 }  // namespace

@@ -51,7 +51,7 @@ constexpr ForeignOptions kForeign[] = {
     {"cluster.eager-lock cluster.locking-scheme cluster.choose-local cluster.read-hash-mode cluster.read-subvolume* "
      "cluster.consistent-metadata cluster.*change-log cluster.post-op-delay-secs cluster.ensure-durability "
      "cluster.full-lock cluster.use-anonymous-inode",
-     kAnyValue, "The primary of a replica set orders all changes and serves all reads."},
+     kAnyValue, "The primary of a replica set orders all changes, and a mount reads its own host's copy."},
     {"disperse.*", kAnyValue, "Files are never split."},
     {"performance.* diagnostics.* *.event-threads config.*thread* *.keepalive* *.tcp-user-timeout "
      "network.inode-lru-limit network.remote-dio network.frame-timeout network.tcp-window-size "

@@ -8,6 +8,7 @@
 
 #include <cerrno>
 
+#include "brick/base/own_address.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs::mgmt {
@@ -56,13 +57,7 @@ std::string route_address() {
   return "";
 }
 
-// Not by getifaddrs(3), for which the unit of systemd leaves no netlink.
-bool has_address(const std::string& address) {
-  const SocketAddress here(address, 0);
-  const unique_fd fd = here.socket(SOCK_DGRAM);
-  // With the sysctl ip_nonlocal_bind any address can be bound, but nothing sent from it.
-  return fd && ::bind(fd.get(), here.get(), here.size()) == 0 && ::connect(fd.get(), here.get(), here.size()) == 0;
-}
+bool has_address(const std::string& address) { return is_own_address(address); }
 
 bool can_connect(const std::string& address, uint16_t port, int timeout_ms) {
   const SocketAddress there(address, port);

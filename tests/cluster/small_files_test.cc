@@ -65,6 +65,19 @@ class SmallFiles : public testing::Test, public MovingVolume {
   const std::unique_ptr<dht::Volume> reader_ = cluster.mount();
 };
 
+TEST_F(SmallFiles, Attributes_OfAFileThatIsOpenForReading_AreCachedUntilItChanges) {
+  make_file(mount->root, "f", "");
+  const auto file = open("f");
+  {
+    const RequestCount requests(*reader_);
+    EXPECT_TRUE(reader_->lookup(reader_->root(), "f", kRoot));
+    EXPECT_EQ(reader_->getattr(file->node(), file, kRoot).value().attr.size, 0U);
+    EXPECT_EQ(requests.count(), 0);
+  }
+  rewrite(volume(), "f");
+  EXPECT_EQ(reader_->getattr(file->node(), file, kRoot).value().attr.size, 1U);
+}
+
 TEST_F(SmallFiles, Open_BringsTheContent_AndOnlyAReadSetsTheTimeOfAccess) {
   ASSERT_TRUE(volume().setattr(make_file(mount->root, "f", "content"), nullptr, {}, wire::kSetAtime, kRoot));
   const auto file = open("f");

@@ -61,6 +61,9 @@ PLANS = {
         slow=[Bounds(1, 2, 1, 1), Bounds(2, 1, 1, 1)],
         # The change log dies with the mover, and each brick's own hold hides what it has yet to apply.
         unneeded="FORGET_CLAIMS APPLY_ALL_FIRST"),
+    "reads": Plan(
+        quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE"},
+        slow=[Bounds(3, 2, 4)]),
     "views": Plan(
         quick={
             Bounds(1, 1, 1, replicas=3): "COMMIT LEASE WAIT_FOR_ADDED WAIT_FOR_REMOVED HEAL_FIRST SUCCESSION DIRECTION "

@@ -20,6 +20,7 @@ namespace {
 
 constexpr const char* kRegisterXattr = "user.register";
 constexpr std::chrono::milliseconds kReaderRest{1};  // cached reads would take a whole CPU
+constexpr std::chrono::milliseconds kCalmRest{250};  // long enough for readers to ask for a read grant again
 constexpr uint64_t kRoundsOfProgress = 5;
 constexpr uint64_t kRoundsOfASync = 4;
 
@@ -40,8 +41,8 @@ HistoryClients::HistoryClients(const std::vector<std::filesystem::path>& mounts)
   for (size_t i = 0; i < mounts.size(); ++i) clients_[i].directory = mounts[i] / "history";
   const std::filesystem::path& directory = clients_.front().directory;
   std::filesystem::create_directory(directory);
-  for (const char* name : {"bytes", "attribute", "appended"}) EXPECT_TRUE(std::ofstream(directory / name));
-  std::filesystem::resize_file(directory / "bytes", sizeof(RegisterBlock));
+  for (const char* name : {"bytes", "calm", "attribute", "appended"}) EXPECT_TRUE(std::ofstream(directory / name));
+  for (const char* name : {"bytes", "calm"}) std::filesystem::resize_file(directory / name, sizeof(RegisterBlock));
   const uint64_t zero = 0;
   EXPECT_EQ(fails(::setxattr((directory / "attribute").c_str(), kRegisterXattr, &zero, sizeof zero, 0)), 0);
   std::filesystem::create_symlink("0", directory / "link");
@@ -49,6 +50,25 @@ HistoryClients::HistoryClients(const std::vector<std::filesystem::path>& mounts)
     threads_.emplace_back([this, i](const std::stop_token& stop) { write_until_stopped(i, stop); });
     threads_.emplace_back([this, i](const std::stop_token& stop) { read_until_stopped(i, stop); });
   }
+  threads_.emplace_back([this](const std::stop_token& stop) { write_calmly_until_stopped(stop); });
+}
+
+// Size and mtime stay, so only its position shows that a copy is old.
+void HistoryClients::write_calmly_until_stopped(const std::stop_token& stop) {
+  const unique_fd calm(::open((clients_.front().directory / "calm").c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC));
+  const std::array<timespec, 2> times{};
+  for (RegisterBlock block; !stop.stop_requested(); std::this_thread::sleep_for(kCalmRest)) {
+    const int64_t begin = history_time_ns();
+    block.value = ++last_calm_value_;
+    ASSERT_EQ(::pwrite(calm.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
+    record(kCalmBytes, true, block.value, begin);
+    ASSERT_EQ(fails(::futimens(calm.get(), times.data())), 0);
+  }
+}
+
+bool HistoryClients::await_calm_writes() const {
+  const uint64_t goal = last_calm_value_ + kRoundsOfProgress;
+  return eventually([&] { return last_calm_value_ >= goal; }, std::chrono::seconds(60));
 }
 
 void HistoryClients::write_until_stopped(size_t index, const std::stop_token& stop) {
@@ -91,10 +111,15 @@ void HistoryClients::write_until_stopped(size_t index, const std::stop_token& st
 void HistoryClients::read_until_stopped(size_t index, const std::stop_token& stop) {
   const std::filesystem::path& directory = clients_[index].directory;
   const unique_fd bytes(::open((directory / "bytes").c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
+  const unique_fd calm(::open((directory / "calm").c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
   for (RegisterBlock block; !stop.stop_requested(); std::this_thread::sleep_for(kReaderRest)) {
     int64_t begin = history_time_ns();
     ASSERT_EQ(::pread(bytes.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
     record(kBytes, false, block.value, begin);
+
+    begin = history_time_ns();
+    ASSERT_EQ(::pread(calm.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
+    record(kCalmBytes, false, block.value, begin);
 
     uint64_t value = 0;
     begin = history_time_ns();
@@ -134,6 +159,7 @@ void HistoryClients::check() {
     EXPECT_EQ(find_stale_read(histories_.at(which)), "") << "register " << int{which};
   }
   EXPECT_EQ(find_linearizability_violation(histories_[kBytes]), "");
+  EXPECT_EQ(find_linearizability_violation(histories_[kCalmBytes]), "");
   check_appends();
 }
 

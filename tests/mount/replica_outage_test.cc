@@ -116,6 +116,15 @@ TEST_F(ReplicaOutageFault, PrimaryBesideAnArbiter_LosesPower_NothingIsLost) {
   survive(Outage::kPowerCut, set().primary());
 }
 
+// The stream falls silent, so the secondary lags without knowing it. The mount beside it still reaches the primary.
+TEST_F(ReplicaOutageFault, Secondary_LagsBesideAMount_LocalReadsAreLinearizable) {
+  start(Replicas::kThree);
+  EXPECT_TRUE(clients_->await_calm_writes());
+  site_->inflict(Outage::kCannotBeDialed, set().secondary());
+  EXPECT_TRUE(clients_->await_calm_writes());
+  site_->restore();
+}
+
 class EachOutageFaultSlow : public ReplicaOutageFaultSlow, public testing::WithParamInterface<NamedOutage> {};
 
 TEST_P(EachOutageFaultSlow, PrimaryOfThree) {

@@ -8,14 +8,16 @@
 
 #include "brick/replica/net/link.h"
 #include "brick/replica/net/primary_searches.h"
+#include "brick/replica/net/read_service.h"
 #include "brick/server/brick_server.h"
 #include "brick/wire/view.h"
 
 namespace voldfs::replica {
 
 // Listens for a replica, whatever its role, and authenticates each connection on a thread of its own. It answers
-// queries and takes links itself. It hands a client to the server while view().serves, and otherwise refuses it with
-// kNotPrimary. It also follows the keyring and the map's options, and passes a newer map on to the other replicas.
+// queries and local reads, and takes links itself. It hands a client to the server while view().serves, and otherwise
+// refuses it with kNotPrimary. It also follows the keyring and the map's options, and passes a newer map on to the
+// other replicas.
 class Gateway {
  public:
   // Called on the gateway's threads, without its locks, from start() on until stop() has returned.
@@ -26,6 +28,7 @@ class Gateway {
     std::function<void(LinkKind, Link&)> link;  // the link ends when it returns
     std::function<void()> map_changed;          // one call at a time
     PrimarySearches* searches = nullptr;
+    CopyReader read{};  // empty at a witness
   };
 
   // `directory` and `access` outlive the gateway. A link outlasts its secret by `secret_grace_ms`, because the replicas

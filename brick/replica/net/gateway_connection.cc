@@ -73,13 +73,15 @@ void GatewayConnection::count_refusal() {
 
 void GatewayConnection::answer_queries(server::RequestChannel& channel, const server::ConnectionInfo& info) {
   std::optional<PrimarySearches::Entry> search;
+  ReadService reads(context_.handlers.read, peer_, info);
   while (const auto request = channel.receive(wire::kDataMax, gateway_deadline(server::kFrameMs))) {
     const auto policy = context_.access.policy();
     if (!policy->keeps(info)) return;
     if (request->op() == wire::Op::kViewGet && !search && context_.handlers.searches != nullptr)
       search.emplace(*context_.handlers.searches, info.address);
     wire::ReplyBuilder reply;
-    const auto outcome = answer_query(*request, policy->may_put_map(info), reply);
+    const auto outcome = request->op() == wire::Op::kRead ? reads.answer(*request, *policy, reply)
+                                                          : answer_query(*request, policy->may_put_map(info), reply);
     reply.header.map_version = context_.directory.map_version();
     if (!channel.answer(request->header, outcome, reply, gateway_deadline(server::kSendMs))) return;
   }

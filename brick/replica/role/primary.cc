@@ -122,6 +122,12 @@ void Primary::with_server(const std::function<void(server::BrickServer&)>& use) 
   if (server_) use(*server_);
 }
 
+std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey& inode) {
+  if (!term_.is_sound() || context_.copy.quarantine().mark_of(inode) != Mark::kNone) return std::nullopt;
+  const Position position = term_.sequencer.settled_position();
+  return StreamPosition{position.term, position.index};
+}
+
 // Reads of metadata bypass the RecordingDisk. EIO alone does not suffice, because a damaged record gives that on every
 // replica.
 void Primary::check_disk(bool is_corrupt, std::string_view name) {

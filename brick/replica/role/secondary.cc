@@ -6,6 +6,7 @@
 
 #include "brick/replica/heal/heal_target.h"
 #include "brick/replica/role/dispute.h"
+#include "brick/replica/stream/copy_read.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/store/disk/credentials.h"
 
@@ -124,6 +125,13 @@ void Secondary::wake() {
   const std::lock_guard lock(mutex_);
   if (writer_ != nullptr && newest_.first != context_.voter.promised()) writer_->shut_down();
   changed_.notify_all();
+}
+
+Result<size_t> Secondary::read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
+  if (!context_.disk.is_ok()) return fail(EIO);
+  const auto size = read_copy(context_.copy, follower_, version, offset, into);
+  read_bytes_ += size.value_or(0);
+  return size;
 }
 
 bool Secondary::has_link() const {

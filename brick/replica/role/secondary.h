@@ -3,6 +3,7 @@
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/follower.h"
 #include "brick/replica/util/lock_order.h"
+#include "brick/wire/read_grant.h"
 
 namespace voldfs::replica {
 
@@ -24,6 +25,10 @@ class Secondary {
   void announce_stop() { follower_.announce_stop(); }
   bool has_link() const;
 
+  // As read_copy(), for a mount on this host.
+  Result<size_t> read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into);
+  uint64_t read_bytes() const { return read_bytes_.load(); }
+
  private:
   Greeting::Answer admit(const Opening& opening, Link* writer);
   bool follows(const Opening& opening) const;
@@ -33,6 +38,7 @@ class Secondary {
 
   Context& context_;
   Follower follower_;
+  std::atomic<uint64_t> read_bytes_{0};
 
   mutable Mutex<LockLevel::kRole> mutex_;
   ConditionVariable changed_;

@@ -27,6 +27,13 @@ void CommitTracker::wake_senders() {
     if (follower.link != nullptr) follower.link->wake();
 }
 
+void CommitTracker::tell_gate() {
+  uint64_t applied = UINT64_MAX;
+  for (const auto& [voter, follower] : followers_)
+    if (follower.is_awaited) applied = std::min(applied, follower.report.applied);
+  gate_.confirmed(applied);
+}
+
 void CommitTracker::flush() {
   const std::lock_guard lock(mutex_);
   wake_senders();
@@ -112,6 +119,7 @@ std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
 void CommitTracker::close() {
   const std::lock_guard lock(mutex_);
   is_closed_ = true;
+  gate_.open_for_good();
   changed_.notify_all();
 }
 
@@ -128,6 +136,7 @@ void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining)
     if (voter != stored.primary) entry(voter).is_awaited = true;
   minimum_ = stored.min_in_sync;
   has_minimum_ = stored.in_sync.size() >= minimum_;
+  tell_gate();
   changed_.notify_all();
 }
 
@@ -174,6 +183,7 @@ void CommitTracker::take_report(const Id& voter, Report report) {
   const bool has_same_sync = !before.syncing.empty() && !now.has_completed(before.syncing.front());
   if (!has_same_sync && !(was_congested && now.unwritten_bytes >= before.unwritten_bytes))
     follower.disk_moved_ms = follower.reported_ms;
+  tell_gate();
 
   // Records that another secondary still lacks release nobody.
   const bool was_last = all_awaited([&](const Entry& other) { return other.report.applied > before.applied; });

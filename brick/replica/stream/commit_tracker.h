@@ -7,6 +7,7 @@
 
 #include "brick/replica/stream/messages.h"
 #include "brick/replica/stream/resend_buffer.h"
+#include "brick/replica/stream/stream_gate.h"
 #include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/view.h"
 
@@ -48,6 +49,7 @@ class CommitTracker {
   // stream.
   bool drain(int64_t timeout_ms);
 
+  StreamGate& gate() { return gate_; }
   bool is_serving() const;
   std::optional<server::ReplicaSet::Room> least_room() const;
   // Ends all waits. No reply leaves any more.
@@ -79,11 +81,13 @@ class CommitTracker {
   // REQUIRES: mutex_ is held
   Entry& entry(const Id& voter);
   void wake_senders();
+  void tell_gate();
   template <class Predicate>
   bool all_awaited(Predicate holds) const;
 
   ResendBuffer& buffer_;
   const std::function<bool()> has_lease_;
+  StreamGate gate_;
 
   mutable Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable changed_;

@@ -33,7 +33,9 @@ Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& i
   position_ = copy_.journal().state().position;
   if (copy_.buffer().last() != position_) copy_.buffer().reset(position_);
   set_link(&link);
+  stream_number_ = ++streams_;
   const Error end = serve(link, is_current);
+  stream_number_ = 0;
   set_link(nullptr);
   return end;
 }

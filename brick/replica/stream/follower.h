@@ -27,6 +27,8 @@ class Follower {
   // Serves a kStream link, and returns why it has ended. ESTALE: `is_current` says that the term is over. EUCLEAN: the
   // copy is not exact, or has refused an update.
   Error follow(Link& link, uint64_t term, const std::function<bool()>& is_current);
+  // Differs for each call of follow(). 0: none is running.
+  uint64_t stream_number() const { return stream_number_.load(); }
   void await_syncs() { syncs_.await_idle(); }
   // Asks the primary to remove this replica.
   void announce_stop();
@@ -62,11 +64,12 @@ class Follower {
   LocalCopy& copy_;
   const Id file_system_;
   std::atomic<bool> is_stopping_{false}, is_full_{false};
+  std::atomic<uint64_t> stream_number_{0};
 
   // Of the thread in follow().
   Position position_;
   int64_t reported_ms_ = 0;
-  uint64_t term_ = 0;
+  uint64_t term_ = 0, streams_ = 0;
   bool may_refuse_ = false;
   std::optional<Refused> refused_;
 

@@ -21,6 +21,15 @@ inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end clos
 inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
 inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary; further syncs queue
 
+// The StreamGate. It limits large writes for kGateHoldUs after a small request has met them.
+inline constexpr int64_t kGateHoldUs = 1'000'000;
+inline constexpr int64_t kGateQueueUs = 1'500;  // the delay that its window may add to the path's own
+inline constexpr size_t kGateWindowMin = 2 * kEagerBytes, kGateWindowMax = kBacklogMax / 4;
+inline constexpr size_t kGateTurnBytesPerUs = 8;  // a smaller write overtakes one of 1 MiB that is up to 0.13 s older
+// A stream that is slower than this for so long is left alone for a while. Only a backlog shows who is slow.
+inline constexpr uint64_t kGateBytesPerUsMin = 4;
+inline constexpr int64_t kGatePatienceUs = 500'000, kGateOpenUs = 15'000'000;
+
 inline constexpr size_t kStreamProbeBytes = 9'216;  // more than a jumbo frame
 inline constexpr int64_t kProbeEveryMs = 2'000;
 

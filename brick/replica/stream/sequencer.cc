@@ -71,8 +71,14 @@ void Sequencer::await_room(size_t data_bytes) {
 
 void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
                        std::span<const InodeCtime> ctimes) {
-  add(RecordKind::kUpdate, items, head, data, ctimes);
-  if (data.size() >= kEagerBytes) commits_.flush();
+  const Position position = add(RecordKind::kUpdate, items, head, data, ctimes);
+  if (data.size() < kEagerBytes) return;
+  commits_.gate().appended(position.index, data.size());
+  commits_.flush();
+}
+
+size_t Sequencer::await_turn_to_copy(size_t bytes) {
+  return commits_.gate().await_turn({monotonic_us(), bytes, /*is_divisible=*/true}, bytes);
 }
 
 void Sequencer::end(Ticket ticket) {

@@ -28,6 +28,7 @@ class Sequencer final : public UpdateSink {
   void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
               std::span<const InodeCtime> ctimes) override;
   void end(Ticket ticket) override;
+  size_t await_turn_to_copy(size_t bytes) override;
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
 

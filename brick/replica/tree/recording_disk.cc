@@ -184,7 +184,7 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
   const bool overlaps =
       source.st_ino == target.st_ino && static_cast<size_t>(std::abs(*from_offset - *to_offset)) < size;
   if (overlaps) return with_errno(Error(EINVAL));
-  std::vector<std::byte> buffer(std::min(size, kUpdateDataMax));
+  std::vector<std::byte> buffer(recorder_->sink.await_turn_to_copy(std::min(size, kUpdateDataMax)));
   ssize_t copied = pread(from, buffer, *from_offset);
   if (copied > 0) copied = pwrite(to, std::span(buffer).first(static_cast<size_t>(copied)), *to_offset, 0);
   if (copied <= 0) return copied;

@@ -31,6 +31,8 @@ class UpdateSink {
   virtual void append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
                       std::span<const InodeCtime> ctimes) = 0;
   virtual void end(Ticket ticket) = 0;
+  // Call outside of any change, before `bytes` are copied between files. Returns how many to copy now.
+  virtual size_t await_turn_to_copy(size_t bytes) { return bytes; }
 
   // Runs `local`, while the secondaries sync the same inode, and waits for all. Outside of any change. If `local`
   // fails, the primary hands over where it can.

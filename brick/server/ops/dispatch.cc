@@ -1,5 +1,7 @@
 #include "brick/server/ops/dispatch.h"
 
+#include <fcntl.h>
+
 #include <algorithm>
 #include <chrono>
 #include <cstring>
@@ -7,9 +9,11 @@
 
 #include "brick/server/ops/changed_directories.h"
 #include "brick/server/ops/disk_error.h"
+#include "brick/server/ops/footprint.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/ops/ops_barrier.h"
+#include "brick/server/ops/read_grant_offer.h"
 #include "brick/server/state/limits.h"
 #include "brick/server/state/reserve_policy.h"
 #include "brick/store/tables/directories.h"
@@ -24,6 +28,8 @@
 namespace voldfs::server {
 
 namespace {
+
+constexpr size_t kSmallRequestBytes = size_t{64} << 10;
 
 // Answers that mean "not carried out, send it again": a slot must not remember them.
 bool to_be_sent_again(int status) {
@@ -138,6 +144,7 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
     if (reply.header.grant_ms == 0) server.leases.await_moved(session->id(), told);
   }
   if (status == 0 && may_keep) offer_write_grant(server, session, request, since, reply);
+  if (status == 0 && may_keep) offer_read_grant(server, *session, request, since, reply);
   return status;
 }
 
@@ -160,6 +167,13 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
       if (!server.wait_out_grace()) return wire::kGrace;
       session->acts(request.header.slot);
     }
+    if (session->ended()) return wire::kSessionGone;
+  }
+  std::optional<ReadGrants::Change> change;
+  if (server.set != nullptr && bytes_changed_by(request, reply).size != 0) {
+    const Id file = Footprint::of(request).files[0];
+    change.emplace(server.reads, file);
+    if (!server.reads.recall({&file, 1})) return wire::kGrace;
     if (session->ended()) return wire::kSessionGone;
   }
   WriteGate gate(server, *session, request);
@@ -314,15 +328,38 @@ void recall_again(ServerState& server, const Session& session, const wire::Reque
   reply.withheld |= !server.leases.changed(session.id(), recalled);
 }
 
+// A reply that its slot keeps has to wait for the secondaries. An open for reading changes nothing that outlasts the
+// primary, so it may run again instead.
+bool is_repeatable_open(const ServerState& server, const wire::RequestView& request) {
+  if (server.set == nullptr || request.op() != wire::Op::kOpen) return false;
+  const auto body = request.as<wire::OpenBody>();
+  return body && body->open == 0 && (body->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY;
+}
+
+// The client has not heard of the open that an earlier run of the request has made, and would never close it.
+void replace_unheard_open(ServerState& server, Session& session, const wire::RequestHeader& request, uint32_t open) {
+  const uint32_t unheard = session.note_open(request.slot, request.sequence, open);
+  // It is unknown only if the session has ended.
+  if (unheard != 0) static_cast<void>(server.store.open_files().close(session.id(), unheard));
+}
+
+// Whether an application waits for it, and not for large writes anyway.
+bool is_small_request(const Session& session, const wire::RequestView& request) {
+  const wire::Op op = request.op();
+  return request.header.data_size < kSmallRequestBytes && !wire::caches_nothing(session.client()) &&
+         op != wire::Op::kWriteBack && op != wire::Op::kCopyRange && op != wire::Op::kRelease && op != wire::Op::kBatch;
+}
+
 // In its slot, so that it runs once however often it is sent.
 int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, const Operation& operation,
                 const wire::RequestView& request, uint64_t connection, std::vector<Payload>& payloads,
                 wire::ReplyBuilder& reply) {
   const uint16_t slot = request.header.slot;
+  const bool is_repeatable = is_repeatable_open(server, request), once = operation.once() && !is_repeatable;
   const bool acts = operation.once() || operation.recalls();
   // A release has time, and the client's control connection may be waiting for it.
   const int64_t wait_ms = operation.op == wire::Op::kRelease ? 0 : kSlotWaitMs;
-  switch (session->enter(slot, request.header.sequence, operation.once(), acts, connection, wait_ms)) {
+  switch (session->enter(slot, request.header.sequence, once, acts, connection, wait_ms)) {
     case Session::Entry::kBusy: return wire::kSlotBusy;
     case Session::Entry::kStale: return wire::kSlotStale;
     case Session::Entry::kGone: return wire::kSessionGone;
@@ -341,14 +378,16 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       return static_cast<int>(reply.header.status);
     case Session::Entry::kRun: break;
   }
-  SlotNote note = operation.once() ? SlotNote(session->file(), slot) : SlotNote();
+  SlotNote note = once ? SlotNote(session->file(), slot) : SlotNote();
   const int status = operation.op == wire::Op::kBatch
                          ? run_batch(server, session, request, payloads, reply)
                          : run_with_directories(server, session, operation, request, note, payloads, reply);
   if (status == 0 && operation.op == wire::Op::kWriteBack) sync_if_asked(server, session, request, reply);
   if (operation.once()) {
     complete_header(server, request, status, reply);
-    if (to_be_sent_again(status)) {
+    if (is_repeatable) {
+      replace_unheard_open(server, *session, request.header, opened_by(reply).open);
+    } else if (to_be_sent_again(status)) {
       session->file().forget(slot);
     } else if (!note.is_done()) {
       session->file().finish(slot, reply);
@@ -374,6 +413,7 @@ int check_and_run(ServerState& server, const std::shared_ptr<Session>& session, 
   if (server.store.has_moves() && !session->follows_moves()) return wire::kSessionGone;
   if (request.header.slot >= session->slots()) return EPROTO;
   session->touch();
+  if (server.set != nullptr && is_small_request(*session, request)) server.set->note_small_request();
   if (request.header.flags & wire::kRequestFlagReclaim)
     server.reclaimed_ms.store(boottime_ms(), std::memory_order_relaxed);
   return run_in_slot(server, session, *operation, request, connection, payloads, reply);

@@ -55,6 +55,10 @@ Result<void> check_room_for(const Call& call, const store::Object& file, const s
   return store::is_allocated(file.fd(), offset ? *offset : size_or_zero(file), size) ? Result<void>() : fail(ENOSPC);
 }
 
+size_t await_turn(const Call& call, const ReplicaSet::Write& write, size_t bytes) {
+  return call.server != nullptr ? call.server->await_turn(write, bytes) : bytes;
+}
+
 Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
   const std::span<const std::byte> data = call.request.data;
   Intent intent;
@@ -109,6 +113,7 @@ Result<void> op_write(Call& call) {
                                  answer_written(call, written);
                                  call.note.done(call.reply);
                                }};
+  await_turn(call, {monotonic_us(), body->size, /*is_divisible=*/false}, body->size);
   auto written = store::write_file(call.store, *file, call.request.data, body->offset, how, caller, note);
   if (!written) return fail(written.error());
   if (!how.append) answer_written(call, *written);
@@ -125,10 +130,11 @@ Result<void> op_write_back(Call& call) {
   const auto file = find_file(call, body->object, body->open, O_RDWR);
   if (!file) return fail(file.error());
   const auto caller = store::Credentials::of(call.request.header);
+  const ReplicaSet::Write write{monotonic_us(), rest.size(), /*is_divisible=*/true};
   for (size_t extent = 0; extent < wire::kWriteBackExtentsMax; ++extent) {
     for (uint32_t done = 0; done < body->sizes[extent];) {
-      const auto written = store::write_file(call.store, *file, rest.first(body->sizes[extent] - done),
-                                             body->offsets[extent] + done, {}, caller, {});
+      const auto piece = rest.first(await_turn(call, write, body->sizes[extent] - done));
+      const auto written = store::write_file(call.store, *file, piece, body->offsets[extent] + done, {}, caller, {});
       if (!written || written->size == 0) return fail(written ? Error(EIO) : written.error());
       done += written->size;
       rest = rest.subspan(written->size);

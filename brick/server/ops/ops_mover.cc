@@ -55,6 +55,7 @@ Result<void> step_hold(StepCall& call) {
     return drained;
   const std::vector<Id> files = held_as(call.claim, {kSource});
   for (const Id& file : files) server.locks.send_waiters_back(file);
+  if (!server.reads.recall(files)) return fail(EINTR);
   if (auto recalled = call.recall(files, kLeaseAttr | kLeaseOwner); !recalled) return recalled;
   return call.recall(held_as(call.claim, {kDirectory}), kLeaseAttr | kLeaseEntries);
 }

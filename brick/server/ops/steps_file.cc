@@ -39,6 +39,7 @@ Result<void> step_track(StepCall& call) {
   MoverState& movers = call.server.movers;
   const auto file = call.body<wire::ObjectRef>();
   if (auto recalled = call.recall({&file.id, 1}, kLeaseAttr); !recalled) return recalled;
+  if (!call.server.reads.recall({&file.id, 1})) return fail(EINTR);
   const wire::HoldKey key{file.id, wire::HoldKind::kSource};
   if (auto held = movers.holds.add(call.mover.coordinator, {&key, 1}); !held) return held;
   const auto tracked = movers.holds.drain({&file.id, 1}, boottime_ms() + kDrainMs, call.server.stopping)
@@ -81,6 +82,7 @@ Result<void> step_stage(StepCall& call) {
 }
 
 Result<void> step_write_data(StepCall& call) {
+  call.server.await_turn({monotonic_us(), call.step.data.size(), /*is_divisible=*/false}, call.step.data.size());
   const auto no_loans = call.server.reserve.exclude_loans();
   return store::write_extent(call.server.store, call.body<wire::DataStep>(), call.step.data);
 }

@@ -8,6 +8,7 @@
 #include "brick/base/clock.h"
 #include "brick/server/state/limits.h"
 #include "brick/wire/ops.h"
+#include "brick/wire/read_grant.h"
 
 namespace voldfs::server {
 
@@ -264,12 +265,11 @@ void LeaseTable::remove_if(Shard& shard, const std::function<bool(const Hold&)>&
 }
 
 void LeaseTable::gone(const Id& object) {
-  Shard& shard = shard_of(object);
-  std::lock_guard lock(shard.mutex);
-  const auto found = shard.holds.find(object);
-  if (found == shard.holds.end()) return;
-  size_.fetch_sub(found->second.size(), std::memory_order_relaxed);
-  shard.holds.erase(found);
+  for (const Id& id : {object, wire::read_grant_id(object)}) {
+    Shard& shard = shard_of(id);
+    std::lock_guard lock(shard.mutex);
+    if (const auto holds = shard.holds.extract(id)) size_.fetch_sub(holds.mapped().size(), std::memory_order_relaxed);
+  }
 }
 
 void LeaseTable::forget(uint64_t session) { forget_before(session, UINT64_MAX); }

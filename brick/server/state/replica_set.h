@@ -3,6 +3,7 @@
 #include <optional>
 #include <string_view>
 
+#include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/room.h"
 
 namespace voldfs::server {
@@ -11,6 +12,15 @@ namespace voldfs::server {
 class ReplicaSet {
  public:
   using Room = store::Room;
+  struct StreamPosition {
+    uint64_t term, index;
+  };
+  // The data of one request.
+  struct Write {
+    int64_t begun_us;  // monotonic_us()
+    size_t bytes;
+    bool is_divisible;  // no other client can see that it is written in pieces
+  };
 
   virtual ~ReplicaSet() = default;
 
@@ -19,6 +29,13 @@ class ReplicaSet {
   virtual bool await_commit() = 0;
   // Whether the primary has its lease, and enough replicas are in sync.
   virtual bool is_serving() const = 0;
+  // A position that includes all changes that have ended. Nothing: the inode's copies are in doubt.
+  virtual std::optional<StreamPosition> position_to_read(const store::InodeKey& inode) = 0;
+  // An application waits for a request that should not queue behind large writes.
+  virtual void note_small_request() = 0;
+  // Call without locks, before the next `bytes` of `write`. Waits while they would hold up small requests, and returns
+  // how many to write now.
+  virtual size_t await_turn(const Write& write, size_t bytes) = 0;
   // Of the fullest secondary that is in sync, for bytes and for inodes each. Nothing: there is none.
   virtual std::optional<Room> least_room() const = 0;
   // Call when a request has met an error that may be the disk's, before its slot notes that. If the file system has

@@ -13,6 +13,7 @@
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
 #include "brick/server/state/payload_pool.h"
+#include "brick/server/state/read_grants.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/sessions.h"
 #include "brick/store/disk/disk.h"
@@ -46,6 +47,9 @@ struct ServerState {
   // As ReplicaSet's.
   bool await_commit() const { return set == nullptr || set->await_commit(); }
   bool is_serving() const { return set == nullptr || set->is_serving(); }
+  size_t await_turn(const ReplicaSet::Write& write, size_t bytes) const {
+    return set == nullptr ? bytes : set->await_turn(write, bytes);
+  }
   // For a wait that keeps the client from being heard or from reclaiming. Its time does not run out meanwhile.
   bool await_commit_for(Session& session) const;
 
@@ -75,6 +79,7 @@ struct ServerState {
 
   MoverState movers{};
   WriteGrants writes{};
+  ReadGrants reads{leases};
 };
 
 }  // namespace voldfs::server

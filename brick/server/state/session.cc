@@ -80,10 +80,21 @@ wire::EntryBody opened_by(const wire::ReplyBuilder& reply) {
 }
 
 wire::EntryBody Session::opened_by(uint32_t slot, uint64_t sequence) const {
-  if (file_->state(slot) != SlotState::kDone || file_->sequence(slot) != sequence) return {};
+  if (file_->state(slot) != SlotState::kDone || file_->sequence(slot) != sequence) {
+    wire::EntryBody noted{};
+    if (slots_[slot].open_sequence == sequence) noted.open = slots_[slot].open;
+    return noted;
+  }
   wire::ReplyBuilder reply;
   file_->recall(slot, reply);
   return server::opened_by(reply);
+}
+
+uint32_t Session::note_open(uint32_t slot, uint64_t sequence, uint32_t open) {
+  Slot& own = slots_[slot];
+  const uint32_t earlier = own.open_sequence == sequence ? own.open : 0;
+  own.open_sequence = sequence, own.open = open;
+  return earlier;
 }
 
 bool Session::await_idle(uint32_t within_ms) {

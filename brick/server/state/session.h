@@ -84,6 +84,9 @@ class Session {
   void leave(uint32_t slot);
   // The open that the slot's request of this sequence has made; open 0: none. REQUIRES: the slot is entered.
   wire::EntryBody opened_by(uint32_t slot, uint64_t sequence) const;
+  // For an open whose reply the slot does not keep: notes its number for opened_by(). Returns the one that was
+  // noted for the same sequence before, or 0. REQUIRES: the slot is entered.
+  uint32_t note_open(uint32_t slot, uint64_t sequence, uint32_t open);
   SlotFile& file() { return *file_; }
 
   Notifications& notifications() { return notifications_; }
@@ -119,6 +122,9 @@ class Session {
     bool acting = false;      // guarded by mutex: running, and not acted() yet
     uint64_t newest = 0;      // guarded by mutex: the highest sequence that has entered
     uint64_t connection = 0;  // guarded by mutex: the newest that it was used over
+    // Of note_open(); for the request that has entered.
+    uint64_t open_sequence = 0;
+    uint32_t open = 0;
   };
 
   std::atomic<uint64_t> last_connection_{0};

@@ -31,6 +31,9 @@ class FakeReplicaSet : public server::ReplicaSet {
   std::optional<Room> least_room() const override {
     return is_full ? std::optional(Room{1U << 30U, 4096, 1000, 900}) : std::nullopt;
   }
+  std::optional<StreamPosition> position_to_read(const store::InodeKey&) override { return std::nullopt; }
+  void note_small_request() override {}
+  size_t await_turn(const Write&, size_t bytes) override { return bytes; }
   void check_disk(bool, std::string_view) override {}
   void met_unreadable(int, std::string_view) override {}
   void scrubbed() override { ++scrubs; }

@@ -1,0 +1,61 @@
+#include "brick/replica/stream/copy_read.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "brick/base/disk/disk_health.h"
+#include "brick/replica/heal/inode_path.h"
+#include "brick/replica/heal/salvage.h"
+#include "brick/store/disk/xattr.h"
+
+namespace voldfs::replica {
+namespace {
+
+// Size and mtime show what another program has done to the copy. The id keeps a client out of the brick's own files.
+Result<size_t> read_if_alike(int fd, const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
+  struct stat stat {};
+  if (::fstat(fd, &stat) != 0) return fail_errno();
+  if (static_cast<uint64_t>(stat.st_size) != version.size || stat.st_mtim.tv_sec != version.mtime ||
+      static_cast<uint32_t>(stat.st_mtim.tv_nsec) != version.mtime_ns || store::get_id(fd) != version.file)
+    return fail(ESTALE);
+  const size_t size = std::min<uint64_t>(into.size(), version.size - std::min(offset, version.size));
+  for (size_t done = 0; done < size;) {
+    const ssize_t more = ::pread(fd, into.data() + done, size - done, static_cast<off_t>(offset + done));
+    if (more <= 0) return more == 0 ? fail(ESTALE) : fail_errno();
+    done += static_cast<size_t>(more);
+  }
+  return size;
+}
+
+void mark_unreadable_copy(LocalCopy& copy, const InodeKey& key) {
+  const auto marked =
+      copy.quarantine().raise({.path = path_of(copy.tree(), key), .reason = kUnreadableReason, .inode = key});
+  if (!marked) spdlog::warn("dispute_unwritten error={}", marked.error().code);
+}
+
+}  // namespace
+
+Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyVersion& version, uint64_t offset,
+                         std::span<std::byte> into) {
+  const InodeKey key{version.key_term, version.key_serial};
+  // A heal runs only between two streams, and so does a term as the primary.
+  const uint64_t stream = follower.stream_number();
+  const auto has_version = [&] {
+    const TreeState tree = copy.journal().state();
+    const bool has_position = tree.position.term == version.term && tree.position.index >= version.index;
+    return has_position && tree.condition == Condition::kExact && copy.quarantine().mark_of(key) == Mark::kNone &&
+           stream != 0 && follower.stream_number() == stream;
+  };
+  if (!has_version()) return fail(ESTALE);
+  const auto fd = copy.tree().open_inode(key, O_RDONLY | O_NONBLOCK | O_NOATIME, S_IFREG);
+  const auto size = fd ? read_if_alike(fd->get(), version, offset, into) : fail(fd.error());
+  if (!has_version()) return fail(ESTALE);
+  if (!size && is_damage(size.error(), copy.tree().dot())) mark_unreadable_copy(copy, key);
+  return size;
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,92 @@
+#include "brick/replica/stream/stream_gate.h"
+
+#include <algorithm>
+#include <chrono>
+
+namespace voldfs::replica {
+
+void StreamGate::note_small_request() {
+  const std::lock_guard lock(mutex_);
+  if (unconfirmed_bytes_ > kGateWindowMin || !waiters_.empty()) limits_until_us_ = now_us_() + kGateHoldUs;
+}
+
+size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t bytes) {
+  if (bytes < kEagerBytes) return bytes;
+  std::unique_lock lock(mutex_);
+  ConditionVariable turn;
+  const auto place = waiters_.emplace(write.begun_us + static_cast<int64_t>(write.bytes / kGateTurnBytesPerUs), &turn);
+  const int64_t begun_us = now_us_();
+  const uint64_t passed_before = passed_bytes_;
+  for (int64_t now_us = begun_us; is_limiting(now_us); now_us = now_us_()) {
+    if (now_us - admitted_us_ > kRecheckMs * 1000) admitted_bytes_ = 0;  // those writes have failed, or wait elsewhere
+    const size_t piece = write.is_divisible ? std::min(bytes, window_bytes_ / 2 / kEagerBytes * kEagerBytes) : bytes;
+    // Two pieces always fit, so that one travels while the other is written.
+    if (place == waiters_.begin() &&
+        unconfirmed_bytes_ + admitted_bytes_ + piece <= std::max(window_bytes_, 2 * piece)) {
+      bytes = piece;
+      admitted_bytes_ += piece, passed_bytes_ += piece, admitted_us_ = now_us;
+      break;
+    }
+    if (now_us - begun_us > kGatePatienceUs &&
+        passed_bytes_ - passed_before < static_cast<uint64_t>(now_us - begun_us) * kGateBytesPerUsMin)
+      open_until_us_ = now_us + kGateOpenUs, confirmed_while_open_ = 0;
+    else turn.wait_for(lock, std::chrono::milliseconds(kRecheckMs));
+  }
+  waiters_.erase(place);
+  wake_first();
+  return bytes;
+}
+
+void StreamGate::appended(uint64_t index, size_t bytes) {
+  const std::lock_guard lock(mutex_);
+  admitted_bytes_ -= std::min(admitted_bytes_, bytes);
+  if (index <= confirmed_) return wake_first();
+  records_.emplace(index, Unconfirmed{bytes, now_us_()});
+  unconfirmed_bytes_ += bytes;
+}
+
+void StreamGate::confirmed(uint64_t index) {
+  const std::lock_guard lock(mutex_);
+  confirmed_ = index;
+  const auto end = records_.upper_bound(index);
+  if (end == records_.begin()) return;
+  const int64_t now_us = now_us_();
+  for (auto record = records_.begin(); record != end; record = records_.erase(record)) {
+    // The backlog from before the gate began to limit says nothing of the window.
+    if (is_limiting(now_us) && unconfirmed_bytes_ <= 2 * window_bytes_)
+      adapt_window(record->second.bytes, now_us - record->second.appended_us);
+    unconfirmed_bytes_ -= record->second.bytes;
+    confirmed_while_open_ += record->second.bytes;
+  }
+  // The stream has only paused.
+  const auto open_for_us = static_cast<uint64_t>(now_us - (open_until_us_ - kGateOpenUs));
+  if (confirmed_while_open_ > (open_for_us + kGatePatienceUs) * kGateBytesPerUsMin) open_until_us_ = 0;
+  wake_first();
+}
+
+void StreamGate::adapt_window(size_t bytes, int64_t delay_us) {
+  constexpr int64_t kBaseSmoothing = 64;
+  // A delay that lasts with the least window is the path's own.
+  if (window_bytes_ == kGateWindowMin) base_delay_us_ += (delay_us - base_delay_us_) / kBaseSmoothing;
+  base_delay_us_ = std::min(base_delay_us_, delay_us);
+  const bool is_queued = delay_us > base_delay_us_ + std::max(kGateQueueUs, base_delay_us_ / 2);
+  window_bytes_ = is_queued ? window_bytes_ - std::min(window_bytes_, bytes / 2) : window_bytes_ + bytes / 4;
+  window_bytes_ = std::clamp(window_bytes_, kGateWindowMin, kGateWindowMax);
+}
+
+void StreamGate::wake_first() {
+  if (!waiters_.empty()) waiters_.begin()->second->notify_one();
+}
+
+void StreamGate::open_for_good() {
+  const std::lock_guard lock(mutex_);
+  is_over_ = true;
+  wake_first();
+}
+
+size_t StreamGate::waiting() const {
+  const std::lock_guard lock(mutex_);
+  return waiters_.size();
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+
+#include "brick/base/clock.h"
+#include "brick/replica/stream/limits.h"
+#include "brick/replica/util/lock_order.h"
+#include "brick/server/state/replica_set.h"
+
+namespace voldfs::replica {
+
+// Every reply waits for the records before it. So while small requests meet large writes, this gate lets only a window
+// of the writers' bytes into the stream. The window follows the delay of their confirmation, as in LEDBAT (RFC 6817).
+// The gate only delays: no invariant depends on it. Lives for a term. Any thread.
+class StreamGate {
+ public:
+  explicit StreamGate(std::function<int64_t()> now_us = monotonic_us) : now_us_(std::move(now_us)) {}
+
+  // As server::ReplicaSet's.
+  void note_small_request();
+  size_t await_turn(const server::ReplicaSet::Write& write, size_t bytes);
+
+  // A record with at least kEagerBytes of data is in the stream.
+  void appended(uint64_t index, size_t bytes);
+  // All awaited secondaries have applied the records up to `index`.
+  void confirmed(uint64_t index);
+  // Nobody waits any more.
+  void open_for_good();
+
+  size_t waiting() const;
+
+ private:
+  struct Unconfirmed {
+    size_t bytes;
+    int64_t appended_us;
+  };
+
+  // REQUIRES: mutex_ is held
+  bool is_limiting(int64_t now_us) const { return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_; }
+  void adapt_window(size_t bytes, int64_t delay_us);
+  void wake_first();
+
+  const std::function<int64_t()> now_us_;
+
+  mutable Mutex<LockLevel::kLeaf> mutex_;               // guards all below
+  std::multimap<int64_t, ConditionVariable*> waiters_;  // in the order of their turns
+  std::map<uint64_t, Unconfirmed> records_;             // by index
+  uint64_t confirmed_ = 0;
+  size_t unconfirmed_bytes_ = 0;
+  size_t admitted_bytes_ = 0;  // and not appended yet
+  int64_t admitted_us_ = 0;
+  uint64_t passed_bytes_ = 0;  // ever
+  size_t window_bytes_ = kGateWindowMin;
+  int64_t base_delay_us_ = kGatePatienceUs;  // of a record that meets no queue
+  int64_t limits_until_us_ = 0, open_until_us_ = 0;
+  uint64_t confirmed_while_open_ = 0;  // bytes
+  bool is_over_ = false;
+};
+
+}  // namespace voldfs::replica
