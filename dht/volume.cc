@@ -8,6 +8,7 @@
 #include "dht/components.h"
 #include "dht/files/durable_names.h"
 #include "dht/files/file_ops.h"
+#include "dht/files/quota_space.h"
 #include "dht/listing/dir_stream.h"
 #include "dht/names/name_ops.h"
 
@@ -194,6 +195,10 @@ Result<OpenFilePtr> Volume::open(const NodePtr& node, uint32_t flags, const Call
 }
 
 Result<wire::StatfsReply> Volume::statfs(const Caller& caller) { return stat_volume(parts_->names, caller); }
+
+Result<wire::StatfsReply> Volume::statfs(const NodePtr& node, const Caller& caller) {
+  return statfs(caller).map([&](const auto& whole) { return within_quota(parts_->names, node, whole, caller); });
+}
 
 void Volume::release(const OpenFilePtr& file, const Caller& caller) {
   parts_->contents.drop(*file);

@@ -91,6 +91,8 @@ class Volume {
   // `flags` may have wire::kOpenWithContent, and those of create() wire::kOpenGather.
   Result<OpenFilePtr> open(const NodePtr& node, uint32_t flags, const Caller& caller);
   Result<wire::StatfsReply> statfs(const Caller& caller);  // summed; a file system shared by bricks counts once
+  // The same within the limits of the node's quota.
+  Result<wire::StatfsReply> statfs(const NodePtr& node, const Caller& caller);
 
   // Open files (files/)
   void release(const OpenFilePtr& file, const Caller& caller);

@@ -60,6 +60,8 @@ bool is_from_primary(const wire::Reply& reply) {
   return view && view->term != 0 && view->primary == view->replica;
 }
 
+}  // namespace
+
 Result<size_t> find_primary(const BrickAddress& set, const ClientOptions& options) {
   const Replies replies = ask_in_parallel(set, options, wire::Op::kViewGet, {}, is_from_primary);
   std::optional<uint64_t> newest_term;
@@ -75,8 +77,6 @@ Result<size_t> find_primary(const BrickAddress& set, const ClientOptions& option
   }
   return newest_term ? primary : fail(most_telling_error(replies));
 }
-
-}  // namespace
 
 std::vector<Result<std::vector<std::byte>>> ask_replicas(const BrickAddress& set, const ClientOptions& options,
                                                          wire::Op op, std::span<const std::byte> data) {

@@ -13,6 +13,9 @@ namespace voldfs::client {
 std::vector<Result<std::vector<std::byte>>> ask_replicas(const BrickAddress& set, const ClientOptions& options,
                                                          wire::Op op, std::span<const std::byte> data = {});
 
+// Returns its index in `set.replicas`. kNotPrimary: replicas answer, but none of them is the primary.
+Result<size_t> find_primary(const BrickAddress& set, const ClientOptions& options);
+
 // What ask() does for a set. kMapGet returns the newest map among the replicas that answer promptly. kMapPut goes to
 // all, and succeeds if one takes it. Anything else goes to the primary, whether it serves or not; kNotPrimary: replicas
 // answer, but none of them is the primary.

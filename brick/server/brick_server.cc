@@ -17,11 +17,13 @@
 #include "brick/server/net/stream_factory.h"
 #include "brick/server/ops/hand_out.h"
 #include "brick/server/ops/ops_mover.h"
+#include "brick/server/ops/ops_quota.h"
 #include "brick/server/ops/ops_session.h"
 #include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/grace_period.h"
 #include "brick/store/disk/reserve.h"
 #include "brick/store/entry/txn_log.h"
+#include "brick/store/ops/quota_counter.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/lost_folders.h"
@@ -72,14 +74,26 @@ struct BrickServer::Impl : LeaseTeller {
             [this](uint64_t session, const wire::LockBody& lock, int error) { tell_wait_ended(session, lock, error); }),
         sessions(store->dot(), store->boot(), options.lease_ms, [this](uint64_t session) { clean_up(session); }),
         leases(options.lease_ms, *this, &pins),
-        pins(store->handles(), [this](const Id& id) { leases.unpinned(id); }),
+        pins(store->handles(), [this](const Id& id) { unpinned(id); }),
         reserve(store->dot()),
         payloads(kPayloadBuffers, kPayloadBuffersMax),
         own_access(options.primary ? nullptr
                                    : std::make_unique<AccessControl>(store->directory(), options.store.map_file)),
         access(options.primary ? *options.primary->access : *own_access),
-        state{*store, locks, sessions, leases, pins, reserve, metrics, payloads, faults, access, random_number(),
-              boottime_ms(), options.primary ? options.primary->set : nullptr, disk_of(options)} {}
+        state{*store,
+              locks,
+              sessions,
+              leases,
+              pins,
+              reserve,
+              metrics,
+              payloads,
+              faults,
+              access,
+              random_number(),
+              boottime_ms(),
+              options.primary ? options.primary->set : nullptr,
+              disk_of(options)} {}
 
   uint64_t tell(uint64_t session, const LeaseItem& item, uint64_t sequence) override {
     const auto found = sessions.find(session);
@@ -106,6 +120,11 @@ struct BrickServer::Impl : LeaseTeller {
       std::this_thread::sleep_for(std::chrono::milliseconds(5));
     }
     return false;
+  }
+
+  void unpinned(const Id& file) {
+    leases.unpinned(file);
+    if (store->quotas().is_on()) store->quotas().request_recount();  // it was opened before, and may have grown
   }
 
   void tell_wait_ended(uint64_t session, wire::LockBody lock, int error) {
@@ -138,6 +157,8 @@ struct BrickServer::Impl : LeaseTeller {
 
   const BrickServerOptions options;
   const std::unique_ptr<store::Store> store;
+  store::QuotaCounter quota_counter{*store};
+  std::shared_mutex alive;  // keep_alive()
   LockTable locks;
   Sessions sessions;
   LeaseTable leases;
@@ -233,6 +254,7 @@ BrickServer::BrickServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
 BrickServer::~BrickServer() {
   const store::DiskScope scope(impl_->state.disk);
   stop();
+  { const std::lock_guard no_queries(impl_->alive); }
   impl_.reset();
 }
 
@@ -241,6 +263,17 @@ const store::Identity& BrickServer::identity() const { return impl_->store->iden
 size_t BrickServer::sessions() const { return impl_->sessions.all().size(); }
 void BrickServer::take_connection(Incoming incoming) { impl_->admit(std::move(incoming)); }
 void BrickServer::count_refused_connection() { impl_->metrics.connections_refused.fetch_add(1); }
+
+Result<void> BrickServer::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
+  const store::DiskScope scope(impl_->state.disk);
+  return impl_->state.is_serving() ? answer_quota(*impl_->store, request, reply) : fail(wire::kNotPrimary);
+}
+
+std::shared_lock<std::shared_mutex> BrickServer::keep_alive() { return std::shared_lock(impl_->alive); }
+
+void BrickServer::set_quota_peers(std::shared_ptr<wire::QuotaPeers> peers) {
+  impl_->store->quotas().set_peers(std::move(peers));
+}
 
 BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
   const store::DiskScope scope(impl_->state.disk);
@@ -270,6 +303,7 @@ void BrickServer::scrub_unfinished(std::vector<Id> unnamed) {
   impl_->store->scrub_unfinished(std::move(unnamed));
 }
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
+uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps_taken(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 
@@ -298,6 +332,9 @@ void BrickServer::stop() {
   impl_->state.stop();
   impl_->close_lanes([](Lane& lane) { lane.stop_receiving(); });
   for (const auto& session : impl_->sessions.all()) session->save_lease();
+  // A descriptor that was handed out may be written to while the brick is down.
+  if (impl_->pins.pinned() != 0) impl_->store->quotas().request_recount();
+  impl_->quota_counter.stop(true);
   spdlog::info("brick_stopped brick={}", impl_->store->identity().brick.uuid());
 }
 
@@ -309,6 +346,7 @@ void BrickServer::kill() {
   impl_->state.stop();
   impl_->sessions.freeze();
   impl_->close_lanes([](Lane& lane) { lane.cut(); });
+  impl_->quota_counter.stop(false);
 }
 
 // Ends all threads: the accepting one first, so that no lane comes after `how` has been done to all.
@@ -434,6 +472,7 @@ void BrickServer::Impl::hold_timers() {
 }
 
 void BrickServer::Impl::housekeep() {
+  quota_counter.heed_map();
   if (options.watches_damage) store::restore_lost_folders(*store);
   if (state.is_serving()) advance_timers();
   else hold_timers();

@@ -5,6 +5,7 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <shared_mutex>
 #include <string>
 #include <vector>
 
@@ -13,6 +14,8 @@
 #include "brick/server/state/faults.h"
 #include "brick/server/state/limits.h"
 #include "brick/store/tables/store.h"
+#include "brick/wire/message.h"
+#include "brick/wire/quota_peers.h"
 
 namespace voldfs::store {
 class Disk;
@@ -71,6 +74,12 @@ class BrickServer {
   void take_connection(Incoming incoming);
   // Counts one that the gateway has refused.
   void count_refused_connection();
+  // Answers a kQuota that has come to the gateway. kNotPrimary: the set does not serve.
+  Result<void> answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply);
+  // The destructor waits for as long as this is held.
+  std::shared_lock<std::shared_mutex> keep_alive();
+  // Without peers, quotas are enforced by this brick's usage alone.
+  void set_quota_peers(std::shared_ptr<wire::QuotaPeers> peers);
 
   // Closes the listener, lets running requests finish and be answered, and leaves the brick clean. Sessions stay in
   // their files: clients find them again after the next start. At a primary it waits for ReplicaSet::await_commit().
@@ -104,6 +113,7 @@ class BrickServer {
 
   std::string map() const;
   uint64_t map_version() const;
+  uint64_t maps_taken() const;  // as BrickDirectory's
   Keyring keyring() const;
 
   std::string status() const;  // JSON, as kStatus answers

@@ -1,3 +1,4 @@
+#include "brick/store/tables/quota_ledger.h"
 #include "brick/store/tables/store.h"
 
 #include <fcntl.h>
@@ -75,6 +76,7 @@ struct Store::Impl {
 
   std::atomic<bool> in_grace = false;
 
+  QuotaLedger quotas;
   std::unique_ptr<Handles> handles;
   std::unique_ptr<Directories> directories;
   std::unique_ptr<OpenFiles> open_files;
@@ -177,6 +179,7 @@ Explained<void> Store::Impl::open_folders() {
   Directories::Options directory_options;
   directory_options.volume = identity.volume;
   directory_options.ordinal = identity.ordinal;
+  directory_options.quotas = &quotas;
   directory_options.open_max = std::min<uint64_t>(directory_options.open_max, descriptors_max() / 8);
   directories = std::make_unique<Directories>(root, dot, *handles, directory_options);
   if (unclean) directories->count_changed_since(record.served_until_s());
@@ -224,8 +227,9 @@ Explained<void> Store::Impl::start_serving() {
   in_grace = has_files(sessions.get()) || has_files(open_dir.get());
   if (primary) volume_lock.restore(dot, in_grace, !unclean);
   else if (in_grace) volume_lock.keep_for_former_holder();
-  open_files = std::make_unique<OpenFiles>(open_dir.get(), in_grace || unclean,
-                                           options.opens_max != 0 ? options.opens_max : descriptors_max() / 4 * 3);
+  open_files =
+      std::make_unique<OpenFiles>(open_dir.get(), in_grace || unclean,
+                                  options.opens_max != 0 ? options.opens_max : descriptors_max() / 4 * 3, &quotas);
   replaced_files = std::make_unique<ReplacedFiles>(open_dir.get(), *open_files);
   // A clean plain brick has just synced its record.
   barriers = std::make_unique<NameBarriers>(*directory, txn.get(), !primary && !unclean && syncs_all_names(root));
@@ -283,6 +287,7 @@ void Store::set_clean(bool is_whole) {
   RootScope scope;
   const auto written = is_whole ? impl_->record.note_scrubbed() : Result<void>();
   if (!written) return spdlog::warn("state_unwritten path={} error={}", impl_->options.path, written.error().code);
+  impl_->quotas.request_recount();
   impl_->owes_scrub = !is_whole;
   impl_->unclean = false;
   impl_->directories->count_changed_since(std::nullopt);
@@ -307,6 +312,7 @@ NamingTxns& Store::naming_txns() { return *impl_->naming_txns; }
 NameSnapshots& Store::name_snapshots() { return impl_->name_snapshots; }
 NameBarriers& Store::barriers() { return *impl_->barriers; }
 ReplacedFiles& Store::replaced_files() { return *impl_->replaced_files; }
+QuotaLedger& Store::quotas() { return impl_->quotas; }
 
 bool Store::in_grace() const { return impl_->in_grace; }
 

@@ -3,6 +3,7 @@
 #include <array>
 
 #include "brick/wire/barriers.h"
+#include "brick/wire/quota.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::wire {
@@ -180,6 +181,9 @@ constexpr OpInfo describe(Op op) {
         Space::kUpkeep, Reach::kNone, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kNone};
     case Op::kMover: return {op, "mover", sizeof(MoverBody), kHasData, Repeat::kAgain, ReadOnly::kAllowed, Space::kNone,
         Reach::kNone, Writes::kNone, Changes::kBySteps, Renames::kNone, Tells::kNone};
+    case Op::kQuota:
+      return changes_nothing(op, "quota", sizeof(QuotaBody), kHasName | kHasData, Repeat::kAgain, Reach::kNone,
+                             Tells::kNone);
     case Op::kNotifyRecall: return of_connection(op, "notify_recall");
     case Op::kNotifyLock: return of_connection(op, "notify_lock");
     case Op::kNotifyMap: return of_connection(op, "notify_map");

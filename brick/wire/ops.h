@@ -99,6 +99,7 @@ enum class Op : uint16_t {
   kTxnDecide = 106,   // TxnRecord; name, name2: prepares and commits, or leaves nothing -> TxnRecord; name, name2
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one
   kMover = 112,       // MoverBody; data: steps (steps.h) -> data: their results
+  kQuota = 120,       // QuotaBody (quota.h); needs no session
 
   // Sent by a brick on a control connection, answered by kAck
   kNotifyRecall = 128,   // RecallBody; name

@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "brick/base/config/map_order.h"
+#include "brick/base/config/quota_table.h"
 #include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
@@ -66,6 +67,7 @@ struct VolumeMap {
   // The latest task. A map with one has format 2, which locks out programs that cannot follow moved files. It never
   // loses it again.
   std::optional<Task> task;
+  QuotaTable quotas;
 
   // A sentence says what is wrong and where. Unknown keys are kept out; a newer `format` is refused.
   static Explained<VolumeMap> parse(std::string_view json);

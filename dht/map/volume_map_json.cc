@@ -300,6 +300,9 @@ VolumeMap parse_document(const json& json_document) {
   }
   map.options = parse_options(document.at("options"));
   map.started = document.flag("started", true);
+  auto quotas = QuotaTable::of_map(json_document);
+  if (!quotas) throw Flaw{"The map: " + quotas.error() + '.'};
+  map.quotas = std::move(*quotas);
   if (is_required(document, kMoves)) map.task = parse_task(document.at("task"), map);
   if (map.is_replicated() && !is_required(document, kRequiresReplicas))
     document.refuse("requires", "lacks \"replicas\", although a brick has replicas");
@@ -362,6 +365,7 @@ std::string VolumeMap::to_json() const {
   for (const Layout& layout : layouts) document["layouts"].push_back(layout_to_json(layout, *this));
   for (const auto& [key, value] : options) document["options"][key] = value;
   if (!started) document["started"] = false;
+  if (quotas.was_ever_enabled()) document["quotas"] = quotas.to_json();
   if (task) {
     document["requires"].push_back(kMoves);
     document["task"] = task_to_json(*task);

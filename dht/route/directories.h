@@ -60,6 +60,8 @@ class Directories {
   Result<void> materialize(const NodePtr& dir, SubvolumeId ordinal, const Caller& caller);
   // Makes the directory at the brick only as a part of the path to something below it.
   Result<void> make_skeleton(const NodePtr& dir, SubvolumeId ordinal, const Caller& caller);
+  // Brings the brick's copies of the directory and of all above it to their paths, after it has missed renames.
+  Result<void> mend_path(const NodePtr& dir, SubvolumeId ordinal, const Caller& caller);
   // Makes the copy at the backup that the record names, if it is missing.
   Result<void> make_backup(const NodePtr& dir, const Caller& caller);
   // Updates these bricks' copies to home's record and attributes, all at once.

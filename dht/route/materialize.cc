@@ -258,6 +258,10 @@ Result<void> Directories::materialize(const NodePtr& dir, uint16_t ordinal, cons
   return {};
 }
 
+Result<void> Directories::mend_path(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+  return mend_way(*this, dir, ordinal, caller);
+}
+
 Result<void> Directories::make_backup(const NodePtr& dir, const Caller& caller) {
   auto from = fetch_export(*this, dir, caller);
   if (!from) return fail(from.error());

@@ -99,8 +99,8 @@ void init(void* userdata, fuse_conn_info* connection) {
   connection->no_interrupt = 1;
 }
 
-Result<void> statfs(Request& request, fuse_ino_t) {
-  const auto found = request.volume().statfs(request.caller());
+Result<void> statfs(Request& request, fuse_ino_t ino) {
+  const auto found = request.volume().statfs(request.node(ino), request.caller());
   if (!found) return fail(found.error());
   return request.reply_statfs(*found);
 }

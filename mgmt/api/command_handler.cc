@@ -3,6 +3,7 @@
 #include <map>
 
 #include "mgmt/api/option_planner.h"
+#include "mgmt/api/quota_planner.h"
 #include "mgmt/api/replica_planner.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/api/secret_planner.h"
@@ -45,6 +46,7 @@ CommandHandler::Executor CommandHandler::find_executor(std::string_view op) {
       {"volume-reset", &CommandHandler::change_options},
       {"volume-rotate-secret", &CommandHandler::rotate_secret},
       {"volume-rotate-secret-finish", &CommandHandler::rotate_secret},
+      {"volume-quota", &CommandHandler::change_quota},
       {"volume-rename", &CommandHandler::commit},
       {"peer-remove", &CommandHandler::commit},
       {"peer-set-address", &CommandHandler::set_peer_address},
@@ -142,6 +144,13 @@ Json CommandHandler::change_options(const Json& command) {
 Json CommandHandler::rotate_secret(const Json& command) {
   const auto planned = plan_secret_rotation(node_, planner_, command);
   return planned ? commit_with_notes(*planned, {}) : refused_command(planned.error());
+}
+
+Json CommandHandler::change_quota(const Json& command) {
+  const auto planned = plan_quota_change(node_, planner_, command);
+  if (!planned) return refused_command(planned.error());
+  if (command.at("action") != "enable") return commit(*planned);
+  return commit_with_notes(*planned, {"From now on, an older voldbrick cannot serve this volume."});
 }
 
 Json CommandHandler::commit_with_notes(const Json& command, std::vector<std::string> notes) {

@@ -40,6 +40,7 @@ class CommandHandler {
   Json change_replicas(const Json& command);
   Json change_options(const Json& command);
   Json rotate_secret(const Json& command);
+  Json change_quota(const Json& command);
   Json set_peer_address(const Json& command);
 
   Node& node_;

@@ -4,6 +4,7 @@
 
 #include "brick/base/status/operation_metrics.h"
 #include "mgmt/api/cluster_metrics.h"
+#include "mgmt/api/quota_metrics.h"
 #include "mgmt/api/replies.h"
 #include "mgmt/host/metrics.h"
 
@@ -35,9 +36,10 @@ HttpReply MetricsHandler::get_metrics(const ApiRequest& request) const {
   if (scope == "node") {
     text = node_metrics(*state, status_.local_bricks(std::nullopt));
   } else {
+    auto of_quotas = std::async(quota_metrics, std::cref(*state));
     const status::Cluster status = status_.cluster_status(std::nullopt);
     text = node_metrics(*state, bricks_held_by(*state, node_.identity().node, status.bricks)) +
-           cluster_metrics(*state, status);
+           cluster_metrics(*state, status) + of_quotas.get();
   }
   std::vector<std::string> texts = of_processes.get();
   texts.insert(texts.begin(), std::move(text));

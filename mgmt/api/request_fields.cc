@@ -25,8 +25,8 @@ Explained<void> check_request_fields(const nlohmann::json& body) {
   static constexpr auto kHoldsStrings = [](const Value& value) {
     return std::all_of(value.begin(), value.end(), [](const Value& each) { return each.is_string(); });
   };
-  check({"address", "as", "brick", "id", "name", "op", "peer", "replace", "role", "to", "token", "url", "volume",
-         "volume_id"},
+  check({"action", "address", "as", "brick", "id", "name", "op", "path", "peer", "replace", "role", "to", "token",
+         "url", "volume", "volume_id"},
         "a string of at most 4096 bytes", kIsName);
   check({"again", "auto_commit", "fix_layout", "force", "witness"}, "true or false",
         [](const Value& value) { return value.is_boolean(); });
@@ -40,7 +40,7 @@ Explained<void> check_request_fields(const nlohmann::json& body) {
     return value.is_object() &&
            std::all_of(value.begin(), value.end(), [](const Value& each) { return each.is_number_integer(); });
   });
-  check({"arbiter", "period_s", "replica"}, "a whole number",
+  check({"arbiter", "limit", "percent", "period_s", "replica"}, "a whole number",
         [](const Value& value) { return value.is_number_integer(); });
   check({"backup"}, "an object", [](const Value& value) { return value.is_object(); });
   return result;

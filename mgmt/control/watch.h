@@ -5,6 +5,7 @@
 #include "brick/base/background_thread.h"
 #include "brick/base/disk/disk_health.h"
 #include "mgmt/control/events.h"
+#include "mgmt/control/quota_watch.h"
 #include "mgmt/control/reconciler.h"
 #include "mgmt/control/replica_watch.h"
 #include "mgmt/control/task_watch.h"
@@ -46,6 +47,7 @@ class Watch {
   int64_t peers_next_ms_ = 0;
   TaskWatch tasks_{node_, events_};
   ReplicaWatch replicas_{node_, events_};
+  QuotaWatch quotas_{node_, events_};
 
   BackgroundThread thread_;
 };

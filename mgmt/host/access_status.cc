@@ -3,11 +3,13 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <future>
 
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/delays.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/host/examine_damage.h"
+#include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/state/options.h"
 
@@ -96,11 +98,15 @@ std::set<std::string> mounts_with_previous_secret(const status::Bricks& bricks) 
 }
 
 AccessReport examine_volumes(const ClusterState& state) {
+  auto surveys = std::async(survey_quotas, std::cref(state), kAskAccessMs);
   const status::Bricks bricks = ask_bricks(contacts_of(state, "all"), kAskAccessMs);
   AccessReport report = examine_access(state, bricks);
   for (Json& each : examine_damage(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_delays(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
+  for (const auto& [name, survey] : surveys.get())
+    for (Json& each : examine_quotas(state.volume(name)->map, survey, bricks))
+      report.findings.push_back(std::move(each));
   return report;
 }
 

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "brick/base/text/json_input.h"
+#include "mgmt/state/quota_commands.h"
 #include "mgmt/state/volume_edits.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/webhook_url.h"
@@ -55,6 +56,7 @@ const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std
     {"options-reset", OptionCommands::options_reset},
     {"volume-rotate-secret", SecretCommands::rotate},
     {"volume-rotate-secret-finish", SecretCommands::finish},
+    {"volume-quota", change_quotas},
     {"volume-rename", Commands::volume_rename},
     {"volume-return", Commands::volume_return},
     {"brick-ready", Commands::brick_ready},
@@ -185,21 +187,24 @@ Explained<void> check_limits(const ClusterState& after, const Json& command) {
     const Peer* moved = after.peer_named((peer.is_object() ? peer.at("id") : peer).get<std::string>());
     return moved ? check_ports(after, *moved) : Explained<void>();
   }
+  if (op == "volume-quota") return check_room_for_quotas(after, command);
   const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight" || op == "volume-remove-brick-start" ||
                            op == "volume-remove-brick-force" || op == "volume-replace-brick-start";
   const bool adds_places = op.starts_with("volume-create") || op == "volume-add-replicas";
   if (!adds_places && op != "volume-set" && op != "options-set" && !adds_layout) return {};
   const VolumePtr volume = after.volume(text(command, "volume"));
   if (!volume) return {};  // the command was done long ago, and is only tried again
+  dht::VolumeMap without_quotas = volume->map;
+  without_quotas.quotas = {};
   if (adds_layout) {
-    dht::VolumeMap without_options = volume->map;
+    dht::VolumeMap without_options = without_quotas;
     without_options.options.clear();
     if (without_options.to_json().size() <= kNewMapSizeMax) return {};
     return explain("The map of volume " + volume->map.name + " has no room for this: its bricks and layouts may take " +
                    std::to_string(kNewMapSizeMax >> 10) +
                    " KiB, and each change of bricks or weights adds a layout of all bricks.");
   }
-  if (adds_places && volume->map.to_json().size() > kNewMapSizeMax)
+  if (adds_places && without_quotas.to_json().size() > kNewMapSizeMax)
     return explain("The volume's map would be too large: it takes fewer bricks, or shorter paths of them.");
   if (Json(volume->map.options).dump().size() > kOptionsSizeMax)
     return explain("The options of a volume take at most " + std::to_string(kOptionsSizeMax >> 10) +

@@ -129,7 +129,8 @@ inline constexpr uint32_t kFormatOfReturns = 2;  // volume-return of several vol
 inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weights, tasks, cluster.rebal-throttle
 inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, rotation of secrets
 inline constexpr uint32_t kFormatOfReplicas = 5;  // replicated volumes
-inline constexpr uint32_t kCommandsFormat = kFormatOfReplicas;
+inline constexpr uint32_t kFormatOfQuotas = 6;    // volume-quota
+inline constexpr uint32_t kCommandsFormat = kFormatOfQuotas;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

@@ -36,6 +36,7 @@ constexpr EventKind kKinds[] = {
     {"options-reset", "volume.options-reset"},
     {"volume-rotate-secret", "volume.secret-rotated"},
     {"volume-rotate-secret-finish", "volume.rotation-finished"},
+    {"volume-quota", "volume.quota-changed"},
     {"volume-rename", "volume.renamed"},
     {"volume-add-brick", "volume.bricks-added"},
     {"volume-set-weight", "volume.weights-set"},
@@ -90,7 +91,8 @@ Json event_of(const ClusterState& before, const Json& command, const Json& resul
   if (kind == std::end(kKinds)) return nullptr;
   // Only these fields are copied, because a command may carry secrets.
   Json data = {{"command", command.at("id")}, {"version", result.at("version")}};
-  for (const char* key : {"volume", "to", "options", "keys", "address", "role", "force"}) {
+  for (const char* key :
+       {"volume", "to", "options", "keys", "address", "role", "force", "action", "path", "limit", "percent"}) {
     if (command.contains(key)) data[key] = command.at(key);
   }
   add_bricks(before, command, data);

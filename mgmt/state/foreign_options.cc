@@ -22,8 +22,9 @@ constexpr ForeignOptions kForeign[] = {
      "Whoever has the volume's secret is root on the volume. Give it only to machines that you trust, and export a "
      "mount to the others by NFS, with root_squash."},
     {"server.manage-gids", "off", "The client's kernel checks permissions. Give users their groups on the clients."},
+    {"features.quota-deem-statfs", kAnyValue, "df always shows the limit of a quota."},
     {"features.quota* features.inode-quota features.limit-usage features.*soft-limit", "off",
-     "Set quotas on the bricks' file systems."},
+     "Use `voldctl volume quota`."},
     {"features.worm* features.*retention*", "off", "Use features.read-only, or chattr +i on single files."},
     {"features.shard*", "off", "Each file is whole on one brick. Make the bricks larger than the largest file."},
     {"features.trash* features.uss features.*snapshot* features.barrier*", "off",

@@ -46,6 +46,7 @@ Explained<void> require_format(ClusterState& state, const Json& command, uint32_
 }
 
 uint32_t format_of_map(const dht::VolumeMap& map) {
+  if (map.quotas.was_ever_enabled()) return kFormatOfQuotas;
   uint32_t format = map.task ? kFormatOfGrowth : 0;
   for (const dht::BrickEntry& brick : map.bricks) {
     if (!brick.replicas.empty() || brick.set_version != 0) return kFormatOfReplicas;

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "brick/store/disk/boot.h"
+#include "brick/store/disk/quota_file.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/disk/xattr.h"
 #include "tools/check/check_brick.h"
@@ -113,6 +114,13 @@ class Repair {
     for (const auto& [ordinal, scan] : pass.bricks())
       pass.note(*scan, "/.voldfs/changed", store::DamageWatch::request_scrub(scan->dot.get()));
   }
+  void request_recounts() {
+    RepairPass pass(scans(), map_, failures_);
+    for (const auto& [ordinal, scan] : pass.bricks()) {
+      if (::unlinkat(scan->dot.get(), store::kQuotaFileName, 0) != 0 && errno != ENOENT)
+        pass.note(*scan, "/.voldfs/quotas", Result<void>(fail_errno()));
+    }
+  }
   // A leaving brick that has reported itself empty may have got a name or a home back. Its mover must look again.
   void forget_departures() {
     RepairPass pass(scans(), map_, failures_);
@@ -201,6 +209,7 @@ void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
   else repair_everything(repair);
   if (repair.has_changed()) {
     repair.request_scrubs();
+    repair.request_recounts();
     repair.forget_departures();
     repair.sync();
     compare_findings(repair, map, findings);

@@ -79,7 +79,7 @@ std::optional<GlusterfsQuota> quota_in(const fs::path& path, const std::string& 
   if (!counts_objects && !attribute.starts_with("trusted.glusterfs.quota.limit-set")) return std::nullopt;
   std::array<char, 16> limits{};
   if (::lgetxattr(path.c_str(), attribute.c_str(), limits.data(), limits.size()) < 0) return std::nullopt;
-  return GlusterfsQuota{path.string(), big_endian_at(limits.data()), counts_objects};
+  return GlusterfsQuota{path.string(), big_endian_at(limits.data()), counts_objects, big_endian_at(limits.data() + 8)};
 }
 
 // That of the volume goes by itself, last.

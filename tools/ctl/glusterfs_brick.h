@@ -21,6 +21,7 @@ struct GlusterfsQuota {
   std::string directory;
   uint64_t limit = 0;           // the hard one
   bool counts_objects = false;  // files and directories; otherwise bytes
+  uint64_t soft_percent = 0;    // beyond 1 to 100: the volume's default
 };
 
 struct GlusterfsRemains {

@@ -27,6 +27,7 @@
 #include "brick/replica/replica.h"
 #include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
+#include "dht/quota/quota_agent.h"
 #include "dht/rebalance/mover.h"
 #include "dht/repair/maintenance.h"
 
@@ -195,19 +196,26 @@ voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {
           .secret = server.keyring().current};
 }
 
+voldfs::dht::UsageExchange::Brick counted_on(voldfs::server::BrickServer& server) {
+  return {server.identity().ordinal, [&server] { return server.maps_taken(); }, [&server] { return server.map(); }};
+}
+
 // The brick's own clients of the volume.
 class InternalClients final : public voldfs::replica::Companion {
  public:
   InternalClients(voldfs::server::BrickServer& server, const std::string& address) {
-    if (!FLAGS_maintenance) return;
     voldfs::dht::Maintenance::Options internal;
     internal.client.secret_source = std::make_shared<BrickSecrets>(server);
     internal.client.source_address = address;
+    quotas_.emplace(counted_on(server), internal.client);
+    server.set_quota_peers(quotas_->peers());
+    if (!FLAGS_maintenance) return;
     maintenance_.emplace(looked_after(server), internal);
     mover_.emplace(moved_from(server), internal.client);
   }
 
   void ask_to_stop() override {
+    if (quotas_) quotas_->ask_to_stop();
     if (mover_) mover_->ask_to_stop();
     if (maintenance_) maintenance_->ask_to_stop();
   }
@@ -215,6 +223,7 @@ class InternalClients final : public voldfs::replica::Companion {
  private:
   std::optional<voldfs::dht::Maintenance> maintenance_;
   std::optional<voldfs::dht::Mover> mover_;
+  std::optional<voldfs::dht::QuotaAgent> quotas_;
 };
 
 void announce(const std::string& address, uint16_t port) {

@@ -14,6 +14,7 @@ inline constexpr char kXattrTxn[] = "trusted.voldfs.txn";
 inline constexpr char kXattrBrick[] = "trusted.voldfs.brick";
 inline constexpr char kXattrCtime[] = "trusted.voldfs.ctime";
 inline constexpr char kXattrKey[] = "trusted.voldfs.k";
+inline constexpr char kXattrQuota[] = "trusted.voldfs.q";
 inline constexpr char kXattrProbe[] = "trusted.voldfs.probe";
 
 // Whether the attribute is voldfs's own, which no client sees or changes.

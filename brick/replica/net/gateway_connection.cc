@@ -89,6 +89,7 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, b
                                              wire::ReplyBuilder& reply) {
   using wire::Op;
   const Op op = request.op();
+  if (op == Op::kQuota) return answer_quota_query(request, reply);
   const bool changes = op == Op::kMapPut || op == Op::kReplicaCommand;
   if (!changes && op != Op::kMapGet && op != Op::kStatus && op != Op::kViewGet)
     return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);
@@ -103,6 +104,18 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, b
     case Op::kReplicaCommand: return set_reply_text(reply, context_.handlers.command(text));
     default: reply.set_body(context_.handlers.view()); return {};
   }
+}
+
+// Not under server_mutex, because a disk that hangs must not keep the primary from resigning.
+Result<void> GatewayConnection::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
+  std::unique_lock lock(context_.server_mutex);
+  server::BrickServer* const server = context_.server;
+  if (server == nullptr) return fail(wire::kNotPrimary);
+  const auto alive = server->keep_alive();
+  lock.unlock();
+  return server->answer_quota_query(request, reply).map([&] {
+    reply.header.data_size = static_cast<uint32_t>(reply.data.size());
+  });
 }
 
 Result<void> GatewayConnection::check_opening(const LinkOpening& opening, const Id& authenticated) const {

@@ -19,8 +19,8 @@ namespace voldfs::replica {
 namespace {
 
 constexpr char kTreeFolder[] = "replica";
-constexpr std::array kSharedInDot{"backup",   "index",   "mover", "named", "open", "parked",     "served",
-                                  "sessions", "settled", "tmp",   "tombs", "txn",  "volume-lock"};
+constexpr std::array kSharedInDot{"backup", "index",    "mover",   "named", "open",  "parked", "quotas",
+                                  "served", "sessions", "settled", "tmp",   "tombs", "txn",    "volume-lock"};
 
 Result<unique_fd> open_tree_folder(int dot) {
   return open_result(::openat(dot, kTreeFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

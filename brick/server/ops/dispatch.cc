@@ -15,6 +15,7 @@
 #include "brick/store/tables/directories.h"
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"
+#include "brick/store/tables/quota_ledger.h"
 #include "brick/wire/barriers.h"
 #include "brick/wire/frame.h"
 #include "brick/server/ops/admission.h"
@@ -48,7 +49,7 @@ bool hold(ServerState& server, std::atomic<uint32_t>& count) {
 
 // Without a session; the connection has proved the volume's secret all the same.
 bool needs_no_session(wire::Op op) {
-  return op == wire::Op::kMapGet || op == wire::Op::kMapPut || op == wire::Op::kStatus;
+  return op == wire::Op::kMapGet || op == wire::Op::kMapPut || op == wire::Op::kStatus || op == wire::Op::kQuota;
 }
 
 struct Handled {
@@ -75,6 +76,7 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
     hold(server, dial.hold_before);
     if (const int error = dial.error.load(); error != 0) return {error};
   }
+  const store::RequestEpochs::Pass pass(server.store.quotas().requests());
   Result<void> result = run_with_reserve(server.reserve, operation, call);
   while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {
     waive_barrier(call);

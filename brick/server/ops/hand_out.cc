@@ -11,6 +11,7 @@
 
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/pins.h"
+#include "brick/store/tables/quota_ledger.h"
 
 namespace voldfs::server {
 namespace {
@@ -52,6 +53,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   if (!reclaimed &&
       (server.movers.logs.is_intact(file->id) || server.movers.holds.find(file->id, wire::HoldKind::kCopy)))
     return false;  // it is being moved
+  if (!reclaimed && is_writable(file->flags) && server.store.quotas().is_on()) return false;
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
   unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);

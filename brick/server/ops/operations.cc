@@ -81,6 +81,7 @@ Handler handler_of(Op op) {
     case Op::kTxnDecide: return op_txn_decide;
     case Op::kTxnRefuse: return op_txn_refuse;
     case Op::kMover: return op_mover;
+    case Op::kQuota: return op_quota;
     // dispatch.cc carries out what is in a batch. The rest are the connections' own (handshake.cc, control_lane.cc).
     case Op::kBatch: case Op::kHello: case Op::kAuth: case Op::kHeartbeat: case Op::kBye: case Op::kAck:
     case Op::kViewGet: case Op::kReplicaCommand: case Op::kNotifyRecall: case Op::kNotifyLock: case Op::kNotifyMap:

@@ -28,6 +28,8 @@ HandlerFunction op_txn_prepare, op_txn_commit, op_txn_abort, op_txn_status, op_t
 HandlerFunction op_sync_names, op_vacated, op_replaced_get, op_replaced_free;
 // ops_mover.cc
 HandlerFunction op_mover;
+// ops_quota.cc
+HandlerFunction op_quota;
 // ops_session.cc
 HandlerFunction op_map_get, op_map_put, op_status;
 

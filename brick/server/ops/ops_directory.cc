@@ -1,6 +1,7 @@
 #include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_name.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/ops/backups.h"
 #include "brick/store/ops/directory_make.h"
@@ -21,6 +22,12 @@ Result<void> answer(Call& call, const Result<wire::EntryBody>& entry) {
   if (!entry) return fail(entry.error());
   call.reply.set_body(*entry);
   return {};
+}
+
+// For operations that may bring a directory here, or give it another parent, even if they fail later.
+Result<void> answer_placed(Call& call, const Id& id, const Result<wire::EntryBody>& entry) {
+  store::label_directory(call.store, id);
+  return answer(call, entry);
 }
 
 // A directory that has just been removed, or that others keep moving, counts as outside of the tree.
@@ -162,20 +169,23 @@ Result<void> op_set_grow(Call& call) {
 Result<void> op_materialize(Call& call) {
   auto body = call.request.as<wire::MaterializeBody>();
   if (!body) return fail(body.error());
-  return answer(call, store::materialize(call.store, *body, std::string(call.request.name), call.request.data));
+  return answer_placed(call, body->record.id,
+                       store::materialize(call.store, *body, std::string(call.request.name), call.request.data));
 }
 
 Result<void> op_dir_refresh(Call& call) {
   auto body = call.request.as<wire::MaterializeBody>();
   if (!body) return fail(body.error());
-  return answer(call, store::refresh_directory(call.store, *body, std::string(call.request.name), call.request.data));
+  return answer_placed(call, body->record.id,
+                       store::refresh_directory(call.store, *body, std::string(call.request.name), call.request.data));
 }
 
 Result<void> op_dir_update(Call& call) {
   auto body = call.request.as<wire::DirUpdateBody>();
   if (!body) return fail(body.error());
-  return answer(
-      call, store::update_directory(call.store, *body, std::string(call.request.name), note_change(call, {}, {}, 0)));
+  return answer_placed(
+      call, body->id,
+      store::update_directory(call.store, *body, std::string(call.request.name), note_change(call, {}, {}, 0)));
 }
 
 Result<void> op_dir_list(Call& call) {
@@ -191,7 +201,8 @@ Result<void> op_dir_list(Call& call) {
 Result<void> op_dir_unite(Call& call) {
   auto body = call.request.as<wire::MaterializeBody>();
   if (!body) return fail(body.error());
-  return answer(call, store::unite_directory(call.store, *body, std::string(call.request.name), call.request.data));
+  return answer_placed(call, body->record.id,
+                       store::unite_directory(call.store, *body, std::string(call.request.name), call.request.data));
 }
 
 Result<void> op_dir_epoch(Call& call) {

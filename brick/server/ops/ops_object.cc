@@ -15,6 +15,7 @@
 #include "brick/store/ops/object_attr.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/object_open.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/store.h"
 
 namespace voldfs::server {
@@ -101,6 +102,9 @@ Result<void> op_setattr(Call& call) {
   if (!object) return fail(object.error());
   const auto caller = store::Credentials::of(call.request.header);
   note_attribute_change(call, *object, body->change);
+  const bool resizes = object->is_file() && (body->valid & wire::kSetSize);
+  store::CountedInode counted(resizes ? &call.store.quotas() : nullptr, object->fd());
+  if (auto room = counted.admit_size(body->attr.size); !room) return room;
   return answer_changed(call, *object, store::set_attr(call.store, *object, *body, caller));
 }
 

@@ -10,6 +10,7 @@
 #include "brick/base/clock.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/ops/lease_effects.h"
+#include "brick/server/ops/quota_rules.h"
 #include "brick/store/disk/write_room.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/wire/hints.h"
@@ -29,7 +30,8 @@ bool may_have_unclaimed_grants(const ServerState& server, const Session& session
   return server.store.in_grace() && server.sessions.awaits_writer(session.client());
 }
 
-bool has_room_for_gathered(const ServerState& server) {
+bool has_room_for_gathered(const ServerState& server, const Id& file) {
+  if (!has_quota_for_gathered(server.store, file)) return false;
   const uint64_t bytes = kWriteRoomBytes + kWriteRoomPerHolderBytes * server.writes.holders();
   return store::is_sure_to_take(server.store.root(), bytes, server.store.min_free_percent()) &&
          (server.set == nullptr || server.store.has_room_for_data(bytes));
@@ -73,8 +75,8 @@ bool grant_writes(ServerState& server, const std::shared_ptr<Session>& session,
            server.leases.is_exclusive(session->id(), since, file->id);
   };
   // The first look spares a shared file the system calls. The second one counts.
-  return is_alone() && !is_on_the_move(server, file->id) && !needs_each_write(*file) && has_room_for_gathered(server) &&
-         server.writes.grant(session, file->id, file->number, is_alone);
+  return is_alone() && !is_on_the_move(server, file->id) && !needs_each_write(*file) &&
+         has_room_for_gathered(server, file->id) && server.writes.grant(session, file->id, file->number, is_alone);
 }
 
 // Takes the attributes and handles of these files out of a page of kReaddir.
@@ -170,8 +172,9 @@ void offer_write_grant(ServerState& server, const std::shared_ptr<Session>& sess
   bool is_granted = false;
   if (request.op() == wire::Op::kWriteBack) {
     // A mount that had lost its session may have reclaimed a descriptor since.
-    is_granted = !server.pins.is_handed_out(Footprint::of(request).files[0]) && !server.access.is_read_only() &&
-                 has_room_for_gathered(server);
+    const Id file = Footprint::of(request).files[0];
+    is_granted =
+        !server.pins.is_handed_out(file) && !server.access.is_read_only() && has_room_for_gathered(server, file);
   } else if (const uint32_t open = open_to_grant(request, reply); open != 0) {
     const auto file = server.store.open_files().find(session->id(), open);
     if (!file) return;

@@ -151,7 +151,7 @@ Explained<void> BrickDirectory::load_map() {
   if (!given->brick(identity_.brick)) {
     return explain(complaint("is not in the volume map " + options_.map_file + ": give the right --path or --map."));
   }
-  const MapOrder order = own ? compare_maps(own->age(), given->age()) : MapOrder::kNewer;
+  const MapOrder order = own ? own->order_of(*given) : MapOrder::kNewer;
   if (order == MapOrder::kOlder || order == MapOrder::kSibling)
     spdlog::info("map_file_older path={}", options_.map_file);
   if (order != MapOrder::kNewer) return {};
@@ -209,13 +209,14 @@ std::vector<ReplicaEntry> BrickDirectory::replicas() const {
   return own != nullptr ? own->replicas : std::vector<ReplicaEntry>();
 }
 
-// An older voldbrick would serve what movers hold.
+// An older voldbrick would serve what movers hold, and ignore quotas.
 Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
-  if (!next.moves.are_on || identity_.has_moves) return {};
   Identity raised = identity_;
-  raised.has_moves = true;
+  raised.has_moves |= next.moves.are_on;
+  raised.has_quotas |= next.quotas->enabled;
+  if (raised.has_moves == identity_.has_moves && raised.has_quotas == identity_.has_quotas) return {};
   const auto written = write_identity(dot_.get(), raised);
-  if (written) identity_.has_moves = true;
+  if (written) identity_.has_moves = raised.has_moves, identity_.has_quotas = raised.has_quotas;
   return written;
 }
 
@@ -230,7 +231,7 @@ Result<void> BrickDirectory::put_map(std::string_view document) {
   auto found = MapDocument::parse(document);
   if (!found) return fail(EINVAL);
   const std::lock_guard putting(put_mutex_);
-  switch (compare_maps(map_.age(), found->age())) {
+  switch (map_.order_of(*found)) {
     case MapOrder::kOtherVolume: return fail(EINVAL);
     case MapOrder::kOlder:
     case MapOrder::kSibling: return fail(ESTALE);

@@ -17,6 +17,7 @@ struct Identity {
   bool has_moves = false;   // bit 1 of `incompat`
   Id replica{};             // its voter id (brick/base/config/replica_entry.h); none: the brick is not replicated
   bool is_witness = false;
+  bool has_quotas = false;  // bit 4 of `incompat`
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

@@ -91,6 +91,9 @@ MapDocument document_of(const json& root) {
   std::sort(map.bricks.begin(), map.bricks.end(), [](const auto& a, const auto& b) { return a.ordinal < b.ordinal; });
   read_layouts(root, map);
   map.moves = moves_of(root);
+  auto quotas = QuotaTable::of_map(root);
+  if (!quotas) throw BadField(quotas.error());
+  map.quotas = std::make_shared<QuotaTable>(std::move(*quotas));
   if (auto options = root.find("options"); options != root.end()) {
     for (const auto& [key, value] : options->items()) map.options[key] = value.get<std::string>();
   }
@@ -112,6 +115,14 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
   } catch (const std::exception& error) {
     return explain("The volume map cannot be understood: " + cause_of(error) + ".");
   }
+}
+
+MapOrder MapDocument::order_of(const MapDocument& found) const {
+  const MapOrder order = compare_maps(age(), found.age());
+  const bool has = quotas->was_ever_enabled(), gets = found.quotas->was_ever_enabled();
+  if (order == MapOrder::kSame && !has && gets) return MapOrder::kNewer;
+  if (order == MapOrder::kNewer && has && !gets && incarnation == found.incarnation) return MapOrder::kOlder;
+  return order;
 }
 
 bool MapDocument::is_growth_kept_by(const MapDocument& later) const {

@@ -1,11 +1,13 @@
 #pragma once
 
 #include <map>
+#include <memory>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "brick/base/config/map_order.h"
+#include "brick/base/config/quota_table.h"
 #include "brick/base/config/replica_entry.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
@@ -47,8 +49,11 @@ struct MapDocument {
   uint16_t root_home = 0;
   std::map<std::string, std::string> options;
   Moves moves;
+  std::shared_ptr<const QuotaTable> quotas = std::make_shared<QuotaTable>();
 
   static Explained<MapDocument> parse(std::string_view text);
+  // As compare_maps(). But an older mount passes a map on without its quotas, and the whole one is newer than that.
+  MapOrder order_of(const MapDocument& found) const;
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
   // Whether `later` has the bricks, replicas and layout that this map has gained since the volume was created. A map
   // from an older backup does not, and directories could not be read by it.

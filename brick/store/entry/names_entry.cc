@@ -13,6 +13,7 @@
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/kept_ctime.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/tables/naming_txns.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/store.h"
@@ -58,6 +59,7 @@ Result<wire::EntryBody> directory_entry(Store& store, const Directory& dir, cons
   if (!directory) {
     directory = store.directories().take(dir.id(), dir.fd(), name);
     if (!directory) return fail(directory.error());
+    label_directory(store, (*directory)->id());
     if (auto read = read_ctime_again(dir.fd(), name.c_str(), entry.attr); !read) return fail(read.error());
   }
   entry.object.id = (*directory)->id();
@@ -80,7 +82,8 @@ Result<void> set_protected_id(int dir, const char* name, const Id& id) {
   return set ? protected_again : set;
 }
 
-Result<Id> adopt_file(int dir, const char* name) {
+Result<Id> adopt_file(Store& store, int dir, const char* name) {
+  const CountedInode counted(&store.quotas(), dir, name);
   RootScope scope;
   const Id fresh = Id::random_adopted();
   auto set = set_id_at(dir, name, fresh, XATTR_CREATE);
@@ -175,7 +178,8 @@ Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std:
   }
   auto id = get_id_at(dir.fd(), name.c_str());
   if (!id && id.error().code == ENODATA) {
-    id = adopt_file(dir.fd(), name.c_str());
+    id = adopt_file(store, dir.fd(), name.c_str());
+    label_entry(store, dir, name);
     if (auto read = read_ctime_again(dir.fd(), name.c_str(), entry.attr); !read) return fail(read.error());
   }
   if (!id) return fail(id.error());

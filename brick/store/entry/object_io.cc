@@ -11,6 +11,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
 
@@ -112,6 +113,11 @@ Result<Written> write_file(Store& store, const Object& file, std::span<const std
     offset = attr->size;
   }
   if (!fits(offset, data.size())) return fail(EFBIG);
+  CountedWrite counted;
+  if (auto room =
+          counted.admit(store.quotas(), file.fd(), how.append ? std::nullopt : std::optional(offset), data.size());
+      !room)
+    return fail(room.error());
   if (how.append) note.begin(offset);
   const Result<size_t> size = write_as(caller, file, data, offset, how);
   if (!size) return fail(size.error());
@@ -160,6 +166,13 @@ Result<Written> copy_range(Store& store, const Object& from, uint64_t offset_fro
                            uint64_t size, const Credentials& caller) {
   size = std::min(size, kCopyMax);
   if (!fits(offset_from, size) || !fits(offset_to, size)) return fail(EINVAL);
+  if (store.quotas().is_on()) {  // cp(1) asks for more than there is
+    const auto source = get_attr(from.fd());
+    if (!source) return fail(source.error());
+    size = std::min(size, std::max(source->size, offset_from) - offset_from);
+  }
+  CountedWrite counted;
+  if (auto room = counted.admit(store.quotas(), to.fd(), offset_to, size); !room) return fail(room.error());
   off_t in = static_cast<off_t>(offset_from), out = static_cast<off_t>(offset_to);
   uint64_t done = 0;
   {

@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "brick/store/disk/disk.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
 #include "brick/wire/ops.h"
@@ -54,6 +55,7 @@ Result<Opened> open_file(Store& store, uint64_t session, const wire::ObjectRef& 
   }
   if ((flags & O_TRUNC) && reclaim == 0) {
     CallerScope scope(caller);
+    const CountedInode counted(&store.quotas(), object->fd());
     if (disk().ftruncate(object->fd(), 0) < 0) return fail_errno();
   }
   unique_fd fd = object->release_fd();

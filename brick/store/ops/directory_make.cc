@@ -10,6 +10,7 @@
 
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/backups.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
@@ -235,9 +236,12 @@ Result<wire::EntryBody> make_directory(Store& store, const DirectoryPtr& parent,
   if (auto free = vacate(store, *parent, name, met); !free) return fail(free.error());
   if (auto free = store.barriers().before_reuse({parent->id(), name}, store.identity().brick, met); !free)
     return fail(free.error());
+  NewInode inode(store, *parent);
+  if (auto room = inode.admit(wire::QuotaUsage::of_directories(1)); !room) return fail(room.error());
   note.begin({.object = body.record.id, .counts = true});
   auto made = make_in_place(store, *parent, name, body, maker);
   if (!made) return fail(made.error());
+  label_directory(store, body.record.id, true);
   store.barriers().directory_made({parent->id(), name});
   if (auto counted = parent->count_subdirectory(+1); !counted) return fail(counted.error());
   auto entry = describe_directory(**made);

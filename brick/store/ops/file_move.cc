@@ -11,6 +11,7 @@
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/object.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/tables/name_barriers.h"
@@ -107,7 +108,8 @@ Result<void> move_into_place(Store& store, const Id& id, const Source& source, c
   if (!source.was_name) {  // its mark speaks of the old name
     if (auto dropped = drop_dead_mark(source.fd, source.name, *to, new_name); !dropped) return dropped;
   }
-  if (disk().renameat(source.fd, source.name.c_str(), to->fd(), new_name.c_str()) != 0) return fail_errno();
+  if (rename_counted(store.quotas(), source.fd, source.name.c_str(), to->fd(), new_name.c_str(), 0) != 0)
+    return fail_errno();
   return store.open_files().is_nameless(id) ? store.open_files().named(id) : Result<void>();
 }
 
@@ -181,6 +183,7 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
     if (auto moved = move_into_place(store, body.object.id, *source, *to, new_name, there); !moved)
       return fail(moved.error());
   }
+  label_entry(store, **to, new_name);
   store.barriers().file_placed(body.object.id);
   if (source->dir) store.barriers().file_left({from->id(), old_name}, (*to)->id());
   const auto unmarked = source->was_name ? remove_xattr_at((*to)->fd(), new_name.c_str(), kXattrLeaving)

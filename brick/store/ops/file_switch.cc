@@ -16,6 +16,7 @@
 #include "brick/store/entry/mover_files.h"
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/entry/object.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/entry/stub_file.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
@@ -51,6 +52,7 @@ Result<void> clear_path(Store& store, const Directory& dir, const std::string& n
   if (!is_directory(met))
     if (auto set = set_xattr_at(dir.fd(), name.c_str(), kXattrName, encode_leaving({dir.id(), {}, {}, name})); !set)
       return set;
+  if (!is_directory(met)) label_orphan(store, dir.fd(), name);
   return park(store, dir.fd(), name, parked_name(met, dir.id(), name));
 }
 
@@ -69,7 +71,11 @@ Result<void> install_copy(Store& store, const wire::MoverBody& mover, const wire
     }
     if (auto cleared = clear_path(store, dir, name); !cleared) return cleared;
     store.naming_txns().note(step.dir, name, step.file.id, mover.attempt);
-    return disk().renameat(staging->get(), staged.c_str(), dir.fd(), name.c_str()) == 0 ? Result<void>() : fail_errno();
+    if (step.link == 0 && store.quotas().is_on() && !get_xattr_at(staging->get(), staged.c_str(), kXattrQuota, {}))
+      store.quotas().request_recount();  // it was staged while quotas were off
+    if (disk().renameat(staging->get(), staged.c_str(), dir.fd(), name.c_str()) != 0) return fail_errno();
+    label_entry(store, dir, name);
+    return {};
   });
   if (!installed || (step.flags & kMovedFlags) == 0) return installed;
   // Last, because an immutable or append-only file cannot be renamed.
@@ -102,6 +108,7 @@ Result<unique_fd> drop_original(Store& store, const wire::LinkStep& step, const 
     const unique_fd inode(::openat(dir.fd(), name.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
     if (!inode) return fail_errno();
     large = hold_large(dir.fd(), name, *entry);
+    const CountedInode counted(&store.quotas(), inode.get());
     if (step.link.state == wire::LinkState::kPending) {
       if (auto replaced = write_stub(store, dir, name, step.link); !replaced) return replaced;
     } else if (disk().unlinkat(dir.fd(), name.c_str(), 0) != 0) {

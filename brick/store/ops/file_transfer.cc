@@ -22,6 +22,7 @@
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/open_files.h"
@@ -170,7 +171,9 @@ Result<wire::Handle> stage_copy(Store& store, uint16_t coordinator, const wire::
   const RootScope scope;
   const auto fd = make_staged_inode(staging->get(), (*dir)->fd(), step, std::string(target));
   if (!fd) return fail(fd.error());
+  CountedInode counted(&store.quotas(), fd->get());
   if (auto set = set_id(fd->get(), step.file); !set) return fail(set.error());
+  if (auto set = counted.set_label(kUncounted); !set) return fail(set.error());
   for (uint32_t link = 1; link < step.attr.nlink; ++link)
     if (disk().linkat(fd->get(), "", staging->get(), staged_name(step.file, link).c_str(), AT_EMPTY_PATH) != 0)
       return fail_errno();

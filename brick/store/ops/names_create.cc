@@ -9,6 +9,7 @@
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/naming_txns.h"
@@ -63,8 +64,9 @@ Result<wire::EntryBody> open_existing(Store& store, const wire::CreateBody& body
 }
 
 // Gives a new file its id and takes the open in. The name goes again if that fails.
-Result<wire::EntryBody> complete_file(Store& store, unique_fd fd, const wire::CreateBody& body, const Maker& maker) {
-  if (auto set = set_id(fd.get(), body.id); !set) return fail(set.error());
+Result<wire::EntryBody> complete_file(Store& store, unique_fd fd, const wire::CreateBody& body, const Maker& maker,
+                                      NewInode& inode) {
+  if (auto set = inode.identify(fd.get(), "", body.id); !set) return fail(set.error());
   auto entry = describe(store, fd.get(), body.id);
   if (!entry) return entry;
   auto open = store.open_files().insert(maker.session, body.id, std::move(fd), static_cast<int>(body.flags));
@@ -118,6 +120,8 @@ Result<wire::EntryBody> create_file(Store& store, const DirectoryPtr& dir, const
     return fail(left.error());
   if (auto room = store.check_room(); !room) return fail(room.error());
   if (auto room = store.open_files().check_room(maker.session); !room) return fail(room.error());
+  NewInode inode(store, *dir);
+  if (auto room = inode.admit(); !room) return fail(room.error());
   note.begin({.object = body.id});
   unique_fd fd;
   {
@@ -126,9 +130,9 @@ Result<wire::EntryBody> create_file(Store& store, const DirectoryPtr& dir, const
                            body.mode & kPermissions));
     if (!fd) return fail(in_directory(*dir, Error::from_errno()));
   }
-  auto entry = complete_file(store, std::move(fd), body, maker);
+  auto entry = complete_file(store, std::move(fd), body, maker, inode);
   if (entry) note.done_with(*entry);
-  else disk().unlinkat(dir->fd(), name.c_str(), 0);
+  else unlink_counted(&store.quotas(), dir->fd(), name.c_str());
   return entry;
 }
 
@@ -145,6 +149,8 @@ Result<wire::EntryBody> make_node(Store& store, const DirectoryPtr& dir, const s
   if (auto free = store.barriers().before_reuse({dir->id(), name}, store.identity().brick, met); !free)
     return fail(free.error());
   if (auto room = store.check_room(); !room) return fail(room.error());
+  NewInode inode(store, *dir);
+  if (auto room = inode.admit(); !room) return fail(room.error());
   note.begin({.object = body.id});
   {
     CallerScope scope(maker.caller);
@@ -154,10 +160,10 @@ Result<wire::EntryBody> make_node(Store& store, const DirectoryPtr& dir, const s
     if (made != 0) return fail(in_directory(*dir, Error::from_errno()));
   }
   Result<wire::EntryBody> entry;
-  if (auto set = set_id_at(dir->fd(), name.c_str(), body.id); !set) entry = fail(set.error());
+  if (auto set = inode.identify(dir->fd(), name.c_str(), body.id); !set) entry = fail(set.error());
   else entry = read_entry(store, *dir, name);
   if (entry) note.done_with(*entry);
-  else disk().unlinkat(dir->fd(), name.c_str(), 0);
+  else unlink_counted(&store.quotas(), dir->fd(), name.c_str());
   return entry;
 }
 
@@ -168,6 +174,8 @@ Result<wire::EntryBody> make_tmpfile(Store& store, const DirectoryPtr& dir, cons
   if (dir->removed()) return fail(wire::kDirRemoved);
   if (auto room = store.check_room(); !room) return fail(room.error());
   if (auto room = store.open_files().check_room(maker.session); !room) return fail(room.error());
+  NewInode inode(store, *dir);
+  if (auto room = inode.admit(); !room) return fail(room.error());
   note.begin({.object = body.id});
   unique_fd fd;
   {
@@ -178,7 +186,7 @@ Result<wire::EntryBody> make_tmpfile(Store& store, const DirectoryPtr& dir, cons
   }
   auto lock = store.name_locks().object(body.id);
   const int raw_fd = fd.get();  // stays open: the open holds it
-  auto entry = complete_file(store, std::move(fd), body, maker);
+  auto entry = complete_file(store, std::move(fd), body, maker, inode);
   if (!entry) return entry;
   if (auto kept = store.open_files().keep_new(raw_fd, body.id); !kept) {
     if (auto closed = store.open_files().close(maker.session, entry->open); !closed) return fail(closed.error());
@@ -212,6 +220,7 @@ Result<wire::EntryBody> link_object(Store& store, const DirectoryPtr& dir, const
   if (store.open_files().is_nameless(body.object.id)) {
     if (auto named = store.open_files().named(body.object.id); !named) return fail(named.error());
   }
+  label_entry(store, *dir, name);
   auto entry = describe(store, object->fd(), body.object.id);
   if (entry) note.done_with(*entry);
   return entry;

@@ -11,6 +11,7 @@
 #include "brick/store/disk/keep_times.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/named_copy.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/ops/adoption.h"
 #include "brick/store/tables/name_barriers.h"
@@ -60,7 +61,7 @@ Result<void> drop_name(Store& store, int dir, const std::string& name, const wir
   }
   if (links <= 1 && is_in_use(store, entry)) {
     if (auto kept = store.open_files().keep(dir, name.c_str(), entry.object.id); !kept) return kept;
-  } else if (disk().unlinkat(dir, name.c_str(), 0) != 0) {
+  } else if (unlink_counted(&store.quotas(), dir, name.c_str()) != 0) {
     if (errno != EISDIR || entry.kind != wire::EntryKind::kStub) return fail_errno();
     // A named copy, which is no name in .voldfs/parked. Without the caller's rights, as the copy itself.
     RootScope scope;
@@ -214,6 +215,7 @@ Result<void> park_name(Store& store, const DirectoryPtr& dir, const std::string&
   if (is_file && !is_one_too_many && !is_led_to) {
     const Leaving had{dir->id(), {}, {}, name};  // drop_parked()
     if (auto set = set_xattr_at(dir->fd(), name.c_str(), kXattrName, encode_leaving(had)); !set) return set;
+    label_orphan(store, dir->fd(), name);
   }
   const bool drops_stub = (body.flags & wire::kParkDropsStub) && !is_object(*entry) && !leads_to_directory;
   if (is_one_too_many || drops_stub) {

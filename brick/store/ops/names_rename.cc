@@ -8,6 +8,7 @@
 
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/directory_make.h"
 #include "brick/store/ops/directory_move.h"
 #include "brick/store/ops/directory_remove.h"
@@ -96,8 +97,8 @@ Result<void> check_target(const Rename& rename, wire::EntryBody& met) {
 
 Result<void> move(const Rename& rename) {
   const unsigned flags = rename.exchange() ? RENAME_EXCHANGE : rename.has_target() ? 0u : RENAME_NOREPLACE;
-  const int done =
-      disk().renameat2(rename.from->fd(), rename.old_name.c_str(), rename.to->fd(), rename.new_name.c_str(), flags);
+  const int done = rename_counted(rename.store.quotas(), rename.from->fd(), rename.old_name.c_str(), rename.to->fd(),
+                                  rename.new_name.c_str(), flags);
   if (done == 0) return {};
   return errno == EEXIST && rename.has_target() ? fail(ENOTEMPTY) : fail_errno();
 }
@@ -192,6 +193,8 @@ Result<wire::RenameReply> carry_out(Rename& rename, const ChangeNote& note) {
   if (rename.exchange()) {
     if (auto done = finish_rename(store, rename.from, rename.target, Id{}); !done) return fail(done.error());
   }
+  label_entry(store, *rename.to, rename.new_name);
+  if (rename.exchange()) label_entry(store, *rename.from, rename.old_name);
   if (auto counted = count(rename); !counted) return fail(counted.error());
   wire::RenameReply reply{rename.moved, rename.target};
   // Their records have changed.

@@ -18,6 +18,7 @@
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/open_files.h"
@@ -105,7 +106,8 @@ Result<void> put_stub(Store& store, const Directory& to, const TxnValue& txn, co
     if (auto kept = keep_replaced(store, to.fd(), txn.new_name, target.entry); !kept) return kept;
   }
   const unsigned flags = swap ? RENAME_EXCHANGE : target.exists() ? 0u : RENAME_NOREPLACE;
-  if (disk().renameat2(store.txn(), stub.c_str(), to.fd(), txn.new_name.c_str(), flags) != 0) return fail_errno();
+  if (rename_counted(store.quotas(), store.txn(), stub.c_str(), to.fd(), txn.new_name.c_str(), flags) != 0)
+    return fail_errno();
   if (!swap) return {};
   if (lives_on) return park_exchanged(store, stub, target.entry.object.id);
   // The tombstone first: while T.stub is there, what a kill cut here is repeated.

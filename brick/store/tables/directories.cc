@@ -18,6 +18,7 @@
 #include "brick/store/disk/kept_ctime.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/subdirectories.h"
 #include "brick/wire/status.h"
@@ -48,8 +49,8 @@ Id adopted_id(const Id& volume, const Id& parent, const std::string& name) {
 
 }  // namespace
 
-Directory::Directory(const Id& id, unique_fd fd, const wire::DirRecord& record)
-    : id_(id), fd_(std::move(fd)), record_(record) {}
+Directory::Directory(const Id& id, unique_fd fd, const wire::DirRecord& record, QuotaLedger* quotas)
+    : id_(id), fd_(std::move(fd)), quotas_(quotas), record_(record) {}
 
 wire::DirRecord Directory::record() const {
   std::lock_guard lock(mutex_);
@@ -83,6 +84,7 @@ Result<wire::DirRecord> Directory::update(const std::function<Result<void>(wire:
   RootScope scope;
   if (is_users) release_ctime(fd_.get());
   else if (changed.role & wire::kRoleHome) keep_ctime(fd_.get());
+  const CountedInode counted(changed.subdirectories != record_.subdirectories ? quotas_ : nullptr, fd_.get());
   if (auto set = set_xattr(fd_.get(), kXattrDir, value); !set) return fail(set.error());
   record_ = changed;
   return record_;
@@ -261,7 +263,7 @@ Result<DirectoryPtr> Directories::load(unique_fd fd, const Id& expected) {
   if (!value) return fail(value.error().code == ENODATA ? Error(EIO) : value.error());
   auto record = decode_directory(*value, expected);
   if (!record) return fail(record.error());
-  auto directory = std::make_shared<Directory>(expected, std::move(fd), *record);
+  auto directory = std::make_shared<Directory>(expected, std::move(fd), *record, options_.quotas);
   if (may_be_miscounted(directory->fd())) {
     RootScope scope;
     if (auto counted = recount_subdirectories(*directory); !counted)
@@ -353,7 +355,7 @@ Result<DirectoryPtr> Directories::establish(unique_fd fd, const wire::DirRecord&
   if (auto set = set_xattr(fd.get(), kXattrDir, encode_directory(record)); !set) return fail(set.error());
   if (auto set = set_id(fd.get(), record.id); !set) return fail(set.error());
   if (auto written = write_index(record.id, fd.get(), !is_fresh); !written) return fail(written.error());
-  return insert(std::make_shared<Directory>(record.id, std::move(fd), record));
+  return insert(std::make_shared<Directory>(record.id, std::move(fd), record, options_.quotas));
 }
 
 Result<void> Directories::forget(const Id& id, bool tombstone) {

@@ -24,13 +24,14 @@ namespace voldfs::store {
 
 class DamageWatch;
 class Handles;
+class QuotaLedger;
 
 // A directory that is on this brick: an open descriptor and its record, decoded. Found by id through
 // Directories; lives as long as somebody holds it, also when it has been removed meanwhile (system calls on
 // it then answer ENOENT, admit() kDirRemoved). Any thread.
 class Directory {
  public:
-  Directory(const Id& id, unique_fd fd, const wire::DirRecord& record);
+  Directory(const Id& id, unique_fd fd, const wire::DirRecord& record, QuotaLedger* quotas);
 
   const Id& id() const { return id_; }
   bool is_root() const { return id_ == kRootId; }
@@ -63,6 +64,7 @@ class Directory {
  private:
   const Id id_;
   const unique_fd fd_;
+  QuotaLedger* const quotas_;  // may be null
   FairSharedMutex entries_;
   mutable std::mutex mutex_;
   wire::DirRecord record_;  // guarded by mutex_
@@ -95,6 +97,7 @@ class Directories {
     Id volume;
     uint16_t ordinal = 0;
     size_t open_max = 4096;  // descriptors held; least recently used ones go first
+    QuotaLedger* quotas = nullptr;
   };
   // Borrows handles and descriptors: of the brick's directory and of `.voldfs`.
   Directories(int root_fd, int dot_fd, const Handles& handles, const Options& options);

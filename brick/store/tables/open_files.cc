@@ -13,6 +13,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/store/tables/counted_inode.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
@@ -49,16 +50,16 @@ bool is_same_inode(int one, int other) {
 
 // Removes open/ID. The file may have been made immutable or append-only since it lost its name (chattr(1)). These
 // flags guard users' names, and this entry is none.
-Result<void> unlink_kept(int open_dir, const Id& id) {
+Result<void> unlink_kept(QuotaLedger* quotas, int open_dir, const Id& id) {
   const std::string name = id.hex();
-  if (disk().unlinkat(open_dir, name.c_str(), 0) == 0 || errno == ENOENT) return {};
+  if (unlink_counted(quotas, open_dir, name.c_str()) == 0 || errno == ENOENT) return {};
   if (errno != EPERM) return fail_errno();
   const unique_fd file(::openat(open_dir, name.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK));
   if (!file) return fail_errno();
   RootScope scope;
   const auto flags = unprotect(file.get());
   if (!flags) return fail(flags.error());
-  const Result<void> removed = disk().unlinkat(open_dir, name.c_str(), 0) == 0 ? Result<void>() : fail_errno();
+  const Result<void> removed = unlink_counted(quotas, open_dir, name.c_str()) == 0 ? Result<void>() : fail_errno();
   const Result<void> restored = protect(file.get(), *flags);  // it may have another name
   return removed ? restored : removed;
 }
@@ -70,8 +71,8 @@ unique_fd reopen_direct(int fd) {
   return unique_fd(::open(MagicLink(fd).c_str(), access_flags(fd) | O_DIRECT | O_CLOEXEC));
 }
 
-OpenFiles::OpenFiles(int open_dir, bool grace, uint64_t opens_max)
-    : open_dir_(open_dir), opens_max_(opens_max), grace_(grace), next_number_(random_start()) {}
+OpenFiles::OpenFiles(int open_dir, bool grace, uint64_t opens_max, QuotaLedger* quotas)
+    : open_dir_(open_dir), quotas_(quotas), opens_max_(opens_max), grace_(grace), next_number_(random_start()) {}
 
 Result<void> OpenFiles::load() {
   auto ids = ids_in(open_dir_);
@@ -80,7 +81,7 @@ Result<void> OpenFiles::load() {
     struct stat attr;
     if (::fstatat(open_dir_, id.hex().c_str(), &attr, AT_SYMLINK_NOFOLLOW) < 0) return fail_errno();
     if (attr.st_nlink > 1) {  // it has got a name, and the brick was killed before it could say so here
-      if (auto removed = unlink_kept(open_dir_, id); !removed) return removed;
+      if (auto removed = unlink_kept(quotas_, open_dir_, id); !removed) return removed;
       continue;
     }
     set_nameless(id, true);
@@ -263,7 +264,7 @@ void OpenFiles::remove_if_unused(const Id& id) {
     object.removing = true;
   }
   // Frees the file's blocks, which takes long for a large one: outside the lock.
-  if (const auto removed = unlink_kept(open_dir_, id); !removed) {
+  if (const auto removed = unlink_kept(quotas_, open_dir_, id); !removed) {
     spdlog::warn("open_unlinked_not_removed id={} error=\"{}\": it goes at the next start", id.hex(),
                  std::strerror(removed.error().code));
   }
@@ -312,7 +313,7 @@ Result<void> OpenFiles::keep(int dir, const char* name, const Id& id) {
   if (disk().renameat2(dir, name, open_dir_, kept.c_str(), RENAME_NOREPLACE) < 0) {
     const bool no_room = errno == ENOSPC;
     if (errno != EEXIST && !no_room) return fail_errno();
-    if (disk().unlinkat(dir, name, 0) < 0) return fail_errno();
+    if (unlink_counted(quotas_, dir, name) < 0) return fail_errno();
     if (no_room) return {};
   }
   set_nameless(id, true);
@@ -322,14 +323,15 @@ Result<void> OpenFiles::keep(int dir, const char* name, const Id& id) {
 
 Result<void> OpenFiles::keep_new(int fd, const Id& id) {
   RootScope scope;  // as in keep()
-  if (disk().linkat(fd, "", open_dir_, id.hex().c_str(), AT_EMPTY_PATH) < 0) return fail_errno();
+  if (const CountedInode counted(quotas_, fd); disk().linkat(fd, "", open_dir_, id.hex().c_str(), AT_EMPTY_PATH) < 0)
+    return fail_errno();
   set_nameless(id, true);
   remove_if_unused(id);  // its last close may have come in between
   return {};
 }
 
 Result<void> OpenFiles::named(const Id& id) {
-  if (auto removed = unlink_kept(open_dir_, id); !removed) return removed;
+  if (auto removed = unlink_kept(quotas_, open_dir_, id); !removed) return removed;
   set_nameless(id, false);
   return {};
 }

@@ -15,6 +15,8 @@
 
 namespace voldfs::store {
 
+class QuotaLedger;
+
 // An open of a session. The descriptor lives as long as somebody uses it, also when it was closed meanwhile.
 struct OpenFile {
   OpenFile(std::shared_ptr<SharedDescriptor> shared, uint32_t failures)
@@ -51,7 +53,7 @@ class OpenFiles {
   // `open_dir`: descriptor of .voldfs/open, outlives this. `grace`: opens of an earlier life may be reclaimed
   // until end_grace(); till then every file counts as open, and what lies in open_dir stays.
   // `opens_max`: descriptors, of all sessions.
-  OpenFiles(int open_dir, bool grace, uint64_t opens_max);
+  OpenFiles(int open_dir, bool grace, uint64_t opens_max, QuotaLedger* quotas = nullptr);
   // Learns what lies in open_dir; before any other call. Without grace it is removed.
   Result<void> load();
 
@@ -151,6 +153,7 @@ class OpenFiles {
   void count(uint64_t session, int opens, int descriptors);
 
   const int open_dir_;
+  QuotaLedger* const quotas_;
   const uint64_t opens_max_;
   std::atomic<bool> grace_;
   std::vector<Id> spared_;  // spare()'s alone

@@ -33,6 +33,7 @@ class Handles;      // handle.h: file handles with their MAC; opening by handle
 class NameLocks;    // name_lock.h: striped locks of (directory, name) and of objects
 class NamingTxns;   // naming_txns.h: whose name a file has here
 class OpenFiles;    // open_files.h: opens of all sessions; who holds an id open; unlinked files
+class QuotaLedger;  // quota_ledger.h: what each quota has on this brick
 class SettledTxns;  // settled_txns.h: repeated cleanups
 class VolumeLock;   // volume_lock.h: the lease that serializes renames of directories
 
@@ -130,6 +131,7 @@ class Store {
   NameSnapshots& name_snapshots();
   NameBarriers& barriers();
   ReplacedFiles& replaced_files();
+  QuotaLedger& quotas();
 
  private:
   struct Impl;

@@ -12,6 +12,7 @@
 #include "tools/ctl/cluster/option_verbs.h"
 #include "tools/ctl/cluster/profile_verbs.h"
 #include "tools/ctl/cluster/quarantine_verbs.h"
+#include "tools/ctl/cluster/quota_verbs.h"
 #include "tools/ctl/cluster/replica_changes.h"
 #include "tools/ctl/cluster/replica_verbs.h"
 #include "tools/ctl/cluster/secret_verbs.h"
@@ -227,7 +228,6 @@ constexpr Elsewhere kElsewhere[] = {
     {"statedump", "see `voldctl get-state`, `voldctl volume status NAME clients` and /metrics, voldmgmt(8)"},
     {"sync", "there is nothing to synchronize: all nodes have the same log, and a node that has lost it gets it back"},
     {"clear-locks", "locks end with the mount that holds them: see `voldctl volume status NAME clients`"},
-    {"quota", "voldfs has no quotas of its own; those of the file systems below the bricks count"},
 };
 
 Explained<Report> map(const Place& place, const std::string& name) {
@@ -404,7 +404,7 @@ std::vector<Verb> replica_verbs() {
 
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
   CLI::App& volume = add_noun(app, "volume", "Manage the volumes of the cluster");
-  for (const auto verbs : {basic_verbs, brick_verbs, client_verbs, replica_verbs})
+  for (const auto verbs : {basic_verbs, brick_verbs, client_verbs, replica_verbs, quota_verbs})
     add_verbs(volume, chosen, place, verbs());
   for (const Elsewhere& elsewhere : kElsewhere) {
     const auto refuse = [elsewhere](const VerbLine&) -> Explained<Report> {

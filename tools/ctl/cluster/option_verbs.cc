@@ -13,6 +13,7 @@
 #include "mgmt/state/option_input.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/enforcement.h"
+#include "tools/ctl/cluster/quota_list.h"
 #include "tools/ctl/cluster/volume_text.h"
 
 namespace voldfs::ctl {
@@ -122,7 +123,8 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
   auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
   const OptionValues stored = stored_options(reading, name);
-  if (const auto volumes = take_one_volume(*reading, name); !volumes) return explain("volume get: " + volumes.error());
+  const auto volumes = take_one_volume(*reading, name);
+  if (!volumes) return explain("volume get: " + volumes.error());
   OptionValues shown;
   if (line.has("all") || ascii_lower(key) == "all") {
     shown = stored;
@@ -134,6 +136,8 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
     if (!value && !foreign)
       return explain("volume get: there is no option " + key + "; `voldctl volume set help` lists them.");
     shown[resolved] = value.value_or(foreign && foreign->true_value ? foreign->true_value : "");
+    if (const auto states = quota_options(volumes->at(name).at("map")); states.contains(resolved))
+      shown[resolved] = states.at(resolved);
   }
   std::string text = "Option                                   Value\n------                                   -----\n";
   for (const auto& [each, value] : shown) text += fmt::format("{:<40} {}\n", each, value);
@@ -145,7 +149,8 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
 void note_options_without_effect(const Json& options, Report& report) {
   std::vector<std::string> keys;
   for (const auto& [key, value] : options.items()) {
-    if (mgmt::find_foreign_option(key)) keys.push_back(key);
+    const bool shows_quotas = key.ends_with("quota") && value == "on";  // quota_options()
+    if (mgmt::find_foreign_option(key) && !shows_quotas) keys.push_back(key);
   }
   if (keys.empty()) return;
   add_note(report, fmt::format("These options have no effect in voldfs: {}.", fmt::join(keys, ", ")));

@@ -10,6 +10,7 @@
 #include "tools/ctl/brick_start.h"
 #include "tools/ctl/command.h"
 #include "tools/ctl/glusterfs_brick.h"
+#include "tools/ctl/glusterfs_quotas.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/replica_init.h"
 #include "tools/ctl/table.h"
@@ -89,7 +90,7 @@ Explained<GlusterfsRemains> remove_remains(const std::string& path, bool quiet, 
 }
 
 // Lines that come before the question, or with the result if there is none.
-std::string cautions_about(const GlusterfsRemains& remains) {
+std::string cautions_about(const std::string& path, const GlusterfsRemains& remains) {
   std::string text;
   if (remains.is_replica)
     text +=
@@ -98,13 +99,7 @@ std::string cautions_about(const GlusterfsRemains& remains) {
   if (remains.other_times != 0)
     text += "Files and directories that take the modification time which GlusterFS has recorded: " +
             std::to_string(remains.other_times) + ". If features.ctime was turned off, see voldctl(8).\n";
-  if (!remains.quotas.empty()) text += "voldfs does not take over GlusterFS's quotas. These limits end:\n";
-  for (const GlusterfsQuota& quota : remains.quotas) {
-    const std::string limit =
-        quota.counts_objects ? std::to_string(quota.limit) + " files and directories" : bytes_text(quota.limit);
-    text += "  " + quota.directory + ": " + limit + "\n";
-  }
-  return text;
+  return text + restoring_commands(path, remains.quotas);
 }
 
 Explained<Report> clean_glusterfs(const std::string& directory, bool script, bool quiet) {
@@ -128,7 +123,7 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
   };
   if (found->links + found->attributed == 0 && !found->has_store)
     return report(*found, path + " has nothing of GlusterFS.\n");
-  const std::string caution = cautions_about(*found);
+  const std::string caution = cautions_about(path, *found);
   if (!script &&
       !ask("This removes from " + path + " what GlusterFS has put beside the files: " + std::to_string(found->links) +
            " empty files that lead to other bricks, the attributes of " + std::to_string(found->attributed) +

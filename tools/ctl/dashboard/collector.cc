@@ -6,6 +6,7 @@
 #include "brick/base/clock.h"
 #include "tools/ctl/cluster/activity.h"
 #include "tools/ctl/cluster/examination.h"
+#include "tools/ctl/cluster/quota_list.h"
 #include "tools/ctl/dashboard/overview.h"
 
 namespace voldfs::ctl {
@@ -13,6 +14,7 @@ namespace {
 
 constexpr std::chrono::seconds kPollPause{2};
 constexpr std::chrono::seconds kDoctorPause{60};  // every node asks every other; a change of health cuts it short
+constexpr std::chrono::seconds kQuotasPause{10};
 constexpr size_t kEventsShownMax = 100;
 
 // read_cluster() turns to the files within a second, because a person waits. Here that would show a busy daemon as
@@ -33,16 +35,15 @@ Explained<Reading> read_status_patiently(const Place& place) {
 Collector::Collector(Place place)
     : place_(std::move(place)),
       doctor_(kDoctorPause, [this] { return examination(place_); }),
+      quotas_(kQuotasPause, [this] { return has_quotas_ ? all_quotas(place_) : Json::array(); }),
       overview_(kPollPause, [this] { return poll_overview(); }),
       activity_(kPollPause, [this] { return poll_activity(); }),
       events_(kPollPause, [this] { return poll_events(); }) {}
 
 Json Collector::status(const std::string& volume) const {
-  return {{"overview", overview_.latest()},
-          {"activity", activity_.latest()},
-          {"doctor", doctor_.latest()},
-          {"events", events_.latest()},
-          {"history", history_.of(volume, boottime_ms())}};
+  return {{"overview", overview_.latest()}, {"activity", activity_.latest()},
+          {"doctor", doctor_.latest()},     {"events", events_.latest()},
+          {"quotas", quotas_.latest()},     {"history", history_.of(volume, boottime_ms())}};
 }
 
 Explained<Json> Collector::poll_overview() {
@@ -57,6 +58,10 @@ Explained<Json> Collector::poll_overview() {
   for (const Json& task : overview.at("tasks")) health.push_back(task.at("state"));
   if (!health_.is_null() && health != health_) doctor_.refresh();
   health_ = std::move(health);
+  const Json& volumes = reading->state.at("volumes");
+  const bool has_quotas =
+      std::any_of(volumes.begin(), volumes.end(), [](const Json& each) { return each.at("map").contains("quotas"); });
+  if (has_quotas_.exchange(has_quotas) != has_quotas) quotas_.refresh();
   return overview;
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <deque>
 #include <optional>
@@ -26,6 +27,7 @@ class Collector {
 
   const Place place_;
   RateHistory history_;
+  std::atomic<bool> has_quotas_ = false;
 
   // Of poll_overview() alone.
   Json health_;
@@ -37,7 +39,7 @@ class Collector {
   uint64_t last_event_ = 0;
   std::deque<Json> recent_events_;  // newest first
 
-  Poller doctor_, overview_, activity_, events_;  // last: each uses members before it
+  Poller doctor_, quotas_, overview_, activity_, events_;  // last: each uses members before it
 };
 
 }  // namespace voldfs::ctl

@@ -37,9 +37,16 @@ constexpr Command kCommands[] = {
     {"volume heal", volume_heal, 1, kAny,
      "<VOLNAME> [enable | full | statistics heal-count | info [summary | split-brain]]"},
     {"volume info", volume_info, 0, 1, "[all|<VOLNAME>]"},
+    {"volume inode-quota", volume_inode_quota, 2, 2, "<VOLNAME> enable"},
     {"volume list", volume_list, 0, 0, ""},
     {"volume log", log_rotate, 2, 3, "<VOLNAME> rotate [BRICK]"},
     {"volume profile", volume_profile, 2, 4, "<VOLNAME> {start|info [peek|incremental [peek]|cumulative|clear]|stop}"},
+    {"volume quota", volume_quota, 2, kAny,
+     "<VOLNAME> {enable|disable|list [<path> ...]| list-objects [<path> ...] | remove <path>| remove-objects <path> | "
+     "default-soft-limit <percent>}\n"
+     "volume quota <VOLNAME> {limit-usage <path> <size> [<percent>]}\n"
+     "volume quota <VOLNAME> {limit-objects <path> <number> [<percent>]}\n"
+     "volume quota <VOLNAME> {alert-time|soft-timeout|hard-timeout} {<time>}"},
     {"volume rebalance", volume_rebalance, 2, 3, "<VOLNAME> {{fix-layout start} | {start [force]|stop|status}}"},
     {"volume remove-brick", remove_brick, 3, kAny,
      "<VOLNAME> [replica <COUNT>] <BRICK> ... <start|stop|status|commit|force>"},
@@ -69,8 +76,6 @@ constexpr MissingCommand kMissingCommands[] = {
     {"volume bitrot", "voldfs has no checksums. Put the bricks on a file system that has them."},
     {"volume clear-locks", "In voldfs, locks end with the mount that holds them."},
     {"volume geo-replication", "voldfs has no geo-replication. Copy from a mount with rsync."},
-    {"volume inode-quota", "voldfs has no quotas. Those of the file systems below the bricks count."},
-    {"volume quota", "voldfs has no quotas. Those of the file systems below the bricks count."},
     {"volume statedump", "voldfs writes no state dumps. See voldctl get-state, and /metrics in voldmgmt(8)."},
     {"volume sync", "voldfs needs no sync: a node that has lost its state gets it back by itself."},
 };

@@ -20,6 +20,7 @@ Explained<Report> Context::report(const std::string& noun, const std::string& ve
   words.insert(words.end(), arguments.begin(), arguments.end());
   auto result = runner(place, words);
   if (!result) return explain(bare_reason(result.error(), noun + " " + verb));
+  if (result->exit_code == kExitUsage && verb == "quota") note(result->note);  // what is wrong with an amount
   if (result->exit_code == kExitUsage) return misused();
   if (result->exit_code == kExitFailed) return explain(result->note);
   note_report(*result);

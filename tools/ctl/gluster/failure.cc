@@ -29,7 +29,6 @@ constexpr FailureForm kFailureForms[] = {
     {"volume info", ""},
     {"volume log", "volume log-rotate: failed: ", "volLogRotate"},
     {"volume profile", ""},
-    {"volume quota", "quota command failed : ", "volQuota", 2, 2},
     {"volume rebalance", "{2}: {0}: failed: ", "volRebalance", 1, 1},
     {"volume remove-brick", "{2} {1}: failed: "},
     {"volume reset", "{2}: failed: ", "volReset"},

@@ -18,6 +18,7 @@ Handler volume_status;                                                          
 Handler volume_get, volume_set, volume_reset;                                            // options.cc
 Handler volume_rebalance, remove_brick;                                                  // tasks.cc
 Handler volume_profile, volume_top;                                                      // profile.cc
+Handler volume_quota, volume_inode_quota;                                                // quota.cc
 
 // Appends the <volProfile> that begins each answer of `volume profile`, also a failure.
 XmlElement& open_profile(XmlElement& root, const Arguments& arguments);

@@ -3,6 +3,7 @@
 #include "brick/base/id.h"
 #include "mgmt/state/option_aliases.h"
 #include "tools/ctl/cluster/instances.h"
+#include "tools/ctl/cluster/quota_list.h"
 
 namespace voldfs::ctl::gluster {
 
@@ -27,7 +28,7 @@ std::map<std::string, std::string> reconfigured_options(const Json& volume) {
     if (stored.contains(alias.key) && alias.option != std::string_view(kEncryptionOption.key))
       stored.erase(alias.option);
   }
-  std::map<std::string, std::string> shown;
+  std::map<std::string, std::string> shown = quota_options(volume.at("map"));
   for (const auto& [key, value] : stored.items())
     shown.emplace(std::string(key.starts_with("brick") ? kOwnKeyPrefix : "") + key, value.get<std::string>());
   return shown;

@@ -1,4 +1,4 @@
-// The tables of volumes, bricks and clients.
+// The tables of volumes, bricks, clients and quotas.
 import {badge, bar, byId, element} from './dom.js';
 import * as format from './format.js';
 import {NEARLY_FULL, brickHealth, inodesUsed, isOnline, spaceOf, spaceUsed, volumeHealth} from './health.js';
@@ -65,6 +65,28 @@ const CLIENT_COLUMNS = [
   ...RATE_COLUMNS,
 ];
 
+/** @type {(quota: Quota) => Verdict} */
+function quotaHealth({bytes, objects, counting}) {
+  if (bytes.hard_exceeded || objects.hard_exceeded) return {text: 'Full', tone: 'bad'};
+  if (bytes.soft_exceeded || objects.soft_exceeded) return {text: 'Above soft limit', tone: 'warn'};
+  return counting ? {text: 'Counting', tone: 'accent'} : {text: 'Within limits', tone: 'good'};
+}
+
+/** @param {Figure} count */
+const countText = (count) => typeof count === 'number' ? count.toLocaleString('en') : '–';
+
+/** @type {Column<Quota>[]} */
+const QUOTA_COLUMNS = [
+  {title: 'Directory', style: 'name', key: (quota) => quota.path},
+  stateColumn(quotaHealth),
+  {title: 'Volume', style: 'name', key: (quota) => quota.volume},
+  numberColumn('Used', (quota) => quota.bytes.used, format.bytes),
+  numberColumn('Limit', (quota) => quota.bytes.hard_limit, format.bytes),
+  numberColumn('Objects', (quota) => quota.objects.used, countText),
+  numberColumn('Object limit', (quota) => quota.objects.hard_limit, countText),
+];
+
+export const quotaTable = new Table(byId('quotas'), 'quota', QUOTA_COLUMNS);
 const volumeTable = new Table(byId('volumes'), 'volume', VOLUME_COLUMNS);
 const brickTable = new Table(byId('bricks'), 'brick', BRICK_COLUMNS);
 const clientTable = new Table(byId('clients'), 'client', CLIENT_COLUMNS);

@@ -3,7 +3,7 @@ import {eventEntry, findingEntry, nodeCards, summaryTiles, taskEntry} from './ca
 import {badge, byId, element, patch} from './dom.js';
 import {ago, bytesPerSecond, microseconds, perSecond} from './format.js';
 import {clusterHealth} from './health.js';
-import {showInventory} from './inventory.js';
+import {quotaTable, showInventory} from './inventory.js';
 import {Plot} from './plot.js';
 
 const POLL_MS = 2000;
@@ -95,12 +95,21 @@ function showDoctorAndEvents({doctor, events}) {
   byId('events-age').textContent = ageText('read', events);
 }
 
+/** @param {Status} status */
+function showQuotas({quotas}) {
+  const chosen = (quotas.value || []).filter(({volume}) => volumeChoice.value === '' || volume === volumeChoice.value);
+  byId('quota-section').hidden = chosen.length === 0 && !quotas.error;
+  byId('quotas-age').textContent = quotas.error || ageText('read', quotas);
+  quotaTable.show(chosen);
+}
+
 function show() {
   if (!received) return patch(byId('notices'), notices('bad', fetchError));
   const {status, volume} = received;
   showHeader(status);
   if (status.overview.value) showOverview(status.overview.value, status.activity);
   showDoctorAndEvents(status);
+  showQuotas(status);
   const history = volume === volumeChoice.value ? status.history : [];
   for (const plot of plots) plot.show(history.map((sample) => ({...sample, age_ms: ageOf(sample)})));
 }

@@ -6,6 +6,7 @@ interface Status {
   activity: Polled<Activity>;
   doctor: Polled<{findings: Finding[], unexamined?: string[]}>;
   events: Polled<ClusterEvent[]>;
+  quotas: Polled<Quota[]>;
   history: Sample[];
 }
 
@@ -40,6 +41,9 @@ interface Brick extends Space {
   leaving: boolean; trouble: string; device: string;
   total_inodes: number; free_inodes: number;
 }
+
+interface QuotaGauge { used: number; hard_limit: number | null; soft_exceeded: boolean; hard_exceeded: boolean }
+interface Quota { volume: string; path: string; bytes: QuotaGauge; objects: QuotaGauge; counting: boolean }
 
 interface Task {
   volume: string; kind: string; running: boolean; auto_commit: boolean;

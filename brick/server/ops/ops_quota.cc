@@ -1,0 +1,105 @@
+#include "brick/server/ops/ops_quota.h"
+
+#include "brick/server/ops/operations.h"
+#include "brick/store/disk/attr.h"
+#include "brick/store/disk/entry_marks.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/names_entry.h"
+#include "brick/store/entry/quota_labels.h"
+#include "brick/store/ops/directory_remove.h"
+#include "brick/store/tables/name_lock.h"
+#include "brick/wire/status.h"
+#include "brick/wire/steps.h"
+
+namespace voldfs::server {
+namespace {
+
+// As a lookup, but it adopts nothing.
+Result<Id> subdirectory_named(store::Store& store, const store::Directory& dir, const std::string& name) {
+  if (auto named = store::check_known_name(dir, name); !named) return fail(named.error());
+  const auto lock = store.name_locks().name(dir.id(), name);
+  const auto attr = store::get_attr_at(dir.fd(), name.c_str());
+  if (!attr) return fail(attr.error());
+  if (!S_ISDIR(attr->mode)) {
+    const auto link = store::read_link_at(dir.fd(), name.c_str());
+    if (!link) return fail(link.error());
+    return *link && (*link)->type == wire::ObjectType::kDirectory ? Result<Id>((*link)->object) : fail(ENOTDIR);
+  }
+  const auto id = store::get_id_at(dir.fd(), name.c_str());
+  if (!id) return id.error().code == ENODATA ? fail(EAGAIN) : id;
+  if (!store.directories().find(*id)) return fail(EAGAIN);
+  const auto entry = store::read_name(store, dir, name);
+  if (!entry) return fail(entry.error());
+  return store::is_mere_copy(*entry) ? fail(ENOENT) : id;
+}
+
+Result<wire::QuotaChild> quota_child(store::Store& store, const Id& parent, const std::string& name) {
+  const auto dir = store.directories().find_in_tree(parent);
+  if (!dir) return dir.error().is_errno() ? fail(dir.error()) : Result<wire::QuotaChild>({.status = ENOENT});
+  const auto id = subdirectory_named(store, **dir, name);
+  return wire::QuotaChild{id.value_or(Id{}), (*dir)->record().epoch, id ? 0 : static_cast<uint32_t>(id.error().code)};
+}
+
+// A directory that cannot be read is told as absent, from which nobody concludes that it is removed.
+void append_quota_place(store::Store& store, const Id& id, std::vector<std::byte>& data) {
+  wire::QuotaPlace told;
+  std::string name;
+  const auto dir = store.directories().find(id);
+  if (!dir && dir.error().code == wire::kDirRemoved) told.presence = wire::QuotaPresence::kRemoved;
+  if (dir) {
+    const wire::DirRecord record = (*dir)->record();
+    if (const auto place = store::find_place(**dir); place && store::parent_id_of(*place) == record.parent)
+      name = place->name;
+    const auto presence = record.role & wire::kRoleHome ? wire::QuotaPresence::kHome : wire::QuotaPresence::kCopy;
+    told = {record.parent, record.subdirectories, presence, static_cast<uint16_t>(name.size())};
+  }
+  wire::append_bytes(data, wire::bytes_of(told));
+  wire::append_bytes(data, std::as_bytes(std::span(name)));
+}
+
+Result<void> tell_quota_places(store::Store& store, std::span<const std::byte> asked, wire::ReplyBuilder& reply) {
+  const auto ids = wire::parse_array<Id>(asked);
+  if (!ids || ids->size() > wire::kQuotaPlacesMax) return fail(EPROTO);
+  for (const Id& id : *ids) append_quota_place(store, id, reply.data);
+  return {};
+}
+
+}  // namespace
+
+Result<void> answer_quota(store::Store& store, const wire::RequestView& request, wire::ReplyBuilder& reply) {
+  const auto body = request.as<wire::QuotaBody>();
+  if (!body || body->reserved != 0) return fail(EPROTO);
+  const store::QuotaLedger& ledger = store.quotas();
+  const auto peers = ledger.peers();
+  const uint64_t map_version = ledger.map_version();
+  std::vector<wire::QuotaRow> rows;
+  const auto tell_rows = [&] {
+    wire::append_bytes(reply.data, std::as_bytes(std::span(rows)));
+    return Result<void>();
+  };
+  switch (body->query) {
+    case wire::QuotaQuery::kUsage: reply.set_body(ledger.report(body->id, body->since, rows)); return tell_rows();
+    case wire::QuotaQuery::kHeard:
+      if (peers) rows = peers->last_rows(body->ordinal);
+      return tell_rows();
+    case wire::QuotaQuery::kOwner:
+      return store::quota_of_directory(store, body->id).map([&](uint32_t number) {
+        reply.set_body(wire::QuotaOwner{map_version == ledger.map_version() ? map_version : 0, number});
+      });
+    case wire::QuotaQuery::kSpace:
+      if (peers) peers->refresh();
+      return store::quota_of_directory(store, body->id).map([&](uint32_t number) {
+        reply.set_body(ledger.space(number));
+      });
+    case wire::QuotaQuery::kChild:
+      return quota_child(store, body->id, std::string(request.name)).map([&](const auto& child) {
+        reply.set_body(child);
+      });
+    case wire::QuotaQuery::kPlaces: return tell_quota_places(store, request.data, reply);
+  }
+  return fail(EINVAL);
+}
+
+Result<void> op_quota(Call& call) { return answer_quota(call.store, call.request, call.reply); }
+
+}  // namespace voldfs::server

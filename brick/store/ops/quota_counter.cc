@@ -1,0 +1,178 @@
+#include "brick/store/ops/quota_counter.h"
+
+#include <spdlog/spdlog.h>
+
+#include "brick/base/clock.h"
+#include "brick/base/disk/listing.h"
+#include "brick/store/disk/brick_directory.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
+#include "brick/store/disk/entry_marks.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/quota_labels.h"
+#include "brick/store/tables/name_lock.h"
+#include "brick/store/tables/store.h"
+#include "brick/wire/status.h"
+
+namespace voldfs::store {
+namespace {
+
+constexpr int64_t kQuotaTickMs = 250, kQuotaSaveMs = 1'000;
+constexpr int64_t kRecountPeriod_s = int64_t{30} * 24 * 3600;
+constexpr int64_t kRecountRestFactor = 4;  // the pause after a recount, in multiples of its duration
+constexpr int64_t kRecountRetryMs = 60'000;
+
+}  // namespace
+
+QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()), disk_(disk()), file_(store.dot()) {
+  take_table();
+  if (!ledger_.is_on()) return;
+  const auto saved = file_.read();
+  if (saved) {
+    ledger_.restore(saved->rows, saved->is_exact && saved->generation == generation_ && !store.owes_scrub());
+    counted_generation_ = saved->generation;
+    counted_at_s_ = saved->counted_at_s;
+  } else {
+    ledger_.note_failure(saved.error(), kQuotaFileName);
+  }
+  save(false);
+}
+
+void QuotaCounter::take_table() {
+  const uint64_t taken = store_.directory().maps_taken();
+  if (std::exchange(maps_taken_, taken) == taken) return;
+  const MapDocument map = store_.map_document();
+  // A restored map may bring back a quota whose labels are outdated.
+  const uint64_t generation = map.quotas->generation + IdHash{}(map.incarnation);
+  if (generation != generation_) ledger_.request_recount();
+  ledger_.set_table(*map.quotas, map.version);
+  generation_ = generation;
+  thread_.notify();
+}
+
+void QuotaCounter::heed_map() {
+  const std::lock_guard lock(mutex_);
+  if (thread_.stop_token().stop_requested()) return;
+  take_table();
+  if (ledger_.is_on() && std::exchange(may_start_, false)) thread_.start("quota_counter", [this] { run(); });
+}
+
+void QuotaCounter::stop(bool is_orderly) {
+  {
+    const std::lock_guard lock(mutex_);
+    thread_.stop();
+  }
+  thread_.join();
+  if (is_orderly && ledger_.is_on()) save(ledger_.is_exact());
+}
+
+void QuotaCounter::run() {
+  const DiskScope bound(&disk_);
+  const RootScope root;
+  while (thread_.wait(ledger_.is_on() ? std::optional(kQuotaTickMs) : std::nullopt)) {
+    if (!ledger_.is_on()) continue;
+    if (is_time_to_recount()) recount();
+    run_queued_scans();
+    save_if_due();
+  }
+}
+
+bool QuotaCounter::goes_on() const { return ledger_.is_on() && !thread_.stop_token().stop_requested(); }
+
+bool QuotaCounter::is_time_to_recount() const {
+  if (generation_ != counted_generation_) return true;
+  const bool is_due = ledger_.is_recount_due() || ::time(nullptr) - kRecountPeriod_s > counted_at_s_;
+  return is_due && boottime_ms() >= recount_from_ms_;
+}
+
+// A request counts what it moves within the tree or into it. Otherwise files move only from the tree to parked/, and
+// from both to open/, which is the order of the walk.
+void QuotaCounter::recount() {
+  const int64_t begun_ms = boottime_ms();
+  counted_generation_ = generation_;
+  ledger_.begin_recount();
+  ledger_.requests().drain(thread_.stop_token());  // they may have begun while quotas were off
+  for (Id after; goes_on();) {
+    const auto ids = store_.directories().list(after, SIZE_MAX);
+    if (!ids) ledger_.note_failure(ids.error(), ".voldfs/index");
+    if (!ids || ids->empty()) break;
+    for (const Id& id : *ids) {
+      run_queued_scans();
+      if (goes_on()) scan_directory(id);
+    }
+    after = ids->back();
+  }
+  ledger_.requests().drain(thread_.stop_token());
+  scan_parked();
+  scan_entries(store_.open_dir(),
+               [this](const std::string& name) { const CountedInode met(&ledger_, store_.open_dir(), name.c_str()); });
+  ledger_.requests().drain(thread_.stop_token());
+  if (!goes_on() || counted_generation_ != generation_) return;
+  const uint32_t failures = ledger_.end_recount();
+  const int64_t took_ms = boottime_ms() - begun_ms;
+  counted_at_s_ = ::time(nullptr);
+  recount_from_ms_ = boottime_ms() + kRecountRestFactor * took_ms + (failures != 0 ? kRecountRetryMs : 0);
+  spdlog::info("quotas_counted ms={} failures={}", took_ms, failures);
+}
+
+void QuotaCounter::run_queued_scans() {
+  while (const auto scan = goes_on() ? ledger_.take_scan() : std::nullopt) {
+    // The first scan of a quota labels its directory, which queues the scan of the entries.
+    if (scan->is_first) label_directory(store_, scan->directory);
+    else scan_directory(scan->directory);
+    if (ledger_.is_last_scan(*scan)) {
+      ledger_.requests().drain(thread_.stop_token());  // a rename may still have to label what it has moved
+      scan_parked();
+    }
+    if (!goes_on()) ledger_.request_recount();
+    ledger_.end_scan(*scan);
+  }
+}
+
+void QuotaCounter::scan_directory(const Id& id) {
+  label_directory(store_, id);
+  const auto dir = store_.directories().find_in_tree(id);
+  if (!dir && dir.error().is_errno()) ledger_.note_failure(dir.error(), id.hex());
+  if (!dir) return;
+  scan_entries((*dir)->fd(), [&](const std::string& name) {
+    if ((*dir)->is_own_name(name)) return;
+    const auto lock = store_.name_locks().name(id, name);
+    label_entry(store_, **dir, name);
+  });
+}
+
+// A parked directory is not among its parent's entries.
+void QuotaCounter::scan_parked() {
+  const int parked = store_.parked();
+  scan_entries(parked, [&](const std::string& name) {
+    const auto id = get_id_at(parked, name.c_str());
+    if (id && store_.directories().find(*id)) return label_directory(store_, *id);
+    const auto lock = store_.name_locks().object(id.value_or(Id{}));
+    if (read_name_mark_at(parked, name.c_str()).value_or(std::nullopt)) return label_orphan(store_, parked, name);
+    const CountedInode met(&ledger_, parked, name.c_str());  // which also reports what cannot be read
+  });
+}
+
+void QuotaCounter::scan_entries(int dir, const std::function<void(const std::string&)>& visit) {
+  const auto read = each_entry(dir, ".", [&](const dirent& entry) {
+    visit(entry.d_name);
+    ledger_.note_scanned();
+    save_if_due();
+    return goes_on();
+  });
+  if (!read && read.error().code != ENOENT) ledger_.note_failure(read.error(), get_id(dir).value_or(Id{}).hex());
+}
+
+void QuotaCounter::save_if_due() {
+  if (boottime_ms() >= save_at_ms_) save(false);
+}
+
+void QuotaCounter::save(bool is_exact) {
+  const RootScope root;
+  const auto saved = file_.write({counted_generation_, counted_at_s_, is_exact, ledger_.rows()});
+  if (std::exchange(is_saved_, saved.has_value()) && !saved)
+    spdlog::warn("quotas_unsaved error={}", saved.error().code);
+  save_at_ms_ = boottime_ms() + kQuotaSaveMs;
+}
+
+}  // namespace voldfs::store

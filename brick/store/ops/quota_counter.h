@@ -1,0 +1,54 @@
+#pragma once
+
+#include "brick/base/background_thread.h"
+#include "brick/store/disk/quota_file.h"
+#include "brick/store/tables/quota_ledger.h"
+
+namespace voldfs::store {
+
+class Disk;
+class Store;
+
+// Makes the store's QuotaLedger follow the map. Its thread labels the trees of new quotas, recounts, and saves the
+// figures. That thread starts when quotas are first on.
+class QuotaCounter {
+ public:
+  // Loads the saved figures, so make it before the first change. It keeps the calling thread's disk.
+  explicit QuotaCounter(Store& store);
+
+  // Takes the brick's newest map. Any thread, once the slots are recovered.
+  void heed_map();
+  // Call after the last change. `is_orderly`: the figures are saved, so that the next life need not recount.
+  void stop(bool is_orderly);
+
+ private:
+  void take_table();  // REQUIRES: mutex_
+  void run();
+  bool goes_on() const;
+  bool is_time_to_recount() const;
+  void recount();
+  void run_queued_scans();
+  void scan_directory(const Id& id);
+  void scan_parked();
+  void scan_entries(int dir, const std::function<void(const std::string&)>& visit);
+  void save_if_due();
+  void save(bool is_exact);
+
+  Store& store_;
+  QuotaLedger& ledger_;
+  Disk& disk_;
+  std::atomic<uint64_t> generation_ = 0;  // of the map's table and its incarnation
+
+  std::mutex mutex_;  // guards the next two
+  uint64_t maps_taken_ = 0;
+  bool may_start_ = true;
+
+  // The thread's own.
+  QuotaFile file_;
+  uint64_t counted_generation_ = 0;
+  int64_t counted_at_s_ = 0, recount_from_ms_ = 0, save_at_ms_ = 0;
+  bool is_saved_ = true;
+  BackgroundThread thread_;
+};
+
+}  // namespace voldfs::store

@@ -1,0 +1,80 @@
+#include "dht/quota/missed_renames.h"
+
+#include <spdlog/spdlog.h>
+
+#include <map>
+
+#include "dht/util/by_id.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr size_t kRecordsAskedMax = wire::kDataMax / sizeof(wire::EntryBody);
+
+// Of the directories that the brick has.
+Result<std::map<Id, wire::DirRecord>> records_at(const Namespace& ns, SubvolumeId ordinal, std::span<const Id> ids) {
+  std::vector<wire::ObjectRef> refs;
+  for (const Id& id : ids) refs.push_back({id, {}});
+  const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kGetattrMany, std::as_bytes(std::span(refs))), {});
+  const auto entries = reply ? wire::parse_array<wire::EntryBody>(reply->data) : fail(reply.error());
+  if (!entries) return fail(entries.error());
+  std::map<Id, wire::DirRecord> records;
+  for (const wire::EntryBody& entry : *entries)
+    if (entry.attr.mode != 0) records[entry.object.id] = entry.dir;
+  return records;
+}
+
+Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, const wire::DirRecord& copy, bool has_parent) {
+  const auto dir = ns.directories.find(copy.id, {});
+  const auto home = dir ? ns.directories.home_record(*dir, {}) : fail(dir.error());
+  if (home && home->parent == copy.parent && has_parent) return {};
+  const auto mended = home ? ns.directories.mend_path(*dir, ordinal, {}) : fail(home.error());
+  if (mended) spdlog::info("missed_rename_mended brick={} dir={}", ordinal, copy.id.hex());
+  return mended || is_gone(mended.error()) || mended.error().code == ENOENT ? Result<void>() : mended;
+}
+
+Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, std::span<const Id> ids) {
+  const auto copies = records_at(ns, ordinal, ids);
+  if (!copies) return fail(copies.error());
+  std::map<SubvolumeId, std::vector<Id>> by_home;
+  std::vector<Id> parent_ids;
+  for (const auto& [id, copy] : *copies) {
+    if (id == kRootId || copy.role == wire::kRoleBackup) continue;
+    by_home[copy.home].push_back(id);
+    parent_ids.push_back(copy.parent);
+  }
+  const auto parents = records_at(ns, ordinal, parent_ids);
+  if (!parents) return fail(parents.error());
+  Result<void> result;
+  for (const auto& [home, own] : by_home) {
+    // A skeleton may name a former home.
+    const auto told = ns.topology.is_gone(home) ? std::map<Id, wire::DirRecord>() : records_at(ns, home, own);
+    if (!told) result = fail(told.error());
+    if (!told) continue;
+    for (const Id& id : own) {
+      const wire::DirRecord& copy = copies->at(id);
+      const bool has_parent = parents->contains(copy.parent) && parents->at(copy.parent).role != wire::kRoleBackup;
+      if (has_parent && told->contains(id) && told->at(id).home == home && told->at(id).parent == copy.parent) continue;
+      if (auto mended = mend_if_moved(ns, ordinal, copy, has_parent); !mended) result = mended;
+    }
+  }
+  return result;
+}
+
+}  // namespace
+
+Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, const std::stop_token& stop) {
+  Result<void> result;
+  for (Id after; !stop.stop_requested();) {
+    const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kDirList, by_id(after)), {});
+    auto ids = reply ? wire::parse_array<Id>(reply->data) : fail(reply.error());
+    if (!ids) return fail(ids.error());
+    if (ids->empty()) return result;
+    ids->resize(std::min(ids->size(), kRecordsAskedMax));
+    if (auto mended = mend_copies(ns, ordinal, *ids); !mended) result = mended;
+    after = ids->back();
+  }
+  return fail(ECANCELED);
+}
+
+}  // namespace voldfs::dht

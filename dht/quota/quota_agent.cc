@@ -1,0 +1,82 @@
+#include "dht/quota/quota_agent.h"
+
+#include <spdlog/spdlog.h>
+
+#include "brick/base/clock.h"
+#include "dht/components.h"
+#include "dht/quota/missed_renames.h"
+#include "dht/volume.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr int64_t kUsagePollMs = 1'000;
+constexpr uint32_t kMenderMountMs = 3'000;
+constexpr int64_t kMenderRestFactor = 4;  // the pause after a pass, in multiples of its duration
+constexpr int64_t kMenderRetryMaxMs = 60'000;
+
+}  // namespace
+
+QuotaAgent::QuotaAgent(const UsageExchange::Brick& brick, client::ClientOptions options, uint32_t patience_ms)
+    : ordinal_(brick.ordinal),
+      options_(std::move(options)),
+      exchange_(std::make_shared<UsageExchange>(brick, options_, patience_ms)) {
+  poller_.start("quota_agent", [this] { poll(); });
+}
+
+QuotaAgent::~QuotaAgent() {
+  ask_to_stop();
+  exchange_->stop();
+  poller_.join();
+  if (has_mender_) stop_limit_.enforce();
+}
+
+void QuotaAgent::ask_to_stop() {
+  poller_.stop();
+  mender_.stop();
+}
+
+void QuotaAgent::poll() {
+  do {
+    const auto map = exchange_->follow_map();
+    if (!map || map->bricks.size() == 1 || map->quotas.limits.empty()) continue;
+    exchange_->refresh();
+    if (!std::exchange(has_mender_, true)) mender_.start("quota_paths", [this] { watch_paths(); });
+  } while (poller_.wait(kUsagePollMs));
+}
+
+void QuotaAgent::watch_paths() {
+  std::pair<uint64_t, uint32_t> mended_for;  // the table's generation and its newest quota
+  for (int64_t pause_ms = 0, retry_ms = 0; mender_.wait(pause_ms);) {
+    pause_ms = kUsagePollMs;
+    const auto map = exchange_->follow_map();
+    if (!map || map->quotas.limits.empty()) continue;
+    const std::pair wanted(map->quotas.generation, map->quotas.limits.back().number);
+    if (wanted == mended_for || wanted.second == kWholeVolume) continue;
+    const int64_t begun_ms = boottime_ms();
+    if (const auto mended = mend_paths(*map)) {
+      mended_for = wanted;
+      retry_ms = 0;
+    } else {
+      if (retry_ms == 0) spdlog::info("quota_paths_unchecked reason=\"{}\"", mended.error());
+      retry_ms = std::min(retry_ms + kUsagePollMs, kMenderRetryMaxMs);
+    }
+    pause_ms = retry_ms + kMenderRestFactor * (boottime_ms() - begun_ms);
+  }
+  stop_limit_.note_ended();
+}
+
+Explained<void> QuotaAgent::mend_paths(const VolumeMap& map) {
+  VolumeOptions options;
+  options.client = options_;
+  options.client.cancel = stop_limit_.token_for(map);
+  options.client.client = wire::client_without_cache();
+  options.client.on_brick_down = client::OnBrickDown::kError;
+  const auto volume = Volume::open(map, options_.secret, std::move(options), kMenderMountMs);
+  if (!volume) return explain(volume.error());
+  return mend_missed_renames((*volume)->components().names, ordinal_, mender_.stop_token()).map_error([](Error error) {
+    return std::generic_category().message(error.code);
+  });
+}
+
+}  // namespace voldfs::dht

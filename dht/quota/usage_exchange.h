@@ -1,0 +1,72 @@
+#pragma once
+
+#include <condition_variable>
+#include <functional>
+#include <map>
+#include <thread>
+#include <unordered_map>
+
+#include "brick/client/query_link.h"
+#include "brick/wire/quota_peers.h"
+#include "dht/map/volume_map.h"
+
+namespace voldfs::dht {
+
+// One brick's knowledge of what the others have in each quota. Every other brick is asked by a thread of its own, so
+// that a silent one delays nothing. Any thread.
+class UsageExchange final : public wire::QuotaPeers {
+ public:
+  struct Brick {
+    uint16_t ordinal = 0;
+    std::function<uint64_t()> maps_taken;
+    std::function<std::string()> map;
+  };
+
+  // `patience_ms`: for how long refresh() waits.
+  UsageExchange(Brick brick, client::ClientOptions options, uint32_t patience_ms);
+  ~UsageExchange() override { stop(); }
+
+  Figure figure(uint32_t number) const override;
+  std::vector<wire::QuotaRow> last_rows(uint16_t ordinal) const override;
+  void refresh() override;
+  Result<wire::QuotaOwner> owner_at(uint16_t ordinal, const Id& directory) override;
+
+  // The brick's newest map. Null: quotas are off.
+  std::shared_ptr<const VolumeMap> follow_map();
+  // Ends the threads, and all use of `brick`. The figures stay.
+  void stop();
+
+ private:
+  struct Peer {
+    std::shared_ptr<client::QueryLink> link;  // null: it is not asked, and counts for nothing
+    wire::QuotaReport last;
+    std::unordered_map<uint32_t, wire::QuotaUsage> usage;
+    uint64_t answered = 0;  // asked_, as it was when its last request began
+    bool is_silent = false;
+    std::jthread thread;
+  };
+
+  void fetch_loop(uint16_t ordinal, Peer& peer);
+  // These REQUIRE mutex_.
+  void set_peers(const VolumeMap* map);
+  Result<void> take_report(Peer& peer, const wire::Reply& reply);
+  void forget(Peer& peer);
+
+  const Brick brick_;
+  const client::ClientOptions options_;
+  const std::chrono::milliseconds patience_;
+  std::stop_source stop_;
+
+  std::mutex map_mutex_;  // guards the next two; taken before mutex_
+  uint64_t maps_taken_ = 0;
+  std::shared_ptr<const VolumeMap> map_;
+
+  mutable std::mutex mutex_;  // guards all below
+  std::condition_variable is_asked_, is_answered_;
+  std::map<uint16_t, Peer> peers_;  // only grows
+  std::unordered_map<uint32_t, wire::QuotaUsage> sums_;
+  uint64_t asked_ = 0, rounds_ = 0;
+  size_t bricks_ = 1;
+};
+
+}  // namespace voldfs::dht

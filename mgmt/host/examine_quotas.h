@@ -1,0 +1,11 @@
+#pragma once
+
+#include "brick/base/status/status.h"
+#include "mgmt/host/quota_survey.h"
+
+namespace voldfs::mgmt {
+
+// The findings of doctor about one volume. Pure.
+Json examine_quotas(const dht::VolumeMap& map, const QuotaSurvey& survey, const status::Bricks& bricks);
+
+}  // namespace voldfs::mgmt

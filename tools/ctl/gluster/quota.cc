@@ -1,0 +1,110 @@
+#include <spdlog/fmt/fmt.h>
+
+#include "mgmt/host/task_status.h"
+#include "mgmt/state/quota_commands.h"
+#include "tools/ctl/gluster/handlers.h"
+#include "tools/ctl/table.h"
+
+namespace voldfs::ctl::gluster {
+namespace {
+
+constexpr std::string_view kUsageHead =
+    "                  Path                   Hard-limit  Soft-limit      Used  Available  "
+    "Soft-limit exceeded? Hard-limit exceeded?";
+constexpr std::string_view kObjectsHead =
+    "                  Path                   Hard-limit   Soft-limit      Files       Dirs     Available  "
+    "Soft-limit exceeded? Hard-limit exceeded?";
+
+Answer quota_answer(const std::string& text, XmlElement xml = cli_output()) {
+  xml.add("cliOp", "volQuota");
+  return {text, std::move(xml)};
+}
+
+Answer quota_failure(const Arguments& arguments, std::string reason) {
+  constexpr int kOpErrno = 30800;
+  if (reason == mgmt::quotas_are_off(arguments[0])) reason = "Quota is disabled, please enable quota";
+  if (reason == "Volume " + arguments[0] + " is not started.")
+    reason = "Volume is stopped, start volume before executing quota command.";
+  Answer answer = quota_answer("", cli_output(-1, kOpErrno, reason));
+  answer.error_text = "quota command failed : " + reason + "\n";
+  answer.xml_exit_code = arguments[1].starts_with("list") ? 2 : 0;
+  answer.exit_code = std::max(answer.xml_exit_code, 1);
+  return answer;
+}
+
+// Returns the line of the text, and adds the element to `list`.
+std::string quota_row(const Json& quota, bool of_objects, XmlElement& list) {
+  const Json& gauge = quota.at(of_objects ? "objects" : "bytes");
+  const uint64_t hard = gauge.at("hard_limit"), soft = gauge.at("soft_limit"), used = gauge.at("used"),
+                 available = gauge.at("available"), files = quota.at("files"), directories = quota.at("directories");
+  const std::string path = quota.at("path"), percent = gauge.at("soft_percent").dump() + "%";
+  const std::string above_soft = gauge.at("soft_exceeded") == true ? "Yes" : "No";
+  const std::string full = gauge.at("hard_exceeded") == true ? "Yes" : "No";
+  XmlElement& limit = list.open("limit").add("path", path).add("hard_limit", hard);
+  limit.add("soft_limit_percent", percent).add("soft_limit_value", soft);
+  if (of_objects) limit.add("file_count", files).add("dir_count", directories).add("available", available);
+  else limit.add("used_space", used).add("avail_space", available);
+  limit.add("sl_exceeded", above_soft).add("hl_exceeded", full);
+  if (of_objects)
+    return fmt::format("{:<40} {:>9} {:>9}({}) {:>10} {:>9} {:>11} {:>15} {:>20}\n", mgmt::printable(path), hard,
+                       percent, soft, files, directories, available, above_soft, full);
+  return fmt::format("{:<40} {:>7} {:>7}({}) {:>8} {:>7} {:>15} {:>20}\n", mgmt::printable(path), bytes_text(hard),
+                     percent, bytes_text(soft), bytes_text(used), bytes_text(available), above_soft, full);
+}
+
+// voldfs knows no usage of a directory without a limit.
+std::string unlimited_row(const std::string& path, bool of_objects, XmlElement& list) {
+  XmlElement& limit = list.open("limit").add("path", path);
+  limit.add("hard_limit", "N/A").add("soft_limit_percent", "N/A").add("soft_limit_value", "N/A");
+  if (of_objects) limit.add("file_count", "N/A").add("dir_count", "N/A").add("available", "N/A");
+  else limit.add("used_space", "N/A").add("avail_space", "N/A");
+  limit.add("sl_exceeded", "N/A").add("hl_exceeded", "N/A");
+  return fmt::format("{0:<40} {1:>6} {1:>10} {1:>14}{2} {1:>9} {1:>15} {1:>18}\n", mgmt::printable(path), "N/A",
+                     of_objects ? "       N/A" : "");
+}
+
+Answer quota_listing(const Arguments& arguments, const Json& result) {
+  const bool of_objects = arguments[1] == "list-objects";
+  if (result.at("quotas").empty() && arguments.size() == 2) {
+    const auto none = fmt::format("No {}quota configured on volume {}", of_objects ? "inode " : "", arguments[0]);
+    return quota_answer("quota: " + none + "\n", cli_output(-1, 0, none));
+  }
+  const std::string_view head = of_objects ? kObjectsHead : kUsageHead;
+  Answer answer{fmt::format("{}\n{}\n", head, std::string(head.size(), '-'))};
+  XmlElement& list = answer.xml.open("volQuota");
+  for (const Json& quota : result.at("quotas")) answer.text += quota_row(quota, of_objects, list);
+  for (const Json& other : result.at("unlisted")) {
+    const std::string path = other.at("path");
+    const char* const error =
+        result.at("silent").empty() ? "No such file or directory" : "Transport endpoint is not connected";
+    if (other.at("found") == true) answer.text += unlimited_row(path, of_objects, list);
+    else answer.error_text += fmt::format("{:<40} {}\n", mgmt::printable(path), error);
+  }
+  return answer;
+}
+
+Explained<Answer> run_quota_verb(Context& context, const Arguments& arguments, const std::string& feature) {
+  const std::string& action = arguments[1];
+  const bool is_tuning =
+      arguments.size() == 3 && (action == "alert-time" || action == "soft-timeout" || action == "hard-timeout");
+  const auto result = is_tuning ? context.volume(arguments[0]) : context.run("volume", "quota", arguments);
+  if (context.is_misused) return context.misused();
+  if (!result) return quota_failure(arguments, result.error());
+  if (is_tuning) context.note(action + " has no effect in voldfs.");
+  if (action.starts_with("list")) return quota_listing(arguments, *result);
+  if (action == "enable" && result->at("result").value("already", false))
+    return quota_failure(arguments, feature + " is already enabled");
+  return quota_answer("volume quota : success\n");
+}
+
+}  // namespace
+
+Explained<Answer> volume_quota(Context& context, const Arguments& arguments) {
+  return run_quota_verb(context, arguments, "Quota");
+}
+
+Explained<Answer> volume_inode_quota(Context& context, const Arguments& arguments) {
+  return arguments[1] == "enable" ? run_quota_verb(context, arguments, "Inode Quota") : context.misused();
+}
+
+}  // namespace voldfs::ctl::gluster
