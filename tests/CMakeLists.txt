@@ -188,6 +188,7 @@ if(TARGET voldfs_mgmt)
   set_tests_properties(monitoring.prometheus monitoring.browser monitoring.faults
     PROPERTIES LABELS mount.managed.fault.slow TIMEOUT 1800 RESOURCE_LOCK apt)
   include(gluster/tests.cmake)
+  include(quota/tests.cmake)
   foreach(name 47598b0-plain e75e22b1-rebalanced e75e22b1-replicated)
     add_test(NAME stored.${name}
       COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/stored/check_stored.py ${CMAKE_BINARY_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/stored/${name}.tar.xz)

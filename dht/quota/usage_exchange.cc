@@ -120,7 +120,11 @@ void UsageExchange::refresh() {
   };
   is_answered_.wait_for(lock, patience_,
                         [&] { return stop_.stop_requested() || std::ranges::none_of(peers_, is_awaited); });
-  for (auto& each : peers_) each.second.is_silent |= is_awaited(each);
+  for (auto& each : peers_) {
+    if (!is_awaited(each) || stop_.stop_requested()) continue;
+    each.second.is_silent = true;
+    spdlog::info("quota_peer_late brick={}", each.first);
+  }
   rounds_ = std::max(rounds_, asked);
 }
 

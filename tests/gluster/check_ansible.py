@@ -32,6 +32,14 @@ def check_files(node):
     assert node.output("cat /srv/mnt/* | sort -n") == node.output("seq 100")
 
 
+def check_quota(node: nodes.Node) -> None:
+    node.output("mkdir /srv/mnt/.limited")
+    wanted = {"name": "vol", "state": "present", "directory": "/.limited", "quota": "10.0MB"}
+    assert module(node, "gluster_volume", **wanted)["changed"]
+    assert not module(node, "gluster_volume", **wanted)["changed"]
+    assert "quota exceeded" in node.run("truncate -s 11M /srv/mnt/.limited/file").stderr
+
+
 def main():
     nodes.install("ansible")
     with nodes.started(3, sys.argv[1]) as (node1, node2, node3):
@@ -43,6 +51,7 @@ def main():
         rows = module(node1, "gluster_heal_info", name="vol", status_filter="rebalance")["glusterfs"]["rebalance"]
         assert [row["node"] for row in rows] == ["node2.test", "node3", "localhost"], rows
 
+        check_quota(node1)
         version = state_version(node1)
         assert play(node1) == 0
         assert play(node2) == 0

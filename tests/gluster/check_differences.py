@@ -25,7 +25,7 @@ def says(node, command, exit_code, sentence):
 def check_missing_features(node):
     for command, exit_code, reason in [
         ("snapshot list", 0, "no snapshots"),
-        ("volume quota vol enable", 2, "no quotas"),
+        ("volume quota vol list", 2, "Quota is disabled"),
         ("volume heal vol info", 234, "nothing to heal"),
         ("volume geo-replication status", 2, "no geo-replication"),
         ("volume create r disperse 2 node1:/srv/r node2:/srv/r", 0, "`disperse`"),

@@ -166,3 +166,22 @@ tests:
           - {labels: '{alertname="VoldfsPrimaryFlapping",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsReplicaDamaged",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsReplicasDiffer",ordinal="2"}', value: 1}
+
+  - name: Quotas above their soft limits
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_quota_used_bytes{path="/a",instance="1"}', values: 81+0x9}
+      - {series: 'voldfs_cluster_quota_soft_limit_bytes{path="/a",instance="1"}', values: 80+0x9}
+      - {series: 'voldfs_cluster_quota_used_bytes{path="/a",instance="2"}', values: 82+0x9}
+      - {series: 'voldfs_cluster_quota_soft_limit_bytes{path="/a",instance="2"}', values: 80+0x9}
+      - {series: 'voldfs_cluster_quota_used_bytes{path="/b",instance="1"}', values: 80+0x9}
+      - {series: 'voldfs_cluster_quota_soft_limit_bytes{path="/b",instance="1"}', values: 80+0x9}
+      - {series: 'voldfs_cluster_quota_used_objects{path="/c",instance="1"}', values: 81+0x9}
+      - {series: 'voldfs_cluster_quota_soft_limit_objects{path="/c",instance="1"}', values: 80+0x9}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, path) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsQuotaSoftLimitExceeded",path="/a"}', value: 1}
+          - {labels: '{alertname="VoldfsQuotaSoftLimitExceeded",path="/c"}', value: 1}

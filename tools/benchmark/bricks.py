@@ -21,6 +21,12 @@ class Brick(NamedTuple):
     command: list[str]  # that serves it
 
 
+def write_map(map_file: str, document: dict[str, Any]) -> None:
+    del document["checksum"]
+    canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
+    Path(map_file).write_text(json.dumps(document | {"checksum": hashlib.sha256(canonical.encode()).hexdigest()}))
+
+
 def make_bricks(run: Callable[..., object], programs: str, map_file: str, *arguments: str,
                 encryption: str | None = None) -> list[Brick]:
     """Writes the map, and prepares the directories. `arguments` are those of `voldctl map create`."""
@@ -28,9 +34,7 @@ def make_bricks(run: Callable[..., object], programs: str, map_file: str, *argum
     document: dict[str, Any] = json.loads(Path(map_file).read_text())
     if encryption:
         document["options"]["transport.encryption"] = encryption
-        del document["checksum"]
-        canonical = json.dumps(document, sort_keys=True, separators=(",", ":"), ensure_ascii=False)
-        Path(map_file).write_text(json.dumps(document | {"checksum": hashlib.sha256(canonical.encode()).hexdigest()}))
+        write_map(map_file, document)
     bricks = []
     for whole in document["bricks"]:
         for number, each in enumerate(whole.get("replicas", [whole])):

@@ -241,3 +241,17 @@ groups:
         annotations:
           summary: A client of volume {{ $labels.volume }} fell silent and has lost its locks.
           description: It has crashed or was cut off. The bricks' logs name it.
+
+  - name: voldfs-quotas
+    rules:
+      - alert: VoldfsQuotaSoftLimitExceeded
+        expr: |
+          max by (job, volume, path) (
+            voldfs_cluster_quota_used_bytes > voldfs_cluster_quota_soft_limit_bytes
+            or voldfs_cluster_quota_used_objects > voldfs_cluster_quota_soft_limit_objects
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Directory {{ $labels.path }} of volume {{ $labels.volume }} is above its soft limit.
+          description: Writes fail at the hard limit. Remove files, or raise it with voldctl volume quota.

@@ -17,6 +17,7 @@ namespace voldfs::store {
 //   2. names
 //   3. objects
 //   4. Directory's record mutex, OpenFiles', Pins' and Handles' own, the directory cache's: leaves of their classes
+//   5. one CountedInode
 // 1 to 3 are held across the system calls that change the entry: that is what they are for. They stall only requests
 // for the same name (or stripe).
 //

@@ -17,7 +17,7 @@ class GlusterWordsTest : public MgmtNodes {
 
 TEST_F(GlusterWordsTest, VerbsThatAreNotNeeded_SayWhatIsInTheirPlace) {
   ASSERT_NO_FATAL_FAILURE(add_nodes(1));
-  for (const char* verb : {"statedump", "sync", "clear-locks", "quota"}) {
+  for (const char* verb : {"statedump", "sync", "clear-locks"}) {
     const Output output = ctl(nodes_[0], {"volume", verb, "vol", "info"});
     EXPECT_EQ(output.code, 1);
     EXPECT_TRUE(has(output.err, std::string("volume ") + verb + ": ")) << output.err;

@@ -100,7 +100,8 @@ class Run:
             self.volume.restart_replica(away)
             self.volume.await_heal()
         for path in paths:
-            with open(self.volume.brick(away) / path.relative_to(self.volume.mount), "rb") as file:
+            top = self.volume.brick(away) + self.volume.below
+            with open(top / path.relative_to(self.volume.mount), "rb") as file:
                 if os.pread(file.fileno(), len(data), offset) != data:
                     raise WrongResult(f"{path} is not healed")
         self.volume.attach()

@@ -1,7 +1,9 @@
 """One set of three replicas, of voldfs and of GlusterFS, both in the clear. The mount is on the caller's host."""
 
+import json
 import os
 import re
+import shutil
 import signal
 import socket
 import subprocess
@@ -11,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from ..bricks import make_bricks, mount_command
+from ..bricks import make_bricks, mount_command, write_map
 from ..network.volumes import DISK_GIB, PORT_BASE, Machine
 from ..rebalance.files import WrongResult
 from .switch import Switch, address
@@ -23,6 +25,7 @@ VOLUMES = (*NAMES, AGAINST)
 HOSTS = 1 + REPLICAS * len(VOLUMES)  # each volume has its own, so that an outage of one leaves the other alone
 HEAL_MAX_S = 1800
 POLL_S = 0.02
+LIMITED, LIMIT_BYTES = "/limited", 1 << 40
 
 
 class Place(NamedTuple):
@@ -34,6 +37,7 @@ class Place(NamedTuple):
     mount_options: str  # of voldfs
     sync_delay_s: float
     against_programs: str = ""
+    quota: bool = False
 
 
 class Volume(ABC):
@@ -43,6 +47,7 @@ class Volume(ABC):
         self.name, self.place, self.machine = name, place, place.machine
         self.mount = f"{place.work}/{name}"
         self.hosts = [1 + REPLICAS * VOLUMES.index(name) + number for number in range(REPLICAS)]
+        self.below = ""  # the directory of the volume that is mounted
         self._peak_mib = 0.0
 
     @abstractmethod
@@ -61,6 +66,9 @@ class Volume(ABC):
     @abstractmethod
     def is_healed(self) -> bool: ...
 
+    @abstractmethod
+    def set_quota(self) -> None: ...
+
     def leader(self) -> int:
         """The host whose silence costs most."""
         return self.hosts[0]
@@ -77,6 +85,13 @@ class Volume(ABC):
         self.serve([f"{address(host)}:{self.brick(host)}" for host in self.hosts])
         os.mkdir(self.mount)
         self.attach()
+        if self.place.quota:
+            os.mkdir(self.mount + LIMITED)
+            self.machine.unmount(self.mount)
+            self.set_quota()
+            self.below = LIMITED
+            self.attach()
+            self.machine.wait_for("the quota", lambda: shutil.disk_usage(self.mount).total == LIMIT_BYTES)
 
     def start_server(self, host: int, *command: str) -> None:
         if self.place.sync_delay_s:
@@ -93,7 +108,7 @@ class Volume(ABC):
         def reaches_all() -> bool:
             probe = Path(self.mount, "probe")
             probe.touch()
-            found = all(Path(self.brick(host), probe.name).exists() for host in self.hosts)
+            found = all(Path(self.brick(host) + self.below, probe.name).exists() for host in self.hosts)
             probe.unlink()
             return found
 
@@ -138,7 +153,17 @@ class Voldfs(Volume):
         self.start_server(host, *self.replicas[self.hosts.index(host)].command)
 
     def mount_command(self) -> list[str]:
-        return mount_command(self.place.programs, f"{self.mount}.json", self.mount, self.place.mount_options)
+        options = filter(None, (self.place.mount_options, self.below and f"subdir-mount={self.below}"))
+        return mount_command(self.place.programs, f"{self.mount}.json", self.mount, ",".join(options))
+
+    def set_quota(self) -> None:
+        """The next mount passes the map on to the replicas."""
+        document = json.loads(Path(f"{self.mount}.json").read_text())
+        version = document["version"] + 1
+        directory = os.getxattr(self.brick(self.hosts[0]) + LIMITED, "trusted.voldfs.id").hex()
+        quotas = {"enabled": True, "generation": version, "soft_percent": 80,
+                  "limits": [f"{version} {directory} {LIMIT_BYTES} 0 0 0"]}
+        write_map(f"{self.mount}.json", document | {"version": version, "quotas": quotas})
 
     def pid(self, host: int) -> int:
         return int(Path(self.brick(host), ".voldfs/lock").read_text())
@@ -193,7 +218,11 @@ class Gluster(Volume):
 
     def mount_command(self) -> list[str]:
         return ["mount", "-t", "glusterfs", "-o", f"log-file={self.mount}.log",
-                f"{address(self.hosts[1])}:/{self.name}", self.mount]
+                f"{address(self.hosts[1])}:/{self.name}{self.below}", self.mount]
+
+    def set_quota(self) -> None:
+        self.insist(self.hosts[0], "volume", "quota", self.name, "enable")
+        self.insist(self.hosts[0], "volume", "quota", self.name, "limit-usage", LIMITED, str(LIMIT_BYTES))
 
     def pid(self, host: int) -> int:
         (file,) = self.state(host).glob(f"run/gluster/vols/{self.name}/*.pid")
@@ -214,5 +243,5 @@ class Gluster(Volume):
 
 def make(name: str, place: Place) -> Volume:
     if name == AGAINST:
-        return Voldfs(name, place._replace(programs=place.against_programs))
+        return Voldfs(name, place._replace(programs=place.against_programs, quota=False))
     return Voldfs(name, place) if name == "voldfs" else Gluster(name, place)

@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "mgmt/host/task_status.h"
 #include "mgmt/member/backup.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/util/files.h"
@@ -119,7 +120,7 @@ std::string event_text(const Json& event) {
     details += " " + key + "=" + (word ? value.get<std::string>() : value.dump());
   }
   return event.at("time").get<std::string>() + " " + event.at("node").get<std::string>() + " " +
-         coloured(event.at("type").get<std::string>(), Colour::kStrong) + details + "\n";
+         coloured(event.at("type").get<std::string>(), Colour::kStrong) + mgmt::printable(details) + "\n";
 }
 
 // JSON lines if asked for; of what happened already, or on and on until Ctrl-C. A daemon that restarts is found again.

@@ -82,7 +82,7 @@ TEST_F(OptionInputTest, Tuning_AndWhatIsTrueHere_IsKeptWithANote) {
 TEST_F(OptionInputTest, BadInput_IsRefusedWithAWayOut) {
   const std::vector<std::array<std::string, 3>> cases = {
       {"server.root-squash", "on", "NFS"},
-      {"features.quota", "on", "bricks' file systems"},
+      {"features.quota", "on", "voldctl volume quota"},
       {"nfs.disable", "off", "NFS server"},
       {"auth.ssl-allow", "off", "auth.allow"},
       {"performance.write-behnd", "off", "Did you mean performance.write-behind"},

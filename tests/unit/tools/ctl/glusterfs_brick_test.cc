@@ -151,7 +151,8 @@ TEST_F(GlusterfsBrick, QuotaLimits_AreReported) {
   set_big_endian(brick_ + "/dir", "trusted.glusterfs.quota.limit-set.1", "", {4096, 80});
   set_big_endian(brick_ + "/dir", "trusted.glusterfs.quota.size.1", "", {1, 2, 3});
   EXPECT_THAT(remove_glusterfs(brick_).value().quotas,
-              ElementsAre(testing::FieldsAre(brick_, 500U, true), testing::FieldsAre(brick_ + "/dir", 4096U, false)));
+              ElementsAre(testing::FieldsAre(brick_, 500U, true, UINT64_MAX),
+                          testing::FieldsAre(brick_ + "/dir", 4096U, false, 80U)));
   expect_plain();
 }
 

@@ -1,0 +1,226 @@
+#include <gtest/gtest.h>
+
+#include <fstream>
+#include <nlohmann/json.hpp>
+#include <random>
+#include <thread>
+
+#include "brick/client/query_link.h"
+#include "dht/map/brick_address.h"
+#include "dht/quota/quota_agent.h"
+#include "tests/cluster/moving_volume.h"
+#include "tests/lib/eventually.h"
+#include "tests/lib/seed.h"
+
+namespace voldfs::test {
+namespace {
+
+class Quotas : public testing::Test, protected MovingVolume {
+ protected:
+  static constexpr uint64_t kPlenty = uint64_t{1} << 40;
+
+  Quotas() : MovingVolume(3) {
+    options_.volume = cluster.map().volume;
+    options_.secret = cluster.secret();
+    options_.connect_timeout_ms = 30'000;
+    for (uint16_t brick = 1; brick <= cluster.count(); ++brick) attach(brick);
+    recount();
+  }
+
+  void attach(uint16_t brick) {
+    server::BrickServer& server = cluster.brick(brick);
+    const dht::UsageExchange::Brick own{brick, [&] { return server.maps_taken(); }, [&] { return server.map(); }};
+    server.set_quota_peers(
+        agents_.try_emplace(brick, own, options_, options_.connect_timeout_ms).first->second.peers());
+  }
+  void end(uint16_t brick, void (Cluster::*how)(uint16_t)) {
+    agents_.erase(brick);
+    (cluster.*how)(brick);
+  }
+  void revive(uint16_t brick) {
+    cluster.restart(brick);
+    attach(brick);
+  }
+
+  void recount() {
+    cluster.change_map([](dht::VolumeMap& map) { map.quotas.enabled = true, ++map.quotas.generation; });
+    await_count();
+  }
+  // The limit is of `top_`, whose quota is the newest.
+  void limit(uint64_t bytes, uint64_t objects = 0) {
+    cluster.change_map([&](dht::VolumeMap& map) {
+      map.quotas.limits.push_back({++number_, top_->id(), {bytes}, {objects}});
+    });
+    await_count();
+  }
+  wire::Reply report_of(uint16_t brick) {
+    client::QueryLink link(dht::address_of(*cluster.map().brick(brick)), options_);
+    return link.ask({wire::Op::kQuota, wire::QuotaBody{wire::QuotaQuery::kUsage}}).value();
+  }
+  // Nothing: a brick is counting.
+  std::optional<uint64_t> used_blocks() {
+    uint64_t sum = 0;
+    for (uint16_t brick = 1; brick <= cluster.count(); ++brick) {
+      const wire::Reply reply = report_of(brick);
+      const auto report = reply.body<wire::QuotaReport>().value();
+      if (report.counting != 0 || report.map_version != cluster.map().version) return std::nullopt;
+      const auto rows = wire::parse_array<wire::QuotaRow>(reply.owned_data).value();
+      for (const wire::QuotaRow& row : rows) {
+        if (row.counting != 0) return std::nullopt;
+        if (row.number == number_) sum += row.usage.blocks;
+      }
+    }
+    return sum;
+  }
+  void await_count() {
+    EXPECT_TRUE(eventually([this] { return used_blocks().has_value(); }));
+  }
+  void expect_blocks(uint64_t blocks) {
+    EXPECT_TRUE(eventually([&] { return used_blocks() == blocks; })) << used_blocks().value_or(0) << ", not " << blocks;
+  }
+  int make_empty(const dht::NodePtr& dir, const std::string& name) {
+    return code(volume().mknod(dir, name, S_IFREG, 0, kRoot));
+  }
+  // Makes empty files on the brick until the quota refuses. Returns how many.
+  int fill_brick(uint16_t brick) {
+    int made = 0;
+    while (made < 1000 && make_empty(top_, cluster.name_at(brick, top_, std::to_string(++names_) + "-")) == 0) ++made;
+    return made;
+  }
+
+  const dht::NodePtr top_ = mount->directory(mount->root, cluster.name_at(1, mount->root));
+  client::ClientOptions options_;
+  std::map<uint16_t, dht::QuotaAgent> agents_;
+  uint32_t number_ = 0, names_ = 0;
+};
+
+TEST_F(Quotas, BricksThatFillOneAfterAnother_OvershootByLessThanASixteenth) {
+  limit(320 * wire::kQuotaBlock);
+  for (auto& [brick, agent] : agents_) agent.peers()->refresh();
+  EXPECT_EQ(fill_brick(1), 320);
+  EXPECT_LT(fill_brick(2) + fill_brick(3), 320 / 16);
+}
+
+TEST_F(Quotas, RoomFreedOnOneBrick_ServesAnotherAtOnce) {
+  make_empty(top_, cluster.name_at(1, top_));
+  limit(0, 10);
+  EXPECT_EQ(fill_brick(2), 8);
+  EXPECT_EQ(code(volume().unlink(top_, cluster.name_at(1, top_), kRoot)), 0);
+  EXPECT_EQ(fill_brick(2), 1);
+}
+
+TEST_F(Quotas, DeadBrick_CountsWithItsLastFigure) {
+  limit(10 * wire::kQuotaBlock);
+  make_file(top_, cluster.name_at(2, top_), std::string(6 * wire::kQuotaBlock, 'x'));
+  agents_.at(1).peers()->refresh();
+  end(2, &Cluster::kill);
+  EXPECT_EQ(fill_brick(1), 4);
+}
+
+TEST_F(Quotas, OrderlyStopNeedsNoRecount_ButAKillOrADamagedFileGetsOne) {
+  limit(kPlenty);
+  make_empty(top_, cluster.name_at(1, top_));
+  end(1, &Cluster::stop);
+  revive(1);
+  EXPECT_EQ(used_blocks(), 1U);
+  make_empty(top_, cluster.name_at(1, top_, "more"));
+  end(1, &Cluster::kill);
+  revive(1);
+  expect_blocks(2);
+  end(1, &Cluster::stop);
+  std::fstream(cluster.brick_path(1) / ".voldfs/quotas").seekp(-24, std::ios::end) << "rot";
+  revive(1);
+  expect_blocks(2);
+}
+
+TEST_F(Quotas, FilesAndDirectoriesThatMoveDuringACount_AreCountedOnce) {
+  constexpr size_t kDirectories = 12, kEntries = 240;
+  std::vector<dht::NodePtr> dirs(kDirectories), places(kEntries);
+  for (size_t i = 0; i < kDirectories; ++i) dirs[i] = mount->directory(top_, std::to_string(i));
+  for (size_t i = 0; i < kEntries; ++i) {
+    places[i] = dirs[i % kDirectories];
+    if (i % 24 == 0) make_empty(mount->directory(places[i], std::to_string(i)), "inner");
+    else make_empty(places[i], std::to_string(i));
+  }
+  std::mt19937_64 random(begin_with_seed());
+  const auto shuffle = [&](const std::stop_token& stop) {
+    while (!stop.stop_requested()) {
+      const size_t entry = random() % kEntries;
+      const dht::NodePtr from = std::exchange(places[entry], dirs[random() % kDirectories]);
+      ASSERT_EQ(code(volume().rename(from, std::to_string(entry), places[entry], std::to_string(entry), 0, kRoot)), 0);
+    }
+  };
+  for (int round = 0; round < 6; ++round) {
+    std::jthread mover(shuffle);
+    if (round % 2 == 0) {
+      cluster.change_map([](dht::VolumeMap& map) { map.quotas.limits.clear(); });
+      limit(kPlenty);
+    } else {
+      recount();
+    }
+    mover = {};
+    expect_blocks(kDirectories + kEntries + kEntries / 24);
+  }
+}
+
+TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
+  const std::string name = cluster.name_at(1, mount->root, "moved");
+  const dht::NodePtr moved = mount->directory(mount->root, name),
+                     below = mount->directory(moved, cluster.name_at(1, moved));
+  make_empty(below, cluster.name_at(3, below));
+  end(3, &Cluster::stop);
+  ASSERT_EQ(code(volume().rename(mount->root, name, top_, cluster.name_at(1, top_), 0, kRoot)), 0);
+  revive(3);
+  limit(kPlenty);
+  expect_blocks(3);
+}
+
+TEST_F(Quotas, FullQuota_DoesNotStopMovers) {
+  limit(40 * wire::kQuotaBlock);
+  for (int i = 0; i < 10; ++i) make_file(mount->directory(top_, std::to_string(i)), "file", std::string(9000, 'x'));
+  volume().tell_releases();
+  start_removal(cluster, 1);
+  EXPECT_EQ(SteppedMovers(cluster).finish(), "");
+  expect_blocks(40);
+  EXPECT_TRUE(report_of(1).owned_data.empty());
+}
+
+TEST_F(Quotas, TemporaryFile_CountsOnce) {
+  limit(kPlenty);
+  const auto made = volume().tmpfile(top_, 0600, O_RDWR, kRoot).value();
+  write(made.file, 5000, "x");
+  expect_blocks(2);
+  EXPECT_EQ(code(volume().link(made.entry.node, mount->root, "outside", kRoot)), EXDEV);
+  EXPECT_EQ(code(volume().link(made.entry.node, top_, "inside", kRoot)), 0);
+  volume().release(made.file, kRoot);
+  volume().tell_releases();
+  expect_blocks(2);
+}
+
+TEST_F(Quotas, MapThatAnOlderMountHasStripped_IsRefused) {
+  dht::VolumeMap stripped = cluster.map();
+  stripped.quotas = {};
+  ++stripped.version;
+  const std::string text = stripped.to_json();
+  EXPECT_EQ(code(client::ask(dht::address_of(stripped.bricks[0]), options_, wire::Op::kMapPut,
+                             std::as_bytes(std::span(text)))),
+            ESTALE);
+  EXPECT_EQ(nlohmann::json::parse(std::ifstream(cluster.brick_path(1) / ".voldfs/brick.json")).at("incompat"), 4);
+}
+
+TEST_F(Quotas, AmongTenThousand_OneIsEnforced_AndOnlyItsChangeIsExchanged) {
+  cluster.change_map([this](dht::VolumeMap& map) {
+    while (number_ < kQuotasMax - 1) map.quotas.limits.push_back({++number_, Id::random(), {kPlenty}});
+  });
+  limit(5 * wire::kQuotaBlock);
+  const auto before = report_of(1).body<wire::QuotaReport>().value();
+  EXPECT_EQ(fill_brick(1), 5);
+  const wire::QuotaBody since{.query = wire::QuotaQuery::kUsage, .id = before.stream, .since = before.sequence};
+  const auto changes =
+      client::ask_endpoint(dht::address_of(cluster.map().bricks[0]), options_, {wire::Op::kQuota, since});
+  EXPECT_EQ(changes.value().owned_data.size(), 2 * sizeof(wire::QuotaRow)) << "its own, and the root's";
+}
+
+}  // namespace
+
+}  // namespace voldfs::test

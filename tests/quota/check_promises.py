@@ -1,0 +1,249 @@
+"""What docs/quotas.md promises, as users and administrators meet it."""
+
+import argparse
+import json
+import os
+import subprocess
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from harness.builds import Build
+from harness.checks import eventually, expect, run
+from harness.cluster import DONE, terminate
+from quota_site import BLOCK, MIB, Site, error_of, in_sandbox, pid_of, walked_usage
+from upgrade.interfaces import http_get
+
+NAMES = 16  # enough to reach every brick
+ODD = 'odd "<b>&\\\n\x1b{0} é'
+
+
+def fill(top: Path, prefix: str, size: int) -> int:
+    """Makes files until the quota refuses. Returns how many."""
+    for number in range(10_000):
+        if (error := error_of((top / f"{prefix}{number}").write_bytes, bytes(size))) != "ok":
+            break
+    expect("the error at the limit", error, "EDQUOT")
+    return number
+
+
+def expect_refusal(site: Site, cause: str, *words: str) -> None:
+    error = site.node.ask("volume", "quota", "vol", *words, statuses=(1, 2))["error"]
+    expect(f"{cause!r} in {error!r}", cause in error, True)
+
+
+def files_that_were_open_before_are_counted(site: Site) -> None:
+    expect_refusal(site, "Quotas are off", "limit-usage", "/", "1GB")
+    expect("files of quotas", [brick for brick in site.bricks if (brick / ".voldfs/quotas").exists()], [])
+    local = site.mount("local", transport="auto")
+    (local / "early").mkdir()
+    with open(local / "early/file", "wb", buffering=0) as file:
+        eventually(lambda: site.quota("enable"))
+        site.limited("early", "1MB")
+        file.write(bytes(100_000))
+    site.expect_exact("early")
+    expect("a local write", error_of((local / "early/more").write_bytes, bytes(2 * MIB)), "EDQUOT")
+
+
+def existing_tree_is_counted_and_followed(site: Site) -> None:
+    top = site.root / "home/ada"
+    for number in range(NAMES):
+        (top / f"d{number}/below").mkdir(parents=True)
+        (top / f"d{number}/file").write_bytes(bytes(1000 * number))
+        (top / f"d{number}/below/link").hardlink_to(top / "d0/file")
+    (top / "symlink").symlink_to("d0")
+    os.mkfifo(top / "fifo")
+    os.truncate(top / "d1/file", 50 * MIB + 1)
+    run("chattr", "+i", top / "d2/file")
+    try:
+        ctime = top.stat().st_ctime_ns
+        site.limited("home/ada", "1.5 GiB")
+        expect("the immutable file", error_of((top / "d2/file").unlink), "EPERM")
+    finally:
+        run("chattr", "-i", top / "d2/file")
+    below = site.mount("subdirectory", "/home/ada")
+    expect("the directory's ctime", below.stat().st_ctime_ns, ctime)
+    for path in (top / "d3/below", top / "d3/file", below):
+        eventually(lambda: expect(f"df {path}", run("df", "-B1", "--output=size,used", path).split()[2:],
+                                  [str(1536 * MIB), str(walked_usage(top)[0])]))
+    top.rename(site.root / "home/lovelace")
+    (site.root / "home").rename(site.root / "users")
+    expect("paths", [each["path"] for each in site.quota("list")["quotas"]], ["/early", "/users/lovelace"])
+    site.expect_exact("users/lovelace")
+
+
+def wrong_commands_change_nothing(site: Site) -> None:
+    before = site.node.volumes()
+    for path, cause in [("/none", "does not exist"), ("/.voldfs", "does not exist"), ("/early/file", "not a directory"),
+                        ("/users/lovelace/symlink", "not a directory"), ("users", "does not begin"),
+                        ("/users/..", "contains"), ("/" + "x" * 300, "too long"), ("id:1", "not the id"),
+                        ("/users/lovelace/d0", 'lies in the quota of "/users/lovelace"'),
+                        ("/users", 'contains the quota of "/users/lovelace"')]:
+        expect_refusal(site, cause, "limit-usage", path, "1GB")
+    expect_refusal(site, "comma", "limit-usage", "/early", "1,5GB")
+    expect_refusal(site, "no such limit", "remove-objects", "/early")
+    site.quota("limit-usage", "//early/./", "1", "MiB")
+    expect("the state", site.node.volumes(), before)
+
+
+def full_quota_refuses_only_growth(site: Site) -> None:
+    top = site.limited("full", "1MB")
+    file = os.open(top / "file", os.O_RDWR | os.O_CREAT)
+    os.write(file, bytes(MIB))
+    site.quota("limit-usage", "/full", "512KB")
+    for call, *arguments in [(os.write, file, b"x"), (os.ftruncate, file, MIB + 1), (os.mkdir, top / "new"),
+                             (os.posix_fallocate, file, MIB, 1), (os.copy_file_range, file, file, 1, 0, MIB),
+                             (os.symlink, "x", top / "new"), (os.mkfifo, top / "new"), (Path.touch, top / "new")]:
+        expect(call.__name__, error_of(call, *arguments), "EDQUOT")
+    run("fallocate", "--keep-size", "--length=9M", top / "file", statuses=(1,))
+    os.pwrite(file, b"y" * MIB, 0)
+    os.ftruncate(file, MIB - BLOCK)
+    (top / "file").rename(top / "renamed")
+    (top / "renamed").unlink()
+    site.expect_exact("full", [file])
+    os.close(file)
+    site.expect_exact("full")
+    (top / "again").write_bytes(bytes(MIB // 2))
+
+
+def gathered_writes_are_never_lost_silently(site: Site) -> None:
+    def write_far_away() -> None:
+        with open(top / "sparse", "wb", buffering=0) as file:
+            os.pwrite(file.fileno(), b"x", 2048 * MIB)
+
+    top = site.limited("roomy", "1GB")
+    expect("write or close", error_of(write_far_away), "EDQUOT")
+    site.expect_exact("roomy")
+
+
+def writers_overshoot_no_more_than_promised(site: Site) -> None:
+    limit, size, writers = 8 * MIB, 16 * BLOCK, 4
+    top = site.limited("race", str(limit))
+    with ThreadPoolExecutor(writers) as pool:
+        list(pool.map(lambda writer: fill(top, f"{writer}-", size), range(writers)))
+    site.expect_exact("race")
+    over = site.usage("race")[0] - limit
+    # A brick that a busy machine has kept from answering counts as down, and then nothing is promised.
+    if not any("quota_peer_late" in log.read_text() for log in site.node.directory.rglob("*.log")):
+        expect(f"{over} bytes beyond the limit are as promised", -size < over < limit // 16 + writers * size, True)
+
+
+def objects_are_limited(site: Site) -> None:
+    top = site.limited("few", "1GB")
+    site.quota("limit-objects", "/few", "10", "50%")
+    fill(top, "", 0)
+    expect("df -i", (os.statvfs(top).f_files, os.statvfs(top).f_ffree), (10, 0))
+    expect("full", site.quota("list-objects")["quotas"][0]["objects"]["hard_exceeded"], True)
+    site.quota("remove-objects", "/few")
+    (top / "more").touch()
+
+
+def expect_borders(inside: Path, outside: Path) -> None:
+    for number in range(NAMES):
+        for here, there in ((inside, outside), (outside, inside)):
+            source = here / f"d{number}/file"
+            source.parent.mkdir(parents=True)
+            source.touch()
+            expect("rename", error_of(source.rename, there / f"n{number}"), "EXDEV")
+            expect("rename of a directory", error_of(source.parent.rename, there / f"n{number}"), "EXDEV")
+            expect("link", error_of(os.link, source, there / f"n{number}"), "EXDEV")
+            source.rename(here / f"moved{number}")
+
+
+def borders_make_mv_copy(site: Site) -> None:
+    top, outside = site.limited("inside", "1GB"), site.root / "outside"
+    outside.mkdir()
+    expect_borders(top, outside)
+    run("mv", outside, top)
+    site.expect_exact("inside")
+    site.quota("remove", "/inside")
+    (top / "outside").rename(outside)
+    site.limited("inside", "1GB")
+
+
+def root_quota_holds_the_others(site: Site) -> None:
+    site.limited("", "1MB")
+    expect("in a quota with room", error_of((site.root / "roomy/new").touch), "EDQUOT")
+    site.quota("remove", "/")
+
+
+def soft_limit_shows_everywhere(site: Site) -> None:
+    def shows(what: str, text: str, *parts: str) -> None:
+        expect(f"{parts} in {what}", any(all(part in line for part in parts) for line in text.splitlines()), True)
+
+    (site.limited(ODD, "100KB") / "file").write_bytes(bytes(90 * 1024))
+    node = site.node
+    eventually(lambda: shows("events", node.ctl("events"), "quota.soft-limit-exceeded", "/odd"))
+    eventually(lambda: shows("doctor", node.ctl("doctor", statuses=(0, 1, 3)), "soft limits", "\\x0a\\x1b"))
+    eventually(lambda: shows("list", node.ctl("volume", "quota", "vol", "list"), "\\x0a\\x1b", "above soft limit"))
+    eventually(lambda: shows("metrics", http_get(str(node.directory / "run/voldmgmt.socket"), "/metrics"),
+                             'voldfs_cluster_quota_used_bytes{volume="vol",path="/odd \\"<b>', "} 94208"))
+    expect("control characters in events", "\x1b" in node.ctl("events"), False)
+    places = [f"--{kind}-dir={node.directory / kind}" for kind in ("state", "conf", "run")]
+    dashboard = subprocess.Popen([site.build.bin / "voldctl", *places, "dashboard", "--json"], stdout=subprocess.PIPE)
+    url = json.loads(dashboard.stdout.readline())["url"] + "status.json"
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    eventually(lambda: shows("the dashboard", str(json.load(direct.open(url))["quotas"]), "/odd", "94208"))
+    dashboard.kill()
+    run("rm", "-r", site.root / ODD)
+    expect("a removed directory", "odd" in node.ctl("volume", "quota", "vol", "list", statuses=DONE), False)
+
+
+def older_programs_are_held(site: Site, old: Build, name: str) -> None:
+    site.limited(name, "1MB")
+    root = site.mount(name, transport="auto", build=old)
+    (root / f"{name}-outside").mkdir()
+    expect_borders(root / name, root / f"{name}-outside")
+    fill(root / name, "file", 100_000)
+    site.expect_exact(name)
+
+
+def everything_works_without_management(site: Site) -> None:
+    top = site.limited("alone", "1MB")
+    site.node.daemon.kill()
+    site.node.daemon.wait()
+    fill(top, "file", 100_000)
+    site.expect_exact("alone")
+    used = site.usage("race")[0]
+    terminate(pid_of(site.bricks[0]))
+    eventually(lambda: expect("with a dead brick", used in [each["bytes"]["used"] for each in site.quota("list")["quotas"]],
+                              True))
+    site.node.start(site.build)
+    site.node.await_daemon()
+    site.expect_exact("alone")
+
+
+def disabling_ends_all_limits(site: Site) -> None:
+    site.quota("disable")
+    (site.root / "alone/large").write_bytes(bytes(2 * MIB))
+    (site.root / "alone/file0").rename(site.root / "file0")
+    eventually(lambda: site.quota("enable"))
+    expect("limits", site.quota("list")["quotas"], [])
+    site.limited("alone", "1GB")
+    site.quota("recount")
+    site.limited("", "1TB")
+    site.change("stop")
+    eventually(lambda: run(site.build.bin / "voldcheck", "--compare", *site.bricks))
+
+
+def main(work: Path) -> None:
+    count = 3 if options.replica == 1 else 2 * options.replica
+    site = Site(work, Build.at("new", options.build), [work / f"b{each}" for each in range(count)], options.replica)
+    for step in (files_that_were_open_before_are_counted, existing_tree_is_counted_and_followed,
+                 wrong_commands_change_nothing, full_quota_refuses_only_growth, gathered_writes_are_never_lost_silently,
+                 writers_overshoot_no_more_than_promised, objects_are_limited, borders_make_mv_copy,
+                 root_quota_holds_the_others, soft_limit_shows_everywhere, everything_works_without_management):
+        print(step.__name__)
+        step(site)
+    for number, old in enumerate(options.old):
+        print(older_programs_are_held.__name__, old)
+        older_programs_are_held(site, Build.at("old", old), f"old{number}")
+    disabling_ends_all_limits(site)
+
+
+parser = argparse.ArgumentParser(description=__doc__)
+parser.add_argument("build", type=Path)
+parser.add_argument("--replica", type=int, default=1)
+parser.add_argument("--old", type=Path, action="append", default=[], help="also mount with this build of a release")
+options = parser.parse_args()
+in_sandbox(main)
