@@ -24,16 +24,18 @@ Result<std::map<Id, wire::DirRecord>> records_at(const Namespace& ns, SubvolumeI
   return records;
 }
 
-Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, const wire::DirRecord& copy, bool has_parent) {
+Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, const wire::DirRecord& copy,
+                           bool has_parent) {
   const auto dir = ns.directories.find(copy.id, {});
   const auto home = dir ? ns.directories.home_record(*dir, {}) : fail(dir.error());
   if (home && home->parent == copy.parent && has_parent) return {};
+  if (home && !strays.before.contains(*strays.now.emplace(copy.id, home->change).first)) return fail(EAGAIN);
   const auto mended = home ? ns.directories.mend_path(*dir, ordinal, {}) : fail(home.error());
   if (mended) spdlog::info("missed_rename_mended brick={} dir={}", ordinal, copy.id.hex());
   return mended || is_gone(mended.error()) || mended.error().code == ENOENT ? Result<void>() : mended;
 }
 
-Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, std::span<const Id> ids) {
+Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids) {
   const auto copies = records_at(ns, ordinal, ids);
   if (!copies) return fail(copies.error());
   std::map<SubvolumeId, std::vector<Id>> by_home;
@@ -55,7 +57,7 @@ Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, std::span<con
       const wire::DirRecord& copy = copies->at(id);
       const bool has_parent = parents->contains(copy.parent) && parents->at(copy.parent).role != wire::kRoleBackup;
       if (has_parent && told->contains(id) && told->at(id).home == home && told->at(id).parent == copy.parent) continue;
-      if (auto mended = mend_if_moved(ns, ordinal, copy, has_parent); !mended) result = mended;
+      if (auto mended = mend_if_moved(ns, ordinal, strays, copy, has_parent); !mended) result = mended;
     }
   }
   return result;
@@ -63,7 +65,9 @@ Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, std::span<con
 
 }  // namespace
 
-Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, const std::stop_token& stop) {
+Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays,
+                                 const std::stop_token& stop) {
+  strays.before = std::exchange(strays.now, {});
   Result<void> result;
   for (Id after; !stop.stop_requested();) {
     const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kDirList, by_id(after)), {});
@@ -71,7 +75,7 @@ Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, const
     if (!ids) return fail(ids.error());
     if (ids->empty()) return result;
     ids->resize(std::min(ids->size(), kRecordsAskedMax));
-    if (auto mended = mend_copies(ns, ordinal, *ids); !mended) result = mended;
+    if (auto mended = mend_copies(ns, ordinal, strays, *ids); !mended) result = mended;
     after = ids->back();
   }
   return fail(ECANCELED);

@@ -74,9 +74,8 @@ Explained<void> QuotaAgent::mend_paths(const VolumeMap& map) {
   options.client.on_brick_down = client::OnBrickDown::kError;
   const auto volume = Volume::open(map, options_.secret, std::move(options), kMenderMountMs);
   if (!volume) return explain(volume.error());
-  return mend_missed_renames((*volume)->components().names, ordinal_, mender_.stop_token()).map_error([](Error error) {
-    return std::generic_category().message(error.code);
-  });
+  return mend_missed_renames((*volume)->components().names, ordinal_, strays_, mender_.stop_token())
+      .map_error([](Error error) { return std::generic_category().message(error.code); });
 }
 
 }  // namespace voldfs::dht

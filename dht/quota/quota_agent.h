@@ -1,6 +1,7 @@
 #pragma once
 
 #include "brick/base/background_thread.h"
+#include "dht/quota/missed_renames.h"
 #include "dht/quota/usage_exchange.h"
 #include "dht/repair/stop_limit.h"
 
@@ -29,6 +30,7 @@ class QuotaAgent {
   const client::ClientOptions options_;
   const std::shared_ptr<UsageExchange> exchange_;
   bool has_mender_ = false;  // the poller's own, until it has ended
+  StrayCopies strays_;       // the mender's own
   StopLimit stop_limit_;
   BackgroundThread mender_, poller_;
 };
