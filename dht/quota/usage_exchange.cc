@@ -44,7 +44,7 @@ std::shared_ptr<const VolumeMap> UsageExchange::follow_map() {
 
 void UsageExchange::set_peers(const VolumeMap* map) {
   bricks_ = 1;
-  rounds_ = 0;  // nothing is known of a new quota
+  rounds_ = 0;  // nothing is known of a new brick
   for (auto& [ordinal, peer] : peers_) {
     const BrickEntry* const entry = map != nullptr ? map->brick(ordinal) : nullptr;
     if (entry != nullptr && entry->state != BrickState::kGone) continue;

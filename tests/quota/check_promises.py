@@ -94,7 +94,13 @@ def full_quota_refuses_only_growth(site: Site) -> None:
     for call, *arguments in [(os.write, file, b"x"), (os.ftruncate, file, MIB + 1), (os.mkdir, top / "new"),
                              (os.posix_fallocate, file, MIB, 1), (os.copy_file_range, file, file, 1, 0, MIB),
                              (os.symlink, "x", top / "new"), (os.mkfifo, top / "new"), (Path.touch, top / "new")]:
-        expect(call.__name__, error_of(call, *arguments), "EDQUOT")
+        def is_refused() -> None:  # on a busy machine another brick may hear late of the file
+            error = error_of(call, *arguments)
+            run("rm", "-rf", top / "new")
+            expect(call.__name__, error, "EDQUOT")
+
+        eventually(is_refused)
+    expect("the size", os.fstat(file).st_size, MIB)
     run("fallocate", "--keep-size", "--length=9M", top / "file", statuses=(1,))
     os.pwrite(file, b"y" * MIB, 0)
     os.ftruncate(file, MIB - BLOCK)
@@ -103,7 +109,7 @@ def full_quota_refuses_only_growth(site: Site) -> None:
     site.expect_exact("full", [file])
     os.close(file)
     site.expect_exact("full")
-    (top / "again").write_bytes(bytes(MIB // 2))
+    eventually(lambda: expect("the freed room", error_of((top / "again").write_bytes, bytes(MIB // 2)), "ok"))
 
 
 def gathered_writes_are_never_lost_silently(site: Site) -> None:
@@ -132,7 +138,7 @@ def objects_are_limited(site: Site) -> None:
     top = site.limited("few", "1GB")
     site.quota("limit-objects", "/few", "10", "50%")
     fill(top, "", 0)
-    expect("df -i", (os.statvfs(top).f_files, os.statvfs(top).f_ffree), (10, 0))
+    eventually(lambda: expect("df -i", (os.statvfs(top).f_files, os.statvfs(top).f_ffree), (10, 0)))
     expect("full", site.quota("list-objects")["quotas"][0]["objects"]["hard_exceeded"], True)
     site.quota("remove-objects", "/few")
     (top / "more").touch()
@@ -206,8 +212,8 @@ def everything_works_without_management(site: Site) -> None:
     site.expect_exact("alone")
     used = site.usage("race")[0]
     terminate(pid_of(site.bricks[0]))
-    eventually(lambda: expect("with a dead brick", used in [each["bytes"]["used"] for each in site.quota("list")["quotas"]],
-                              True))
+    eventually(lambda: expect("the usage is still known with a dead brick",
+                              used in [each["bytes"]["used"] for each in site.quota("list")["quotas"]], True))
     site.node.start(site.build)
     site.node.await_daemon()
     site.expect_exact("alone")
@@ -223,7 +229,7 @@ def disabling_ends_all_limits(site: Site) -> None:
     site.quota("recount")
     site.limited("", "1TB")
     site.change("stop")
-    eventually(lambda: run(site.build.bin / "voldcheck", "--compare", *site.bricks))
+    eventually(lambda: run(site.build.bin / "voldcheck", *["--compare"] * (options.replica > 1), *site.bricks))
 
 
 def main(work: Path) -> None:

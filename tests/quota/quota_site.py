@@ -95,5 +95,6 @@ def in_sandbox(body: Callable[[Path], None]) -> None:
 
         status = sandbox.run(checked)
         for log in sorted(Path(work).glob("*/log/**/*.log")) if status else ():
-            print(log, *log.read_text(errors="replace").splitlines()[-15:], sep="\n  ")
+            lines = [line for line in log.read_text(errors="replace").splitlines() if " session_" not in line]
+            print(log, *lines[-15:], sep="\n  ")
         sys.exit(status)

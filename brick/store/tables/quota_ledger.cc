@@ -46,7 +46,11 @@ void QuotaLedger::set_table(const QuotaTable& table, uint64_t map_version) {
   for (const Quota& quota : table.limits) {
     const bool is_new = !former.contains(quota.number);
     accounts_.insert(former.extract(quota.number));
-    accounts_[quota.number].quota = quota;
+    Account& account = accounts_[quota.number];
+    if (std::exchange(account.quota, quota) != quota && peers_) {  // no share is left, so the others are asked first
+      account.spent = {kQuotaLimitMax, kQuotaLimitMax};
+      account.spent_round = peers_->figure(quota.number).round;
+    }
     numbers_[quota.directory] = quota.number;
     if (is_new) push_scan({quota.directory, quota.number, true});
   }
