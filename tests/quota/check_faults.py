@@ -156,7 +156,8 @@ class Trial:
             print(fault.__name__)
             self.under_load(fault)
             if fault == self.rebalance:
-                eventually(lambda: expect("rebalance", self.site.change("rebalance", "status")["task"]["state"], "completed"))
+                eventually(lambda: expect("rebalance", self.site.change("rebalance", "status")["task"]["state"],
+                                          "completed"))
             if fault == self.remove_brick:
                 eventually(lambda: self.site.change("remove-brick", *self.leaving, "commit"))
             self.expect_exact()

@@ -73,7 +73,7 @@ class Site:
     def usage(self, name: str) -> tuple[int, int]:
         """Fails while the figure is not final."""
         answer = self.quota("list", f"/{name}")
-        expect("silent, counting, unlisted", [answer[key] for key in ("silent", "counting", "unlisted")], [[], False, []])
+        expect("doubts", [answer[key] for key in ("silent", "counting", "unlisted")], [[], False, []])
         (quota,) = answer["quotas"]
         expect("counting", quota["counting"], False)
         return quota["bytes"]["used"], quota["objects"]["used"]

@@ -237,7 +237,7 @@ TEST_F(StoreOpen, NewerFormat_IsRefused) {
   ASSERT_TRUE(Store::init(options_).has_value());
   std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 2})";
   EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
-  std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 1, "incompat": 4})";
+  std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 1, "incompat": 1024})";
   EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
   std::ofstream(options_.path + "/.voldfs/brick.json") << "not JSON";
   EXPECT_THAT(refusal(options_), HasSubstr("damaged"));
