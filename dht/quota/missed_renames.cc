@@ -32,7 +32,8 @@ Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, StrayCopies
   if (home && !strays.before.contains(*strays.now.emplace(copy.id, home->change).first)) return fail(EAGAIN);
   const auto mended = home ? ns.directories.mend_path(*dir, ordinal, {}) : fail(home.error());
   if (mended) spdlog::info("missed_rename_mended brick={} dir={}", ordinal, copy.id.hex());
-  return mended || is_gone(mended.error()) || mended.error().code == ENOENT ? Result<void>() : mended;
+  if (mended || is_gone(mended.error())) return {};
+  return mended.error().code == ENOENT || mended.error().code == ENOLINK ? Result<void>() : mended;
 }
 
 Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids) {

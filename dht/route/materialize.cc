@@ -4,6 +4,7 @@
 
 #include "brick/wire/frame.h"
 #include "dht/route/directories.h"
+#include "dht/route/directory_name.h"
 #include "dht/util/by_id.h"
 #include "dht/route/lost_home.h"
 
@@ -136,8 +137,12 @@ Result<wire::Reply> make_in_place(Directories& dirs, const Export& from, uint16_
                                   const Caller& caller) {
   if (from.body.dir.id == kRootId) return wire::Reply{};  // every brick has the root
   const uint8_t role = wire::role_of_copy(from.body.dir, ordinal, what == For::kWhatIsBelow);
-  auto made =
-      dirs.rpc.call(ordinal, request_copy(wire::Op::kMaterialize, from.body, role, from.name, from.xattrs), caller);
+  const auto make = [&](const std::string& name) {
+    return dirs.rpc.call(ordinal, request_copy(wire::Op::kMaterialize, from.body, role, name, from.xattrs), caller);
+  };
+  auto made = make(from.name);
+  if (!made && made.error().code == EINVAL && from.name.empty())
+    made = search_name(dirs, from.body.dir, caller).and_then(make);
   if (made && role & wire::kRoleBackup) dirs.backups.forget(from.body.dir.id);
   return made;
 }
@@ -201,6 +206,9 @@ Result<void> mend_way(Directories& dirs, const NodePtr& dir, uint16_t ordinal, c
     if (!from) return fail(from.error());
     auto parent = dirs.find(from->body.dir.parent, caller);
     if (!parent) return fail(parent.error());
+    auto name = from->name.empty() ? search_name(dirs, from->body.dir, caller) : from->name;
+    if (!name) return fail(name.error());
+    from->name = std::move(*name);
     way.push_back(std::move(*from));
     at = *parent;
   }

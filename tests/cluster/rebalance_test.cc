@@ -51,6 +51,18 @@ TEST_F(Rebalance, FixLayout_MovesNoFile_AndNewFilesUseTheNewBrick) {
   expect_sound_bricks();
 }
 
+TEST_F(Rebalance, DirectoryThatItsHomeHasParked_ComesToTheNewBrick) {
+  const std::string from = cluster.name_at(1, mount->root, "from"), to = cluster.name_at(2, mount->root, "to");
+  const dht::NodePtr dir = mount->directory(mount->root, from);
+  for (int i = 0; i < 60; ++i) make_file(dir, std::to_string(i), "data");
+  ASSERT_EQ(code(volume().rename(mount->root, from, mount->root, to, 0, kRoot)), 0);
+  volume().components().finished_txns.tell_all();
+  const Snapshot before = snapshot_of(volume());
+  std::filesystem::rename(cluster.brick_path(1) / to, cluster.brick_path(1) / ".voldfs/parked" / dir->id().hex());
+  ASSERT_NO_FATAL_FAILURE(grow_and_rebalance());
+  expect_as(before);
+}
+
 TEST_F(Rebalance, AddedBrick_GetsItsShare_AndNothingElseMoves) {
   constexpr int kFiles = 600;  // several batches
   for (int i = 0; i < kFiles; ++i) make_file(mount->root, std::to_string(i), "ten bytes.");
