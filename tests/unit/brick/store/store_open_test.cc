@@ -20,6 +20,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 #include "tests/lib/failing_call.h"
