@@ -58,7 +58,9 @@ TEST_F(Rebalance, DirectoryThatItsHomeHasParked_ComesToTheNewBrick) {
   ASSERT_EQ(code(volume().rename(mount->root, from, mount->root, to, 0, kRoot)), 0);
   volume().components().finished_txns.tell_all();
   const Snapshot before = snapshot_of(volume());
+  const auto mtime = std::filesystem::last_write_time(cluster.brick_path(1));
   std::filesystem::rename(cluster.brick_path(1) / to, cluster.brick_path(1) / ".voldfs/parked" / dir->id().hex());
+  std::filesystem::last_write_time(cluster.brick_path(1), mtime);
   ASSERT_NO_FATAL_FAILURE(grow_and_rebalance());
   expect_as(before);
 }
