@@ -20,6 +20,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/handle.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/store.h"
 #include "tests/lib/failing_call.h"
@@ -237,7 +238,7 @@ TEST_F(StoreOpen, NewerFormat_IsRefused) {
   ASSERT_TRUE(Store::init(options_).has_value());
   std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 2})";
   EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
-  std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 1, "incompat": 4})";
+  std::ofstream(options_.path + "/.voldfs/brick.json") << R"({"format": 1, "incompat": 1024})";
   EXPECT_THAT(refusal(options_), HasSubstr("newer format"));
   std::ofstream(options_.path + "/.voldfs/brick.json") << "not JSON";
   EXPECT_THAT(refusal(options_), HasSubstr("damaged"));
