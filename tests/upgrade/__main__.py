@@ -1,7 +1,7 @@
 """Checks that what was released keeps working with the programs of the working tree.
 
 The released programs make a cluster of three nodes and a volume. The nodes are then updated one by one while
-a workload runs on old and new mounts. docs/upgrading.md lists what is checked. Needs root.
+a workload runs on old and new mounts. docs/testing.md lists what is checked. Needs root.
 
 Exit status: 0 all is well; 1 a check or a build failed; 2 the command line is wrong."""
 
