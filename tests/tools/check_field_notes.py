@@ -13,11 +13,9 @@ def lines_of(text):
 
 
 def shown_in(page):
-    """The right column of its tables."""
+    """The indented lines of its scenes."""
     scenes = page.split("\n## Two scenes from the field\n")[1].split("\n## ")[0]
-    cells = re.findall(r"^\| .* \| (.*) \|$", scenes, re.MULTILINE)
-    text = "\n".join(cell for cell in cells if cell != "voldfs")
-    return text.replace("<br>", "\n").replace("`", "").replace("\\|", "|")
+    return "\n".join(line for line in scenes.splitlines() if line.startswith("    "))
 
 
 def main():
