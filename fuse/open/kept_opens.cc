@@ -7,14 +7,14 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/wire/open_flags.h"
 #include "dht/files/open_file.h"
 
 namespace voldfs::fuse {
 namespace {
 
 // Flags that change nothing about an open for reading, or are the kernel's business.
-constexpr uint32_t kHarmless =
-    O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK | O_LARGEFILE | 0100000 /* the kernel's O_LARGEFILE */;
+constexpr uint32_t kHarmless = O_CLOEXEC | O_NONBLOCK | wire::kOpenNoFollow | wire::kOpenLargeFile;
 
 bool only_reads(uint32_t flags) { return (flags & ~kHarmless) == O_RDONLY; }
 

@@ -1,5 +1,6 @@
 #include <fcntl.h>
 
+#include "brick/wire/open_flags.h"
 #include "dht/files/open_file.h"
 #include "fuse/coherence/kernel_inode.h"
 #include "fuse/protocol/limits.h"
@@ -76,12 +77,13 @@ auto with_room(const Mount& mount, const Ask& ask) {
 // The flags for the brick, with what is worth asking for.
 uint32_t flags_to_create(const Mount& mount, int flags) {
   const bool writes_through = (flags & (O_DSYNC | O_DIRECT)) || mount.behaviour.sync_data;
-  return static_cast<uint32_t>(flags) | ((flags & O_ACCMODE) == O_RDONLY || writes_through ? 0 : wire::kOpenGather);
+  return wire::open_flags_from_host(flags) |
+         ((flags & O_ACCMODE) == O_RDONLY || writes_through ? 0 : wire::kOpenGather);
 }
 
 uint32_t flags_to_open(const dht::Node& node, int flags) {
   const bool will_ask = (flags & (O_ACCMODE | O_TRUNC | O_DIRECT)) == O_RDONLY && !inode_of(node).has_data_stamp();
-  return static_cast<uint32_t>(flags) | (will_ask ? wire::kOpenWithContent : 0);
+  return wire::open_flags_from_host(flags) | (will_ask ? wire::kOpenWithContent : 0);
 }
 
 dht::Caller creator(const Request& request, const dht::NodePtr& dir, mode_t mode) {
@@ -104,7 +106,7 @@ Result<dht::Created> create_or_open(const Request& request, const dht::NodePtr& 
     if (!found && found.error().code == ENOENT) continue;
     if (!found) return fail(found.error());
     if (const auto may = may_open_existing(request, dir, *found, flags); !may) return fail(may.error());
-    const auto file = volume.open(found->node, static_cast<uint32_t>(flags & ~O_CREAT), caller);
+    const auto file = volume.open(found->node, wire::open_flags_from_host(flags & ~O_CREAT), caller);
     if (!file && (file.error().code == ESTALE || file.error().code == ENOENT)) continue;
     if (!file) return fail(file.error());
     found->attr = (*file)->attr_at_open();
@@ -131,7 +133,7 @@ Result<void> reply_created(Request& request, const Result<dht::Created>& created
 Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info) {
   const dht::NodePtr node = request.node(ino);
   dht::Caller caller = request.caller();
-  if (auto kept = request.mount().kept_opens->take(*node, static_cast<uint32_t>(info->flags), caller)) {
+  if (auto kept = request.mount().kept_opens->take(*node, wire::open_flags_from_host(info->flags), caller)) {
     describe(request.mount(), kept, *info);
     count_if_mappable(request.mount(), *kept, info->flags);
     return request.reply_open(*info, std::move(kept));
@@ -157,7 +159,7 @@ Result<void> create(Request& request, fuse_ino_t parent, const char* name, mode_
 }
 
 Result<void> tmpfile(Request& request, fuse_ino_t parent, mode_t mode, fuse_file_info* info) {
-  const auto flags = static_cast<uint32_t>(info->flags);
+  const auto flags = wire::open_flags_from_host(info->flags);
   const dht::NodePtr dir = request.node(parent);
   const dht::Caller caller = creator(request, dir, mode);
   const auto created = with_room(request.mount(), [&] { return request.volume().tmpfile(dir, mode, flags, caller); });

@@ -13,6 +13,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
+#include "brick/wire/open_flags.h"
 #include "brick/wire/status.h"
 
 namespace voldfs::store {
@@ -110,7 +111,7 @@ void OpenFiles::count(uint64_t session, int opens, int descriptors) {
 
 std::shared_ptr<OpenFile> OpenFiles::begin_use(uint64_t session, const Id& id, unique_fd fd, int flags) {
   const bool may_share = (flags & O_ACCMODE) == O_RDONLY || !(flags & O_DSYNC);  // O_SYNC has that bit too
-  unique_fd direct = flags & O_DIRECT ? reopen_direct(fd.get()) : unique_fd();
+  unique_fd direct = flags & wire::kOpenDirect ? reopen_direct(fd.get()) : unique_fd();
   const int access = access_flags(fd.get()) | (direct ? O_DIRECT : 0);
   // If it is not needed, it is closed after the lock has been released.
   const auto own = std::make_shared<SharedDescriptor>(std::move(fd), std::move(direct), may_share);
