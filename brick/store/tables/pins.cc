@@ -29,7 +29,7 @@ void Pins::add(const wire::ObjectRef& file, bool writable) {
   if (!writable) return void(++known.readers);
   ++known.writers;
   known.handle = file.handle;
-  if (!known.pinned) pinned_.fetch_add(1, std::memory_order_relaxed);
+  if (!known.pinned) pinned_.fetch_add(1);
   known.pinned = true;
 }
 
@@ -74,7 +74,7 @@ void Pins::free_if_idle(const Id& id) {
   file.freeing = false;
   if (idle) {
     file.pinned = file.unclaimed = false;
-    pinned_.fetch_sub(1, std::memory_order_relaxed);
+    pinned_.fetch_sub(1);
   }
   if (file.is_unused()) {
     shard.files.erase(at);
@@ -96,7 +96,7 @@ bool Pins::has_writer(const wire::ObjectRef& ref) const {
 }
 
 bool Pins::is_pinned(const Id& id) const {
-  if (pinned_.load(std::memory_order_acquire) == 0) return false;
+  if (pinned_.load() == 0) return false;
   const Shard& shard = this->shard(id);
   std::lock_guard lock(shard.mutex);
   const auto at = shard.files.find(id);
