@@ -2,16 +2,6 @@ if(NOT VOLDFS_MGMT)
   return()
 endif()
 
-# The management daemon needs libraft 0.22 and cpp-httplib, which tools/install-deps brings. Nothing of the data path
-# needs the daemon, so a machine without them builds everything else.
-pkg_check_modules(RAFT IMPORTED_TARGET raft>=0.22)
-pkg_check_modules(LIBUV IMPORTED_TARGET libuv)
-pkg_check_modules(HTTPLIB IMPORTED_TARGET cpp-httplib)
-if(NOT RAFT_FOUND OR NOT LIBUV_FOUND OR NOT HTTPLIB_FOUND)
-  message(STATUS "voldmgmt is left out: libraft 0.22, libuv or cpp-httplib was not found (tools/install-deps)")
-  return()
-endif()
-
 voldfs_layer(voldfs_mgmt voldfs_map voldfs_client voldfs_server OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV
   PkgConfig::HTTPLIB PCH pch_light)
 voldfs_compile_lightly(voldfs_mgmt)

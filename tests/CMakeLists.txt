@@ -61,7 +61,7 @@ function(voldfs_tests name label timeout_s glob)
   if(NOT arg_MAIN)
     list(FILTER sources EXCLUDE REGEX "/mount/managed/")
   endif()
-  if(NOT TARGET voldfs_mgmt)  # mgmt/CMakeLists.txt has said why
+  if(NOT TARGET voldfs_mgmt)
     list(FILTER sources EXCLUDE REGEX "/(unit/mgmt/.*|ctl/(cluster|dashboard|gluster)/[^/]*|mgmt[^/]*_test\\.cc)$")
   endif()
   add_executable(${name} ${sources} ${arg_MAIN} ${arg_UNPARSED_ARGUMENTS})

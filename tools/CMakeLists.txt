@@ -1,4 +1,4 @@
-# The verbs of the management plane; where that is left out (mgmt/CMakeLists.txt says why), voldctl is without them.
+# The verbs of the management plane; where that is left out (VOLDFS_MGMT), voldctl is without them.
 if(NOT TARGET voldfs_mgmt)
   set(ctl_left_out cluster dashboard gluster)
 endif()

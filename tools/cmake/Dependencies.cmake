@@ -23,6 +23,12 @@ if(NOT FUSE3_FOUND)
   message(FATAL_ERROR "libfuse 3.17 or newer was not found: run tools/install-deps.")
 endif()
 
+if(VOLDFS_MGMT)
+  pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
+  pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
+  pkg_check_modules(HTTPLIB REQUIRED IMPORTED_TARGET cpp-httplib)
+endif()
+
 find_path(TL_EXPECTED_INCLUDE_DIR tl/expected.hpp REQUIRED)
 
 if(VOLDFS_TESTS)
