@@ -4,6 +4,7 @@ project(voldfs VERSION 0.3.0 LANGUAGES C CXX DESCRIPTION "A distributed file sys
 list(APPEND CMAKE_MODULE_PATH ${CMAKE_SOURCE_DIR}/tools/cmake)
 include(Options)       # how everything is compiled
 include(Dependencies)  # what tools/install-deps installs
+include(Portable)      # which of them tools/package links in
 include(PrecompiledHeaders)
 include(Unity)         # voldfs_unity()
 include(Layers)        # voldfs_layer(), voldfs_executable()

@@ -147,7 +147,7 @@ add_test(NAME units COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_units.sh ${CM
 set_tests_properties(units PROPERTIES LABELS unit TIMEOUT 60)
 add_test(NAME wire COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/lint/check_wire.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
 set_tests_properties(wire PROPERTIES LABELS unit TIMEOUT 60 ENVIRONMENT CXX=${CMAKE_CXX_COMPILER})
-foreach(tool lint tidy install_deps)
+foreach(tool lint tidy install_deps package_needs)
   add_test(NAME ${tool} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/tools/check_${tool}.sh ${CMAKE_SOURCE_DIR} ${CMAKE_BINARY_DIR})
   set_tests_properties(${tool} PROPERTIES LABELS unit TIMEOUT 60)
 endforeach()

@@ -1,4 +1,5 @@
-# What `cmake --install` puts beside the programs, and the Debian package:
+# What `cmake --install` puts beside the programs, and the Debian package. tools/package makes the portable one, and
+# this makes one with the libraries of this system:
 #   cmake --preset package && cmake --build --preset package
 configure_file(tools/packaging/systemd/voldbrick@.service.in ${CMAKE_BINARY_DIR}/voldbrick@.service @ONLY)
 install(FILES ${CMAKE_BINARY_DIR}/voldbrick@.service DESTINATION lib/systemd/system)
@@ -35,7 +36,12 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_PRE_BUILD_SCRIPTS ${CMAKE_SOURCE_DIR}/tools/packaging/compress.cmake)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
-set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+if(VOLDFS_LIBRARIES)  # tools/packaging/check-needs holds the programs to these
+  set(CPACK_DEBIAN_PACKAGE_DEPENDS
+    "libc6 (>= 2.36), libgcc-s1, libstdc++6 (>= 12), libssl3t64 | libssl3, libsystemd0 (>= 252)")
+else()
+  set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+endif()
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS systemd)
 set(CPACK_DEBIAN_PACKAGE_SUGGESTS bash-completion)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
