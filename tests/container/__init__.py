@@ -1,1 +1,1 @@
-"""tools/fresh-check --container: tries the runtime image and compose.yaml without a container engine."""
+"""tools/fresh-check --container: builds the runtime image and runs compose.yaml, with Podman."""
