@@ -43,9 +43,9 @@ class Node:
     def brick_name(self) -> str:
         return f"{self.address}:{self.brick}"
 
-    def start(self, build: Build) -> None:
+    def start(self, build: Build, *more_flags: str) -> None:
         self.build = build
-        flags = [f"--listen={self.address}:{API_PORT}", "--brick_manager=fork"]
+        flags = [f"--listen={self.address}:{API_PORT}", "--brick_manager=fork", *more_flags]
         flags += [f"--{kind}_dir={self.directory / kind}" for kind in ("state", "conf", "run", "log")]
         with open(self.directory / "voldmgmt.log", "ab") as log:
             self.daemon = subprocess.Popen([build.bin / "voldmgmt", *flags], stdin=subprocess.DEVNULL, stdout=log,

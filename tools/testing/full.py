@@ -12,8 +12,18 @@ BUILDS = SOURCE / "build"
 PROGRESS = BUILDS / "full-run.json"
 INCOMPLETE = 3  # exit status
 MAKE_PACKAGE = """
-. tools/dev/debian-source && DEBIAN_FRONTEND=noninteractive install debootstrap python3-yaml systemd-container &&
-rm -f build/package/voldfs_*.deb && cmake --preset package && cmake --build --preset package"""
+. tools/dev/debian-source && DEBIAN_FRONTEND=noninteractive \\
+install debootstrap systemd-container podman docker-compose runc netavark aardvark-dns iptables &&
+tools/package --lint"""
+DEB = '"$(echo build/dist/*_amd64.deb)"'
+BOOT_CHECKS = {
+    "the .deb on Debian 12": f"--suite=bookworm --package={DEB}",
+    "the .deb on Debian 13": f"--suite=trixie --package={DEB}",
+    "the .rpm": '--suite=trixie --package="$(echo build/dist/*.x86_64.rpm)"',
+    "the tarball": '--suite=trixie --package="$(echo build/dist/*-amd64.tar.gz)"',
+    "the .deb after that of 47598b0": f"--package={DEB} --from=47598b0",
+    "the .deb after that of e75e22b1": f"--package={DEB} --from=e75e22b1",
+}
 
 
 def run_checks(shards: Shards, seed: int) -> None:
@@ -35,10 +45,11 @@ def run_checks(shards: Shards, seed: int) -> None:
         shards.tests(Suite("release", release, kernel=series))
     shards.command("applications through outages", "tests/workloads/run", "--replica=3", "--kill", "--minutes=30",
                    "--install", "postgres", "sqlite", "git", "fio", "tar", "rsync")
-    shards.command("the package", "bash", "-c", MAKE_PACKAGE)
-    shards.command("the package under systemd", "tools/dev/boot-check")
-    shards.command("the container image", "bash", "-c",
-                   'tools/fresh-check --container="$(echo build/package/voldfs_*.deb)"')
+    shards.command("the packages", "bash", "-c", MAKE_PACKAGE)
+    for name, options in BOOT_CHECKS.items():
+        shards.command(name, "bash", "-c", f"tools/dev/boot-check {options}")
+    shards.command("the container image", "bash", "-c", f"tools/fresh-check --container={DEB}")
+    shards.command("arm64", "tests/arm64/run")
     for suite in ("bookworm", "trixie"):
         shards.command(f"the README on a new Debian {suite}", "tools/fresh-check", f"--suite={suite}")
 
