@@ -2,6 +2,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "dht/names/brick_sync.h"
 #include "dht/rebalance/brick_walk.h"
 #include "dht/rebalance/directory_copies.h"
 #include "dht/util/retry.h"
@@ -83,7 +84,9 @@ Result<bool> has_leftovers(TaskRun& run, Progress::Waiting& waiting) {
 
 Result<bool> depart(TaskRun& run, Progress::Waiting& waiting) {
   const auto has_any = has_leftovers(run, waiting);
-  if (!has_any || *has_any) return has_any.map([](bool) { return false; });
+  if (!has_any) return has_any;
+  // A mount tries only once to free what it has replaced, and another brick may have been down then.
+  if (*has_any) return free_replaced_files(run.ns, run.own, run.caller).map([] { return false; });
   bool is_needed = false;
   bool are_all_flipped = true;
   const auto done = run.coordinator.attempt_on(all_bricks(run), [&]() -> Result<void> {

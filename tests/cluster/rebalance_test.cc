@@ -65,6 +65,20 @@ TEST_F(Rebalance, DirectoryThatItsHomeHasParked_ComesToTheNewBrick) {
   expect_as(before);
 }
 
+TEST_F(Rebalance, ReplacedFileThatItsMountHasLeft_DoesNotHoldUpARemoval) {
+  volume().components().replaced_files.stop();
+  const std::string from = cluster.name_at(1, mount->root, "from"), to = cluster.name_at(2, mount->root, "to");
+  make_file(mount->root, from, "new");
+  make_file(mount->root, to, "old");
+  volume().tell_releases();
+  ASSERT_EQ(code(volume().rename(mount->root, from, mount->root, to, 0, kRoot)), 0);
+  ASSERT_FALSE(std::filesystem::is_empty(cluster.brick_path(2) / ".voldfs/open"));
+  const Snapshot before = snapshot_of(volume());
+  start_removal(cluster, 2);
+  ASSERT_EQ(SteppedMovers(cluster).finish(), "");
+  expect_as(before);
+}
+
 TEST_F(Rebalance, AddedBrick_GetsItsShare_AndNothingElseMoves) {
   constexpr int kFiles = 600;  // several batches
   for (int i = 0; i < kFiles; ++i) make_file(mount->root, std::to_string(i), "ten bytes.");

@@ -10,7 +10,7 @@ from pathlib import Path
 from testing.ctest import Failed, Result
 
 SLOWEST_SHOWN = 20
-COMPLAINT_LINES, COMPLAINT_COLUMNS = 6, 200
+COMPLAINT_LINES, COMPLAINT_COLUMNS = 6, 1000
 
 
 def minutes(seconds: float) -> str:
