@@ -53,7 +53,8 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
   if (!reclaimed &&
       (server.movers.logs.is_intact(file->id) || server.movers.holds.find(file->id, wire::HoldKind::kCopy)))
     return false;  // it is being moved
-  if (!reclaimed && is_writable(file->flags) && server.store.quotas().is_on()) return false;
+  // Not for reading either: the kernel would map a later open for writing by way of this descriptor, unpinned.
+  if (!reclaimed && server.store.quotas().is_on()) return false;
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
   unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);

@@ -6,6 +6,8 @@
 
 #include <nlohmann/json.hpp>
 
+#include "brick/base/config/quota_table.h"
+#include "tests/lib/eventually.h"
 #include "tests/unit/brick/server/running_brick.h"
 
 namespace voldfs::server {
@@ -104,6 +106,24 @@ TEST_P(HandOut, NewFile_ItsMakerKeepsItsAttributes_UntilSomebodyElseChangesOrOpe
     ASSERT_TRUE(seen.has_value());
     EXPECT_TRUE(seen->body<wire::EntryBody>()->attr.flags & wire::kAttrPinned);
   }
+}
+
+TEST_P(HandOut, UnderQuotas_Nothing_NotEvenForReading) {
+  const auto client = local();
+  const auto file = create(*client, "f", 0644, {}).value().body<wire::EntryBody>().value().object;
+  const auto is_handed_out = [&](uint32_t flags) {
+    const wire::Reply opened = open(*client, file, flags).value();
+    release(*client, opened.body<wire::EntryBody>().value().open);
+    return opened.descriptor.valid();
+  };
+  ASSERT_TRUE(is_handed_out(O_RDONLY));
+  auto map = nlohmann::json::parse(brick_.server->map());
+  map["version"] = brick_.server->map_version() + 1;
+  map["quotas"] = QuotaTable{.enabled = true, .generation = 1}.to_json();
+  const std::string text = map.dump();
+  ASSERT_TRUE(client->call(wire::Request(Op::kMapPut, std::as_bytes(std::span(text))), {}).has_value());
+  ASSERT_TRUE(test::eventually([&] { return !is_handed_out(O_WRONLY); }));
+  EXPECT_FALSE(is_handed_out(O_RDONLY));
 }
 
 TEST_P(HandOut, NotAskedFor_OrOverTcp_Nothing) {
