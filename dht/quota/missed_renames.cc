@@ -4,6 +4,7 @@
 
 #include <map>
 
+#include "dht/names/ancestry.h"
 #include "dht/util/by_id.h"
 
 namespace voldfs::dht {
@@ -24,13 +25,22 @@ Result<std::map<Id, wire::DirRecord>> records_at(const Namespace& ns, SubvolumeI
   return records;
 }
 
+// Without the lock, a copy that a user renames meanwhile would be moved back below its former parent.
+Result<void> mend_path_locked(const Namespace& ns, const NodePtr& dir, SubvolumeId ordinal) {
+  const Caller caller{};
+  TreeLock lock(ns, caller);
+  if (auto held = lock.acquire(); !held) return held;
+  if (auto mended = ns.directories.mend_path(dir, ordinal, caller); !mended) return mended;
+  return lock.check_fresh();
+}
+
 Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, const wire::DirRecord& copy,
                            bool has_parent) {
   const auto dir = ns.directories.find(copy.id, {});
   const auto home = dir ? ns.directories.home_record(*dir, {}) : fail(dir.error());
   if (home && home->parent == copy.parent && has_parent) return {};
   if (home && !strays.before.contains(*strays.now.emplace(copy.id, home->change).first)) return fail(EAGAIN);
-  const auto mended = home ? ns.directories.mend_path(*dir, ordinal, {}) : fail(home.error());
+  const auto mended = home ? mend_path_locked(ns, *dir, ordinal) : fail(home.error());
   if (mended) spdlog::info("missed_rename_mended brick={} dir={}", ordinal, copy.id.hex());
   if (mended || is_gone(mended.error())) return {};
   return mended.error().code == ENOENT || mended.error().code == ENOLINK ? Result<void>() : mended;

@@ -196,9 +196,18 @@ Result<void> mend_place(Directories& dirs, const Export& from, uint16_t ordinal,
   return make_copy(dirs, from, ordinal, For::kWhatIsBelow, caller).map([](const wire::Reply&) {});
 }
 
+// The same, but a home stays where it is: it misses no rename, and would take an outdated export for a new one. A
+// refresh changes nothing there but the quota's label, which it takes from a parent that may just have come.
+Result<void> mend_place_of_copy(Directories& dirs, const Export& from, uint16_t ordinal, const Caller& caller) {
+  if (from.body.dir.home != ordinal) return mend_place(dirs, from, ordinal, caller);
+  const auto refresh = request_copy(wire::Op::kDirRefresh, from.body, wire::kRoleSkeleton, from.name, from.xattrs);
+  return dirs.rpc.call(ordinal, refresh, caller).map([](const wire::Reply&) {});
+}
+
 // Does so with a directory and all above it, from the root down: the brick has missed renames, or had it only on the
 // way to something else.
-Result<void> mend_way(Directories& dirs, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
+Result<void> mend_way(Directories& dirs, const NodePtr& dir, uint16_t ordinal, const Caller& caller,
+                      decltype(&mend_place) mend = mend_place) {
   std::vector<Export> way;  // from the directory up
   for (NodePtr at = dir; at->id() != kRootId;) {
     if (way.size() == kAncestorsMax) return fail(ELOOP);
@@ -213,7 +222,7 @@ Result<void> mend_way(Directories& dirs, const NodePtr& dir, uint16_t ordinal, c
     at = *parent;
   }
   for (; !way.empty(); way.pop_back())
-    if (auto mended = mend_place(dirs, way.back(), ordinal, caller); !mended) return mended;
+    if (auto mended = mend(dirs, way.back(), ordinal, caller); !mended) return mended;
   return {};
 }
 
@@ -267,7 +276,7 @@ Result<void> Directories::materialize(const NodePtr& dir, uint16_t ordinal, cons
 }
 
 Result<void> Directories::mend_path(const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
-  return mend_way(*this, dir, ordinal, caller);
+  return mend_way(*this, dir, ordinal, caller, mend_place_of_copy);
 }
 
 Result<void> Directories::make_backup(const NodePtr& dir, const Caller& caller) {

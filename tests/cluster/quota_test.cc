@@ -175,6 +175,23 @@ TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
   expect_blocks(3);
 }
 
+TEST_F(Quotas, RenameWhileAPathIsMended_IsNotUndoneAtHome) {
+  const dht::NodePtr above = mount->directory(mount->root, cluster.name_at(2, mount->root, "above"));
+  const std::string name = cluster.name_at(1, above);
+  const dht::NodePtr moved = mount->directory(above, name);
+  const auto mender = cluster.mount_for_mover();
+  dht::Directories& directories = mender->components().directories;
+  const dht::NodePtr seen = directories.find(moved->id(), kRoot).value();
+  server::Faults& faults = cluster.brick(1).faults();
+  faults.dial(wire::Op::kDirUpdate).hold_before = 1;  // of `above`, when the whole path has been read
+  std::jthread mending([&] { EXPECT_EQ(code(directories.mend_path(seen, 1, kRoot)), 0); });
+  EXPECT_TRUE(eventually([&] { return faults.held != 0; }));
+  EXPECT_EQ(code(volume().rename(above, name, top_, cluster.name_at(2, top_), 0, kRoot)), 0);
+  faults.release = true;
+  mending.join();
+  EXPECT_EQ(directories.home_record(seen, kRoot).value().parent.hex(), top_->id().hex());
+}
+
 TEST_F(Quotas, FullQuota_DoesNotStopMovers) {
   limit(40 * wire::kQuotaBlock);
   for (int i = 0; i < 10; ++i) make_file(mount->directory(top_, std::to_string(i)), "file", std::string(9000, 'x'));
