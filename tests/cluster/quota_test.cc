@@ -133,6 +133,19 @@ TEST_F(Quotas, OrderlyStopNeedsNoRecount_ButAKillOrADamagedFileGetsOne) {
   expect_blocks(2);
 }
 
+// As a new primary does whose map is older than its predecessor's.
+TEST_F(Quotas, BrickThatHearsOfAQuotaAfterItsTreeWasLabelled_CountsIt) {
+  limit(kPlenty);
+  for (uint16_t brick = 1; brick <= 2; ++brick) make_empty(top_, cluster.name_at(brick, top_));
+  const QuotaTable table = cluster.map().quotas;
+  cluster.change_map([](dht::VolumeMap& map) { map.quotas.limits.clear(); });
+  await_count();
+  end(2, &Cluster::stop);
+  cluster.change_map([&](dht::VolumeMap& map) { map.quotas = table; });
+  revive(2);
+  expect_blocks(2);
+}
+
 TEST_F(Quotas, FilesAndDirectoriesThatMoveDuringACount_AreCountedOnce) {
   constexpr size_t kDirectories = 12, kEntries = 240;
   std::vector<dht::NodePtr> dirs(kDirectories), places(kEntries);

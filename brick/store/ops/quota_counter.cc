@@ -2,6 +2,8 @@
 
 #include <spdlog/spdlog.h>
 
+#include <algorithm>
+
 #include "brick/base/clock.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/brick_directory.h"
@@ -22,6 +24,16 @@ constexpr int64_t kRecountPeriod_s = int64_t{30} * 24 * 3600;
 constexpr int64_t kRecountRestFactor = 4;  // the pause after a recount, in multiples of its duration
 constexpr int64_t kRecountRetryMs = 60'000;
 
+// Whether a quota without a figure has labels already, from a primary that had a newer map. Its scan would change no
+// label, and so count nothing.
+bool has_uncounted_labels(Store& store, const QuotaTable& table, const std::vector<wire::QuotaRow>& figures) {
+  return std::ranges::any_of(table.limits, [&](const Quota& quota) {
+    if (std::ranges::binary_search(figures, quota.number, {}, &wire::QuotaRow::number)) return false;
+    const auto dir = store.directories().find_in_tree(quota.directory);
+    return dir && read_quota_label((*dir)->fd()) == quota.number;
+  });
+}
+
 }  // namespace
 
 QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()), disk_(disk()), file_(store.dot()) {
@@ -29,7 +41,8 @@ QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()
   if (!ledger_.is_on()) return;
   const auto saved = file_.read();
   if (saved) {
-    ledger_.restore(saved->rows, saved->is_exact && saved->generation == generation_ && !store.owes_scrub());
+    ledger_.restore(saved->rows, saved->is_exact && saved->generation == generation_ && !store.owes_scrub() &&
+                                     !has_uncounted_labels(store, *store.map_document().quotas, saved->rows));
     counted_generation_ = saved->generation;
     counted_at_s_ = saved->counted_at_s;
   } else {
@@ -45,7 +58,9 @@ void QuotaCounter::take_table() {
   // A restored map may bring back a quota whose labels are outdated.
   const uint64_t generation = map.quotas->generation + IdHash{}(map.incarnation);
   if (generation != generation_) ledger_.request_recount();
+  const bool is_late = ledger_.is_on() && has_uncounted_labels(store_, *map.quotas, ledger_.rows());
   ledger_.set_table(*map.quotas, map.version);
+  if (is_late) ledger_.request_recount();  // only now, so that all of the recount knows the quota
   generation_ = generation;
   thread_.notify();
 }
