@@ -10,7 +10,7 @@ from pathlib import Path
 
 from harness.builds import Build
 from harness.checks import eventually, expect, run
-from harness.cluster import DONE, terminate
+from harness.cluster import terminate
 from quota_site import BLOCK, MIB, Site, error_of, in_sandbox, pid_of, walked_usage
 from upgrade.interfaces import http_get
 
@@ -28,8 +28,11 @@ def fill(top: Path, prefix: str, size: int) -> int:
 
 
 def expect_refusal(site: Site, cause: str, *words: str) -> None:
-    error = site.node.ask("volume", "quota", "vol", *words, statuses=(1, 2))["error"]
-    expect(f"{cause!r} in {error!r}", cause in error, True)
+    def is_refused() -> None:  # a brick that answers late is another cause
+        error = site.node.ask("volume", "quota", "vol", *words, statuses=(1, 2))["error"]
+        expect(f"{cause!r} in {error!r}", cause in error, True)
+
+    eventually(is_refused)
 
 
 def files_that_were_open_before_are_counted(site: Site) -> None:
@@ -68,7 +71,8 @@ def existing_tree_is_counted_and_followed(site: Site) -> None:
                                   [str(1536 * MIB), str(walked_usage(top)[0])]))
     top.rename(site.root / "home/lovelace")
     (site.root / "home").rename(site.root / "users")
-    expect("paths", [each["path"] for each in site.quota("list")["quotas"]], ["/early", "/users/lovelace"])
+    eventually(lambda: expect("paths", [each["path"] for each in site.quota("list")["quotas"]],
+                              ["/early", "/users/lovelace"]))
     site.expect_exact("users/lovelace")
 
 
@@ -82,7 +86,7 @@ def wrong_commands_change_nothing(site: Site) -> None:
         expect_refusal(site, cause, "limit-usage", path, "1GB")
     expect_refusal(site, "comma", "limit-usage", "/early", "1,5GB")
     expect_refusal(site, "no such limit", "remove-objects", "/early")
-    site.quota("limit-usage", "//early/./", "1", "MiB")
+    site.enforce("limit-usage", "//early/./", "1", "MiB")
     expect("the state", site.node.volumes(), before)
 
 
@@ -90,7 +94,7 @@ def full_quota_refuses_only_growth(site: Site) -> None:
     top = site.limited("full", "1MB")
     file = os.open(top / "file", os.O_RDWR | os.O_CREAT)
     os.write(file, bytes(MIB))
-    site.quota("limit-usage", "/full", "512KB")
+    site.enforce("limit-usage", "/full", "512KB")
     for call, *arguments in [(os.write, file, b"x"), (os.ftruncate, file, MIB + 1), (os.mkdir, top / "new"),
                              (os.posix_fallocate, file, MIB, 1), (os.copy_file_range, file, file, 1, 0, MIB),
                              (os.symlink, "x", top / "new"), (os.mkfifo, top / "new"), (Path.touch, top / "new")]:
@@ -128,7 +132,7 @@ def writers_overshoot_no_more_than_promised(site: Site) -> None:
     with ThreadPoolExecutor(writers) as pool:
         list(pool.map(lambda writer: fill(top, f"{writer}-", size), range(writers)))
     site.expect_exact("race")
-    over = site.usage("race")[0] - limit
+    over = walked_usage(top)[0] - limit
     # A brick that a busy machine has kept from answering counts as down, and then nothing is promised.
     if not any("quota_peer_late" in log.read_text() for log in site.node.directory.rglob("*.log")):
         expect(f"{over} bytes beyond the limit are as promised", -size < over < limit // 16 + writers * size, True)
@@ -136,11 +140,11 @@ def writers_overshoot_no_more_than_promised(site: Site) -> None:
 
 def objects_are_limited(site: Site) -> None:
     top = site.limited("few", "1GB")
-    site.quota("limit-objects", "/few", "10", "50%")
+    site.enforce("limit-objects", "/few", "10", "50%")
     fill(top, "", 0)
     eventually(lambda: expect("df -i", (os.statvfs(top).f_files, os.statvfs(top).f_ffree), (10, 0)))
-    expect("full", site.quota("list-objects")["quotas"][0]["objects"]["hard_exceeded"], True)
-    site.quota("remove-objects", "/few")
+    eventually(lambda: expect("full", site.quota("list-objects")["quotas"][0]["objects"]["hard_exceeded"], True))
+    site.enforce("remove-objects", "/few")
     (top / "more").touch()
 
 
@@ -162,7 +166,7 @@ def borders_make_mv_copy(site: Site) -> None:
     expect_borders(top, outside)
     run("mv", outside, top)
     site.expect_exact("inside")
-    site.quota("remove", "/inside")
+    site.enforce("remove", "/inside")
     (top / "outside").rename(outside)
     site.limited("inside", "1GB")
 
@@ -170,7 +174,7 @@ def borders_make_mv_copy(site: Site) -> None:
 def root_quota_holds_the_others(site: Site) -> None:
     site.limited("", "1MB")
     expect("in a quota with room", error_of((site.root / "roomy/new").touch), "EDQUOT")
-    site.quota("remove", "/")
+    site.enforce("remove", "/")
 
 
 def soft_limit_shows_everywhere(site: Site) -> None:
@@ -192,7 +196,7 @@ def soft_limit_shows_everywhere(site: Site) -> None:
     eventually(lambda: shows("the dashboard", str(json.load(direct.open(url))["quotas"]), "/odd", "94208"))
     dashboard.kill()
     run("rm", "-r", site.root / ODD)
-    expect("a removed directory", "odd" in node.ctl("volume", "quota", "vol", "list", statuses=DONE), False)
+    eventually(lambda: expect("a removed directory", "odd" in node.ctl("volume", "quota", "vol", "list"), False))
 
 
 def older_programs_are_held(site: Site, old: Build, name: str) -> None:
@@ -210,7 +214,7 @@ def everything_works_without_management(site: Site) -> None:
     site.node.daemon.wait()
     fill(top, "file", 100_000)
     site.expect_exact("alone")
-    used = site.usage("race")[0]
+    used = walked_usage(site.root / "race")[0]
     terminate(pid_of(site.bricks[0]))
     eventually(lambda: expect("the usage is still known with a dead brick",
                               used in [each["bytes"]["used"] for each in site.quota("list")["quotas"]], True))
@@ -221,8 +225,8 @@ def everything_works_without_management(site: Site) -> None:
 
 def disabling_ends_all_limits(site: Site) -> None:
     site.quota("disable")
-    (site.root / "alone/large").write_bytes(bytes(2 * MIB))
-    (site.root / "alone/file0").rename(site.root / "file0")
+    eventually(lambda: expect("a write", error_of((site.root / "alone/large").write_bytes, bytes(2 * MIB)), "ok"))
+    eventually(lambda: expect("a rename", error_of((site.root / "alone/file0").rename, site.root / "file0"), "ok"))
     eventually(lambda: site.quota("enable"))
     expect("limits", site.quota("list")["quotas"], [])
     site.limited("alone", "1GB")

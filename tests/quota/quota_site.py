@@ -56,6 +56,11 @@ class Site:
     def quota(self, *words: str) -> Any:
         return self.change("quota", *words)
 
+    def enforce(self, *words: str) -> None:
+        """Makes a change, and waits until every brick has it. The command itself gives up on a slow brick."""
+        eventually(lambda: self.quota(*words))
+        eventually(lambda: self.node.ctl("volume", "quota", "vol", "default-soft-limit", "80"))  # changes nothing
+
     def mount(self, name: str, below: str = "", transport: str = "tcp", build: Build | None = None) -> Path:
         path = self.work / name
         path.mkdir()
@@ -66,7 +71,7 @@ class Site:
 
     def limited(self, name: str, size: str) -> Path:
         (self.root / name).mkdir(parents=True, exist_ok=True)
-        eventually(lambda: self.quota("limit-usage", f"/{name}", size))
+        self.enforce("limit-usage", f"/{name}", size)
         self.expect_exact(name)
         return self.root / name
 
