@@ -133,6 +133,19 @@ TEST_F(Quotas, OrderlyStopNeedsNoRecount_ButAKillOrADamagedFileGetsOne) {
   expect_blocks(2);
 }
 
+// As a new primary does whose map is older than its predecessor's.
+TEST_F(Quotas, BrickThatHearsOfAQuotaAfterItsTreeWasLabelled_CountsIt) {
+  limit(kPlenty);
+  for (uint16_t brick = 1; brick <= 2; ++brick) make_empty(top_, cluster.name_at(brick, top_));
+  const QuotaTable table = cluster.map().quotas;
+  cluster.change_map([](dht::VolumeMap& map) { map.quotas.limits.clear(); });
+  await_count();
+  end(2, &Cluster::stop);
+  cluster.change_map([&](dht::VolumeMap& map) { map.quotas = table; });
+  revive(2);
+  expect_blocks(2);
+}
+
 TEST_F(Quotas, FilesAndDirectoriesThatMoveDuringACount_AreCountedOnce) {
   constexpr size_t kDirectories = 12, kEntries = 240;
   std::vector<dht::NodePtr> dirs(kDirectories), places(kEntries);
@@ -173,6 +186,23 @@ TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
   revive(3);
   limit(kPlenty);
   expect_blocks(3);
+}
+
+TEST_F(Quotas, RenameWhileAPathIsMended_IsNotUndoneAtHome) {
+  const dht::NodePtr above = mount->directory(mount->root, cluster.name_at(2, mount->root, "above"));
+  const std::string name = cluster.name_at(1, above);
+  const dht::NodePtr moved = mount->directory(above, name);
+  const auto mender = cluster.mount_for_mover();
+  dht::Directories& directories = mender->components().directories;
+  const dht::NodePtr seen = directories.find(moved->id(), kRoot).value();
+  server::Faults& faults = cluster.brick(1).faults();
+  faults.dial(wire::Op::kDirUpdate).hold_before = 1;  // of `above`, when the whole path has been read
+  std::jthread mending([&] { EXPECT_EQ(code(directories.mend_path(seen, 1, kRoot)), 0); });
+  EXPECT_TRUE(eventually([&] { return faults.held != 0; }));
+  EXPECT_EQ(code(volume().rename(above, name, top_, cluster.name_at(2, top_), 0, kRoot)), 0);
+  faults.release = true;
+  mending.join();
+  EXPECT_EQ(directories.home_record(seen, kRoot).value().parent.hex(), top_->id().hex());
 }
 
 TEST_F(Quotas, FullQuota_DoesNotStopMovers) {
