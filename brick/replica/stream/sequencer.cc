@@ -78,7 +78,8 @@ void Sequencer::append(std::span<const Item> items, std::span<const std::byte> h
 }
 
 size_t Sequencer::await_turn_to_copy(size_t bytes) {
-  return commits_.gate().await_turn({monotonic_us(), bytes, /*is_divisible=*/true}, bytes);
+  // Each piece queues anew, so it takes the turn of a small write.
+  return commits_.gate().await_turn({monotonic_us(), kEagerBytes, /*is_divisible=*/true}, bytes);
 }
 
 void Sequencer::end(Ticket ticket) {

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <utility>
 
 namespace voldfs::replica {
 
@@ -16,7 +17,7 @@ size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t byt
   ConditionVariable turn;
   const auto place = waiters_.emplace(write.begun_us + static_cast<int64_t>(write.bytes / kGateTurnBytesPerUs), &turn);
   const int64_t begun_us = now_us_();
-  const uint64_t passed_before = passed_bytes_;
+  if (waiters_.size() == 1 && begun_us - admitted_us_ > kRecheckMs * 1000) demand_ = {begun_us, 0};
   for (int64_t now_us = begun_us; is_limiting(now_us); now_us = now_us_()) {
     if (now_us - admitted_us_ > kRecheckMs * 1000) admitted_bytes_ = 0;  // those writes have failed, or wait elsewhere
     const size_t piece = write.is_divisible ? std::min(bytes, window_bytes_ / 2 / kEagerBytes * kEagerBytes) : bytes;
@@ -24,17 +25,21 @@ size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t byt
     if (place == waiters_.begin() &&
         unconfirmed_bytes_ + admitted_bytes_ + piece <= std::max(window_bytes_, 2 * piece)) {
       bytes = piece;
-      admitted_bytes_ += piece, passed_bytes_ += piece, admitted_us_ = now_us;
+      admitted_bytes_ += piece, demand_.passed_bytes += piece, admitted_us_ = now_us;
       break;
     }
-    if (now_us - begun_us > kGatePatienceUs &&
-        passed_bytes_ - passed_before < static_cast<uint64_t>(now_us - begun_us) * kGateBytesPerUsMin)
-      open_until_us_ = now_us + kGateOpenUs, confirmed_while_open_ = 0;
+    if (has_proved_slow(now_us)) open_until_us_ = now_us + kGateOpenUs, confirmed_while_open_ = 0;
     else turn.wait_for(lock, std::chrono::milliseconds(kRecheckMs));
   }
   waiters_.erase(place);
   wake_first();
   return bytes;
+}
+
+bool StreamGate::has_proved_slow(int64_t now_us) {
+  if (now_us - demand_.since_us <= kGatePatienceUs) return false;
+  const Demand past = std::exchange(demand_, {now_us, 0});
+  return past.passed_bytes < static_cast<uint64_t>(now_us - past.since_us) * kGateBytesPerUsMin;
 }
 
 void StreamGate::appended(uint64_t index, size_t bytes) {

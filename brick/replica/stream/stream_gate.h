@@ -36,9 +36,15 @@ class StreamGate {
     size_t bytes;
     int64_t appended_us;
   };
+  // A period in which writers have come without a pause.
+  struct Demand {
+    int64_t since_us = 0;
+    uint64_t passed_bytes = 0;
+  };
 
   // REQUIRES: mutex_ is held
   bool is_limiting(int64_t now_us) const { return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_; }
+  bool has_proved_slow(int64_t now_us);
   void adapt_window(size_t bytes, int64_t delay_us);
   void wake_first();
 
@@ -51,7 +57,7 @@ class StreamGate {
   size_t unconfirmed_bytes_ = 0;
   size_t admitted_bytes_ = 0;  // and not appended yet
   int64_t admitted_us_ = 0;
-  uint64_t passed_bytes_ = 0;  // ever
+  Demand demand_;
   size_t window_bytes_ = kGateWindowMin;
   int64_t base_delay_us_ = kGatePatienceUs;  // of a record that meets no queue
   int64_t limits_until_us_ = 0, open_until_us_ = 0;

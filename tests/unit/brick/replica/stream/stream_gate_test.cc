@@ -90,6 +90,23 @@ TEST_F(StreamGateTest, Stream_ThatStandsStill_GetsItsBacklogUntilItIsFastAgain) 
   EXPECT_EQ(pass(kLarge), kEagerBytes);
 }
 
+TEST_F(StreamGateTest, Stream_ThatTricklesForOneWriter_GetsItsBacklog) {
+  constexpr int64_t kPieceUs = kGatePatienceUs / 2 - 1;
+  for (int i = 0; i < 2; ++i) {
+    meet_backlog();
+    auto write = waiting_write(kLarge);
+    now_us_ += kPieceUs;
+    gate_.confirmed(index_);
+    EXPECT_EQ(write.get(), kEagerBytes);
+  }
+  meet_backlog();
+  auto write = waiting_write(kLarge);
+  now_us_ += kPieceUs;
+  EXPECT_TRUE(test::eventually([&] { return gate_.waiting() == 0; }));
+  gate_.open_for_good();
+  EXPECT_EQ(write.get(), kLarge);
+}
+
 TEST_F(StreamGateTest, EndOfTheTerm_EndsAllWaits) {
   meet_backlog();
   auto first = waiting_write(kLarge), second = waiting_write(kLarge);
