@@ -6,6 +6,7 @@
 
 #include "brick/wire/barriers.h"
 #include "brick/wire/frame.h"
+#include "brick/wire/open_flags.h"
 #include "dht/files/open_file_table.h"
 #include "dht/node/refs.h"
 
@@ -39,8 +40,8 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       durability_(node->state().durability()) {
   durability_->note_brick(brick, rpc.last_verifier(durability_->brick()));
   // The reads of a small file come from the ContentCache, and then from the kernel's pages.
-  const bool is_quiet = (flags & (O_ACCMODE | O_TRUNC | O_CREAT | O_EXCL | O_DIRECT)) == O_RDONLY && !handed_out_ &&
-                        entry.attr.size <= wire::kOpenContentMax;
+  const bool is_quiet = (flags & (O_ACCMODE | O_TRUNC | O_CREAT | O_EXCL | wire::kOpenDirect)) == O_RDONLY &&
+                        !handed_out_ && entry.attr.size <= wire::kOpenContentMax;
   if (!is_quiet) node->state().suspend_attr();
   else if (grant.may_be_kept) node->state().note_attr({entry.attr, grant});
 }
