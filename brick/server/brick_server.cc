@@ -289,8 +289,10 @@ void BrickServer::scrub_begins() {
   impl_->store->set_unclean();
   store::DamageWatch* const watch = impl_->store->directories().watch();
   if (watch) watch->scrub_begins();
-  if (watch && watch->is_damaged())  // mounts may still show what is gone
-    for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
+  if (watch && watch->is_damaged()) recall_all_grants();  // mounts may still show what is gone
+}
+void BrickServer::recall_all_grants() {
+  for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
 }
 void BrickServer::scrubbed(bool is_whole) {
   const store::DiskScope scope(impl_->state.disk);

@@ -109,6 +109,8 @@ class BrickServer {
   // that another scrub begins when it is back.
   void scrubbed(bool is_whole = true);
   void scrub_begins();
+  // Asks all mounts to drop what they cache, after a change that no request has made. It does not wait.
+  void recall_all_grants();
   void scrub_unfinished(std::vector<Id> unnamed);  // as Store's
 
   std::string map() const;

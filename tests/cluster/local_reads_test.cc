@@ -150,6 +150,19 @@ TEST_F(LocalReadsFault, Copies_InDoubt_AreNeitherGrantedNorRead) {
   EXPECT_FALSE(reads_locally("first"));
 }
 
+TEST_F(LocalReadsFault, RottenCopy_OnceOutvoted_MountsLearnThatTheirPagesAreOld) {
+  reader_->release(read_, kRoot);
+  const dht::NodePtr node = std::exchange(read_, nullptr)->node();
+  const auto attr = [&] { return reader_->getattr(node, nullptr, kRoot).value().attr; };
+  const wire::Attr before = attr();
+  change_copy(kBeside, "wrong", true);
+  ASSERT_EQ(cluster_.command(1, set().primary(), {{"command", "verify"}}).value("error", ""), "");
+  EXPECT_TRUE(eventually([&] { return attr().ctime != before.ctime || attr().ctime_ns != before.ctime_ns; }));
+  EXPECT_EQ(attr().mtime, before.mtime);
+  read_ = reader_->open(node, O_RDWR, kRoot).value();
+  EXPECT_TRUE(eventually([&] { return reads_locally("first"); }));
+}
+
 TEST_F(LocalReadsFault, Secondary_Killed_ThePrimaryServes) {
   set().kill(kBeside);
   EXPECT_FALSE(reads_locally("first"));

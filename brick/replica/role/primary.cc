@@ -1,5 +1,7 @@
 #include "brick/replica/role/primary.h"
 
+#include <spdlog/spdlog.h>
+
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
@@ -22,6 +24,13 @@ Primary::Primary(Context& context, const View& elected)
 Repairer::Hooks Primary::repair_hooks() {
   // Mounts and backups go by the ctime.
   return {.redate = [this](const InodeKey& inode) { disk_.redate_at_secondaries(inode); },
+          .invalidate =
+              [this](std::span<const InodeKey> files) {
+                for (const InodeKey& file : files)
+                  if (const auto done = disk_.redate(file); !done)
+                    spdlog::warn("ctime_not_advanced error={}", done.error().code);
+                with_server(&server::BrickServer::recall_all_grants);
+              },
           .hand_over =
               [this](const Id& successor, bool demands_heal) {
                 demands_heal_ = demands_heal;

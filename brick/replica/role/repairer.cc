@@ -16,6 +16,19 @@ const char* reason_for(const Judged& judged, size_t replica) {
   return std::ranges::all_of(judged.difference.mismatches, is_readable) ? kOutvotedReason : kUnreadableReason;
 }
 
+// A secondary serves no local read of a copy whose attributes differ, or that is marked.
+bool may_have_served_wrong_bytes(const Judged& judged) {
+  const Difference& difference = judged.difference;
+  const auto is_of_data = [](const Mismatch& each) { return each.probe.kind == Item::Kind::kData; };
+  if (judged.marks[0] != Mark::kNone || !std::ranges::all_of(difference.mismatches, is_of_data)) return false;
+  for (size_t replica = 1; replica < judged.marks.size(); ++replica) {
+    const auto is_readable = [replica](const Mismatch& each) { return each.readings[replica].is_readable(); };
+    const bool loses_now = judged.marks[replica] > difference.evidence[replica].mark;
+    if (loses_now && std::ranges::any_of(difference.mismatches, is_readable)) return true;
+  }
+  return false;
+}
+
 std::vector<std::byte> encode_repairs(std::span<const Judged> all, size_t target) {
   std::vector<std::byte> encoded;
   for (const Judged& judged : all) {
@@ -54,6 +67,10 @@ Result<std::vector<Judged>> Repairer::mark(Panel& panel, std::vector<Difference>
     for (const InodeKey& key : sound) entries.push_back({.inode = key, .mark = Mark::kNone});
     if (const auto done = panel.mark(replica, entries); !done) return fail(done.error());
   }
+  std::vector<InodeKey> misread;
+  for (const Judged& judged : all)
+    if (may_have_served_wrong_bytes(judged)) misread.push_back(judged.difference.inode);
+  if (!misread.empty()) hooks_.invalidate(misread);
   return all;
 }
 

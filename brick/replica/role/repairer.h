@@ -13,8 +13,10 @@ namespace voldfs::replica {
 class Repairer {
  public:
   struct Hooks {
-    // Clients may have read a wrong copy of the inode.
+    // Clients may have read the primary's wrong copy of the inode.
     std::function<void(const InodeKey&)> redate;
+    // Mounts may have read a secondary's wrong copy of these files. The primary's are sound.
+    std::function<void(std::span<const InodeKey>)> invalidate;
     // With `demands_heal` the successor knows no marks, and has to find this replica inexact.
     std::function<void(const Id& successor, bool demands_heal)> hand_over;
   };

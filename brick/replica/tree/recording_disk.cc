@@ -220,6 +220,15 @@ void RecordingDisk::redate_at_secondaries(const InodeKey& inode) {
   recorded.append({.op = TreeUpdate::Op::kStore, .inodes = {{inode}}}, std::array{InodeCtime{inode, time_of_day()}});
 }
 
+Result<void> RecordingDisk::redate(const InodeKey& file) {
+  const auto fd = recorder_->tree.open_inode(file, O_PATH, S_IFREG);
+  if (!fd) return fail(fd.error());
+  struct stat stat {};
+  if (::fstat(fd->get(), &stat) != 0) return fail_errno();
+  const std::array<timespec, 2> times{stat.st_atim, timespec{0, UTIME_OMIT}};
+  return utimensat(fd->get(), "", times.data()) == 0 ? Result<void>() : fail_errno();
+}
+
 int RecordingDisk::fsync(int fd) {
   return sync_everywhere(*recorder_, fd, SyncScope::kInode, [&] { return Disk::fsync(fd); });
 }

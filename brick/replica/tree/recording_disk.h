@@ -57,6 +57,8 @@ class RecordingDisk final : public store::Disk {
 
   // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
   void redate_at_secondaries(const InodeKey& inode);
+  // The same on all replicas, for a regular file.
+  Result<void> redate(const InodeKey& file);
 
  private:
   const std::unique_ptr<Recorder> recorder_;
