@@ -53,7 +53,10 @@ Result<std::unique_ptr<Connection>> CopyClient::take_connection(int cpu) {
 }
 
 Result<size_t> CopyClient::exchange(const wire::CopyReadBody& body, std::span<std::byte> into) {
-  const int cpu = ::sched_getcpu();
+  // The secondary's thread follows a lone reader to its CPU. Reads side by side need the other CPUs too.
+  const int64_t now_ms = boottime_ms();
+  if (reads_ > 1) spreads_until_ms_ = now_ms + kSpreadMs;
+  const int cpu = now_ms < spreads_until_ms_ ? -1 : ::sched_getcpu();
   auto connection = take_connection(cpu);
   if (!connection) return fail(connection.error());
   wire::Request request(wire::Op::kRead, body);

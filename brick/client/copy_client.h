@@ -27,10 +27,11 @@ class CopyClient {
   static constexpr size_t kReadsMax = 32;     // at a time, each on a connection of its own
   static constexpr int kPatienceMs = 1'000;   // for each step of a connection or a read
   static constexpr int64_t kRestMs = 10'000;  // after a failure
+  static constexpr int64_t kSpreadMs = 100;   // after two reads have overlapped
 
   struct Idle {
     std::unique_ptr<Connection> connection;
-    int cpu;  // of its last read, where the secondary's thread waits
+    int cpu;  // of its last read, where the secondary's thread waits; -1: any
     int64_t since_ms;
   };
 
@@ -40,7 +41,7 @@ class CopyClient {
   const BrickAddress replica_;
   ClientOptions options_;
   std::atomic<size_t> reads_ = 0;
-  std::atomic<int64_t> rests_until_ms_ = 0;
+  std::atomic<int64_t> rests_until_ms_ = 0, spreads_until_ms_ = 0;
   std::mutex mutex_;
   std::vector<Idle> idle_;  // guarded by mutex_; the oldest first
 };
