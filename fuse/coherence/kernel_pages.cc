@@ -64,6 +64,17 @@ void KernelPages::note_dropped(const DataStamp& now) {
   dropped_ = now;
 }
 
+void KernelPages::note_opened() {
+  const std::lock_guard lock(mutex_);
+  ++opens_;
+  is_released_ = false;
+}
+
+void KernelPages::note_released() {
+  const std::lock_guard lock(mutex_);
+  is_released_ = --opens_ == 0;
+}
+
 void KernelPages::note_reader(const std::shared_ptr<dht::OpenFile>& file) {
   std::lock_guard lock(mutex_);
   has_reader_ = true;
@@ -90,7 +101,7 @@ bool KernelPages::tell(const dht::Grants::Delivery& delivery, const Id& file, bo
   if (!stamp.grant.may_be_kept) return false;
   if (delivery.seconds(file, {&told_, 1}) == 0) told_ = stamp.grant, settled_ms_ = now + kKernelSettleMs;
   if (is_open && !are_as_new_as(delivery, file, stamp) && has_reader_) return false;  // the next read is to ask
-  return now >= settled_ms_;
+  return is_released_ || now >= settled_ms_;  // without an open, no read or write can meet the answer
 }
 
 void KernelPages::begin(const dht::Grant& grant) {

@@ -65,6 +65,9 @@ class KernelPages {
   // No page in the kernel is older than what the stamp tells of.
   void note_dropped(const DataStamp& now);
 
+  // The kernel gets an open through the daemon, or has released one. A kept open outlives the kernel's.
+  void note_opened();
+  void note_released();
   // An open that reads pages is about to be answered.
   void note_reader(const std::shared_ptr<dht::OpenFile>& file = nullptr);
   // Call before the kernel gets attributes that no read has asked for. Returns one of those opens if a read could find
@@ -125,6 +128,8 @@ class KernelPages {
   mutable std::mutex mutex_;
   std::vector<std::weak_ptr<dht::OpenFile>> readers_;  // guarded by mutex_
   bool has_reader_ = false;   // guarded by mutex_: or has had one
+  uint32_t opens_ = 0;        // guarded by mutex_: the kernel's
+  bool is_released_ = false;  // guarded by mutex_: the last of them has ended
   bool is_new_ = true;        // guarded by mutex_: the kernel has been told nothing yet
   dht::Grant told_;           // guarded by mutex_: unbroken since the kernel was told what the file looks like
   int64_t settled_ms_ = 0;    // guarded by mutex_: when the kernel has surely taken that in

@@ -46,6 +46,7 @@ bool note_open(const dht::Grants& grants, const dht::OpenFilePtr& file, const Op
     return false;  // with a backing file the kernel takes no FOPEN_KEEP_CACHE (fs/fuse/iomode.c)
   }
   const bool is_current = may_keep_pages(grants, *file);
+  inode.pages()->note_opened();
   if (kind.reads_pages) inode.pages()->note_reader(file);
   if (kind.truncates) inode.pages()->size().note_emptied();
   return is_current && !kind.truncates;

@@ -180,6 +180,9 @@ Result<void> release(Request& request, fuse_ino_t, fuse_file_info* info) {
   std::unique_ptr<FileHandle> handle(file_handle(info));
   if (is_counted_as_mappable(request.mount(), *handle, info->flags))
     request.mount().mappable_opens.remove(*handle->file->node());
+  if (const auto pages = inode_of(*handle->file->node()).pages();
+      pages && handle->backing.mode() == BackingFiles::Mode::kDaemon)
+    pages->note_released();
   dht::Caller caller = request.caller();
   caller.interrupted = nullptr;
   // Nobody waits for this, and the kernel has it as one of kBackgroundMax: a brick that is down is told later.

@@ -66,6 +66,22 @@ class KernelPagesTest : public testing::Test {
   KernelPages pages_{attr_, stamp(attr_)};
 };
 
+TEST_F(KernelPagesTest, Attributes_AfterTheLastRelease_MayBeKeptAtOnce) {
+  const auto may_keep_news = [this] {
+    change_by_another();
+    pages_.note_dropped(stamp(attr_));
+    return stat();
+  };
+  pages_.note_opened();
+  pages_.note_opened();
+  pages_.note_released();
+  EXPECT_FALSE(may_keep_news());
+  pages_.note_released();
+  EXPECT_TRUE(may_keep_news());
+  pages_.note_opened();
+  EXPECT_FALSE(may_keep_news());
+}
+
 TEST_F(KernelPagesTest, Read_NobodyElseHasChangedTheFile_DropsNothing) {
   EXPECT_EQ(read(), kNothing);
   attr_.mtime_ns = 5, attr_.size = 1, attr_.mode |= S_IXUSR;  // this mount has
