@@ -56,7 +56,7 @@ class Volume(ABC):
         """Creates and starts the volume. Each brick is HOST:/PATH."""
 
     @abstractmethod
-    def mount_command(self, directory: str) -> list[str]: ...
+    def mount_command(self, directory: str, host: int) -> list[str]: ...
 
     @abstractmethod
     def pid(self, host: int) -> int: ...
@@ -105,7 +105,7 @@ class Volume(ABC):
         """Returns once a new file reaches all replicas."""
         self.await_heal()
         with self.place.switch.on(host):
-            self.machine.run(*self.mount_command(directory or self.mount))
+            self.machine.run(*self.mount_command(directory or self.mount, host))
 
         def reaches_all() -> bool:
             probe = Path(directory or self.mount, "probe")
@@ -152,11 +152,23 @@ class Voldfs(Volume):
         self.machine.wait_for("the replicas", self.is_healed)
 
     def restart_replica(self, host: int) -> None:
-        self.start_server(host, *self.replicas[self.hosts.index(host)].command)
+        self.start_server(host, *self.replicas[self.hosts.index(host)].command, f"--unix={self.mount}-{host}.sock")
 
-    def mount_command(self, directory: str) -> list[str]:
+    def map_on(self, host: int) -> str:
+        """The hosts share a file system, so only a server's own copy of the map may name its unix socket."""
+        if host not in self.hosts:
+            return f"{self.mount}.json"
+        document = json.loads(Path(f"{self.mount}.json").read_text())
+        for brick in document["bricks"]:
+            for each in (brick, *brick["replicas"]):
+                each["unix"] = f"{self.mount}-{host}.sock" if each["host"] == address(host) else ""
+        write_map(f"{self.mount}-{host}.json", document)
+        shutil.copy(f"{self.mount}.json.secret", f"{self.mount}-{host}.json.secret")
+        return f"{self.mount}-{host}.json"
+
+    def mount_command(self, directory: str, host: int) -> list[str]:
         options = filter(None, (self.place.mount_options, self.below and f"subdir-mount={self.below}"))
-        return mount_command(self.place.programs, f"{self.mount}.json", directory, ",".join(options))
+        return mount_command(self.place.programs, self.map_on(host), directory, ",".join(options))
 
     def set_quota(self) -> None:
         """The next mount passes the map on to the replicas."""
@@ -218,7 +230,7 @@ class Gluster(Volume):
         self.insist(self.hosts[0], "volume", "create", self.name, "replica", str(REPLICAS), *bricks, "force")
         self.insist(self.hosts[0], "volume", "start", self.name)
 
-    def mount_command(self, directory: str) -> list[str]:
+    def mount_command(self, directory: str, host: int) -> list[str]:
         return ["mount", "-t", "glusterfs", "-o", f"log-file={directory}.log",
                 f"{address(self.hosts[1])}:/{self.name}{self.below}", directory]
 
