@@ -41,6 +41,8 @@ inline constexpr size_t kFilesTriedMax = 64;
 // Over io_uring: a worker with a larger reply does not wait with SCHED_IDLE (idle_wait.h), under which it would copy
 // it.
 inline constexpr size_t kIdleWaitReplyMax = 32u << 10;
+// Over io_uring: a worker may leave its queue's CPU for a read of this size.
+inline constexpr size_t kSpreadReadMin = 256u << 10;
 
 // Over io_uring: how long the kernel gathers what it forgets, and an INTERRUPT may wait behind that.
 inline constexpr int64_t kForgetPauseUs = 2'000;

@@ -138,13 +138,25 @@ class RingChannel final : public Channel {
            memory_->headers().entry.payload_size <= kIdleWaitReplyMax;
   }
 
-  // On the worker's own thread: the ring knows one submitter. The thread stays on the queue's CPU, where the
-  // application that waits for it has just stopped running, so that nobody wakes a sleeping core.
-  Result<void> open_ring() {
+  // The thread stays on the queue's CPU, where the application that waits for it has just stopped running, so that
+  // nobody wakes a sleeping core. But an application runs on beside its read-ahead.
+  void set_pinned(bool is_pinned) {
+    if (is_pinned_ == is_pinned) return;
+    is_pinned_ = is_pinned;
     cpu_set_t cpus;
-    CPU_ZERO(&cpus);
+    std::memset(&cpus, is_pinned ? 0 : 0xff, sizeof cpus);
     CPU_SET(queue_, &cpus);
     static_cast<void>(::sched_setaffinity(0, sizeof cpus, &cpus));  // refused of one that is not there now
+  }
+  bool is_large_read() {
+    protocol::WriteIn read;  // struct fuse_read_in has the same layout
+    std::memcpy(&read, memory_->headers().operation, sizeof read);
+    return opcode_ == protocol::kOpRead && read.size >= kSpreadReadMin;
+  }
+
+  // On the worker's own thread: the ring knows one submitter.
+  Result<void> open_ring() {
+    set_pinned(true);
     if (const int error = make_ring(ring_); error != 0) return fail(error);
     parts_[0] = {&memory_->headers(), sizeof(protocol::RingHeaders)};
     parts_[1] = {memory_->payload(), kPayloadMax};
@@ -225,6 +237,7 @@ class RingChannel final : public Channel {
     opcode_ = header.opcode;
     state_ = State::kWorking;
     note_file(header);
+    set_pinned(!is_large_read());
     return std::span<std::byte>{start, header.len};
   }
 
@@ -238,6 +251,7 @@ class RingChannel final : public Channel {
   std::atomic<State> state_ = State::kClosed;
   std::atomic<uint64_t> unique_ = 0;
   uint32_t opcode_ = 0;
+  bool is_pinned_ = false;
   size_t request_payload_ = 0;
 };
 
