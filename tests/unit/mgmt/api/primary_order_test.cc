@@ -30,7 +30,8 @@ class PrimaryOrderTest : public ClusterStateTest {
                       {"voters", state_.voter_numbers()},
                       {"bricks", places}});
       expect_ok(state_.apply(planned));
-      for (const dht::BrickEntry& brick : state_.volumes.at(name)->map.bricks) primaries += brick.node.back();
+      const dht::VolumeMap& map = state_.volumes.at(name)->map;
+      for (const dht::BrickEntry& brick : map.bricks) primaries += brick.node.back();
     }
     return primaries;
   }
