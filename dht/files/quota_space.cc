@@ -9,7 +9,8 @@ namespace {
 std::optional<wire::QuotaSpace> ask_quota_space(const Namespace& ns, const Node& dir, const Caller& caller) {
   const wire::Request request(wire::Op::kQuota, wire::QuotaBody{.query = wire::QuotaQuery::kSpace, .id = dir.id()});
   std::vector<SubvolumeId> ordinals = ns.topology.all_ordinals();
-  std::ranges::partition(ordinals, [home = dir.record().home](SubvolumeId each) { return each == home; });
+  std::partition(ordinals.begin(), ordinals.end(),
+                 [home = dir.record().home](SubvolumeId each) { return each == home; });
   Caller quick = caller;
   quick.only_if_up = true;
   for (const SubvolumeId ordinal : ordinals) {
