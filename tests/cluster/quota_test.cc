@@ -188,6 +188,22 @@ TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
   expect_blocks(3);
 }
 
+TEST_F(Quotas, ParkedDirectories_BelowEachOther_AreCounted) {
+  constexpr int kDepth = 8;
+  dht::NodePtr dir = top_;
+  std::vector<std::pair<std::filesystem::path, Id>> chain;
+  for (std::filesystem::path path = cluster.brick_path(1) / top_->name().name; chain.size() < kDepth;) {
+    const std::string name = cluster.name_at(1, dir);
+    dir = mount->directory(dir, name);
+    chain.emplace_back(path /= name, dir->id());
+  }
+  make_empty(dir, cluster.name_at(1, dir));
+  for (; !chain.empty(); chain.pop_back())
+    std::filesystem::rename(chain.back().first, cluster.brick_path(1) / ".voldfs/parked" / chain.back().second.hex());
+  limit(kPlenty);
+  expect_blocks(kDepth + 1);
+}
+
 TEST_F(Quotas, RenameWhileAPathIsMended_IsNotUndoneAtHome) {
   const dht::NodePtr above = mount->directory(mount->root, cluster.name_at(2, mount->root, "above"));
   const std::string name = cluster.name_at(1, above);

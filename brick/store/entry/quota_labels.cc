@@ -18,9 +18,15 @@ Result<uint32_t> label_within(const QuotaLedger& ledger, const Directory& dir) {
   return read_quota_label(dir.fd()).map([&](uint32_t label) { return ledger.meaning_of(label); });
 }
 
-bool may_have_entries(const Directory& dir) {
+// A parked subdirectory is not among its parent's entries. The last scan of a quota labels those.
+bool may_have_children(const Store& store, const Directory& dir) {
   bool has_any = false;
-  return !each_entry(dir.fd(), ".", [&](const dirent&) { return !(has_any = true); }) || has_any;
+  if (!each_entry(dir.fd(), ".", [&](const dirent&) { return !(has_any = true); }) || has_any) return true;
+  const auto is_no_directory = [&](const dirent& entry) {
+    has_any = entry.d_type == DT_DIR || entry.d_type == DT_UNKNOWN;
+    return !has_any;
+  };
+  return !each_entry(store.parked(), ".", is_no_directory) || has_any;
 }
 
 // A directory whose parent is not on this brick keeps its label.
@@ -36,7 +42,7 @@ Result<void> inherit_label(Store& store, const Directory& dir, const Id& parent_
   if (*label == inode.label()) return {};
   if (!is_new) keep_ctime(dir.fd());
   if (auto set = inode.set_label(*label); !set) return set;
-  if (!is_new && may_have_entries(dir)) ledger.queue_scan({dir.id(), *label});
+  if (!is_new && may_have_children(store, dir)) ledger.queue_scan({dir.id(), *label});
   return {};
 }
 
