@@ -69,6 +69,21 @@ Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
   return {};
 }
 
+// A lost inode has no path until a heal has brought it back.
+void add_paths_to_disputes(const Tree& tree, Quarantine& quarantine) {
+  std::vector<QuarantineEntry> disputes = quarantine.open_disputes();
+  std::erase_if(disputes, [](const QuarantineEntry& entry) { return entry.path.starts_with('/'); });
+  if (disputes.empty()) return;
+  std::vector<InodeKey> keys(disputes.size());
+  std::ranges::transform(disputes, keys.begin(), &QuarantineEntry::inode);
+  const std::vector<std::string> paths = paths_of(tree, keys);
+  for (size_t i = 0; i < disputes.size(); ++i) {
+    disputes[i].path = path_below(paths[i], disputes[i].name);
+    if (const auto saved = quarantine.raise(std::move(disputes[i])); !saved)
+      spdlog::warn("dispute_unwritten error={}", saved.error().code);
+  }
+}
+
 }  // namespace
 
 void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Item> items, const std::string& reason) {
@@ -94,6 +109,7 @@ Salvage::~Salvage() {
 }
 
 Result<void> Salvage::finish() {
+  add_paths_to_disputes(tree_, quarantine_);
   return quarantine_.close_entries([this](const QuarantineEntry& entry) {
     const bool is_still_tied = entry.mark == Mark::kTied && entry.content == Content::kNone;
     return !is_still_tied && !entry.needs_fsck && !skipped_.contains(entry.inode);
