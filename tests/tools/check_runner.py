@@ -172,6 +172,17 @@ class Shards(Toy):
             self.assertTrue(self.resume().has_failed())
             self.assertEqual(self.runs(), {"bad": 2, "command": 1})
 
+    def test_two_runs_of_different_checks_share_the_progress(self):
+        self.project(a=SOUND)
+        titles = ["a command", f"tests of {self.suite}"]
+        runs = [shards.Shards(self.work / "progress.json", self.report, "1234567", None, own.__eq__) for own in titles]
+        for run, other in zip(runs, reversed(titles)):
+            run.tests(self.suite)
+            run.command("a command", self.work / "toy", "command", "0", "")
+            self.assertEqual(run.left_out, [other])
+        self.assertEqual([shard.checks for shard in self.resume().shards], [[title] for title in titles])
+        self.assertEqual(self.runs(), {"a": 1, "command": 1})
+
     def test_damaged_progress_is_refused(self):
         self.project(a=SOUND)
         (self.work / "progress.json").write_text("{")

@@ -51,6 +51,8 @@ def make_parser() -> argparse.ArgumentParser:
     add("--summary", type=Path, metavar="FILE", help="also append the summary to this file")
     add("--full", action="store_true", help="every check, in shards of about 30 minutes; resumes where it stopped")
     add("--shards", type=natural, metavar="N", help="with --full: stop after so many shards")
+    add("--only", action="append", metavar="PATTERN", help="with --full: run the checks with this title, in which * "
+        "stands for anything, and list the others; may be repeated")
     add("--restart", action="store_true", help="with --full: forget what has passed")
     return parser
 
@@ -62,9 +64,9 @@ def parse_arguments(words: list[str]) -> argparse.Namespace:
     options.ctest = words[end + 1:]
     selects = any((options.quick, options.preset, options.target, options.kernel, options.ctest, options.daemons))
     if options.full and (selects or options.sample or options.build or options.pardon):
-        parser.error("--full takes only --seed, --shards, --restart and --summary")
-    if not options.full and (options.shards is not None or options.restart):
-        parser.error("--shards and --restart need --full")
+        parser.error("--full takes only --seed, --shards, --only, --restart and --summary")
+    if not options.full and (options.shards is not None or options.only or options.restart):
+        parser.error("--shards, --only and --restart need --full")
     if options.kernel and (options.preset == "fuzz" or set(options.target) - {"mount_tests", "managed_tests"}):
         parser.error("--kernel runs only the tests that mount, which are in mount_tests and managed_tests")
     if options.sample and options.ctest:
@@ -128,7 +130,8 @@ def run(options: argparse.Namespace) -> int:
     try:
         report.command("install", "tools/install-deps")
         if options.full:
-            return full.run(report, commit or "an unknown commit", options.restart, options.shards)
+            return full.run(report, commit or "an unknown commit", options.restart, options.shards,
+                            options.only or ["*"])
         run_selection(options, report)
         return 0
     finally:

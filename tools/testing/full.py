@@ -1,6 +1,7 @@
 """Every check that the project has, in the order of `tools/test --full`."""
 
 from collections.abc import Callable
+from fnmatch import fnmatchcase
 
 from testing import guest, sample
 from testing.ctest import Failed, Test
@@ -54,12 +55,13 @@ def run_checks(shards: Shards, seed: int) -> None:
         shards.command(f"the README on a new Debian {suite}", "tools/fresh-check", f"--suite={suite}")
 
 
-def run(report: Report, commit: str, restart: bool, shards_max: int | None) -> int:
+def run(report: Report, commit: str, restart: bool, shards_max: int | None, patterns: list[str]) -> int:
     """Returns the exit status. After a run that has passed, the next one begins anew."""
     BUILDS.mkdir(exist_ok=True)
     if restart:
         PROGRESS.unlink(missing_ok=True)
-    shards = Shards(PROGRESS, report, commit, shards_max)
+    shards = Shards(PROGRESS, report, commit, shards_max,
+                    lambda title: any(fnmatchcase(title, each) for each in patterns))
     is_complete = True
     try:
         run_checks(shards, report.seed)
@@ -69,7 +71,8 @@ def run(report: Report, commit: str, restart: bool, shards_max: int | None) -> i
         report.epilogue = str(shards)
     if shards.has_failed():
         raise Failed("checks have failed; tools/test --full repeats them, and goes on")
-    if not is_complete:
+    if shards.left_out or not is_complete:
+        report.epilogue += "".join(f"\nLeft out: {title}" for title in shards.left_out)
         report.epilogue += "\nThe run is not complete; tools/test --full goes on."
         return INCOMPLETE
     PROGRESS.replace(BUILDS / "full-run-passed.json")

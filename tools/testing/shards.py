@@ -1,7 +1,9 @@
 """Runs long checks in shards, and remembers what has passed, so that a later run resumes."""
 
+import fcntl
 import json
 import time
+import uuid
 from collections.abc import Callable
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
@@ -25,6 +27,7 @@ class Shard:
     passed: int = 0
     skipped: int = 0
     failed: list[str] = field(default_factory=list)
+    id: str = field(default_factory=lambda: uuid.uuid4().hex)
 
     def __str__(self) -> str:
         head = (f"{minutes(self.seconds)} at {self.commit}, {self.passed} passed, {len(self.failed)} failed, "
@@ -37,18 +40,31 @@ class OutOfShards(Exception):
 
 
 class Shards:
-    """A failure stops nothing. What has failed is not remembered as done, so the next run repeats it."""
+    """A failure stops nothing. What has failed is not remembered as done, so the next run repeats it.
 
-    def __init__(self, file: Path, report: Report, commit: str, count_max: int | None) -> None:
-        self.file, self.report, self.commit = file, report, commit
-        try:
-            state = json.loads(file.read_text()) if file.exists() else {"done": {}, "shards": []}
-            self.done: dict[str, list[str]] = state["done"]  # by check: its tests, and its title when it is complete
-            self.shards = [Shard(**each) for each in state["shards"]]
-        except (ValueError, KeyError, TypeError) as error:
-            raise Failed(f"{file} is damaged ({error}); --restart begins anew") from error
+    Runs that want different checks may share the file at the same time."""
+
+    def __init__(self, file: Path, report: Report, commit: str, count_max: int | None,
+                 wants: Callable[[str], bool] = lambda _title: True) -> None:
+        self.file, self.report, self.commit, self.count_max, self.wants = file, report, commit, count_max, wants
+        self.done, self.shards = self.load()
         self.first = len(self.shards)  # of this run
-        self.count_max = count_max
+        self.left_out: list[str] = []  # the checks that are neither wanted nor done
+
+    def load(self) -> tuple[dict[str, list[str]], list[Shard]]:
+        """Returns for each check the tests that have passed, or its title when it is complete; and all shards."""
+        try:
+            state = json.loads(self.file.read_text()) if self.file.exists() else {"done": {}, "shards": []}
+            return state["done"], [Shard(**each) for each in state["shards"]]
+        except (ValueError, KeyError, TypeError) as error:
+            raise Failed(f"{self.file} is damaged ({error}); --restart begins anew") from error
+
+    def is_due(self, title: str) -> bool:
+        if title in self.done.get(title, []):
+            return False
+        if not self.wants(title):
+            self.left_out.append(title)
+        return self.wants(title)
 
     def has_failed(self) -> bool:
         return any(shard.failed for shard in self.shards[self.first:])
@@ -77,9 +93,14 @@ class Shards:
             self.save()
 
     def save(self) -> None:
-        partial = self.file.with_suffix(".partial")
-        partial.write_text(json.dumps({"done": self.done, "shards": [asdict(shard) for shard in self.shards]}))
-        partial.rename(self.file)
+        with self.file.with_suffix(".lock").open("w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX)
+            done, stored = self.load()
+            done |= {title: names for title, names in self.done.items() if self.wants(title)}
+            shards = {shard.id: asdict(shard) for shard in stored + self.shards[self.first:]}
+            partial = self.file.with_suffix(".partial")
+            partial.write_text(json.dumps({"done": done, "shards": list(shards.values())}))
+            partial.rename(self.file)
 
     def command(self, title: str, *words: str | Path) -> None:
         def run(shard: Shard) -> None:
@@ -87,7 +108,7 @@ class Shards:
             shard.passed += 1
             self.done[title] = [title]
 
-        if title not in self.done:
+        if self.is_due(title):
             self.work(title, run)
 
     def tests(self, suite: Suite, choose: Callable[[list[Test]], list[Test]] = list) -> None:
@@ -101,7 +122,7 @@ class Shards:
             if not chosen:
                 raise Failed("there are none")
 
-        if title in done or not self.work(title, prepare):
+        if not self.is_due(title) or not self.work(title, prepare):
             return
         # Shuffled, so that one batch tells how long the next will take.
         passed = set(done)
