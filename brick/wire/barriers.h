@@ -25,9 +25,10 @@ struct SyncNamesBody {
 static_assert(sizeof(SyncNamesBody) == 16);
 
 struct SyncNamesReply {
-  uint64_t whole_for_ms;  // the brick has lost nothing for so long; UINT64_MAX: it owes no scrub
+  uint64_t whole_for_ms;  // the brick has lost nothing for so long
+  uint64_t owes_scrub;    // 0 or 1
 };
-static_assert(sizeof(SyncNamesReply) == 8);
+static_assert(sizeof(SyncNamesReply) == 16);
 
 struct VacatedBody {
   Id name;
@@ -38,7 +39,7 @@ static_assert(sizeof(VacatedBody) == 32);
 // In a reply: the bricks that the replaced files wait for. In a request: those that have synced since that reply.
 struct ReplacedBody {
   uint64_t ticket;
-  uint64_t age_max_ms;  // in a request: older files stay
+  uint64_t age_max_ms;  // in a request: older files stay; in a reply: of the oldest file that has stayed
   BrickSet bricks;
 };
 static_assert(sizeof(ReplacedBody) == 144);

@@ -19,6 +19,12 @@ std::vector<Answer> ask_to_sync(Rpc& rpc, std::vector<SubvolumeId> bricks, const
 
 bool has_nothing_to_sync(const Error& error) { return error.code == ENOSYS || error.code == wire::kDirAbsent; }
 
+Result<wire::SyncNamesReply> sync_reply_of(const Answer& answer) {
+  if (answer.status) return answer.reply.body<wire::SyncNamesReply>();
+  if (has_nothing_to_sync(answer.status.error())) return wire::SyncNamesReply{UINT64_MAX, 0};
+  return fail(answer.status.error());
+}
+
 // A new file's data is written when it takes its place. The renames that are under way may not have come that far.
 Result<void> sync_successors(const Namespace& ns, SubvolumeId authority, const Caller& caller) {
   const auto txns = transactions_at(ns, authority, caller);
@@ -34,6 +40,16 @@ Result<void> sync_successors(const Namespace& ns, SubvolumeId authority, const C
     if (!synced && is_unreadable(synced.error())) return fail(synced.error());  // or it has gone, or its brick is down
   }
   return {};
+}
+
+// False also while a brick cannot be asked.
+bool are_all_scrubbed(const Namespace& ns, const Caller& caller) {
+  const Id no_file = Id::random();  // so that nobody syncs
+  const auto answers = ask_to_sync(ns.rpc, ns.topology.all_ordinals(), unless_down(caller), no_file);
+  return std::ranges::all_of(answers, [](const Answer& answer) {
+    const auto told = sync_reply_of(answer);
+    return told && told->owes_scrub == 0;
+  });
 }
 
 }  // namespace
@@ -62,19 +78,22 @@ Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const 
   const size_t count = std::set(bricks.begin(), bricks.end()).size();
   std::erase_if(bricks, [&](SubvolumeId brick) { return !sync_successors(ns, brick, caller); });
 
-  wire::ReplacedBody clean{awaited->ticket, UINT64_MAX, {}};
-  wire::ReplacedBody synced = clean;  // a brick that owes a scrub has lost nothing since its start
-  size_t clean_count = 0;
+  wire::ReplacedBody synced{awaited->ticket, UINT64_MAX, {}};
+  size_t synced_count = 0;
   for (const Answer& answer : ask_to_sync(ns.rpc, bricks, caller, {})) {
-    const auto told = answer.status ? answer.reply.body<wire::SyncNamesReply>() : fail(answer.status.error());
-    if (!told && !has_nothing_to_sync(told.error())) continue;
+    const auto told = sync_reply_of(answer);
+    if (!told) continue;
+    ++synced_count;
     synced.bricks.add(answer.ordinal);
-    if (told && told->whole_for_ms != UINT64_MAX) synced.age_max_ms = std::min(synced.age_max_ms, told->whole_for_ms);
-    else clean.bricks.add(answer.ordinal), ++clean_count;
+    synced.age_max_ms = std::min(synced.age_max_ms, told->whole_for_ms);
   }
-  if (clean_count == count) clean.bricks.add(0);
-  auto freed = send(clean);
-  if (freed && synced.age_max_ms != UINT64_MAX) freed = send(synced);
+  if (synced_count == count) synced.bricks.add(0);
+  auto freed = send(synced);
+
+  // An older file's successor may have been lost, after it was itself replaced by a file of any brick. Only the scrub
+  // of that brick tells whether the name needs the old file.
+  if (freed && freed->age_max_ms >= synced.age_max_ms && are_all_scrubbed(ns, caller))
+    freed = send({synced.ticket, UINT64_MAX, synced.bricks});
   return freed.map([](const wire::ReplacedBody&) {});
 }
 

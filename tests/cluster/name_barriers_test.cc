@@ -84,6 +84,25 @@ TEST_F(NameBarriersFault, ReplacedSymlink_StaysUntilTheOtherBrickIsBackAndScrubb
   EXPECT_EQ(check(), "");
 }
 
+TEST_F(NameBarriersFault, NameReplacedTwice_FirstFileStaysUntilTheLastScrub) {
+  keep_replaced();
+  ASSERT_EQ(code(volume_->symlink(volume_->root(), at(1), "old", kRoot)), 0);
+  for (const std::string& name : {at(2), at(3)}) {
+    ASSERT_EQ(code(volume_->symlink(volume_->root(), name, "new", kRoot)), 0);
+    ASSERT_EQ(rename(name, at(1)), 0);
+  }
+  for (const auto& entry : fs::directory_iterator(path(2, ".voldfs/open"))) fs::remove(entry);
+  fs::remove(path(3, at(1)));
+  power_returns(2);
+  power_returns(3);
+  scrub(2);
+  free_replaced(1);
+  scrub(3);
+  EXPECT_EQ(fs::read_symlink(path(1, at(1))), "old");
+  free_replaced(1);
+  EXPECT_TRUE(fs::is_empty(path(1, ".voldfs/open")));
+}
+
 TEST_F(NameBarriersFault, FileReplacedAfterThePowerCut_IsFreedBeforeTheScrub) {
   power_returns(2);
   make_file(volume_->root(), at(1));

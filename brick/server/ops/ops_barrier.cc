@@ -19,7 +19,7 @@ Result<void> op_sync_names(Call& call) {
   const auto body = call.request.as<wire::SyncNamesBody>();
   if (!body) return fail(body.error());
   const auto served_ms = static_cast<uint64_t>(call.server != nullptr ? boottime_ms() - call.server->started_ms : 0);
-  call.reply.set_body(wire::SyncNamesReply{call.store.owes_scrub() ? served_ms : UINT64_MAX});
+  call.reply.set_body(wire::SyncNamesReply{served_ms, call.store.owes_scrub() ? 1U : 0U});
   return call.store.barriers().sync(body->file);
 }
 

@@ -122,6 +122,7 @@ wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced) {
       if (is_covered && synced.bricks.has(record.authority) && synced.bricks.has(record.successor)) {
         freed.splice(freed.end(), kept_, kept);
       } else {
+        awaited.age_max_ms = std::max(awaited.age_max_ms, static_cast<uint64_t>(now_ms - kept->since_ms));
         awaited.bricks.add(record.authority);
         awaited.bricks.add(record.successor);
       }
