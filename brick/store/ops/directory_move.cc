@@ -17,6 +17,7 @@
 #include "brick/store/entry/names_entry.h"
 #include "brick/store/tables/settled_txns.h"
 #include "brick/store/tables/store.h"
+#include "brick/store/tables/subdirectories.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
 
@@ -135,8 +136,12 @@ Result<void> untangle(Store& store, const Directory& above, const DirectoryPtr& 
       auto lock = store.name_locks().name(parent->id(), place->name);
       auto still = get_id_at(parent->fd(), place->name.c_str());
       if (!still || *still != at->id()) return {};  // others are at it: look again
+      if (lies_under_its_name(*at, *parent, place->name) != false) return {};
       const KeepTimes times(parent->fd());
-      return park(store, parent->fd(), place->name, at->id().hex());
+      const bool counts = counts_where_it_lies(at->record());
+      if (auto noted = counts ? note_off_hash(*at, true) : Result<void>(); !noted) return noted;
+      if (auto parked = park(store, parent->fd(), place->name, at->id().hex()); !parked) return parked;
+      return counts ? parent->count_subdirectory(-1) : Result<void>();
     }
     if (parent->id() == above.id()) return fail(EINVAL);
     at = parent;
@@ -197,6 +202,11 @@ Result<bool> move_directory(Store& store, const DirectoryPtr& dir, const Id& par
     auto is_name = from && !*was_name ? lies_under_its_name(*dir, *from, place->name) : Result<bool>(false);
     if (!is_name) return fail(is_name.error());
     if (*is_name) return true;  // another rename has come since: this one's path is not its name's any more
+    if (from && !*was_name && counts_where_it_lies(dir->record())) {  // an earlier rename has not moved it yet
+      const auto mark = read_leaving_at(place->parent.get(), place->name.c_str(), from->id());
+      if (!mark) return fail(mark.error());
+      *was_name = mark->has_value();
+    }
     const KeepTimes to_times(*was_name && from == *to ? -1 : (*to)->fd());
     unique_fd left(fcntl(place->parent.get(), F_DUPFD_CLOEXEC, 0));
     if (!left) return fail_errno();

@@ -23,6 +23,7 @@
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/store.h"
+#include "brick/store/tables/subdirectories.h"
 #include "brick/wire/status.h"
 #include "brick/wire/statx.h"
 
@@ -99,7 +100,12 @@ Result<void> remove_at(Store& store, const DirectoryPtr& target, int parent, con
 // Removes the directory as above, wherever it lies.
 Result<void> remove_anywhere(Store& store, const DirectoryPtr& target) {
   const auto place = find_place(*target);
-  return place ? remove_at(store, target, place->parent.get(), place->name) : fail(place.error());
+  if (!place) return fail(place.error());
+  // A rename has not moved it yet.
+  const auto counter = counts_where_it_lies(target->record()) ? parent_of(store, *place) : DirectoryPtr();
+  if (!counter) return fail(counter.error());
+  if (auto removed = remove_at(store, target, place->parent.get(), place->name); !removed) return removed;
+  return *counter ? (*counter)->count_subdirectory(-1) : Result<void>();
 }
 
 // The same, by its name if it lies there, as `is_there` knows already.

@@ -24,7 +24,7 @@ Result<bool> is_name_of_directory(const Directory& dir, const char* name) {
   if (!size) return fail(size.error());
   auto record = decode_directory(std::span(value).first(*size), Id{});
   if (!record) return fail(record.error());
-  if (record->role & wire::kRoleHome) return !(record->role & (wire::kRoleOffHash | wire::kRoleFound));
+  if (record->role & wire::kRoleHome) return counts_where_it_lies(*record);
   auto home = read_named_copy_at(dir.fd(), name, dir.id());
   if (!home) return fail(home.error());
   return home->has_value();
@@ -40,6 +40,10 @@ Result<bool> is_stub_of_directory(int dir, const char* name) {
 }
 
 }  // namespace
+
+bool counts_where_it_lies(const wire::DirRecord& record) {
+  return (record.role & (wire::kRoleHome | wire::kRoleOffHash | wire::kRoleFound)) == wire::kRoleHome;
+}
 
 Result<void> recount_subdirectories(Directory& dir) {
   uint32_t count = 0;

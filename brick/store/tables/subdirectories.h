@@ -8,4 +8,8 @@ namespace voldfs::store {
 // and its count. Nobody changes the directory meanwhile.
 Result<void> recount_subdirectories(Directory& dir);
 
+// Whether this is a home that the directory above it on this brick counts. After a rename that is the old parent, until
+// the home has moved.
+bool counts_where_it_lies(const wire::DirRecord& record);
+
 }  // namespace voldfs::store

@@ -82,6 +82,37 @@ TEST_F(OpsTxn, MarkedDirectory_CtimeMovesOnlyIfItIsRenamed) {
   EXPECT_LT(before, std::pair(attr.ctime, attr.ctime_ns));
 }
 
+// The home of "above/old" has heard of its rename, and waits for the new parent to come to this brick.
+class OpsTxnUnmovedHome : public OpsTxn {
+ protected:
+  OpsTxnUnmovedHome() {
+    const Id txn = Id::random();
+    EXPECT_EQ(0, brick_.call(Op::kTxnMark, wire::MarkBody{ref(above_), txn, other_, dir_}, "old").status);
+    EXPECT_EQ(0, brick_.call(Op::kDirUpdate, wire::DirUpdateBody{dir_, new_parent_, txn, 0}, "new").status);
+    EXPECT_EQ(0, materialize("parent", new_parent_, wire::kRoleMember).status);
+    EXPECT_EQ(1U, subdirectories(above_));
+  }
+
+  const Id above_ = made("above"), dir_ = made("old", above_), new_parent_ = Id::random();
+};
+
+TEST_F(OpsTxnUnmovedHome, Removed_OldParentCountsOneLess) {
+  ASSERT_EQ(0, rmdir("new", dir_, wire::RemovePhase::kWhole, {}, new_parent_).status);
+  EXPECT_EQ(0U, subdirectories(above_));
+}
+
+TEST_F(OpsTxnUnmovedHome, RenamedAgain_OldParentCountsOneLess) {
+  ASSERT_EQ(0, brick_.call(Op::kDirUpdate, wire::DirUpdateBody{dir_, new_parent_, Id::random(), 0}, "newer").status);
+  EXPECT_TRUE(exists("parent/newer"));
+  EXPECT_EQ(0U, subdirectories(above_));
+  EXPECT_EQ(ENOENT, lookup("newer", new_parent_).status);  // its name is on another brick
+}
+
+TEST_F(OpsTxnUnmovedHome, OldParentMovesIntoIt_OldParentCountsOneLess) {
+  ASSERT_EQ(0, rename("above", "below", 0, kRootId, dir_, above_).status);
+  EXPECT_EQ(0U, subdirectories(above_));
+}
+
 TEST_F(OpsTxn, Status_StubCannotBeLookedAt_IsTheErrorAndNotCommitted) {
   const auto record = prepared(Id::random());
   test::with_failing_call({SYS_newfstatat, EIO}, [&] {
