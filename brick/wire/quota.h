@@ -98,7 +98,7 @@ struct QuotaChild {
 static_assert(sizeof(QuotaChild) == 24);
 
 // Where bricks differ, the highest counts.
-enum class QuotaPresence : uint16_t { kAbsent = 0, kCopy = 1, kRemoved = 2, kHome = 3 };
+enum class QuotaPresence : uint16_t { kAbsent = 0, kCopy = 1, kRemoved = 2, kHome = 3, kUnreadable = 4 };
 
 struct QuotaPlace {
   Id parent{};

@@ -29,6 +29,13 @@ class SecretsOfVolume final : public client::SecretSource {
   std::vector<Secret> secrets_;
 };
 
+bool is_well_formed(wire::QuotaQuery query, const wire::Reply& reply) {
+  const bool is_report = query == wire::QuotaQuery::kUsage;
+  if (is_report && !reply.body<wire::QuotaReport>()) return false;
+  const bool has_rows = is_report || query == wire::QuotaQuery::kHeard;
+  return !has_rows || reply.owned_data.size() % sizeof(wire::QuotaRow) == 0;
+}
+
 }  // namespace
 
 QuotaBricks::QuotaBricks(const Volume& volume, uint32_t timeout_ms) : map_(volume.map) {
@@ -48,7 +55,7 @@ std::map<uint16_t, wire::Reply> QuotaBricks::ask(const wire::QuotaBody& body, st
     if (!silent_.contains(ordinal)) asked[ordinal] = std::async(&client::QueryLink::ask, &link, std::cref(request));
   std::map<uint16_t, wire::Reply> replies;
   for (auto& [ordinal, future] : asked) {
-    if (auto reply = future.get()) replies[ordinal] = std::move(*reply);
+    if (auto reply = future.get(); reply && is_well_formed(body.query, *reply)) replies[ordinal] = std::move(*reply);
     else silent_.insert(ordinal);
   }
   return replies;

@@ -52,8 +52,12 @@ struct ToldPlace {
 void merge_places(std::span<const Id> ids, std::span<const std::byte> data, std::map<Id, ToldPlace>& places) {
   for (const Id& id : ids) {
     const auto told = wire::take_value<wire::QuotaPlace>(data);
-    if (!told || told->name_size > data.size()) return;
     ToldPlace& place = places[id];
+    if (!told || told->name_size > data.size()) {
+      place.presence = wire::QuotaPresence::kUnreadable;
+      data = {};
+      continue;
+    }
     if (told->name_size != 0 && (place.name.empty() || told->presence == wire::QuotaPresence::kHome)) {
       place.parent = told->parent;
       place.name.assign(reinterpret_cast<const char*>(data.data()), told->name_size);

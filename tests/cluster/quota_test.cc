@@ -1,4 +1,5 @@
 #include <gtest/gtest.h>
+#include <sys/xattr.h>
 
 #include <fstream>
 #include <nlohmann/json.hpp>
@@ -6,6 +7,7 @@
 #include <thread>
 
 #include "brick/client/query_link.h"
+#include "brick/store/disk/record.h"
 #include "dht/map/brick_address.h"
 #include "dht/quota/quota_agent.h"
 #include "tests/cluster/moving_volume.h"
@@ -99,6 +101,23 @@ TEST_F(Quotas, BricksThatFillOneAfterAnother_OvershootByLessThanASixteenth) {
   for (auto& [brick, agent] : agents_) agent.peers()->refresh();
   EXPECT_EQ(fill_brick(1), 320);
   EXPECT_LT(fill_brick(2) + fill_brick(3), 320 / 16);
+}
+
+TEST_F(Quotas, HomeWithADamagedRecord_IsNotToldAsAbsent) {
+  const auto path = cluster.brick_path(1) / cluster.name_at(1, mount->root);
+  std::vector<char> record(store::kRecordMax);
+  end(1, &Cluster::kill);
+  const ssize_t size = ::getxattr(path.c_str(), store::kXattrDir, record.data(), record.size());
+  ASSERT_GT(size, 0);
+  ASSERT_EQ(::setxattr(path.c_str(), store::kXattrDir, "x", 1, 0), 0);
+  revive(1);
+  client::QueryLink link(dht::address_of(*cluster.map().brick(1)), options_);
+  const Id id = top_->id();
+  const auto reply =
+      link.ask({wire::Op::kQuota, wire::QuotaBody{wire::QuotaQuery::kPlaces}, {}, {}, wire::bytes_of(id)});
+  EXPECT_EQ(wire::parse_array<wire::QuotaPlace>(reply.value().owned_data).value().at(0).presence,
+            wire::QuotaPresence::kUnreadable);
+  ASSERT_EQ(::setxattr(path.c_str(), store::kXattrDir, record.data(), static_cast<size_t>(size), 0), 0);
 }
 
 TEST_F(Quotas, RoomFreedOnOneBrick_ServesAnotherAtOnce) {

@@ -40,12 +40,12 @@ Result<wire::QuotaChild> quota_child(store::Store& store, const Id& parent, cons
   return wire::QuotaChild{id.value_or(Id{}), (*dir)->record().epoch, id ? 0 : static_cast<uint32_t>(id.error().code)};
 }
 
-// A directory that cannot be read is told as absent, from which nobody concludes that it is removed.
 void append_quota_place(store::Store& store, const Id& id, std::vector<std::byte>& data) {
   wire::QuotaPlace told;
   std::string name;
   const auto dir = store.directories().find(id);
   if (!dir && dir.error().code == wire::kDirRemoved) told.presence = wire::QuotaPresence::kRemoved;
+  if (!dir && dir.error().is_errno()) told.presence = wire::QuotaPresence::kUnreadable;
   if (dir) {
     const wire::DirRecord record = (*dir)->record();
     if (const auto place = store::find_place(**dir); place && store::parent_id_of(*place) == record.parent)
