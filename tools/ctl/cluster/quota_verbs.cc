@@ -1,5 +1,7 @@
 #include "tools/ctl/cluster/quota_verbs.h"
 
+#include <unistd.h>
+
 #include <thread>
 
 #include "brick/base/clock.h"
@@ -16,6 +18,9 @@ namespace {
 constexpr int64_t kQuotaMapWaitMs = 15'000;
 constexpr int64_t kQuotaCountWaitMs = 2'000;  // a longer count goes on after the command
 constexpr std::chrono::milliseconds kQuotaPoll{50};
+constexpr const char* kQuotaLockOut =
+    "After this, no older voldmgmt can join the cluster, and no older voldbrick can serve the volume. "
+    "Do you want to continue?";
 
 Explained<Json> quota_fields(const VerbLine& line) {
   Json fields = {{"action", line.keywords.at(0)}};
@@ -80,6 +85,9 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   auto fields = quota_fields(line);
   if (!fields) return wrong_line("volume quota: " + fields.error());
   if (line.has("disable") && !confirm(place, "This removes all limits of the volume. Do you want to continue?"))
+    return declined("volume quota");
+  // Scripts that were written for GlusterFS expect no question.
+  if (line.has("enable") && ::isatty(STDIN_FILENO) != 0 && !confirm(place, kQuotaLockOut))
     return declined("volume quota");
   auto report = changed("quota", name, change_volume(place, "quota", name, std::move(*fields)));
   if (!report) return report;
