@@ -63,10 +63,11 @@ uint64_t big_endian_at(const char* bytes) {
 
 // With features.ctime, GlusterFS shows the times of this attribute and not those of the inode. It has a version byte, 8
 // bytes of flags, and then seconds and nanoseconds of ctime, mtime and atime. A time that was never set is zero.
-std::optional<timespec> shown_mtime(const fs::path& path) {
+Explained<std::optional<timespec>> shown_mtime(const fs::path& path) {
   constexpr size_t kSize = 57, kSecondsAt = 25, kNanosecondsAt = 33;
   std::array<char, kSize> value{};
   const ssize_t size = ::lgetxattr(path.c_str(), "trusted.glusterfs.mdata", value.data(), value.size());
+  if (size < 0 && errno != ENODATA && errno != ERANGE) return failed(path, errno);
   if (size != std::ssize(value) || value[0] != 1) return std::nullopt;
   const uint64_t seconds = big_endian_at(&value[kSecondsAt]), nanoseconds = big_endian_at(&value[kNanosecondsAt]);
   if (nanoseconds >= 1'000'000'000 || (seconds == 0 && nanoseconds == 0)) return std::nullopt;
@@ -74,11 +75,11 @@ std::optional<timespec> shown_mtime(const fs::path& path) {
 }
 
 // The attribute's name may end in a version. Its value is the hard limit, and then the soft one.
-std::optional<GlusterfsQuota> quota_in(const fs::path& path, const std::string& attribute) {
+Explained<std::optional<GlusterfsQuota>> quota_in(const fs::path& path, const std::string& attribute) {
   const bool counts_objects = attribute.starts_with("trusted.glusterfs.quota.limit-objects");
   if (!counts_objects && !attribute.starts_with("trusted.glusterfs.quota.limit-set")) return std::nullopt;
   std::array<char, 16> limits{};
-  if (::lgetxattr(path.c_str(), attribute.c_str(), limits.data(), limits.size()) < 0) return std::nullopt;
+  if (::lgetxattr(path.c_str(), attribute.c_str(), limits.data(), limits.size()) < 0) return failed(path, errno);
   return GlusterfsQuota{path.string(), big_endian_at(limits.data()), counts_objects, big_endian_at(limits.data() + 8)};
 }
 
@@ -86,7 +87,9 @@ std::optional<GlusterfsQuota> quota_in(const fs::path& path, const std::string& 
 Explained<void> remove_attributes(const fs::path& path) {
   const auto names = attributes_of(path);
   if (!names) return explain(names.error());
-  if (const auto mtime = shown_mtime(path)) {
+  const auto shown = shown_mtime(path);
+  if (!shown) return explain(shown.error());
+  if (const auto mtime = *shown) {
     const std::array<timespec, 2> times{timespec{0, UTIME_OMIT}, *mtime};
     if (::utimensat(AT_FDCWD, path.c_str(), times.data(), AT_SYMLINK_NOFOLLOW) != 0) return failed(path, errno);
   }
@@ -160,10 +163,14 @@ Explained<void> look_at(const fs::path& path, GlusterfsRemains& remains) {
         "its volume is (or was) a dispersed or sharded one, whose bricks do not have whole files (" +
         *other + " on " + path.string() + "). Copy the files through a mount of GlusterFS instead.");
   }
-  if (const auto mtime = shown_mtime(path); mtime && !leads_elsewhere(path, st))
+  const auto shown = shown_mtime(path);
+  if (!shown) return explain(shown.error());
+  if (const auto mtime = *shown; mtime && !leads_elsewhere(path, st))
     remains.other_times += mtime->tv_sec != st.st_mtim.tv_sec || mtime->tv_nsec != st.st_mtim.tv_nsec ? 1 : 0;
   for (const std::string& name : *names) {
-    if (auto quota = quota_in(path, name)) remains.quotas.push_back(std::move(*quota));
+    const auto quota = quota_in(path, name);
+    if (!quota) return explain(quota.error());
+    if (*quota) remains.quotas.push_back(**quota);
     if (!name.starts_with(kReplicationMarks)) continue;
     remains.is_replica = true;
     if (auto healed = check_healed(path, name); !healed) return healed;

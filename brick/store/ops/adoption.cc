@@ -81,7 +81,7 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
                                         std::span<const std::byte> xattrs) {
   const wire::DirRecord& wanted = body.record;
   if (auto checked = check_record(store, wanted); !checked) return fail(checked.error());
-  if (store.directories().tombstones().has(wanted.id)) return fail(wire::kDirRemoved);
+  if (auto live = store.directories().tombstones().refuse(wanted.id, wire::kDirRemoved); !live) return fail(live.error());
   const bool root = wanted.id == kRootId;
   auto parent = store.directories().find_in_tree(wanted.parent);
   if (!parent) return fail(parent.error());

@@ -317,7 +317,8 @@ Result<wire::EntryBody> materialize(Store& store, const wire::MaterializeBody& b
     auto parent = mere_backup ? Result<DirectoryPtr>(nullptr) : store.directories().find_in_tree(body.record.parent);
     // Most backups are new, and make_backup() looks for them itself.
     if (!mere_backup || name.empty() || tries != 0) {
-      if (store.directories().tombstones().has(body.record.id)) return fail(wire::kDirRemoved);
+      if (auto live = store.directories().tombstones().refuse(body.record.id, wire::kDirRemoved); !live)
+        return fail(live.error());
       if (auto here = store.directories().find(body.record.id)) {
         // One that has missed a rename comes to its new place, which takes that its parent is here.
         if (!parent && (*here)->record().change < body.record.change) return fail(parent.error());

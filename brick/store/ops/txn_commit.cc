@@ -233,7 +233,8 @@ Result<DirectoryPtr> check_new(Store& store, const TxnValue& txn) {
 
 // Records the transaction as prepared, under its lock. If that is repeated, returns the record that is there.
 Result<TxnValue> record_txn(Store& store, const TxnValue& txn) {
-  if (store.directories().tombstones().has(txn.record.txn)) return fail(wire::kTxnDecided);  // refuse_txn()
+  if (auto open = store.directories().tombstones().refuse(txn.record.txn, wire::kTxnDecided); !open)
+    return fail(open.error());  // refuse_txn()
   wire::Link link = txn.record.object;
   link.state = wire::LinkState::kPending;
   link.txn = txn.record.txn;

@@ -20,6 +20,11 @@ constexpr time_t kTombstoneLife_s = 25 * 3600;  // of those that share a file, t
 
 bool Tombstones::has(const Id& id) const { return exists_at(folder_.fd(), IdFolder::path(id).c_str()); }
 
+Result<void> Tombstones::refuse(const Id& id, int status) const {
+  if (exists_at(folder_.fd(), IdFolder::path(id).c_str())) return fail(status);
+  return errno == ENOENT ? Result<void>() : fail_errno();
+}
+
 Result<void> Tombstones::make(const Id& id) {
   RootScope scope;
   const std::string path = IdFolder::path(id);

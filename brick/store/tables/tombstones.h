@@ -17,7 +17,9 @@ class Tombstones {
   explicit operator bool() const { return static_cast<bool>(folder_); }
   int fd() const { return folder_.fd(); }
 
-  bool has(const Id& id) const;
+  // Fails with `status` if the id has a tombstone, and with the disk's error if that cannot be told.
+  Result<void> refuse(const Id& id, int status) const;
+  bool has(const Id& id) const;  // false also if that cannot be told
   Result<void> make(const Id& id);  // no error if it is there
 
   // Call before a removal leaves a tombstone. `txn`: the transaction that may take it back; none: it is final. Only the

@@ -113,6 +113,13 @@ TEST_F(OpsTxnUnmovedHome, OldParentMovesIntoIt_OldParentCountsOneLess) {
   EXPECT_EQ(0U, subdirectories(above_));
 }
 
+TEST_F(OpsTxn, Prepare_TombstonesCannotBeRead_IsTheError) {
+  auto record = prepared(Id::random());
+  record.txn = Id::random();
+  test::with_failing_call({SYS_faccessat2, EIO},
+                          [&] { EXPECT_EQ(EIO, brick_.call_names(Op::kTxnPrepare, record, "old", "other").status); });
+}
+
 TEST_F(OpsTxn, Status_StubCannotBeLookedAt_IsTheErrorAndNotCommitted) {
   const auto record = prepared(Id::random());
   test::with_failing_call({SYS_newfstatat, EIO}, [&] {
