@@ -79,7 +79,12 @@ Result<void*> replace(int dot, const char* name, const char* fresh, std::span<co
 }
 
 Result<void*> map_or_replace(int dot, const char* name, const char* fresh, int fd, size_t bytes) {
-  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd)) return map(fd, bytes, MAP_SHARED);
+  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd)) {
+    auto shared = map(fd, bytes, MAP_SHARED);
+    // Before Linux 6.17 a full btrfs refuses a store even to such blocks. EFAULT stands for the SIGBUS.
+    if (!shared || !is_on_btrfs(fd) || madvise(*shared, bytes, MADV_POPULATE_WRITE) == 0 || errno != EFAULT) return shared;
+    munmap(*shared, bytes);
+  }
   auto memory = map(fd, bytes, MAP_PRIVATE);
   if (!memory) return memory;
   auto replaced = replace(dot, name, fresh, {static_cast<const std::byte*>(*memory), bytes});

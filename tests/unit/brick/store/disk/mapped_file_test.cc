@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <sys/mman.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 
 #include <cstring>
@@ -20,6 +21,11 @@ class MappedFile : public testing::TestWithParam<const char*> {
  protected:
   MappedFile() { std::filesystem::create_directory(disk_.path() + "/tmp"); }
 
+  static bool stores_need_room() {
+    utsname host{};
+    EXPECT_EQ(::uname(&host), 0);
+    return GetParam() == std::string("btrfs") && ::strverscmp(host.release, "6.17") < 0;
+  }
   void fill_disk() {
     const unique_fd fd(::open((disk_.path() + "/rest").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
     ASSERT_EQ(::syncfs(fd.get()), 0);
@@ -62,6 +68,7 @@ class MappedFile : public testing::TestWithParam<const char*> {
 };
 
 TEST_P(MappedFile, DiskIsFull_CanBeWrittenOver) {
+  if (stores_need_room()) GTEST_SKIP() << "needs Linux 6.17";
   write(1);
   void* const memory = map();
   fill_disk();
@@ -70,7 +77,17 @@ TEST_P(MappedFile, DiskIsFull_CanBeWrittenOver) {
   ::munmap(memory, kBytes);
 }
 
+TEST_P(MappedFile, DiskIsFullAlready_CanBeWrittenOver) {
+  write(1);
+  fill_disk();
+  void* const memory = map();
+  EXPECT_EQ(*static_cast<char*>(memory), 1);
+  EXPECT_EQ(store_to(memory, 2), 0);
+  ::munmap(memory, kBytes);
+}
+
 TEST_P(MappedFile, MadeWithoutCare_ThenTheDiskIsFull_CanBeWrittenOver) {
+  if (stores_need_room()) GTEST_SKIP() << "needs Linux 6.17";
   std::ofstream(disk_.path() + "/file") << std::string(kBytes, 1);
   void* const memory = map();
   EXPECT_EQ(*static_cast<char*>(memory), 1);
@@ -80,6 +97,7 @@ TEST_P(MappedFile, MadeWithoutCare_ThenTheDiskIsFull_CanBeWrittenOver) {
 }
 
 TEST_P(MappedFile, OfABrickCopiedByReflink_ThenTheDiskIsFull_CanBeWrittenOver) {
+  if (stores_need_room()) GTEST_SKIP() << "needs Linux 6.17";
   write(1);
   copy_by_reflink();
   void* const memory = map();
