@@ -23,9 +23,11 @@ voldfs_discover_kind(mount_tests "-${quick}:${excluded}" mount.replicated.slow 1
 
 # And on btrfs, with the replicas' own tests of power cuts and full disks.
 set(on_btrfs "VOLDFS_TEST_FILE_SYSTEM=btrfs")
-# These need a disk that is too small for btrfs, or ext4's own limits of sizes and times.
+# These need a disk that is too small for btrfs, or ext4's own limits of sizes, times and extended attributes, or its
+# errors for inode flags and descriptors.
 string(JOIN : ext4_only "*/DirectIoAtBrick.*" "FailedDirectWrite.*" "FullDiskFault.*" "*.DirectWrite_ThatFails_*"
-  "*/LargestFiles*" "*/TimesContent*" "*/TimesExtreme*")
+  "*/LargestFiles*" "*/TimesContent*" "*/TimesExtreme*" "*/XattrMany*" "*/XattrSizes*" "*/OpenErrors*"
+  "*/OpenInodeFlags*" "Sizes.SparseFile_*")
 voldfs_discover_kind(mount_tests "-${excluded}:${ext4_only}" mount.btrfs.slow 1800
   VARIANT btrfs PROPERTIES ENVIRONMENT ${on_btrfs} ENVIRONMENT_MODIFICATION VOLDFS_TEST_REPLICAS=set:3)
 voldfs_discover_kind(mount_tests "Replica*Power*:Replica*Full*:Replica*FillUp*" mount.btrfs.slow 1800
