@@ -177,9 +177,15 @@ using ReplicaChaosFaultSlow = ReplicaOutageFault;
 TEST_F(ReplicaChaosFaultSlow, Servers_FailAtRandom_HistoriesAreLinearizable) {
   std::mt19937_64 random(begin_with_seed());
   start(Replicas::kThree);
+  // The wait doubles. After more failures under one primary it is longer than the tests wait for a set to settle.
+  constexpr int kFailuresInARowMax = 4;
+  int in_a_row = 0;
   for (uint64_t round = environment("VOLDFS_ROUNDS", 8); round > 0 && !HasFailure(); --round) {
     const Outage outage = kOutages.at(random() % kOutages.size()).outage;
+    const size_t primary = set().primary();
+    if (in_a_row == kFailuresInARowMax) survive(Outage::kStop, primary), in_a_row = 0;
     survive(outage, random() % 3 == 0 ? set().secondary() : set().primary());
+    in_a_row = set().primary() == primary ? in_a_row + 1 : 0;
   }
 }
 

@@ -122,14 +122,15 @@ class Stress : public testing::TestWithParam<Mounts> {
   // was only on the way to something, until they are in the way themselves.
   static std::string left_in(const fs::path& brick) {
     std::string out;
-    for (auto entry = fs::recursive_directory_iterator(brick); entry != fs::recursive_directory_iterator(); ++entry) {
-      const std::string below = fs::relative(entry->path(), brick);
+    std::error_code error;  // the brick removes directories meanwhile
+    for (fs::recursive_directory_iterator entry(brick), end; !error && entry != end; entry.increment(error)) {
+      const std::string below = entry->path().lexically_relative(brick);
       const bool own = below.starts_with(".voldfs/");
       if (own && entry.depth() == 1 && below != ".voldfs/parked" && below != ".voldfs/open" && below != ".voldfs/txn")
         entry.disable_recursion_pending();
       if ((!own || entry.depth() > 1) && !entry->is_directory()) out += below + " ";
     }
-    return out;
+    return error ? out + error.message() : out;
   }
 
   static constexpr size_t kBricks = 3;
