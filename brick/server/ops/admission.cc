@@ -132,7 +132,7 @@ int RequestGate::check_read(wire::ReplyBuilder& reply) {
   const auto dir = server_.store.directories().find(read.id);
   if (!dir) return 0;  // as the handler will say
   const wire::DirRecord record = (*dir)->record();
-  // The names of the next layout are not all here before this copy has its epoch.
+  // Until this copy has taken the next epoch, it may lack names that the next layout gives to this brick.
   const bool is_ahead = read.epoch != wire::kAnyEpoch && read.epoch > record.epoch && store::may_have_names(record);
   const bool is_to_flip = begins_listing && record.epoch < server_.store.moves().newest_epoch;
   if (!is_ahead && !is_to_flip) return 0;
