@@ -16,6 +16,7 @@
 #include <filesystem>
 #include <map>
 
+#include "tests/lib/seed.h"
 #include "tests/mount/calls.h"
 
 namespace voldfs::test {
@@ -88,6 +89,8 @@ std::string answer(long result) { return result < 0 ? ::strerrorname_np(errno) :
 std::string stat_text(const std::string& path) {
   struct stat found {};
   if (::lstat(path.c_str(), &found) < 0) return ::strerrorname_np(errno);
+  // A flip counts a subdirectory at two bricks for a moment (docs/limits.md). voldcheck sees a count that stays wrong.
+  if (S_ISDIR(found.st_mode) && environment("VOLDFS_TEST_REBALANCE", 0) != 0) found.st_nlink = 0;
   char line[200];
   std::snprintf(line, sizeof line, "%o %lu %u:%u %ld %u:%u", found.st_mode, static_cast<unsigned long>(found.st_nlink),
                 found.st_uid, found.st_gid, S_ISDIR(found.st_mode) ? -1L : static_cast<long>(found.st_size),
