@@ -95,7 +95,7 @@ Result<void> OpenFileTable::follow_all(const Id& id, SubvolumeId brick, const wi
 }
 
 Result<void> OpenFileTable::follow(const wire::Link& copy, const Caller& caller) {
-  // This mount may not have heard of the new brick yet. A brick that does not tell is passed over.
+  // This mount may not have heard of the new brick yet. Fetch each brick's map until one lists it.
   for (const SubvolumeId ordinal : topology_.all_ordinals())
     if (topology_.ordinal_of(copy.brick) == 0) static_cast<void>(topology_.fetch_map(ordinal));
   const SubvolumeId brick = topology_.ordinal_of(copy.brick);

@@ -196,7 +196,7 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
               "/.voldfs/brick.json: " + std::strerror(identity.error().code) + ").",
           "Is another disk, or none, mounted there? With the right disk there, the brick starts by itself. "
           "If that is lost: " +
-              std::string(brick.is_replica ? "voldctl volume reset-brick." : "voldbrick(8), A LOST DISK."));
+              std::string(brick.is_replica ? "voldctl volume reset-brick." : "see \"A lost disk\" in docs/recovery.md."));
     return false;
   }
   const Json json = parse_json_or_null(*identity, kSmallJson);
