@@ -48,7 +48,7 @@ def theme_follows_the_system_and_the_button(_cluster, page):
 
 def shared_disk_counts_once(_cluster, page):
     places = [("a", "/dev/sda"), ("a", "/dev/sda"), ("b", "/dev/sda"), ("a", "tmpfs"), ("a", "tmpfs")]
-    bricks = [{"id": str(number), "host": host, "device": device, "total_bytes": 10, "free_bytes": 1}
+    bricks = [{"id": str(number), "host": host, "device": device, "state": "up", "total_bytes": 10, "free_bytes": 1}
               for number, (host, device) in enumerate(places)]
     space = page.evaluate("import(arguments[0]).then((m) => m.spaceOf(arguments[1]))", page.url + "health.js", bricks)
     expect("the space", space, {"total_bytes": 40, "free_bytes": 4})

@@ -105,7 +105,7 @@ TEST_F(OpsTxnUnmovedHome, RenamedAgain_OldParentCountsOneLess) {
   ASSERT_EQ(0, brick_.call(Op::kDirUpdate, wire::DirUpdateBody{dir_, new_parent_, Id::random(), 0}, "newer").status);
   EXPECT_TRUE(exists("parent/newer"));
   EXPECT_EQ(0U, subdirectories(above_));
-  EXPECT_EQ(ENOENT, lookup("newer", new_parent_).status);  // its name is on another brick
+  EXPECT_TRUE(lookup("newer", new_parent_).body<wire::EntryBody>().dir.role & wire::kRoleOffHash);
 }
 
 TEST_F(OpsTxnUnmovedHome, OldParentMovesIntoIt_OldParentCountsOneLess) {
