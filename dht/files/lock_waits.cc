@@ -241,6 +241,8 @@ void LockWaits::notified(uint16_t brick, const wire::LockBody& lock) {
     std::lock_guard guard(mutex_);
     const auto found = waits_.find(lock.ticket);
     is_known = found != waits_.end() && found->second.state != State::kReserved;
+    // The file has moved, and the wait with it. What its old brick grants excludes nobody.
+    if (is_known && found->second.file->brick() != brick) return;
     is_held = held_.covers(lock);
   }
   if (is_known && lock.flags == wire::kGrace) return send_again(lock.ticket);  // the file is about to move

@@ -102,6 +102,31 @@ TEST_F(MovingOpenFile, LocksStay_AndWaitsGoOn) {
   }
 }
 
+TEST_F(MovingOpenFile, LockReachesTheOldBrickLate_IsGoneWhenTheFileReturns) {
+  const auto has_moved = std::make_shared<std::atomic<bool>>(false);
+  volume().components().rpc.before_request = [this, has_moved](uint16_t, const wire::Request& request) {
+    if (request.header().op == static_cast<uint16_t>(wire::Op::kLock) && !has_moved->exchange(true)) move_file();
+    return Result<void>();
+  };
+  ASSERT_EQ(lock(volume(), first_, wire::LockKind::kPosix, wire::LockType::kWrite, false).get(), 0);
+  ASSERT_EQ(lock(volume(), first_, wire::LockKind::kPosix, wire::LockType::kUnlock, false).get(), 0);
+  ASSERT_NO_FATAL_FAILURE(move_file());
+  EXPECT_EQ(lock(*other_.volume, second_, wire::LockKind::kPosix, wire::LockType::kWrite, false).get(), 0);
+}
+
+TEST_F(MovingOpenFile, GrantOfTheOldBrick_EndsNoWait) {
+  const uint16_t old_brick = first_->brick();
+  ASSERT_NO_FATAL_FAILURE(move_file());
+  ASSERT_EQ(lock(*other_.volume, second_, wire::LockKind::kPosix, wire::LockType::kWrite, false).get(), 0);
+  wire::LockBody grant{};
+  grant.ticket = volume().next_ticket() + 1;
+  auto waiting = lock(volume(), first_, wire::LockKind::kPosix, wire::LockType::kWrite, true);
+  volume().components().locks.notified(old_brick, grant);
+  EXPECT_EQ(waiting.wait_for(std::chrono::seconds(0)), std::future_status::timeout);
+  ASSERT_EQ(lock(*other_.volume, second_, wire::LockKind::kPosix, wire::LockType::kUnlock, false).get(), 0);
+  EXPECT_EQ(waiting.get(), 0);
+}
+
 TEST_F(MovingOpenFile, Appends_AreAllThereOnce) {
   std::atomic<bool> is_over = false;
   const auto append = [&](dht::Volume& volume, const dht::OpenFilePtr& file, char mark) {

@@ -50,9 +50,15 @@ Result<void> step_hold(StepCall& call) {
   call.claim.attempt = record.attempt;
   call.claim.keys = record.keys;
 
-  const std::vector<Id> subjects = held_as(call.claim, {kDirectory, kParent, kSource});
+  const std::vector<Id> subjects = held_as(call.claim, {kDirectory, kParent, kSource, kCopy});
   if (auto drained = server.movers.holds.drain(subjects, boottime_ms() + kDrainMs, server.stopping); !drained)
     return drained;
+  // A file that comes back may find locks of requests that got here after it had left.
+  const std::vector<Id> arriving = held_as(call.claim, {kCopy});
+  for (const Id& file : arriving) {
+    server.locks.send_waiters_back(file);
+    server.locks.drop_file(file);
+  }
   const std::vector<Id> files = held_as(call.claim, {kSource});
   for (const Id& file : files) server.locks.send_waiters_back(file);
   if (!server.reads.recall(files)) return fail(EINTR);
