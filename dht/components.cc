@@ -23,8 +23,9 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
                   [this](const NodePtr& dir, int64_t waited_ms, const Caller& caller) {
                     return end_abandoned_removal(names, dir, waited_ms, caller);
                   }),
-      replaced_files(
-          [this](SubvolumeId holder, const Caller& caller) { return free_replaced_files(names, holder, caller); }),
+      replaced_files([this](SubvolumeId holder, const Caller& caller, std::span<const Replacement> own) {
+        return free_replaced_files(names, holder, caller, own);
+      }),
       opens(topology, rpc, releases, locks,
             [this](const NodePtr& node, const Caller& caller) { return relocate(names, node, caller); }),
       writes(topology, rpc, coherence, options) {

@@ -100,8 +100,8 @@ constexpr OpInfo describe(Op op) {
         Tells::kNone);
     case Op::kReplacedGet: return changes_nothing(op, "replaced_get", sizeof(NameBody), kHasName, Repeat::kAgain,
         Reach::kNone, Tells::kNone);
-    case Op::kReplacedFree: return {op, "replaced_free", sizeof(ReplacedBody), 0, Repeat::kAgain, ReadOnly::kAllowed,
-        Space::kNone, Reach::kNone, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kNone};
+    case Op::kReplacedFree: return {op, "replaced_free", sizeof(ReplacedBody), kHasData, Repeat::kAgain,
+        ReadOnly::kAllowed, Space::kNone, Reach::kNone, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kNone};
     case Op::kGetattr: return changes_nothing(op, "getattr", sizeof(ObjectBody), 0, Repeat::kOrAbandon, Reach::kObject,
         Tells::kObject);
     case Op::kSetattr: return {op, "setattr", sizeof(SetattrBody), 0, Repeat::kSetattr, ReadOnly::kSetattrAtHome,

@@ -56,7 +56,7 @@ enum class Op : uint16_t {
   kSyncNames = 44,     // SyncNamesBody: commits the file system's journal -> SyncNamesReply
   kVacated = 45,       // VacatedBody: the file that kUnsynced has named has durably left the name
   kReplacedGet = 46,   // NameBody; name: the file that was last replaced under the name, if it is kept -> EntryBody
-  kReplacedFree = 47,  // ReplacedBody: frees the replaced files that wait for no other bricks -> ReplacedBody
+  kReplacedFree = 47,  // ReplacedBody, data: Ids or none. Frees replaced files that wait no longer -> ReplacedBody
   // Objects by id and handle, or by open number
   kGetattr = 48,      // ObjectBody -> EntryBody
   kSetattr = 49,      // SetattrBody -> EntryBody

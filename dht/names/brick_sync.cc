@@ -4,6 +4,7 @@
 #include <set>
 #include <utility>
 
+#include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/wire/barriers.h"
 #include "dht/names/object_path.h"
@@ -52,6 +53,14 @@ bool are_all_scrubbed(const Namespace& ns, const Caller& caller) {
   });
 }
 
+std::vector<Id> replaced_within(std::span<const Replacement> replacements, uint64_t age_max_ms) {
+  const int64_t now_ms = boottime_ms();
+  std::vector<Id> files;
+  for (const auto& [old_file, begun_ms] : replacements)
+    if (begun_ms && std::cmp_less(now_ms - *begun_ms, age_max_ms)) files.push_back(old_file);
+  return files;
+}
+
 }  // namespace
 
 Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file) {
@@ -61,9 +70,11 @@ Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller
   return {};
 }
 
-Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller) {
-  const auto send = [&](const wire::ReplacedBody& body) {
-    const auto reply = ns.rpc.call(holder, wire::Request(wire::Op::kReplacedFree, body), caller);
+Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller,
+                                 std::span<const Replacement> own) {
+  const auto send = [&](const wire::ReplacedBody& body, std::span<const Id> only = {}) {
+    const wire::Request request(wire::Op::kReplacedFree, body, {}, {}, std::as_bytes(only));
+    const auto reply = ns.rpc.call(holder, request, caller);
     return reply ? reply->body<wire::ReplacedBody>() : fail(reply.error());
   };
   const auto awaited = send({});
@@ -80,15 +91,21 @@ Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const 
 
   wire::ReplacedBody synced{awaited->ticket, UINT64_MAX, {}};
   size_t synced_count = 0;
+  bool is_scrub_owed = false;
   for (const Answer& answer : ask_to_sync(ns.rpc, bricks, caller, {})) {
     const auto told = sync_reply_of(answer);
     if (!told) continue;
     ++synced_count;
+    is_scrub_owed |= told->owes_scrub != 0;
     synced.bricks.add(answer.ordinal);
     synced.age_max_ms = std::min(synced.age_max_ms, told->whole_for_ms);
   }
   if (synced_count == count) synced.bricks.add(0);
-  auto freed = send(synced);
+
+  // The holder knows when a file lost its name, but a rename that the power cut interrupted may get that far later.
+  const std::vector<Id> only = is_scrub_owed ? replaced_within(own, synced.age_max_ms) : std::vector<Id>();
+  if (is_scrub_owed && only.empty()) return {};
+  auto freed = send(synced, only);
 
   // An older file's successor may have been lost, after it was itself replaced by a file of any brick. Only the scrub
   // of that brick tells whether the name needs the old file.

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <span>
 #include <vector>
 
 #include "dht/names/namespace.h"
@@ -12,7 +13,8 @@ namespace voldfs::dht {
 Result<void> sync_bricks(Rpc& rpc, std::vector<SubvolumeId> bricks, const Caller& caller, const Id& file = {});
 
 // Frees the replaced files that the brick keeps, after a sync of the bricks that they wait for. Those stay that wait
-// for a brick which is down, or has lost its power since and owes a scrub.
-Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller);
+// for a brick which is down. While one owes a scrub, all stay but those of `own` whose renames began after its start.
+Result<void> free_replaced_files(const Namespace& ns, SubvolumeId holder, const Caller& caller,
+                                 std::span<const Replacement> own = {});
 
 }  // namespace voldfs::dht

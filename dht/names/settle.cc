@@ -175,7 +175,7 @@ Result<void> remove_replaced(const Namespace& ns, const Txn& txn, const NodePtr&
   Result<void> gone;
   if (brick != txn.authority)
     gone = remove_object(ns, brick, to, txn.new_name, {replaced.object, replaced.handle}, replaced.txn, caller, replaced_at);
-  ns.replaced_files.add(brick, replaced.object);
+  ns.replaced_files.add(brick, {replaced.object, txn.begun_ms});
   return gone || is_done_already(gone.error()) ? Result<void>{} : gone;
 }
 

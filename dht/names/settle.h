@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -18,6 +19,7 @@ struct Txn {
   uint16_t authority = 0;  // the deciding brick
   wire::TxnRecord record{};
   std::string old_name, new_name;
+  std::optional<int64_t> begun_ms{};  // by boottime_ms(); only its driver knows that
 
   bool overdue(const Namespace& ns) const;  // so old that its driver counts as dead
 };

@@ -45,6 +45,7 @@ Transaction::Transaction(const Namespace& ns, wire::TxnKind kind, const NodePtr&
   txn_.record.state = wire::TxnState::kPrepared;
   txn_.record.started_ms =
       static_cast<uint64_t>(duration_cast<milliseconds>(system_clock::now().time_since_epoch()).count());
+  txn_.begun_ms = boottime_ms();
   set_object(object);
   txn_.new_name = name;
 }

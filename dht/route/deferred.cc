@@ -47,10 +47,10 @@ FinishQueue::FinishQueue(const Topology& topology, Rpc& rpc)
 
 ReplacedQueue::ReplacedQueue(const Free& free)
     : ToldLater({.together = 8192, .waiting = 8192, .interval = std::chrono::milliseconds(500)},
-                [free](SubvolumeId brick, const std::vector<Id>&) {
+                [free](SubvolumeId brick, const std::vector<Replacement>& own) {
                   Caller quick;
                   quick.only_if_up = true;
-                  if (const auto freed = free(brick, quick); !freed)
+                  if (const auto freed = free(brick, quick, own); !freed)
                     spdlog::info("replaced_files_left brick={} error={}", brick, freed.error().code);
                   return true;  // the brick's maintenance frees what is left
                 }) {}

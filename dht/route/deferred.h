@@ -1,6 +1,8 @@
 #pragma once
 
 #include <atomic>
+#include <optional>
+#include <span>
 #include <vector>
 
 #include "dht/route/rpc.h"
@@ -21,10 +23,15 @@ class FinishQueue final : public ToldLater<Id> {
   FinishQueue(const Topology& topology, Rpc& rpc);
 };
 
+struct Replacement {
+  Id old_file;
+  std::optional<int64_t> begun_ms;  // as in Txn
+};
+
 // Files that this mount's renames have replaced, and that their bricks keep until the renames are durable.
-class ReplacedQueue final : public ToldLater<Id> {
+class ReplacedQueue final : public ToldLater<Replacement> {
  public:
-  using Free = std::function<Result<void>(SubvolumeId holder, const Caller& caller)>;
+  using Free = std::function<Result<void>(SubvolumeId holder, const Caller& caller, std::span<const Replacement> own)>;
   explicit ReplacedQueue(const Free& free);
 };
 

@@ -1,6 +1,7 @@
 #include "dht/names/brick_sync.h"
 #include <thread>
 
+#include "dht/names/settle.h"
 #include "dht/names/volume_lookup.h"
 #include "tests/cluster/power_loss.h"
 #include "tests/lib/steps.h"
@@ -105,13 +106,46 @@ TEST_F(NameBarriersFault, NameReplacedTwice_FirstFileStaysUntilTheLastScrub) {
 
 TEST_F(NameBarriersFault, FileReplacedAfterThePowerCut_IsFreedBeforeTheScrub) {
   power_returns(2);
-  make_file(volume_->root(), at(1));
-  make_file(volume_->root(), at(2));
-  ASSERT_EQ(rename(at(2), at(1)), 0);
-  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {
-    free_replaced(1);
-    return fs::is_empty(path(1, ".voldfs/open"));
+  EXPECT_TRUE(wait_until(kDeadlineMs, [&] {  // the first renames may be too close to the brick's start to tell
+    const auto kept = [&] { return std::distance(fs::directory_iterator(path(1, ".voldfs/open")), {}); };
+    const auto before = kept();
+    for (const std::string& name : {at(1), at(2)})
+      EXPECT_EQ(code(volume_->symlink(volume_->root(), name, name, kRoot)), 0);
+    EXPECT_EQ(rename(at(2), at(1)), 0);
+    volume_->components().replaced_files.tell_all();
+    EXPECT_EQ(code(volume_->unlink(volume_->root(), at(1), kRoot)), 0);
+    return kept() == before;
   }));
+}
+
+TEST_F(NameBarriersFault, RenameThatEndsAfterThePowerCut_KeepsTheOldFileForTheScrub) {
+  for (const bool driver_survives : {false, true}) {
+    SCOPED_TRACE(driver_survives);
+    const std::string name = at(1, driver_survives ? "a" : "b");
+    const std::string temporary = at(2);
+    ASSERT_EQ(code(volume_->symlink(volume_->root(), at(3), "old", kRoot)), 0);
+    ASSERT_EQ(rename(at(3), name), 0);
+    ASSERT_EQ(code(volume_->symlink(volume_->root(), temporary, "new", kRoot)), 0);
+    volume_ = cluster_.mount();
+    volume_->components().rpc.before_request = [&](uint16_t, const wire::Request& request) -> Result<void> {
+      if (request.header().op != static_cast<uint16_t>(wire::Op::kSettle)) return {};
+      if (fs::remove(path(2, temporary))) cluster_.reboot_host(2);
+      return driver_survives ? Result<void>() : fail(EIO);
+    };
+    ASSERT_EQ(rename(temporary, name), 0);
+    volume_->components().replaced_files.tell_all();
+
+    volume_ = cluster_.mount();
+    volume_->components().settle_after_ms = 0;
+    ASSERT_EQ(code(dht::settle_at(volume_->components().names, 1, kRoot)), 0);
+    ASSERT_FALSE(fs::is_symlink(path(3, name)));
+    volume_->components().replaced_files.tell_all();
+    free_replaced(3);
+    scrub(2);
+    EXPECT_EQ(fs::read_symlink(path(3, name)), "old");
+    free_replaced(3);
+    EXPECT_TRUE(fs::is_empty(path(3, ".voldfs/open")));
+  }
 }
 
 TEST_F(NameBarriersFault, ReplacementsBesideLookupsAtAnUncleanBrick_NameIsAlwaysThere) {

@@ -219,6 +219,11 @@ class PowerCutTrial {
           story_ += fmt::format(" {}={}", name, code(mount_->volume->lookup(*dir, name, kRoot)));
     }
     const std::atomic<bool> stop = false;
+    if (choices_.once_in(2)) {
+      story_ += "\nsettling";
+      for (uint16_t brick = 1; brick <= kCutBricks; ++brick)
+        EXPECT_EQ(code(dht::Housework(parts.names, brick, stop).settle()), 0);
+    }
     for (const uint16_t brick : order) {
       story_ += fmt::format("\nscrub {}", brick);
       EXPECT_EQ(idle(), 0) << story_;

@@ -43,8 +43,12 @@ Result<void> op_replaced_get(Call& call) {
 }
 
 Result<void> op_replaced_free(Call& call) {
-  return call.request.as<wire::ReplacedBody>().map(
-      [&](const auto& synced) { call.reply.set_body(call.store.replaced_files().release(synced)); });
+  const auto synced = call.request.as<wire::ReplacedBody>();
+  if (!synced) return fail(synced.error());
+  const auto only = wire::parse_array<Id>(call.request.data);
+  if (!only) return fail(only.error());
+  call.reply.set_body(call.store.replaced_files().release(*synced, {only->begin(), only->end()}));
+  return {};
 }
 
 void waive_barrier(Call& call) {

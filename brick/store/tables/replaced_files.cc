@@ -107,7 +107,7 @@ bool ReplacedFiles::has_older(int64_t age_ms) const {
   return !kept_.empty() && boottime_ms() - kept_.front().since_ms >= age_ms;
 }
 
-wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced) {
+wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced, const std::set<Id>& only) {
   std::list<Kept> freed;
   wire::ReplacedBody awaited{};
   {
@@ -118,7 +118,8 @@ wire::ReplacedBody ReplacedFiles::release(const wire::ReplacedBody& synced) {
       const auto kept = next++;
       const Record& record = kept->record;
       const bool is_covered = kept->ticket <= synced.ticket && synced.ticket <= ticket_ &&
-                              std::cmp_less(now_ms - kept->since_ms, synced.age_max_ms);
+                              std::cmp_less(now_ms - kept->since_ms, synced.age_max_ms) &&
+                              (only.empty() || only.contains(record.file.id));
       if (is_covered && synced.bricks.has(record.authority) && synced.bricks.has(record.successor)) {
         freed.splice(freed.end(), kept_, kept);
       } else {

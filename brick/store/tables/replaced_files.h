@@ -2,6 +2,7 @@
 
 #include <list>
 #include <mutex>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -39,8 +40,8 @@ class ReplacedFiles {
   bool has(const Id& file) const;
   bool has_older(int64_t age_ms) const;
 
-  // As wire::Op::kReplacedFree.
-  wire::ReplacedBody release(const wire::ReplacedBody& synced);
+  // As wire::Op::kReplacedFree. `only`: unless empty, other files stay.
+  wire::ReplacedBody release(const wire::ReplacedBody& synced, const std::set<Id>& only);
 
  private:
   static constexpr int64_t kLongAgoMs = INT64_MIN / 2;
