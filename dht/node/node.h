@@ -10,6 +10,7 @@
 #include <span>
 #include <string>
 #include <unordered_map>
+#include <unordered_set>
 #include <utility>
 #include <vector>
 
@@ -141,6 +142,7 @@ class NodeTable {
   static size_t hash_of(const Id& id) { return IdHash{}(id) >> (64 - kHashBits); }
   struct ByHash {
     size_t hash;
+    bool operator==(const Id& id) const { return hash == hash_of(id); }
   };
   NodePtr find(ByHash id);
   // References that the volume's user has handed out by the node's address. The table holds a counted node. count()
@@ -162,25 +164,28 @@ class NodeTable {
  private:
   static constexpr size_t kShards = 64;
   static constexpr size_t kSweepMin = 256;
-  struct Entry {
-    std::weak_ptr<Node> node;
-    NodePtr held;  // not null while it is counted
-  };
-  struct Hash {  // noexcept: so the map does not store it
+  struct Hash {  // noexcept: so the containers do not store it
     using is_transparent = void;
     size_t operator()(const Id& id) const noexcept { return hash_of(id); }
+    size_t operator()(const NodePtr& node) const noexcept { return hash_of(node->id()); }
     size_t operator()(ByHash id) const noexcept { return id.hash; }
   };
   struct Equal {
     using is_transparent = void;
-    bool operator()(const Id& one, const Id& other) const { return one == other; }
-    bool operator()(ByHash one, const Id& other) const { return one.hash == hash_of(other); }
-    bool operator()(const Id& one, ByHash other) const { return hash_of(one) == other.hash; }
+    static const Id& key(const Id& id) { return id; }
+    static const Id& key(const NodePtr& node) { return node->id(); }
+    static ByHash key(ByHash id) { return id; }
+    bool operator()(const auto& one, const auto& other) const { return key(one) == key(other); }
   };
+  // Most nodes are counted, and an entry of `counted` takes half the memory of one that could be either.
   struct Shard {
-    mutable std::mutex mutex;
-    std::unordered_map<Id, Entry, Hash, Equal> nodes;  // guarded by mutex
-    size_t sweep_at = kSweepMin;  // guarded by mutex: when so many are there, ended ones are taken out
+    template <class Key>
+    NodePtr find(const Key& key) const;  // REQUIRES: mutex
+
+    mutable std::mutex mutex;  // guards all below
+    std::unordered_set<NodePtr, Hash, Equal> counted;
+    std::unordered_map<Id, std::weak_ptr<Node>, Hash, Equal> others;
+    size_t sweep_at = kSweepMin;  // when so many others are there, ended ones are taken out
   };
   template <class Key>
   NodePtr find_by(size_t hash, const Key& key);

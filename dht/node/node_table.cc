@@ -7,18 +7,25 @@
 // All nodes of a mount, and which of them are counted.
 namespace voldfs::dht {
 
+template <class Key>
+NodePtr NodeTable::Shard::find(const Key& key) const {
+  if (const auto other = others.find(key); other != others.end())
+    if (NodePtr node = other->second.lock()) return node;
+  const auto found = counted.find(key);
+  return found == counted.end() ? nullptr : *found;
+}
+
 NodePtr NodeTable::get(const Id& id, wire::ObjectType type) {
   Shard& shard = this->shard(id);
   std::lock_guard lock(shard.mutex);
-  if (shard.nodes.size() >= shard.sweep_at) {
-    std::erase_if(shard.nodes, [](const auto& entry) { return entry.second.node.expired(); });
-    shard.sweep_at = std::max<size_t>(kSweepMin, 2 * shard.nodes.size());
+  if (shard.others.size() >= shard.sweep_at) {
+    std::erase_if(shard.others, [](const auto& entry) { return entry.second.expired(); });
+    shard.sweep_at = std::max<size_t>(kSweepMin, 2 * shard.others.size());
   }
-  Entry& entry = shard.nodes[id];
-  NodePtr node = entry.node.lock();
+  NodePtr node = shard.find(id);
   if (!node || node->type() != type) {  // an id never changes its type; a confused brick may say so
     node = make_(id, type);
-    entry.node = node;
+    shard.others[id] = node;
   }
   return node;
 }
@@ -30,8 +37,7 @@ template <class Key>
 NodePtr NodeTable::find_by(size_t hash, const Key& key) {
   Shard& shard = shards_[hash % kShards];
   std::lock_guard lock(shard.mutex);
-  const auto found = shard.nodes.find(key);
-  return found == shard.nodes.end() ? nullptr : found->second.node.lock();
+  return shard.find(key);
 }
 
 bool NodeTable::count(const NodePtr& node, uint64_t n) {
@@ -41,9 +47,7 @@ bool NodeTable::count(const NodePtr& node, uint64_t n) {
   const bool is_new = node->references_ == 0;
   if (is_new) counted_.fetch_add(1);
   node->references_ += n;
-  Entry& entry = shard.nodes[node->id()];
-  if (entry.node.expired()) entry.node = node;
-  if (!entry.held) entry.held = node;
+  if (shard.counted.insert(node).second) shard.others.erase(node->id());
   return is_new;
 }
 
@@ -57,10 +61,10 @@ void NodeTable::forget(Node* node, uint64_t n) {
   if (node->references_ > 0) return;
   if (was_counted) counted_.fetch_sub(1);
   if (!is_removed) forgotten_.fetch_add(1);  // a removal counts as a change of its directory
-  const auto found = shard.nodes.find(node->id());
-  if (found == shard.nodes.end() || (found->second.held && found->second.held.get() != node)) return;
-  last = std::move(found->second.held);
-  if (found->second.node.use_count() == 1) shard.nodes.erase(found);  // nobody can lock the weak reference meanwhile
+  const auto found = shard.counted.find(node->id());
+  if (found == shard.counted.end() || found->get() != node) return;
+  last = std::move(shard.counted.extract(found).value());
+  if (last.use_count() > 1) shard.others.try_emplace(node->id(), last);  // otherwise nobody can find it meanwhile
 }
 
 bool NodeTable::is_counted(const Node& node) const {
@@ -73,8 +77,8 @@ size_t NodeTable::size() const {
   size_t count = 0;
   for (const Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    count += static_cast<size_t>(std::count_if(shard.nodes.begin(), shard.nodes.end(),
-                                               [](const auto& entry) { return !entry.second.node.expired(); }));
+    count += shard.counted.size();
+    for (const auto& [id, node] : shard.others) count += node.expired() ? 0 : 1;
   }
   return count;
 }
@@ -83,9 +87,9 @@ std::vector<NodePtr> NodeTable::some_counted_files(size_t max) const {
   std::vector<NodePtr> files;
   for (const Shard& shard : shards_) {
     std::lock_guard lock(shard.mutex);
-    for (const auto& [id, entry] : shard.nodes) {
+    for (const NodePtr& node : shard.counted) {
       if (files.size() == max) return files;
-      if (entry.held && !entry.held->is_directory()) files.push_back(entry.held);
+      if (!node->is_directory()) files.push_back(node);
     }
   }
   return files;
@@ -99,8 +103,7 @@ void NodeTable::for_oldest_counted(size_t max, int64_t (*time_of)(const Node&),
     std::vector<Told> known;
     {
       std::lock_guard lock(shard.mutex);
-      for (const auto& [id, entry] : shard.nodes)
-        if (entry.held) known.emplace_back(time_of(*entry.held), entry.held);
+      for (const NodePtr& node : shard.counted) known.emplace_back(time_of(*node), node);
     }
     if (known.size() <= max / kShards) continue;
     const auto rest = known.end() - static_cast<std::ptrdiff_t>(max / kShards);
@@ -117,8 +120,9 @@ void NodeTable::for_each(const std::function<void(const NodePtr&)>& visit) {
   for (Shard& shard : shards_) {
     {
       std::lock_guard lock(shard.mutex);
-      for (const auto& [id, entry] : shard.nodes)
-        if (NodePtr node = entry.node.lock()) nodes.push_back(std::move(node));
+      nodes.assign(shard.counted.begin(), shard.counted.end());
+      for (const auto& [id, other] : shard.others)
+        if (NodePtr node = other.lock()) nodes.push_back(std::move(node));
     }
     for (const NodePtr& node : nodes) visit(node);
     nodes.clear();
