@@ -2,13 +2,13 @@
 
 #include <fcntl.h>
 #include <sys/mman.h>
-#include <sys/utsname.h>
 #include <sys/wait.h>
 
 #include <cstring>
 #include <filesystem>
 #include <fstream>
 
+#include "tests/lib/machine.h"
 #include "tests/unit/brick/store/loop_disk.h"
 
 namespace voldfs::store {
@@ -21,11 +21,7 @@ class MappedFile : public testing::TestWithParam<const char*> {
  protected:
   MappedFile() { std::filesystem::create_directory(disk_.path() + "/tmp"); }
 
-  static bool stores_need_room() {
-    utsname host{};
-    EXPECT_EQ(::uname(&host), 0);
-    return GetParam() == std::string("btrfs") && ::strverscmp(host.release, "6.17") < 0;
-  }
+  static bool stores_need_room() { return GetParam() == std::string("btrfs") && !test::kernel_is_at_least(6, 17); }
   void fill_disk() {
     const unique_fd fd(::open((disk_.path() + "/rest").c_str(), O_CREAT | O_WRONLY | O_CLOEXEC, 0600));
     ASSERT_EQ(::syncfs(fd.get()), 0);
