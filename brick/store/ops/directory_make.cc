@@ -291,8 +291,7 @@ Result<wire::EntryBody> make_in_tree(Store& store, const DirectoryPtr& parent, c
   EntriesGuard entries{{parent, true}};
   auto lock = store.name_locks().name(parent->id(), name);
   // A skeleton that was of no use to anyone is made again.
-  if (parent->removed())
-    return fail(store.directories().tombstones().has(parent->id()) ? wire::kDirRemoved : wire::kDirAbsent);
+  if (parent->removed()) return fail(store.directories().tombstones().absence_of(parent->id()));
   auto only_one = store.name_locks().object(body.record.id);  // others may know it by another name
   auto here = store.directories().find_at(body.record.id, *parent, name);
   if (here) return fail(EEXIST);
@@ -328,7 +327,10 @@ Result<wire::EntryBody> materialize(Store& store, const wire::MaterializeBody& b
     if (!parent) return fail(parent.error());
     auto made = mere_backup ? make_backup(store, body, name, xattrs) : make_in_tree(store, *parent, body, name, xattrs);
     if (!made && made.error().code == EEXIST) continue;
-    if (!made || !store.directories().tombstones().has(body.record.id)) return made;
+    if (!made) return made;
+    const auto live = store.directories().tombstones().refuse(body.record.id, wire::kDirRemoved);
+    if (live) return made;
+    if (live.error().code != wire::kDirRemoved) return fail(live.error());
     // It was removed meanwhile (remove_directory()).
     if (auto here = store.directories().find(body.record.id)) {
       if (auto gone = remove_copy(store, *here); !gone) return fail(gone.error());

@@ -7,6 +7,7 @@
 
 #include <optional>
 
+#include "brick/base/disk/disk_health.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/ops/directory_remove.h"
@@ -135,8 +136,11 @@ Result<void> untangle(Store& store, const Directory& above, const DirectoryPtr& 
       EntriesGuard entries{{parent, true}};
       auto lock = store.name_locks().name(parent->id(), place->name);
       auto still = get_id_at(parent->fd(), place->name.c_str());
+      if (!still && is_unreadable(still.error())) return fail(still.error());
       if (!still || *still != at->id()) return {};  // others are at it: look again
-      if (lies_under_its_name(*at, *parent, place->name) != false) return {};
+      named = lies_under_its_name(*at, *parent, place->name);
+      if (!named) return fail(named.error());
+      if (*named) return {};
       const KeepTimes times(parent->fd());
       const bool counts = counts_where_it_lies(at->record());
       if (auto noted = counts ? note_off_hash(*at, true) : Result<void>(); !noted) return noted;

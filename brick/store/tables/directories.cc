@@ -232,7 +232,7 @@ DirectoryPtr Directories::insert(DirectoryPtr directory) {
 Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   char text[256];
   const ssize_t size = readlinkat(index_.fd(), IdFolder::path(id).c_str(), text, sizeof text);
-  if (size < 0 && errno == ENOENT) return fail(tombstones_.has(id) ? wire::kDirRemoved : wire::kDirAbsent);
+  if (size < 0 && errno == ENOENT) return fail(tombstones_.absence_of(id));
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
   const int error = fd ? 0 : fd.error().code;
@@ -251,7 +251,7 @@ Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   // Removed while its index entry was not (a kill in between), or the number of its inode was given away. The entry
   // stays: the kernel says ESTALE of a directory that it could not read this time too.
   spdlog::warn("index_stale directory={}", id.hex());
-  if (tombstones_.has(id)) return fail(wire::kDirRemoved);
+  if (auto live = tombstones_.refuse(id, wire::kDirRemoved); !live) return fail(live.error());
   const bool is_explained = error != ESTALE || (watch_ && watch_->explains_stale_entry(index_.fd(), id));
   if (!is_explained && !unreadable_.are_directories_readable()) return fail(EIO);
   if (watch_) watch_->note_stale_entry(index_.fd(), id);

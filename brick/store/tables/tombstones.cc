@@ -18,7 +18,10 @@ constexpr time_t kTombstoneLife_s = 25 * 3600;  // of those that share a file, t
 
 }  // namespace
 
-bool Tombstones::has(const Id& id) const { return exists_at(folder_.fd(), IdFolder::path(id).c_str()); }
+Error Tombstones::absence_of(const Id& directory) const {
+  const auto live = refuse(directory, wire::kDirRemoved);
+  return live ? Error{wire::kDirAbsent} : live.error();
+}
 
 Result<void> Tombstones::refuse(const Id& id, int status) const {
   if (exists_at(folder_.fd(), IdFolder::path(id).c_str())) return fail(status);

@@ -19,7 +19,8 @@ class Tombstones {
 
   // Fails with `status` if the id has a tombstone, and with the disk's error if that cannot be told.
   Result<void> refuse(const Id& id, int status) const;
-  bool has(const Id& id) const;  // false also if that cannot be told
+  // Why a directory is not here: kDirRemoved, kDirAbsent, or the disk's error.
+  Error absence_of(const Id& directory) const;
   Result<void> make(const Id& id);  // no error if it is there
 
   // Call before a removal leaves a tombstone. `txn`: the transaction that may take it back; none: it is final. Only the

@@ -8,6 +8,7 @@
 #include "brick/store/ops/adoption.h"
 #include "brick/store/ops/names_rename.h"
 #include "brick/wire/frame.h"
+#include "tests/lib/failing_call.h"
 #include "tests/unit/brick/server/names_fixture.h"
 
 namespace voldfs::server {
@@ -106,6 +107,13 @@ TEST_F(OpsDirectory, Rmdir_Whole_LeavesATombstone) {
   EXPECT_EQ(wire::kDirRemoved, materialize("dir", id, kMember).status);
   brick_.restart();
   EXPECT_EQ(wire::kDirRemoved, materialize("dir", id, kMember).status);
+}
+
+TEST_F(OpsDirectory, Removed_TombstoneCannotBeRead_IsTheErrorAndNotAbsence) {
+  const Id id = made("dir");
+  ASSERT_EQ(0, rmdir("dir", id).status);
+  test::with_failing_call({SYS_faccessat2, EIO},
+                          [&] { EXPECT_EQ(EIO, create("late", O_RDWR, Id::random(), id).status); });
 }
 
 // By somebody else, as soon as it is empty.
