@@ -1,5 +1,6 @@
 #include <sys/stat.h>
 
+#include <csignal>
 #include <cstdlib>
 #include <filesystem>
 #include <fstream>
@@ -119,7 +120,9 @@ class StateLossFaultSlow : public ManagedVolume, public testing::WithParamInterf
     std::map<size_t, ino_t> logs;
     for (const size_t i : victims) {
       logs[i] = inode(nodes_[i].state() + "/log");
+      if (!restart()) freeze(nodes_[i]);  // or it may replace the files that are being listed
       damage.apply(nodes_[i].state(), nodes_[i].conf());
+      if (!restart()) ::kill(nodes_[i].pid, SIGCONT);
     }
     for (const size_t i : victims) {
       if (restart()) {
