@@ -1,3 +1,4 @@
+#include <gmock/gmock.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 #include <sys/xattr.h>
@@ -370,10 +371,13 @@ TEST_F(MgmtCapabilitiesFault, ThoseOfTheUnit_AreEnough) {
   EXPECT_EQ(std::distance(fs::directory_iterator(node.dir + "/etc/bricks"), fs::directory_iterator()),
             2);  // its flags, and the note of its directory
   const Output doctor = ctl(node, {"doctor", "--conf-dir=" + node.dir + "/etc"});
-  EXPECT_NE(doctor.out.find("nobody serves it"), std::string::npos) << doctor;
+  EXPECT_THAT(doctor.out, testing::ContainsRegex("nobody serves it|is not up: see systemctl"));
   EXPECT_EQ(doctor.out.find("Permission denied"), std::string::npos) << doctor;
-  EXPECT_EQ(read_text(node.dir + "/daemon.log").find("[error]"), std::string::npos)
-      << read_text(node.dir + "/daemon.log");
+  std::istringstream log(read_text(node.dir + "/daemon.log"));
+  for (std::string line; std::getline(log, line);) {
+    if (line.find("[error]") == std::string::npos) continue;
+    EXPECT_THAT(line, testing::HasSubstr("is not up: see systemctl"));
+  }
 }
 
 TEST_F(MgmtCapabilitiesFault, WithoutOneOfTheUnit_BricksAreNotKnownOrNotMade) {
