@@ -15,7 +15,7 @@ from testing.sample import shuffled
 from testing.suite import Suite
 
 SHARD_S = 30 * 60
-BATCH_S = 8 * 60  # of one run of ctest: what an interruption loses, and by about what a shard misses its time
+BATCH_S = 15 * 60  # of one run of ctest: what an interruption loses, and by about what a shard misses its time
 FIRST_BATCH_TESTS = 24
 
 
@@ -124,13 +124,14 @@ class Shards:
 
         if not self.is_due(title) or not self.work(title, prepare):
             return
-        # Shuffled, so that one batch tells how long the next will take.
+        # Shuffled, so that one batch tells how long the next will take. Batches never shrink: one that overruns has
+        # mostly waited for a single long test, and smaller ones would leave the CPUs idle more often.
         passed = set(done)
         left, size = shuffled([test for test in chosen if test.name not in passed], self.report.seed), FIRST_BATCH_TESTS
         while left:
             batch, left, begin = left[:size], left[size:], time.monotonic()
             self.work(title, lambda shard: self.run_batch(shard, suite, batch, done))
-            size = max(1, int(size * min(4, BATCH_S / (time.monotonic() - begin))))
+            size = max(size, int(size * min(4, BATCH_S / (time.monotonic() - begin))))
         if {test.name for test in chosen} <= set(done):
             self.done[title] = [title]
             self.save()
