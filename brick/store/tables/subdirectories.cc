@@ -16,7 +16,7 @@ namespace voldfs::store {
 namespace {
 
 // A directory's home counts, unless its name is a stub elsewhere, or is not brought together yet; a copy that stands in
-// for its stub does (disk-format.md).
+// for its stub does (disk-format.md), also between the two steps that make it home.
 Result<bool> is_name_of_directory(const Directory& dir, const char* name) {
   std::array<std::byte, kRecordMax> value;
   auto size = get_xattr_at(dir.fd(), name, kXattrDir, value);
@@ -24,7 +24,7 @@ Result<bool> is_name_of_directory(const Directory& dir, const char* name) {
   if (!size) return fail(size.error());
   auto record = decode_directory(std::span(value).first(*size), Id{});
   if (!record) return fail(record.error());
-  if (record->role & wire::kRoleHome) return counts_where_it_lies(*record);
+  if (counts_where_it_lies(*record)) return true;
   auto home = read_named_copy_at(dir.fd(), name, dir.id());
   if (!home) return fail(home.error());
   return home->has_value();

@@ -7,6 +7,8 @@
 
 #include "brick/store/ops/adoption.h"
 #include "brick/store/ops/names_rename.h"
+#include "brick/store/ops/relayout.h"
+#include "brick/store/tables/subdirectories.h"
 #include "brick/wire/frame.h"
 #include "tests/lib/failing_call.h"
 #include "tests/unit/brick/server/names_fixture.h"
@@ -29,6 +31,17 @@ TEST_F(OpsDirectory, Mkdir_AtHome_IsCountedAndFoundAfterARestart) {
   created("file", id);
   EXPECT_TRUE(exists("dir/file"));
   EXPECT_EQ(EEXIST, mkdir("dir").status);
+}
+
+TEST_F(OpsDirectory, Rehoming_ParentIsRecountedBetweenItsSteps_CountsOnce) {
+  const Id id = Id::random();
+  store::Store& store = brick_.store();
+  ASSERT_EQ(0, materialize("dir", id, kMember).status);
+  ASSERT_TRUE(store::promote_subdirectory(store, {kRootId, id, Id::random()}, "dir"));
+  ASSERT_TRUE(store::set_record(store, {id, 1, 2, store.identity().ordinal, 0, 0}));
+  ASSERT_TRUE(store::recount_subdirectories(*store.directories().find(kRootId).value()));
+  ASSERT_TRUE(store::promote_subdirectory(store, {kRootId, id, store.identity().brick}, "dir"));
+  EXPECT_EQ(1u, subdirectories(kRootId));
 }
 
 TEST_F(OpsDirectory, Mkdir_SentAgain_IsTheSameUntilThatHasGone) {
