@@ -83,6 +83,11 @@ bool syncs_all_names(int fd) {
   return fstatfs(fd, &stat) == 0 && stat.f_type != BTRFS_SUPER_MAGIC;
 }
 
+bool is_on_btrfs(int fd) {
+  struct statfs disk;
+  return fstatfs(fd, &disk) == 0 && disk.f_type == BTRFS_SUPER_MAGIC;
+}
+
 bool may_have_btrfs_quota(int fd) {
   const std::string directory = sysfs_directory(fd);
   return ::access(directory.c_str(), F_OK) != 0 || ::access((directory + "/qgroups").c_str(), F_OK) == 0;

@@ -19,6 +19,7 @@ bool syncs_all_names(int fd);
 // Makes them durable before whatever is synced next.
 Result<void> sync_names(int fd);
 
+bool is_on_btrfs(int fd);
 // Whether quota groups are on, or that cannot be told.
 bool may_have_btrfs_quota(int fd);
 

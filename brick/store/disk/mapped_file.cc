@@ -3,17 +3,16 @@
 #include <fcntl.h>
 #include <linux/fiemap.h>
 #include <linux/fs.h>
-#include <linux/magic.h>
 #include <spdlog/spdlog.h>
 #include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include <vector>
 
 #include "brick/base/unique_fd.h"
+#include "brick/store/disk/boot.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/write_room.h"
 
@@ -32,11 +31,6 @@ Result<void*> map(int fd, size_t bytes, int flags) {
 void warn_of_volatile(const char* name, Error error) {
   spdlog::warn("mapping_volatile file={} error={}: what it holds will not outlive the brick's process", name,
                error.code);
-}
-
-bool is_on_btrfs(int fd) {
-  struct statfs disk;
-  return fstatfs(fd, &disk) == 0 && disk.f_type == BTRFS_SUPER_MAGIC;
 }
 
 // Whether all of the file has blocks, and shares none with a copy of it, as `cp --reflink` makes it.

@@ -10,9 +10,11 @@
 #include <array>
 #include <cstring>
 #include <optional>
+#include <shared_mutex>
 #include <string>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/boot.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/name_snapshots.h"
@@ -282,12 +284,17 @@ Result<Page> read_in_hash_order(Store& store, const Directory& dir, const PageRe
 
 }  // namespace
 
-Result<Page> read_page(Store& store, const Directory& dir, const PageRequest& request, std::span<std::byte> into) {
+Result<Page> read_page(Store& store, Directory& dir, const PageRequest& request, std::span<std::byte> into) {
   if (request.position > kPositionMax) return fail(EINVAL);
   PageBuilder builder(into.first(std::min(into.size(), request.size_max)), request.position);
-  if (!store.is_replicated()) return read_in_disk_order(store, dir, request, builder);
+  // btrfs moves a name to the end when it is replaced, as movers do it. A reader would see it twice or not at all.
+  const bool do_names_move = is_on_btrfs(dir.fd());
+  if (!store.is_replicated() && !do_names_move) return read_in_disk_order(store, dir, request, builder);
 
+  std::shared_lock no_mover(dir.entries(), std::defer_lock);
+  if (do_names_move) no_mover.lock();
   const auto found = store.name_snapshots().find(dir.id(), dir.fd(), request.position == 0);
+  if (do_names_move) no_mover.unlock();
   if (!found) return fail(found.error());
   if (!request.keep_atime) {  // by a read, so that the file system's own rules hold
     if (const auto read = Stream(dir.fd(), 0, 0, 0).next(); !read) return fail(read.error());

@@ -8,7 +8,9 @@
 
 #include "brick/store/ops/names_remove.h"
 #include "brick/store/ops/names_rename.h"
+#include "brick/store/ops/relayout.h"
 #include "tests/unit/brick/server/names_fixture.h"
+#include "tests/unit/brick/store/loop_disk.h"
 
 namespace voldfs::server {
 namespace {
@@ -299,6 +301,35 @@ TEST_F(OpsName, Create_ByTwoThreadsAtOnce_OneMakesIt) {
     one.join(), two.join();
     EXPECT_EQ(1, made);
     EXPECT_EQ(1, refused);
+  }
+}
+
+struct BtrfsDisk {
+  store::LoopDisk disk{"btrfs"};
+};
+class OpsNameOnBtrfs : protected BtrfsDisk, public NamesTest {
+ protected:
+  OpsNameOnBtrfs() : NamesTest(disk.path()) {}
+};
+
+TEST_F(OpsNameOnBtrfs, Readdir_WhileAMoverReplacesStubs_ShowsEachOnce) {
+  constexpr uint32_t kNames = 200;
+  wire::LinkStep step{kRootId, {}};
+  step.link.brick = step.link.object = Id::random();
+  step.link.type = wire::ObjectType::kFile;
+  const auto put = [&](uint32_t i) { return store::put_shadow(brick_.store(), step, std::to_string(i % kNames)); };
+  for (uint32_t i = 0; i < kNames; ++i) ASSERT_TRUE(put(i));
+  const std::jthread mover([&](const std::stop_token& stop) {
+    for (uint32_t i = 0; !stop.stop_requested(); ++i) ASSERT_TRUE(put(i));
+  });
+  for (int listing = 0; listing < 100; ++listing) {
+    uint32_t count = 0;
+    for (wire::ReaddirReply page{}; !page.end && count <= kNames; count += page.count) {
+      const auto answer = brick_.call(Op::kReaddir, wire::ReaddirBody{ref(kRootId), page.position, 4096, 0});
+      ASSERT_EQ(0, answer.status);
+      page = answer.body<wire::ReaddirReply>();
+    }
+    ASSERT_EQ(kNames, count);
   }
 }
 
