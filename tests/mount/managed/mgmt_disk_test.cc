@@ -1,7 +1,9 @@
+#include <gmock/gmock.h>
 #include <sys/wait.h>
 
 #include <csignal>
 
+#include "mgmt/net/http.h"
 #include "tests/lib/mgmt_nodes.h"
 
 // The disk under a node's state: full, failing, or without what was not flushed.
@@ -123,8 +125,14 @@ TEST_F(MgmtDiskFault, FullWhenAPeerIsToGetItsVote_GoesOnWhenThereIsRoom) {
   mend(leader, nodes_[1]);
 
   ASSERT_NO_FATAL_FAILURE(start_node(leader));
-  EXPECT_TRUE(eventually([&] { return ctl(nodes_[1], {"peer", "status"}).out.find("Peers: 1") != std::string::npos; }));
+  // The peer gets the log. It may show no state before the leader has room to commit the last entry.
+  EXPECT_TRUE(eventually([&] {
+    const auto metrics =
+        mgmt::http_call({nodes_[1].dir + "/run/voldmgmt.socket", "", 0, nullptr}, "GET", "/metrics", "", 20'000);
+    return metrics && testing::Value(metrics->body, testing::ContainsRegex("voldfs_mgmt_log_applied_index [1-9]"));
+  }));
   fs::remove(leader.state() + "/filler");
+  EXPECT_TRUE(eventually([&] { return ctl(nodes_[1], {"peer", "status"}).out.find("Peers: 1") != std::string::npos; }));
   EXPECT_TRUE(eventually([&] { return ctl(leader, {"peer", "probe", nodes_[1].address}).code == 0; }));
   EXPECT_FALSE(ended(leader));
 }
