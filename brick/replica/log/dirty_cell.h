@@ -24,7 +24,7 @@ struct DirtyCell {
   DirtyCell parent() const { return {kind, inode, static_cast<uint8_t>(level + 1), index >> kFanOutBits}; }
   bool is_wide() const { return level > 0 || kind == Kind::kEverything; }
   Region region() const;
-  auto operator<=>(const DirtyCell&) const = default;
+  auto operator<=>(const DirtyCell&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 // The narrowest cells that hold an item, at most kFanOut: `first`, and its neighbours up to `last_index`.

@@ -41,7 +41,7 @@ struct Region {
   static Region all_from(const InodeKey& first) { return {Kind::kWhole, first, kEndOfKeys}; }
 
   bool is_key_range() const { return kind >= Kind::kMetadata; }
-  auto operator<=>(const Region&) const = default;
+  auto operator<=>(const Region&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 }  // namespace voldfs::replica

@@ -23,7 +23,7 @@ namespace voldfs::replica {
 struct Timestamp {
   int64_t seconds = 0, nanoseconds = 0;
 
-  auto operator<=>(const Timestamp&) const = default;
+  auto operator<=>(const Timestamp&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
   bool is_valid() const { return nanoseconds >= 0 && nanoseconds < 1'000'000'000; }
 };
 

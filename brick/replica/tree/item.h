@@ -24,7 +24,7 @@ struct Item {
   std::string name{};  // empty with kEntry: all entries
   uint64_t begin = 0, end = 0;
 
-  auto operator<=>(const Item&) const = default;
+  auto operator<=>(const Item&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 }  // namespace voldfs::replica

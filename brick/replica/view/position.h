@@ -11,7 +11,7 @@ namespace voldfs::replica {
 struct Position {
   uint64_t term = 0, index = 0;
 
-  auto operator<=>(const Position&) const = default;
+  auto operator<=>(const Position&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 static_assert(sizeof(Position) == 16);
 
@@ -27,7 +27,7 @@ struct TreeState {
   Condition condition = Condition::kUnusable;
   Position position;  // unless kExact: of the last completed checkpoint
 
-  auto operator<=>(const TreeState&) const = default;
+  auto operator<=>(const TreeState&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 // For logs and the status.

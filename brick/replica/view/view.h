@@ -19,7 +19,7 @@ inline uint32_t generation_of(uint64_t term) { return static_cast<uint32_t>(term
 struct ViewStamp {
   uint64_t term = 0, number = 0;
 
-  auto operator<=>(const ViewStamp&) const = default;
+  auto operator<=>(const ViewStamp&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 // Who leads a replica set, who has its data, and who decides on the next view. All replicas are named by voter ids.

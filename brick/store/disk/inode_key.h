@@ -12,7 +12,7 @@ struct InodeKey {
   uint64_t serial = 0;  // within the term, from 1
 
   bool is_none() const { return serial == 0; }
-  auto operator<=>(const InodeKey&) const = default;
+  auto operator<=>(const InodeKey&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 static_assert(sizeof(InodeKey) == 16);
 
