@@ -20,6 +20,7 @@ namespace voldfs::test {
 namespace {
 
 constexpr uint32_t kMountWaitMs = 10'000;
+constexpr uint32_t kClusterAnswerMs = 60'000;  // to the largest map, under a sanitizer, on a busy machine
 constexpr int kClusterCheckMs = 300'000;  // of a very deep tree, under a sanitizer, on a busy machine
 
 [[noreturn]] void abort_test(const std::string& why) {
@@ -111,6 +112,7 @@ Result<std::vector<std::byte>> Cluster::ask(uint16_t ordinal, uint16_t port, wir
   options.client = Id::random();
   options.volume = map_.volume;
   options.secret = secret_;
+  options.connect_timeout_ms = kClusterAnswerMs;
   client::BrickAddress address;
   address.brick = map_.brick(ordinal)->id;
   address.ordinal = ordinal;
@@ -131,7 +133,8 @@ void Cluster::tell_map() {
   const std::string text = map_.to_json();
   for (const dht::BrickEntry& brick : map_.bricks) {
     const auto tell = [&](uint16_t port) {
-      if (!ask(brick.ordinal, port, wire::Op::kMapPut, text)) abort_test("a brick does not take the new map");
+      if (const auto put = ask(brick.ordinal, port, wire::Op::kMapPut, text); !put)
+        abort_test("a brick does not take the new map: error " + std::to_string(put.error().code));
     };
     if (!is_replicated() && serves(brick.ordinal)) tell(brick.port);
     for (size_t i = 0; is_replicated() && i < replicas(brick.ordinal).size(); ++i)
