@@ -215,6 +215,13 @@ int run_in_batch(ServerState& server, const std::shared_ptr<Session>& session, c
   return may_be_batched(request) ? run_nested(server, session, request, reply) : EPERM;
 }
 
+int run_nested_sync(ServerState& server, const std::shared_ptr<Session>& session, uint16_t slot, const wire::IoBody& body) {
+  wire::Request sync(wire::Op::kFsync, body);
+  sync.header().slot = slot;
+  wire::ReplyBuilder own;
+  return run_nested(server, session, wire::view_request(sync.header(), sync.body().data()), own);
+}
+
 // Runs the kFsync that a kWriteBack asks for. As a request of its own, it holds none of the write's buffers and locks.
 void sync_if_asked(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& write_back,
                    wire::ReplyBuilder& reply) {
@@ -222,11 +229,18 @@ void sync_if_asked(ServerState& server, const std::shared_ptr<Session>& session,
   const auto written = write_back.as<wire::WriteBackBody>();
   if (!written || !(flags & (wire::kRequestFlagSync | wire::kRequestFlagDataSync))) return;
   const uint32_t how = flags & wire::kRequestFlagSync ? 0 : wire::kFsyncDataOnly;
-  wire::Request sync(wire::Op::kFsync, wire::IoBody{written->object, written->open, how, 0, 0, 0});
-  sync.header().slot = write_back.header.slot;
-  wire::ReplyBuilder own;
-  const int status = run_nested(server, session, wire::view_request(sync.header(), sync.body().data()), own);
+  const int status = run_nested_sync(server, session, write_back.header.slot, {written->object, written->open, how, 0, 0, 0});
   reply.set_body(wire::SyncReply{static_cast<uint32_t>(status), 0});
+}
+
+// A write whose data a restart has found may have been cut before its sync. Returns 0, an errno or kSlotBusy.
+int sync_again(ServerState& server, const std::shared_ptr<Session>& session, const wire::RequestView& request) {
+  if (request.op() != wire::Op::kWrite) return 0;
+  const auto written = request.as<wire::IoBody>();
+  if (!written || !(written->flags & (wire::kIoSync | wire::kIoDataSync))) return 0;
+  const int status = run_nested_sync(server, session, request.header.slot, {written->object, 0, 0, 0, 0, 0});
+  if (to_be_sent_again(status)) return wire::kSlotBusy;
+  return status != 0 && Error(status).is_errno() ? status : 0;  // else the file is gone, or a mover has synced its copy
 }
 
 // The requests that are the payload of another one, in its slot. Others may have to be waited for, and the payload's
@@ -371,6 +385,7 @@ int run_in_slot(ServerState& server, const std::shared_ptr<Session>& session, co
       // What has happened before the restart may still be unknown to those who have not come back.
       // So may be what a brick that stops has given up telling. Not kGrace, which says that nothing has happened.
       if (operation.recalls() && (!server.wait_out_grace() || server.stopping.load())) return wire::kSlotBusy;
+      if (const int status = sync_again(server, session, request); status != 0) return status;
       session->file().recall(slot, reply);
       reply.header.flags = wire::kReplyFlagReplayed;  // and no descriptor
       reply.header.grant_ms = 0;

@@ -8,6 +8,7 @@
 
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/quota_rules.h"
+#include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/entry/object.h"
@@ -60,7 +61,8 @@ size_t await_turn(const Call& call, const ReplicaSet::Write& write, size_t bytes
   return call.server != nullptr ? call.server->await_turn(write, bytes) : bytes;
 }
 
-Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
+// `detail` follows the data's hash in the intent's name.
+Intent write_intent(const Call& call, const store::Object& file, uint64_t at, std::span<const std::byte> detail) {
   const std::span<const std::byte> data = call.request.data;
   Intent intent;
   intent.op = static_cast<uint16_t>(wire::Op::kWrite);
@@ -70,15 +72,20 @@ Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
   // The file may grow by something else: another write, a truncation, or what a process with its descriptor appends.
   const uint64_t hash = XXH3_64bits(data.data(), data.size());
   std::memcpy(intent.name, &hash, sizeof hash);
-  const size_t start = std::min<size_t>(data.size(), 64);
-  std::ranges::copy(data.first(start), reinterpret_cast<std::byte*>(intent.name) + sizeof hash);
-  intent.name_size = static_cast<uint16_t>(sizeof hash + start);
-  if (call.server != nullptr && !call.server->pins.is_pinned(file.id())) intent.flags = kAppendsAlone;
-  // How the next life finds the file; without it the append cannot be decided there.
+  std::ranges::copy(detail, reinterpret_cast<std::byte*>(intent.name) + sizeof hash);
+  intent.name_size = static_cast<uint16_t>(sizeof hash + detail.size());
+  // How the next life finds the file; without it the write cannot be decided there.
   if (auto handle = call.store.handles().make(file.fd(), file.id(), file.type())) {
     std::memcpy(intent.name2, &*handle, sizeof *handle);
     intent.name2_size = sizeof *handle;
   }
+  return intent;
+}
+
+Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
+  const std::span<const std::byte> data = call.request.data;
+  Intent intent = write_intent(call, file, at, data.first(std::min<size_t>(data.size(), 64)));
+  if (call.server != nullptr && !call.server->pins.is_pinned(file.id())) intent.flags = kAppendsAlone;
   return intent;
 }
 
@@ -115,9 +122,11 @@ Result<void> op_write(Call& call) {
                                  call.note.done(call.reply);
                                }};
   await_turn(call, {monotonic_us(), body->size, /*is_divisible=*/false}, body->size);
+  // Done twice, even a positioned write would undo what others have written in between.
+  if (!how.append) call.note.write(write_intent(call, *file, kPositionedWrite, std::as_bytes(std::span(&body->offset, 1))));
   auto written = store::write_file(call.store, *file, call.request.data, body->offset, how, caller, note);
   if (!written) return fail(written.error());
-  if (!how.append) answer_written(call, *written);
+  if (!how.append) note.done(*written);
   return {};
 }
 

@@ -210,10 +210,10 @@ Outcome recover_commit(store::Store& store, const Intent& intent, wire::ReplyBui
   return Outcome::kHappened;
 }
 
-// Whether the append's data is where it was to go.
-bool is_there(int fd, const Intent& intent) {
+// Whether the write's data is at `offset`.
+bool is_there(int fd, const Intent& intent, uint64_t offset) {
   std::vector<std::byte> data(std::min<uint64_t>(intent.size, wire::kDataMax));
-  const ssize_t size = ::pread(fd, data.data(), data.size(), static_cast<off_t>(intent.offset));
+  const ssize_t size = ::pread(fd, data.data(), data.size(), static_cast<off_t>(offset));
   const uint64_t hash = XXH3_64bits(data.data(), data.size());
   return size == static_cast<ssize_t>(intent.size) && std::memcmp(intent.name, &hash, sizeof hash) == 0;
 }
@@ -240,10 +240,28 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   if (attr->size <= intent.offset) return Outcome::kDidNot;
   const uint64_t grown = attr->size - intent.offset;
   const bool is_part = (intent.flags & kAppendsAlone) && grown < intent.size && starts_alike(fd->get(), intent, grown);
-  if (intent.name_size != 0 && !is_part && !is_there(fd->get(), intent)) return unknown(intent, Error(EIO));
+  if (intent.name_size != 0 && !is_part && !is_there(fd->get(), intent, intent.offset)) return unknown(intent, Error(EIO));
   wire::WriteReply answer{};
   answer.size = static_cast<uint32_t>(std::min(grown, intent.size));
   answer.offset = intent.offset;
+  answer.attr = *attr;
+  reply.set_body(answer);
+  return Outcome::kHappened;
+}
+
+// Unless all of its data is found, the write is repeated, and then meets whatever error was met here.
+Outcome recover_positioned_write(store::Store& store, const Intent& intent, wire::ReplyBuilder& reply) {
+  wire::ObjectRef object{intent.object, {}};
+  std::memcpy(&object.handle, intent.name2, sizeof object.handle);
+  wire::WriteReply answer{};
+  std::memcpy(&answer.offset, intent.name + sizeof(XXH64_hash_t), sizeof answer.offset);
+  const auto fd = store.handles().open(object, O_RDONLY);
+  if (!fd || !is_there(fd->get(), intent, answer.offset)) return Outcome::kDidNot;
+  const timespec modified_now[] = {{0, UTIME_OMIT}, {0, UTIME_NOW}};  // the same data may have been there before
+  if (store::disk().futimens(fd->get(), modified_now) != 0) return Outcome::kDidNot;
+  const auto attr = store::get_attr(fd->get());
+  if (!attr) return Outcome::kDidNot;
+  answer.size = static_cast<uint32_t>(intent.size);
   answer.attr = *attr;
   reply.set_body(answer);
   return Outcome::kHappened;
@@ -294,7 +312,9 @@ Outcome recover_intent(store::Store& store, uint64_t session_id, const Intent& i
     case wire::Repeat::kRmdir: return recover_rmdir(store, intent, reply);
     case wire::Repeat::kRename: return recover_rename(store, intent, reply);
     case wire::Repeat::kLink: return recover_link(store, intent, reply);
-    case wire::Repeat::kAppend: return recover_append(store, intent, reply);
+    case wire::Repeat::kAppend:
+      return intent.offset == kPositionedWrite ? recover_positioned_write(store, intent, reply)
+                                               : recover_append(store, intent, reply);
     case wire::Repeat::kSetattr: return recover_attributes(store, intent);
     case wire::Repeat::kXattr: return recover_xattr(store, intent, reply);
     case wire::Repeat::kCommit: return recover_commit(store, intent, reply);

@@ -33,8 +33,8 @@ struct Intent {
   Id object;            // created, removed or moved
   Id object2;           // replaced
   uint64_t offset = 0;  // an append's place; else the mode or backup of what goes, or a directory's counter
-  uint64_t size = 0;    // an append's bytes; else the link count of what goes
-  // Of an append: the data's XXH3_64; the file's handle.
+  uint64_t size = 0;    // a write's bytes; else the link count of what goes
+  // Of a write: the data's XXH3_64; the file's handle.
   char name[256] = {}, name2[256] = {};
 };
 inline constexpr uint32_t kAppendsAlone = 1;  // an append's flag: nobody can append without the brick

@@ -300,7 +300,7 @@ TEST(BrickServerFault, Kill_BetweenOpenAndReply_FileOutlivesItsName) {
 // one does not answer.
 class UnheardAppend {
  public:
-  explicit UnheardAppend(RunningBrick& brick) {
+  explicit UnheardAppend(RunningBrick& brick, uint32_t flags = wire::kIoAppend) {
     client::Notifications notifications;
     notifications.recall = [this](const wire::RecallBody&, std::string_view, const auto& acknowledge) {
       told_ = true;
@@ -313,7 +313,7 @@ class UnheardAppend {
     if (!seen) return;
     brick.server->faults().dial(Op::kAck).error = EIO;
     wire::IoBody body{};
-    body.object = seen->body<wire::EntryBody>()->object, body.size = 100, body.flags = wire::kIoAppend;
+    body.object = seen->body<wire::EntryBody>()->object, body.size = 100, body.flags = flags;
     call_.emplace(*client_, wire::Request(Op::kWrite, body, {}, {}, data_), kRoot);
     call_->send();
     EXPECT_TRUE(eventually([this] { return told_.load(); }));
@@ -344,6 +344,39 @@ TEST(BrickServerFault, Kill_WhileAnAppendIsTold_FileCutMeanwhile_AppendsOnce) {
   struct stat stat {};
   ASSERT_EQ(0, ::stat(file.c_str(), &stat));
   EXPECT_EQ(0, stat.st_size);
+}
+
+TEST(BrickServerFault, Kill_WhileAPositionedWriteIsTold_FileCutMeanwhile_WritesOnce) {
+  RunningBrick brick;
+  UnheardAppend write(brick, 0);
+  const std::string file = brick.options.store.path + "/file";
+  ASSERT_EQ(0, ::truncate(file.c_str(), 0));
+  brick.kill();
+  brick.start();
+  EXPECT_EQ(100u, write.size_after());
+  struct stat stat {};
+  ASSERT_EQ(0, ::stat(file.c_str(), &stat));
+  EXPECT_EQ(0, stat.st_size);
+}
+
+TEST(BrickServerFault, Replay_OfASynchronousWrite_Syncs) {
+  RunningBrick brick;
+  auto client = brick.connect();
+  const auto made = client->call(create_request("file"), kRoot);
+  ASSERT_TRUE(made);
+  const std::vector<std::byte> data = pattern(100);
+  const auto replayed = [&](uint32_t flags) {
+    wire::IoBody body{};
+    body.object = made->body<wire::EntryBody>()->object, body.size = 100, body.flags = flags;
+    brick.server->faults().dial(Op::kWrite).cut_after = 1;
+    const auto reply = client->call(wire::Request(Op::kWrite, body, {}, {}, data), kRoot);
+    return reply ? 0 : reply.error().code;
+  };
+  EXPECT_EQ(0, replayed(wire::kIoSync));
+  brick.server->faults().dial(Op::kFsync).error = EDQUOT;
+  EXPECT_EQ(0, replayed(0));
+  EXPECT_EQ(EDQUOT, replayed(wire::kIoSync));
+  EXPECT_EQ(EDQUOT, replayed(wire::kIoDataSync | wire::kIoAppend));
 }
 
 // Not even when a change waits for a client that does not answer: who made it hears of it from the next life.

@@ -55,7 +55,7 @@ TEST_F(OpsIoTest, WriteThenRead_GivesItBack) {
   EXPECT_EQ(10u, reply.offset);
   EXPECT_EQ(5u, reply.size);
   EXPECT_EQ(15u, reply.attr.size);
-  EXPECT_TRUE(written.notes.empty());
+  EXPECT_EQ(1u, written.notes.size());
   EXPECT_EQ("hello", read(file, 10, 100).text());
   EXPECT_EQ("", read(file, 15, 100).text());
   EXPECT_EQ(std::string(10, '\0') + "hello", content("file"));

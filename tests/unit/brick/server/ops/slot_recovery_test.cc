@@ -313,6 +313,28 @@ TEST_F(AppendFault, CutAnywhere_OthersAppendWithoutTheBrick_IsNeverSaidToHaveHap
   EXPECT_GT(happened, 0);
 }
 
+TEST_F(AppendFault, PositionedWrite_CutAnywhere_IsRepeatedOnlyIfItsDataIsMissing) {
+  int recovered = 0;
+  bool alive = true;
+  for (int stop = 1; alive; ++stop) {
+    ASSERT_LT(stop, kStopsMax);
+    SCOPED_TRACE("stop " + std::to_string(stop));
+    const std::string name = numbered("file", stop);
+    wire::IoBody body{};
+    body.object = brick_.make_file(name, "an old text"), body.offset = 3, body.size = 3;
+    alive = killed_at(stop, [&] { brick_.call(Op::kWrite, body, {}, "new"); });
+    wire::ReplyBuilder reply;
+    EXPECT_EQ(content(name) == "an new text" ? Outcome::kHappened : Outcome::kDidNot, settle(reply));
+    if (reply.header.body_size == 0) continue;
+    ++recovered;
+    wire::WriteReply answer;
+    std::memcpy(&answer, reply.body.data(), sizeof answer);
+    EXPECT_EQ(3u, answer.offset);
+    EXPECT_EQ(3u, answer.size);
+  }
+  EXPECT_GT(recovered, 0);
+}
+
 TEST_F(AppendFault, CutBeforeItsData_FileIsLongerByATruncation_IsUnknown) {
   wire::ReplyBuilder reply;
   EXPECT_EQ(Outcome::kUnknown, recover_alone("old " + std::string(100, '\0'), reply));
