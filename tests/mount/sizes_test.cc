@@ -122,24 +122,23 @@ TEST(Sizes, SparseFile_OfEightTebibytes) {
   }
 }
 
-// ext4's own limit is 65,000.
 TEST(SizesSlow, HardLinks_AsManyAsTheDiskAllows) {
-  constexpr int kLinks = 65'000;
   MountedVolume volume(
       MountedVolume::Options{2, {}, {1024, 1024}});  // an inode for each stub, of about every second name
+  const int links_max = volume.file_system() == "btrfs" ? 65'535 : 65'000;
   const fs::path mount = volume.mount();
   ASSERT_EQ(fails(::mkdir((mount / "d").c_str(), 0755)), 0);
   ASSERT_EQ(write_file(mount / "d/file", 10), 0);
   const auto begin = Clock::now();
   const auto name = [&](int i) { return mount / "d" / ("link" + std::to_string(i)); };
   int links = 1, error = 0;
-  while (links <= kLinks && (error = fails(::link((mount / "d/file").c_str(), name(links).c_str()))) == 0) ++links;
+  while (links <= links_max && (error = fails(::link((mount / "d/file").c_str(), name(links).c_str()))) == 0) ++links;
   const auto took = [&begin] {
     return std::to_string(std::chrono::duration_cast<std::chrono::milliseconds>(Clock::now() - begin).count());
   };
   RecordProperty("link_ms", took());
   EXPECT_EQ(error, EMLINK);
-  EXPECT_EQ(links, kLinks);
+  EXPECT_EQ(links, links_max);
   struct stat stat {};
   for (const int i : {1, links / 2, links - 1}) {
     ASSERT_EQ(fails(::stat(name(i).c_str(), &stat)), 0) << i;
