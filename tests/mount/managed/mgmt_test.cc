@@ -1,4 +1,5 @@
 #include <atomic>
+#include <csignal>
 
 #include "brick/base/id.h"
 #include "mgmt/net/http.h"
@@ -93,11 +94,14 @@ TEST_F(MgmtFaultTest, Two_FilesOfOneNodeRemoved_DeleteHoldsEverywhere) {
       ASSERT_TRUE(eventually([&] { return all_see("vol\n"); }));
       const std::string state = nodes_[0].state();
       if (restart) kill_node(nodes_[0]);
+      else freeze(nodes_[0]);  // or it may replace the files that are being listed
       for (const auto& entry : fs::directory_iterator(state)) {
         if (lost == std::string("everything") || entry.path().filename() == lost) fs::remove_all(entry.path());
       }
       if (restart) {
         ASSERT_NO_FATAL_FAILURE(start_node(nodes_[0]));
+      } else {
+        ::kill(nodes_[0].pid, SIGCONT);
       }
       // Back by themselves.
       ASSERT_TRUE(
