@@ -89,6 +89,12 @@ Intent append_intent(const Call& call, const store::Object& file, uint64_t at) {
   return intent;
 }
 
+Intent positioned_intent(const Call& call, const store::Object& file, const wire::IoBody& body) {
+  Intent intent = write_intent(call, file, kPositionedWrite, std::as_bytes(std::span(&body.offset, 1)));
+  intent.flags = body.flags & wire::kIoKillPrivileges;
+  return intent;
+}
+
 }  // namespace
 
 Result<void> op_read(Call& call) {
@@ -123,7 +129,7 @@ Result<void> op_write(Call& call) {
                                }};
   await_turn(call, {monotonic_us(), body->size, /*is_divisible=*/false}, body->size);
   // Done twice, even a positioned write would undo what others have written in between.
-  if (!how.append) call.note.write(write_intent(call, *file, kPositionedWrite, std::as_bytes(std::span(&body->offset, 1))));
+  if (!how.append) call.note.write(positioned_intent(call, *file, *body));
   auto written = store::write_file(call.store, *file, call.request.data, body->offset, how, caller, note);
   if (!written) return fail(written.error());
   if (!how.append) note.done(*written);

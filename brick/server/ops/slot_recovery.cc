@@ -214,6 +214,7 @@ Outcome recover_commit(store::Store& store, const Intent& intent, wire::ReplyBui
 bool is_there(int fd, const Intent& intent, uint64_t offset) {
   std::vector<std::byte> data(std::min<uint64_t>(intent.size, wire::kDataMax));
   const ssize_t size = ::pread(fd, data.data(), data.size(), static_cast<off_t>(offset));
+  if (size < 0) spdlog::warn("slot_data_unreadable offset={} error={}", offset, int{errno});
   const uint64_t hash = XXH3_64bits(data.data(), data.size());
   return size == static_cast<ssize_t>(intent.size) && std::memcmp(intent.name, &hash, sizeof hash) == 0;
 }
@@ -261,6 +262,8 @@ Outcome recover_positioned_write(store::Store& store, const Intent& intent, wire
   if (store::disk().futimens(fd->get(), modified_now) != 0) return Outcome::kDidNot;
   const auto attr = store::get_attr(fd->get());
   if (!attr) return Outcome::kDidNot;
+  const bool has_privileges = (attr->mode & S_ISUID) || ((attr->mode & S_ISGID) && (attr->mode & S_IXGRP));
+  if (has_privileges && (intent.flags & wire::kIoKillPrivileges)) return Outcome::kDidNot;
   answer.size = static_cast<uint32_t>(intent.size);
   answer.attr = *attr;
   reply.set_body(answer);

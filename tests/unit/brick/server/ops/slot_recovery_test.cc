@@ -335,6 +335,22 @@ TEST_F(AppendFault, PositionedWrite_CutAnywhere_IsRepeatedOnlyIfItsDataIsMissing
   EXPECT_GT(recovered, 0);
 }
 
+TEST_F(AppendFault, PositionedWrite_OfTheSameData_IsRepeatedUntilTheSetuidBitIsGone) {
+  bool alive = true;
+  for (int stop = 1; alive; ++stop) {
+    ASSERT_LT(stop, kStopsMax);
+    const std::string name = numbered("file", stop);
+    wire::IoBody body{};
+    body.object = brick_.make_file(name, "same"), body.size = 4, body.flags = wire::kIoKillPrivileges;
+    ASSERT_EQ(0, ::chmod((brick_ / name).c_str(), S_ISUID | 0777));
+    alive = killed_at(stop, [&] { brick_.call(Op::kWrite, body, {}, "same"); });
+    struct stat found {};
+    ASSERT_EQ(0, ::stat((brick_ / name).c_str(), &found));
+    wire::ReplyBuilder reply;
+    EXPECT_EQ(found.st_mode & S_ISUID ? Outcome::kDidNot : Outcome::kHappened, settle(reply)) << stop;
+  }
+}
+
 TEST_F(AppendFault, CutBeforeItsData_FileIsLongerByATruncation_IsUnknown) {
   wire::ReplyBuilder reply;
   EXPECT_EQ(Outcome::kUnknown, recover_alone("old " + std::string(100, '\0'), reply));
