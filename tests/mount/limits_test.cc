@@ -281,9 +281,12 @@ TEST_F(Limits, LockWaits_AsManyAsMayBe_AllGetItAtOnce_AndOneMoreIsRefused) {
   std::vector<std::thread> threads;
   for (unsigned i = 0; i < fuse::kLockWaitsMax; ++i)
     threads.emplace_back([&] { locked += ::flock(open().get(), LOCK_SH) == 0; });
-  EXPECT_TRUE(wait_until(60'000, [&] { return volume.brick_status(0)["locks"] == fuse::kLockWaitsMax + 1; }))
-      << volume.brick_status(0)["locks"];
-  EXPECT_EQ(fails(::flock(late.get(), LOCK_SH)), ENOLCK);
+  const auto locks = [&] { return volume.brick_status(0)["locks"]; };
+  auto seen = locks();
+  while (seen <= fuse::kLockWaitsMax && wait_until(30'000, [&] { return locks() > seen; })) seen = locks();
+  // Below the limit, one more would wait for the lock that this thread holds.
+  if (seen == fuse::kLockWaitsMax + 1) EXPECT_EQ(fails(::flock(late.get(), LOCK_SH)), ENOLCK);
+  else ADD_FAILURE() << "the brick's count of locks stays at " << seen << "\n" << volume.logs();
   EXPECT_EQ(fails(::flock(holder.get(), LOCK_UN)), 0);
   for (std::thread& thread : threads) thread.join();
   EXPECT_EQ(locked, fuse::kLockWaitsMax);
