@@ -13,6 +13,7 @@
 #include <cstring>
 
 #include "brick/base/ring_wait.h"
+#include "brick/base/thread_sanitizer.h"
 #include "fuse/protocol/fuse_protocol.h"
 #include "fuse/protocol/limits.h"
 #include "fuse/transport/reply_hook.h"
@@ -47,6 +48,10 @@ class EntryMemory {
   std::byte* const memory_;
 };
 
+// liburing maps and unmaps by system calls of its own, so ThreadSanitizer is told that a new ring follows the closed
+// ones, whose address it may have.
+char closed_rings;
+
 // 0 or an errno.
 int make_ring(io_uring& ring) {
   io_uring_params params{};
@@ -54,6 +59,7 @@ int make_ring(io_uring& ring) {
   // Where the mount ends with that process, as in a container, the unmount may come first and wait for it for ever.
   params.flags = IORING_SETUP_SQE128 | IORING_SETUP_SINGLE_ISSUER | IORING_SETUP_COOP_TASKRUN;
   if (const int made = io_uring_queue_init_params(2, &ring, &params); made < 0) return -made;
+  tsan::acquire(&closed_rings);
   // A child that asks the mount (mount_point.cc) would keep the ring by its memory, and by the ring the connection,
   // when this process has gone.
   const int kept = io_uring_ring_dontfork(&ring);
@@ -75,6 +81,7 @@ class RingChannel final : public Channel {
   RingChannel(int device, unsigned queue, IdleWaitBudget* idle_budget, const RingTransport::KnownFiles& known_files)
       : device_(device), queue_(queue), known_files_(known_files), idle_wait_(idle_budget) {}
   ~RingChannel() override {
+    tsan::release(&closed_rings);
     if (state_ != State::kClosed) io_uring_queue_exit(&ring_);
   }
 
