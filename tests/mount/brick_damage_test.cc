@@ -258,6 +258,18 @@ INSTANTIATE_TEST_SUITE_P(Table, BrickDamageFaultSlow, testing::ValuesIn(damage_r
 
 class DamageNoticeFault : public DamagedVolume {};
 
+TEST_F(DamageNoticeFault, Voldcheck_BrickNamedBesideItsBackup_IsRefused) {
+  unmount();
+  kill_bricks();
+  const std::string brick = volume_.brick_path(0), backup = volume_.directory() / "backup";
+  ASSERT_EQ(run_program({"cp", "-a", brick, backup}).code, 0);
+  for (const char* const flag : {"--strict", "--repair"}) {
+    const Output refused = run_program({"voldcheck", flag, brick, backup});
+    EXPECT_EQ(refused.code, 2) << refused;
+    EXPECT_NE(refused.err.find("are copies of one brick"), std::string::npos) << refused;
+  }
+}
+
 TEST_F(DamageNoticeFault, StubsRemoved_FilesAreFoundWithoutAListing) {
   unmount();
   damage(0, "find d -type f -perm 1000 -delete");

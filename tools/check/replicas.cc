@@ -11,6 +11,7 @@
 #include "brick/store/disk/boot.h"
 #include "tools/check/check_brick.h"
 #include "tools/check/compare.h"
+#include "tools/check/roster.h"
 
 namespace voldfs::check {
 namespace {
@@ -104,6 +105,16 @@ Selection select_bricks(Selection::Scans scans, const dht::VolumeMap& map) {
     (is_first ? selection.bricks : selection.in_sync).push_back(std::move(scan));
   }
   return selection;
+}
+
+Explained<void> check_distinct(const Selection& selection, const dht::VolumeMap& map) {
+  for (const auto& scan : selection.bricks) {
+    const BrickScan* const first = find_of_same_brick(selection.bricks, *scan);
+    if (first != scan.get() && !is_retired(*scan, map))
+      return explain(first->path + " and " + scan->path +
+                     " are copies of one brick. Name only the one that the volume uses.");
+  }
+  return {};
 }
 
 Findings fall_back_on_outdated(Selection& selection) {

@@ -95,6 +95,8 @@ int run(const std::vector<std::string>& paths) {
   auto map = find_map(scans);
   if (!map) return complain(map.error());
   Selection selection = select_bricks(std::move(scans), *map);
+  if (FLAGS_export.empty())
+    if (const auto distinct = check_distinct(selection, *map); !distinct) return complain(distinct.error());
   const auto findings = !FLAGS_export.empty() ? export_best(selection, *map)
                         : FLAGS_repair        ? check_and_repair(selection, *map)
                                               : check_and_compare(selection, *map);

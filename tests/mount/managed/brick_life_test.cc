@@ -198,7 +198,7 @@ TEST_F(BrickLifeFault, DiskLost_EmptyBrickGetsBackWhatTheOtherKnows) {
   }
   const std::string at = brick(0, "vol");
   const pid_t served = pid(0);
-  fs::rename(at, at + ".lost");
+  fs::rename(at, top_ + "/lost");  // where the fixture checks no bricks
   fs::create_directory(at);
   ::kill(served, SIGKILL);
   const std::string command = "voldctl brick init --path=" + at + " --map=" + nodes_[0].state() + "/maps/vol.json";
