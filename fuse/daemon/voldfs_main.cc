@@ -2,6 +2,7 @@
 #include <gflags/gflags.h>
 #include <linux/capability.h>
 #include <malloc.h>
+#include <openssl/crypto.h>
 #include <spdlog/sinks/basic_file_sink.h>
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
@@ -409,6 +410,8 @@ int main(int argc, char** argv) {
   // Any worker makes nodes, and they live long. With an arena for each, what one has been given back would be of no use
   // to the next. What a request needs for itself comes from the thread's own cache, without a lock.
   ::mallopt(M_ARENA_MAX, 1);
+  // Workers are detached. One that is still ending frees its OpenSSL state, which a cleanup at exit would free too.
+  if (::OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, nullptr) != 1) return voldfs::fuse::refuse("OpenSSL does not start");
   std::vector<std::string> words = voldfs::fuse::join_option_flags({argv, argv + argc});
   std::vector<char*> pointers;
   for (std::string& word : words) pointers.push_back(word.data());
