@@ -105,7 +105,13 @@ TEST_F(Ino32Mount, EarlierNamesAreRemoved_AnOffsetStaysValid) {
   ASSERT_EQ(listed.size(), kFiles + 6);
   for (size_t at = 2; at < 50; ++at) std::filesystem::remove(dir_ / listed[at].name);
   EXPECT_EQ(list(dir, 0).size(), listed.size() - 48);
-  EXPECT_TRUE(list(dir, listed[99].offset) == std::vector<Listed>(listed.begin() + 100, listed.end()));
+  // Their own offsets may differ. An offset leads to the brick's next entry, which may have been a removed name's copy.
+  const auto rest = list(dir, listed[99].offset);
+  ASSERT_EQ(rest.size(), listed.size() - 100);
+  for (size_t at = 0; at < rest.size(); ++at) {
+    EXPECT_EQ(rest[at].name, listed[100 + at].name);
+    EXPECT_EQ(rest[at].inode, listed[100 + at].inode);
+  }
 }
 
 }  // namespace
