@@ -24,7 +24,7 @@ struct Selection {
 // Judges replicas by the newest view among those named of their set.
 Selection select_bricks(Selection::Scans scans, const dht::VolumeMap& map);
 
-// Fails if two directories are the same plain brick, such as a brick and its backup. Nothing tells which one is current.
+// Fails if two directories are the same plain brick, such as a brick and its backup. Either may be the current one.
 Explained<void> check_distinct(const Selection& selection, const dht::VolumeMap& map);
 
 // Moves an outdated replica to `bricks` where its set has no better one. For the export, which saves what is left.
