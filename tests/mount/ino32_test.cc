@@ -105,7 +105,7 @@ TEST_F(Ino32Mount, EarlierNamesAreRemoved_AnOffsetStaysValid) {
   ASSERT_EQ(listed.size(), kFiles + 6);
   for (size_t at = 2; at < 50; ++at) std::filesystem::remove(dir_ / listed[at].name);
   EXPECT_EQ(list(dir, 0).size(), listed.size() - 48);
-  // Their own offsets may differ. An offset leads to the brick's next entry, which may have been a removed name's copy.
+  // Offsets are not compared: each points at the brick's next entry, which may be a hidden copy of a removed name.
   const auto rest = list(dir, listed[99].offset);
   ASSERT_EQ(rest.size(), listed.size() - 100);
   for (size_t at = 0; at < rest.size(); ++at) {
