@@ -56,6 +56,8 @@ class Connection {
   Result<void> receive(wire::Reply& reply, std::span<std::byte> data_into);
   // A small request and its answer, with status 0. ETIMEDOUT: none in time.
   Result<wire::Reply> ask_within(const wire::Request& request, uint32_t milliseconds);
+  // Limits each wait of send() and receive(); 0: no limit. Setting SO_RCVTIMEO on fd() is not enough.
+  void set_timeouts(uint32_t milliseconds);
   void shut_down();
 
  private:
@@ -82,7 +84,6 @@ class Connection {
   Result<void> start_tls(const wire::TlsKey& key, std::span<const std::byte> first_flight);
   Result<wire::Reply> exchange(const wire::Request& request);
   Result<wire::Reply> receive_success(uint16_t op);
-  void set_timeouts(uint32_t milliseconds);
   void prepare_for_service();
 
   Result<void> send_to_socket(wire::Gather message);

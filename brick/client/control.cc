@@ -419,10 +419,9 @@ void Control::say_bye() {
   if (leaves_unfinished_) bye.header().flags |= wire::kRequestFlagUnfinished;
   bye.header().session = connection_->welcome().session;
   bye.header().sequence = ++sequence_;
+  connection_->set_timeouts(kByeMs);
   if (!connection_->send(bye)) return;
   // Until the answer, so that the brick has closed our files when the mount has ended; notifications may come before.
-  const timeval time{kByeMs / 1000, kByeMs % 1000 * 1000};
-  ::setsockopt(connection_->fd(), SOL_SOCKET, SO_RCVTIMEO, &time, sizeof time);
   const int64_t until = boottime_ms() + kByeMs;
   wire::Reply reply;
   while (boottime_ms() < until && connection_->receive(reply, {})) {

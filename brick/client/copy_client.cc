@@ -3,7 +3,6 @@
 #include <poll.h>
 #include <sched.h>
 #include <spdlog/spdlog.h>
-#include <sys/socket.h>
 
 #include <algorithm>
 #include <utility>
@@ -46,9 +45,7 @@ Result<std::unique_ptr<Connection>> CopyClient::take_connection(int cpu) {
     }
   }
   auto connection = Connection::open(replica_, options_, ConnectionKind::kAsk, 0);
-  const timeval patience{kPatienceMs / 1000, 0};
-  if (connection && ::setsockopt((*connection)->fd(), SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) != 0)
-    return fail_errno();
+  if (connection) (*connection)->set_timeouts(kPatienceMs);
   return connection;
 }
 
