@@ -93,7 +93,6 @@ Session::~Session() {
   if (mount_.coherence) mount_.coherence->names.stop();
   if (mount_.caches) mount_.caches->stop_verifying();
   if (mount_.kept_opens) mount_.kept_opens->close_all();
-  if (session_) fuse_session_destroy(session_);
 }
 
 Explained<std::unique_ptr<Session>> Session::start(Mount& mount, unique_fd device) {
@@ -110,14 +109,14 @@ Explained<void> Session::negotiate() {
   char name[] = "voldfs";
   char* arguments[] = {name, nullptr};
   fuse_args args = FUSE_ARGS_INIT(1, arguments);
-  session_ = fuse_session_new(&args, &kOperations, sizeof kOperations, &mount_);
+  mount_.session.reset(fuse_session_new(&args, &kOperations, sizeof kOperations, &mount_));
   fuse_opt_free_args(&args);  // libfuse has put its own in their place
-  if (!session_) return explain("libfuse refused to make a session; its messages are in the log");
+  if (!mount_.session) return explain("libfuse refused to make a session; its messages are in the log");
   fuse_custom_io io{};
   io.writev = send_through_channel;
   io.read = receive_nothing;
   unique_fd own(::fcntl(transport_.device(), F_DUPFD_CLOEXEC, 0));  // the session closes its descriptor
-  if (!own || fuse_session_custom_io(session_, &io, sizeof io, own.get()) != 0)
+  if (!own || fuse_session_custom_io(mount_.session.get(), &io, sizeof io, own.get()) != 0)
     return explain(std::string("cannot hand /dev/fuse to libfuse: ") + std::strerror(errno));
   static_cast<void>(own.release());
 
@@ -135,7 +134,7 @@ Explained<void> Session::negotiate() {
   accept_ring = mount_.over_io_uring = ring_offered_;
   process(*request);
   accept_ring = false;
-  if (fuse_session_exited(session_))
+  if (fuse_session_exited(mount_.session.get()))
     return explain("libfuse and the kernel found no common FUSE protocol; see the log");
   return {};
 }
@@ -219,7 +218,7 @@ void Session::process(std::span<std::byte> request) {
   fuse_buf buffer{};
   buffer.mem = request.data();
   buffer.size = request.size();
-  fuse_session_process_buf(session_, &buffer);
+  fuse_session_process_buf(mount_.session.get(), &buffer);
 }
 
 // A signal has come for one who waits for a lock, or who has it and waits until the file's old pages have gone.

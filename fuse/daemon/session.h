@@ -46,7 +46,6 @@ class Session {
 
   Mount& mount_;
   DevFuseTransport transport_;
-  fuse_session* session_ = nullptr;
   Workers workers_;
 
   // FUSE over io_uring: a queue and its workers for each CPU; workers_ then get what still comes through /dev/fuse

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <fuse_lowlevel.h>
+
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -29,6 +31,11 @@ namespace voldfs::fuse {
 
 // A mounted volume, as every operation finds it. Set up before the first request, constant from then on; any thread.
 struct Mount {
+  // These three outlive the volume, whose threads answer a waiting lock request even after the workers have ended.
+  std::unique_ptr<fuse_session, decltype(&fuse_session_destroy)> session{nullptr, fuse_session_destroy};
+  Interrupts interrupts;
+  std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
+
   std::unique_ptr<Notifier> notifier;
   std::unique_ptr<KernelCoherence> coherence;  // before the volume, whose threads call it to the end
   std::unique_ptr<KernelCaches> caches;        // the same
@@ -53,8 +60,6 @@ struct Mount {
   ForgottenNodes forgotten_nodes;
   KnownDirectories known_directories;
   StubCopies stub_copies;
-  Interrupts interrupts;
-  std::atomic<unsigned> lock_waits = 0;  // kLockWaitsMax
   RequestCounts requests;
   MountMetrics metrics;               // changes all the time
   std::unique_ptr<Ino32Table> ino32;  // null without enable-ino32

@@ -59,16 +59,18 @@ namespace {
 
 // A request that its worker has left to whoever learns the outcome.
 struct Parked {
+  using Handle = std::unique_ptr<fuse_req, decltype(&fuse_reply_none)>;  // freed unanswered if the mount ends first
+
   Mount& mount;
   uint64_t unique, ticket;
   uint32_t thread;  // that waits for it
-  fuse_req_t handle;
+  std::shared_ptr<Handle> handle;
   std::shared_ptr<Channel> channel;
 
   void reply(int error) const {
     mount.interrupts.end(unique);
     ReplyChannel reply_through(channel);
-    fuse_reply_err(handle, error ? to_errno(Error(error)) : 0);
+    fuse_reply_err(handle->release(), error ? to_errno(Error(error)) : 0);
   }
 };
 
@@ -95,8 +97,9 @@ Result<void> take_lock(Request& request, const dht::OpenFilePtr& file, const dht
   caller.interrupted = nullptr;  // the request's flag does not outlive its worker's turn
   const uint64_t ticket = volume.next_ticket();
   bool interrupted = false;
-  const Parked parked{
-      mount, request.unique(), ticket, caller.pid, request.park(ticket, interrupted), ReplyChannel::current()};
+  const auto handle = std::make_shared<Parked::Handle>(nullptr, fuse_reply_none);
+  const Parked parked{mount, request.unique(), ticket, caller.pid, handle, ReplyChannel::current()};
+  handle->reset(request.park(ticket, interrupted));
   volume.lock(file, lock, wait, caller, ticket, [parked, file, lock, waits, written](int error) {
     if (waits) --parked.mount.lock_waits;
     answer(parked, file, lock, written ? error : written.error().code);

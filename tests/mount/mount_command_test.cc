@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 #include <sched.h>
 #include <signal.h>
+#include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/sysinfo.h>
@@ -103,6 +104,33 @@ TEST(MountCommand, Sigterm_WhileBusy_UnmountsAndEndsClean) {
   EXPECT_EQ(volume.client(0).terminate(kCommandWaitMs), 0) << volume.logs();
   EXPECT_FALSE(std::filesystem::exists(path + "/f"));
   ::close(fd);
+}
+
+// A frozen brick delays the end of the mount while the other brick grants the lock. The mount may leave either first.
+TEST(MountCommand, Sigterm_LockIsGrantedWhileItEnds_EndsClean) {
+  for (size_t brick = 0; brick < 2; ++brick) {
+    MountedVolume volume;
+    const std::filesystem::path ending = volume.mount("io-uring=off"), other = volume.mount();
+    std::string name;
+    unique_fd holder;
+    do {
+      name += "f";
+      holder.reset(::open((other / name).c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600));
+      ASSERT_TRUE(holder);
+    } while (!std::filesystem::exists(volume.brick_path(brick) / name));
+    ASSERT_EQ(::flock(holder.get(), LOCK_EX), 0);
+    Child waiter([&] { return ::flock(::open((ending / name).c_str(), O_RDWR | O_CLOEXEC), LOCK_EX) ? errno : 0; });
+    ASSERT_TRUE(wait_until(kCommandWaitMs, [&] { return volume.brick_status(brick)["locks"] == 2; }));
+
+    ASSERT_EQ(::kill(volume.brick(1 - brick).pid(), SIGSTOP), 0);
+    EXPECT_EQ(::kill(volume.client(0).pid(), SIGTERM), 0);
+    EXPECT_EQ(waiter.wait(kCommandWaitMs), ECONNABORTED);
+    EXPECT_TRUE(wait_until(kCommandWaitMs, [&] { return volume.logs().find("mount_ended") != std::string::npos; }));
+    EXPECT_EQ(::flock(holder.get(), LOCK_UN), 0);
+    EXPECT_EQ(volume.client(0).terminate(kCommandWaitMs), 0) << volume.logs();
+    EXPECT_EQ(::kill(volume.brick(1 - brick).pid(), SIGCONT), 0);
+    EXPECT_EQ(::flock(holder.get(), LOCK_EX | LOCK_NB), 0);
+  }
 }
 
 // So does autofs know who makes the mount: by the process group.
