@@ -49,8 +49,9 @@ bool is_deadly(const Signals& signals) {
 // It closes its files: of SIGKILL there is nothing to be seen any more.
 bool is_exiting(uint32_t thread) {
   constexpr unsigned long kExiting = 4;  // PF_EXITING, include/linux/sched.h
-  char path[32], line[512];
-  std::snprintf(path, sizeof path, "/proc/%u/stat", thread);
+  char path[48], line[512];
+  // For /proc/THREAD/stat the kernel adds up all threads of the process, and all of them may be waiting here.
+  std::snprintf(path, sizeof path, "/proc/%u/task/%u/stat", thread, thread);
   const std::unique_ptr<FILE, int (*)(FILE*)> file(std::fopen(path, "re"), std::fclose);
   if (!file || !std::fgets(line, sizeof line, file.get())) return false;
   const char* const name_end = std::strrchr(line, ')');  // the name may contain anything

@@ -23,6 +23,7 @@ struct PendingCall::State {
 
   ~State() {
     if (waits) BrickClient::Impl::leave_wait();
+    if (is_polling) --polling_calls;
   }
 
   enum class Patience { kNone, kWaitForSlot };
@@ -32,6 +33,7 @@ struct PendingCall::State {
   Result<void> receive();
   Result<void> judge();
   Result<void> await_better_times();
+  uint32_t poll_interval_ms();
   bool gives_up();
   void set_descriptor_flag(wire::RequestHeader& header);
   void drop_connection() { brick.pool.set(slot, nullptr, 0); }
@@ -55,25 +57,11 @@ struct PendingCall::State {
   int64_t down_since_ms = 0;  // 0: the brick was there when last looked at
   uint32_t pause_ms = 0;      // before the next attempt
   bool waits = false;         // enter_wait() has let it
+  bool is_polling = false;    // counted in polling_calls
+  inline static std::atomic<uint32_t> polling_calls = 0;
 };
 
 namespace {
-
-// Counts a call of this process while it waits for a brick or a slot. Any thread.
-class Waiter {
- public:
-  Waiter() { ++count; }
-  ~Waiter() { --count; }
-  Waiter(const Waiter&) = delete;
-  Waiter& operator=(const Waiter&) = delete;
-
-  // Until the call looks at its caller again. What it waits for wakes it earlier.
-  uint32_t timeout_ms() const { return timeout_ms_; }
-
- private:
-  inline static std::atomic<uint32_t> count = 0;
-  const uint32_t timeout_ms_ = std::max(kInterruptMs, count * kLookSpacingMs);
-};
 
 // Whether nobody needs the answer but who is being killed, also while the brick is there: it changes nothing. A write
 // does, and could come behind one that somebody else makes after the kill.
@@ -256,6 +244,13 @@ Result<void> PendingCall::State::judge() {
   }
 }
 
+// Until the call looks at its caller again; what it waits for wakes it earlier. A call counts from its first wait to
+// its end. If only sleeping calls counted, a busy CPU would shorten the interval.
+uint32_t PendingCall::State::poll_interval_ms() {
+  if (!std::exchange(is_polling, true)) ++polling_calls;
+  return std::max(kInterruptMs, polling_calls * kLookSpacingMs);
+}
+
 bool PendingCall::State::gives_up() {
   if (caller.gives_up()) return true;
   const int64_t now = boottime_ms();
@@ -278,7 +273,7 @@ Result<void> PendingCall::State::await_better_times() {
   if (standing) {
     // The brick is there, or not yet known to be down. The first time it is tried again at once.
     down_since_ms = 0;
-    if (const Waiter waiter; slot == nullptr && brick.pool.wait_if_exhausted(waiter.timeout_ms())) return {};
+    if (slot == nullptr && brick.pool.wait_if_exhausted(poll_interval_ms())) return {};
     const uint32_t pause = std::exchange(pause_ms, std::clamp(pause_ms * 2, kPollFirstMs, kPollLastMs));
     if (pause != 0) std::this_thread::sleep_for(std::chrono::milliseconds(pause));
     return {};
@@ -301,8 +296,7 @@ Result<void> PendingCall::State::await_better_times() {
     if (auto entered = brick.enter_wait(); !entered) return entered;
     waits = true;
   }
-  const Waiter waiter;
-  brick.control.wait(waiter.timeout_ms());
+  brick.control.wait(poll_interval_ms());
   return {};
 }
 
