@@ -1,6 +1,11 @@
 # How everything is compiled.
 
-option(VOLDFS_WERROR "Treat warnings as errors" ON)
+# CI has the compilers of Debian 12. A warning that only another compiler gives must not stop a user's build.
+set(is_compiler_of_ci OFF)
+if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)[.]")
+  set(is_compiler_of_ci ON)
+endif()
+option(VOLDFS_WERROR "Treat warnings as errors" ${is_compiler_of_ci})
 option(VOLDFS_TESTS "Build the tests" ON)
 option(VOLDFS_MGMT "Build voldmgmt, and the verbs of voldctl that need it" ON)
 option(VOLDFS_FUZZ "Build the fuzzers with libFuzzer (needs clang)" OFF)

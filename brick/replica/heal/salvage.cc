@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstring>
 
 #include "brick/base/disk/disk_health.h"
@@ -15,7 +16,6 @@
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
-#include "brick/replica/tree/system_call.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
 
@@ -91,16 +91,16 @@ void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Ite
   std::ranges::transform(items, keys.begin(), &Item::inode);
   const std::vector<std::string> paths = paths_of(tree, keys);
   const bool has_users_file = !std::ranges::all_of(paths, is_bookkeeping);
-  Result<void> noted;
+  int error = 0;
   for (size_t i = 0; i < items.size(); ++i) {
     if (has_users_file && is_bookkeeping(paths[i])) continue;  // such as the source of a new directory's rename
     QuarantineEntry entry{.reason = reason, .inode = keys[i]};
     entry.name = escape_invalid_utf8(items[i].name);
     entry.path = path_below(paths[i], entry.name);
-    if (auto saved = quarantine.raise(entry); !saved) noted = saved;
+    if (auto saved = quarantine.raise(entry); !saved) error = saved.error().code;
   }
-  if (noted) noted = call_result(::syncfs(tree.dot()));
-  if (!noted) spdlog::warn("dispute_unwritten error={}", noted.error().code);
+  if (error == 0 && ::syncfs(tree.dot()) != 0) error = errno;
+  if (error != 0) spdlog::warn("dispute_unwritten error={}", error);
 }
 
 // That writes nothing. A heal that has failed leaves the disputes open.

@@ -109,7 +109,7 @@ TEST_F(GatewayTest, Queries_AreAnsweredWithoutAServer) {
   first_.options.map_port = map_port.port;
   start_gateway(first_);
   EXPECT_EQ(map_.dump(), ask(first_, wire::Op::kMapGet).value());
-  EXPECT_EQ(brick_.uuid(), nlohmann::json::parse(ask(first_, wire::Op::kStatus).value())["brick"]);
+  EXPECT_EQ(nlohmann::json::parse(ask(first_, wire::Op::kStatus).value())["brick"], brick_.uuid());
   EXPECT_EQ("did it", ask(first_, wire::Op::kReplicaCommand, "it").value());
   EXPECT_EQ(EINVAL, error_of(ask(first_, wire::Op::kMapPut, "{")));
   EXPECT_EQ(EPROTO, error_of(ask(first_, wire::Op::kStatus, "more")));

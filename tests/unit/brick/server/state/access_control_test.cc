@@ -119,7 +119,7 @@ TEST_F(SecretRotation, Period_AdmitsBothAndItsEndCutsThePrevious) {
   EXPECT_TRUE(goes->is_encrypted() && goes->has_previous_secret());
   EXPECT_EQ(0, greet_as_older_mount(raw_socket(), old_));
   EXPECT_EQ(true, status()["clients"][0]["previous_secret"]);
-  EXPECT_EQ(secret_id(new_), status()["secret_id"]);
+  EXPECT_EQ(status()["secret_id"], secret_id(new_));
   const std::string map = brick_.server->map();
   const wire::Request put(wire::Op::kMapPut, std::as_bytes(std::span(map)));
   EXPECT_EQ(0, error_of(stays->ask_within(put, kSoonMs)));
