@@ -1,6 +1,7 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <openssl/crypto.h>
 #include <sched.h>
 #include <signal.h>
 #include <sys/file.h>
@@ -369,11 +370,13 @@ TEST_F(LimitsFault, BrickStaysDown_CostsItsOwnFilesAlone) {
 TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
   MountedVolume volume({.bricks = 1, .brick_flags = {"--lease_ms=600000"}});  // these sessions send no heartbeats
   const pid_t brick = volume.brick(0).pid();
+  // OpenSSL 3.5 takes 1 MiB more than 3.0, and 10 KiB more for each connection.
+  const bool has_larger_tls = ::OpenSSL_version_num() >= 0x30100000;
   const uint64_t idle = resident_kib(brick);
   RecordProperty("idle_kib", std::to_string(idle));
   ASSERT_GT(idle, 0u);
   if (!kSanitized) {
-    EXPECT_LT(idle, 14 * kMib);
+    EXPECT_LT(idle, (has_larger_tls ? 16 : 14) * kMib);
   }
   constexpr size_t kConnections = 1000, kOfASession = 60;
   const auto map = map_of(volume);
@@ -405,7 +408,7 @@ TEST_F(LimitsFault, Brick_IdleAndWithAThousandConnections_StaysSmall) {
   const uint64_t connected = resident_kib(brick);
   RecordProperty("connected_kib", std::to_string(connected));
   if (!kSanitized) {
-    EXPECT_LT(connected, 88 * kMib);  // TLS takes about 24 KiB of each connection
+    EXPECT_LT(connected, (has_larger_tls ? 99 : 88) * kMib);  // OpenSSL 3.0 takes about 24 KiB of each connection
   }
 }
 

@@ -2,6 +2,9 @@
 
 #include <gmock/gmock.h>
 
+#include <iomanip>
+#include <sstream>
+
 #include "tools/ctl/command_line/literal_arguments.h"
 #include "tools/ctl/dashboard/noun_dashboard.h"
 
@@ -22,7 +25,10 @@ struct AllVerbs {
   }
 
   Explained<VerbLine> parse(const std::string& text, bool only_shown_forms = false) {
-    parse_literally(app, CLI::detail::split_up(text));
+    Arguments words;
+    std::istringstream stream(text);
+    for (std::string word; stream >> std::quoted(word, '\'');) words.push_back(word);
+    parse_literally(app, words);
     const CLI::App* command = &app;
     while (!chosen.verbs.contains(command)) command = command->get_subcommands().at(0);
     Verb verb = *chosen.verbs.at(command);
