@@ -197,6 +197,11 @@ bool Session::wait(uint32_t timeout_ms) {
   return Workers::wait(all, timeout_ms);
 }
 
+void Session::wait_over() {
+  workers_.wait_over();
+  for (const auto& queue : queues_) queue->workers.abandon_parked();
+}
+
 bool Session::is_connected() const {
   pollfd device{transport_.device(), 0, 0};
   return ::poll(&device, 1, 0) != 1 || !(device.revents & POLLERR);

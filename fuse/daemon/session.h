@@ -29,8 +29,8 @@ class Session {
 
   // Waits until the mount has ended and everything is answered; false after `timeout_ms` (0: without end).
   bool wait(uint32_t timeout_ms);
-  // Waits until the mount has ended; requests may still be at work.
-  void wait_over() { workers_.wait_over(); }
+  // Waits until the mount has ended; requests may still be at work. Nobody waits for a parked one from then on.
+  void wait_over();
   // False once the kernel has ended the connection, by the last unmount or by an abort.
   bool is_connected() const;
   bool over_io_uring() const { return !queues_.empty(); }

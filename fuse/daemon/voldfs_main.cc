@@ -281,7 +281,7 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
   terminator.stop();
   send_gathered_writes(*point, mount);
   if (!(*session)->wait(kUnmountWaitMs)) {
-    // They wait for a brick that is down, or for a lock: nobody is left to hear the answer.
+    // They wait for a brick that is down: nobody is left to hear the answer.
     spdlog::warn("mount_ended_with_requests directory={}", point->directory());
     spdlog::shutdown();
     std::_Exit(0);

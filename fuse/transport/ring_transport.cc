@@ -129,7 +129,13 @@ class RingChannel final : public Channel {
   }
 
   bool is_free() const override { return state_ != State::kWorking; }
-  void await_answer() override { state_.wait(State::kWorking); }
+  void await_answer(const std::stop_token& stop) override {
+    const std::stop_callback abandon(stop, [this] {
+      State working = State::kWorking;
+      if (state_.compare_exchange_strong(working, State::kAbandoned)) state_.notify_one();
+    });
+    state_.wait(State::kWorking);
+  }
 
   std::span<std::byte> payload_room() override {
     if (request_payload_ != 0) return {};  // still the request's: a name, a value, the data of a write
@@ -137,7 +143,7 @@ class RingChannel final : public Channel {
   }
 
  private:
-  enum class State { kClosed, kListening, kWorking, kAnswered };
+  enum class State { kClosed, kListening, kWorking, kAnswered, kAbandoned };
 
   // Whether the reply may leave under SCHED_IDLE. Not a listing's, which keeps the directory locked against recalls.
   bool may_be_late() {

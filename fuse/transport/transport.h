@@ -5,6 +5,7 @@
 #include <cstddef>
 #include <memory>
 #include <span>
+#include <stop_token>
 
 #include "brick/base/result.h"
 
@@ -26,9 +27,9 @@ class Channel {
   virtual Result<void> send(const iovec* parts, int count) = 0;
 
   // Call when the worker is done with the request. False: the request is not answered yet, and until then the channel
-  // cannot carry another one; await_answer() waits for that.
+  // cannot carry another one; await_answer() waits for that, or for the stop, after which the channel is of no use.
   virtual bool is_free() const { return true; }
-  virtual void await_answer() {}
+  virtual void await_answer(const std::stop_token&) {}
 
   // Where a reply's payload can be put so that it need not be copied; empty: nowhere.
   virtual std::span<std::byte> payload_room() { return {}; }

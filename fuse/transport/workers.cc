@@ -74,6 +74,8 @@ void Workers::wait_over() {
   changed_.wait(lock, [this] { return over_.load(); });
 }
 
+void Workers::abandon_parked() { abandon_.request_stop(); }
+
 Result<std::shared_ptr<Channel>> Workers::take_channel() {
   {
     std::lock_guard lock(mutex_);
@@ -96,7 +98,8 @@ struct Workers::Thread {
     workers->run(self->channel);
     {
       std::lock_guard lock(workers->mutex_);
-      if (!workers->over_) workers->channels_.push_back(std::move(self->channel));
+      if (!workers->over_ && !workers->abandon_.stop_requested())
+        workers->channels_.push_back(std::move(self->channel));
     }
     self.reset();
     workers->ended();
@@ -145,11 +148,12 @@ void Workers::begin_request(WorkerBuffers& own) {
 }
 
 // Who waits for a lock is not at work: what gives the lock back may be the next request of this very queue.
-void Workers::await_answer(Channel& channel) {
+bool Workers::await_answer(Channel& channel) {
   live_.fetch_sub(1);
   if (idle_ == 0 && !spawn()) spdlog::warn("worker_not_started workers={}", count());
-  channel.await_answer();
+  channel.await_answer(abandon_.get_token());
   live_.fetch_add(1);
+  return !abandon_.stop_requested();
 }
 
 // With many requests in flight the number of those who wait goes up and down all the time; a thread ended and made
@@ -191,7 +195,7 @@ void Workers::run(const std::shared_ptr<Channel>& channel) {
       process_(*request);
       buffers.channel_room_ = {};
     }
-    if (!channel->is_free()) await_answer(*channel);
+    if (!channel->is_free() && !await_answer(*channel)) break;
     if (!end_request()) break;
   }
   run_reply_hook();

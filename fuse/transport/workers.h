@@ -6,6 +6,7 @@
 #include <memory>
 #include <mutex>
 #include <span>
+#include <stop_token>
 #include <vector>
 
 #include "fuse/transport/transport.h"
@@ -59,6 +60,8 @@ class Workers {
   static bool wait(std::span<Workers* const> all, uint32_t timeout_ms);
   // Waits until the mount has ended.
   void wait_over();
+  // Ends the workers that wait with a parked request, now or later. REQUIRES: the mount has ended.
+  void abandon_parked();
   unsigned count() const { return live_.load(std::memory_order_relaxed); }
 
  private:
@@ -66,9 +69,9 @@ class Workers {
   Result<void> spawn();
   void run(const std::shared_ptr<Channel>& channel);
   void begin_request(WorkerBuffers& own);
-  void await_answer(Channel& channel);
-  bool end_request();               // false: the worker is to go
-  bool is_needless(unsigned idle);  // the worker that ends a request while so many wait
+  bool await_answer(Channel& channel);  // false: the worker is to go
+  bool end_request();                   // the same
+  bool is_needless(unsigned idle);      // the worker that ends a request while so many wait
   Result<std::shared_ptr<Channel>> take_channel();
   void ended();
 
@@ -78,6 +81,7 @@ class Workers {
   std::atomic<unsigned> live_ = 0;  // but for those that wait for the answer to a parked request
   std::atomic<unsigned> calm_ = 0;  // requests that ended since a worker was made, while more waited than need be
   std::atomic<bool> over_ = false;
+  std::stop_source abandon_;
 
   std::mutex mutex_;
   std::condition_variable changed_;

@@ -133,6 +133,24 @@ TEST(MountCommand, Sigterm_LockIsGrantedWhileItEnds_EndsClean) {
   }
 }
 
+// Over io_uring a worker waits with the lock request.
+TEST(MountCommand, Sigterm_WhileALockIsWaitedFor_SaysGoodbye) {
+  MountedVolume volume;
+  const std::filesystem::path ending = volume.mount(), other = volume.mount();
+  const auto locks = [&] {
+    return volume.brick_status(0)["locks"].get<int>() + volume.brick_status(1)["locks"].get<int>();
+  };
+  const unique_fd holder(::open((other / "file").c_str(), O_CREAT | O_RDWR | O_CLOEXEC, 0600));
+  ASSERT_EQ(::flock(holder.get(), LOCK_EX), 0);
+  Child waiter([&] { return ::flock(::open((ending / "file").c_str(), O_RDWR | O_CLOEXEC), LOCK_EX) ? errno : 0; });
+  ASSERT_TRUE(wait_until(kCommandWaitMs, [&] { return locks() == 2; }));
+
+  EXPECT_EQ(volume.client(0).terminate(kCommandWaitMs), 0);
+  EXPECT_EQ(waiter.wait(kCommandWaitMs), ECONNABORTED);
+  EXPECT_EQ(volume.logs().find("mount_ended_with_requests"), std::string::npos);
+  EXPECT_EQ(locks(), 1);
+}
+
 // So does autofs know who makes the mount: by the process group.
 TEST(MountCommand, CtrlCWhileItWaitsForBricks_NothingIsMountedLater) {
   MountedVolume volume;

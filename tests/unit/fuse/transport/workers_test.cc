@@ -54,7 +54,7 @@ class Requests final : public Transport {
     }
     Result<void> send(const iovec*, int) override { return {}; }
     bool is_free() const override { return !requests_.parked_; }
-    void await_answer() override { requests_.await_end(); }
+    void await_answer(const std::stop_token&) override { requests_.await_end(); }
 
    private:
     Requests& requests_;
