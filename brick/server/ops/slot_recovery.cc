@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 #include <xxhash.h>
 
@@ -250,6 +251,12 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   return Outcome::kHappened;
 }
 
+// Whether the file still has what the write takes away: then it may have been cut before it ran.
+bool keeps_privileges(int fd, const Intent& intent, const wire::Attr& attr) {
+  if ((intent.flags & wire::kIoKillPrivileges) && (attr.mode & (S_ISUID | S_ISGID))) return true;
+  return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0;
+}
+
 // Unless all of its data is found, the write is repeated, and then meets whatever error was met here.
 Outcome recover_positioned_write(store::Store& store, const Intent& intent, wire::ReplyBuilder& reply) {
   wire::ObjectRef object{intent.object, {}};
@@ -261,9 +268,7 @@ Outcome recover_positioned_write(store::Store& store, const Intent& intent, wire
   const timespec modified_now[] = {{0, UTIME_OMIT}, {0, UTIME_NOW}};  // the same data may have been there before
   if (store::disk().futimens(fd->get(), modified_now) != 0) return Outcome::kDidNot;
   const auto attr = store::get_attr(fd->get());
-  if (!attr) return Outcome::kDidNot;
-  const bool has_privileges = (attr->mode & S_ISUID) || ((attr->mode & S_ISGID) && (attr->mode & S_IXGRP));
-  if (has_privileges && (intent.flags & wire::kIoKillPrivileges)) return Outcome::kDidNot;
+  if (!attr || keeps_privileges(fd->get(), intent, *attr)) return Outcome::kDidNot;
   answer.size = static_cast<uint32_t>(intent.size);
   answer.attr = *attr;
   reply.set_body(answer);

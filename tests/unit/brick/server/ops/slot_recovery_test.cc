@@ -1,3 +1,4 @@
+#include <linux/capability.h>
 #include <sys/mman.h>
 #include <sys/ptrace.h>
 #include <sys/stat.h>
@@ -335,20 +336,54 @@ TEST_F(AppendFault, PositionedWrite_CutAnywhere_IsRepeatedOnlyIfItsDataIsMissing
   EXPECT_GT(recovered, 0);
 }
 
-TEST_F(AppendFault, PositionedWrite_OfTheSameData_IsRepeatedUntilTheSetuidBitIsGone) {
-  bool alive = true;
-  for (int stop = 1; alive; ++stop) {
-    ASSERT_LT(stop, kStopsMax);
-    const std::string name = numbered("file", stop);
-    wire::IoBody body{};
-    body.object = brick_.make_file(name, "same"), body.size = 4, body.flags = wire::kIoKillPrivileges;
-    ASSERT_EQ(0, ::chmod((brick_ / name).c_str(), S_ISUID | 0777));
-    alive = killed_at(stop, [&] { brick_.call(Op::kWrite, body, {}, "same"); });
-    struct stat found {};
-    ASSERT_EQ(0, ::stat((brick_ / name).c_str(), &found));
-    wire::ReplyBuilder reply;
-    EXPECT_EQ(found.st_mode & S_ISUID ? Outcome::kDidNot : Outcome::kHappened, settle(reply)) << stop;
+class PrivilegedWriteFault : public SettleFault {
+ protected:
+  // Writes what the file has already, so that only its privileges tell whether the write has run.
+  void expect_repeated_while(const std::function<bool(const std::string& path)>& is_privileged,
+                             const std::function<int(const std::string& path)>& grant, uint32_t flags) {
+    bool alive = true;
+    for (int stop = 1; alive; ++stop) {
+      ASSERT_LT(stop, kStopsMax);
+      const std::string name = numbered("file", stop);
+      wire::IoBody body{};
+      body.object = brick_.make_file(name, "same"), body.size = 4, body.flags = flags;
+      ASSERT_EQ(0, grant(brick_ / name));
+      alive = killed_at(stop, [&] { brick_.call(Op::kWrite, body, {}, "same"); });
+      wire::ReplyBuilder reply;
+      const bool is_in_doubt = !note_->reserved && is_privileged(brick_ / name);
+      EXPECT_EQ(is_in_doubt ? Outcome::kDidNot : Outcome::kHappened, settle(reply)) << stop;
+    }
   }
+  void expect_repeated_while_it_has(mode_t bit, mode_t permissions) {
+    const auto has_bit = [bit](const std::string& path) {
+      struct stat found {};
+      return ::stat(path.c_str(), &found) == 0 && (found.st_mode & bit);
+    };
+    expect_repeated_while(
+        has_bit, [=](const std::string& path) { return ::chmod(path.c_str(), bit | permissions); },
+        wire::kIoKillPrivileges);
+  }
+};
+
+TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedUntilTheSetuidBitIsGone) {
+  expect_repeated_while_it_has(S_ISUID, 0777);
+}
+
+// Linux clears that bit too if the writer is not in the file's group (fs/attr.c, setattr_should_drop_sgid).
+TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedWhileASetgidBitWithoutExecuteIsThere) {
+  expect_repeated_while_it_has(S_ISGID, 0666);
+}
+
+TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedUntilTheCapabilityIsGone) {
+  const auto has_one = [](const std::string& path) {
+    return ::getxattr(path.c_str(), "security.capability", nullptr, 0) > 0;
+  };
+  const auto grant = [](const std::string& path) {
+    vfs_cap_data capability{};
+    capability.magic_etc = VFS_CAP_REVISION_2, capability.data[0].permitted = 1 << CAP_NET_RAW;
+    return ::setxattr(path.c_str(), "security.capability", &capability, sizeof capability, 0);
+  };
+  expect_repeated_while(has_one, grant, 0);
 }
 
 TEST_F(AppendFault, CutBeforeItsData_FileIsLongerByATruncation_IsUnknown) {
