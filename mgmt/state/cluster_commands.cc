@@ -340,7 +340,7 @@ Explained<Json> Commands::peer_remove(ClusterState& state, const Json& command) 
     for (const auto& [brick, owner] : volume->owners) {
       if (owner == *id && volume->map.is_replicated())
         return explain("Peer " + peer.name + " holds a brick of volume " + name +
-                       ". Replace it first: voldctl volume replace-brick " + name + " OLD NEW commit force.");
+                       ". Replace it first: voldctl volume replace-brick " + name + " OLD NEW start.");
       if (owner == *id)
         return explain("Peer " + peer.name + " holds a brick of volume " + name +
                        ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +

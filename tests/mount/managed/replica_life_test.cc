@@ -197,6 +197,7 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
   EXPECT_THAT(ctl(nodes_[0], {"brick", "init", "--path=" + path("2:a"), map, "--first-replica"}).err,
               HasSubstr("exists already"));
   expect_said("doctor", "cannot be reached by its primary");
+  expect_said("doctor", "HOST:/PATH start");  // `commit force` would give up the checks of the new brick
   expect_refused("remove-brick vol replica 1 0:a 1:a force", "down or not in sync");
   expect_refused("reset-brick vol 0:a start", "would stop serving");
   volume("replace-brick vol 2:a 1:b commit force");
@@ -262,6 +263,22 @@ TEST_F(ReplicaLifeFault, NewReplica_OnTooSmallADisk_IsRefused) {
   in(mnt_, "dd if=/dev/urandom of=large bs=1M count=9 conv=fsync");
   expect_refused("replace-brick vol 1:d/a 2:d/a commit force", "too little room");
   expect_refused("add-brick vol replica 3 2:d/a force", "too little room");
+  unmount(mnt_);
+  in(top_, "umount -l */d");
+}
+
+TEST_F(ReplicaLifeFault, ReplaceBrickStart_NeedsTheNewDiskMounted) {
+  const auto mount_disk = [&](const char* disk) {
+    in(top_, fmt::format("mkfs.ext4 -q -b 4096 -I 256 {0}.img 64M; mount -o loop {0}.img {0}", path(disk)));
+  };
+  for (const char* disk : {"0:d", "1:d", "2:d"}) fs::create_directory(path(disk));
+  for (const char* disk : {"0:d", "1:d"}) mount_disk(disk);
+  ASSERT_NO_FATAL_FAILURE(start_and_fill("replica 2 0:d/a 1:d/a"));
+  EXPECT_EQ(attempt("replace-brick vol 1:d/a 2:d/a start").code, 1);
+  EXPECT_FALSE(fs::exists(path("2:d/a")));
+  mount_disk("2:d");
+  volume("replace-brick vol 1:d/a 2:d/a start");
+  expect_copies({"0:d/a", "2:d/a"});
   unmount(mnt_);
   in(top_, "umount -l */d");
 }

@@ -342,7 +342,7 @@ std::vector<Verb> brick_verbs() {
      .add_flags = add_watch_flag,
      .force = "gives up the checks of NEW, as in `volume create`. `commit force` does all steps at once, and gives "
               "up the files of a dead brick that has no replicas.",
-     .note = "OLD and NEW are HOST:/PATH."},
+     .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`."},
     {.name = "reset-brick", .summary = "Change the disk of a replica",
      .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
      .run = reset_brick, .force = kForceOfNewBricks, .note = "replace-brick moves a brick.",
