@@ -85,7 +85,8 @@ Json silent_peer_finding(const ClusterState& state, const Peer& peer) {
                  lost ? "To put another machine in its place: voldctl peer probe ADDRESS --replace=" + peer.name
                       : "Start voldmgmt there (systemctl start voldmgmt), and look whether its ports " +
                             std::to_string(peer.api_port) + " and " + std::to_string(peer.raft_port) +
-                            " are let through.");
+                            " are let through. If it is lost, replace its bricks; then: voldctl peer detach " +
+                            peer.name);
 }
 
 }  // namespace
@@ -131,7 +132,8 @@ HttpReply DoctorHandler::get_doctor(const ApiRequest&) const {
     findings.push_back(finding(
         "error", "state",
         "This node has no contact with a majority of the cluster: nothing can be changed, and what it knows may be old.",
-        "Bring back the peers that do not answer; if they are lost for good: voldctl peer recover."));
+        "If a voldmgmt has just restarted, ask again in a few seconds. Otherwise bring back the peers that do not "
+        "answer; if they are lost for good: voldctl peer recover."));
   for (auto& [name, node] : nodes.items()) {
     for (Json& each : node["findings"]) {
       each["node"] = name;

@@ -101,7 +101,8 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
   }
   if (const std::string use = there ? former_use(path) : ""; !use.empty()) return refuse(use);
   if (::stat("/", &root) == 0 && (there ? brick : parent).st_dev == root.st_dev && !force)
-    return refuse("it is on the root file system, which a full brick would fill. Use another disk, or say `force`.");
+    return refuse(
+        "it is on the root file system, which a full brick would fill. Mount a disk there first, or say `force`.");
   if (there && brick.st_dev != parent.st_dev && !force)
     return refuse(
         "it is a mount point itself; an unmounted disk would look like an empty brick. Use a directory in it, or say `force`.");

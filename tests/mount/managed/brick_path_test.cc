@@ -79,7 +79,8 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
 
   // What it does.
   const std::pair<std::vector<std::string>, std::string> unless_forced[] = {
-      {{"/voldfs-brick"}, "Brick /voldfs-brick: it is on the root file system, which a full brick would fill."},
+      {{"/voldfs-brick"},
+       "Brick /voldfs-brick: it is on the root file system, which a full brick would fill. Mount a disk"},
       {{data}, "Brick " + data + ": it is a mount point itself"},
       {{data + "/a", disk("other") + "/b", data + "/empty"},
        "Brick " + data + "/empty: it is on the same file system as " + data + "/a"}};

@@ -201,6 +201,7 @@ TEST_F(ReplicaLifeFault, DeadServer_IsReplacedAndDetached) {
   expect_refused("remove-brick vol replica 1 0:a 1:a force", "down or not in sync");
   expect_refused("reset-brick vol 0:a start", "would stop serving");
   volume("replace-brick vol 2:a 1:b commit force");
+  expect_said("doctor", "voldctl peer detach " + nodes_[2].address);
   run(nodes_[0], {"peer", "detach", nodes_[2].address});
   expect_copies({"0:a", "1:a", "1:b"});
   expect_said("events", "replica.healed");
