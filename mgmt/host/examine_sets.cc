@@ -26,9 +26,9 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
                            volume, name));
   const status::Peer peer = set.primary.peer(replica.id);
   if (!peer.reachable)
-    return say("error", "cannot be reached by its primary.",
-               fmt::format("Bring it back. If it is lost: voldctl volume replace-brick {} {} HOST:/PATH start", volume,
-                           name));
+    return say(
+        "error", "cannot be reached by its primary.",
+        fmt::format("Bring it back. If it is lost: voldctl volume replace-brick {} {} HOST:/PATH start", volume, name));
   if (replica.is_witness || set.primary.view->in_sync.contains(replica.id)) return nullptr;
   if (!peer.heal->error.empty())
     return say("error", "cannot be healed: " + printable(peer.heal->error),

@@ -257,8 +257,8 @@ Explained<Report> replace_brick(const Place& place, const VerbLine& line) {
   const auto live = verb.read();
   if (live && !shape_in(live->volume.at("map")).is_plain()) {
     if (action == "start" || force) return replace_replica(place, verb.title, name, bricks, force);
-    return verb.failed("A replica is replaced in one step, by `start`. To follow it: voldctl volume heal " +
-                       name + " info.");
+    return verb.failed("A replica is replaced in one step, by `start`. To follow it: voldctl volume heal " + name +
+                       " info.");
   }
   if (action == "status") return show_task(verb, old, line.has("--watch"));
   if (action == "commit" && !force) return commit_removal(verb, old);
