@@ -1,10 +1,12 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include <array>
+#include <csignal>
 #include <filesystem>
 #include <fstream>
 #include <functional>
@@ -128,6 +130,15 @@ class DamagedVolume : public testing::Test {
     const Output removed = shell("cd " + volume_.brick_path(brick).string() + " && " + command);
     ASSERT_EQ(removed.code, 0) << removed;
   }
+  // The brick stands still meanwhile. Otherwise it may mend a directory that the command is emptying, which then fails.
+  void damage_at_once(size_t brick, const std::string& command) {
+    const pid_t process = volume_.brick(brick).pid();
+    ASSERT_EQ(::kill(process, SIGSTOP), 0);
+    siginfo_t info;
+    EXPECT_EQ(::waitid(P_PID, static_cast<id_t>(process), &info, WSTOPPED | WEXITED | WNOWAIT), 0);
+    damage(brick, command);
+    ASSERT_EQ(::kill(process, SIGCONT), 0);
+  }
   bool has_data(const std::string& path) const {
     for (size_t i = 0; i < kDamageBricks; ++i)
       if (fs::exists(volume_.brick_path(i) / path) && !is_link_stub(volume_.brick_path(i) / path)) return true;
@@ -210,8 +221,12 @@ void BrickDamageFault::run_row() {
   const auto [row, when] = GetParam();
   const size_t brick = index_of(row.victim);
   unmount();
-  if (when != When::kServing) kill_bricks();
-  damage(brick, row.command);
+  if (when == When::kServing) {
+    damage_at_once(brick, row.command);
+  } else {
+    kill_bricks();
+    damage(brick, row.command);
+  }
   const std::set<std::string> left = survivors();
   if (when == When::kStoppedThenRepaired) repair("--strict");
   if (when == When::kStopped && row.needs_repair) repair("--json");
