@@ -251,10 +251,10 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
   return Outcome::kHappened;
 }
 
-// Whether the file still has what the write takes away: then it may have been cut before it ran.
+// Whether the file may still have what the write takes away. Then the write may have been cut before it ran.
 bool keeps_privileges(int fd, const Intent& intent, const wire::Attr& attr) {
   if ((intent.flags & wire::kIoKillPrivileges) && (attr.mode & (S_ISUID | S_ISGID))) return true;
-  return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0;
+  return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0 || (errno != ENODATA && errno != ENOTSUP);
 }
 
 // Unless all of its data is found, the write is repeated, and then meets whatever error was met here.

@@ -350,8 +350,9 @@ class PrivilegedWriteFault : public SettleFault {
       ASSERT_EQ(0, grant(brick_ / name));
       alive = killed_at(stop, [&] { brick_.call(Op::kWrite, body, {}, "same"); });
       wire::ReplyBuilder reply;
-      const bool is_in_doubt = !note_->reserved && is_privileged(brick_ / name);
-      EXPECT_EQ(is_in_doubt ? Outcome::kDidNot : Outcome::kHappened, settle(reply)) << stop;
+      const bool has_ended = note_->reserved != 0;
+      if (has_ended && may_outlast_the_write_) continue;
+      EXPECT_EQ(is_privileged(brick_ / name) ? Outcome::kDidNot : Outcome::kHappened, settle(reply)) << stop;
     }
   }
   void expect_repeated_while_it_has(mode_t bit, mode_t permissions) {
@@ -363,6 +364,8 @@ class PrivilegedWriteFault : public SettleFault {
         has_bit, [=](const std::string& path) { return ::chmod(path.c_str(), bit | permissions); },
         wire::kIoKillPrivileges);
   }
+
+  bool may_outlast_the_write_ = false;  // the privilege
 };
 
 TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedUntilTheSetuidBitIsGone) {
@@ -371,6 +374,7 @@ TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedUntilTheSetuidBitIsGone) {
 
 // Linux clears that bit too if the writer is not in the file's group (fs/attr.c, setattr_should_drop_sgid).
 TEST_F(PrivilegedWriteFault, CutAnywhere_IsRepeatedWhileASetgidBitWithoutExecuteIsThere) {
+  may_outlast_the_write_ = true;
   expect_repeated_while_it_has(S_ISGID, 0666);
 }
 
