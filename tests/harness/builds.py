@@ -8,6 +8,7 @@ from pathlib import Path
 from harness.checks import Failed, run
 
 PROGRAMS = ("voldmgmt", "voldbrick", "voldfs", "voldctl", "mount.voldfs", "voldcheck")
+RELEASE_HEADERS = Path(__file__).resolve().parent / "release_headers"
 
 
 @dataclass(frozen=True)
@@ -26,7 +27,7 @@ class Build:
 
 def build_programs(source: Path, directory: Path, *settings: str) -> Path:
     print(f"building the programs in {directory}", flush=True)
-    if not (directory / "build.ninja").exists():
+    if settings or not (directory / "build.ninja").exists():
         run("cmake", "--preset", "release", "-S", source, "-B", directory, *settings, timeout_s=None)
     jobs = str(len(os.sched_getaffinity(0)))
     run("cmake", "--build", directory, "--parallel", jobs, "--target", *PROGRAMS, timeout_s=None)
@@ -55,4 +56,5 @@ def build_release(source: Path, commit: str) -> Path:
         archive.unlink()
         partial.rename(cache / "source")
     # A newer compiler may warn of code that can no longer be changed.
-    return build_programs(cache / "source", cache / "build", "-DVOLDFS_TESTS=OFF", "-DVOLDFS_WERROR=OFF")
+    return build_programs(cache / "source", cache / "build", "-DVOLDFS_TESTS=OFF", "-DVOLDFS_WERROR=OFF",
+                          f"-DCMAKE_CXX_STANDARD_INCLUDE_DIRECTORIES={RELEASE_HEADERS}")

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <linux/ioprio.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -10,13 +9,17 @@ namespace voldfs::replica {
 // updates are frozen.
 class LowIoPriority {
  public:
-  LowIoPriority() { ::syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, (IOPRIO_CLASS_BE << IOPRIO_CLASS_SHIFT) | 7); }
-  ~LowIoPriority() { ::syscall(SYS_ioprio_set, IOPRIO_WHO_PROCESS, 0, before_); }
+  LowIoPriority() { ::syscall(SYS_ioprio_set, kWhoProcess, 0, kLowestBestEffort); }
+  ~LowIoPriority() { ::syscall(SYS_ioprio_set, kWhoProcess, 0, before_); }
   LowIoPriority(const LowIoPriority&) = delete;
   LowIoPriority& operator=(const LowIoPriority&) = delete;
 
  private:
-  const long before_ = ::syscall(SYS_ioprio_get, IOPRIO_WHO_PROCESS, 0);
+  // From ioprio_set(2). <linux/ioprio.h> of Linux 6.1.195 is not valid C++.
+  static constexpr int kWhoProcess = 1;
+  static constexpr int kLowestBestEffort = (2 << 13) | 7;
+
+  const long before_ = ::syscall(SYS_ioprio_get, kWhoProcess, 0);
 };
 
 }  // namespace voldfs::replica

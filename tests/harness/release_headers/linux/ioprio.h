@@ -1,0 +1,4 @@
+#pragma once
+
+// Stands in for the system's header when a release is built. That of Linux 6.1.195 is not valid C++.
+enum { IOPRIO_WHO_PROCESS = 1, IOPRIO_CLASS_BE = 2, IOPRIO_CLASS_SHIFT = 13 };
