@@ -3,10 +3,8 @@ if(NOT VOLDFS_MGMT)
 endif()
 
 voldfs_layer(voldfs_mgmt voldfs_map voldfs_client voldfs_server OpenSSL::SSL PkgConfig::RAFT PkgConfig::LIBUV
-  PkgConfig::HTTPLIB PCH pch_light)
+  PkgConfig::HTTPLIB PCH pch_light JOIN util+state net+raft member+control)
 voldfs_compile_lightly(voldfs_mgmt)
-# In a batch, GCC 12 at -O1 reports an overflow on the growing path of a std::string::resize() that only shrinks.
-target_compile_options(voldfs_mgmt PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-stringop-overflow>)
 
 # openapi.json as a string of the program, which serves it.
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS openapi.json)

@@ -141,9 +141,9 @@ Explained<mgmt::NodeOptions> node_options() {
   ::gethostname(host, sizeof host - 1);
   options.name = !FLAGS_name.empty() ? FLAGS_name : options.address.starts_with("127.") ? options.address : host;
   if (!FLAGS_name.empty() && !mgmt::valid_name(FLAGS_name))
-    exit_for_wrong_flags("--name: " + quote_for_message(FLAGS_name) + " is no name for a node.");
+    exit_for_wrong_flags("--name: " + quote_for_message(FLAGS_name) + " is not a valid name for a node.");
   if (!mgmt::valid_name(options.name))
-    return explain("\"" + options.name + "\" is no name for a node: say --name=NAME.");
+    return explain("\"" + options.name + "\" is not a valid name for a node: say --name=NAME.");
   return options;
 }
 

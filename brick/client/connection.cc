@@ -14,6 +14,7 @@
 #include <cstring>
 
 #include "brick/base/clock.h"
+#include "brick/base/release.h"
 #include "brick/client/ask_replicas.h"
 #include "brick/client/routes.h"
 #include "brick/client/secret_source.h"
@@ -231,6 +232,7 @@ Result<void> Connection::shake_hands(const Attempt& attempt) {
                    wire::kFeatureMoves | wire::kFeatureDirectories | wire::kFeatureNameRecall | wire::kFeatureReplicas |
                    wire::kFeatureHints | (local_ ? wire::kFeatureDescriptors : 0) |
                    (!local_ && options.offers_tls ? wire::kFeatureTls : 0);
+  hello.features |= uint64_t{own_release()} << wire::kHelloReleaseShift;
   auto greeted = exchange(wire::Request(wire::Op::kHello, hello));
   // Nothing is proved yet, and a status such as kSessionGone would make the client give up its locks.
   if (!greeted) return fail(greeted.error().is_errno() ? greeted.error() : Error(EPROTO));

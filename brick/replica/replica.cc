@@ -217,7 +217,7 @@ Explained<std::unique_ptr<Replica>> Replica::start(ReplicaOptions options) {
   auto directory = store::BrickDirectory::open(options.server.store);
   if (!directory) return explain(directory.error());
   if (!(*directory)->is_replica())
-    return explain((*directory)->complaint("is no replica: make it one with `voldctl brick init`."));
+    return explain((*directory)->complaint("is not a replica: make it one with `voldctl brick init`."));
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*directory));
   if (const auto opened = impl->open(); !opened) return explain(opened.error());
   if (const auto listening = impl->listen(); !listening) return explain(listening.error());

@@ -13,6 +13,8 @@ namespace voldfs::wire {
 inline constexpr uint64_t kFeatureTls = 16;
 // Set by the brick alone: the client has used the previous secret of a rotation.
 inline constexpr uint64_t kFeaturePreviousSecret = 32;
+// From this bit on, HelloBody::features holds the client's release (brick/base/release.h). It is only ever shown.
+inline constexpr unsigned kHelloReleaseShift = 40;
 
 inline constexpr int kAddressRefused = 1020;  // by auth.allow or auth.reject
 inline constexpr int kTlsRequired = 1021;     // and one end does not have it

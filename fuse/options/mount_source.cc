@@ -191,7 +191,7 @@ Explained<MountSource> MountSource::parse(const std::string& text) {
   if (colon == std::string::npos || (::stat(text.c_str(), &found) == 0 && S_ISREG(found.st_mode)))
     return map_file_source(text);
   const auto refuse = [&text](const std::string& why) {
-    return explain("\"" + text + "\" is no volume: " + why + "; write SERVER:/VOLUME");
+    return explain("\"" + text + "\" is not a volume: " + why + "; write SERVER:/VOLUME");
   };
   MountSource source;
   auto servers = parse_servers(std::string_view(text).substr(0, colon));

@@ -33,7 +33,7 @@ Explained<std::vector<std::string>> parse_servers(std::string_view text) {
     if (part.empty()) continue;
     servers.push_back(canonical_host(part));
     if (!is_server(servers.back()))
-      return explain("\"" + std::string(part) + "\" is no host name or address (a port is given by server-port=)");
+      return explain("\"" + std::string(part) + "\" is not a host name or address (a port is given by server-port=)");
   }
   if (servers.empty()) return explain("no server is named");
   return servers;

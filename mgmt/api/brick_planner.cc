@@ -156,7 +156,7 @@ Explained<BrickInstance> instance_named(const Volume& volume, const std::string&
     if (names_brick(text, brick.node, brick.host, brick.path)) return brick;
   }
   return explain("Volume " + volume.map.name + " has no brick " + quote_for_message(text) +
-                 ". Those that it has: voldctl volume info " + volume.map.name + ".");
+                 ". To list its bricks: voldctl volume info " + volume.map.name + ".");
 }
 
 Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text) {

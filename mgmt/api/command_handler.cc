@@ -9,6 +9,8 @@
 #include "mgmt/api/replies.h"
 #include "mgmt/api/secret_planner.h"
 #include "mgmt/api/task_planner.h"
+#include "mgmt/host/brick_questions.h"
+#include "mgmt/host/older_programs.h"
 #include "mgmt/member/backup.h"
 #include "mgmt/util/fault_point.h"
 #include "mgmt/util/webhook_url.h"
@@ -18,6 +20,12 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr auto kSlotTimeout = std::chrono::seconds(10);
+constexpr uint32_t kAskReleasesMs = 1000;
+
+// Only then does a command's result speak of older releases.
+bool runs_older_programs(const ClusterState& state) {
+  return has_older_programs(ask_bricks(contacts_of(state, "all"), kAskReleasesMs));
+}
 
 }  // namespace
 
@@ -153,7 +161,7 @@ Json CommandHandler::rotate_secret(const Json& command) {
 Json CommandHandler::change_quota(const Json& command) {
   const auto planned = plan_quota_change(node_, planner_, command);
   if (!planned) return refused_command(planned.error());
-  if (command.at("action") != "enable") return commit(*planned);
+  if (command.at("action") != "enable" || !runs_older_programs(*node_.state())) return commit(*planned);
   return commit_with_notes(*planned, {"From now on, an older voldbrick cannot serve this volume."});
 }
 
@@ -161,7 +169,8 @@ Json CommandHandler::commit_with_notes(const Json& command, std::vector<std::str
   ClusterState trial = *node_.state();
   const uint32_t format = trial.commands_format;
   trial.apply(command);
-  if (trial.commands_format > format) notes.emplace_back("From now on, an older voldmgmt cannot join this cluster.");
+  if (trial.commands_format > format && runs_older_programs(*node_.state()))
+    notes.emplace_back("From now on, an older voldmgmt cannot join this cluster.");
   Json result = commit(command);
   if (result.value("ok", false) && !notes.empty()) result["notes"] = std::move(notes);
   return result;

@@ -40,8 +40,8 @@ Json unreachable_logs(const ClusterState& state, const Id& me) {
                                "Port " + port + " of peer " + peer.name + " (" + peer.address +
                                    "), where its log listens, cannot be reached from here; its port " +
                                    std::to_string(peer.api_port) + " can.",
-                               "Let port " + port +
-                                   " through between all nodes: without it changes do not get there. If it is: "
+                               "Open port " + port +
+                                   " between all nodes: without it changes do not get there. If it is open: "
                                    "journalctl -u voldmgmt on " +
                                    peer.name + " says why its log is closed."));
   }
@@ -53,7 +53,7 @@ Json unreachable_brick_finding(const std::string& name, const Json& brick) {
   return finding(
       "error", "ports",
       "Port " + port + " of peer " + name + ", where its brick " + path + " is served, cannot be reached from here.",
-      "Let the bricks' ports through between all nodes, too: bricks look after their volume together.");
+      "Open the bricks' ports between all nodes, too: bricks look after their volume together.");
 }
 
 // Finds bricks that their peer reports as online but that cannot be reached from here; the first of each peer.
@@ -83,10 +83,9 @@ Json silent_peer_finding(const ClusterState& state, const Peer& peer) {
                  "Peer " + peer.name + " (" + endpoint_text(peer.address, peer.api_port) + ") does not answer" +
                      (lost ? "; it was given up as lost." : "."),
                  lost ? "To put another machine in its place: voldctl peer probe ADDRESS --replace=" + peer.name
-                      : "Start voldmgmt there (systemctl start voldmgmt), and look whether its ports " +
+                      : "Start voldmgmt there (systemctl start voldmgmt), and check that its ports " +
                             std::to_string(peer.api_port) + " and " + std::to_string(peer.raft_port) +
-                            " are let through. If it is lost, replace its bricks; then: voldctl peer detach " +
-                            peer.name);
+                            " are open. If it is lost, replace its bricks; then: voldctl peer detach " + peer.name);
 }
 
 }  // namespace

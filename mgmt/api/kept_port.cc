@@ -62,7 +62,7 @@ Json commit_keeping_port(Node& node, const Json& replacement, uint16_t port) {
     result = std::move(*done);
   if (const auto given = port_of_successor(*node.state(), replacement); given && *given != port)
     result["notes"].push_back(fmt::format(
-        "The brick cannot keep port {}, which is in use or outside its node's range. Let port {} through the firewall.",
+        "The brick cannot keep port {}, which is in use or outside its node's range. Open port {} in the firewall.",
         port, *given));
   return result;
 }

@@ -72,7 +72,7 @@ void note_access_changes(const OptionValues& before, const OptionValues& after, 
   }
   if (kEncryptionOption.in(after) == EncryptionChoice::kRequired &&
       kEncryptionOption.in(before) != EncryptionChoice::kRequired)
-    plan.notes.emplace_back("Encryption is required now, which locks out the programs of older releases.");
+    plan.notes.emplace_back("Encryption is required now, which locks out programs that cannot encrypt.");
 }
 
 }  // namespace

@@ -42,7 +42,7 @@ Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntr
   return explain(fmt::format(
       "Nothing was changed: the replica set of {} has no primary with a majority, so nobody knows which copy is "
       "current. Bring its replicas back. If they are lost, promote the one that is left: voldctl volume promote {} "
-      "HOST:/PATH --force.",
+      "HOST:/PATH force.",
       name_of(brick), volume.map.name));
 }
 

@@ -11,6 +11,7 @@
 #include "mgmt/host/examine_damage.h"
 #include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
+#include "mgmt/host/older_programs.h"
 #include "mgmt/state/options.h"
 
 namespace voldfs::mgmt {
@@ -19,18 +20,6 @@ namespace {
 
 constexpr uint32_t kAskAccessMs = 2000;
 constexpr const char* kUpdateBrick = "Update voldfs there, and restart the brick.";
-
-std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client)) {
-  std::set<std::string> hosts;
-  for (const auto& [id, live] : bricks) {
-    for (const status::Client& client : *live.clients) {
-      if (client.internal || !is_wanted(client)) continue;
-      const std::string &address = client.address, &listen = *live.listen;
-      hosts.insert(address.empty() ? listen.substr(0, listen.rfind(':')) : address);  // the unix socket has none
-    }
-  }
-  return hosts;
-}
 
 // A brick that is down or older, or a mount that has not come back after a restart, may hide a clear connection.
 bool all_know_tls(const status::Bricks& bricks) {
@@ -64,14 +53,16 @@ void examine_volume_access(const dht::VolumeMap& map, const status::Bricks& all_
         "warning", "bricks",
         fmt::format("Mounts of volume {} still use its previous secret, on {}.", map.name, fmt::join(hosts, ", ")),
         fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} there, before the "
-                    "period ends. A host with an older release needs the previous secret until then.",
-                    map.name)));
+                    "period ends.{1}",
+                    map.name,
+                    older_mounts(bricks).empty()
+                        ? ""
+                        : " A host with an older release needs the previous secret until then.")));
   }
   if (kEncryptionOption.in(map.options) == EncryptionChoice::kOn && all_know_tls(bricks)) {
     report.advice.push_back(
-        {{"what", "Volume " + map.name + " admits older releases in clear text, and none is connected."},
-         {"mend",
-          fmt::format("To lock them out: voldctl volume set {} {} required", map.name, kEncryptionOption.key)}});
+        {{"what", "Volume " + map.name + " does not require encryption, though all its clients can use it."},
+         {"mend", fmt::format("To require it: voldctl volume set {} {} required", map.name, kEncryptionOption.key)}});
   }
 }
 
@@ -86,6 +77,18 @@ Explained<void> check_no_older_brick(const Volume& volume, const status::Bricks&
                                  lack, kUpdateBrick));
   }
   return {};
+}
+
+std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client)) {
+  std::set<std::string> hosts;
+  for (const auto& [id, live] : bricks) {
+    for (const status::Client& client : *live.clients) {
+      if (client.internal || !is_wanted(client)) continue;
+      const std::string &address = client.address, &listen = *live.listen;
+      hosts.insert(address.empty() ? listen.substr(0, listen.rfind(':')) : address);  // the unix socket has none
+    }
+  }
+  return hosts;
 }
 
 std::set<std::string> older_mounts(const status::Bricks& bricks) {
@@ -104,6 +107,7 @@ AccessReport examine_volumes(const ClusterState& state) {
   for (Json& each : examine_damage(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_delays(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
+  for (Json& each : examine_releases(state, bricks)) report.findings.push_back(std::move(each));
   for (const auto& [name, survey] : surveys.get())
     for (Json& each : examine_quotas(state.volume(name)->map, survey, bricks))
       report.findings.push_back(std::move(each));

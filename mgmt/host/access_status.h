@@ -14,6 +14,7 @@ bool is_older_brick(const status::Brick& live);
 // Fails if a brick of the volume is an older one. `lack` continues the words "an older voldbrick, which".
 Explained<void> check_no_older_brick(const Volume& volume, const status::Bricks& bricks, const std::string& lack);
 
+std::set<std::string> hosts_of_mounts(const status::Bricks& bricks, bool (*is_wanted)(const status::Client& client));
 // The hosts of the mounts that run a release without TLS.
 std::set<std::string> older_mounts(const status::Bricks& bricks);
 // The hosts of the mounts that have not shown the current secret.

@@ -25,7 +25,7 @@ namespace fs = std::filesystem;
 Explained<BrickSpec> parse_brick(std::string_view text) {
   const size_t colon = text.find(":/");
   if (colon == std::string_view::npos || colon == 0)
-    return explain("\"" + std::string(text) + "\" is no brick: a brick is HOST:/PATH, as in server1:/data/brick1.");
+    return explain("\"" + std::string(text) + "\" is not a brick: a brick is HOST:/PATH, as in server1:/data/brick1.");
   BrickSpec spec{std::string(text.substr(0, colon)), fs::path(text.substr(colon + 1)).lexically_normal().string()};
   while (spec.path.size() > 1 && spec.path.ends_with('/')) spec.path.pop_back();
   if (spec.path.starts_with("//")) spec.path.erase(0, 1);
@@ -86,11 +86,11 @@ static Explained<void> check_brick_path(const std::string& path, bool force) {
   if (::stat(above.c_str(), &parent) != 0)
     return refuse("the directory above it, " + above.string() +
                   ", does not exist. Make it, or mount the disk that should be there.");
-  if (!S_ISDIR(parent.st_mode)) return refuse(above.string() + " is no directory.");
+  if (!S_ISDIR(parent.st_mode)) return refuse(above.string() + " is not a directory.");
   const bool there = ::stat(path.c_str(), &brick) == 0;
   if (!there && errno != ENOENT) return refuse(std::string(std::strerror(errno)) + ".");
   if (!there && ::lstat(path.c_str(), &brick) == 0) return refuse("it is a symbolic link that leads to nothing.");
-  if (there && !S_ISDIR(brick.st_mode)) return refuse("it is no directory.");
+  if (there && !S_ISDIR(brick.st_mode)) return refuse("it is not a directory.");
   for (const fs::path& spelling : {fs::path(path), resolved(path)}) {
     const fs::path other = brick_around(spelling);
     if (other == spelling)

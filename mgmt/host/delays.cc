@@ -60,12 +60,11 @@ Json examine_delays(const ClusterState& state, const status::Bricks& bricks) {
           findings.push_back(
               finding(delay->holds_up_clients ? "error" : "warning", "bricks", subject + delay->what, delay->mend));
         if (brick.id != set.primary.id || hosts.empty()) continue;
-        findings.push_back(finding(
-            "error", "ports",
-            printable(
-                fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject, fmt::join(hosts, ", "))),
-            fmt::format("Let them through to its port {}. Until then: voldctl volume hand-over {} {}", brick.port, name,
-                        name_of(brick))));
+        findings.push_back(finding("error", "ports",
+                                   printable(fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject,
+                                                         fmt::join(hosts, ", "))),
+                                   fmt::format("Open its port {} to them. Until then: voldctl volume hand-over {} {}",
+                                               brick.port, name, name_of(brick))));
       }
     }
   }

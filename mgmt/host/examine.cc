@@ -106,7 +106,7 @@ void Examination::examine_address() {
   if (state_.cluster.is_none())
     return say("error", "peers", "This node waits for the cluster's log, and knows nothing yet.",
                "Its peers send it. If this stays: is port " + std::to_string(options_.raft_port) +
-                   " let through between all nodes? If none of them has the log any more: voldctl restore.");
+                   " open between all nodes? If none of them has the log any more: voldctl restore.");
   const Peer* me = state_.peer(options_.node);
   if (!me)
     return say("error", "peers", "This node is not a peer of the cluster that it knows.",
@@ -192,7 +192,7 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
     if (!volume.ready.contains(brick.id)) examine_process(volume, brick, name);  // it is to make the brick
     else
       say("error", "bricks",
-          name + ": the directory is no brick (" + brick.path +
+          name + ": the directory is not a brick (" + brick.path +
               "/.voldfs/brick.json: " + std::strerror(identity.error().code) + ").",
           "Is another disk, or none, mounted there? With the right disk there, the brick starts by itself. "
           "If that is lost: " +
@@ -263,7 +263,7 @@ void Examination::examine_process(const Volume& volume, const BrickInstance& bri
         program.find("brick") == std::string::npos)
       say("warning", "locks",
           name + ": its lock is held by process " + std::to_string(*server) + " (" + program +
-              "), which is no voldbrick.",
+              "), which is not a voldbrick.",
           "End that process: as long as it holds the lock, the brick cannot be served.");
   }
   examine_port(brick, name, server.has_value());

@@ -4,7 +4,7 @@
 
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/examine.h"
-#include "mgmt/host/set_status.h"
+#include "mgmt/host/set_outage.h"
 #include "mgmt/host/task_status.h"
 
 namespace voldfs::mgmt {
@@ -36,15 +36,17 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
   return say("warning", "is not in sync yet.", follow);
 }
 
-void examine_set(const std::string& volume, const dht::BrickEntry& brick, const SetStatus& set, Json& findings) {
+void examine_set(const std::string& volume, const dht::BrickEntry& brick, const status::Bricks& bricks,
+                 Json& findings) {
   const std::string subject = fmt::format("The replica set of {} in volume {}", name_of(brick), volume);
   const std::string info = "voldctl volume heal " + volume + " info";
-  if (!set.primary.serves)
+  const SetStatus set = SetStatus::of(brick, bricks);
+  if (!set.primary.serves) {
+    const SetOutage outage = SetOutage::of(volume, brick, bricks);
     findings.push_back(
-        finding("error", "bricks", subject + " does not serve its files.",
-                "It needs a majority of its replicas, and enough of them in sync. Bring them back: " + info));
-
-  if (!set.primary.answers()) return;
+        finding("error", "bricks", subject + " does not serve its files. It waits for " + outage.awaited, outage.mend));
+  }
+  if (!set.has_current_primary()) return;  // without one, no replica can be healed or replaced
   for (const ReplicaEntry& replica : brick.replicas) {
     if (Json found = replica_finding(volume, set, replica); !found.is_null()) findings.push_back(std::move(found));
   }
@@ -61,8 +63,7 @@ Json examine_sets(const ClusterState& state, const status::Bricks& bricks) {
   Json findings = Json::array();
   for (const auto& [name, volume] : state.volumes) {
     for (const dht::BrickEntry& brick : volume->map.bricks) {
-      if (volume->map.started && !brick.replicas.empty())
-        examine_set(name, brick, SetStatus::of(brick, bricks), findings);
+      if (volume->map.started && !brick.replicas.empty()) examine_set(name, brick, bricks, findings);
     }
     if (std::ranges::none_of(volume->map.bricks, is_becoming_plain)) continue;
     if (const std::string mounts = list_mounts(volume->map, bricks); !mounts.empty())

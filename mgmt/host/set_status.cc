@@ -72,15 +72,23 @@ bool SetStatus::can_spare(const Id& replica) const {
          others_in(primary.view->in_sync) >= primary.view->min_in_sync;
 }
 
-Id SetStatus::more_current_than(const Id& replica) const {
+status::View SetStatus::newest_view() const {
   const auto age = [](const status::Replica& each) {
     return std::tuple(each.view->generation, each.view->term, each.view->number);
   };
-  const auto newest = std::ranges::max_element(reports, {}, age);
-  if (newest == reports.end() || newest->view->in_sync.contains(replica)) return {};
-  const auto found =
-      std::ranges::find_if(newest->view->in_sync, [&](const Id& id) { return report(id).view.has_value(); });
-  return found == newest->view->in_sync.end() ? Id{} : *found;
+  return reports.empty() ? status::View{} : *std::ranges::max_element(reports, {}, age)->view;
+}
+
+bool SetStatus::is_away(const Id& replica, const status::Bricks& bricks) const {
+  const status::Brick& live = bricks.of(replica);
+  return !live.online && (!*live.unsure || !primary.peer(replica).reachable);
+}
+
+Id SetStatus::more_current_than(const Id& replica) const {
+  const status::Ids in_sync = newest_view().in_sync;
+  if (in_sync.contains(replica)) return {};
+  const auto found = std::ranges::find_if(in_sync, [&](const Id& id) { return report(id).view.has_value(); });
+  return found == in_sync.end() ? Id{} : *found;
 }
 
 bool SetStatus::is_superseded(const Id& replica) const {

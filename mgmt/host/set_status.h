@@ -22,6 +22,10 @@ struct SetStatus {
   static SetStatus of(const dht::BrickEntry& brick, const status::Bricks& bricks);
 
   status::Replica report(const Id& replica) const;  // empty if it has not answered
+  status::View newest_view() const;                 // empty if no replica has told one
+  // Whether the replica is known to be down, or is reached neither from here nor by its primary. A view may still have
+  // it in sync: a set without a majority cannot change its view.
+  bool is_away(const Id& replica, const status::Bricks& bricks) const;
   // Whether the primary is sure to have every acknowledged change. One that is cut off may have been deposed.
   bool has_current_primary() const;
   // Whether the set serves as before while this replica is stopped.

@@ -26,7 +26,7 @@ Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& director
   auto map = dht::read_map_file(own + "map.json");
   const auto secret = read_secret_text(own + "secret");
   if (!map || !secret)
-    return explain(directory + " is no brick of voldfs that could be read. " + (map ? secret.error() : map.error()));
+    return explain(directory + " is not a brick of voldfs that could be read. " + (map ? secret.error() : map.error()));
   auto volume = std::make_shared<Volume>();
   volume->map = std::move(*map);
   volume->secret = secret_digits(*secret);
@@ -173,7 +173,7 @@ Explained<Json> read_backup(const std::string& path) {
   auto document = parse_document(*text, path);
   if (!document) return document;
   if (!is_backup(*document) || !document->contains("state") || !document->at("state").contains("volumes"))
-    return explain(path + " is no backup made by `voldctl backup`.");
+    return explain(path + " is not a backup made by `voldctl backup`.");
   return document;
 }
 

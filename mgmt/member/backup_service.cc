@@ -75,7 +75,7 @@ Explained<Json> BackupService::backup() const {
 
 Explained<Json> BackupService::restore(const Json& document, const std::string& as, const std::string& command_id) {
   if (const auto before = local_.result_of(command_id)) return *before;
-  if (!is_backup(document)) return explain("This is no backup made by `voldctl backup`.");
+  if (!is_backup(document)) return explain("This is not a backup made by `voldctl backup`.");
   auto backup = ClusterState::from_json(document.at("state"));
   if (!backup) return explain(backup.error());
   const auto known = local_.state();

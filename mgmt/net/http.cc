@@ -166,7 +166,7 @@ std::string no_answer(const HttpTarget& target, const Tls::Other& other, httplib
            " speaks no TLS, or not in time: is it another program, or a voldmgmt of another version?";
   if (error == httplib::Error::Connection)
     return "Nobody listens at " + where +
-           ", or cannot be reached: does voldmgmt run there, and is its port let through?";
+           ", or cannot be reached: does voldmgmt run there, and is its port open?";
   if (error == httplib::Error::Canceled)
     return "The answer of voldmgmt at " + where + " is larger than " + size_limit_text(kStateJson.size_max) + ".";
   if (error == httplib::Error::Read) return "voldmgmt at " + where + " has not answered, or not in time.";

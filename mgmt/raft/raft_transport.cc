@@ -47,7 +47,7 @@ Explained<sockaddr_storage> socket_address(const Endpoint& endpoint) {
     return address;
   if (uv_ip6_addr(endpoint.address.c_str(), endpoint.port, reinterpret_cast<sockaddr_in6*>(&address)) == 0)
     return address;
-  return explain("\"" + endpoint.address + "\" is no address literal.");
+  return explain("\"" + endpoint.address + "\" is not an address literal.");
 }
 
 }  // namespace

@@ -440,9 +440,9 @@ Explained<Json> Commands::voter_replace(ClusterState& state, const Json& command
   if (!lost || !standby) return explain("Two peers are to change places.");
   const auto out = state.peers.find(*lost), in = state.peers.find(*standby);
   if (out == state.peers.end() || in == state.peers.end()) return explain("One of the two is not in this cluster.");
-  if (out->second.role != PeerRole::kVoter) return explain("Peer " + out->second.name + " is no voter.");
+  if (out->second.role != PeerRole::kVoter) return explain("Peer " + out->second.name + " is not a voter.");
   if (in->second.role != PeerRole::kStandby || state.retired.contains(in->second.voter))
-    return explain("Peer " + in->second.name + " is no stand-by.");
+    return explain("Peer " + in->second.name + " is not a stand-by.");
   out->second.role = PeerRole::kStandby;
   in->second.role = PeerRole::kVoter;
   return Json::object();
@@ -464,7 +464,7 @@ Explained<Json> Commands::webhook_add(ClusterState& state, const Json& command) 
 Explained<Json> Commands::webhook_remove(ClusterState& state, const Json& command) {
   const std::string url = text(command, "url");
   if (state.webhooks.erase(url) == 0)
-    return explain("There is no webhook " + without_password(url) + ". Those that there are: voldctl webhook list.");
+    return explain("There is no webhook " + without_password(url) + ". To list them: voldctl webhook list.");
   return Json::object();
 }
 

@@ -125,7 +125,7 @@ Json peer_to_json(const Peer& peer) {
 static Explained<in6_addr> parse_address(const std::string& address) {
   in6_addr parsed{};
   if (::inet_pton(AF_INET, address.c_str(), &parsed) != 1 && ::inet_pton(AF_INET6, address.c_str(), &parsed) != 1)
-    return explain("\"" + address + "\" is no address literal, as 192.0.2.1 or 2001:db8::1.");
+    return explain("\"" + address + "\" is not an address literal, as 192.0.2.1 or 2001:db8::1.");
   return parsed;
 }
 
@@ -146,7 +146,7 @@ static Id id_of(const Json& json, const char* key) {
 
 static uint16_t port_of(const Json& json, const char* key) {
   const auto port = json.at(key).get<int64_t>();
-  if (port < 1 || port > 65535) throw BadField(std::string(key) + " is no port");
+  if (port < 1 || port > 65535) throw BadField(std::string(key) + " is not a port");
   return static_cast<uint16_t>(port);
 }
 
@@ -161,7 +161,7 @@ Explained<Peer> peer_from_json(const Json& json) try {
   peer.voter = json.at("voter").get<uint64_t>();
   peer.role = json.at("role").get<std::string>() == "standby" ? PeerRole::kStandby : PeerRole::kVoter;
   peer.witness = json.at("witness").get<bool>();
-  if (!valid_name(peer.name)) return explain("\"" + peer.name + "\" is no name for a node.");
+  if (!valid_name(peer.name)) return explain("\"" + peer.name + "\" is not a valid name for a node.");
   // It gets into the maps of volumes, which take nothing else: a state with another one could not be read again.
   if (const auto parsed = parse_address(peer.address); !parsed) return explain(parsed.error());
   if (peer.voter == 0) return explain("A peer has a voter number.");
@@ -318,7 +318,7 @@ Explained<ClusterState> ClusterState::from_json(const Json& json) try {
   }
   return state;
 } catch (const std::exception& error) {
-  return explain("This is no cluster state: " + cause_of(error) + ".");
+  return explain("This is not a cluster state: " + cause_of(error) + ".");
 }
 
 Explained<ClusterState> ClusterState::restore(std::string_view snapshot) {

@@ -32,7 +32,7 @@ std::set<std::string> keys_ending_in(const std::string& suffix) {
 
 Explained<void> check_foreign_value(const ForeignOptions& foreign, const std::string& key, const std::string& value) {
   if (value.empty() || std::ranges::any_of(value, [](unsigned char c) { return c < ' '; }))
-    return explain(quote_for_message(value) + " is no value for " + key + ": it takes one line of text.");
+    return explain(quote_for_message(value) + " is not a valid value for " + key + ": it takes one line of text.");
   if (key == "group" && std::ranges::find(kGlusterGroups, value) == std::end(kGlusterGroups))
     return explain(fmt::format("There is no group {}; there are: {}. Set the options of a group of your own by name.",
                                quote_for_message(value), fmt::join(kGlusterGroups, ", ")));
@@ -47,7 +47,7 @@ Explained<std::string> resolve_option_value(const std::string& key, const std::s
   if (known_option(key) || typed.size() > kOptionValueMax) return check_option(key, plain_option_value(key, typed));
   std::string value(trim_blanks(typed));
   if (const OptionAlias* alias = find_alias(key); alias && !alias->translate(ascii_lower(value), ""))
-    return explain(quote_for_message(typed) + " is no value for " + key + ": it takes " + alias->range + ".");
+    return explain(quote_for_message(typed) + " is not a valid value for " + key + ": it takes " + alias->range + ".");
   if (const ForeignOptions* foreign = find_foreign_option(key)) {
     if (auto kept = check_foreign_value(*foreign, key, ascii_lower(value)); !kept) return explain(kept.error());
   }

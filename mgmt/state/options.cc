@@ -8,6 +8,7 @@
 #include "brick/base/text/edit_distance.h"
 #include "brick/base/text/user_text.h"
 #include "mgmt/state/cluster_state.h"
+#include "mgmt/state/option_aliases.h"
 
 namespace voldfs::mgmt {
 
@@ -22,6 +23,15 @@ constexpr const char* kAccessOptions[] = {kAllowOption.key, kRejectOption.key, k
 // What may have been meant; empty: no option is like it.
 std::string suggestion(std::string_view key) {
   const std::string_view begin = key.substr(0, kNameMax);
+  std::vector<std::string> names, keys;  // a key may be given without its prefix
+  const auto add = [&](const std::string& known) {
+    names.insert(names.end(), {known, known.substr(known.find('.') + 1)});
+    keys.insert(keys.end(), 2, known);
+  };
+  for (const OptionInfo& option : kVolumeOptions) add(option.key);
+  for (const OptionAlias& alias : option_aliases()) add(alias.key);
+  if (const std::string name = nearest_word(begin, names); !name.empty() && name != begin)
+    return " Did you mean " + keys[std::ranges::find(names, name) - names.begin()] + "?";
   const auto* best = std::ranges::min_element(kVolumeOptions, [&](const auto& a, const auto& b) {
     return edit_distance(begin, a.key) < edit_distance(begin, b.key);
   });
@@ -30,8 +40,8 @@ std::string suggestion(std::string_view key) {
 }
 
 Explained<std::string> bad_value(const OptionInfo& option, std::string_view value) {
-  return explain("\"" + std::string(value) + "\" is no value for " + option.key + ": it takes " + range_of(option) +
-                 ".");
+  return explain("\"" + std::string(value) + "\" is not a valid value for " + option.key + ": it takes " +
+                 range_of(option) + ".");
 }
 
 Explained<std::string> check_number(const OptionInfo& option, std::string_view value) {

@@ -15,7 +15,7 @@ bool flag(const Json& command, const char* key) { return command.value(key, fals
 
 Explained<void> check_name(const std::string& name) {
   if (valid_name(name) && name.front() != '_') return {};
-  return explain("\"" + name + "\" is no name for a volume: up to " + std::to_string(kNameMax) +
+  return explain("\"" + name + "\" is not a valid name for a volume: up to " + std::to_string(kNameMax) +
                  " letters, digits, '-', '_' and '.', beginning with a letter or digit.");
 }
 
@@ -157,7 +157,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
     const Peer* peer = state.peer_named(brick.node);
     if (!peer)
       return explain("Volume " + name + " has a brick on " + brick.node +
-                     ", which is no peer of this cluster: voldctl peer probe " + brick.node + ".");
+                     ", which is not a peer of this cluster: voldctl peer probe " + brick.node + ".");
     if (auto free = taken.check_path(*peer, brick.path); !free) return explain(free.error());
     const auto port = taken.free_port(*peer, brick.port);
     if (!port) return explain(port.error());

@@ -7,11 +7,11 @@
 namespace voldfs::mgmt {
 
 inline std::string no_volume(const std::string& name) {
-  return "Volume " + name + " does not exist. Those that do: voldctl volume list.";
+  return "Volume " + name + " does not exist. To list the volumes: voldctl volume list.";
 }
 
 inline std::string no_peer(const std::string& name) {
-  return name + " is not a peer of this cluster. Those that are: voldctl pool list.";
+  return name + " is not a peer of this cluster. To list the nodes: voldctl pool list.";
 }
 
 }  // namespace voldfs::mgmt

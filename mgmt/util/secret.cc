@@ -43,10 +43,10 @@ Explained<std::string> from_hex(std::string_view digits) {
     return -1;
   };
   std::string result;
-  if (digits.size() % 2 != 0) return explain("These are no hexadecimal digits.");
+  if (digits.size() % 2 != 0) return explain("These are not hexadecimal digits.");
   for (size_t i = 0; i < digits.size(); i += 2) {
     const int high = value(digits[i]), low = value(digits[i + 1]);
-    if (high < 0 || low < 0) return explain("These are no hexadecimal digits.");
+    if (high < 0 || low < 0) return explain("These are not hexadecimal digits.");
     result += static_cast<char>(high * 16 + low);
   }
   return result;

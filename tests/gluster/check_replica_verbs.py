@@ -41,12 +41,12 @@ def kill_brick(node: Node) -> None:
     node.until("! pidof voldbrick")
 
 
-def warn_before_locking_out(node: Node) -> None:
+def create_asks_nothing(node: Node) -> None:
     """The bricks are on no peer, so the cluster refuses every command that gets that far."""
     create = "voldctl volume create vol replica 3 node1:/srv/x node2:/srv/x 10.9.0.9:/srv/x"
-    warning, refusal = "an older voldmgmt cannot join", "not a peer"
+    refusal = "not a peer"
     shown = node.run(f"script -qec '{create}' /dev/null").stdout
-    assert "(y/n)" not in shown and 0 <= shown.find(warning) < shown.find(refusal), shown
+    assert "(y/n)" not in shown and "older" not in shown and refusal in shown, shown
     scripted = node.run(create).stderr
     assert "(y/n)" not in scripted and refusal in scripted, scripted
 
@@ -60,7 +60,7 @@ def convert(node1: Node, node3: Node, words: str) -> None:
 
 def convert_and_mount(node1: Node, node3: Node) -> None:
     node1.output("gluster peer probe node2 && gluster peer probe node3")
-    warn_before_locking_out(node1)
+    create_asks_nothing(node1)
     volume(node1, f"create vol {BRICKS[0]} force")
     volume(node1, "start vol")
     volume(node1, "ok-to-stop node1", 1, "the only copy")
@@ -139,7 +139,7 @@ def promote_the_last(node1: Node, node2: Node, node3: Node) -> None:
     await_state(node3, "down")
     volume(node3, "heal vol info", 3, "no primary answers")
     volume(node3, f"promote vol {BRICKS[2]}", 1, "Every change that it lacks is lost")
-    volume(node3, f"promote vol {BRICKS[2]} --force", 0, f"is {BRICKS[2]}")
+    volume(node3, f"promote vol {BRICKS[2]} force", 0, f"is {BRICKS[2]}")
     node3.output("grep -q cut-off /srv/mnt/log && touch /srv/mnt/promoted")
 
 

@@ -4,8 +4,8 @@
 # shellcheck source=tests/lib/check.sh
 . "$(dirname "$0")/../lib/check.sh"
 
-# The names below "Subcommands:" of a help text.
-subcommands() { "$build/bin/voldctl" "$@" --help | sed -n '/^Subcommands:/,$s/^  \([a-z][a-z-]*\) .*/\1/p;/^Subcommands:/,$s/^  \([a-z][a-z-]*\)$/\1/p'; }
+# The names in the groups of a help text. That of a verb has none, and ends in an example.
+subcommands() { "$build/bin/voldctl" "$@" --help | sed -n '/^Example:/,$d;s/^  \([a-z][a-z-]*\)\( .*\)\?$/\1/p'; }
 
 # What the completion offers behind these words.
 completed() {

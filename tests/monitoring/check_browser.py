@@ -91,7 +91,7 @@ def killed_node_comes_first(cluster, page):
     page.await_text("#health", "1 brick down")
     page.await_text(".node.bad:first-child", cluster.last.address)
     page.await_text("#bricks tbody tr:first-child", MARKUP + "down")
-    page.await_text("#volumes tbody tr:first-child", "degraded")
+    page.await_text("#volumes tbody tr:first-child", "down")
     page.await_text("#doctor", f"Peer {cluster.last.address}")
     page.await_text("#events", "peer.silent")
     page.screenshot("node-killed")

@@ -68,7 +68,7 @@ class VolumeCheck {
     if (scan.identity.volume != map_.volume) {
       find(scan, Severity::kError, "volume", "/", "belongs to another volume than the map");
     } else if (!entry) {
-      find(scan, Severity::kError, "volume", "/", "is no brick of the map");
+      find(scan, Severity::kError, "volume", "/", "is not a brick of the map");
     } else if (entry->ordinal != scan.identity.ordinal) {
       find(scan, Severity::kError, "volume", "/", "has another ordinal than in the map");
     } else if (entry->generation < scan.identity.generation) {

@@ -1,11 +1,7 @@
 # How everything is compiled.
 
-# CI has the compilers of Debian 12. A warning that only another compiler gives must not stop a user's build.
-set(is_compiler_of_ci OFF)
-if("${CMAKE_CXX_COMPILER_ID} ${CMAKE_CXX_COMPILER_VERSION}" MATCHES "^(GNU 12|Clang 14)[.]")
-  set(is_compiler_of_ci ON)
-endif()
-option(VOLDFS_WERROR "Treat warnings as errors" ${is_compiler_of_ci})
+# The gate turns this on. A warning from a newer compiler or system header must not stop a user's build.
+option(VOLDFS_WERROR "Treat warnings as errors" OFF)
 option(VOLDFS_TESTS "Build the tests" ON)
 option(VOLDFS_MGMT "Build voldmgmt, and the verbs of voldctl that need it" ON)
 option(VOLDFS_FUZZ "Build the fuzzers with libFuzzer (needs clang)" OFF)
@@ -46,6 +42,14 @@ if(VOLDFS_WERROR)
   add_compile_options(-Werror)
 endif()
 
+# GCC spends a tenth of its time on collecting garbage. Without that, a batch takes about a fifth more memory.
+cmake_host_system_information(RESULT memory_mib QUERY TOTAL_PHYSICAL_MEMORY)
+cmake_host_system_information(RESULT cpus QUERY NUMBER_OF_LOGICAL_CORES)
+math(EXPR memory_mib "${memory_mib} / ${cpus}")
+if(CMAKE_CXX_COMPILER_ID STREQUAL GNU AND memory_mib GREATER 1800)
+  add_compile_options(--param=ggc-min-heapsize=1048576)
+endif()
+
 # For the tests' own code and what is not on the data path. The address sanitizer makes the same checks by calls instead of
 # inline code, which takes 40% less time to compile, and 40% more to run. The other sanitizer leaves pointers to it, which
 # saves another third.
@@ -59,7 +63,7 @@ endif()
 function(voldfs_compile_lightly target)
   target_compile_options(${target} PRIVATE ${VOLDFS_OUTLINE_CHECKS})
   if(NOT VOLDFS_SANITIZE AND CMAKE_BUILD_TYPE STREQUAL RelWithDebInfo)
-    target_compile_options(${target} PRIVATE -O1)
+    target_compile_options(${target} PRIVATE -Og $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
   endif()
 endfunction()
 

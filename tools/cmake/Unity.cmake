@@ -5,18 +5,19 @@
 # also includes sources by absolute paths, so ccache misses in every other copy of the tree.
 
 option(VOLDFS_UNITY "Compile the sources in batches" ON)
-set(VOLDFS_UNITY_MEAN_MAX 12)  # files in a batch, on average
+set(VOLDFS_UNITY_MEAN_MAX 32)  # files in a batch, on average; the tests have their own
 
-# voldfs_unity(TARGET [ALONE SOURCE...] [AS_ONE FOLDER...]): replaces the .cc files that TARGET has so far by batches.
+# voldfs_unity(TARGET [ALONE SOURCE...] [AS_ONE FOLDER...] [JOIN FOLDER+FOLDER...]): replaces the .cc files that TARGET has so far by batches.
 # A batch holds files of one folder, chosen by a hash of the file's name. A folder has a power of two of batches, so a
 # growing folder splits its batches and never brings two old files together.
 # ALONE: sources that stay objects of their own. A program takes whole objects from a library.
 # AS_ONE: folders, from the top of the tree, that count as one with all below them. The first that fits is taken.
+# JOIN: small folders, by their last names, that count as one.
 function(voldfs_unity target)
   if(NOT VOLDFS_UNITY)
     return()
   endif()
-  cmake_parse_arguments(arg "" "" "ALONE;AS_ONE" ${ARGN})
+  cmake_parse_arguments(arg "" "" "ALONE;AS_ONE;JOIN" ${ARGN})
   list(TRANSFORM arg_ALONE PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/)
   get_target_property(sources ${target} SOURCES)
   set(units)
@@ -32,6 +33,12 @@ function(voldfs_unity target)
         if(folder MATCHES "^${top}/")
           set(folder ${top})
           break()
+        endif()
+      endforeach()
+      cmake_path(GET folder FILENAME room)
+      foreach(rooms ${arg_JOIN})
+        if("+${rooms}+" MATCHES "[+]${room}[+]")
+          string(REPLACE + - folder ${rooms})
         endif()
       endforeach()
       list(APPEND folders ${folder})

@@ -49,20 +49,20 @@ Explained<uint64_t> bytes_of_text(std::string_view text) {
 
 Explained<uint64_t> parse_size(std::string_view text) {
   return bytes_of_text(trim_blanks(text)).map_error([&](const std::string& cause) {
-    return quote_for_message(text) + " is no size: " + cause + ".";
+    return quote_for_message(text) + " is not a size: " + cause + ".";
   });
 }
 
 Explained<uint64_t> parse_count(std::string_view text) {
   if (const auto count = whole_amount(trim_blanks(text), kQuotaLimitMax)) return *count;
-  return explain(quote_for_message(text) + " is no count: give a whole number above zero, in digits only.");
+  return explain(quote_for_message(text) + " is not a count: give a whole number above zero, in digits only.");
 }
 
 Explained<uint64_t> parse_percent(std::string_view text) {
   std::string_view digits = trim_blanks(text);
   if (digits.ends_with('%')) digits.remove_suffix(1);
   if (const auto percent = whole_amount(trim_blanks(digits), 100)) return *percent;
-  return explain(quote_for_message(text) + " is no percentage: give a whole number from 1 to 100, as in 80%.");
+  return explain(quote_for_message(text) + " is not a percentage: give a whole number from 1 to 100, as in 80%.");
 }
 
 }  // namespace voldfs::ctl

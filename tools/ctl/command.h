@@ -1,6 +1,5 @@
 #pragma once
 
-#include <CLI/CLI.hpp>
 #include <functional>
 #include <map>
 #include <memory>
@@ -8,6 +7,10 @@
 #include <string>
 
 #include "brick/base/result.h"
+
+namespace CLI {
+class App;  // its header takes seconds to compile
+}
 
 // voldctl: each noun (map, brick, ...) has a file, which adds its verbs to the command line. Parsing a verb only notes
 // what to do; main does it when the whole line has been understood.
@@ -49,7 +52,7 @@ struct Chosen {
 // Asks the question on the terminal. True: "y". Without a terminal nobody can answer: false.
 bool ask(const std::string& question);
 
-// Every noun, in the order of the help. The options that they fill in live as long as `app`.
+// Every noun. The options that they fill in live as long as `app`.
 void add_map_commands(CLI::App& app, Chosen& chosen);
 // `script`: no questions are asked. `quiet`: nor is it shown what is being waited for.
 void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<const std::string>& conf_dir,
@@ -59,7 +62,7 @@ struct Place;
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
 // peer, pool, get-state
 void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
-// backup, restore, events, webhook, doctor
+// status, backup, restore, events, webhook, doctor
 void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place);
 
 // The whole program: understands the command line, does it, prints, and returns the exit code.

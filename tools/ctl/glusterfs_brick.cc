@@ -130,7 +130,7 @@ Explained<void> check_place(const std::string& brick) {
   if (::geteuid() != 0) return explain("only root sees what GlusterFS has left there.");
   struct stat st {};
   if (::stat(brick.c_str(), &st) != 0) return failed(brick, errno);
-  if (!S_ISDIR(st.st_mode)) return explain("it is no directory.");
+  if (!S_ISDIR(st.st_mode)) return explain("it is not a directory.");
   if (::lstat((brick + "/.voldfs").c_str(), &st) == 0) return explain("it is a brick of voldfs.");
   if (::lstat((brick + "/.shard").c_str(), &st) == 0) {
     return explain(

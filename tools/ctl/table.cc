@@ -20,12 +20,11 @@ bool terminal_shows_colour() {
 
 const bool kShowsColour = terminal_shows_colour();
 
-// Characters, not bytes: names may be UTF-8.
-size_t width(const std::string& text) {
+}  // namespace
+
+size_t text_width(const std::string& text) {
   return static_cast<size_t>(std::count_if(text.begin(), text.end(), begins_character));
 }
-
-}  // namespace
 
 std::string coloured(const std::string& text, Colour colour) {
   static constexpr const char* codes[] = {"", "\033[32m", "\033[31m", "\033[33m", "\033[1m"};
@@ -36,8 +35,8 @@ std::string coloured(const std::string& text, Colour colour) {
 std::string Table::text() const {
   std::vector<size_t> widths;
   for (size_t i = 0; i < head_.size(); ++i) {
-    size_t widest = width(head_[i]);
-    for (const auto& row : rows_) widest = std::max(widest, width(row[i].text));
+    size_t widest = text_width(head_[i]);
+    for (const auto& row : rows_) widest = std::max(widest, text_width(row[i].text));
     widths.push_back(widest);
   }
   std::string out;
@@ -45,7 +44,7 @@ std::string Table::text() const {
     for (size_t i = 0; i < head_.size(); ++i) {
       const auto [plain, shown] = text_of(i);
       out += shown;
-      if (i + 1 < head_.size()) out.append(widths[i] - width(plain) + 2, ' ');
+      if (i + 1 < head_.size()) out.append(widths[i] - text_width(plain) + 2, ' ');
     }
     out += '\n';
   };

@@ -32,6 +32,8 @@ class Table {
 
 // Whether the byte of a UTF-8 text begins a character.
 inline bool begins_character(char byte) { return (static_cast<unsigned char>(byte) & 0xc0) != 0x80; }
+// In characters, not bytes: names may be UTF-8.
+size_t text_width(const std::string& text);
 std::string bytes_text(uint64_t bytes);  // 1.5GB, as gluster writes it
 std::string time_text(int64_t seconds);  // since 1970; UTC, 2026-01-31 13:05:00
 

@@ -1,6 +1,9 @@
 #include "tools/ctl/verb.h"
 
+#include <CLI/CLI.hpp>
 #include <algorithm>
+
+#include "brick/base/text/edit_distance.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -26,6 +29,7 @@ std::string verb_help(const Verb& verb, const CLI::App& command) {
   if (verb.summary.empty()) return "Not in voldfs.\n\nUsage: " + call(verb.forms[0].text()) + "\n";
   std::string page = verb.summary + ".\n\n";
   for (const Form& form : verb.forms) page += (&form == verb.forms.data() ? "Usage: " : "       ") + call(form.text());
+  if (!verb.details.empty()) page += "\n" + verb.details;
   if (!verb.note.empty()) page += wrapped_paragraph(verb.note);
   if (!verb.force.empty()) page += wrapped_paragraph("`force` " + verb.force);
   return page + CLI::Formatter().make_groups(&command, CLI::AppFormatMode::Normal) + "\nExample:\n  " +
@@ -71,17 +75,32 @@ Arguments with_keywords_split(const Arguments& words, const VerbLine& line) {
   return split;
 }
 
-}  // namespace
-
-CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& summary) {
-  return *app.add_subcommand(name, summary)->require_subcommand(1);
+// Names the keyword that a word may have been meant to be.
+std::string keyword_hint(const Verb& verb, const Arguments& words) {
+  constexpr size_t kWordsMax = 64;  // each takes a walk over those before it
+  Arguments before;
+  for (size_t i = 0; i < std::min(words.size(), kWordsMax); before.push_back(words[i++])) {
+    Arguments keywords, taken;
+    for (const Form& form : verb.forms)
+      std::ranges::remove_copy_if(form.next_terms(before, taken), std::back_inserter(keywords), Form::is_placeholder);
+    if (const std::string meant = nearest_word(words[i], keywords); !meant.empty() && meant != words[i])
+      return " Did you mean `" + meant + "`?";
+  }
+  return "";
 }
 
-void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& place, const std::vector<Verb>& verbs) {
+}  // namespace
+
+CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& summary, const char* group) {
+  return *app.add_subcommand(name, summary)->group(group)->require_subcommand(1);
+}
+
+void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& place, const std::vector<Verb>& verbs,
+               const char* group) {
   for (const Verb& declared : verbs) {
     CLI::App* command = noun.add_subcommand(declared.name, declared.summary);
     const auto verb = chosen.verbs[command] = std::make_shared<const Verb>(declared);
-    if (verb->summary.empty()) command->group("");
+    command->group(verb->summary.empty() ? "" : group);
     if (verb->add_flags) verb->add_flags(*command);
     add_positionals(*command, verb->forms);
     command->formatter_fn([=](const auto&...) { return verb_help(*verb, *command); });
@@ -106,7 +125,8 @@ Explained<VerbLine> match_line(const Verb& verb, const CLI::App& command) {
   VerbLine line;
   line.usage = title_of(command) + ": the arguments are ";
   for (const Form& form : verb.forms) line.usage += (&form == verb.forms.data() ? "" : ", or ") + form.text();
-  line.usage += verb.condition + (verb.note.empty() ? "." : ". ") + verb.note;
+  Arguments words = positional_words(command);
+  line.usage += verb.condition + "." + keyword_hint(verb, words) + (verb.note.empty() ? "" : " ") + verb.note;
 
   std::vector<Form> forms = verb.tolerated;
   forms.insert(forms.end(), verb.forms.begin(), verb.forms.end());
@@ -120,7 +140,6 @@ Explained<VerbLine> match_line(const Verb& verb, const CLI::App& command) {
       if (is_given) given_flags.insert(flag);
     }
   }
-  Arguments words = positional_words(command);
   if (verb.splits_keywords) words = with_keywords_split(words, line);
   for (const Form& form : forms) {
     const auto terms = form.match(words);

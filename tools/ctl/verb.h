@@ -34,6 +34,7 @@ struct Verb {
   std::function<void(CLI::App&)> add_flags = {};
   std::string force = {};      // what `force` gives up: the rest of a sentence that begins with that word
   std::string note = {};       // sentences for the help and the usage error
+  std::string details = {};    // lines for the help alone
   std::string condition = {};  // follows the forms in the usage error
   // Forms that are tried first and never shown: gluster's other spellings, and lines that get a refusal of their own.
   std::vector<Form> tolerated = {};
@@ -41,9 +42,17 @@ struct Verb {
   bool splits_keywords = false;  // scripts may give the keywords after NAME as one word, as in "info summary"
 };
 
-CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& summary);
+// The headings of `voldctl --help`.
+inline constexpr const char* kWatchGroup = "Watch the cluster";
+inline constexpr const char* kManageGroup = "Manage the cluster";
+inline constexpr const char* kLocalGroup = "Work on this machine, without voldmgmt";
+
+// `group` is the heading under which --help lists the noun or the verbs.
+CLI::App& add_noun(CLI::App& app, const std::string& name, const std::string& summary,
+                   const char* group = kManageGroup);
 // `place` may be null if all of them run locally.
-void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& place, const std::vector<Verb>& verbs);
+void add_verbs(CLI::App& noun, Chosen& chosen, const std::shared_ptr<Place>& place, const std::vector<Verb>& verbs,
+               const char* group = "Verbs");
 
 // The arguments that `command` has parsed, without flags.
 Arguments positional_words(const CLI::App& command);

@@ -41,7 +41,7 @@ DEFINE_string(brick, "", "Id of the brick in the map. --init needs it unless the
 DEFINE_string(replica, "", "Id of the replica in the map. --init needs it unless the path identifies the replica");
 DEFINE_bool(first_replica, false,
             "With --init: this directory has the brick's files, and founds its replica set. Give it only once");
-DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is no brick");
+DEFINE_bool(convert, false, "Make a plain brick the first replica of its set. Refuses a directory that is not a brick");
 DEFINE_uint32(election_timeout_ms, voldfs::replica::kElectionTimeoutMsDefault,
               "Milliseconds without a primary until a replica set elects another, 250 to 60000. The same on all replicas");
 DEFINE_string(log_file, "", "File to append the log to. SIGHUP reopens it. Empty: standard error");
@@ -272,9 +272,9 @@ int main(int argc, char** argv) {
     return usage("--listen names no address: give an IPv4 or IPv6 literal and a port, as 192.0.2.1:24200.");
   if (FLAGS_unix.size() >= sizeof sockaddr_un::sun_path) return usage("--unix is too long: at most 107 bytes.");
   const auto brick = voldfs::Id::parse(FLAGS_brick);
-  if (!FLAGS_brick.empty() && !brick) return usage("--brick is no id.");
+  if (!FLAGS_brick.empty() && !brick) return usage("--brick is not an id.");
   const auto replica = voldfs::Id::parse(FLAGS_replica);
-  if (!FLAGS_replica.empty() && !replica) return usage("--replica is no id.");
+  if (!FLAGS_replica.empty() && !replica) return usage("--replica is not an id.");
   if (FLAGS_first_replica && !FLAGS_init) return usage("--first_replica needs --init.");
   if (FLAGS_convert && FLAGS_init) return usage("--convert and --init exclude each other.");
   if (::geteuid() != 0) {

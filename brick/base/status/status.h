@@ -19,8 +19,10 @@ struct Client {
   uint64_t session = 0, requests = 0, microseconds = 0, bytes_in = 0, bytes_out = 0;
   bool reclaiming = false, internal = false, follows_moves = false;
   bool encrypted = false, knows_tls = false, previous_secret = false;
+  Optional<std::string> version{};  // empty: before 0.4.0; none: the brick does not know
   VOLDFS_FIELDS(client, host, address, transport, since, lease_left_ms, connections, session, requests, microseconds,
-                bytes_in, bytes_out, reclaiming, internal, follows_moves, encrypted, knows_tls, previous_secret);
+                bytes_in, bytes_out, reclaiming, internal, follows_moves, encrypted, knows_tls, previous_secret,
+                version);
 };
 
 struct FileSystem {
@@ -156,6 +158,7 @@ struct Brick {
   Optional<bool> unsure{};  // nobody can say whether it is up
   Optional<bool> unclean{}, adopting{}, follows_moves{}, read_only{};
   Optional<std::string> listen{}, disk{}, trouble{}, encryption{}, secret_id{};
+  Optional<std::string> version{};  // none: before 0.4.0
   Optional<int64_t> pid{}, since{}, rotation_ends{}, longest_request_ms{};
   Optional<uint64_t> map_version{}, total_bytes{}, free_bytes{}, total_inodes{}, free_inodes{}, pinned_files{};
   Optional<FileSystem> file_system{};
@@ -167,7 +170,7 @@ struct Brick {
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
-                secret_id, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
+                secret_id, version, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
                 total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, operations,
                 uptime_s, open_files);
 

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <numeric>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -22,6 +23,17 @@ inline size_t edit_distance(std::string_view a, std::string_view b) {
     }
   }
   return row.back();
+}
+
+// The one of `known` that `typed` is most likely a slip for. Empty if none is near.
+inline std::string nearest_word(std::string_view typed, const std::vector<std::string>& known) {
+  // Swapped letters take two edits, and are one slip.
+  const auto slips = [&](const std::string& word) {
+    const size_t edits = edit_distance(typed, word);
+    return edits == 2 && std::is_permutation(typed.begin(), typed.end(), word.begin(), word.end()) ? 1 : edits;
+  };
+  const auto nearest = std::ranges::min_element(known, {}, slips);
+  return nearest != known.end() && slips(*nearest) <= typed.size() / 3 ? *nearest : "";
 }
 
 }  // namespace voldfs

@@ -185,7 +185,7 @@ Explained<void> convert_brick(const store::StoreOptions& options) {
   const store::RootScope root;
   const auto identity = identity_at(options.path);
   if (!identity) return explain(identity.error());
-  if (!*identity) return explain("The directory " + options.path + " is no brick to convert. Is its disk mounted?");
+  if (!*identity) return explain("The directory " + options.path + " is not a brick to convert. Is its disk mounted?");
   return init_replica(options, /*is_first=*/true);
 }
 

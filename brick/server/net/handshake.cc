@@ -136,6 +136,7 @@ void Handshake::choose_terms(const wire::HelloBody& hello) {
   if (hello.kind == ConnectionKind::kAsk) client_.info.role = ConnectionInfo::Role::kMonitor;
   else if (hello.kind == ConnectionKind::kPeer || wire::caches_nothing(hello.client))
     client_.info.role = ConnectionInfo::Role::kInternal;
+  client_.info.release = static_cast<uint32_t>(hello.features >> wire::kHelloReleaseShift);
   client_.info.address = peer_.address;
   client_.info.same_host = peer_.same_host;
   client_.info.offers_tls = client_.info.is_sealed && (hello.features & wire::kFeatureTls) != 0;

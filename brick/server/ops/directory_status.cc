@@ -6,6 +6,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/mount_entry.h"
 #include "brick/base/host.h"
+#include "brick/base/release.h"
 
 namespace voldfs::server {
 
@@ -17,6 +18,7 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
                     .disk = std::string(to_string(disk_health(directory.dot()))),
                     .encryption = std::string(policy->encryption_name()),
                     .secret_id = secret_id(policy->keyring.current),
+                    .version = release_text(own_release()),
                     .pid = ::getpid(),
                     .since = directory.opened_at(),
                     .map_version = directory.map_version(),

@@ -6,6 +6,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/release.h"
 #include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
 #include "brick/store/tables/directories.h"
@@ -72,7 +73,8 @@ status::Client client_of(const Session& session) {
           .follows_moves = session.follows_moves(),
           .encrypted = connection.is_encrypted,
           .knows_tls = connection.is_sealed,
-          .previous_secret = connection.has_previous_secret};
+          .previous_secret = connection.has_previous_secret,
+          .version = known ? release_text(connection.release) : status::Optional<std::string>()};
 }
 
 }  // namespace

@@ -26,6 +26,7 @@ struct ConnectionInfo {
   bool is_sealed = false;  // false: the client is older than TLS
   bool offers_tls = false;
   bool is_encrypted = false;
+  uint32_t release = 0;  // of the client
 
   bool is_unix() const { return address.empty(); }
 };

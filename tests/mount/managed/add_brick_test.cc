@@ -90,14 +90,14 @@ TEST_F(AddBrickFault, BadInput_ChangesNothing) {
   refused({fresh, used, "force"}, "already part of volume vol");
   refused({fresh, fresh, "force"}, "named twice");
   refused({"127.0.0.9:/data", "force"}, "not a peer");
-  refused({"/data"}, "is no brick");
+  refused({"/data"}, "is not a brick");
   refused({fresh}, "say `force`");
   refused({spec(nodes_[1], "filled"), "force"}, "not empty");
   refused({spec(nodes_[1], "alias/below"), "force"}, "lies in the brick");
   refused({spec(nodes_[1], "missing/brick"), "force"}, "does not exist");
   expect_refused({"volume", "add-brick", "none", fresh, "force"}, "does not exist");
   expect_refused({"volume", "set-weight", "vol", used}, "the arguments are", 2);
-  expect_refused({"volume", "set-weight", "vol", used, "4294967296"}, "no whole number", 2);
+  expect_refused({"volume", "set-weight", "vol", used, "4294967296"}, "not a whole number", 2);
   expect_refused({"volume", "set-weight", "vol", fresh, "1"}, "has no brick");
   expect_refused({"volume", "set-weight", "vol", used, "0", spec(nodes_[1], "vol-brick"), "0"}, "above 0");
   EXPECT_FALSE(fs::exists(nodes_[1].brick("fresh")));

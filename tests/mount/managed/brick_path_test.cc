@@ -60,8 +60,8 @@ TEST_F(BrickPathTest, Refused_EachWithItsReason) {
   }
   const std::pair<std::string, std::string> never[] = {
       {data + "/missing/brick", "the directory above it, " + data + "/missing, does not exist. Make it, or mount"},
-      {data + "/file/brick", data + "/file is no directory."},
-      {data + "/file", "it is no directory."},
+      {data + "/file/brick", data + "/file is not a directory."},
+      {data + "/file", "it is not a directory."},
       {data + "/brick",
        "it is already part of a volume (it has a .voldfs). If that was deleted, it comes back with its "
        "files: voldctl backup FILE --from-bricks " +

@@ -121,7 +121,7 @@ TEST_F(DoctorTest, Locks_HeldByAnotherProgram) {
   ASSERT_TRUE(eventually([&] { return process_of_brick(brick()) == holder; }));
   EXPECT_THAT(findings(nodes_[0]),
               AllOf(HasSubstr("locks: "), HasSubstr("its lock is held by process " + std::to_string(holder)),
-                    HasSubstr("which is no voldbrick. -> End that process")));
+                    HasSubstr("which is not a voldbrick. -> End that process")));
   ::kill(holder, SIGKILL);
   ::waitpid(holder, nullptr, 0);
   EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("locks: ")));
@@ -135,10 +135,10 @@ TEST_F(DoctorTest, Peers_PortOfTheLogIsClosed_ProbeSaysItToo) {
   ASSERT_EQ(closed.code, 0) << closed;
   const Output probe = ctl(nodes_[0], {"peer", "probe", nodes_[1].address});
   EXPECT_EQ(probe.code, 3) << probe;
-  EXPECT_THAT(probe.err, HasSubstr("which is sent to its port 24106: is that let through"));
+  EXPECT_THAT(probe.err, HasSubstr("which is sent to its port 24106: is that open"));
   EXPECT_THAT(findings(nodes_[0]),
               AllOf(HasSubstr("peers: Port 24106 of peer 127.0.0.3 (127.0.0.3), where its log listens, cannot be "
-                              "reached from here; its port 24107 can. -> Let port 24106"),
+                              "reached from here; its port 24107 can. -> Open port 24106"),
                     HasSubstr("peers: This node waits for the cluster's log, and knows nothing yet. -> ")));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
   EXPECT_TRUE(eventually([&] { return findings(nodes_[0]).empty(); })) << findings(nodes_[0]);
@@ -156,7 +156,7 @@ TEST_F(DoctorTest, Ports_OfAnotherNodesBrickIsClosed) {
   ASSERT_EQ(closed.code, 0) << closed;
   EXPECT_THAT(findings(nodes_[0]),
               HasSubstr("ports: Port 24200 of peer 127.0.0.3, where its brick " + nodes_[1].brick("vol-brick") +
-                        " is served, cannot be reached from here. -> Let the bricks' ports through"));
+                        " is served, cannot be reached from here. -> Open the bricks' ports"));
   ASSERT_EQ(shell("ip rule del pref 5").code, 0);
   EXPECT_THAT(findings(nodes_[0]), testing::Not(HasSubstr("ports: ")));
 }

@@ -210,7 +210,7 @@ TEST_F(MajorityLossFault, Two_OnlyTheBricksAreLeft_TheyBringTheVolumeBack) {
   for (Node& node : nodes_) kill_node(node);
   for (Node& node : nodes_) ASSERT_NO_FATAL_FAILURE(reinstall(node));
   const std::string file = top_ + "/backup", second = nodes_[1].address;
-  EXPECT_NE(ctl(nodes_[0], {"backup", file, "--from-bricks", top_}).err.find("is no brick"), std::string::npos);
+  EXPECT_NE(ctl(nodes_[0], {"backup", file, "--from-bricks", top_}).err.find("is not a brick"), std::string::npos);
   run(nodes_[0], {"backup", file, "--from-bricks", nodes_[0].brick("vol-brick")});
   run(nodes_[0], {"restore", file});
   // It is the same machine, given up by the restore: nobody is asked whether it is lost.

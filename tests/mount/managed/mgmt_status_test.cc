@@ -78,7 +78,7 @@ TEST_F(MgmtStatusTest, Doctor_NamesWhatIsWrong) {
   fs::rename(brick, brick + ".away");
   EXPECT_TRUE(eventually([&] { return has(findings(nodes_[0], "directory is missing"), "Mount its disk"); }));
   fs::create_directories(brick);
-  EXPECT_TRUE(eventually([&] { return has(findings(nodes_[0], "the directory is no brick"), "right disk"); }));
+  EXPECT_TRUE(eventually([&] { return has(findings(nodes_[0], "the directory is not a brick"), "right disk"); }));
   fs::remove_all(brick);
   fs::rename(brick + ".away", brick);
   ASSERT_TRUE(eventually([&] { return process_of_brick(brick).has_value(); }));

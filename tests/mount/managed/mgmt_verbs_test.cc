@@ -33,7 +33,7 @@ TEST_F(MgmtVerbsTest, Json_EveryRead_KeepsItsShape) {
   EXPECT_EQ(keys(info), (Keys{"about", "volumes"}));
   EXPECT_EQ(keys(info.at("volumes").at("vol")), (Keys{"created", "map", "owners", "ready", "started"}));
   const Json status = json_of(node, {"volume", "status"});
-  EXPECT_EQ(keys(status), (Keys{"about", "bricks", "tasks", "volumes"}));
+  EXPECT_EQ(keys(status), (Keys{"about", "bricks", "health", "tasks", "volumes"}));
   EXPECT_EQ(keys(status.at("about")), (Keys{"complete", "quorum", "age_ms", "from_files", "missing"}));
   EXPECT_EQ(keys(json_of(node, {"volume", "get", "vol", "all"})), (Keys{"about", "options"}));
   const Json help = json_of(node, {"volume", "set", "help"});
@@ -105,10 +105,10 @@ TEST_F(MgmtVerbsTest, Wrong_VerbOrNoDaemon_IsASentence) {
   const Node& node = nodes_[0];
   const Output unknown = ctl(node, {"volume", "destroy", "vol"});
   EXPECT_EQ(unknown.code, 2);
-  EXPECT_TRUE(has(unknown.err, "There is no `volume destroy`; there are: create, ")) << unknown;
+  EXPECT_TRUE(has(unknown.err, "There is no `volume destroy`. `voldctl volume --help` lists")) << unknown;
   EXPECT_TRUE(has(json_of(node, {"volume", "destroy", "vol"}, 2).value("error", ""), "There is no `volume destroy`"));
-  EXPECT_TRUE(has(ctl(node, {"volumes"}).err, "There is no \"volumes\"; there are: "));
-  EXPECT_TRUE(has(ctl(node, {"peer"}).err, "Say what to do with `peer`: probe, "));
+  EXPECT_TRUE(has(ctl(node, {"volumes"}).err, "There is no \"volumes\". Did you mean `volume`?"));
+  EXPECT_TRUE(has(ctl(node, {"peer"}).err, "A command is missing. `voldctl peer --help`"));
   const Output nameless = ctl(node, {"volume", "create"});
   EXPECT_EQ(nameless.code, 2);
   EXPECT_TRUE(has(nameless.err, "voldctl: NAME is required\nUsage: voldctl volume create ")) << nameless;

@@ -113,7 +113,7 @@ TEST_F(RebalanceFault, AddedBrick_GetsItsShare_AfterFixLayoutGetsNewFiles) {
   add();
   const Output first = ctl(nodes_[0], volume_words("rebalance", {"fix-layout", "start"}));
   EXPECT_EQ(first.code, 0) << first;
-  EXPECT_THAT(first.err, HasSubstr("older releases"));
+  EXPECT_EQ(first.err, "");
   EXPECT_EQ(await_task().at("files"), 0);
   EXPECT_EQ(files_on(nodes_[1].brick("added")), "");
   expect_tree();

@@ -286,7 +286,7 @@ TEST_F(ReplicaLifeFault, ReplaceBrickStart_NeedsTheNewDiskMounted) {
 
 TEST_F(ReplicaLifeFault, PlainVolume_GetsReplicas_AndLosesThemAgain) {
   ASSERT_NO_FATAL_FAILURE(start_and_fill("0:a"));
-  EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("Older releases"));
+  EXPECT_THAT(convert("add-brick vol replica 2 0:b force"), HasSubstr("without support for replicas"));
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b"}));
   volume("add-brick vol replica 3 2:a force");
   ASSERT_NO_FATAL_FAILURE(expect_copies({"0:a", "0:b", "2:a"}));
@@ -334,7 +334,7 @@ TEST_F(ReplicaLifeFaultSlow, Conversion_WaitsForAnUnknownWriter_AndNeedsItsDisk)
   fs::create_directory(path("0:a"));
   const std::string flags = " --flagfile=" + nodes_[0].conf() + "/bricks/" + id + ".conf";
   EXPECT_EQ(shell("timeout 30 " + (programs() / "voldbrick").string() + flags).code, 1);
-  EXPECT_TRUE(is_logged("no brick to convert"));
+  EXPECT_TRUE(is_logged("not a brick to convert"));
   ASSERT_TRUE(fs::is_empty(path("0:a")));
   fs::rename(aside, path("0:a"));
 

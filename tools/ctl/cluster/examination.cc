@@ -2,18 +2,39 @@
 
 #include <cerrno>
 
+#include "brick/base/release.h"
 #include "mgmt/host/access_status.h"
 #include "mgmt/host/examine.h"
+#include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
 namespace {
 
 constexpr int kDoctorTimeoutMs = 15'000;
 
+// A daemon compares the others with itself, so it finds nothing while all are old.
+void note_older_daemons(Json& answer) {
+  const Json& nodes = answer.at("nodes");
+  const auto is_older = [](const Json& node) { return parse_release(node.value("version", "")) < own_release(); };
+  if (!std::all_of(nodes.begin(), nodes.end(), is_older)) return;
+  answer.at("findings")
+      .push_back(status::written(
+          Concern{"warning", "versions", "voldmgmt runs an older release than this voldctl, " VOLDFS_VERSION ".",
+                  "Update the servers. After a tarball: systemctl restart voldmgmt", "all nodes"}));
+}
+
 }  // namespace
+
+std::string concern_text(const Concern& concern) {
+  const bool is_error = concern.severity == "error";
+  return "  " + coloured(is_error ? "error  " : "warning", is_error ? Colour::kBad : Colour::kWarning) + "  " +
+         (concern.node.empty() ? "" : "on " + concern.node + ": ") + concern.what + "\n           -> " + concern.mend +
+         "\n";
+}
 
 Explained<Json> examination(const Place& place) {
   auto answer = get(place, "/v1/doctor", kDoctorTimeoutMs);
+  if (answer) note_older_daemons(*answer);
   if (answer || place.remote) return answer;
   // No daemon: what can be seen without one.
   const KeptState kept = read_kept_state(place);

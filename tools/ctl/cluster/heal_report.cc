@@ -13,22 +13,23 @@ namespace {
 
 using mgmt::printable;
 
-const char* replica_state(const mgmt::SetStatus& set, const Json& replica) {
+const char* replica_state(const mgmt::SetStatus& set, const Json& replica, const status::Bricks& bricks) {
   const Id id = instance_id(replica);
   if (set.is_superseded(id)) return "superseded";
   if (replica.value("witness", false)) return "arbiter";
   if (!set.primary.answers()) return "unknown";
   if (set.primary.id == id) return "primary";
+  if (set.is_away(id, bricks)) return "away";
   for (const char* state : {"in-sync", "catching-up", "healing"}) {
     if (set.primary.peer(id).state == state) return state;
   }
   return "away";
 }
 
-HealReplica replica_heal_entry(const mgmt::SetStatus& set, const Json& replica) {
+HealReplica replica_heal_entry(const mgmt::SetStatus& set, const Json& replica, const status::Bricks& bricks) {
   const Id id = instance_id(replica);
   const status::Replica own = set.report(id);
-  HealReplica entry{id, host_and_path(replica), replica_state(set, replica), own.answers(),
+  HealReplica entry{id, host_and_path(replica), replica_state(set, replica, bricks), own.answers(),
                     replica.value("leaving", false)};
   if (own.answers()) entry.condition = own.condition, entry.position = own.position;
   if (set.primary.answers()) entry.items_pending = set.primary.peer(id).items_pending;
@@ -44,7 +45,7 @@ HealSet set_heal_entry(const Json& brick, const status::Bricks& bricks) {
   uint64_t pending = 0;
   bool is_whole = *set.primary.settled;
   for (const Json& replica : instances_of(brick)) {
-    HealReplica& entry = shown.replicas.emplace_back(replica_heal_entry(set, replica));
+    HealReplica& entry = shown.replicas.emplace_back(replica_heal_entry(set, replica, bricks));
     entry.online &= !bricks.of(entry.id).has_faulty_disk();
     if (entry.state == "primary") shown.primary = entry.brick;
     if (entry.state == "primary" || entry.state == "in-sync") ++shown.in_sync;

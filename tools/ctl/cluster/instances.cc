@@ -14,11 +14,12 @@ size_t count_sets(const Json& map) {
       std::count_if(bricks.begin(), bricks.end(), [](const Json& brick) { return !instances_of(brick).empty(); }));
 }
 
-std::string data_role_text(const mgmt::SetStatus& set, const Id& id) {
+std::string data_role_text(const mgmt::SetStatus& set, const Id& id, const status::Bricks& bricks) {
   if (!set.primary.answers()) return "no primary";
   if (set.primary.id == id) return set.primary.serves ? "primary" : "primary, not serving";
   const status::Peer peer = set.primary.peer(id);
   const bool is_in_sync = set.primary.view->in_sync.contains(id);
+  if (set.is_away(id, bricks) || (is_in_sync && peer.state == "away")) return is_in_sync ? "away" : "out of sync";
   if (!peer.slow.empty()) return (is_in_sync ? "in sync, slow " : "out of sync, slow ") + mgmt::printable(peer.slow);
   if (is_in_sync) return "in sync";
   if (!peer.reachable) return "out of sync";
@@ -86,7 +87,7 @@ std::string role_text(const Json& brick, const Json& replica, const status::Bric
   const auto set = mgmt::SetStatus::of(instance_ids(brick), bricks);
   const Id id = instance_id(replica);
   if (set.is_superseded(id)) return "left behind by a promotion";
-  const std::string role = replica.value("witness", false) ? "arbiter" : data_role_text(set, id);
+  const std::string role = replica.value("witness", false) ? "arbiter" : data_role_text(set, id, bricks);
   return replica.value("leaving", false) ? role + ", leaving" : role;
 }
 

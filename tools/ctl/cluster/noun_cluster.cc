@@ -1,3 +1,4 @@
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <chrono>
 #include <cstring>
@@ -16,11 +17,12 @@
 #include "tools/ctl/cluster/examination.h"
 #include "tools/ctl/cluster/live_top.h"
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/status_verb.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
 #include "tools/ctl/verb.h"
 
-// voldctl backup, restore, events, webhook and doctor: what concerns the cluster as a whole.
+// voldctl status, backup, restore, events, webhook and doctor: what concerns the cluster as a whole.
 namespace voldfs::ctl {
 namespace {
 
@@ -186,11 +188,8 @@ Explained<Report> doctor(const Place& place) {
     std::string part;
     for (const Json& each : findings) {
       if (each.at("area") != area) continue;
-      const bool error = each.at("severity") == "error";
-      ++(error ? errors : warnings);
-      part += "  " + coloured(error ? "error  " : "warning", error ? Colour::kBad : Colour::kWarning) + "  on " +
-              each.at("node").get<std::string>() + ": " + each.at("what").get<std::string>() + "\n           -> " +
-              each.at("mend").get<std::string>() + "\n";
+      ++(each.at("severity") == "error" ? errors : warnings);
+      part += concern_text(each.get<Concern>());
     }
     std::string head = area;
     if (part.empty()) head.resize(12, ' ');
@@ -248,6 +247,23 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
     verb.add_option("-n,--count", flags->top.count, "End after this many views")->type_name("N");
   };
   add_verbs(app, chosen, place, {
+    {.name = "status", .summary = "Show on one screen whether all is well",
+     .run = [](const Place& p, const VerbLine&) { return show_cluster_status(p); },
+     .note = "The exit status is 0 only if nothing needs attention."},
+    {.name = "doctor", .summary = "Examine the cluster, and report faults with their remedies",
+     .run = [](const Place& p, const VerbLine&) { return doctor(p); }},
+    {.name = "events", .summary = "Print recent events; with --json, one JSON object a line",
+     .example = "--follow", .run = [=](const Place& p, const VerbLine&) { return events(p, flags->follow); },
+     .add_flags = events_flags},
+    {.name = "top", .summary = "Watch operations, throughput and latency by brick and client",
+     .forms = {"[NAME]"}, .example = "vol --interval=5",
+     .run = [=](const Place& p, const VerbLine& line) {
+       if (line.has("NAME")) flags->top.volume = line["NAME"];
+       return live_top(p, flags->top);
+     },
+     .add_flags = top_flags},
+  }, kWatchGroup);
+  add_verbs(app, chosen, place, {
     {.name = "backup", .summary = "Save the cluster's state, including the volumes' secrets",
      .forms = {"FILE"}, .example = "/root/cluster.json",
      .run = [=](const Place& p, const VerbLine& line) { return backup(p, line["FILE"], flags->bricks); },
@@ -256,19 +272,7 @@ void add_cluster_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<P
      .forms = {"FILE"}, .example = "/root/cluster.json",
      .run = [=](const Place& p, const VerbLine& line) { return restore(p, line["FILE"], flags->as, flags->again); },
      .add_flags = restore_flags},
-    {.name = "events", .summary = "Print recent events; with --json, one JSON object a line",
-     .example = "--follow", .run = [=](const Place& p, const VerbLine&) { return events(p, flags->follow); },
-     .add_flags = events_flags},
-    {.name = "doctor", .summary = "Examine the cluster, and report faults with their remedies",
-     .run = [](const Place& p, const VerbLine&) { return doctor(p); }},
-    {.name = "top", .summary = "Watch operations, throughput and latency by brick and client",
-     .forms = {"[NAME]"}, .example = "vol --interval=5",
-     .run = [=](const Place& p, const VerbLine& line) {
-       if (line.has("NAME")) flags->top.volume = line["NAME"];
-       return live_top(p, flags->top);
-     },
-     .add_flags = top_flags},
-  });
+  }, kManageGroup);
   add_verbs(add_noun(app, "webhook", "Manage the URLs that events are posted to"), chosen, place, {
     {.name = "add", .summary = "Add a webhook, with an http:// or https:// URL",
      .forms = {"URL"}, .example = "https://example.org/hook",

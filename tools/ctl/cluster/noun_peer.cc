@@ -1,3 +1,4 @@
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <memory>
 
@@ -121,7 +122,7 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
   if (!result->value("caught_up", true)) {
     report.note = host + " does not have the cluster's log yet, which is sent to its port " +
                   std::to_string(result->at("peer").at("raft_port").get<int>()) +
-                  ": is that let through between all nodes? `voldctl doctor` tells.";
+                  ": is that open between all nodes? `voldctl doctor` tells.";
     report.exit_code = kExitPartial;
   }
   return report;
@@ -308,7 +309,7 @@ void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Plac
   add_verbs(app, chosen, place, {
     {.name = "get-state", .summary = "Print the cluster's state and status as JSON",
      .run = [](const Place& p, const VerbLine&) { return get_state(p); }},
-  });
+  }, kWatchGroup);
 }
 
 }  // namespace voldfs::ctl

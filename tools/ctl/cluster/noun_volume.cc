@@ -1,3 +1,4 @@
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <charconv>
 #include <map>
@@ -17,6 +18,7 @@
 #include "tools/ctl/cluster/replica_verbs.h"
 #include "tools/ctl/cluster/secret_verbs.h"
 #include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/summary.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/cluster/task_verbs.h"
 #include "tools/ctl/cluster/volume_change.h"
@@ -86,7 +88,7 @@ Explained<Report> set_weights(const Place& place, const VerbLine& line) {
     uint32_t weight = 0;
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), weight);
     if (error != std::errc() || end != text.data() + text.size())
-      return wrong_line("volume set-weight: " + quote_for_message(text) + " is no whole number from 0 to " +
+      return wrong_line("volume set-weight: " + quote_for_message(text) + " is not a whole number from 0 to " +
                         std::to_string(UINT32_MAX) + ".");
     if (!weights.emplace(bricks[i], weight).second)
       return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was named twice.");
@@ -164,7 +166,11 @@ Explained<Report> status(const Place& place, const VerbLine& line) {
   if (!volumes) return explain(volumes.error());
   const status::Bricks& bricks = reading->status->bricks;
   std::map<std::string, std::optional<mgmt::TaskStatus>> task_by_volume;  // while the maps are whole
-  for (const auto& [each, volume] : volumes->items()) task_by_volume[each] = task_of(volume, bricks);
+  std::map<std::string, std::string> health;
+  for (const auto& [each, volume] : volumes->items()) {
+    task_by_volume[each] = task_of(volume, bricks);
+    health[each] = health_word(health_of(volume, bricks));
+  }
   if (!brick.empty())
     if (auto kept = keep_brick(*volumes, name, brick); !kept) return explain(kept.error());
   std::string& text = report.text;
@@ -179,6 +185,7 @@ Explained<Report> status(const Place& place, const VerbLine& line) {
     } else {
       text += kind == "clients" ? volume_clients_text(name, volume, bricks)
                                 : volume_status_text(name, volume, bricks, kind == "detail", summary);
+      if (kind.empty()) text += "Health of volume " + name + ": " + health.at(name) + "\n \n";
     }
     tasks[name] = Json::array();
     if (task) tasks[name].push_back(task->to_json());
@@ -190,6 +197,7 @@ Explained<Report> status(const Place& place, const VerbLine& line) {
   if (text.empty()) text = "No volumes present\n";
   report.json["volumes"] = std::move(*volumes);
   report.json["bricks"] = std::move(shown);
+  report.json["health"] = health;
   report.json["tasks"] = std::move(tasks);
   return report;
 }
@@ -268,7 +276,7 @@ void add_period_flag(CLI::App& verb) {
   verb.add_option("--period", "How long both secrets count, as in 30m or 7d (default: 24h)")->type_name("TIME");
 }
 
-void add_force_flag(CLI::App& verb) { verb.add_flag_callback("--force", [] {}, "Accept the loss"); }
+void add_force_flag(CLI::App& verb) { verb.add_flag_callback("--force", [] {}, "The same as `force`"); }
 
 std::vector<Verb> basic_verbs() {
   return {
@@ -290,6 +298,11 @@ std::vector<Verb> basic_verbs() {
     {.name = "rename", .summary = "Rename a volume; its mounts keep working",
      .forms = {"NAME NEWNAME"}, .example = "vol archive",
      .run = [](const Place& p, const VerbLine& line) { return rename(p, line["NAME"], line["NEWNAME"]); }},
+  };
+}
+
+std::vector<Verb> option_verbs() {
+  return {
     {.name = "set", .summary = "Set options; `set help` lists them",
      .forms = {"NAME KEY VALUE [KEY VALUE]...", "help"}, .example = "vol brick.min-free 5", .run = set_options},
     {.name = "get", .summary = "Print the options in effect",
@@ -297,6 +310,11 @@ std::vector<Verb> basic_verbs() {
     {.name = "reset", .summary = "Reset options to their defaults",
      .forms = {"NAME [KEY...|all] [force]"}, .example = "vol brick.min-free", .run = reset_options,
      .force = "is accepted as in gluster, and has no effect."},
+  };
+}
+
+std::vector<Verb> inspection_verbs() {
+  return {
     {.name = "info", .summary = "Show the bricks and options of volumes",
      .forms = {"[NAME|all]"}, .example = "vol",
      .run = [](const Place& p, const VerbLine& line) { return info(p, line["NAME"]); }},
@@ -304,10 +322,18 @@ std::vector<Verb> basic_verbs() {
      .run = [](const Place& p, const VerbLine&) { return list(p); }},
     {.name = "status", .summary = "Show the state of bricks",
      .forms = {"[NAME|all] [detail|clients|tasks]", "NAME HOST:/PATH [detail|clients|tasks]"},
-     .example = "vol clients", .run = status,
+     .example = "vol clients", .run = [](const Place& p, const VerbLine& line) { return status(p, line); },
      .note = "Memory, requests and what else gluster lists here: the metrics of `curl --unix-socket "
              "/run/voldfs/voldmgmt.socket http://localhost/metrics`.",
      .tolerated = {"NAME HOST:/PATH detail|clients|tasks|EMPTY"}},
+    {.name = "profile", .summary = "Show the calls and latencies of each brick",
+     .forms = {"NAME start|stop", "NAME info [incremental] [peek]", "NAME info cumulative|clear"},
+     .example = "vol info", .run = profile, .splits_keywords = true},
+    {.name = "top", .summary = "Rank the bricks and their clients",
+     .forms = {"NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] [list-cnt N]"},
+     .example = "vol read list-cnt 5", .run = volume_top,
+     .tolerated = {"NAME clear [WORD...]",
+                   "NAME open|read|write|opendir|readdir|read-perf|write-perf [[brick HOST:/PATH] [list-cnt N]]..."}},
     {.name = "log", .summary = "Make the bricks start new log files",
      .forms = {"rotate NAME [HOST:/PATH]"}, .example = "rotate vol", .run = log_rotate,
      .tolerated = {"NAME rotate [HOST:/PATH]"}},
@@ -338,23 +364,17 @@ std::vector<Verb> brick_verbs() {
                    "NAME [[replica COPIES] [arbiter N] [transport tcp]]... [HOST:/PATH...] [start|stop|commit|force]"}},
     {.name = "replace-brick", .summary = "Replace a brick",
      .forms = {"NAME OLD NEW start|commit [force]", "NAME OLD NEW status [--watch]", "NAME OLD NEW stop"},
-     .example = "vol server1:/data/vol server4:/data/vol commit force", .run = replace_brick,
+     .example = "vol server1:/data/vol server4:/data/vol start", .run = replace_brick,
      .add_flags = add_watch_flag,
-     .force = "gives up the checks of NEW, as in `volume create`. `commit force` does all steps at once, and gives "
-              "up the files of a dead brick that has no replicas.",
-     .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`."},
+     .force = "gives up the checks of NEW, as in `volume create`: if its disk is not mounted, the files fill the root "
+              "file system. `commit force` does all steps at once, and gives up the files of a dead brick that has no "
+              "replicas.",
+     .note = "OLD and NEW are HOST:/PATH. A replica needs only `start`; a plain brick also needs `commit` when its "
+             "files have moved."},
     {.name = "reset-brick", .summary = "Change the disk of a replica",
      .forms = {"NAME BRICK start", "NAME BRICK BRICK commit [force]"}, .example = "vol server1:/data/vol start",
      .run = reset_brick, .force = kForceOfNewBricks, .note = "replace-brick moves a brick.",
      .condition = ", with the same HOST:/PATH"},
-    {.name = "profile", .summary = "Show the calls and latencies of each brick",
-     .forms = {"NAME start|stop", "NAME info [incremental] [peek]", "NAME info cumulative|clear"},
-     .example = "vol info", .run = profile, .splits_keywords = true},
-    {.name = "top", .summary = "Rank the bricks and their clients",
-     .forms = {"NAME open|read|write|opendir|readdir|read-perf|write-perf [brick HOST:/PATH] [list-cnt N]"},
-     .example = "vol read list-cnt 5", .run = volume_top,
-     .tolerated = {"NAME clear [WORD...]",
-                   "NAME open|read|write|opendir|readdir|read-perf|write-perf [[brick HOST:/PATH] [list-cnt N]]..."}},
   };
 }
 
@@ -378,7 +398,16 @@ std::vector<Verb> replica_verbs() {
   return {
     {.name = "heal", .summary = "Show or retry heals, or compare the replicas",
      .forms = {"NAME [full]", "NAME info [summary|split-brain]", "NAME verify [source HOST:/PATH]"},
-     .example = "vol info summary", .run = heal_volume, .splits_keywords = true},
+     .example = "vol info summary", .run = heal_volume,
+     .details = "Replicas heal by themselves.\n"
+                "  NAME              Retry the heals that have failed, now\n"
+                "  full              The same, and then verify\n"
+                "  info              Show each replica's state, backlog and heal\n"
+                "  info summary      Show one line for each set\n"
+                "  info split-brain  For gluster's scripts; it never lists a file\n"
+                "  verify            Compare all copies, and repair those that a majority outvotes\n"
+                "  verify source     The same; without a majority, that replica's copy wins\n",
+     .splits_keywords = true},
     {.name = "quarantine", .summary = "Show damage, and restore or discard the copies kept",
      .forms = {"NAME [list]", "NAME restore ID FILE", "NAME discard ID...|all [force]"}, .example = "vol list",
      .run = manage_quarantine,
@@ -394,9 +423,10 @@ std::vector<Verb> replica_verbs() {
      .forms = {"NAME 1"}, .example = "vol 1", .run = lower_min_in_sync,
      .note = "The option cluster.min-in-sync sets other values."},
     {.name = "promote", .summary = "Revive a set from one replica, which can lose data",
-     .forms = {"NAME BRICK --force"}, .example = "vol server1:/data/vol --force", .run = promote_replica,
+     .forms = {"NAME BRICK force"}, .example = "vol server1:/data/vol force", .run = promote_replica,
      .add_flags = add_force_flag,
-     .force = "gives up every change that this replica lacks, even if fsync had succeeded."},
+     .force = "gives up every change that this replica lacks, even if fsync had succeeded.",
+     .tolerated = {"NAME BRICK [force] --force"}},
   };
 }
 
@@ -404,8 +434,12 @@ std::vector<Verb> replica_verbs() {
 
 void add_volume_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Place>& place) {
   CLI::App& volume = add_noun(app, "volume", "Manage the volumes of the cluster");
-  for (const auto verbs : {basic_verbs, brick_verbs, client_verbs, replica_verbs, quota_verbs})
-    add_verbs(volume, chosen, place, verbs());
+  add_verbs(volume, chosen, place, basic_verbs(), "Create and remove");
+  add_verbs(volume, chosen, place, inspection_verbs(), "Inspect");
+  for (const auto verbs : {option_verbs, quota_verbs}) add_verbs(volume, chosen, place, verbs(), "Configure");
+  add_verbs(volume, chosen, place, brick_verbs(), "Grow, shrink and replace");
+  add_verbs(volume, chosen, place, replica_verbs(), "Look after replicas");
+  add_verbs(volume, chosen, place, client_verbs(), "Admit clients");
   for (const Elsewhere& elsewhere : kElsewhere) {
     const auto refuse = [elsewhere](const VerbLine&) -> Explained<Report> {
       return explain(std::string("volume ") + elsewhere.verb + ": " + elsewhere.sentence + ".");

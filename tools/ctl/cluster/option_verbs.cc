@@ -56,7 +56,7 @@ bool requires_encryption(const OptionValues& options) {
 std::string encryption_warning(const Place& place, const std::string& name) {
   const auto reading = read_cluster(place, true, name);
   if (requires_encryption(stored_options(reading, name))) return "";
-  std::string warning = "Required encryption locks out the mounts and other programs of older releases.";
+  std::string warning = "Required encryption locks out the mounts and other programs that cannot encrypt.";
   const auto hosts = reading ? mgmt::older_mounts(reading->status->bricks) : std::set<std::string>();
   if (!hosts.empty()) warning += fmt::format(" Such mounts are connected from {}.", fmt::join(hosts, ", "));
   return warning + " Do you want to continue?";
@@ -68,7 +68,7 @@ bool locks_out_older_nodes(const Place& place, const std::string& name, const Op
   for (const auto& [key, value] : effect_of(options)) format = std::max(format, mgmt::format_of_option(key));
   if (format < mgmt::kFormatOfAccess) return false;
   const auto reading = read_cluster(place, false, name);
-  return reading && reading->state.value("commands_format", uint32_t{0}) < format;
+  return reading && reading->state.value("commands_format", uint32_t{0}) < format && runs_older_programs(place);
 }
 
 bool has_newest_map(const Json& volume, const status::Brick& live) {
@@ -133,8 +133,7 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
     const std::string resolved = mgmt::resolve_option_key(key).value_or(key);
     const mgmt::ForeignOptions* foreign = mgmt::find_foreign_option(resolved);
     const auto value = mgmt::value_in_effect(stored, resolved);
-    if (!value && !foreign)
-      return explain("volume get: there is no option " + key + "; `voldctl volume set help` lists them.");
+    if (!value && !foreign) return explain("volume get: " + mgmt::no_option(key));
     shown[resolved] = value.value_or(foreign && foreign->true_value ? foreign->true_value : "");
     if (const auto states = quota_options(volumes->at(name).at("map")); states.contains(resolved))
       shown[resolved] = states.at(resolved);

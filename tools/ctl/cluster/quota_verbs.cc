@@ -87,7 +87,7 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   if (line.has("disable") && !confirm(place, "This removes all limits of the volume. Do you want to continue?"))
     return declined("volume quota");
   // Scripts that were written for GlusterFS expect no question.
-  if (line.has("enable") && ::isatty(STDIN_FILENO) != 0 && !confirm(place, kQuotaLockOut))
+  if (line.has("enable") && ::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kQuotaLockOut))
     return declined("volume quota");
   auto report = changed("quota", name, change_volume(place, "quota", name, std::move(*fields)));
   if (!report) return report;
@@ -108,8 +108,8 @@ std::vector<Verb> quota_verbs() {
                      "NAME list|list-objects [PATH...]", "NAME default-soft-limit PERCENT"},
            .example = "vol limit-usage /home/ada 10GB",
            .run = manage_quotas,
-           .note = "PATH begins at the root of the volume, and PERCENT is the soft limit. After `enable`, no older "
-                   "voldmgmt can join the cluster, and no older voldbrick can serve the volume.",
+           .note = "PATH begins at the root of the volume, and PERCENT is the soft limit.",
+           .details = "After `enable`, servers need release 0.3.0 or later.\n",
            .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};
 }
 

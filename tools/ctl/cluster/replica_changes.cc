@@ -23,9 +23,10 @@ constexpr int64_t kSetsTimeoutMs = 30'000;
 constexpr std::chrono::milliseconds kSetsPoll{200};
 
 constexpr const char* kOlderNodesWarning = "After this change, an older voldmgmt cannot join this cluster.";
+// No mount is connected during a conversion, so their releases are unknown.
 constexpr const char* kConversionWarning =
-    "Older releases of voldfs cannot use a replicated volume: their mounts wait or fail with EIO. The bricks stop for "
-    "the switch, and start again by themselves. The volume must not be mounted anywhere.";
+    "The bricks stop for the switch, and start again by themselves. The volume must not be mounted anywhere. "
+    "Afterwards, a mount without support for replicas waits or fails with EIO.";
 
 // What a command is still waiting for.
 struct Outstanding {
@@ -82,7 +83,7 @@ Arguments shape_warnings(const Place& place, const dht::ReplicaShape& shape) {
   Arguments warnings;
   if (shape == dht::ReplicaShape{2, 0}) warnings.emplace_back(dht::kTwoReplicasWarning);
   const auto reading = read_cluster(place, false, "");
-  if (reading && reading->state.value("commands_format", 0U) < mgmt::kFormatOfReplicas)
+  if (reading && reading->state.value("commands_format", 0U) < mgmt::kFormatOfReplicas && runs_older_programs(place))
     warnings.emplace_back(kOlderNodesWarning);
   return warnings;
 }

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "mgmt/host/set_outage.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/heal_report.h"
 #include "tools/ctl/cluster/replicated_volume.h"
@@ -53,7 +54,7 @@ const dht::BrickEntry& set_holding(const ReplicatedVolume& volume, const mgmt::B
   return *std::ranges::find(volume.sets(), replica.brick_id, &dht::BrickEntry::id);
 }
 
-Report show_heal_info(const ReplicatedVolume& volume, const std::string& kind) {
+Report show_heal_info(const ReplicatedVolume& volume, const std::string& name, const std::string& kind) {
   const std::vector<HealSet> sets = heal_report(volume.json().at("map"), volume.reading().status->bricks);
   Report report = report_of(volume.reading(), kind == "summary" ? heal_summary_text(sets) : heal_info_text(sets),
                             {{"sets", status::written(sets)}, {"split_brain", 0}});
@@ -63,6 +64,11 @@ Report show_heal_info(const ReplicatedVolume& volume, const std::string& kind) {
     if (set.primary->empty())
       mark_incomplete(report,
                       "No primary of set " + std::to_string(set.ordinal) + " answers, so its backlog is unknown.");
+  }
+  for (const dht::BrickEntry& set : volume.sets()) {
+    if (volume.status_of(set.id).primary.serves) continue;
+    const auto outage = mgmt::SetOutage::of(name, set, volume.reading().status->bricks);
+    add_note(report, fmt::format("Set {} is down. It waits for {}", set.ordinal, outage.awaited));
   }
   return report;
 }
@@ -137,7 +143,7 @@ Explained<Report> force_promotion(ReplicatedVolume& volume, const std::string& b
       return explain(mgmt::name_of(other) + " is up and has newer files. Promote that one, or turn it off first.");
   }
   if (!force) {
-    return explain(fmt::format("Nothing was changed. {} Make sure that the other servers stay off, and add --force.",
+    return explain(fmt::format("Nothing was changed. {} Make sure that the other servers stay off, and add `force`.",
                                kPromotionRisk));
   }
   if (const auto taken = volume.command(*replica, {{"command", "promote"}}); !taken) return explain(taken.error());
@@ -153,7 +159,7 @@ Explained<Report> heal_volume(const Place& place, const VerbLine& line) {
   const std::string name = line["NAME"];
   if (line.has("info")) {
     return run_on_replicas(place, "heal", name, false, [&](const ReplicatedVolume& volume) {
-      return show_heal_info(volume, line.keywords.back());
+      return show_heal_info(volume, name, line.keywords.back());
     });
   }
   if (line.has("source") && !confirm(place, "Where the copies differ and have no majority, " + line[kBrickTerm] +
@@ -180,7 +186,7 @@ Explained<Report> lower_min_in_sync(const Place& place, const VerbLine& line) {
 
 Explained<Report> promote_replica(const Place& place, const VerbLine& line) {
   return run_on_replicas(place, "promote", line["NAME"], true, [&](ReplicatedVolume& volume) {
-    return force_promotion(volume, line["BRICK"], line.has("--force"));
+    return force_promotion(volume, line["BRICK"], line.has("force") || line.has("--force"));
   });
 }
 

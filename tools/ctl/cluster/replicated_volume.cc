@@ -51,7 +51,7 @@ Explained<mgmt::BrickInstance> ReplicatedVolume::replica_named(const std::string
     }
   }
   return explain(quote_for_message(text) + " is not a brick of volume " + name_ +
-                 ". Those that are: voldctl volume info " + name_ + ".");
+                 ". To list its bricks: voldctl volume info " + name_ + ".");
 }
 
 Explained<Json> ReplicatedVolume::ask(const mgmt::BrickInstance& replica, const Json& command) {

@@ -30,9 +30,10 @@ std::optional<int64_t> parse_period_s(const std::string& text) {
 }
 
 Explained<Report> begin_rotation(const Place& place, const std::string& name, Json fields) {
+  const bool has_older = runs_older_programs(place);
   if (!confirm(place,
-               "Every client needs the new secret before the period ends, and mounts of older releases must then be "
-               "mounted again. Do you want to continue?"))
+               fmt::format("Every client needs the new secret before the period ends{}. Do you want to continue?",
+                           has_older ? ", and mounts of older releases must then be mounted again" : "")))
     return declined("volume rotate-secret");
   auto report = changed("rotate-secret", name, change_volume(place, "rotate-secret", name, std::move(fields)));
   if (!report) return report;
@@ -42,9 +43,9 @@ Explained<Report> begin_rotation(const Place& place, const std::string& name, Js
                       : "The previous secret counts no more.\n";
   report->text +=
       fmt::format("Put the output of `voldctl volume secret {0}` into /etc/voldfs/secrets/{0} on each client.\n", name);
-  report->text +=
-      "On a client with an older release, do that only when the period has ended, and mount again.\n"
-      "Make a new backup: voldctl backup FILE\n";
+  if (has_older)
+    report->text += "On a client with an older release, do that only when the period has ended, and mount again.\n";
+  report->text += "Make a new backup: voldctl backup FILE\n";
   const auto has_secret = [&](const Json&, const status::Brick& live) {
     return Json(*live.secret_id) == result.at("secret_id");
   };
@@ -131,7 +132,7 @@ Explained<Report> rotate_secret(const Place& place, const VerbLine& line) {
     const auto seconds = parse_period_s(line["--period"]);
     if (!seconds)
       return wrong_line("volume rotate-secret: " + quote_for_message(line["--period"]) +
-                        " is no period. Give 0, or a whole number and s, m, h or d, as in 12h.");
+                        " is not a period. Give 0, or a whole number and s, m, h or d, as in 12h.");
     fields["period_s"] = *seconds;
   }
   return begin_rotation(place, name, std::move(fields));

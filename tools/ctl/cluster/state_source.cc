@@ -19,6 +19,7 @@
 #include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/brick_questions.h"
+#include "mgmt/host/older_programs.h"
 #include "mgmt/member/node.h"
 #include "mgmt/net/http.h"
 #include "mgmt/util/files.h"
@@ -185,14 +186,13 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
   return reading;
 }
 
-// "a, b, c"; of many the first ones.
+}  // namespace
+
 std::string listed(const std::vector<std::string>& names) {
   std::string text;
   for (size_t i = 0; i < names.size() && i < kListedMax; ++i) text += (i == 0 ? "" : ", ") + names[i];
   return names.size() <= kListedMax ? text : text + " and " + std::to_string(names.size() - kListedMax) + " more";
 }
-
-}  // namespace
 
 Explained<void> find_remote(Place& place, const std::string& host) {
   // Such names often have an address that the daemon does not listen at.
@@ -344,6 +344,20 @@ Explained<Reading> read_cluster(const Place& place, bool with_status, const std:
                        reading.state = std::move(json.at("state"));
                        if (with_status) reading.status = json.at("status").get<status::Cluster>();
                      });
+}
+
+Explained<Reading> read_status_patiently(const Place& place) {
+  auto answer = get(place, "/v1/status", kReadTimeoutMs);
+  if (!answer) return read_cluster(place, true);
+  Reading reading = reading_of(*answer);
+  reading.state = std::move(answer->at("state"));
+  reading.status = answer->at("status").get<status::Cluster>();
+  return reading;
+}
+
+bool runs_older_programs(const Place& place) {
+  const auto reading = read_cluster(place, true);
+  return reading && mgmt::has_older_programs(reading->status->bricks);
 }
 
 Explained<Reading> read_counters(const Place& place, const std::optional<std::string>& volume) {

@@ -41,6 +41,8 @@ struct Place {
 // Finds the daemon of HOST[:PORT], sets place.remote to it, and makes sure that it knows the secret in CONF/secret. If
 // HOST is this machine, `place` stays as it is.
 Explained<void> find_remote(Place& place, const std::string& host);
+// "a, b, c"; of many the first ones.
+std::string listed(const std::vector<std::string>& names);
 // How a sentence names the node: "this node", or that of --remote-host.
 std::string node_text(const Place& place);
 
@@ -92,6 +94,10 @@ Explained<Reading> read_cluster(const Place& place, bool with_status,
 // The same with the status, in which each brick that answers also has its counters (mgmt::BrickDetail). The daemon asks
 // only the bricks, so the status says nothing of peers.
 Explained<Reading> read_counters(const Place& place, const std::optional<std::string>& volume = std::nullopt);
+// All volumes with the status. It waits longer than read_cluster(), which would show a busy daemon as gone.
+Explained<Reading> read_status_patiently(const Place& place);
+// Whether a brick or mount is known to run an older release. Only then does a command speak of older releases.
+bool runs_older_programs(const Place& place);
 // The volumes' names alone: in `state` each volume is null.
 Explained<Reading> read_volume_names(const Place& place);
 // All volumes, each with its "secret"; empty: it is not here.

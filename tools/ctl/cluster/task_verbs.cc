@@ -7,6 +7,7 @@
 #include <thread>
 
 #include "brick/base/text/user_text.h"
+#include "mgmt/host/older_programs.h"
 #include "tools/ctl/cluster/change.h"
 #include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/replica_changes.h"
@@ -47,7 +48,7 @@ struct TaskVerb {
   }
   tl::unexpected<std::string> no_brick(const std::string& text) const {
     return failed("Volume " + name + " has no brick " + quote_for_message(text) +
-                  ". Those that it has: voldctl volume info " + name + ".");
+                  ". To list its bricks: voldctl volume info " + name + ".");
   }
   Explained<LiveVolume> read() const {
     auto reading = read_cluster(place, true, name);
@@ -203,6 +204,7 @@ std::string lockout_warning(const Json& volume, const status::Bricks& bricks) {
     for (const status::Client& client : *live_in(bricks, brick).clients)
       if (!client.follows_moves) hosts[client.client] = client.host;
   }
+  if (hosts.empty() && !mgmt::has_older_programs(bricks)) return "";
   std::string text =
       "Once files can move, older releases of voldfs cannot use this volume any more. Their mounts wait or fail with "
       "EIO. This cannot be undone.\n";

@@ -83,7 +83,7 @@ Explained<void> keep_brick(Json& volumes, const std::string& name, const std::st
       kept.push_back(each);
   }
   if (kept.empty())
-    return explain("Volume " + name + " has no brick " + brick + ". Those that it has: voldctl volume info " + name +
+    return explain("Volume " + name + " has no brick " + brick + ". To list its bricks: voldctl volume info " + name +
                    ".");
   volumes[name]["map"]["bricks"] = std::move(kept);
   return {};

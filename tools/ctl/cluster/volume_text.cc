@@ -1,5 +1,7 @@
 #include "tools/ctl/cluster/volume_text.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <cstdio>
 
@@ -25,7 +27,7 @@ std::string pid_of(const status::Brick& live) { return live.pid.has_value() ? st
 
 std::string online_word(const status::Brick& live) { return *live.unsure ? "?" : live.online ? "Y" : "N"; }
 
-std::string brick_row(const Json& brick, const status::Brick& live, const std::string& role) {
+std::string brick_row(const Json& brick, const status::Brick& live, const std::string& role, size_t name_column) {
   const std::string name = "Brick " + host_and_path(brick);
   const std::string online = online_word(live);
   std::string rest = pid_of(live);
@@ -37,17 +39,7 @@ std::string brick_row(const Json& brick, const status::Brick& live, const std::s
                                             : online == "Y" ? Colour::kGood
                                                             : Colour::kBad) +
                            "       " + rest + role + "\n";
-  // As gluster breaks names that are too long for their column; between characters, for they may be UTF-8.
-  std::string row;
-  size_t column = 0;
-  for (const char c : name) {
-    if (begins_character(c) && column++ == kNameColumn) {
-      row += '\n';
-      column = 1;
-    }
-    row += c;
-  }
-  return row.append(kNameColumn + 1 - column, ' ') + text;
+  return name + std::string(name_column + 1 - text_width(name), ' ') + text;
 }
 
 std::string brick_detail(const Json& brick, const status::Brick& live, const std::string& role, const Json& weight) {
@@ -108,7 +100,10 @@ std::string volume_info_text(const std::string& name, const Json& volume) {
 std::string volume_status_text(const std::string& name, const Json& volume, const status::Bricks& bricks, bool detail,
                                const std::string& task) {
   std::string text = "Status of volume: " + name + "\n";
-  if (!detail) text += "Voldfs process                               TCP Port  Online  Pid";
+  size_t name_column = kNameColumn;
+  for (const Json& instance : instances_in(volume.at("map")))
+    name_column = std::max(name_column, text_width("Brick " + host_and_path(instance)));
+  if (!detail) text += fmt::format("{:{}} TCP Port  Online  Pid", "Voldfs process", name_column);
   if (!detail) text += shape_in(volume.at("map")).is_plain() ? "\n" : "     Role\n";
   if (!detail) text += kLine;
   for (const Json& brick : volume.at("map").at("bricks")) {
@@ -116,7 +111,7 @@ std::string volume_status_text(const std::string& name, const Json& volume, cons
       const status::Brick& live = live_in(bricks, instance);
       const std::string role = brick.contains("replicas") ? role_text(brick, instance, bricks) : "";
       text += detail ? kLine + brick_detail(instance, live, role, brick.value("weight", Json()))
-                     : brick_row(instance, live, role);
+                     : brick_row(instance, live, role, name_column);
       if (live.trouble.has_value()) text += "  ! " + *live.trouble + "\n";
       text += ignored_rules_text(volume, live);
     }

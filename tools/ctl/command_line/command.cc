@@ -6,6 +6,7 @@
 #include "brick/base/text/json_input.h"
 #include "brick/base/text/user_text.h"
 #include "tools/ctl/command_line/literal_arguments.h"
+#include "tools/ctl/command_line/usage_error.h"
 #include "tools/ctl/command_line/verb_path.h"
 #include "tools/ctl/xml.h"
 #ifdef VOLDFS_HAVE_MGMT
@@ -48,34 +49,13 @@ int print(const Explained<Report>& report, Format format) {
   return kExitFailed;
 }
 
-std::string verbs_of(const CLI::App& noun) {
-  std::string names;
-  for (const CLI::App* verb : noun.get_subcommands([](const CLI::App* any) { return !any->get_group().empty(); }))
-    names += (names.empty() ? "" : ", ") + verb->get_name();
-  return names;
-}
-
-// What is wrong, and how it would be right.
-std::string sentence_of(const CLI::ParseError& error, const VerbPath& line, const CLI::App& app) {
-  const std::string noun = line.at == &app ? "" : line.at->get_name();
-  if (!line.word.empty())
-    return "There is no " + (noun.empty() ? "\"" + line.word + "\"" : "`" + noun + " " + line.word + "`") +
-           "; there are: " + verbs_of(*line.at) + ". voldctl --help tells more.";
-  if (line.at->get_require_subcommand_min() > 0)
-    return "Say what to do" + (noun.empty() ? "" : " with `" + noun + "`") + ": " + verbs_of(*line.at) +
-           ". voldctl --help tells more.";
-  const std::string help = line.at->help(line.path.substr(0, line.path.rfind(' ')));
-  const size_t usage = help.find("Usage: ");
-  return without_markers(error.what()) + "\n" + help.substr(usage, help.find("\n\n", usage) - usage);
-}
-
 int answer(const CLI::ParseError& error, const CLI::App& app, const VerbPath& line) {
   if (error.get_exit_code() == 0) return app.exit(error);  // --help, --version
   if (line.word == "help") {  // as gluster has it
     std::cout << line.at->help(line.at == &app ? "" : "voldctl");
     return kExitDone;
   }
-  return print(wrong_line(sentence_of(error, line, app)), format_of(app, app.count("--json") > 0));
+  return print(wrong_line(usage_error_text(error, line, app)), format_of(app, app.count("--json") > 0));
 }
 
 #ifdef VOLDFS_HAVE_MGMT
@@ -134,7 +114,6 @@ int run_voldctl(std::vector<std::string> words) {
   app.add_flag("--json", as_json, "Print JSON");
   app.add_flag("--xml")->description("Print XML")->disable_flag_override()->excludes("--json");
   Chosen chosen;
-  add_map_commands(app, chosen);
   const auto conf_dir = std::make_shared<std::string>("/etc/voldfs");
   app.add_option("--conf-dir", *conf_dir, "Configuration directory of voldmgmt (default: /etc/voldfs)")
       ->type_name("DIR")
@@ -146,7 +125,6 @@ int run_voldctl(std::vector<std::string> words) {
       ->check(CLI::IsMember({"script", "interactive"}));
   app.add_flag("-y,--yes", *script, "The same as --mode=script");
   const auto quiet = std::make_shared<bool>(false);
-  add_brick_commands(app, chosen, conf_dir, script, quiet);
 #ifdef VOLDFS_HAVE_MGMT
   const auto place = std::make_shared<Place>();
   app.add_option("--run-dir", place->run_dir, "Directory of voldmgmt's socket (default: /run/voldfs)")
@@ -158,11 +136,13 @@ int run_voldctl(std::vector<std::string> words) {
   std::string remote_host;
   app.add_option("--remote-host", remote_host, "Send the command to another node; needs the cluster's secret")
       ->type_name("HOST[:PORT]");
+  add_cluster_commands(app, chosen, place);
   add_volume_commands(app, chosen, place);
   add_peer_commands(app, chosen, place);
-  add_cluster_commands(app, chosen, place);
   add_dashboard_command(app, chosen, place);
 #endif
+  add_map_commands(app, chosen);
+  add_brick_commands(app, chosen, conf_dir, script, quiet);
   if (!words.empty() && words[0] == "--complete")
     return print(Report{completions(app, chosen, {words.begin() + 1, words.end()}), nullptr}, Format::kText);
   const VerbPath line = follow_verbs(app, words);

@@ -1,3 +1,4 @@
+#include <CLI/CLI.hpp>
 #include <algorithm>
 #include <atomic>
 #include <cstdint>
@@ -137,7 +138,7 @@ Explained<Report> clean_glusterfs(const std::string& directory, bool script, boo
                      std::to_string(removed->attributed) + " files and directories.\n";
   if (!removed->nameless.empty())
     text += "Files that had no name but in .glusterfs: " + std::to_string(removed->nameless.size()) + ". They are in " +
-            path + "/" + kNameless + ": look whether anybody misses them.\n";
+            path + "/" + kNameless + ": check whether anybody misses them.\n";
   return report(*removed, script ? text + caution : text);
 }
 
@@ -157,7 +158,7 @@ void add_brick_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<con
         ->type_name("ID");
     verb.add_flag("--first-replica", arguments->first_replica, "Begin a new replica set with this directory");
   };
-  add_verbs(add_noun(app, "brick", "Manage the bricks of this machine"), chosen, nullptr, {
+  add_verbs(add_noun(app, "brick", "Manage the bricks of this machine", kLocalGroup), chosen, nullptr, {
     {.name = "init", .summary = "Make a directory a brick, and adopt the files in it",
      .forms = {"--path=DIR --map=FILE"}, .example = "--path=/data/brick --map=vol.json",
      .run_locally = [=](const VerbLine&) { return init(*arguments); }, .add_flags = init_flags},

@@ -1,3 +1,4 @@
+#include <CLI/CLI.hpp>
 #include <memory>
 #include <sstream>
 
@@ -138,7 +139,7 @@ void add_map_commands(CLI::App& app, Chosen& chosen) {
   const auto place_flags = [=](CLI::App& verb) {
     verb.add_option("--dir", *dir, "Id of the directory (default: the root)")->type_name("ID");
   };
-  add_verbs(add_noun(app, "map", "Create and read volume map files"), chosen, nullptr, {
+  add_verbs(add_noun(app, "map", "Create and read volume map files", kLocalGroup), chosen, nullptr, {
     {.name = "create", .summary = "Create the map and the secret of a new volume",
      .forms = {"--out=FILE NAME BRICK..."}, .example = "--out=vol.json vol 192.0.2.1:/data/brick",
      .run_locally = [=](const VerbLine& line) {

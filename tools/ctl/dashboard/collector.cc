@@ -17,19 +17,6 @@ constexpr std::chrono::seconds kDoctorPause{60};  // every node asks every other
 constexpr std::chrono::seconds kQuotasPause{10};
 constexpr size_t kEventsShownMax = 100;
 
-// read_cluster() turns to the files within a second, because a person waits. Here that would show a busy daemon as
-// gone.
-Explained<Reading> read_status_patiently(const Place& place) {
-  auto answer = get(place, "/v1/status", kReadTimeoutMs);
-  if (!answer) return read_cluster(place, true);
-  Reading reading;
-  reading.quorum = answer->at("known").at("quorum");
-  reading.age_ms = answer->at("known").at("age_ms");
-  reading.state = std::move(answer->at("state"));
-  reading.status = answer->at("status").get<status::Cluster>();
-  return reading;
-}
-
 }  // namespace
 
 Collector::Collector(Place place)

@@ -1,5 +1,6 @@
 #include "tools/ctl/dashboard/noun_dashboard.h"
 
+#include <CLI/CLI.hpp>
 #include <iostream>
 
 #include "brick/base/text/json_input.h"
@@ -36,7 +37,8 @@ void add_dashboard_command(CLI::App& app, Chosen& chosen, const std::shared_ptr<
               .summary = "Serve a read-only status page on 127.0.0.1, and print its URL",
               .example = "--port=8080",
               .run = serve,
-              .add_flags = add_flags}});
+              .add_flags = add_flags}},
+            kWatchGroup);
 }
 
 }  // namespace voldfs::ctl

@@ -6,31 +6,12 @@
 
 #include "mgmt/host/examine_damage.h"
 #include "tools/ctl/cluster/instances.h"
+#include "tools/ctl/cluster/summary.h"
 #include "tools/ctl/cluster/task_text.h"
 #include "tools/ctl/cluster/volume_text.h"
 
 namespace voldfs::ctl {
 namespace {
-
-Json overview_of_nodes(const Reading& reading) {
-  Json nodes = Json::array();
-  if (reading.from_maps) {  // they name only the nodes that hold bricks
-    for (const std::string& name : reading.status->missing)
-      nodes.push_back({{"name", name}, {"address", ""}, {"role", ""}, {"state", "unknown"}});
-    return nodes;
-  }
-  const auto& asked = reading.status->peers;
-  for (const Json& peer : reading.state.at("peers")) {
-    const std::string id = peer.at("id");
-    const char* state = "unknown";
-    if (asked.contains(id)) state = asked.at(id).connected ? "up" : "down";
-    nodes.push_back({{"name", peer.at("name")},
-                     {"address", peer.at("address")},
-                     {"role", peer.value("witness", false) ? Json("witness") : peer.at("role")},
-                     {"state", state}});
-  }
-  return nodes;
-}
 
 const char* brick_state_word(const status::Brick& live, bool is_started) {
   if (!is_started) return "stopped";
@@ -91,7 +72,8 @@ Json overview_of_task(const std::string& volume, const mgmt::TaskStatus& status)
 }  // namespace
 
 Json overview_of(const Reading& reading) {
-  Json overview = {{"about", reading.about()}, {"note", reading.note()}, {"nodes", overview_of_nodes(reading)}};
+  Json overview = {
+      {"about", reading.about()}, {"note", reading.note()}, {"nodes", status::written(summarize_nodes(reading))}};
   for (const char* list : {"volumes", "bricks", "clients", "tasks"}) overview[list] = Json::array();
   const status::Bricks& answers = reading.status->bricks;
   const Json& volumes = reading.state.at("volumes");

@@ -43,7 +43,7 @@ TEST(MountSource, Malformed_IsRefusedWithTheCause) {
                                                        {"a:/vol/../other", "not in the volume"},
                                                        {"a:24108:/vol", "server-port="},
                                                        {"[::1]:24108:/vol", "server-port="},
-                                                       {"[::1:/vol", "no host name or address"},
+                                                       {"[::1:/vol", "not a host name or address"},
                                                        {"no-such-server/vol", "SERVER:/VOLUME"},
                                                        {"/no/such:/map", "volume map /no/such:/map"}};
   for (const auto& [text, cause] : cases) {

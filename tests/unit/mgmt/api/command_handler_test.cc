@@ -55,7 +55,7 @@ TEST_F(CommandHandlerTest, Throttle_CanBeSetAndReset) {
   EXPECT_TRUE(node_->state()->volume("vol")->map.options.empty());
 }
 
-TEST_F(CommandHandlerTest, VolumeSet_OnlyANewKey_LocksOlderNodesOutAndSaysSo) {
+TEST_F(CommandHandlerTest, VolumeSet_OnlyANewKey_RaisesTheFormat) {
   const auto set = [this](const char* key, const char* value) {
     return post(new_command("volume-set", {{"volume", "vol"}, {"options", {{key, value}}}}));
   };
@@ -63,8 +63,8 @@ TEST_F(CommandHandlerTest, VolumeSet_OnlyANewKey_LocksOlderNodesOutAndSaysSo) {
   EXPECT_EQ(set("auth.allow", "no address").at("ok"), false);
   EXPECT_EQ(node_->state()->commands_format, 0U);
   const std::string notes = set("server.ssl", "on").at("notes").dump();
-  EXPECT_NE(notes.find("locks out the programs of older releases"), std::string::npos);
-  EXPECT_NE(notes.find("an older voldmgmt cannot join"), std::string::npos);
+  EXPECT_NE(notes.find("locks out programs that cannot encrypt"), std::string::npos);
+  EXPECT_EQ(notes.find("older"), std::string::npos) << "this cluster has no older program";
   EXPECT_EQ(node_->state()->commands_format, kFormatOfAccess);
   EXPECT_EQ(post(new_command("volume-reset", {{"volume", "vol"}, {"keys", {"all"}}})).at("notes"),
             Json::array({"This lifts the access rule transport.encryption required."}));

@@ -4,6 +4,7 @@
 
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/examine_sets.h"
+#include "mgmt/host/older_programs.h"
 #include "mgmt/host/set_placement.h"
 
 namespace voldfs::mgmt {
@@ -34,12 +35,12 @@ class ReplicaSetTest : public testing::Test {
       text += type + " " + data.value("replica", "") + ";";
     return text;
   }
-  std::string findings() const {
+  std::string findings(decltype(examine_sets) examine = examine_sets) const {
     auto volume = std::make_shared<Volume>();
     volume->map.bricks = {brick_};
     ClusterState state;
     state.volumes["vol"] = volume;
-    return examine_sets(state, live_).dump();
+    return examine(state, live_).dump();
   }
 
   dht::BrickEntry brick_;
@@ -58,6 +59,48 @@ TEST_F(ReplicaSetTest, DeposedOrLonelyPrimary_IsNotTrusted) {
   said(2) = "nonsense";
   EXPECT_FALSE(status().has_current_primary());
   EXPECT_THAT(findings(), HasSubstr("does not serve"));
+}
+
+TEST_F(ReplicaSetTest, PrimaryThatDoesNotServe_SaysWhatItWaitsFor) {
+  said(1)["serves"] = false;
+  EXPECT_THAT(findings(), HasSubstr("waits for its primary to finish starting"));
+  for (Json& peer : said(1)["peers"]) peer["state"] = "away";
+  EXPECT_THAT(findings(), HasSubstr("waits for a:/x or c:/x, because it needs 2 copies in sync"));
+  said(1)["peers"][1]["reachable"] = false;
+  EXPECT_THAT(findings(), HasSubstr("waits for a connection from its primary to c:/x"));
+  said(1)["peers"][0].update({{"state", "healing"}, {"items_pending", 7}});
+  EXPECT_THAT(findings(), HasSubstr("waits for the heal of a:/x, with about 7 items left"));
+  said(1)["peers"][0]["heal"]["error"] = "No space.";
+  EXPECT_THAT(findings(), HasSubstr("waits for the heal of a:/x, which fails: No space."));
+}
+
+TEST_F(ReplicaSetTest, SetWithoutAPrimary_SaysWhatItWaitsFor) {
+  live_.erase(id(1).uuid());
+  EXPECT_THAT(findings(), HasSubstr("waits for the election"));
+  said(0)["condition"] = said(2)["condition"] = "lost-cache";
+  EXPECT_THAT(findings(), HasSubstr("waits for b:/x, which may have changes"));
+  said(0)["rolled_back"] = true;
+  EXPECT_THAT(findings(), HasSubstr("waits for b:/x, because a replica that was rolled back"));
+  said(2)["view"].update({{"number", 1}, {"in_sync", Json::array({id(1).uuid()})}});
+  EXPECT_THAT(findings(), HasSubstr("the newest files, which were on b:/x."));
+  live_.erase(id(0).uuid());
+  EXPECT_THAT(findings(), HasSubstr("needs 2 of its 3 replicas, and lacks a:/x, b:/x."));
+  live_.clear();
+  EXPECT_THAT(findings(), HasSubstr("lacks a:/x, b:/x, c:/x."));
+}
+
+TEST_F(ReplicaSetTest, OlderBricksAndMounts_AreNamed_AndUnknownOnesAreNot) {
+  live_[id(0).uuid()] = {{"online", false}};
+  live_[id(1).uuid()]["version"] = live_[id(2).uuid()]["version"] = "99.0.0";
+  Json& clients = live_[id(1).uuid()]["clients"] = Json::parse(R"([
+      {"address": "192.0.2.1"}, {"address": "192.0.2.2", "version": "", "internal": true}])");
+  EXPECT_EQ(findings(examine_releases), "[]");
+  EXPECT_FALSE(has_older_programs(live_));
+  clients[0]["version"] = "";
+  EXPECT_THAT(findings(examine_releases), HasSubstr(", on 192.0.2.1."));
+  EXPECT_TRUE(has_older_programs(live_));
+  live_[id(2).uuid()].erase("version");
+  EXPECT_THAT(findings(examine_releases), HasSubstr(": c:/x."));
 }
 
 TEST_F(ReplicaSetTest, LeavingReplica_IsReleasedOnlyByASettledViewOfThisMap) {

@@ -30,7 +30,7 @@ TEST_F(ClusterStateTest, PeerSetAddress_ReaddressesItsBricks) {
   expect_ok(state_.apply(create("vol", 0, "/data/b1", 1)));
   expect_refused(
       state_.apply(command("peer-set-address", {{"peer", id_of(1'000'000).uuid()}, {"address", "somewhere"}})),
-      "no address literal");
+      "not an address literal");
   expect_ok(state_.apply(command("peer-set-address", {{"peer", id_of(1'000'000).uuid()}, {"address", "127.0.0.9"}})));
   EXPECT_EQ(state_.volume("vol")->map.bricks[0].host, "127.0.0.9");
   EXPECT_EQ(state_.volume("vol")->map.version, 2u);

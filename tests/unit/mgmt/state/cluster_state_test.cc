@@ -132,7 +132,7 @@ TEST_F(ClusterStateTest, VolumeCreate_Conflicts_AreRefusedWithAReason) {
   expect_refused(state_.apply(create("vol2", 0, "/data/b1", 3)), "already part of volume vol");
   expect_refused(state_.apply(create("vol2", 0, "/data/b1/x", 4)), "lie in each other");
   expect_refused(state_.apply(create("vol2", 0, "/data", 5)), "lie in each other");
-  expect_refused(state_.apply(create("-v", 0, "/data/b3", 6)), "no name");
+  expect_refused(state_.apply(create("-v", 0, "/data/b3", 6)), "not a valid name");
   expect_refused(state_.apply(create("v", 5, "/data/b3", 7)), "not in this cluster");
   expect_ok(state_.apply(create("vol2", 0, "/data/b10", 8)));
   EXPECT_EQ(state_.volume("vol")->map.bricks[0].port, 24200);
@@ -269,8 +269,8 @@ TEST_F(ClusterStateTest, Change_StateCouldNotBeReadAgain_IsRefused) {
   both["bricks"].push_back({{"id", id_of(77).uuid()}, {"peer", neighbour.at("id")}, {"path", "/data/b2"}});
   expect_ok(state_.apply(both));
   const std::string before = state_.public_text();
-  expect_refused(state_.apply(command("volume-rename", {{"volume", "vol"}, {"to", "_vol"}})), "no name");
-  expect_refused(state_.apply(create("_other", 0, "/data/b3", 2)), "no name");
+  expect_refused(state_.apply(command("volume-rename", {{"volume", "vol"}, {"to", "_vol"}})), "not a valid name");
+  expect_refused(state_.apply(create("_other", 0, "/data/b3", 2)), "not a valid name");
   expect_refused(
       state_.apply(command("volume-set", {{"volume", "vol"}, {"options", {{"user.x", std::string("a\0b", 3)}}}})),
       "zero byte");

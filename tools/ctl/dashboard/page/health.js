@@ -65,7 +65,7 @@ export function brickHealth(brick) {
 /** @type {(volume: Volume & {bricks: Brick[]}) => Verdict} */
 export function volumeHealth({started, bricks}) {
   if (!started) return {text: 'stopped', tone: 'idle'};
-  if (!bricks.every(isServed)) return {text: bricks.some(isServed) ? 'degraded' : 'down', tone: 'bad'};
+  if (!bricks.every(isServed)) return {text: 'down', tone: 'bad'};
   if (bricks.every((brick) => brick.state === 'up' && !isOutOfSync(brick))) return {text: 'up', tone: 'good'};
   return {text: 'degraded', tone: bricks.every((brick) => brick.replica) ? 'warn' : 'bad'};
 }

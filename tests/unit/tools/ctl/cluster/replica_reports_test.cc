@@ -2,7 +2,9 @@
 #include <gtest/gtest.h>
 
 #include "tools/ctl/cluster/heal_report.h"
+#include "tools/ctl/cluster/instances.h"
 #include "tools/ctl/cluster/ok_to_stop.h"
+#include "tools/ctl/cluster/status_verb.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -30,6 +32,14 @@ class ReportedSet {
   void kill(size_t index) { bricks_[ids_[index]] = {{"online", false}}; }
   std::string needs(const std::string& node) const { return why_node_is_needed(brick_, bricks_, node); }
   std::vector<HealSet> report() const { return heal_report({{"bricks", Json::array({brick_})}}, bricks_); }
+  std::string role(size_t index) const { return role_text(brick_, brick_["replicas"][index], bricks_); }
+  std::string screen() const {
+    Reading reading;
+    reading.quorum = true;
+    reading.state["volumes"]["vol"] = {{"started", true}, {"map", {{"bricks", Json::array({brick_})}}}};
+    reading.status = {{bricks_.get<status::Bricks>()}};
+    return cluster_status_text(summarize(reading, {}));
+  }
 
  private:
   std::vector<std::string> ids_;
@@ -57,6 +67,25 @@ TEST(OkToStop, SetWithoutAPrimary_NeedsAllThatRun) {
   set.kill(0);
   EXPECT_THAT(set.needs("b"), HasSubstr("does not serve"));
   EXPECT_EQ(set.needs("a"), "");
+}
+
+TEST(HealReport, ReplicaThatHasJustDied_IsNotInSync) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.kill(2);
+  EXPECT_EQ(set.role(1), "in sync");
+  EXPECT_EQ(set.role(2), "away");
+  EXPECT_THAT(heal_info_text(set.report()), HasSubstr("degraded; 2 of 3 copies in sync"));
+  EXPECT_THAT(set.screen(), HasSubstr("Volume vol is degraded. No answer from c:/b."));
+}
+
+TEST(ClusterStatus, RunningWork_ShowsItsProgress_AndOnlyAHealNeedsAttention) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.status(0)["verification"] = {{"running", true}, {"inodes", 5}, {"bytes", 2048}};
+  EXPECT_THAT(set.screen(), HasSubstr("vol: verification on a:/b: 5 inodes and 2.0KB compared\n\nAll is well."));
+  set.status(0)["settled"] = false;
+  set.peer(1).update({{"state", "healing"}, {"items_pending", 7}, {"heal", {{"items_done", 30}}}});
+  EXPECT_THAT(set.screen(), HasSubstr("vol: heal on b:/b: 30 items done, about 7 left"));
+  EXPECT_THAT(set.screen(), HasSubstr("warning  Volume vol is degraded."));
 }
 
 TEST(HealReport, RunningHeal_ShowsItsProgressOrItsError) {

@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <CLI/CLI.hpp>
+
 #include "tools/ctl/cluster/task_verbs.h"
 #include "tools/ctl/cluster/volume_text.h"
 #include "tools/ctl/command_line/literal_arguments.h"
@@ -78,6 +80,8 @@ TEST_F(TaskTextTest, FirstTask_WarnsOfEachOlderMountOnce) {
   map_.task.reset();
   EXPECT_FALSE(task_of(volume(), bricks_));
   EXPECT_THAT(lockout_warning(volume(), bricks_), HasSubstr("No mount that is connected now is too old."));
+  for (Json& each : bricks_) each["version"] = "99.0.0";
+  EXPECT_EQ(lockout_warning(volume(), bricks_), "");
   live(0)["clients"] = live(1)["clients"] = Json::parse(R"([
       {"client": "aaaaaaaaaaaa", "host": "127.0.0.8", "follows_moves": false},
       {"client": "bbbbbbbbbbbb", "host": "127.0.0.9", "follows_moves": true}])");

@@ -17,19 +17,19 @@ Json volume_with(const std::vector<std::string>& paths) {
   return {{"started", true}, {"map", {{"bricks", bricks}}}};
 }
 
-TEST(VolumeTextTest, Status_LongNames_AreBrokenAndColumnsLineUp) {
-  // "Brick server:" has 13 characters, and the column 44.
+TEST(VolumeTextTest, Status_LongNames_AreWholeAndColumnsLineUp) {
+  // "Brick server:" has 13 characters.
   const std::vector<std::string> paths = {"/" + std::string(29, 'a'), "/" + std::string(30, 'b'),
                                           "/" + std::string(31, 'c'), "/" + std::string(200, 'd')};
   std::istringstream text(volume_status_text("vol", volume_with(paths), Json::object(), false));
   size_t found = 0;
   for (std::string line; std::getline(text, line);) {
     if (line.find("24200") == std::string::npos) {
-      EXPECT_LE(line.size(), 78u) << line;
+      EXPECT_TRUE(line.size() <= 78 || line.find("TCP Port") == 215) << line;
       continue;
     }
-    EXPECT_EQ(line.find("24200     ?"), 45u) << line;
-    ++found;
+    EXPECT_EQ(line.find("24200     ?"), 215u) << line;
+    EXPECT_THAT(line, HasSubstr(paths.at(found++) + " "));
   }
   EXPECT_EQ(found, paths.size());
 }
@@ -59,14 +59,12 @@ TEST(VolumeTextTest, Status_Online_SaysWhatIsKnown) {
   EXPECT_TRUE(reading.complete());
 }
 
-TEST(VolumeTextTest, Status_NameInUtf8_IsBrokenBetweenCharacters) {
+TEST(VolumeTextTest, Status_NameInUtf8_CountsByCharacters) {
   std::string path = "/";
   for (int i = 0; i < 40; ++i) path += "ü";
   const std::string text = volume_status_text("vol", volume_with({path}), Json::object(), false);
-  std::string first = "Brick server:/";
-  for (int i = 0; i < 30; ++i) first += "ü";
-  EXPECT_THAT(text, HasSubstr(first + "\nü"));
-  EXPECT_THAT(text, HasSubstr("ü" + std::string(35, ' ') + "24200"));
+  EXPECT_THAT(text, HasSubstr("Voldfs process" + std::string(41, ' ') + "TCP Port"));
+  EXPECT_THAT(text, HasSubstr("Brick server:" + path + " 24200"));
 }
 
 TEST(VolumeTextTest, Detail_NameOfAnyLength_IsWhole) {
