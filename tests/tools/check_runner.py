@@ -2,6 +2,7 @@
 """The parts of tools/test on a toy project of ctest: samples, pardons, sanitizers' reports, and shards."""
 
 import os
+import signal
 import subprocess
 import sys
 import tempfile
@@ -10,7 +11,7 @@ from pathlib import Path
 from unittest import mock
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from testing import ctest, sample, shards, suite  # noqa: E402
+from testing import ctest, full, machine, sample, shards, suite  # noqa: E402
 from testing.__main__ import parse_arguments, run_selection  # noqa: E402
 from testing.ctest import Failed  # noqa: E402
 from testing.report import Report  # noqa: E402
@@ -68,6 +69,15 @@ class Selection(Toy):
             options = parse_arguments(["--sample=some", "--target=mount_tests", f"--build={self.work}"])
             run_selection(options, self.report)
         self.assertEqual(self.runs(), {"mount_tests.c": 1})
+
+    def test_machine_without_fuse_runs_the_rest_and_says_so(self):
+        self.project(**{name: SOUND for name in ("unit_tests.a", "mount_tests.b", "managed_tests.c")})
+        lack = machine.Lack("without-fuse", "Load the module.")
+        run_selection(parse_arguments(["--quick", f"--build={self.work}"]), self.report, lack)
+        self.assertEqual(self.runs(), {"unit_tests.a": 1})
+        self.assertRegex(str(self.report), "(?s)LEFT OUT: 2 of 3 tests.*mount_tests.*Load the module.$")
+        with self.assertRaisesRegex(Failed, "none of these"):
+            run_selection(parse_arguments(["--target=mount_tests", f"--build={self.work}"]), self.report, lack)
 
 
 class Pardon(Toy):
@@ -146,8 +156,8 @@ class Sample(Toy):
 
 
 class Shards(Toy):
-    def resume(self, count_max=None):
-        run = shards.Shards(self.work / "progress.json", self.report, "1234567", count_max)
+    def resume(self, count_max=None, commit="1234567", **more):
+        run = shards.Shards(self.work / "progress.json", self.report, commit, count_max, **more)
         run.tests(self.suite)
         run.command("a command", self.work / "toy", "command", "0", "")
         return run
@@ -159,10 +169,44 @@ class Shards(Toy):
         self.assertEqual(len(self.runs()), shards.FIRST_BATCH_TESTS)
         self.resume()
         last = self.resume()
-        self.assertFalse(last.has_failed())
+        self.assertTrue(last.has_failed())
         self.assertEqual({name: runs for name, runs in self.runs().items() if runs != 1}, {"bad": 2})
         self.assertEqual(len(self.runs()), 32)
         self.assertIn("FAILED  bad", str(last))
+
+    def test_restart_keeps_a_failure_and_another_commit_runs_all(self):
+        self.project(bad=("n == 1", "wrong; end"), sound=SOUND)
+        self.resume().forget_passes()
+        self.assertTrue(self.resume().has_failed())
+        mended = self.resume(commit="89abcde")
+        self.assertFalse(mended.has_failed())
+        self.assertRegex(str(mended), "at 1234567.*\n  FAILED  bad")
+        self.assertTrue(self.resume().has_failed())
+        self.assertEqual(self.runs(), {"bad": 3, "sound": 3, "command": 3})
+
+    def test_only_failures_count_while_the_tree_changes(self):
+        def check_tree():
+            if self.runs():
+                raise Failed("changed")
+
+        self.project(a=SOUND, bad=("n == 1", "wrong; end"))
+        with self.assertRaisesRegex(Failed, "changed"):
+            self.resume(check_tree=check_tree)
+        self.assertTrue(self.resume().has_failed())
+        self.assertEqual(self.runs(), {"a": 2, "bad": 2, "command": 1})
+
+    def test_failure_outlives_ctrl_c(self):
+        self.addCleanup(signal.signal, signal.SIGINT, signal.signal(signal.SIGINT, signal.default_int_handler))
+        interrupt = f"until grep -qF '*Failed' ctest.log*\ndo :\ndone\nkill -INT {os.getpid()}; kill $PPID"
+        self.project(bad=("n == 1", "wrong; end"), interrupts=("n == 1", interrupt))
+        with self.assertRaises(KeyboardInterrupt):
+            self.resume()
+        self.assertIn("FAILED  bad", str(self.resume()))
+
+    def test_plan_has_eight_hours_and_known_samples(self):
+        self.assertLessEqual(sum(check.minutes for check in full.PLAN), 8 * 60)
+        self.assertLessEqual({check.sample for check in full.PLAN if isinstance(check, full.Tests)},
+                             set(sample.read_samples(suite.SOURCE / "tests/samples.txt")))
 
     def test_failure_stops_nothing(self):
         for action in ("wrong; end", "report"):
@@ -186,7 +230,7 @@ class Shards(Toy):
     def test_damaged_progress_is_refused(self):
         self.project(a=SOUND)
         (self.work / "progress.json").write_text("{")
-        with self.assertRaisesRegex(Failed, "--restart"):
+        with self.assertRaisesRegex(Failed, "is damaged"):
             self.resume()
 
 

@@ -11,6 +11,7 @@ from xml.etree import ElementTree
 
 TESTS_FAILED = 8  # ctest's exit status when it has run to its end and tests have failed
 SKIP_REASON = re.compile(r": Skipped\n(.*)")
+FAILURE_LINE = re.compile(r"Test +#\d+: (\S+) \.*(?:\*\*\*(?!Skipped)|Subprocess aborted)")
 
 
 class Failed(Exception):
@@ -60,6 +61,12 @@ def select(tests: Iterable[Test], directory: Path) -> list[str]:
     file = directory / "selection.txt"
     file.write_text(",".join(["0", "0", "0", *(str(test.number) for test in tests)]) + "\n")
     return ["-I", str(file)]
+
+
+def read_failures(log: Path) -> list[Result]:
+    """Of a run that was cut short. ctest writes its results only at the end, and until then its log has a suffix."""
+    text = "".join(each.read_text(errors="replace") for each in log.parent.glob(f"{log.name}*"))
+    return [Result(name, "failed", 0, "") for name in FAILURE_LINE.findall(text)]
 
 
 def read_results(junit: Path) -> list[Result]:

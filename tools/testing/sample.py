@@ -45,6 +45,11 @@ def shuffled(tests: list[Test], seed: int) -> list[Test]:
     return sorted(tests, key=lambda test: hashlib.sha256(f"{seed} {test.name}".encode()).digest())
 
 
+def permits(rules: list[Rule], test: Test) -> bool:
+    """Whether some seed draws the test."""
+    return next((rule.count != 0 for rule in rules if rule.matches(test)), False)
+
+
 def draw(rules: list[Rule], tests: list[Test], seed: int) -> list[Test]:
     """A test belongs to the first rule that matches it. A rule that matches nothing is an error."""
     drawn: list[Test] = []

@@ -1,4 +1,4 @@
-"""Runs long checks in shards, and remembers what has passed, so that a later run resumes."""
+"""Runs long checks in shards, and records their results by commit, so that a later run resumes."""
 
 import fcntl
 import json
@@ -17,6 +17,8 @@ from testing.suite import CPUS, TESTS_PER_CPU, Suite
 SHARD_S = 30 * 60
 BATCH_S = 15 * 60  # of one run of ctest: what an interruption loses, and by about what a shard misses its time
 FIRST_BATCH_TESTS = 24
+
+Passes = dict[str, list[str]]  # for each check the tests that have passed, or its title when it is complete
 
 
 @dataclass
@@ -39,25 +41,42 @@ class OutOfShards(Exception):
     """As many shards as were asked for have run."""
 
 
+@dataclass
+class Record:
+    """What the file holds."""
+
+    passed: dict[str, Passes] = field(default_factory=dict)  # by commit
+    shards: list[Shard] = field(default_factory=list)  # of all commits
+
+
 class Shards:
-    """A failure stops nothing. What has failed is not remembered as done, so the next run repeats it.
+    """A pass counts only for its commit. A failure stops nothing, and stays on record even if a later run repeats the
+    check with success.
 
     Runs that want different checks may share the file at the same time."""
 
     def __init__(self, file: Path, report: Report, commit: str, count_max: int | None,
-                 wants: Callable[[str], bool] = lambda _title: True) -> None:
+                 wants: Callable[[str], bool] = lambda _title: True,
+                 check_tree: Callable[[], None] = lambda: None) -> None:
         self.file, self.report, self.commit, self.count_max, self.wants = file, report, commit, count_max, wants
-        self.done, self.shards = self.load()
+        self.check_tree = check_tree
+        record = self.load()
+        self.done, self.shards = record.passed.get(commit, {}), record.shards
         self.first = len(self.shards)  # of this run
         self.left_out: list[str] = []  # the checks that are neither wanted nor done
 
-    def load(self) -> tuple[dict[str, list[str]], list[Shard]]:
-        """Returns for each check the tests that have passed, or its title when it is complete; and all shards."""
+    def load(self) -> Record:
+        if not self.file.exists():
+            return Record()
         try:
-            state = json.loads(self.file.read_text()) if self.file.exists() else {"done": {}, "shards": []}
-            return state["done"], [Shard(**each) for each in state["shards"]]
-        except (ValueError, KeyError, TypeError) as error:
-            raise Failed(f"{self.file} is damaged ({error}); --restart begins anew") from error
+            state = json.loads(self.file.read_text())
+            return Record(state.get("passed", {}), [Shard(**each) for each in state["shards"]])
+        except (ValueError, KeyError, TypeError, AttributeError) as error:
+            raise Failed(f"{self.file} is damaged ({error}); move it away to begin anew") from error
+
+    def forget_passes(self) -> None:
+        self.done = {title: [] if self.wants(title) else names for title, names in self.done.items()}
+        self.save()
 
     def is_due(self, title: str) -> bool:
         if title in self.done.get(title, []):
@@ -67,13 +86,14 @@ class Shards:
         return self.wants(title)
 
     def has_failed(self) -> bool:
-        return any(shard.failed for shard in self.shards[self.first:])
+        return any(shard.failed for shard in self.load().shards if shard.commit == self.commit)
 
     def __str__(self) -> str:
         return "\n".join(f"Shard {number}: {shard}" for number, shard in enumerate(self.shards, start=1))
 
     def work(self, title: str, action: Callable[[Shard], None]) -> bool:
         """Runs `action` as a part of the present shard, or of a new one. Returns False if it raises Failed."""
+        self.check_tree()
         if len(self.shards) == self.first or self.shards[-1].seconds > SHARD_S - BATCH_S / 2:
             if len(self.shards) - self.first == self.count_max:
                 raise OutOfShards
@@ -90,16 +110,19 @@ class Shards:
             return False
         finally:
             shard.seconds += time.monotonic() - begin
+            self.save(with_passes=False)
+            self.check_tree()  # or the passes are not this commit's
             self.save()
 
-    def save(self) -> None:
+    def save(self, with_passes: bool = True) -> None:
         with self.file.with_suffix(".lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            done, stored = self.load()
-            done |= {title: names for title, names in self.done.items() if self.wants(title)}
-            shards = {shard.id: asdict(shard) for shard in stored + self.shards[self.first:]}
+            record = self.load()
+            record.passed.setdefault(self.commit, {}).update(
+                {title: names for title, names in self.done.items() if with_passes and self.wants(title)})
+            record.shards = list({shard.id: shard for shard in record.shards + self.shards[self.first:]}.values())
             partial = self.file.with_suffix(".partial")
-            partial.write_text(json.dumps({"done": done, "shards": list(shards.values())}))
+            partial.write_text(json.dumps(asdict(record)))
             partial.rename(self.file)
 
     def command(self, title: str, *words: str | Path) -> None:

@@ -29,8 +29,6 @@ SANITIZER_OPTIONS = {
 @contextlib.contextmanager
 def fuse_over_io_uring() -> Iterator[None]:
     """Lets mounts use io_uring meanwhile, if the kernel can."""
-    if not Path("/dev/fuse").exists() and subprocess.run(["modprobe", "fuse"]).returncode != 0:
-        print("tools/test: no /dev/fuse: tests of a mount will fail")
     is_switched = URING_SWITCH.exists() and URING_SWITCH.read_text() == "N\n" and os.access(URING_SWITCH, os.W_OK)
     if is_switched:
         URING_SWITCH.write_text("Y")
@@ -41,8 +39,9 @@ def fuse_over_io_uring() -> Iterator[None]:
             URING_SWITCH.write_text("N")
 
 
-def compile_targets(report: Report, preset: str, build: Path, targets: tuple[str, ...]) -> None:
-    report.command(f"configure {preset}", "cmake", "--preset", preset, "-B", build, "--log-level=WARNING")
+def compile_targets(report: Report, preset: str, build: Path, targets: tuple[str, ...], is_strict: bool) -> None:
+    report.command(f"configure {preset}", "cmake", "--preset", preset, "-B", build, "--log-level=WARNING",
+                   *["-DVOLDFS_WERROR=ON"] * is_strict)
     report.command(f"build {preset}: {' '.join(targets)}",
                    "cmake", "--build", build, "--parallel", str(CPUS), "--target", *targets)
 
@@ -55,6 +54,7 @@ class Suite:
     kernel: str | None = None
     is_quick: bool = False  # the guest gets the quick selection
     daemons: str | None = None  # the preset of voldbrick and voldfs, if it is another
+    is_strict: bool = False  # warnings are errors
 
     def __str__(self) -> str:
         return (self.preset + (f" with daemons of {self.daemons}" if self.daemons else "")
@@ -66,9 +66,10 @@ class Suite:
         return self.build / f"kernel-{self.kernel}" if self.kernel else self.build
 
     def prepare(self, report: Report) -> None:
-        compile_targets(report, self.preset, self.build, self.targets)
+        compile_targets(report, self.preset, self.build, self.targets, self.is_strict)
         if self.daemons:
-            compile_targets(report, self.daemons, SOURCE / "build" / self.daemons, ("voldbrick", "voldfs"))
+            compile_targets(report, self.daemons, SOURCE / "build" / self.daemons, ("voldbrick", "voldfs"),
+                            self.is_strict)
         if self.kernel:
             guest.write_tests(ctest.list_tests(self.build), SOURCE / "tests/kernels.txt", self.kernel, self.is_quick,
                               self.directory)
@@ -99,17 +100,22 @@ class Suite:
     def run(self, options: list[str], results: list[Result]) -> None:
         """Appends to `results`. Raises Failed for a sanitizer's report, or if ctest has not run to its end."""
         junit, sanitizer_logs = self.directory / "results.xml", self.directory / "sanitizer-reports"
-        junit.unlink(missing_ok=True)
+        output = self.directory / "ctest.log"
+        for old in (junit, *self.directory.glob(f"{output.name}*")):
+            old.unlink(missing_ok=True)
         if sanitizer_logs.exists():
             shutil.rmtree(sanitizer_logs)
         sanitizer_logs.mkdir()
         sanitizer_logs.chmod(0o1777)  # tests act as other users
         words = [*self.command(), "--test-dir", self.directory, "--output-on-failure", "--no-tests=error",
-                 "--output-junit", junit, "--test-output-size-failed", str(OUTPUT_KEPT_BYTES), *options]
-        with contextlib.nullcontext() if self.kernel else fuse_over_io_uring():
-            status = subprocess.run(words, env=self.environment(sanitizer_logs)).returncode
-        found = ctest.read_results(junit) if junit.exists() else []
-        results += found
+                 "--output-junit", junit, "--output-log", output, "--test-output-size-failed", str(OUTPUT_KEPT_BYTES),
+                 *options]
+        try:
+            with contextlib.nullcontext() if self.kernel else fuse_over_io_uring():
+                status = subprocess.run(words, env=self.environment(sanitizer_logs)).returncode
+        finally:
+            found = ctest.read_results(junit) if junit.exists() else ctest.read_failures(output)
+            results += found
         if logs := sorted(sanitizer_logs.iterdir()):
             for log in logs:
                 print(f"--- {log.name}\n{log.read_text(errors='replace')}")
