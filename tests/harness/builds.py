@@ -17,6 +17,10 @@ class Build:
     bin: Path
     is_first_release: bool  # which has no growth, TLS or replicas
 
+    @property
+    def version(self) -> tuple[int, ...]:
+        return tuple(map(int, run(self.bin / "voldctl", "--version").split()[1].split(".")))
+
     @staticmethod
     def at(age: str, directory: Path) -> "Build":
         programs = directory.resolve() / "bin"

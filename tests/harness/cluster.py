@@ -61,10 +61,17 @@ class Node:
         for kind in ("state", "conf", "run"):
             shutil.rmtree(self.directory / kind)
 
-    def ctl(self, *words: str | Path, build: Build | None = None, statuses: tuple[int, ...] = (0,)) -> str:
-        """Runs the voldctl of `build`, by default of this node's build."""
+    def voldctl(self, build: Build | None = None) -> list[str | Path]:
+        """The command line of the voldctl of `build`, by default of this node's build."""
         places = [f"--{kind}-dir={self.directory / kind}" for kind in ("state", "conf", "run")]
-        return run((build or self.build).bin / "voldctl", "--mode=script", *places, *words, statuses=statuses)
+        return [(build or self.build).bin / "voldctl", "--mode=script", *places]
+
+    def ctl(self, *words: str | Path, build: Build | None = None, statuses: tuple[int, ...] = (0,)) -> str:
+        return run(*self.voldctl(build), *words, statuses=statuses)
+
+    def said(self, *words: str | Path, statuses: tuple[int, ...] = (0,)) -> str:
+        """Returns standard error too."""
+        return run("sh", "-c", '"$@" 2>&1', "-", *self.voldctl(), *words, statuses=statuses)
 
     def ask(self, *words: str | Path, build: Build | None = None, statuses: tuple[int, ...] = (0,)) -> Any:
         return json.loads(self.ctl("--json", *words, build=build, statuses=statuses))

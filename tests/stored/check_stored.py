@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated]
+"""check_stored.py BUILD ARCHIVE [--record=plain|rebalanced|replicated|quotas-quarantine]
 
 Opens what a release has stored, with the programs of BUILD. ARCHIVE holds an ext4 image with all files of a stopped
 cluster: bricks, maps, management logs, a mount's map cache, a backup, and what the release has shown of them. It is an
@@ -25,7 +25,7 @@ from harness.builds import Build  # noqa: E402
 from harness.checks import eventually, expect, run  # noqa: E402
 from harness.cluster import VOLUME, Cluster, terminate  # noqa: E402
 from harness.mounts import Mount  # noqa: E402
-from upgrade import growth, logs, rebalance, replication, tree  # noqa: E402
+from upgrade import growth, logs, quotas, rebalance, replication, tree  # noqa: E402
 
 WORK = Path("/run/stored")  # the cluster's state has the paths of its bricks
 RECORD = WORK / "record.json"
@@ -33,6 +33,8 @@ OPTIONS = {"brick.min-free": "0", "user.owner": "a release"}
 # A voldmgmt that cannot read its log would go on from the other nodes, or from /etc/voldfs.
 LOG_GIVEN_UP = re.compile(r" (log_lost|cluster_begun_anew|goes_on_\w+|identity_taken_from_copy|secret_mended) ")
 CLONE_NEWUTS = 0x04000000
+ONE_SET = ("replicated", "quotas-quarantine")
+SOUND, ROTTEN = b"sound " * 2048, b"rotten" * 2048  # whole blocks, by which a restarted replica counts
 
 
 class Compressible(random.Random):
@@ -67,12 +69,41 @@ def become_another_machine(scratch):
     run("mount", "--bind", scratch / "boot_id", "/proc/sys/kernel/random/boot_id")
 
 
+def quarantined(cluster):
+    bricks = cluster.first.ask("volume", "quarantine", VOLUME)["bricks"]
+    return [entry for brick in bricks for entry in brick["entries"] if entry["disputed"]]
+
+
+def fill_quarantine(cluster, mount):
+    """Lets a copy rot. The verification that finds it also gives all files their digests."""
+    replication.make_primary(cluster, cluster.first)
+    (mount.path / "rots").write_bytes(SOUND)
+    run("sync", mount.path / "rots")
+    copy = cluster.nodes[1].brick / "rots"
+    before = copy.stat()
+    copy.write_bytes(ROTTEN)
+    os.utime(copy, ns=(before.st_atime_ns, before.st_mtime_ns))
+    cluster.first.ctl("volume", "heal", VOLUME, "verify")
+    eventually(lambda: expect("the quarantine", [entry["state"] for entry in quarantined(cluster)], ["settled"]))
+    replication.await_health(cluster)
+    return quarantined(cluster)
+
+
+def expect_quarantine(cluster, mount, stored, scratch):
+    replication.await_health(cluster)
+    found = quarantined(cluster)
+    expect(f"whether the quarantine is as stored:\n{stored}\n{found}\n", is_part(stored, found), True)
+    cluster.first.ctl("volume", "quarantine", VOLUME, "restore", stored[0]["id"], scratch / "kept")
+    expect("the kept copy", (scratch / "kept").read_bytes(), ROTTEN)
+    expect("the repaired file", (mount.path / "rots").read_bytes(), SOUND)
+
+
 def record(build, archive, scratch, kind):
     become_another_machine(scratch)
     run("mkfs.ext4", "-q", "-b", "4096", "-I", "256", "-N", "8192", "-J", "size=4", scratch / "image", "1G")
     mount_image(scratch / "image")
     cluster = Cluster(WORK, build)
-    cluster.is_one_set = kind == "replicated"
+    cluster.is_one_set = kind in ONE_SET
     cluster.join()
     cluster.create_volume(OPTIONS)
     mount = Mount(WORK, cluster, build, "tcp")
@@ -81,19 +112,23 @@ def record(build, archive, scratch, kind):
         growth.grow(cluster, [mount])
         rebalance.rebalance(cluster)
         cluster.first.ctl("volume", "reset", VOLUME, "cluster.rebal-throttle")
+    quarantine = []
+    if kind == "quotas-quarantine":
+        quotas.set_up(cluster, mount.path)
+        quarantine = fill_quarantine(cluster, mount)
     cluster.expect_options(OPTIONS)
     cluster.await_agreement()
     cluster.first.ctl("backup", WORK / "backup.json")
     volumes = cluster.first.volumes()
     stop_management(cluster)
     running = bricks_of(cluster)
-    if kind == "replicated":  # one replica misses the last changes, so the others' logs are needed
+    if cluster.is_one_set:  # one replica misses the last changes, so the others' logs are needed
         terminate(int((running.pop() / ".voldfs/lock").read_text()))
     for number in range(tree.FILES):
         (mount.path / f"tree/late{number}").write_text(f"written last, {number}")
     (mount.path / "tree/sparse0").unlink()
     os.chmod(mount.path / "tree/large", 0o600)
-    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, **look(mount)}))
+    RECORD.write_text(json.dumps({"kind": kind, "volumes": volumes, "quarantine": quarantine, **look(mount)}))
     mount.unmount()
     for brick in running:
         terminate(int((brick / ".voldfs/lock").read_text()))
@@ -121,7 +156,7 @@ def check(build, archive, scratch):
     mount_image(scratch / "image")
     stored = json.loads(RECORD.read_text())
     cluster = Cluster(WORK, build)
-    cluster.is_one_set, cluster.is_grown = stored["kind"] == "replicated", stored["kind"] == "rebalanced"
+    cluster.is_one_set, cluster.is_grown = stored["kind"] in ONE_SET, stored["kind"] == "rebalanced"
     cluster.await_agreement()
     volumes = cluster.first.volumes()
     expect(f"whether the volumes are as stored:\n{stored['volumes']}\n{volumes}\n", is_part(stored["volumes"], volumes),
@@ -129,6 +164,8 @@ def check(build, archive, scratch):
     cluster.await_bricks()
     if cluster.is_one_set:  # the replica that was behind serves the files
         replication.make_primary(cluster, cluster.nodes[-1])
+    if stored["kind"] == "quotas-quarantine":
+        quotas.expect_figures(cluster)
 
     stop_management(cluster)  # so that the mount goes by its stored map
     mount = Mount(WORK, cluster, build, "tcp")
@@ -146,6 +183,9 @@ def check(build, archive, scratch):
     cluster.expect_options(OPTIONS)
     mount.mount(build)
     expect("the changed tree", look(mount)["tree"], changed["tree"])
+    if stored["kind"] == "quotas-quarantine":
+        quotas.expect_enforced(cluster, mount.path)
+        expect_quarantine(cluster, mount, stored["quarantine"], scratch)
     mount.unmount()
     if cluster.is_one_set:
         replication.await_health(cluster)
@@ -161,7 +201,7 @@ def main():
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("build", type=Path)
     parser.add_argument("archive", type=Path)
-    parser.add_argument("--record", choices=("plain", "rebalanced", "replicated"))
+    parser.add_argument("--record", choices=("plain", "rebalanced", *ONE_SET))
     options = parser.parse_args()
     with tempfile.TemporaryDirectory(prefix="voldfs-stored-", dir="/var/tmp") as scratch:
         given = (Build.at("new", options.build), options.archive.resolve(), Path(scratch))

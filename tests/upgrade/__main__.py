@@ -17,7 +17,7 @@ from harness import builds, sandbox
 from harness.checks import Failed
 from upgrade import logs, scenario
 
-RELEASES = ("47598b0", "e75e22b1")
+RELEASES = ("47598b0", "e75e22b1", "cf2f0b76")
 SOURCE = Path(__file__).resolve().parents[2]
 
 
@@ -29,7 +29,7 @@ def parse_arguments() -> argparse.Namespace:
     old = parser.add_mutually_exclusive_group()
     old.add_argument("--old-build", type=Path, metavar="DIR", help="take the old programs from DIR/bin")
     old.add_argument("--release", metavar="COMMIT", help="build the old programs from this commit, in build/released "
-                     f"(default: {' and '.join(RELEASES)})")
+                     f"(default: {', '.join(RELEASES)})")
     parser.add_argument("--root", type=Path, default=Path("/var/tmp"), metavar="DIR",
                         help="a directory on ext4 or xfs for the bricks (default: %(default)s)")
     options = parser.parse_args()

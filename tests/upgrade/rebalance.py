@@ -30,11 +30,13 @@ def prepare_lock_out(cluster: Cluster, old: Mount) -> None:
     eventually(lambda: expect("the number of mounts that are too old", len(old_clients(cluster)), 1))
 
 
-def rebalance(cluster: Cluster) -> int:
+def rebalance(cluster: Cluster, must_warn: bool = False) -> int:
     """Returns the number of files that have moved."""
     first = cluster.first
     first.ctl("volume", "set", VOLUME, "cluster.rebal-throttle", "aggressive")
-    first.ctl("volume", "rebalance", VOLUME, "start")
+    said = first.said("volume", "rebalance", VOLUME, "start")
+    if must_warn and "older releases" not in said:
+        raise Failed(f"rebalance does not warn beside an old mount: {said}")
     task = first.ask("volume", "rebalance", VOLUME, "status", "--watch", statuses=DONE)["task"]
     expect("the state of the rebalance", task["state"], "completed")
     if task["files"] == 0:

@@ -11,7 +11,7 @@ from harness.builds import Build
 from harness.checks import eventually, expect
 from harness.cluster import DONE, VOLUME, Cluster, Node, terminate
 from harness.mounts import Mount
-from upgrade import access, coherence, growth, interfaces, logs, rebalance, replication, tree
+from upgrade import access, coherence, growth, interfaces, logs, outdated, quotas, rebalance, replication, tree
 from upgrade.workload import Workload
 
 OPTIONS = {"brick.min-free": "0", "client.brick-down-timeout": "600", "client.on-brick-down": "wait",
@@ -163,6 +163,9 @@ class Scenario:
         if updated and not self.cluster.is_one_set:
             with self.step(f"{stage}: a connection is encrypted where both ends know TLS"):
                 access.expect_transports(self.cluster, updated, self.old)
+        if updated and self.old.version < self.new.version:
+            with self.step(f"{stage}: doctor names the old bricks, and the old mounts of new bricks"):
+                outdated.expect_named(self.cluster, self.cluster.nodes[updated:], has_old_mounts=True)
         old_local, old_tcp, new_local, new_tcp = self.mounts
         one, other = ((old_local, new_tcp), (old_tcp, new_local))[updated % 2]
         with self.step(f"{stage}: {one.name} and {other.name} see each other's changes") as notes:
@@ -187,6 +190,8 @@ class Scenario:
             tree.change(self.mounts[0].path / "tree")
             self.identities = tree.identities(self.mounts[0].path / "tree")
             self.verify_tree()
+        with self.step("doctor finds no old program"):
+            outdated.expect_named(self.cluster, [], has_old_mounts=False)
         with self.step("the HTTP API, the mounts' status and the metrics have all that the old ones had") as notes:
             eventually(lambda: interfaces.expect_kept("the keys and metric names", self.daemon_keys,
                                                       interfaces.of_daemons(self.cluster.first, self.mounts[0])))
@@ -256,7 +261,7 @@ class Scenario:
             mount.mount(self.old)
             if self.old.is_first_release:
                 rebalance.prepare_lock_out(self.cluster, mount)
-            notes.append(f"{rebalance.rebalance(self.cluster)} files moved")
+            notes.append(f"{rebalance.rebalance(self.cluster, self.old.version < self.new.version)} files moved")
             if self.old.is_first_release:
                 rebalance.expect_locked_out(mount, self.old, self.new)
                 notes.append("the mount is locked out")
@@ -300,9 +305,16 @@ class Scenario:
 class ReplicatedScenario(Scenario):
     """The same update of a volume with one set of three replicas, in which old and new replicas lead each other."""
 
+    @property
+    def has_quotas(self) -> bool:
+        return self.old.version >= (0, 3, 0)
+
     def play(self) -> None:
         self.cluster.is_one_set = True
         self.set_up_release()
+        if self.has_quotas:
+            with self.step("the old programs set a quota"):
+                quotas.set_up(self.cluster, self.mounts[0].path)
         self.update_servers()
         self.workload.checkpoint(last=True)
         self.update_mounts()
@@ -313,8 +325,10 @@ class ReplicatedScenario(Scenario):
 
     def check_stage(self, updated: int) -> None:
         with self.step("each replica is the primary for a while") as notes:
-            for node in self.cluster.nodes:
+            for node in reversed(self.cluster.nodes):  # ends with the first that is updated
                 replication.make_primary(self.cluster, node)
+                for mount in (self.mounts[0], self.mounts[-1]) * self.has_quotas:
+                    quotas.expect_enforced(self.cluster, mount.path)
                 notes.append(f"{self.workload.checkpoint()} rounds")
         super().check_stage(updated)
 
