@@ -142,7 +142,8 @@ ClusterSummary summarize(const Reading& reading, const std::vector<Concern>& fin
   cluster.attention.insert(cluster.attention.end(), findings.begin(), findings.end());
   if (cluster.attention.empty() && !reading.complete())
     cluster.attention.push_back({"warning", "peers", reading.note(), "voldctl doctor"});
-  std::ranges::stable_partition(cluster.attention, [](const Concern& each) { return each.severity == "error"; });
+  std::stable_partition(cluster.attention.begin(), cluster.attention.end(),
+                        [](const Concern& each) { return each.severity == "error"; });
   cluster.ok = cluster.attention.empty();
   return cluster;
 }

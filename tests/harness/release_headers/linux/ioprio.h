@@ -1,4 +1,6 @@
 #pragma once
 
 // Stands in for the system's header when a release is built. That of Linux 6.1.195 is not valid C++.
-enum { IOPRIO_WHO_PROCESS = 1, IOPRIO_CLASS_BE = 2, IOPRIO_CLASS_SHIFT = 13 };
+#define IOPRIO_WHO_PROCESS 1
+#define IOPRIO_CLASS_BE 2
+#define IOPRIO_CLASS_SHIFT 13
