@@ -36,6 +36,9 @@ for directory in /usr/sbin /usr/local/sbin; do
 	rm -f $directory/{vold*,mount.*voldfs}
 done
 export PATH=/usr/sbin:/usr/bin TMPDIR=/run
+for inherited in $ROOT/mnt $ROOT; do # of a quick start on this machine; mountpoint(1) would see them even when covered
+	! grep -q " $inherited " /proc/self/mounts || umount --lazy --no-canonicalize "$inherited"
+done
 mount -t tmpfs tmpfs /tmp
 mkfs.ext4 -q -I 512 /run/scratch/var-tmp 12G
 mount -o loop /run/scratch/var-tmp /var/tmp
