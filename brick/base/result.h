@@ -18,8 +18,11 @@ struct Error {
 
   constexpr Error() = default;
   constexpr explicit Error(int code_in) : code(code_in) {}
-  // The calling thread's errno; to be called right after the system call that failed.
-  static Error from_errno() { return Error(errno); }
+  // The calling thread's errno; to be called right after the system call that failed. ENODATA is how the block
+  // layer reports a bad sector (block/blk-core.c), and becomes EIO. So an Error with it means "no such attribute".
+  static Error from_errno() { return Error(errno == ENODATA ? EIO : errno); }
+  // The same after a call that gets, sets or removes one extended attribute.
+  static Error from_xattr_errno() { return Error(errno); }
 
   constexpr bool is_errno() const { return code < kProtocolFirst; }
   friend constexpr bool operator==(Error a, Error b) { return a.code == b.code; }

@@ -31,6 +31,8 @@ Explained<void> promote(const ReplicaParts& parts) {
   if (parts.copy == nullptr) return explain("An arbiter has no files: promote a data replica.");
   if (parts.copy->journal().state().condition == Condition::kUnusable)
     return explain("This replica is blank or partly healed: promote another one, or copy its files by hand.");
+  if (parts.copy->tree().erasure().is_erased())
+    return explain("Files of this replica's .voldfs were removed or replaced: promote another one.");
   if (parts.serves() || parts.roles->secondary().has_link())
     return explain("The set has a primary, and a promotion would split it. Turn the other replicas off first.");
   return parts.voter.force_promote();
@@ -80,9 +82,12 @@ Explained<nlohmann::json> manage_quarantine(const ReplicaParts& parts, bool disc
   const store::RootScope root;
   Quarantine& quarantine = parts.copy->quarantine();
   if (discards) {
+    const bool is_forced = command.value("force", nlohmann::json()) == true;
+    if (!is_forced && quarantine.may_hold_last_copy(id.get<std::string>()))
+      return explain(
+          "It may hold the only sound copy of its file. Restore it and compare, and then discard it with `force`.");
     // That takes a damaged copy as it is. A running heal, however, relies on its open entries.
-    const bool also_open = command.value("force", nlohmann::json()) == true &&
-                           (parts.copy->is_exact() || !parts.roles->secondary().has_link());
+    const bool also_open = is_forced && (parts.copy->is_exact() || !parts.roles->secondary().has_link());
     const auto done = quarantine.discard(id.get<std::string>(), also_open);
     if (done) return nlohmann::json::object();
     if (done.error().code == EBUSY)

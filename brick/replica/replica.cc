@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -20,6 +21,18 @@
 #include "brick/store/file_system_probe.h"
 
 namespace voldfs::replica {
+
+namespace {
+
+// `.voldfs` holds the volume's secret, and no heal undoes a chmod -R or a chown -R there.
+void keep_private(int dot) {
+  struct stat status {};
+  if (::fstat(dot, &status) != 0 || (status.st_uid == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0)) return;
+  const store::RootScope root;
+  if (::fchown(dot, 0, 0) == 0 && ::fchmod(dot, S_IRWXU) == 0) spdlog::warn("own_folder_closed_again");
+}
+
+}  // namespace
 
 class Replica::Impl {
  public:
@@ -41,6 +54,8 @@ class Replica::Impl {
 
  private:
   Explained<void> refuse_if_restored();
+  void watch_disk();
+  const char* own_fault();
   RestoreGuard::Progress progress() const;
   Position durable_position() const { return copy_ ? copy_->journal().durable_position() : Position{}; }
   wire::ViewBody view();
@@ -82,13 +97,7 @@ Explained<void> Replica::Impl::open() {
     if (!copy) return explain(copy.error());
     copy_ = std::move(*copy);
   }
-  const DiskWatch::Options watch{
-      .thread_name = "disk_watch", .period_ms = kDiskLookMs, .hang_ms = patience_.disk_hang_ms()};
-  disk_.emplace(directory_->dot(), watch, [this](DiskHealth before, DiskHealth now) {
-    if (before == DiskHealth::kOk && now != before)
-      spdlog::error("replica_disk_failed disk={} remedy=\"{}\"", voldfs::to_string(now), kDiskFaultRemedy);
-    if (now == DiskHealth::kOk && copy_) copy_->quarantine().expire();
-  });
+  watch_disk();
   const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
   auto voter = Voter::start({
       .folder = folder_.get(),
@@ -113,6 +122,29 @@ Explained<void> Replica::Impl::open() {
     has_roles_ = true;
   }
   return {};
+}
+
+void Replica::Impl::watch_disk() {
+  const DiskWatch::Options watch{.thread_name = "disk_watch",
+                                 .period_ms = kDiskLookMs,
+                                 .hang_ms = patience_.disk_hang_ms(),
+                                 .looks_first = true,
+                                 .has_other_fault = [this] { return own_fault() != nullptr; }};
+  disk_.emplace(directory_->dot(), watch, [this](DiskHealth before, DiskHealth now) {
+    if (now == DiskHealth::kOk && copy_) copy_->quarantine().expire();
+    if (now == DiskHealth::kOk) keep_private(directory_->dot());
+    if (before != DiskHealth::kOk || now == before) return;
+    const char* const remedy = own_fault();
+    spdlog::error("replica_disk_failed disk={} remedy=\"{}\"", voldfs::to_string(now),
+                  remedy ? remedy : kDiskFaultRemedy);
+  });
+}
+
+// The remedy for what keeps this copy out of its set, although its file system works. Null: nothing does.
+const char* Replica::Impl::own_fault() {
+  if (!copy_) return nullptr;
+  if (copy_->tree().erasure().finds_erased()) return kErasedRemedy;
+  return copy_->journal().note_start() ? nullptr : "Its journal cannot be written. Make room on its disk.";
 }
 
 Explained<void> Replica::Impl::refuse_if_restored() {

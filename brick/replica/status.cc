@@ -78,6 +78,7 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
 status::Verification describe_verification(const VerificationState& state, const SetGoal& goal) {
   status::Verification shown{state.is_running, state.finished_at, state.progress ? state.progress->inodes.load() : 0,
                              state.progress ? state.progress->bytes.load() : 0, state.error};
+  shown.sweep_error = state.sweep_error;
   for (const auto& finding : state.findings) {
     if (shown.differences.size() == kDifferencesShownMax) break;
     shown.differences.push_back({finding.path, finding.what, {}, finding.is_repaired});
@@ -96,6 +97,7 @@ status::Quarantine describe_quarantine(const Quarantine::Summary& summary) {
   const uint64_t bytes = summary.disputed.bytes + summary.unexplained.bytes;
   status::Quarantine shown{summary.disputed.entries, summary.unrepaired, summary.unexplained.entries, bytes,
                            summary.disputed.bytes,   summary.limit_bytes};
+  shown.last_copies = summary.last_copies;
   if (summary.newest_disputed) shown.newest = describe_entry(*summary.newest_disputed);
   if (summary.newest_unrepaired) shown.newest_unrepaired = describe_entry(*summary.newest_unrepaired);
   return shown;
@@ -120,7 +122,13 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   for (const std::string& host : parts.searches.lasting())
     replica.searching_hosts.push_back(host.empty() && own != nullptr ? own->host : host);
   if (view) replica.view = describe_view(*view, goal);
-  if (parts.copy != nullptr) replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
+  if (parts.copy != nullptr) {
+    replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
+    replica.erased = parts.copy->tree().erasure().is_erased();
+    if (replica.erased) replica.condition = to_string(Condition::kUnusable);
+    replica.verified_at = Verifier::verified_at(parts.copy->tree().folder());
+    replica.swept_at = parts.copy->examined().sweeps.swept_at();
+  }
   if (leads) {
     const std::vector<MemberState> members = primary->membership().members();
     const auto current = static_cast<size_t>(std::ranges::count_if(members, &MemberState::can_succeed));
@@ -145,8 +153,8 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
     pending += items_pending(member, *parts.copy, primary);
     sent_bytes += peer.earlier_heals_sent_bytes + (peer.heal.progress ? peer.heal.progress->bytes_sent.load() : 0);
   }
-  const auto differences =
-      std::ranges::count(primary.verifier().state().findings, false, &VerificationState::Finding::is_repaired);
+  const VerificationState verification = primary.verifier().state();
+  const auto differences = std::ranges::count(verification.findings, false, &VerificationState::Finding::is_repaired);
   text.add("set_in_sync", "Data replicas of the set that are in sync and answer.", in_sync);
   text.add("set_data_replicas", "Data replicas that the set should have.", goal.data_replicas());
   text.add("set_min_in_sync", "Below this many replicas in sync the set does not serve.", view.min_in_sync);
@@ -155,6 +163,8 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
   text.add("heal_failing", "Replicas whose last heal has ended with an error.", failing);
   text.add("verification_differences", "Differences that the last verification has not repaired.",
            static_cast<uint64_t>(differences));
+  text.add("verification_failing", "1 if the last verification has failed, or the sweep keeps failing.",
+           !verification.error.empty() || !verification.sweep_error.empty());
 }
 
 }  // namespace
@@ -179,6 +189,7 @@ std::string status_document(const ReplicaParts& parts) {
   const bool has_server = brick.pid.has_value();
   if (!has_server) brick = server::directory_status(parts.directory, parts.access);
   brick.replica = describe_replica(parts, has_server ? primary.get() : nullptr);
+  if (brick.replica->erased) brick.disk = std::string(voldfs::to_string(DiskHealth::kFailed));
   return brick.to_wire();
 }
 
@@ -201,6 +212,10 @@ std::string prometheus_document(const ReplicaParts& parts) {
              kept.disputed.entries);
     text.add("quarantine_unrepaired", "Those of them that are not repaired.", kept.unrepaired);
     text.add("quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
+    text.add("verified_timestamp_seconds", "When it last led a whole verification, or was made.",
+             static_cast<uint64_t>(Verifier::verified_at(parts.copy->tree().folder())));
+    text.add("swept_timestamp_seconds", "When its last sweep ended, or its process began.",
+             static_cast<uint64_t>(parts.copy->examined().sweeps.swept_at()));
   }
   if (parts.roles != nullptr) {
     text.add("local_read_bytes_total", "Bytes that mounts on its host have read from it as a secondary.",

@@ -191,7 +191,7 @@ struct BrickServer::Impl : LeaseTeller {
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
   const store::DiskScope scope(disk_of(options));
-  if (options.primary) options.watches_damage = false;  // verification finds what other programs change
+  if (options.primary) options.watches_damage = false;  // its disk notices other programs by the ctimes
   auto store = open_store(options);
   if (!store) return explain(store.error());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
@@ -345,8 +345,8 @@ void BrickServer::kill() {
   if (!impl_->housekeeping_thread.joinable()) return;
   impl_->state.killed.store(true);
   impl_->store->abandon();
-  impl_->state.stop();
   impl_->sessions.freeze();
+  impl_->state.stop();
   impl_->close_lanes([](Lane& lane) { lane.cut(); });
   impl_->quota_counter.stop(false);
 }

@@ -1,3 +1,4 @@
+#include "brick/store/disk/small_file.h"
 #include "brick/store/tables/quota_ledger.h"
 #include "brick/store/tables/store.h"
 
@@ -72,6 +73,7 @@ struct Store::Impl {
   std::atomic<bool> unclean = false;
   std::atomic<bool> owes_scrub = false;  // though it is not unclean; the record has it still
   bool serving = false;                  // the record says so
+  bool owes_start_note = false;          // a full btrfs has refused it; age() tries again
   unsigned ages = 0;                     // calls of age()
 
   std::atomic<bool> in_grace = false;
@@ -220,7 +222,11 @@ Explained<void> Store::Impl::start_serving() {
     return explain(
         directory->complaint("cannot note whose names it has", named.error()));
   naming_txns = std::move(*named);
-  if (auto noted = record.note_start(); !noted) return explain(directory->complaint("cannot be written", noted.error()));
+  if (auto noted = record.note_start(); !noted) {
+    if (primary || !is_full(noted.error())) return explain(directory->complaint("cannot be written", noted.error()));
+    spdlog::warn("state_unwritten path={} error={}", options.path, noted.error().code);
+    owes_start_note = true;
+  }
   serving = true;
   // Who had files open has a session; without one there is nobody to wait for.
   unique_fd sessions(openat(dot, "sessions", O_RDONLY | O_DIRECTORY | O_CLOEXEC));
@@ -273,6 +279,10 @@ bool Store::may_have_lost(int64_t made_s) const {
 
 void Store::age() {
   impl_->name_snapshots.drop_idle();
+  if (impl_->owes_start_note) {
+    RootScope scope;
+    impl_->owes_start_note = !impl_->record.note_start();
+  }
   if (impl_->unclean || impl_->owes_scrub) return;
   directories().tombstones().sweep();
   if (++impl_->ages % kAgesAnHour != 0) return;

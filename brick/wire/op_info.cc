@@ -104,11 +104,11 @@ constexpr OpInfo describe(Op op) {
         ReadOnly::kAllowed, Space::kNone, Reach::kNone, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kNone};
     case Op::kGetattr: return changes_nothing(op, "getattr", sizeof(ObjectBody), 0, Repeat::kOrAbandon, Reach::kObject,
         Tells::kObject);
-    case Op::kSetattr: return {op, "setattr", sizeof(SetattrBody), 0, Repeat::kSetattr, ReadOnly::kSetattrAtHome,
+    case Op::kSetattr: return {op, "setattr", sizeof(SetattrBody), 0, Repeat::kRedo, ReadOnly::kSetattrAtHome,
         Space::kSetattr, Reach::kSetattr, Writes::kFromSize, Changes::kSetattr, Renames::kNone, Tells::kObject};
     case Op::kReadlink: return {op, "readlink", sizeof(ObjectBody), 0, Repeat::kOrAbandon, ReadOnly::kAllowed,
         Space::kNone, Reach::kObject, Writes::kNone, Changes::kAccessTime, Renames::kNone, Tells::kNone};
-    case Op::kOpen: return {op, "open", sizeof(OpenBody), 0, Repeat::kOnce, ReadOnly::kByOpenFlags, Space::kNone,
+    case Op::kOpen: return {op, "open", sizeof(OpenBody), 0, Repeat::kRedo, ReadOnly::kByOpenFlags, Space::kNone,
         Reach::kOpen, Writes::kIfTruncates, Changes::kOpen, Renames::kNone, Tells::kObject};
     case Op::kRelease: return changes_nothing(op, "release", sizeof(OpenRef), kHasData, Repeat::kAgain, Reach::kNone,
         Tells::kNone);
@@ -118,11 +118,11 @@ constexpr OpInfo describe(Op op) {
         Space::kUserData, Reach::kObject, Writes::kRange, Changes::kData, Renames::kNone, Tells::kNone};
     case Op::kFsync: return changes_nothing(op, "fsync", sizeof(IoBody), 0, Repeat::kOrAbandon, Reach::kObject,
         Tells::kNone);
-    case Op::kFallocate: return {op, "fallocate", sizeof(FallocateBody), 0, Repeat::kOnce, ReadOnly::kRefused,
+    case Op::kFallocate: return {op, "fallocate", sizeof(FallocateBody), 0, Repeat::kRedo, ReadOnly::kRefused,
         Space::kUserData, Reach::kObject, Writes::kFallocate, Changes::kFallocate, Renames::kNone, Tells::kNone};
     case Op::kLseek: return changes_nothing(op, "lseek", sizeof(LseekBody), 0, Repeat::kAgain, Reach::kObject,
         Tells::kNone);
-    case Op::kCopyRange: return {op, "copy_range", sizeof(CopyRangeBody), 0, Repeat::kOnce, ReadOnly::kRefused,
+    case Op::kCopyRange: return {op, "copy_range", sizeof(CopyRangeBody), 0, Repeat::kRedo, ReadOnly::kRefused,
         Space::kUserData, Reach::kCopyRange, Writes::kCopyRange, Changes::kCopyRange, Renames::kNone, Tells::kNone};
     case Op::kGetxattr: return changes_nothing(op, "getxattr", sizeof(XattrBody), kHasName | kHasReplyData,
         Repeat::kOrAbandon, Reach::kObject, Tells::kAcl);
@@ -137,7 +137,7 @@ constexpr OpInfo describe(Op op) {
     case Op::kStatfs: return changes_nothing(op, "statfs", 0, 0, Repeat::kAgain, Reach::kNone, Tells::kNone);
     case Op::kFlagsGet: return changes_nothing(op, "flags_get", sizeof(ObjectBody), 0, Repeat::kAgain, Reach::kObject,
         Tells::kNone);
-    case Op::kFlagsSet: return {op, "flags_set", sizeof(SetattrBody), 0, Repeat::kOnce, ReadOnly::kSetattrAtHome,
+    case Op::kFlagsSet: return {op, "flags_set", sizeof(SetattrBody), 0, Repeat::kRedo, ReadOnly::kSetattrAtHome,
         Space::kFlags, Reach::kSetattr, Writes::kNone, Changes::kFlags, Renames::kNone, Tells::kNone};
     case Op::kGetattrMany: return changes_nothing(op, "getattr_many", 0, kHasData | kHasReplyData, Repeat::kAgain,
         Reach::kNone, Tells::kObjects);

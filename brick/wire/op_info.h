@@ -14,7 +14,7 @@ inline constexpr uint8_t kHasName = 1, kHasName2 = 2, kHasData = 4, kHasReplyDat
 // What a second sending does. kAgain: it runs again. kOrAbandon: also, a killed caller need not wait for it. From kOnce
 // on, its slot remembers the reply, and the value says how a restart finds out whether it happened (slot_recovery.cc).
 enum class Repeat : uint8_t { kAgain, kOrAbandon, kOnce, kCreation, kTmpfile, kUnlink, kRmdir, kRename, kLink, kAppend,
-    kSetattr, kXattr, kCommit, kStub, kResume };
+    kRedo, kXattr, kCommit, kStub, kResume };
 // Whether a read-only volume refuses it (read_only.cc).
 enum class ReadOnly : uint8_t { kAllowed, kRefused, kByOpenFlags, kByUnlinkFlags, kByPhase, kSetattrAtHome, kXattrAtHome
     };

@@ -426,5 +426,11 @@ int main(int argc, char** argv) {
     std::cerr << "voldfs: wants what to mount and where: voldfs MAPFILE|SERVER:/VOLUME DIRECTORY [-o OPTIONS]\n";
     return voldfs::fuse::kWrongCommandLine;
   }
-  return voldfs::fuse::run(argv[1], argv[2]);
+  const int status = voldfs::fuse::run(argv[1], argv[2]);
+#if !defined(__SANITIZE_ADDRESS__) && !defined(__SANITIZE_THREAD__)  // those report at exit
+  // Detached threads may still use what the destructors of statics would free.
+  std::fflush(nullptr);
+  std::_Exit(status);
+#endif
+  return status;
 }

@@ -61,6 +61,9 @@ class ReplicaDamageFault : public testing::TestWithParam<DamageParam> {
       case Harm::kBlockChanged: std::fstream(file, std::ios::in | std::ios::out) << "rot";
     }
     if (std::filesystem::exists(file)) std::filesystem::last_write_time(file, time);
+    // Rot and fsck move no ctime, so here the ctimes must not tell the copies apart.
+    for (size_t other = 1; other < set().size() && !case_.has_evidence; ++other)
+      if (!set().entries()[other].is_witness) std::filesystem::last_write_time(set().path(other) / "dir/file", time);
     volume_ = cluster_.mount();
   }
 

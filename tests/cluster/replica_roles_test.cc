@@ -248,6 +248,8 @@ TEST_F(ReplicaRolesFault, Verification_RepairsThePrimary_TheFileGetsANewCtime) {
 TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {
   found(Replicas::kTwo);
   corrupt(0);
+  const std::filesystem::path sound = set().path(1) / "first";
+  last_write_time(sound, last_write_time(sound));  // as with rot, the ctimes do not tell which is sound
   EXPECT_EQ(verify().at(0)["repaired"], false);
   EXPECT_EQ(verify({{"command", "verify"}, {"source", id(1)}}).at(0)["repaired"], true);
   EXPECT_TRUE(eventually([&] { return on_disk(0, "first") == "first"; }));

@@ -12,6 +12,7 @@
 
 #include "brick/client/connection.h"
 #include "tests/lib/programs.h"
+#include "tests/lib/seed.h"
 
 namespace voldfs::test {
 namespace {
@@ -32,12 +33,13 @@ Result<nlohmann::json> ask_replica_process(const Id& volume, const ReplicaEntry&
   return nlohmann::json::parse(text, text + answer->size());
 }
 
-// With VOLDFS_TEST_OLD_BRICK, every second start is of that program.
+// With VOLDFS_TEST_OLD_BRICK, every second start is of that program. With VOLDFS_TEST_ALL_OLD=1 too, each is.
 std::string next_replica_program() {
   static std::atomic<unsigned> starts = 0;
   // NOLINTNEXTLINE(concurrency-mt-unsafe): tests change the environment only before they start threads
   const char* const old = std::getenv("VOLDFS_TEST_OLD_BRICK");
-  return old != nullptr && starts++ % 2 == 1 ? std::filesystem::absolute(old).string() : "voldbrick";
+  const bool is_old = old != nullptr && (starts++ % 2 == 1 || environment("VOLDFS_TEST_ALL_OLD", 0) != 0);
+  return is_old ? std::filesystem::absolute(old).string() : "voldbrick";
 }
 
 }  // namespace

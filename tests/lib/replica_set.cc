@@ -132,6 +132,7 @@ size_t ReplicaSet::secondary() {
 }
 
 std::vector<nlohmann::json> ReplicaSet::settled_positions() {
+  if (meanwhile) meanwhile();
   const std::optional<size_t> serving = find_primary();
   if (!serving) return {};
   const nlohmann::json led = status(*serving);

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <nlohmann/json.hpp>
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -67,6 +68,7 @@ class ReplicaSet {
   [[nodiscard]] bool await_idle();
   // Waits until it has settled, and no sweep and no repair is due.
   [[nodiscard]] bool await_swept();
+  std::function<void()> meanwhile;  // those three call it between two looks; may be empty
 
  protected:
   virtual void launch(size_t index, bool is_first) = 0;

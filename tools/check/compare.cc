@@ -47,7 +47,7 @@ Result<void> read_compared_xattrs(int dir, const char* name, ComparedInode& inod
   if (!list) return fail(list.error());
   std::istringstream attributes(*list);
   for (std::string attribute; std::getline(attributes, attribute, '\0');) {
-    if (attribute == "security.selinux") continue;  // the host's own
+    if (store::is_host_xattr(attribute)) continue;
     const auto value = store::read_xattr_at(dir, name, attribute.c_str());
     if (!value) return fail(value.error());
     std::string text(reinterpret_cast<const char*>(value->data()), value->size());

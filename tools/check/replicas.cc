@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "brick/replica/log/journal.h"
+#include "brick/replica/log/note_recovery.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/store/disk/boot.h"
 #include "tools/check/check_brick.h"
@@ -70,6 +71,9 @@ Explained<void> mark_for_full_heal(const BrickScan& scan, Condition at_best) {
   if (!tree) return explain(scan.path + ": " + tree.error());
   const auto journal = replica::Journal::open(**tree, store::boot_of(scan.root.get(), {}));
   if (!journal) return explain(scan.path + ": " + journal.error());
+  if (const auto noted = replica::note_all_touches(**tree); !noted)
+    return explain("The index of " + scan.path + " cannot be read: " +
+                   std::generic_category().message(noted.error().code) + ". Nothing is repaired.");
   (*journal)->invalidate(at_best, {});
   (*journal)->demand_full_heal();
   if (const auto closed = (*journal)->close(); !closed)

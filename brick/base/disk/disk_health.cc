@@ -10,15 +10,9 @@
 namespace voldfs {
 namespace {
 
-DiskHealth health_after(int error) {
-  switch (error) {
-    case EROFS: return DiskHealth::kReadOnly;
-    case EIO:
-    case EUCLEAN:  // EFSCORRUPTED of ext4 and XFS
-    case EBADMSG:  // their EFSBADCRC
-    case ESHUTDOWN: return DiskHealth::kFailed;
-    default: return DiskHealth::kOk;
-  }
+DiskHealth health_after(Error error) {
+  if (error.code == EROFS) return DiskHealth::kReadOnly;
+  return is_disk_error(error) || error.code == ESHUTDOWN ? DiskHealth::kFailed : DiskHealth::kOk;
 }
 
 }  // namespace
@@ -28,16 +22,16 @@ DiskHealth health_after(int error) {
 DiskHealth disk_health(int dot) {
   const unique_fd lock(::openat(dot, "lock", O_WRONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
   if (lock) return DiskHealth::kOk;
-  if (const DiskHealth health = health_after(errno); health != DiskHealth::kOk) return health;
+  if (const DiskHealth health = health_after(Error::from_errno()); health != DiskHealth::kOk) return health;
   // The brick has never served, or the caller is not root.
   struct statvfs disk {};
-  if (::fstatvfs(dot, &disk) != 0) return health_after(errno);
+  if (::fstatvfs(dot, &disk) != 0) return health_after(Error::from_errno());
   return (disk.f_flag & ST_RDONLY) != 0 ? DiskHealth::kReadOnly : DiskHealth::kOk;
 }
 
 DiskHealth disk_health(const std::string& brick_path) {
   const unique_fd dot(::open((brick_path + "/.voldfs").c_str(), O_PATH | O_DIRECTORY | O_CLOEXEC));
-  return dot ? disk_health(dot.get()) : health_after(errno);
+  return dot ? disk_health(dot.get()) : health_after(Error::from_errno());
 }
 
 std::string_view to_string(DiskHealth health) {

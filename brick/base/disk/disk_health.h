@@ -25,9 +25,17 @@ DiskHealth disk_health(int dot);
 inline bool is_unreadable(const Error& error) {
   return error.code == EIO || error.code == EUCLEAN || error.code == EBADMSG;
 }
+// The same for the error of a system call on a brick's disk. Direct reads, and XFS's reads of metadata, pass on what
+// the block layer says (block/blk-core.c). EBADE is also ZFS's wrong checksum.
+inline bool is_disk_error(const Error& error) {
+  const int code = error.code;
+  return is_unreadable(error) || code == EILSEQ || code == EREMOTEIO || code == ETIMEDOUT || code == ETIME ||
+         code == ENOLINK || code == EBADE || code == ENODEV;
+}
+
 // The same, on a file system that works otherwise.
 inline bool is_damage(const Error& error, int dot) {
-  return is_unreadable(error) && disk_health(dot) == DiskHealth::kOk;
+  return is_disk_error(error) && disk_health(dot) == DiskHealth::kOk;
 }
 
 // The value in JSON documents and logs: "ok", "read-only" or "failed".
@@ -41,5 +49,8 @@ std::string disk_fault(DiskHealth health);
 inline constexpr const char* kDiskFaultRemedy =
     "Look at the kernel's log (dmesg). Stop the brick, unmount its disk, repair it (fsck, xfs_repair), and mount it "
     "writable.";
+inline constexpr const char* kErasedRemedy =
+    "Another program has removed or replaced files in its .voldfs. Stop it with `voldctl volume reset-brick ... start`, "
+    "move what is left of its directory aside, and have it healed with `reset-brick ... commit force`.";
 
 }  // namespace voldfs

@@ -16,14 +16,15 @@ class DiskWatch {
   struct Options {
     const char* thread_name = "";
     int64_t period_ms = 0;
-    int64_t hang_ms = INT64_MAX;  // a look that takes this long counts as a failure
-    bool looks_first = false;     // in the constructor
+    int64_t hang_ms = INT64_MAX;              // a look that takes this long counts as a failure
+    bool looks_first = false;                 // in the constructor
+    std::function<bool()> has_other_fault{};  // true counts as a failure too; may be empty
   };
   using AfterLook = std::function<void(DiskHealth before, DiskHealth now)>;
 
   // `dot`, a descriptor of `.voldfs`, is borrowed.
-  DiskWatch(int dot, const Options& options, AfterLook after_look)
-      : dot_(dot), options_(options), after_look_(std::move(after_look)) {
+  DiskWatch(int dot, Options options, AfterLook after_look)
+      : dot_(dot), options_(std::move(options)), after_look_(std::move(after_look)) {
     if (options_.looks_first) look();
     thread_.start(options_.thread_name, [this] {
       while (thread_.wait(options_.period_ms)) look();
@@ -39,7 +40,8 @@ class DiskWatch {
  private:
   void look() {
     looking_since_ms_ = boottime_ms();
-    const DiskHealth now = disk_health(dot_);
+    const DiskHealth now =
+        options_.has_other_fault && options_.has_other_fault() ? DiskHealth::kFailed : disk_health(dot_);
     looking_since_ms_ = 0;
     after_look_(health_.exchange(now), now);
   }

@@ -20,4 +20,12 @@ inline constexpr char kXattrProbe[] = "trusted.voldfs.probe";
 // Whether the attribute is voldfs's own, which no client sees or changes.
 inline bool is_internal_xattr(std::string_view name) { return name.starts_with("trusted.voldfs."); }
 
+// Whether the attribute belongs to the brick's host, and not to the file: a label of a security module, or a setting of
+// the file system. Those are neither compared nor copied.
+inline bool is_host_xattr(std::string_view name) {
+  return name == "security.selinux" || name == "security.apparmor" || name == "security.ima" ||
+         name == "security.evm" || name == "security.sehash" || name == "security.restorecon_last" ||
+         name.starts_with("security.SMACK64") || name.starts_with("btrfs.");
+}
+
 }  // namespace voldfs::store

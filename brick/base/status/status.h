@@ -81,7 +81,8 @@ struct Verification {
   uint64_t inodes = 0, bytes = 0;
   std::string error;
   std::vector<Difference> differences{};
-  VOLDFS_FIELDS(running, finished_at, inodes, bytes, error, differences);
+  std::string sweep_error{};
+  VOLDFS_FIELDS(running, finished_at, inodes, bytes, error, differences, sweep_error);
 
   auto unrepaired() const { return std::ranges::count(differences, false, &Difference::repaired); }
 };
@@ -97,8 +98,9 @@ struct QuarantineEntry {
 struct Quarantine {
   uint64_t disputed = 0, unrepaired = 0, unexplained = 0, bytes = 0, disputed_bytes = 0, disputed_bytes_max = 0;
   Nullable<QuarantineEntry> newest{}, newest_unrepaired{};  // of the disputed entries
-  VOLDFS_FIELDS(disputed, unrepaired, unexplained, bytes, disputed_bytes, disputed_bytes_max, newest,
-                newest_unrepaired);
+  uint64_t last_copies = 0;                                 // entries that may hold the only sound copy of their file
+  VOLDFS_FIELDS(disputed, unrepaired, unexplained, bytes, disputed_bytes, disputed_bytes_max, newest, newest_unrepaired,
+                last_copies);
 };
 
 struct Replica {
@@ -113,8 +115,10 @@ struct Replica {
   Optional<bool> settled{}, swept{};  // only from a primary, as `peers` is
   Optional<std::vector<Peer>> peers{};
   std::vector<std::string> searching_hosts{};  // whose mounts keep asking for the primary
+  bool erased = false;                         // another program has removed or replaced files of its .voldfs
+  Optional<int64_t> verified_at{}, swept_at{};
   VOLDFS_FIELDS(id, role, condition, serves, superseded, rolled_back, elections_won, position, view, quarantine,
-                verification, settled, swept, peers, searching_hosts);
+                verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at);
 
   bool answers() const { return !id.is_none(); }
   bool is_primary() const { return role == "primary"; }

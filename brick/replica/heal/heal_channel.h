@@ -35,6 +35,8 @@ enum class HealMessage : uint16_t {
   kConfirm = 80,
   kMark = 81,
   kSwept = 82,
+  // With kLinkDoubts.
+  kVouch = 83,
 };
 
 // Carries requests and replies over a link. Each request gets its reply before the next is sent, so neither end sends

@@ -4,6 +4,7 @@
 #include <optional>
 #include <span>
 
+#include "brick/base/result.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/view/position.h"
 
@@ -28,6 +29,8 @@ class HealHost {
   virtual bool await_applied() = 0;
   // The primary cannot read this, or has lost it. True: it hands over to a replica that can.
   virtual bool give_way(const Item& damaged) = 0;
+  // The primary is about to copy a touched inode. As DamageSink::vouch().
+  virtual Result<bool> vouch(int fd, const InodeKey& key) = 0;
 };
 
 }  // namespace voldfs::replica

@@ -32,7 +32,7 @@ class HealRounds {
         channel_(link, options.silence_ms),
         work_(options.work_max),
         pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); }),
-        damage_(tree, quarantine, host, channel_, pipeline_, has_disputes_),
+        damage_(tree, quarantine, host, channel_, pipeline_, link.features()),
         maker_(tree, journal, pipeline_, damage_, progress, options.listing_bytes, link.features()) {}
 
   Explained<void> run() {
@@ -260,7 +260,7 @@ class HealRounds {
 
   // After its log, the target reports only what it has left incomplete.
   void add_wanted(const Region& region) {
-    if (has_target_log_) damage_.note_diverged(region);
+    if (has_target_log_) damage_.note_of_target(region);
     else damage_.note_changed(region);
     add(region);
   }
@@ -276,7 +276,7 @@ class HealRounds {
   }
 
   Result<void> add_mapped_files() {
-    return mapped_files(tree_).map([&](const std::set<InodeKey>& keys) {
+    return tree_.mapped_files().map([&](const std::set<InodeKey>& keys) {
       for (const InodeKey& key : keys) add({Region::Kind::kWhole, key, key_after(key)});
     });
   }

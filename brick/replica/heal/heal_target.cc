@@ -29,11 +29,13 @@ class HealTarget {
       if (served) continue;
       if (const auto& path = applier_.left_without_room(); path && store::is_full(served.error())) {
         channel_.abort("The quarantine has no room for the disputed copy of " + *path +
-                       ". Free room on the disk, or discard entries with voldctl volume quarantine.");
+                       ". Free room on the disk, or save and then discard entries with voldctl volume quarantine.");
       }
       if (channel_.failure().empty()) channel_.abort("write " + applier_.failed_path(), served.error());
       return explain(channel_.failure());
     }
+    if (const auto closed = applier_.close_disputes(); !closed)
+      spdlog::warn("dispute_unwritten error={}", closed.error().code);
     return {};
   }
 

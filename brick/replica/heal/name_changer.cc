@@ -5,7 +5,9 @@
 #include <unistd.h>
 
 #include <cstdio>
+#include <list>
 
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/write_room.h"
 
 namespace voldfs::replica {
@@ -35,6 +37,9 @@ Result<void> NameChanger::unlink(int inode, int dir, const char* name, int flags
 }
 
 Result<void> NameChanger::force(std::initializer_list<int> inodes, const Change& change) {
+  std::list<CtimeTable::Change> noted;
+  for (const int inode : inodes)
+    if (const auto key = tree_.key_of(inode)) noted.emplace_back(tree_.ctimes(), inode, *key);
   const auto changed = change();
   return changed || changed.error().code != EPERM ? changed : run_unprotected(inodes, change);
 }

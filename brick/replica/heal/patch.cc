@@ -19,6 +19,7 @@ PatchStep read_patch_step(VarintReader& reader) {
     case kGone:
     case kSkipped:
     case kSkippedChanged:
+    case kTouched:
     case kLost: step.inode.key = reader.key(); break;
     case kExplained: step.region = reader.region(); break;
     case kEntry:
@@ -64,6 +65,7 @@ void PatchStep::encode(VarintWriter& writer) const {
     case Kind::kGone:
     case Kind::kSkipped:
     case Kind::kSkippedChanged:
+    case Kind::kTouched:
     case Kind::kLost: writer.key(inode.key); break;
     case Kind::kExplained: writer.region(region); break;
     case Kind::kEntry:
@@ -88,6 +90,8 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
       batch.gone.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kLost) {
       batch.lost.push_back(step.inode.key);
+    } else if (step.kind == PatchStep::Kind::kTouched) {
+      batch.touched.push_back(step.inode.key);
     } else if (step.kind == PatchStep::Kind::kSkipped || step.kind == PatchStep::Kind::kSkippedChanged) {
       batch.skipped.emplace_back(step.inode.key, step.kind == PatchStep::Kind::kSkippedChanged);
     } else if (step.kind == PatchStep::Kind::kExplained) {

@@ -32,6 +32,8 @@ struct PatchStep {
     kSkipped = 12,         // the primary's copy of `inode.key` is damaged
     kSkippedChanged = 13,  // the same, and the target's may be outdated
     kDoubtfulEntry = 14,   // as kEntry, but the inode is damaged, and its key may be made up
+    // With kLinkDoubts.
+    kTouched = 15,  // another program may have changed what follows of `inode.key`
   };
 
   Kind kind = Kind::kInode;
@@ -55,7 +57,7 @@ struct Patch {
 
 struct PatchBatch {
   std::vector<Region> explained;
-  std::vector<InodeKey> gone, lost;
+  std::vector<InodeKey> gone, lost, touched;
   std::vector<std::pair<InodeKey, bool>> skipped;  // with whether it has changed
   std::vector<Patch> patches;
 

@@ -28,6 +28,7 @@ PatchApplier::PatchApplier(Tree& tree, Journal& journal, Quarantine& quarantine,
 Result<HealReport> PatchApplier::apply(const PatchBatch& batch) {
   recorder_.expect(batch);
   for (const Region& region : batch.explained) salvage_.explain(region);
+  for (const InodeKey& key : batch.touched) salvage_.doubt(key);
   for (const bool is_lost : {false, true}) {
     for (const InodeKey& key : is_lost ? batch.lost : batch.gone) {
       unknown_.erase(key);
@@ -96,7 +97,7 @@ Result<void> PatchApplier::finish() {
   const bool needs_fsck = std::ranges::any_of(quarantine_.open_disputes(), &QuarantineEntry::needs_fsck);
   for (const InodeKey& key : needs_fsck ? unknown_ : std::set<InodeKey>())
     if (auto marked = salvage_.leave_to_fsck(key, path_of(tree_, key), Mark::kWithheld); !marked) return marked;
-  return staging_.discard_all().and_then([&] { return salvage_.finish(); });
+  return staging_.empty();
 }
 
 std::string PatchApplier::failed_path() const {
@@ -123,12 +124,14 @@ Result<void> PatchApplier::apply(const Patch& patch, HealReport& report) {
   }
   unknown_.erase(patch.key);
   strike_off(patch, inode->state.stat.size);
+  const CtimeTable::Change noted(tree_.ctimes(), inode->fd.get(), patch.key);
+  if (auto told = salvage_.before_attributes(patch.key, *inode, patch.state); !told) return told;
   if (journal_.has_failed_sync() || quarantine_.mark_of(patch.key) != Mark::kNone)
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // compare the disk
   FilePatcher file(tree_, recorder_, salvage_, patch.key, *inode, buffer_);
   const bool is_directory = S_ISDIR(patch.state.stat.mode);
   auto patched = is_directory ? patch_directory(patch, inode->fd.get()) : patch_file(patch, file, report);
-  if (!patched) return patched;
+  if (!patched || patch.key == store::kDotKey) return patched;  // whose attributes are each replica's own
   return change_or_postpone({Item::Kind::kAttributes, patch.key}, [&] {
     const auto written = patch_attributes(patch, *inode, file.has_changed());
     return written && patch.ctime ? patch_ctime(inode->fd.get(), {patch.key, *patch.ctime}) : written;

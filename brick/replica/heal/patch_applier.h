@@ -26,6 +26,8 @@ class PatchApplier {
   // Reports those that have a name here.
   Result<HealReport> seek_lost(std::span<const InodeKey> keys);
   Result<void> finish();
+  // After finish(). It writes a file for each dispute, so the primary must not wait for it.
+  Result<void> close_disputes() { return salvage_.finish(); }
 
   // The first inode for which something was postponed; kEndOfKeys: none.
   InodeKey first_postponed() const { return postponed_.first_key(); }

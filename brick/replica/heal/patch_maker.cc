@@ -52,7 +52,9 @@ Result<void> PatchMaker::settle() {
 
 Result<PatchMaker::Nameless> PatchMaker::judge_nameless() {
   Nameless count;
-  for (const InodeKey& key : pipeline_.take_nameless()) {
+  const std::vector<InodeKey> nameless = pipeline_.take_nameless();
+  if (const auto whole = nameless.empty() ? Result<void>() : damage_.check_index(); !whole) return fail(whole.error());
+  for (const InodeKey& key : nameless) {
     const auto inode = open_linked(tree_, key);
     ++(inode ? count.alive : count.gone);
     if (inode) continue;
@@ -70,6 +72,8 @@ Result<void> PatchMaker::pass_unopened(const InodeKey& key, Error error) {
 Result<void> PatchMaker::describe_inode(const InodeWork& work) {
   const auto inode = damage_.is_withheld(work.key) ? fail(EIO) : open_linked(tree_, work.key);
   if (!inode) return pass_unopened(work.key, inode.error());
+  const auto copying = damage_.vouch(work.key, inode->fd.get());
+  if (!copying || *copying == SourceDamage::Copying::kSkipped) return copying.map([](auto) {});
   if (journal_.has_failed_sync())
     ::posix_fadvise(inode->fd.get(), 0, 0, POSIX_FADV_DONTNEED);  // send what the disk has
   const auto subject = std::make_shared<PatchPipeline::Subject>(PatchPipeline::Subject{work.key});
@@ -80,14 +84,16 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
     encoding::put(subject->state, tree_.ctimes().translate(work.key, *own));
   }
   if (auto selected = pipeline_.select(subject); !selected) return selected;
-  if (S_ISDIR(inode->state.stat.mode)) return describe_directory(subject, inode->fd.get(), work);
-  return describe_file(subject, *inode, work);
+  if (!S_ISDIR(inode->state.stat.mode)) return describe_file(subject, *inode, work);
+  // An entry without a key may stand where the target has the file. In a full heal it may be older than the set.
+  const bool adopts = *copying == SourceDamage::Copying::kAsUsual || progress_.is_full;
+  return describe_directory(subject, inode->fd.get(), work, adopts ? MissingKey::kGive : MissingKey::kLeave);
 }
 
-Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const InodeWork& work) {
+Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const InodeWork& work, MissingKey missing) {
   for (const std::string& name : work.names) {
     if (Tree::is_local(dir->key, name)) continue;
-    if (auto sent = describe_entry(dir, fd, name.c_str()); !sent) return sent;
+    if (auto sent = describe_entry(dir, fd, name.c_str(), missing); !sent) return sent;
   }
   if (!work.has_all_entries) return {};
   if (const auto listable = check_listing(fd); !listable)
@@ -98,18 +104,20 @@ Result<void> PatchMaker::describe_directory(const Subject& dir, int fd, const In
   for (ListingPart part{0, parts}; part.number < parts; ++part.number) {
     auto sent = pipeline_.add(dir, {.kind = PatchStep::Kind::kListingBegin, .part = part});
     if (sent)
-      sent = each_tree_name(fd, dir->key, part, [&](const char* name) { return describe_entry(dir, fd, name); });
+      sent =
+          each_tree_name(fd, dir->key, part, [&](const char* name) { return describe_entry(dir, fd, name, missing); });
     if (sent) sent = pipeline_.add(dir, {.kind = PatchStep::Kind::kListingEnd, .part = part});
     if (!sent) return sent;
   }
   return {};
 }
 
-Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name) {
-  auto inode = identify_entry(tree_, fd, name, MissingKey::kGive);
+Result<void> PatchMaker::describe_entry(const Subject& dir, int fd, const char* name, MissingKey missing) {
+  auto inode = identify_entry(tree_, fd, name, missing);
   if (!inode && damage_.is_skippable(inode.error())) return describe_unreadable_entry(dir, name, inode.error());
   if (!inode && failed_.is_none()) failed_name_ = name;
   if (!inode) return fail(inode.error());
+  if (inode->key.is_none()) *inode = {};
   // An inode whose index record could not be restored would pass for removed, and stay empty on the target.
   const auto is_unindexed = [&] { return tree_.open_inode(inode->key, O_PATH) == fail(ESTALE); };
   if (!inode->key.is_none() && is_unindexed() && tree_.key_at(fd, name) == inode->key && is_unindexed())

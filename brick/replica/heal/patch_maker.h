@@ -39,8 +39,8 @@ class PatchMaker {
 
   Result<void> describe_inode(const InodeWork& work);
   Result<void> pass_unopened(const InodeKey& key, Error error);
-  Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work);
-  Result<void> describe_entry(const Subject& dir, int fd, const char* name);
+  Result<void> describe_directory(const Subject& dir, int fd, const InodeWork& work, MissingKey missing);
+  Result<void> describe_entry(const Subject& dir, int fd, const char* name, MissingKey missing);
   Result<void> describe_unreadable_entry(const Subject& dir, const char* name, Error error);
   Result<void> describe_file(const Subject& file, const LinkedInode& inode, const InodeWork& work);
   Result<void> describe_extent(const Subject& file, int fd, const Extent& extent);

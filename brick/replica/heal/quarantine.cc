@@ -171,6 +171,12 @@ void Quarantine::expire() {
   }
 }
 
+bool Quarantine::may_hold_last_copy(const std::string& id) const {
+  const std::lock_guard lock(mutex_);
+  const auto found = entries_.find(id);
+  return found != entries_.end() && found->second.may_be_last_copy();
+}
+
 std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
                                                      const std::optional<std::string>& name) const {
   const std::lock_guard lock(mutex_);
@@ -249,7 +255,8 @@ std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t c
 
 Quarantine::Summary Quarantine::summary() const {
   const std::lock_guard lock(mutex_);
-  Summary summary{disputed_, unexplained_, unrepaired_.load(), disk_bytes_ / 100 * kDisputedPercentMax, {}, {}};
+  Summary summary{disputed_, unexplained_, unrepaired_.load(), disk_bytes_ / 100 * kDisputedPercentMax,
+                  {},        {},           last_copies_};
   std::string_view newest;
   for (const auto& [inode, id] : open_)
     if (id.starts_with(kDisputedPrefix)) newest = std::max<std::string_view>(newest, id);
@@ -265,6 +272,7 @@ void Quarantine::remember(const QuarantineEntry& entry) {
   entries_.emplace(entry.id, entry);
   if (entry.is_open) open_.emplace(entry.inode, entry.id);
   Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
+  if (entry.may_be_last_copy()) ++last_copies_;
   ++usage.entries;
   usage.bytes += entry.bytes;
 }
@@ -278,6 +286,7 @@ void Quarantine::forget(const std::string& id) {
   if (listed != end) open_.erase(listed);
   if (entry.is_open && entry.is_disputed) --unrepaired_;
   Usage& usage = entry.is_disputed ? disputed_ : unexplained_;
+  if (entry.may_be_last_copy()) --last_copies_;
   --usage.entries;
   usage.bytes -= entry.bytes;
 }

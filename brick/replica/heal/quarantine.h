@@ -19,6 +19,10 @@ namespace voldfs::replica {
 
 inline constexpr const char* kQuarantineFolder = "quarantine";  // in .voldfs
 
+// In the reason of an entry whose copy has lost without any evidence against it. Stored entries have these very words.
+inline constexpr std::string_view kMayBeLastCopy = " What is kept may be the only sound copy.";
+inline std::string as_last_copy(std::string reason) { return reason.append(kMayBeLastCopy); }
+
 // What an open dispute says of this replica's copy of its inode (docs/design/damage.md).
 enum class Mark : uint8_t {
   kNone = 0,
@@ -43,6 +47,10 @@ struct QuarantineEntry {
   bool needs_fsck = false;     // the kernel has refused its repair; not stored, so a restart tries again
   Content content = Content::kNone;
   uint64_t bytes = 0;  // that the content takes on the disk
+
+  bool may_be_last_copy() const {
+    return is_disputed && content != Content::kNone && reason.find(kMayBeLastCopy) != std::string::npos;
+  }
 };
 
 // `.voldfs/quarantine/` (docs/reference/disk-format.md): its entries, and the bounds on them. Salvage fills it.
@@ -57,6 +65,7 @@ class Quarantine {
     uint64_t unrepaired = 0;   // open disputes
     uint64_t limit_bytes = 0;  // of the disputed entries
     std::optional<QuarantineEntry> newest_disputed, newest_unrepaired;
+    uint64_t last_copies = 0;
   };
 
   // `dot` is borrowed.
@@ -74,6 +83,7 @@ class Quarantine {
   // Discards undisputed entries: the old ones, those beyond their bounds, and all if the disk is short of room.
   void expire();
 
+  bool may_hold_last_copy(const std::string& id) const;
   // An open entry about the inode itself, or about that name in it, or without `name` about either. A disputed one
   // wins.
   std::optional<QuarantineEntry> find_open(const InodeKey& inode, const std::optional<std::string>& name = "") const;
@@ -108,6 +118,7 @@ class Quarantine {
   std::map<std::string, QuarantineEntry> entries_;  // guarded by mutex_, as all below
   std::multimap<InodeKey, std::string> open_;       // the ids of the open entries
   Usage disputed_, unexplained_;
+  uint64_t last_copies_ = 0;
   uint64_t last_number_ = 0;
   std::atomic<uint64_t> unrepaired_ = 0;  // written under mutex_
 };

@@ -16,6 +16,7 @@
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/log/block_io.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
 
@@ -27,8 +28,9 @@ using Content = QuarantineEntry::Content;
 constexpr const char* kNoUpdateReason = "A heal found a difference that no recorded change explains, as after a crash.";
 constexpr const char* kSkippedReason =
     "A heal could not read the primary's copy, so this one may be outdated or incomplete. It is not served.";
-constexpr const char* kTieOverwrittenReason =
-    "A heal has replaced this copy during a tie. What is kept may be the only sound copy.";
+constexpr const char* kTieOverwrittenReason = "A heal has replaced this copy during a tie.";
+constexpr const char* kTouchedSourceReason =
+    "A heal has replaced this copy with the only one in sync, which another program had touched on its brick.";
 // Marks the entries that only carry a dispute from a name to its inode.
 constexpr std::string_view kRemovedReason = " The heal removed this file.";
 
@@ -63,7 +65,7 @@ Result<void> copy_readable(int from, int to, uint64_t begin, uint64_t end) {
   for (uint64_t offset = begin; offset < end; offset += buffer.size()) {
     const auto size =
         pread_fully(from, std::span(buffer).first(std::min<uint64_t>(buffer.size(), end - offset)), offset);
-    if (!size && !is_unreadable(size.error())) return fail(size.error());
+    if (!size && !is_disk_error(size.error())) return fail(size.error());
     if (auto written = pwrite_fully(to, std::span(buffer).first(size.value_or(0)), offset); !written) return written;
   }
   return {};
@@ -110,10 +112,33 @@ Salvage::~Salvage() {
 
 Result<void> Salvage::finish() {
   add_paths_to_disputes(tree_, quarantine_);
-  return quarantine_.close_entries([this](const QuarantineEntry& entry) {
+  std::vector<InodeKey> repaired;
+  auto closed = quarantine_.close_entries([&](const QuarantineEntry& entry) {
     const bool is_still_tied = entry.mark == Mark::kTied && entry.content == Content::kNone;
-    return !is_still_tied && !entry.needs_fsck && !skipped_.contains(entry.inode);
+    if (is_still_tied || entry.needs_fsck || skipped_.contains(entry.inode)) return false;
+    if (compared_.contains(entry.inode)) repaired.push_back(entry.inode);
+    return true;
   });
+  for (const InodeKey& key : repaired)
+    if (closed) closed = tree_.ctimes().lower_doubt(key, Doubt::kNone);
+  return closed;
+}
+
+void Salvage::doubt(const InodeKey& key) {
+  if (doubted_.size() < kLostInodesMax) doubted_.add(key, key_after(key));
+  else doubted_.add_joined(key, key_after(key));
+}
+
+// An inode that this heal has made has no id yet. Attributes alone do not hold a heal up.
+Result<void> Salvage::before_attributes(const InodeKey& key, const LinkedInode& inode, const InodeState& wanted) {
+  const InodeStat& own = inode.state.stat;
+  doubts_a_directory_ |= S_ISDIR(own.mode) && doubted_.contains(key);
+  const bool has_same_rights = own.uid == wanted.stat.uid && own.gid == wanted.stat.gid && own.mode == wanted.stat.mode;
+  if (has_same_rights || !doubted_.contains(key) || !inode.state.xattrs.contains(store::kXattrId)) return {};
+  const std::string reason = fmt::format("{} It had the owner {}:{} and the mode {:04o}.",
+                                         as_last_copy(kTouchedSourceReason), own.uid, own.gid, own.mode & ALLPERMS);
+  const auto raised = quarantine_.raise({.path = known_path_of(tree_, inode.fd.get()), .reason = reason, .inode = key});
+  return raised || store::is_full(raised.error()) ? Result<void>() : raised;
 }
 
 Result<void> Salvage::skip(const InodeKey& key, const std::optional<std::string>& outdated_path) {
@@ -130,7 +155,9 @@ Result<void> Salvage::leave_to_fsck(const InodeKey& key, const std::string& path
 }
 
 Result<void> Salvage::open() {
-  return mapped_files(tree_).map([&](std::set<InodeKey> keys) { mapped_ = std::move(keys); });
+  for (const QuarantineEntry& entry : quarantine_.open_disputes())
+    if (entry.mark != Mark::kTied) compared_.insert(entry.inode);
+  return tree_.mapped_files().map([&](std::set<InodeKey> keys) { mapped_ = std::move(keys); });
 }
 
 LostName Salvage::judge(const InodeKey& dir_key, int dir, const char* name, const InodeKey& key,
@@ -143,6 +170,8 @@ LostName Salvage::judge(const InodeKey& dir_key, int dir, const char* name, cons
   lost.name = name;
   if (lost.cause == kDispute) return lost;
   if (explanations_.has_name(dir_key, name)) lost.cause = kUpdate;
+  else if (doubted_.contains(dir_key))
+    return {lost.path, kDispute, as_last_copy(kTouchedSourceReason), lost.dir, lost.name};
   // Damage to one entry casts doubt on the other differences of its directory.
   const auto beside = lost.cause == kUpdate ? std::nullopt : quarantine_.find_open(dir_key, std::nullopt);
   for (const auto& entry : {quarantine_.find_open(key), quarantine_.find_open(dir_key, escaped), beside}) {
@@ -155,7 +184,8 @@ LostName Salvage::recall(const InodeKey& key) const {
   using enum LostName::Cause;
   if (const auto entry = quarantine_.find_open(key); entry && entry->is_disputed)
     return {entry->path, kDispute, entry->reason};
-  return {"?", quarantine_.has_open_dispute() ? kDispute : kUnknown, "A heal of a damaged copy was interrupted."};
+  return {"?", quarantine_.has_open_dispute() ? kDispute : kUnknown,
+          as_last_copy("A heal of a damaged copy was interrupted.")};
 }
 
 Result<void> Salvage::before_staging(const LostName& lost, const InodeKey& key) {
@@ -213,8 +243,8 @@ Result<void> Salvage::move_inode(QuarantineEntry& entry, int inode, const Move& 
 RangeSet<uint64_t> Salvage::at_risk(const InodeKey& key, uint64_t begin, uint64_t end) const {
   const auto entry = quarantine_.find_open(key);
   if (mapped_.contains(key) || (entry && entry->content == Content::kWhole)) return {};
-  return entry && entry->is_disputed ? RangeSet<uint64_t>().gaps(begin, end)
-                                     : explanations_.unexplained(key, begin, end);
+  return (entry && entry->is_disputed) || doubted_.contains(key) ? RangeSet<uint64_t>().gaps(begin, end)
+                                                                 : explanations_.unexplained(key, begin, end);
 }
 
 Result<void> Salvage::before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
@@ -251,6 +281,7 @@ Result<void> Salvage::keep_range(const InodeKey& key, const LinkedInode& file, u
   QuarantineEntry entry = quarantine_.find_open(key).value_or(QuarantineEntry{});
   if (entry.id.empty()) {
     entry = {.path = known_path_of(tree_, file.fd.get()), .reason = kNoUpdateReason, .inode = key, .is_open = true};
+    if (doubted_.contains(key)) entry.is_disputed = true, entry.reason = as_last_copy(kTouchedSourceReason);
   }
   if (entry.content == Content::kWhole || is_bookkeeping(entry.path)) return {};
   return conclude(entry, copy_range(entry, file, begin, end)).map([](bool) {});
@@ -282,7 +313,7 @@ Result<void> Salvage::copy_range(QuarantineEntry& entry, const LinkedInode& file
   if (entry.is_disputed && (::fsync(copy.get()) != 0 || (!has_copy && ::fsync(folder->get()) != 0)))
     return fail_errno();
   entry.content = is_whole && !has_copy ? Content::kWhole : Content::kRanges;
-  if (entry.mark == Mark::kTied) entry.reason = kTieOverwrittenReason;
+  if (entry.mark == Mark::kTied) entry.reason = as_last_copy(kTieOverwrittenReason);
   entry.bytes += bytes;
   return quarantine_.save(entry);
 }

@@ -16,6 +16,8 @@
 namespace voldfs::replica {
 
 inline constexpr const char* kUnreadableReason = "The disk cannot read this copy, or has lost it.";
+inline constexpr const char* kTouchedReason =
+    "Another program has changed this copy in the brick's directory. Change files only through a mount.";
 inline constexpr const char* kNeedsFsckReason =
     "The kernel has found damaged metadata. Stop this replica, and run fsck on its disk.";
 
@@ -50,6 +52,9 @@ class Salvage {
   Result<void> open();
   void explain(const Region& region) { explanations_.add(region); }
   bool is_explained(const InodeKey& dir, const char* name) const { return explanations_.has_name(dir, name); }
+  // Another program has touched the primary's copy, so whatever that replaces here is kept as disputed.
+  void doubt(const InodeKey& key);
+  bool doubts_a_directory() const { return doubts_a_directory_; }
   // Closes the disputes, but for ties and the inodes of the next two calls.
   Result<void> finish();
   // The primary cannot give the inode. With `outdated_path` this copy may lack changes, and is withheld.
@@ -70,6 +75,8 @@ class Salvage {
   // Before the last name of anything but a directory goes. True: the inode was moved instead, and has lost its key.
   Result<bool> keep_inode(const LostName& lost, int inode, const InodeKey& key, const Move& move);
 
+  // Before an inode gets the attributes `wanted`.
+  Result<void> before_attributes(const InodeKey& key, const LinkedInode& inode, const InodeState& wanted);
   // Before bytes of a file are replaced by `data`. `buffer` is at least as large.
   Result<void> before_write(const InodeKey& key, const LinkedInode& file, uint64_t offset,
                             std::span<const std::byte> data, std::span<std::byte> buffer);
@@ -87,8 +94,11 @@ class Salvage {
   Tree& tree_;
   Quarantine& quarantine_;
   Explanations explanations_;
-  std::set<InodeKey> mapped_;   // files of the brick's own, which differ without any record
-  std::set<InodeKey> skipped_;  // those with an open entry
+  RangeSet<InodeKey> doubted_;  // beyond kLostInodesMax ranges, they are widened
+  bool doubts_a_directory_ = false;
+  std::set<InodeKey> mapped_;    // files of the brick's own, which differ without any record
+  std::set<InodeKey> compared_;  // entirely, because they were marked when the heal began
+  std::set<InodeKey> skipped_;   // those with an open entry
   std::optional<std::string> left_without_room_;
 };
 

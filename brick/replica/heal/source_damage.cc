@@ -1,30 +1,46 @@
 #include "brick/replica/heal/source_damage.h"
 
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/salvage.h"
+#include "brick/replica/tree/ctime_table.h"
 
 namespace voldfs::replica {
 
-namespace {
-
-void add_keys_of(const Region& region, RangeSet<InodeKey>& keys) {
-  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
-  if (keys.size() < kLostInodesMax) keys.add(region.inode, limit);
-  else keys.add_joined(region.inode, limit);
-}
-
-}  // namespace
-
 void SourceDamage::note_changed(const Region& region) {
   may_have_crashed_ |= region.limit == kEndOfKeys;
-  add_keys_of(region, changed_);
+  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
+  if (changed_.size() < kLostInodesMax) changed_.add(region.inode, limit);
+  else changed_.add_joined(region.inode, limit);
 }
 
-void SourceDamage::note_diverged(const Region& region) { add_keys_of(region, diverged_); }
+void SourceDamage::note_of_target(const Region& region) {
+  const bool is_mark = region.kind == Region::Kind::kWhole && region.limit == key_after(region.inode);
+  if (is_mark && marked_at_target_.size() < kLostInodesMax) marked_at_target_.insert(region.inode);
+}
+
+Result<SourceDamage::Copying> SourceDamage::vouch(const InodeKey& key, int fd) {
+  if (tree_.ctimes().doubt_of(fd, key) <= Doubt::kUnconfirmed) return Copying::kAsUsual;
+  const auto stands = host_.vouch(fd, key);
+  if (!stands && quarantine_.mark_of(key) == Mark::kNone) return fail(stands.error());
+  if (stands == true) return Copying::kAsUsual;
+  has_touched_directory_ |= S_ISDIR(read_stat(fd).value_or(InodeStat{}).mode);
+  // The target has all that clients have done to it, and will be compared with it once it is in sync.
+  if (may_skip_ && !changed_.contains(key) && (!stands || !marked_at_target_.contains(key)))
+    return tell_skipped(key).map([] { return Copying::kSkipped; });
+  if (!stands) return channel_.abort("Another program has changed the primary's copy, which has to be repaired first.");
+  const auto told = may_doubt_ ? pipeline_.add(PatchStep::Kind::kTouched, key) : Result<void>();
+  return told.map([] { return Copying::kInDoubt; });
+}
+
+Result<void> SourceDamage::check_index() {
+  if (!tree_.erasure().finds_erased()) return {};
+  return channel_.abort("Files of the primary's .voldfs were removed or replaced.");
+}
 
 bool SourceDamage::is_skippable(Error error) const { return may_skip_ && is_damage(error, tree_.dot()); }
 
@@ -52,17 +68,18 @@ Result<void> SourceDamage::tell_skipped(const InodeKey& key) {
 // The target loses a removed inode together with its last name. It would keep a lost one, with outdated content.
 Result<void> SourceDamage::pass_absent(const InodeKey& key) {
   if (!may_skip_) return {};
-  return tree_.is_lost(key).map([&](bool is_lost) {
+  return tree_.is_lost_or_unlinked(key).map([&](bool is_lost) {
     if (is_lost && lost_.size() < kLostInodesMax) lost_.insert(key);
   });
 }
 
 Result<void> SourceDamage::dismiss_absent(const InodeKey& key) {
-  if (may_skip_ && quarantine_.mark_of(key) >= Mark::kDamaged) return tell_skipped(key);
-  const auto is_lost = may_skip_ ? tree_.is_lost(key) : false;
+  // A client may have removed a damaged inode, but cannot reach a withheld one.
+  const bool is_damaged = quarantine_.mark_of(key) == Mark::kDamaged && tree_.is_indexed(key) != false;
+  if (may_skip_ && (is_damaged || is_withheld(key))) return tell_skipped(key);
+  const auto is_lost = may_skip_ ? tree_.is_lost_or_unlinked(key) : false;
   if (!is_lost) return fail(is_lost.error());
-  // Both had it at their common position, and no crash has cut its removal since.
-  if (*is_lost && !may_have_crashed_ && !diverged_.contains(key))
+  if (*is_lost && (!may_have_crashed_ || has_touched_directory_))
     return tell_skipped(key).and_then([&] { return pass_absent(key); });
   return pipeline_.add(*is_lost ? PatchStep::Kind::kLost : PatchStep::Kind::kGone, key);
 }
@@ -80,8 +97,10 @@ Result<bool> SourceDamage::seek_lost() {
 }
 
 Result<void> SourceDamage::skip_lost() {
-  for (const InodeKey& key : std::exchange(lost_, {}))
+  for (const InodeKey& key : std::exchange(lost_, {})) {
+    if (tree_.is_lost_or_unlinked(key) == false) continue;  // it was made with O_TMPFILE, and has a name by now
     if (auto skipped = skip({Item::Kind::kAttributes, key}, Error(EIO)); !skipped) return skipped;
+  }
   return pipeline_.drain();
 }
 

@@ -13,20 +13,29 @@ namespace voldfs::replica {
 // its copies alone (docs/design/damage.md). One thread.
 class SourceDamage {
  public:
-  // `may_skip`: the target knows kLinkDisputes. Otherwise damage ends the heal.
+  enum class Copying : uint8_t { kAsUsual, kInDoubt, kSkipped };
+
+  // Without kLinkDisputes, damage ends the heal.
   SourceDamage(const Tree& tree, Quarantine& quarantine, HealHost& host, HealChannel& channel, PatchPipeline& pipeline,
-               bool may_skip)
+               uint64_t link_features)
       : tree_(tree),
         quarantine_(quarantine),
         host_(host),
         channel_(channel),
         pipeline_(pipeline),
-        may_skip_(may_skip) {}
+        may_skip_((link_features & kLinkDisputes) != 0),
+        may_doubt_((link_features & kLinkDoubts) != 0) {}
 
   // The primary's log names the region, or the target has asked for it.
   void note_changed(const Region& region);
-  // The target's log names it.
-  void note_diverged(const Region& region);
+
+  // The target's log names it, or one of its marks does.
+  void note_of_target(const Region& region);
+
+  // Call before an inode is described. It tells the target of one that is touched, and has no copy to be compared with.
+  Result<Copying> vouch(const InodeKey& key, int fd);
+  // Call before the index is taken as proof that updates have removed inodes.
+  Result<void> check_index();
 
   bool is_withheld(const InodeKey& key) const { return quarantine_.mark_of(key) == Mark::kWithheld; }
   bool is_skippable(Error error) const;
@@ -53,10 +62,12 @@ class SourceDamage {
   HealHost& host_;
   HealChannel& channel_;
   PatchPipeline& pipeline_;
-  const bool may_skip_;
-  RangeSet<InodeKey> changed_, diverged_;  // beyond kLostInodesMax ranges, they are widened
-  bool may_have_crashed_ = false;          // since the position that both have in common
-  std::set<InodeKey> lost_;                // at most kLostInodesMax
+  const bool may_skip_, may_doubt_;
+  RangeSet<InodeKey> changed_;           // beyond kLostInodesMax ranges, they are widened
+  bool may_have_crashed_ = false;        // since the position that both have in common
+  bool has_touched_directory_ = false;   // so a crash is not the only explanation of a lost inode
+  std::set<InodeKey> marked_at_target_;  // at most kLostInodesMax
+  std::set<InodeKey> lost_;              // at most kLostInodesMax
 };
 
 }  // namespace voldfs::replica

@@ -6,8 +6,10 @@
 #include <string>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/mtime_guard.h"
 #include "brick/base/id.h"
 #include "brick/replica/heal/limits.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
@@ -105,11 +107,10 @@ Result<void> Staging::spare(const InodeKey& key) {
   if (!found || *found != key) return found.map([](const InodeKey&) {});
   const auto known = lost_names_.find(staged);
   LostName lost = known != lost_names_.end() ? known->second : salvage_.recall(key);
-  if (lost.cause == LostName::Cause::kUpdate) return discard(key, true);
   if (const auto is_named = give_name_back(key, lost); !is_named || *is_named) return is_named.map([](bool) {});
   lost_names_.erase(staged);
   lost.cause = LostName::Cause::kDispute;
-  lost.reason = "The primary has lost this file, and its name is gone or taken.";
+  lost.reason = as_last_copy("The primary has lost this file, and its name is gone or taken.");
   return remove(lost, folder_.get(), staged.c_str(), key);
 }
 
@@ -118,22 +119,25 @@ Result<bool> Staging::give_name_back(const InodeKey& key, const LostName& lost) 
   if (!dir) return dir.error().code == ESTALE ? Result<bool>(false) : fail(dir.error());
   const auto occupant = identify_entry(tree_, dir->fd.get(), lost.name.c_str(), MissingKey::kLeave);
   if (!occupant || occupant->type != 0) return occupant.map([](const InodeIdentity&) { return false; });
+  const CtimeTable::Change noted(tree_.ctimes(), dir->fd.get(), lost.dir);
+  const MtimeGuard times(dir->fd.get());
   return recorder_.will_change({Item::Kind::kEntry, lost.dir, lost.name})
-      .and_then([&] {
-        return recorder_.will_need({Item::Kind::kAttributes, lost.dir});
-      })
       .and_then([&] { return tree_.open_inode(key, O_PATH); })
       .and_then([&](const unique_fd& inode) { return take(key, inode.get(), dir->fd.get(), lost.name.c_str()); });
 }
 
-// The primary has these inodes, and no name for them.
-Result<void> Staging::discard_all() {
+// Either an update has removed the name, and a backup on the primary's disk holds a further link. Or the inode was
+// moved out of the primary's tree.
+Result<void> Staging::empty() {
   for (;;) {
     const auto keys = list();
     if (!keys) return fail(keys.error());
     if (keys->empty()) return {};
     for (const InodeKey& key : *keys) {
-      if (auto discarded = discard(key, true); !discarded) return discarded;
+      const auto known = lost_names_.find(staged_name(key));
+      const bool is_removed = known != lost_names_.end() && known->second.cause == LostName::Cause::kUpdate;
+      if (auto done = is_removed && !salvage_.doubts_a_directory() ? discard(key, true) : spare(key); !done)
+        return done;
     }
   }
 }

@@ -30,7 +30,8 @@ class Staging {
   // Deletes the inode if it is here, or gives it to the salvage. A directory's entries are staged in turn. `is_lost`:
   // no update has removed it at the primary.
   Result<void> discard(const InodeKey& key, bool is_lost);
-  Result<void> discard_all();
+  // At the end of a heal: the primary has the inodes that are still here, and no name for them.
+  Result<void> empty();
   // The primary has lost the inode by damage. If it is here, it gets its name back, or else becomes a disputed copy.
   Result<void> spare(const InodeKey& key);
 

@@ -63,20 +63,4 @@ Result<void> check_listing(int dir) {
   return each_tree_name(dir, {}, {}, [](const char*) { return Result<void>(); });
 }
 
-Result<std::set<InodeKey>> mapped_files(Tree& tree) {
-  std::vector<std::string> paths{"settled", "named"};
-  const auto listed = each_entry(tree.dot(), "sessions", [&](const dirent& entry) {
-    paths.push_back(std::string("sessions/") + entry.d_name);
-    return true;
-  });
-  if (!listed && listed.error().code != ENOENT) return fail(listed.error());
-  std::set<InodeKey> keys;
-  for (const std::string& path : paths) {
-    const auto file = identify_entry(tree, tree.dot(), path.c_str(), MissingKey::kLeave);
-    if (!file) return fail(file.error());
-    if (!file->key.is_none()) keys.insert(file->key);
-  }
-  return keys;
-}
-
 }  // namespace voldfs::replica

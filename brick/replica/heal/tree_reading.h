@@ -46,7 +46,4 @@ Result<void> each_tree_name(int dir, const InodeKey& key, ListingPart part,
 // Reads all names, to meet an error before any of them is used.
 Result<void> check_listing(int dir);
 
-// The files that a primary changes through mappings. No log names those changes.
-Result<std::set<InodeKey>> mapped_files(Tree& tree);
-
 }  // namespace voldfs::replica

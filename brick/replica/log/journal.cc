@@ -13,8 +13,11 @@
 #include "brick/replica/log/dirty_log.h"
 #include "brick/replica/log/index_repair.h"
 #include "brick/replica/log/journal_file.h"
+#include "brick/replica/log/note_recovery.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/tree.h"
+#include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
 namespace {
@@ -52,6 +55,8 @@ Result<void> Journal::create(int folder, bool is_first) {
 Explained<std::unique_ptr<Journal>> Journal::open(Tree& tree, const Id& host_boot) {
   std::unique_ptr<Journal> journal(new Journal(tree, host_boot));
   if (const auto recovered = journal->recover(); !recovered) return explain_journal(recovered.error());
+  if (const auto noted = journal->note_start(); !noted && !store::is_full(noted.error()))
+    return explain_journal(noted.error());
   return journal;
 }
 
@@ -87,9 +92,12 @@ Result<void> Journal::recover() {
   first_new_ = header.first_new;
   bookmark_ = header.bookmark;
   has_failed_sync_ = header.has_failed_sync && header.boot == host_boot_;
-  changes_->advance(history_.newest());
+  watched_from_ = header.watched_from.value_or(time_of_day());
+  tree_.ctimes().watch_from(*watched_from_);
   if (auto repaired = repair_index_if_shrunk(tree_); !repaired) return repaired;
-  if (header.is_closed) return commit();
+  if (auto recovered = recover_in_flight(); !recovered) return recovered;
+  changes_->advance(history_.newest());
+  if (header.is_closed) return {};
   const std::vector<Region> uncertain = log_uncertain_regions();
   for (const Region& region : uncertain) {
     const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
@@ -97,8 +105,33 @@ Result<void> Journal::recover() {
   }
   if (header.boot != host_boot_) {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
+    if (auto accepted = accept_ctimes(tree_, uncertain); !accepted) return accepted;
   }
-  return commit();
+  return {};
+}
+
+Result<void> Journal::note_start() {
+  if (is_start_noted_.load()) return {};
+  const std::lock_guard committing(commit_mutex_);
+  return commit().map([this] { is_start_noted_ = true; });
+}
+
+// The tree differs from that of any position since the checkpoint only in the uncertain regions. As primary it would
+// copy those to the others, so a replica that is touched there leaves the election to one that names a later position.
+Result<void> Journal::recover_in_flight() {
+  InFlight& in_flight = tree_.in_flight();
+  const auto remains = in_flight.open(tree_.folder());
+  if (!remains) return fail(remains.error());
+  const JournalHeader& header = file_->header();
+  if (!header.is_closed && header.boot == host_boot_ && header.watched_from) {
+    if (auto finished = finish_cut_changes(tree_, remains->inodes); !finished) return finished;
+    const auto is_touched = has_touched_inode(tree_, uncertain_regions());
+    if (!is_touched) return fail(is_touched.error());
+    if (!*is_touched && remains->position > history_.newest()) history_.add(remains->position);
+  }
+  in_flight.set_position(history_.newest());
+  in_flight.clear();
+  return {};
 }
 
 TreeState Journal::state() const {
@@ -124,8 +157,12 @@ void Journal::append(Position position, std::span<const Item> items, std::span<c
       changes_->append(Region::of({Item::Kind::kAttributes, moved.key}));
   }
   changes_->advance(position);
-  const std::lock_guard lock(mutex_);
-  if (condition_ == Condition::kExact) history_.add(position);
+  {
+    const std::lock_guard lock(mutex_);
+    if (condition_ != Condition::kExact) return;
+    history_.add(position);
+  }
+  tree_.in_flight().set_position(position);
 }
 
 Result<void> Journal::begin_term(Position first) {
@@ -179,6 +216,7 @@ void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
     history_ = synced_history_;
     ++breaks_;
   }
+  tree_.in_flight().set_position({});
   log_uncertain_regions();
   commit_suspects(suspects);
 }
@@ -206,6 +244,7 @@ void Journal::demand_full_heal() {
     condition_ = std::min(condition_, Condition::kInexact);
     history_ = synced_history_ = {};
     bookmark_.reset();
+    watched_from_.reset();
     ++breaks_;
   }
   invalidate(Condition::kInexact, {});
@@ -263,6 +302,7 @@ void Journal::end_heal(Position position) { become_exact(position, true); }
 
 void Journal::become_exact(const Position& position, bool is_healed) {
   changes_->advance(position);
+  tree_.in_flight().set_position(position);
   const std::lock_guard lock(mutex_);
   condition_ = Condition::kExact;
   is_heal_unsynced_ = is_healed;
@@ -274,9 +314,14 @@ void Journal::become_exact(const Position& position, bool is_healed) {
 
 Result<void> Journal::sync_tree() { return ::syncfs(tree_.folder()) == 0 ? Result<void>() : fail_errno(); }
 
-std::vector<Region> Journal::log_uncertain_regions() {
+std::vector<Region> Journal::uncertain_regions() const {
   std::vector<Region> regions = dirty_->regions();
   regions.insert(regions.begin(), Region::all_from(file_->header().first_new));
+  return regions;
+}
+
+std::vector<Region> Journal::log_uncertain_regions() {
+  std::vector<Region> regions = uncertain_regions();
   for (const Region& region : regions) changes_->append(region);
   return regions;
 }
@@ -291,6 +336,7 @@ Result<void> Journal::commit(bool is_closed) {
     header.first_new = first_new_;
     header.history = synced_history_;
     header.bookmark = bookmark_;
+    header.watched_from = watched_from_;
   }
   auto layout = changes_->sync();
   if (!layout) return fail(layout.error());

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -48,6 +49,10 @@ class Journal {
   static Explained<TreeState> peek(int folder, const Id& host_boot);
   ~Journal();
 
+  // Notes on the disk that the tree may change, unless that is done. open() leaves it undone on a full btrfs, and
+  // nothing may change until this has succeeded.
+  Result<void> note_start();
+
   TreeState state() const;  // never waits for the disk
   // No crash takes the replica behind this position. Never waits for the disk.
   Position durable_position() const;
@@ -74,7 +79,8 @@ class Journal {
   // The tree is as its history says, but for damage in `suspects` or in marked inodes. It is kInexact until a heal or
   // begin_term(). Syncs.
   void demand_heal(std::span<const Item> suspects);
-  // Forgets all positions, so that a heal from or to this replica compares everything. Syncs.
+  // Forgets all positions, so that a heal from or to this replica compares everything. What is changed before the next
+  // start counts as this replica's own work. Syncs.
   void demand_full_heal();
   // No replica will need what has changed before `position`.
   void release_before(Position position);
@@ -102,10 +108,12 @@ class Journal {
   Journal(Tree& tree, const Id& host_boot);
 
   Result<void> recover();
+  Result<void> recover_in_flight();
   Result<void> sync_tree();
   Result<void> complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed);
   void become_exact(const Position& position, bool is_healed);
   // These require commit_mutex_.
+  std::vector<Region> uncertain_regions() const;
   std::vector<Region> log_uncertain_regions();
   Result<void> commit(bool is_closed = false);
   void commit_suspects(std::span<const Item> suspects);
@@ -115,6 +123,7 @@ class Journal {
   std::unique_ptr<ChangeLog> changes_;
   std::unique_ptr<DirtyLog> dirty_;
 
+  std::atomic<bool> is_start_noted_ = false;
   Mutex<LockLevel::kLog> commit_mutex_;  // held across syncs
   std::unique_ptr<JournalFile> file_;
 
@@ -126,6 +135,7 @@ class Journal {
   History synced_history_;  // as of the last completed checkpoint
   InodeKey first_new_;      // likewise
   Position durable_position_;
+  std::optional<Timestamp> watched_from_;
   std::optional<Bookmark> bookmark_;
   uint64_t breaks_ = 0;  // counts invalidations and heals, which void the checkpoints under way
 };

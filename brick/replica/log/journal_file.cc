@@ -7,6 +7,7 @@
 #include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/log/varint.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 namespace {
@@ -15,7 +16,30 @@ constexpr const char* kJournalName = "journal";
 constexpr uint64_t kJournalFormat = 1;
 constexpr size_t kJournalCopyBytes = 8192;
 
-BlockAddress journal_copy(uint64_t copy) { return {copy * kJournalCopyBytes, kJournalCopyBytes, copy}; }
+constexpr size_t kJournalTrailerBytes = 32;  // of each copy; to older releases they are padding
+
+BlockAddress journal_copy(uint64_t copy) {
+  return {copy * kJournalCopyBytes, kJournalCopyBytes - kJournalTrailerBytes, copy};
+}
+
+BlockAddress journal_trailer(uint64_t copy) {
+  return {(copy + 1) * kJournalCopyBytes - kJournalTrailerBytes, kJournalTrailerBytes, copy};
+}
+
+Result<void> write_copy(int fd, uint64_t copy, const VarintWriter& payload, const std::optional<Timestamp>& watched) {
+  std::vector<std::byte> trailer;
+  if (watched) encoding::put(trailer, *watched);
+  return write_block(fd, journal_trailer(copy), trailer).and_then([&] {
+    return write_block(fd, journal_copy(copy), payload.bytes());
+  });
+}
+
+std::optional<Timestamp> read_trailer(int fd, uint64_t copy) {
+  const auto payload = read_block(fd, journal_trailer(copy)).value_or(std::vector<std::byte>());
+  std::span<const std::byte> rest = payload;
+  Timestamp watched;
+  return encoding::take(rest, watched) ? std::optional(watched) : std::nullopt;
+}
 
 void write_header(const JournalHeader& header, VarintWriter& writer) {
   writer.number(static_cast<uint64_t>(header.condition)).number(header.is_closed ? 1 : 0);
@@ -96,6 +120,7 @@ Result<std::unique_ptr<JournalFile>> JournalFile::open(int folder, int access) {
     const uint64_t sequence = reader.number();
     JournalHeader header = read_header(reader);
     if (!reader.is_complete() || sequence <= file->sequence_) continue;
+    header.watched_from = read_trailer(file->file_.get(), copy);
     file->header_ = std::move(header);
     file->sequence_ = sequence;
     file->synced_copy_ = copy;
@@ -108,12 +133,12 @@ Result<void> JournalFile::store(JournalHeader header) {
   VarintWriter writer;
   write_header(header, writer.number(kJournalFormat).number(++sequence_));
   const uint64_t copy = 1 - synced_copy_;
-  if (auto written = write_block(file_.get(), journal_copy(copy), writer.bytes()); !written) return written;
+  if (auto written = write_copy(file_.get(), copy, writer, header.watched_from); !written) return written;
   if (auto synced = sync_data(file_.get()); !synced) return synced;
   synced_copy_ = copy;
   header_ = std::move(header);
   // The old header must not come back if the new one is damaged, because it relies on records that are now retired.
-  return write_block(file_.get(), journal_copy(1 - copy), writer.bytes());
+  return write_copy(file_.get(), 1 - copy, writer, header_.watched_from);
 }
 
 }  // namespace voldfs::replica

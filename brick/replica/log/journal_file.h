@@ -9,6 +9,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/replica/log/change_log.h"
 #include "brick/replica/log/history.h"
+#include "brick/replica/tree/inode_state.h"
 
 namespace voldfs::replica {
 
@@ -23,6 +24,7 @@ struct JournalHeader {
   std::optional<Bookmark> bookmark{};
   uint64_t dirty_slots = 0;
   ChangeLog::Layout changes{};
+  std::optional<Timestamp> watched_from{};  // see CtimeTable::watch_from(); an older release erases it
 
   // What a process that starts in the boot `host_boot` knows of the tree.
   TreeState state_in(const Id& host_boot) const;

@@ -32,4 +32,7 @@ inline constexpr size_t kSweepKeys = 256;
 // Of nested directories without keys, in the repair of the index. Deeper inodes are indexed when they are met by name.
 inline constexpr int kKeylessDepthMax = 256;
 
+// Inodes that a start after a kill examines for the work of other programs. The rest is found when it is used.
+inline constexpr size_t kTouchSearchMax = 4096;
+
 }  // namespace voldfs::replica

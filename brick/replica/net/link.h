@@ -18,7 +18,9 @@ enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4,
 inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the primary's ctimes
 inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss
 inline constexpr uint64_t kLinkProbes = 4;    // a stream carries kStreamProbe
-inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes;  // that this program knows
+inline constexpr uint64_t kLinkDoubts = 8;    // comparisons and heals tell which copies another program has touched
+// Those that this program knows.
+inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

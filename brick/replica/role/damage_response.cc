@@ -12,6 +12,18 @@
 
 namespace voldfs::replica {
 
+DamageResponse::DamageResponse(Term& term, Membership& membership, Verifier& verifier,
+                               std::function<void(const Id&)> hand_over,
+                               std::function<Result<void>(const InodeKey&)> adopt)
+    : term_(term),
+      membership_(membership),
+      verifier_(verifier),
+      hand_over_(std::move(hand_over)),
+      opener_(term),
+      touches_(term, membership, verifier,
+               {std::bind_front(&DamageResponse::compare, this), std::move(adopt),
+                std::bind_front(&DamageResponse::hand_over_for, this)}) {}
+
 bool DamageResponse::admits(const InodeKey& key) {
   if (term_.context.copy.quarantine().mark_of(key) != Mark::kWithheld) return true;
   hand_over_for(key, await_reader({Item::Kind::kAttributes, key}, true));
@@ -42,22 +54,15 @@ void DamageResponse::suspect(const InodeKey& key) {
 
 Result<void> DamageResponse::check_copies(const Item& item) {
   const store::RootScope root;
-  auto panel = take_panel();
-  if (!panel) return fail(EBUSY);
-  const std::vector<Id> voters = (*panel)->voters();
-  StreamHealHost host(term_, {voters.begin() + 1, voters.end()});
-  VerifyProgress progress;
-  const auto found = verify(term_.context.copy.tree(), **panel, host, progress,
-                            {.keys = {item.inode}, .begin = item.begin, .end = item.end, .skips_busy = true});
-  if (!found) return fail(EBUSY);
-  {
-    const std::lock_guard lock(mutex_);
-    spare_panel_.swap(*panel);
-  }
-  if (found->differences.empty()) return {};
-  const std::vector<Mark> marks = judge(found->differences.front(), voters, {});
-  if (found->differences.front().evidence[std::ranges::max_element(marks) - marks.begin()].mark == Mark::kNone)
-    suspect(item.inode);
+  // It is about to connect, or to be removed.
+  const auto is_missing = [](const MemberState& member) { return member.is_in_sync && !member.can_succeed(); };
+  if (std::ranges::any_of(membership_.members(), is_missing)) return fail(EBUSY);
+  const auto found = compare({.keys = {item.inode}, .begin = item.begin, .end = item.end, .skips_busy = true});
+  if (!found) return fail(found.error());
+  const auto& [voters, difference] = *found;
+  if (!difference) return {};
+  const std::vector<Mark> marks = judge(*difference, voters, {});
+  if (difference->evidence[std::ranges::max_element(marks) - marks.begin()].mark == Mark::kNone) suspect(item.inode);
   const auto sound = std::ranges::find(marks, Mark::kNone);
   if (sound == marks.begin()) return {};
   if (sound == marks.end()) return fail(EIO);
@@ -65,12 +70,24 @@ Result<void> DamageResponse::check_copies(const Item& item) {
   return fail(EBUSY);
 }
 
+Result<TouchResponse::Compared> DamageResponse::compare(const VerifyScope& scope) {
+  auto panel = take_panel();
+  if (!panel) return fail(EBUSY);
+  TouchResponse::Compared compared{(*panel)->voters(), {}};
+  StreamHealHost host(term_, {compared.voters.begin() + 1, compared.voters.end()});
+  VerifyProgress progress;
+  auto found = verify(term_.context.copy.tree(), **panel, host, progress, scope);
+  if (!found) return fail(EBUSY);
+  if (!found->differences.empty()) compared.difference = std::move(found->differences.front());
+  const std::lock_guard lock(mutex_);
+  spare_panel_.swap(*panel);
+  return compared;
+}
+
 Result<std::unique_ptr<Panel>> DamageResponse::take_panel() {
   std::vector<Id> voters{term_.context.self()};
-  for (const MemberState& member : membership_.members()) {
+  for (const MemberState& member : membership_.members())
     if (member.can_succeed()) voters.push_back(member.peer.voter);
-    else if (member.is_in_sync) return fail(EBUSY);  // it is about to connect, or to be removed
-  }
   std::unique_lock lock(mutex_);
   std::unique_ptr<Panel> spare = std::move(spare_panel_);
   lock.unlock();

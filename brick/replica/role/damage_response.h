@@ -4,6 +4,7 @@
 
 #include "brick/replica/role/link_opener.h"
 #include "brick/replica/role/membership.h"
+#include "brick/replica/role/touch_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/damage_sink.h"
 #include "brick/replica/util/lock_order.h"
@@ -14,27 +15,34 @@ namespace voldfs::replica {
 // read the same thing (docs/design/damage.md). Any thread.
 class DamageResponse final : public DamageSink {
  public:
-  // `hand_over` ends the term as a kill would.
-  DamageResponse(Term& term, Membership& membership, Verifier& verifier, std::function<void(const Id&)> hand_over)
-      : term_(term), membership_(membership), verifier_(verifier), hand_over_(std::move(hand_over)), opener_(term) {}
+  // `hand_over` ends the term as a kill would. `adopt`: as in Repairer::Hooks.
+  DamageResponse(Term& term, Membership& membership, Verifier& verifier, std::function<void(const Id&)> hand_over,
+                 std::function<Result<void>(const InodeKey&)> adopt);
 
-  bool withholds_any() const override { return term_.context.copy.quarantine().has_open_dispute(); }
   bool admits(const InodeKey& key) override;
   void met_unreadable(const Item& item) override;
   bool met_lost(const InodeKey& key) override;
-  void suspect(const InodeKey& key) override;
+  Result<bool> vouch(int fd, const InodeKey& key, Doubt tolerated) override {
+    return touches_.vouch(fd, key, tolerated, {});
+  }
   Result<void> check_copies(const Item& item) override;
 
   // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
   void met_corruption(std::string_view name);
-  // See HealHost::give_way().
+  // See HealHost for these two.
   bool give_way(const Item& damaged);
+  Result<bool> vouch_for_heal(int fd, const InodeKey& key, const Id& target) {
+    return touches_.vouch(fd, key, Doubt::kUnconfirmed, target);
+  }
   // Ends all waits for other replicas.
   void cancel() { opener_.cancel(); }
 
  private:
-  // Of all replicas in sync.
+  // One inode, with the secondaries that are in sync and answer. EBUSY: try again.
+  Result<TouchResponse::Compared> compare(const VerifyScope& scope);
   Result<std::unique_ptr<Panel>> take_panel();
+  // Has the verifier judge and mark the copies, and gives it a moment for that.
+  void suspect(const InodeKey& key);
   void mark(const Item& item);
   // A secondary in sync that can read the item, or none.
   Id find_reader(const Item& item);
@@ -49,9 +57,10 @@ class DamageResponse final : public DamageSink {
   Verifier& verifier_;
   const std::function<void(const Id&)> hand_over_;
   LinkOpener opener_;
+  TouchResponse touches_;
   const int64_t began_ms_ = boottime_ms();
   Mutex<LockLevel::kLeaf> mutex_;
-  std::unique_ptr<Panel> spare_panel_;  // guarded by mutex_; saves a mover the connections for each file
+  std::unique_ptr<Panel> spare_panel_;  // guarded by mutex_; saves the connections for each inode
 };
 
 }  // namespace voldfs::replica

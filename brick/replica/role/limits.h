@@ -50,6 +50,11 @@ inline constexpr size_t kEntriesListedMax = 1000,
 inline constexpr int64_t kSweepSliceMs = 2'000;
 inline constexpr int64_t kSweepRestFactor = 19, kSweepRestMaxMs = 10'000;
 inline constexpr int64_t kSweepRetryFirstMs = 250;  // doubled up to kVerifyLookMs
+inline constexpr int64_t kSweepFailingMs = 8'000;   // a sweep that waits so long for its next try shows in the status
+
+// A request waits while the data of a touched file is compared, up to this size. A larger one is served meanwhile.
+inline constexpr uint64_t kVouchedBytesMax = uint64_t{16} << 20;
+inline constexpr int kVouchTriesMax = 100;  // comparisons that fail, kRoleTickMs apart; then the primary hands over
 
 // Within stable_ms(), a replica hands over so often for one damaged inode. Then that gives EIO.
 inline constexpr unsigned kHandOversPerInodeMax = 4;

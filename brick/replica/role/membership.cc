@@ -57,6 +57,12 @@ void Membership::retry_heals() {
   }
 }
 
+void Membership::excuse(const Id& voter) {
+  const std::lock_guard lock(mutex_);
+  for (Member& member : members_)
+    if (is_same_replica(voter, member.replica) && member.in_sync_since_ms != 0) member.is_excused = true;
+}
+
 void Membership::lower_minimum(uint32_t min_in_sync) {
   const std::lock_guard lock(mutex_);
   lowered_minimum_ = min_in_sync;
@@ -178,6 +184,7 @@ Slowness Membership::judge_paces() {
 
 // Decided here, because every other thread of the primary may hang with the disk.
 bool Membership::should_abdicate(const VoterState& voter) const {
+  if (term_.context.copy.tree().erasure().is_erased()) return true;  // it would answer that files are not there
   // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
   const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > patience_.stall_ms();
   const auto can_succeed = [this](const Member& member) { return assess(member).can_succeed(); };
@@ -225,7 +232,7 @@ void Membership::follow_map(const SetGoal& goal) {
 }
 
 bool Membership::step(const SetGoal& goal) {
-  SetFacts facts{{}, reachable_};
+  SetFacts facts{{}, reachable_, term_.context.copy.quarantine().has_open_dispute() || term_.owes_comparison.load()};
   std::vector<Id> joining;
   std::vector<MemberState> states;
   states.reserve(members_.size());
@@ -298,7 +305,7 @@ void Membership::propose(const SetGoal& goal, const SetFacts& facts) {
 
 void Membership::note_changes(Member& member, const MemberState& state) {
   const int64_t now_ms = boottime_ms();
-  if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms;
+  if (state.is_in_sync && member.in_sync_since_ms == 0) member.in_sync_since_ms = now_ms, member.is_excused = false;
   if (state.in_sync_for_ms >= patience_.stable_ms() && member.slowness == Slowness::kNone) member.removals = 0;
   if (!state.is_in_sync && std::exchange(member.in_sync_since_ms, 0) != 0) {
     const bool was_orderly =
@@ -306,7 +313,7 @@ void Membership::note_changes(Member& member, const MemberState& state) {
     spdlog::log(was_orderly ? spdlog::level::info : spdlog::level::warn, "replica_removed replica={} orderly={}",
                 member.replica.uuid(), was_orderly);
     member.removed_ms = now_ms;
-    if (!was_orderly) ++member.removals;
+    if (!member.is_excused && !was_orderly && !state.peer.refusal) ++member.removals;
     member.peer.wake();
   }
   // After a long silence TCP would take as long again to send once more.
@@ -360,6 +367,7 @@ MemberState Membership::assess(const Member& member) const {
   if (state.is_in_sync && member.in_sync_since_ms != 0) state.in_sync_for_ms = boottime_ms() - member.in_sync_since_ms;
   state.health = health_of(state);
   state.slowness = member.slowness;
+  state.is_excused = member.is_excused;
   state.was_slow = member.slow_ms != 0;
   state.wait_ms = member.pace.wait_ms();
   return state;

@@ -23,6 +23,7 @@ struct MemberState {
   int64_t in_sync_for_ms = 0;
   Slowness slowness = Slowness::kNone;  // why it is kept out, or would be if the set could do without it
   bool was_slow = false;                // ever in this term
+  bool is_excused = false;              // see Membership::excuse()
   int64_t wait_ms = 0;                  // of its oldest work
 
   bool can_succeed() const { return is_in_sync && health == Health::kCurrent; }
@@ -50,6 +51,8 @@ class Membership {
   // The voter's state or the map has changed.
   void wake() { thread_.notify(); }
   void retry_heals();
+  // The voter is about to leave for a repair or an adoption, which does not count towards a probation.
+  void excuse(const Id& voter);
   // Until more replicas are in sync again.
   void lower_minimum(uint32_t min_in_sync);
   void note_scrubbed();
@@ -74,7 +77,8 @@ class Membership {
     LinkProbe probe;
     int64_t in_sync_since_ms = 0;  // 0: it is not
     int64_t removed_ms = 0;
-    unsigned removals = 0;  // since it was last stable
+    unsigned removals = 0;    // since it was last stable
+    bool is_excused = false;  // until it is in sync again
     bool was_reachable = false;
     uint64_t heal_work = 0;
     int64_t heal_moved_ms = 0;

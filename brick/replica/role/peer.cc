@@ -53,8 +53,8 @@ int64_t Peer::attempt() {
   std::optional<Refusal> refusal;
   if (greeting.has_refused != 0) {
     // An inode that cannot be read is as lost as one that is gone.
-    const auto is_lost = term_.context.copy.tree().is_lost(opened->obstacle);
-    refusal = {greeting.position, greeting.is_confirmed != 0 || (is_lost ? *is_lost : is_unreadable(is_lost.error()))};
+    const auto is_lost = term_.context.copy.tree().is_lost_or_unlinked(opened->obstacle);
+    refusal = {greeting.position, greeting.is_confirmed != 0 || (is_lost ? *is_lost : is_disk_error(is_lost.error()))};
   }
   {
     const std::lock_guard lock(mutex_);

@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/replica/heal/inode_path.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
@@ -14,11 +15,13 @@ Primary::Primary(Context& context, const View& elected)
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
       term_(
           context, elected, [this] { disk_failed(); },
-          [this](const Item& damaged) { return damage_.give_way(damaged); }),
+          [this](const Item& damaged) { return damage_.give_way(damaged); },
+          [this](int fd, const InodeKey& key, const Id& target) { return damage_.vouch_for_heal(fd, key, target); }),
       membership_(term_),
       verifier_(term_, membership_, repair_hooks()),
-      damage_(term_, membership_, verifier_,
-              [this](const Id& reader) { retire_abruptly("it has met damage", reader); }),
+      damage_(
+          term_, membership_, verifier_, [this](const Id& reader) { retire_abruptly("it has met damage", reader); },
+          std::bind_front(&Primary::adopt_entries, this)),
       disk_(context.copy.tree(), term_.sequencer, damage_) {}
 
 Repairer::Hooks Primary::repair_hooks() {
@@ -35,7 +38,14 @@ Repairer::Hooks Primary::repair_hooks() {
               [this](const Id& successor, bool demands_heal) {
                 demands_heal_ = demands_heal;
                 request_retirement({"its copy differs", successor});
-              }};
+              },
+          .adopt = std::bind_front(&Primary::adopt_entries, this)};
+}
+
+Result<void> Primary::adopt_entries(const InodeKey& dir) {
+  spdlog::warn("entries_adopted path={:?}", path_of(context_.copy.tree(), dir));
+  for (const MemberState& member : membership_.members()) membership_.excuse(member.peer.voter);
+  return disk_.adopt_entries(dir);
 }
 
 Explained<server::BrickServer*> Primary::start(server::BrickServerOptions options, int64_t elected_ms) {
@@ -102,7 +112,8 @@ std::optional<Retirement> Primary::due_retirement() const {
   // The voter learns of a view before the membership does, and the replica that has just joined may be the best.
   const auto is_behind = [&](const MemberState& each) { return !each.is_in_sync && goal.stays(each.peer.replica); };
   if (std::ranges::any_of(members, is_behind)) return std::nullopt;
-  if (!goal.stays(context_.self())) return Retirement{"it leaves the set", successor};
+  // It may have got the role because the others need its copy of a file.
+  if (!goal.stays(context_.self()) && verifier_.has_no_repair_due()) return Retirement{"it leaves the set", successor};
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
     if (is_preferred && !member.was_slow && member.in_sync_for_ms >= patience.stable_ms() &&

@@ -78,6 +78,7 @@ class Primary final : public server::ReplicaSet {
   // Cuts the stream before a request can note its error in its slot.
   void retire_abruptly(const char* reason, const Id& successor);
   Repairer::Hooks repair_hooks();
+  Result<void> adopt_entries(const InodeKey& dir);
   void checkpoint_periodically();
 
   Context& context_;

@@ -13,7 +13,9 @@ const char* reason_for(const Judged& judged, size_t replica) {
   if (judged.marks[replica] == Mark::kTied)
     return "The copies differ, and nothing tells which is sound. Choose one with voldctl volume heal NAME verify source.";
   const auto is_readable = [&](const Mismatch& each) { return each.readings[replica].is_readable(); };
-  return std::ranges::all_of(judged.difference.mismatches, is_readable) ? kOutvotedReason : kUnreadableReason;
+  if (!std::ranges::all_of(judged.difference.mismatches, is_readable)) return kUnreadableReason;
+  const bool is_touched = judged.difference.mismatches.front().readings[replica].doubt != Doubt::kNone;
+  return is_touched ? kTouchedReason : kOutvotedReason;
 }
 
 // A secondary serves no local read of a copy whose attributes differ, or that is marked.
@@ -74,12 +76,19 @@ Result<std::vector<Judged>> Repairer::mark(Panel& panel, std::vector<Difference>
   return all;
 }
 
-Result<bool> Repairer::step(const Panel& panel, std::span<const Judged> all) {
+Result<bool> Repairer::step(const Panel& panel, std::span<const Judged> all, std::span<const InodeKey> grown) {
   const auto next = plan_repair(all, panel.voters().size(), can_spare_a_replica());
-  if (!next) return false;
+  if (!grown.empty()) term_.context.copy.examined().sweeps.request();
+  if (!next) {
+    for (const InodeKey& dir : grown)
+      if (const auto adopted = hooks_.adopt(dir); !adopted) return fail(adopted.error());
+    return !grown.empty();
+  }
   const Id& voter = panel.voters()[next->replica];
-  if (next->action == RepairStep::Action::kHeal)
+  if (next->action == RepairStep::Action::kHeal) {
+    membership_.excuse(voter);
     return opener_.open_verification(voter, encode_repairs(all, next->replica)).map([](const auto&) { return true; });
+  }
   hooks_.hand_over(voter, !panel.has_disputes());
   return true;
 }

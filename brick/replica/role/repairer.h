@@ -19,6 +19,8 @@ class Repairer {
     std::function<void(std::span<const InodeKey>)> invalidate;
     // With `demands_heal` the successor knows no marks, and has to find this replica inexact.
     std::function<void(const Id& successor, bool demands_heal)> hand_over;
+    // Has all secondaries healed of the entries that another program has added to the primary's directory.
+    std::function<Result<void>(const InodeKey&)> adopt;
   };
 
   Repairer(Term& term, Membership& membership, LinkOpener& opener, Hooks hooks)
@@ -27,8 +29,9 @@ class Repairer {
   // `marked`: inodes that were compared whole, and lose their marks where they are sound. `source`: as for judge().
   Result<std::vector<Judged>> mark(Panel& panel, std::vector<Difference> differences, const std::set<InodeKey>& marked,
                                    const Id& source);
-  // Returns whether it has taken a step, which changes the replicas in sync or ends the term.
-  Result<bool> step(const Panel& panel, std::span<const Judged> all);
+  // Returns whether it has taken a step, which changes the replicas in sync or ends the term. `grown`: directories
+  // with new entries, which are adopted once nothing is left to repair.
+  Result<bool> step(const Panel& panel, std::span<const Judged> all, std::span<const InodeKey> grown);
 
  private:
   bool can_spare_a_replica() const;

@@ -100,6 +100,8 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
     has_server_ = false;
     gateway.set_server(nullptr);
     if (companion) companion->ask_to_stop();
+  } else if (const auto due = primary->due_retirement()) {
+    retirement = *due;  // such as for damage that the start has met
   } else {
     spdlog::error("primary_failed reason=\"{}\"", server.error());
     stands_back_until_ms_ = boottime_ms() + context_.patience.stall_ms();

@@ -37,7 +37,10 @@ void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) 
     const Follower::Refused* refused = follower_.refused();
     if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
     if (!greet(link, Greeting::Answer::kAccepted, refused) || !copy.is_exact() || refused != nullptr) return;
-    const Error end = follower_.follow(link, opening.term, [&] { return context_.voter.promised() == opening.term; });
+    const auto may_follow = [&] {
+      return context_.voter.promised() == opening.term && !copy.tree().erasure().is_erased();
+    };
+    const Error end = follower_.follow(link, opening.term, may_follow);
     return spdlog::info("stream_ended primary={} error={}", link.peer().uuid(), end.code);
   }
   follower_.await_syncs();

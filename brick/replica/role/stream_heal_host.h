@@ -21,6 +21,7 @@ class StreamHealHost final : public HealHost {
   void slow_writers(uint32_t level) override;
   bool await_applied() override;
   bool give_way(const Item& damaged) override { return term_.give_way(damaged); }
+  Result<bool> vouch(int fd, const InodeKey& key) override { return term_.vouch(fd, key, targets_.front()); }
 
  private:
   Term& term_;

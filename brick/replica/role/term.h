@@ -10,14 +10,16 @@ namespace voldfs::replica {
 
 // What the parts of a primary share during one term. Every member is for any thread.
 struct Term {
-  using GiveWay = std::function<bool(const Item& damaged)>;  // as HealHost::give_way()
+  using GiveWay = std::function<bool(const Item& damaged)>;                           // as HealHost::give_way()
+  using Vouch = std::function<Result<bool>(int, const InodeKey&, const Id& target)>;  // as HealHost::vouch()
 
-  Term(Context& shared, View elected, std::function<void()> disk_failed, GiveWay gives_way)
+  Term(Context& shared, View elected, std::function<void()> disk_failed, GiveWay gives_way, Vouch vouches)
       : context(shared),
         first_view(std::move(elected)),
         commits(context.copy.buffer(), [this] { return context.voter.has_lease(first_view.term); }),
         sequencer(context.copy, commits, std::move(disk_failed)),
-        give_way(std::move(gives_way)) {
+        give_way(std::move(gives_way)),
+        vouch(std::move(vouches)) {
     commits.set_awaited(first_view, {});
   }
 
@@ -32,12 +34,14 @@ struct Term {
   CommitTracker commits;
   Sequencer sequencer;
   const GiveWay give_way;
+  const Vouch vouch;
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
   // that takes long.
   Mutex<LockLevel::kHealTurn> healing;
-  std::atomic<uint64_t> attempts{0};      // Opening::attempt
-  std::atomic<uint64_t> replies{0};       // to clients
-  std::atomic<uint64_t> client_bytes{0};  // over TCP, since the membership last looked
+  std::atomic<bool> owes_comparison{false};  // from a touched or suspected inode until the verifier is idle
+  std::atomic<uint64_t> attempts{0};         // Opening::attempt
+  std::atomic<uint64_t> replies{0};          // to clients
+  std::atomic<uint64_t> client_bytes{0};     // over TCP, since the membership last looked
 };
 
 }  // namespace voldfs::replica

@@ -6,7 +6,9 @@
 #include <algorithm>
 #include <ctime>
 
+#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/role/stream_heal_host.h"
+#include "brick/replica/verify/new_entries.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"
 
@@ -39,6 +41,11 @@ Verifier::Verifier(Term& term, Membership& membership, Repairer::Hooks hooks)
 
 Result<void> Verifier::note_verified(int folder) { return store::write_small_file(folder, kVerifiedFile, "", 0600); }
 
+int64_t Verifier::verified_at(int folder) {
+  struct stat last {};
+  return ::fstatat(folder, kVerifiedFile, &last, 0) == 0 ? last.st_mtime : 0;
+}
+
 bool Verifier::request(const Id& source) {
   const std::lock_guard lock(mutex_);
   if (std::exchange(state_.is_running, true)) return false;
@@ -56,6 +63,7 @@ VerificationState Verifier::state() const {
 void Verifier::suspect(const InodeKey& key) {
   const std::lock_guard lock(mutex_);
   if (suspects_.size() < kListedInodesMax) suspects_.insert(key);
+  term_.owes_comparison = true;
   thread_.notify();
 }
 
@@ -64,16 +72,28 @@ bool Verifier::is_suspected(const InodeKey& key) const {
   return suspects_.contains(key);
 }
 
+void Verifier::request_sweep() {
+  term_.context.copy.examined().sweeps.request();
+  const std::lock_guard lock(mutex_);
+  term_.owes_comparison = is_sweep_requested_ = true;
+}
+
 bool Verifier::has_found_sound(const Id& voter) const {
   const Lineup now = lineup();
   const std::lock_guard lock(mutex_);
   return !state_.is_running && now == tended_ && std::ranges::count(sound_, voter) != 0;
 }
 
+bool Verifier::has_no_repair_due() const {
+  const Lineup now = lineup();
+  const std::lock_guard lock(mutex_);
+  return now == tended_ && !awaits_repair_.load();
+}
+
 bool Verifier::is_idle() const {
   const Lineup now = lineup();
   const std::lock_guard lock(mutex_);
-  return is_idle_ && !state_.is_running && suspects_.empty() && now == tended_;
+  return is_idle_ && !state_.is_running && suspects_.empty() && !is_sweep_requested_ && now == tended_;
 }
 
 void Verifier::stop() {
@@ -92,10 +112,8 @@ Verifier::Lineup Verifier::lineup() const {
 }
 
 bool Verifier::is_due() const {
-  struct stat last {};
   if (std::ranges::none_of(membership_.members(), &MemberState::can_succeed)) return false;
-  return ::fstatat(term_.context.copy.tree().folder(), kVerifiedFile, &last, 0) != 0 ||
-         std::time(nullptr) - last.st_mtime >= kVerifyEverySeconds;
+  return std::time(nullptr) - verified_at(term_.context.copy.tree().folder()) >= kVerifyEverySeconds;
 }
 
 void Verifier::run() {
@@ -112,7 +130,8 @@ void Verifier::run() {
       tend_ms = 0, with_marked = true;
       continue;
     }
-    if (const std::lock_guard lock(mutex_); !suspects_.empty()) tend_ms = 0;
+    if (const std::lock_guard lock(mutex_); std::exchange(is_sweep_requested_, false) || !suspects_.empty())
+      tend_ms = 0, is_idle_ = false;
     if (awaits_repair_) tend_ms = hour_ms;
     if (tend_ms > boottime_ms()) continue;
 
@@ -127,7 +146,9 @@ void Verifier::run() {
     }
     const std::lock_guard lock(mutex_);
     if (!has_more) suspects_.clear(), sound_.clear();
+    if (has_more || retry_ms > kSweepFailingMs) state_.sweep_error = has_more ? skipped_ : has_more.error();
     is_idle_ = has_more && !*has_more;
+    if (is_idle_ && !is_sweep_requested_ && suspects_.empty()) term_.owes_comparison = false;
     tended_ = convened_;
   }
 }
@@ -160,7 +181,7 @@ void Verifier::verify_all() {
   state_.is_running = is_idle_ = false;
   sound_.clear();
   state_.finished_at = std::time(nullptr);
-  state_.error = findings ? "" : findings.error();
+  state_.error = findings ? std::exchange(skipped_, {}) : findings.error();
   if (findings) state_.findings = std::move(*findings);
 }
 
@@ -212,7 +233,7 @@ Result<bool> Verifier::tend(Panel& panel, bool with_marked) {
 }
 
 Result<std::vector<Judged>> Verifier::sweep(Panel& panel, const SweepSchedule::Due& due) {
-  if (sweep_limit_.is_none()) sweep_limit_ = term_.context.copy.tree().next_key();
+  if (sweep_limit_.is_none() || due.from == store::kRootKey) sweep_limit_ = term_.context.copy.tree().next_key();
   const int64_t began_ms = boottime_ms();
   const auto pace = [this, began_ms, resumed_ms = began_ms, replies = term_.replies.load()]() mutable {
     const bool have_clients_worked = std::exchange(replies, term_.replies.load()) != term_.replies.load();
@@ -233,11 +254,21 @@ Result<std::vector<Judged>> Verifier::compare(Panel& panel, VerifyScope scope, c
   StreamHealHost host(term_, {panel.voters().begin() + 1, panel.voters().end()});
   scope.has_all_copies = panel.voters().size() == membership_.members().size() + 1;
   std::vector<Judged> kept;  // the others have their marks, and are compared again after the next repair
+  std::vector<InodeKey> grown;
+  if (scope.keys.empty() && scope.from == store::kRootKey) skipped_.clear();
   do {
     auto comparison = verify(term_.context.copy.tree(), panel, host, progress, scope);
     if (!comparison) return fail(comparison.error());
+    if (const auto& skipped = comparison->skipped; skipped && skipped_.empty())
+      skipped_ = fmt::format("It has left out {}: {}.", path_of(term_.context.copy.tree(), skipped->first),
+                             std::generic_category().message(skipped->second.code));
     if ((!comparison->differences.empty() || !marked.empty()) && has_convened_one_left()) return fail(ECANCELED);
     if (scope.depth != Depth::kAll) std::erase_if(comparison->differences, is_marked_already);
+    std::erase_if(comparison->differences, [&](const Difference& difference) {
+      if (!has_only_new_entries(term_.context.copy.tree(), difference)) return false;
+      if (grown.size() < kListedInodesMax) grown.push_back(difference.inode);
+      return true;
+    });
     const InodeKey from = std::exchange(scope.from, comparison->end);
     // No mark is closed while the copy that makes a tie may be away.
     const std::set compared(marked.lower_bound(from), marked.lower_bound(scope.has_all_copies ? scope.from : from));
@@ -251,7 +282,7 @@ Result<std::vector<Judged>> Verifier::compare(Panel& panel, VerifyScope scope, c
         !noted)
       return fail(noted.error());
   } while (!scope.pace && scope.from != kEndOfKeys);
-  return repairer_.step(panel, kept).map([&](bool has_stepped) {
+  return repairer_.step(panel, kept, grown).map([&](bool has_stepped) {
     awaits_repair_ = has_stepped;
     return std::move(kept);
   });

@@ -23,7 +23,7 @@ struct VerificationState {
   bool is_running = false;
   int64_t finished_at = 0;                           // seconds since 1970; 0: none has in this term
   std::shared_ptr<const VerifyProgress> progress{};  // null: none has begun
-  std::string error{};
+  std::string error{}, sweep_error{};
   std::vector<Finding> findings{};
 };
 
@@ -39,6 +39,7 @@ class Verifier {
 
   // Notes in `.voldfs/replica` that the next one is due in a month.
   static Result<void> note_verified(int folder);
+  static int64_t verified_at(int folder);  // seconds since 1970; 0: not known
 
   // `source`: the replica whose copy wins where there is no majority; may be none. False: one is running.
   bool request(const Id& source);
@@ -46,8 +47,12 @@ class Verifier {
   // Has the inode's copies compared soon. It is suspected until they have been.
   void suspect(const InodeKey& key);
   bool is_suspected(const InodeKey& key) const;
+  // Has all attributes and entries compared, as soon as another replica is in sync.
+  void request_sweep();
   // Whether the voter has been swept since its start, and knows of no damage.
   bool has_found_sound(const Id& voter) const;
+  // Whether the marked inodes were compared with the replicas that are in sync now, and no repair has followed.
+  bool has_no_repair_due() const;
   // Whether nothing is left to sweep or to repair that could be.
   bool is_idle() const;
   void stop();  // one thread
@@ -78,7 +83,8 @@ class Verifier {
   // Of the thread.
   Lineup convened_;
   InodeKey sweep_limit_;  // later inodes are younger than the processes of `convened_`; none: no sweep is under way
-  bool awaits_repair_ = false;
+  std::atomic<bool> awaits_repair_ = false;  // any thread reads it
+  std::string skipped_;                      // a sentence on an inode that the running comparison has left out
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
   VerificationState state_;      // guarded by mutex_
@@ -87,6 +93,7 @@ class Verifier {
   std::vector<Id> sound_;
   Lineup tended_;  // for which sound_ and is_idle_ hold
   bool is_idle_ = false;
+  bool is_sweep_requested_ = false;  // guarded by mutex_
   BackgroundThread thread_;
 };
 

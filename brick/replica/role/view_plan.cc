@@ -62,6 +62,8 @@ void plan_departures(View& next, const SetGoal& goal, const SetFacts& facts) {
   for (const Id& voter : candidates) {
     if (voter == next.primary || goal.stays(voter) || next.voters.size() <= staying_count(goal)) continue;
     if (next.is_in_sync(voter) && !are_copies_complete) continue;
+    if (const auto* entry = goal.find(voter); facts.is_primary_damaged && entry && !entry->is_witness && answers(voter))
+      continue;
     std::vector<Id> rest = next.voters;
     std::erase(rest, voter);
     if (answers(voter) && 2 * static_cast<size_t>(std::ranges::count_if(rest, answers)) <= rest.size()) continue;

@@ -31,6 +31,7 @@ enum class Health : uint8_t {
 struct SetFacts {
   std::map<Id, Health> health;  // by voter id; one that is missing has failed
   std::vector<Id> reachable;
+  bool is_primary_damaged = false;  // or may be, so a leaving replica may have the only sound copy of a file
 };
 
 // Equal to `stored` if nothing is to be done.

@@ -10,12 +10,13 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/salvage.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/xattr.h"
 
 namespace voldfs::replica {
 namespace {
 
-// Size and mtime show what another program has done to the copy. The id keeps a client out of the brick's own files.
+// Size and mtime show what fsck has done to the copy. The id keeps a client out of the brick's own files.
 Result<size_t> read_if_alike(int fd, const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
   struct stat stat {};
   if (::fstat(fd, &stat) != 0) return fail_errno();
@@ -54,6 +55,10 @@ Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::
   const auto fd = copy.tree().open_inode(key, O_RDONLY | O_NONBLOCK | O_NOATIME, S_IFREG);
   const auto size = fd ? read_if_alike(fd->get(), version, offset, into) : fail(fd.error());
   if (!has_version()) return fail(ESTALE);
+  if (fd && copy.tree().ctimes().doubt_of(fd->get(), key) != Doubt::kNone) {
+    copy.examined().sweeps.request();
+    return fail(ESTALE);
+  }
   if (!size && is_damage(size.error(), copy.tree().dot())) mark_unreadable_copy(copy, key);
   return size;
 }

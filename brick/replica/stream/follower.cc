@@ -119,6 +119,10 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
     journal.append(record.header.position, items, *ctimes);
     return {};
   }
+  if (error == EREMOTE) {
+    journal.demand_heal({});
+    return fail(EUCLEAN);
+  }
   const std::string position = to_string(record.header.position);
   if (!applied) spdlog::warn("update_failed position={} error={}", position, error);
   if (applied) {
@@ -151,7 +155,7 @@ const Follower::Refused* Follower::refused() const {
 
 void Follower::concede() {
   if (const Refused* lost = refused())
-    copy_.concede(lost->items, "A change did not fit this copy, and the primary's copy has prevailed.");
+    copy_.concede(lost->items, as_last_copy("A change did not fit this copy, and the primary's copy has prevailed."));
   refused_.reset();
 }
 

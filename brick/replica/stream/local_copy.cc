@@ -1,10 +1,13 @@
 #include "brick/replica/stream/local_copy.h"
 
+#include <algorithm>
 #include <system_error>
 
+#include <fcntl.h>
 #include <spdlog/spdlog.h>
 
 #include "brick/replica/heal/salvage.h"
+#include "brick/replica/tree/ctime_table.h"
 
 namespace voldfs::replica {
 
@@ -29,12 +32,18 @@ LocalCopy::LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journa
       buffer_(journal_->state().position) {}
 
 void LocalCopy::concede(std::span<const Item> items, const std::string& reason) {
-  open_disputes(*tree_, *quarantine_, items, reason);  // first, because a heal may follow the invalidation at once
+  const bool is_touched = std::ranges::any_of(items, [this](const Item& item) {
+    const auto inode = tree_->open_inode(item.inode, O_PATH);
+    return inode && tree_->ctimes().doubt_of(inode->get(), item.inode) == Doubt::kAll;
+  });
+  // First, because a heal may follow the invalidation at once.
+  open_disputes(*tree_, *quarantine_, items, is_touched ? kTouchedReason : reason);
   std::vector<Item> whole;
   whole.reserve(items.size());
   for (const Item& item : items)
     whole.push_back({item.kind, item.inode, {}, 0, item.kind == Item::Kind::kData ? Item::kToEnd : 0});
   journal_->demand_heal(whole);
+  sweeps_.request();
 }
 
 void LocalCopy::tell(const std::string& path, const std::string& reason) {

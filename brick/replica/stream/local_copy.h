@@ -33,7 +33,7 @@ class LocalCopy {
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
   // Takes this copy of the items for damaged. A heal then compares their whole inodes, and keeps what it replaces.
-  // Syncs.
+  // A sweep looks for more. Syncs.
   void concede(std::span<const Item> items, const std::string& reason);
 
   // Tells the administrator of damage that is of no single inode, unless that was the last thing told.

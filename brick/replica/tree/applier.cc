@@ -5,11 +5,11 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/disk/listing.h"
-#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"
+#include "brick/replica/tree/update_notes.h"
 #include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -69,7 +69,9 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
       if (update.argument & FS_NOCOW_FL) store::disable_copy_on_write(*fd);
       return write_flags(*fd, update.argument);
     case kSetXattr: return call_result(disk.setxattrat(*fd, "", name, update.data, 0));
-    case kRemoveXattr: return call_result(disk.removexattrat(*fd, "", name));
+    case kRemoveXattr:
+      if (disk.removexattrat(*fd, "", name) == 0 || errno == ENODATA) return {};  // such as the label of another host
+      return fail_errno();
     case kWrite:
       return disk.write_all(*fd, update.data, update.offset).map([&] { tree.note_written(first.key, update.size); });
     case kStore: return disk.write_all(*fd, update.data, update.offset);
@@ -88,7 +90,31 @@ Result<InodeKey> occupant(Tree& tree, DescriptorCache& descriptors, const InodeK
   return !key && (key.error().code == ENOENT || key.error().code == ENODATA) ? InodeKey() : key;
 }
 
-bool is_only_a_check(const TreeUpdate& update) { return update.op == TreeUpdate::Op::kSetStat && update.offset == 1; }
+bool is_set_stat(const TreeUpdate& update, uint64_t variant) {
+  return update.op == TreeUpdate::Op::kSetStat && update.offset == variant;
+}
+
+bool makes_inode(const TreeUpdate& update) {
+  return update.op == TreeUpdate::Op::kCreate || update.op == TreeUpdate::Op::kCreateWithState;
+}
+
+// The post-images of the inodes that were there before the update.
+std::span<const PostImage> existing_inodes(const TreeUpdate& update) {
+  if (update.op == TreeUpdate::Op::kStore) return {};
+  return std::span(update.inodes).first(makes_inode(update) ? 1 : update.inodes.size());
+}
+
+// Whether the operation can have turned the one owner and mode into the other.
+bool explains_rights(const TreeUpdate& update, const InodeStat& before, const InodeStat& after) {
+  using enum TreeUpdate::Op;
+  const auto sets = [&](uint64_t keeps) { return update.op == kSetOwner && !(update.offset & keeps); };
+  if (before.uid != after.uid && !sets(TreeUpdate::kKeepsUid)) return false;
+  if (before.gid != after.gid && !sets(TreeUpdate::kKeepsGid)) return false;
+  if (is_set_stat(update, 0) || (update.op == kSetXattr && update.name == "system.posix_acl_access")) return true;
+  const bool drops_set_id = update.op == kSetOwner || update.op == kWrite || update.op == kTruncate ||
+                            update.op == kAllocate || update.op == kFailedCall;
+  return before.mode == (after.mode | (drops_set_id ? before.mode & (S_ISUID | S_ISGID) : 0));
+}
 
 uint64_t size_after(const TreeUpdate& update, uint64_t before) {
   using enum TreeUpdate::Op;
@@ -97,8 +123,8 @@ uint64_t size_after(const TreeUpdate& update, uint64_t before) {
   return extends ? std::max(before, update.offset + update.size) : before;
 }
 
-// The conflicts that the system call would not refuse by itself.
-Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
+// A name that leads to another inode than at the primary. The system call would not refuse that by itself.
+Result<std::optional<Conflict>> find_wrong_name(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
   using enum TreeUpdate::Op;
   const auto& inodes = update.inodes;
   const auto expect_at = [&](const InodeKey& dir, const std::string& name, const InodeKey& wanted) {
@@ -109,42 +135,39 @@ Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descr
   if (update.op == kUnlink && inodes.size() == 2) return expect_at(inodes[0].key, update.name, inodes[1].key);
   if (update.op == kRename && !(update.argument & RENAME_EXCHANGE))
     return expect_at(inodes[1].key, update.new_name, inodes.size() > 2 ? inodes[2].key : InodeKey());
-  if (!S_ISREG(inodes[0].stat.mode)) return std::nullopt;  // kStore too
-  return descriptors.get(inodes[0].key).and_then(read_stat).map([&](const InodeStat& present) {
-    const InodeStat& wanted = inodes[0].stat;
-    const bool has_same_rights = present.uid == wanted.uid && present.gid == wanted.gid && present.mode == wanted.mode;
-    return size_after(update, present.size) == wanted.size && (has_same_rights || !is_only_a_check(update))
-               ? std::nullopt
-               : std::optional(Conflict{});
-  });
+  return std::nullopt;
 }
 
-// Sets what depends on the primary's clock and caller, and checks the rest.
-// A backup on the brick's disk may hold further links, so their count is checked only where the update changes it.
-Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const PostImage& image, bool with_atime,
-                              bool with_links) {
-  if (image.stat.links == 0) {
-    descriptors.drop(image.key);
-    return tree.forget(image.key);
+Result<std::optional<Conflict>> find_conflict(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update) {
+  if (auto conflict = find_wrong_name(tree, descriptors, update); !conflict || *conflict) return conflict;
+  for (const PostImage& image : existing_inodes(update)) {
+    if (image.stat.links == 0 || image.key == store::kDotKey) continue;
+    const auto present = descriptors.get(image.key).and_then(read_stat);
+    if (!present) return fail(present.error());
+    if (size_after(update, present->size) != image.stat.size || !explains_rights(update, *present, image.stat))
+      return Conflict{};
   }
-  const auto fd = descriptors.get(image.key);
-  const auto present = fd.and_then(read_stat);
+  return std::nullopt;
+}
+
+// Sets what depends on the primary's clock and caller, and checks the rest. The link count proves nothing, because a
+// backup on either disk may hold further links.
+Result<void> apply_post_image(Tree& tree, DescriptorCache& descriptors, const TreeUpdate& update,
+                              const PostImage& image) {
+  using enum TreeUpdate::Op;
+  if (image.key == store::kDotKey) return {};  // its attributes are each replica's own
+  const auto fd = image.stat.links != 0 ? descriptors.get(image.key) : -1;
+  const auto present = image.stat.links != 0 ? fd.and_then(read_stat) : image.stat;
   if (!present) return fail(present.error());
-  if (((present->mode ^ image.stat.mode) & S_IFMT) || present->size != image.stat.size ||
-      (with_links ? present->links != image.stat.links : present->links == 0))
-    return fail(EUCLEAN);
+  if (present->links == 0) {
+    descriptors.drop(image.key);
+    return update.op == kUnlink || update.op == kRename ? tree.forget(image.key) : fail(EUCLEAN);
+  }
+  if (((present->mode ^ image.stat.mode) & S_IFMT) || present->size != image.stat.size) return fail(EUCLEAN);
+  const bool with_atime = update.op == kCreate || (update.op == kSetStat && update.argument != 0);
   const auto write = [&] { return write_stat(*fd, *present, image.stat, with_atime); };
   const auto written = write();
   return written || written.error().code != EPERM ? written : while_unprotected(*fd, write);
-}
-
-// An inode without a post-image, such as the one that a rename moves, need not be known here.
-Result<void> note_ctimes(Tree& tree, DescriptorCache& descriptors, std::span<const InodeCtime> ctimes) {
-  for (const InodeCtime& inode : ctimes) {
-    auto noted = descriptors.get(inode.key).and_then([&](int fd) { return tree.ctimes().note(fd, inode); });
-    if (!noted && noted.error().code != ESTALE) return noted;
-  }
-  return {};
 }
 
 Result<void> repeat_with_reserve(SecondaryReserve& reserve, const TreeUpdate& update,
@@ -191,23 +214,31 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
   const auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
+  if (is_set_stat(*decoded, TreeUpdate::kAdopts)) return fail(EREMOTE);
   if (auto conflict = find_conflict(tree_, *descriptors_, *decoded);
-      !conflict || *conflict || is_only_a_check(*decoded))
+      !conflict || *conflict || is_set_stat(*decoded, TreeUpdate::kOnlyChecks))
     return conflict;
+  UpdateNotes notes(tree_, *descriptors_);
+  for (const PostImage& image : existing_inodes(*decoded)) notes.begin(image.key);
+  if (decoded->op == kRename)
+    notes.begin(occupant(tree_, *descriptors_, decoded->inodes[0].key, decoded->name).value_or(InodeKey()));
+  if (makes_inode(*decoded)) notes.begin_new(decoded->inodes[1].key);
+  for (const InodeCtime& inode : ctimes) notes.begin(inode.key);
   auto done = repeat_with_reserve(*reserve_, *decoded, [&] { return repeat_call(tree_, *descriptors_, *decoded); });
   if (!done && (done.error().code == EEXIST || done.error().code == ENOTEMPTY)) {
-    const bool makes_name = decoded->op == kCreate || decoded->op == kCreateWithState || decoded->op == kLink;
-    if (!makes_name) return Conflict{};
+    if (!makes_inode(*decoded) && decoded->op != kLink) return Conflict{};
     return occupant(tree_, *descriptors_, decoded->inodes[0].key, decoded->name).map([](const InodeKey& key) {
       return std::optional(Conflict{key});
     });
   }
-  const bool with_atime = decoded->op == kCreate || (decoded->op == kSetStat && decoded->argument != 0);
-  for (const PostImage& image : decoded->inodes) {
-    if (done && decoded->op != kStore)
-      done = apply_post_image(tree_, *descriptors_, image, with_atime, S_ISDIR(decoded->inodes[0].stat.mode));
-  }
-  if (done) done = note_ctimes(tree_, *descriptors_, ctimes);
+  for (const PostImage& image : decoded->inodes)
+    if (done && decoded->op != kStore) done = apply_post_image(tree_, *descriptors_, *decoded, image);
+  // A new inode inherits from its directory, and a rename takes whatever has the name here.
+  if (done && (makes_inode(*decoded) || decoded->op == kRename))
+    done = notes.pass_doubt(decoded->inodes[0].key, decoded->inodes[1].key);
+  if (done && decoded->op == kRename && (decoded->argument & RENAME_EXCHANGE))
+    done = notes.pass_doubt(decoded->inodes[1].key, decoded->inodes[0].key);
+  if (done) done = notes.finish(ctimes);
   return done.map([] { return std::optional<Conflict>(); });
 }
 

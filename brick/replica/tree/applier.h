@@ -14,8 +14,8 @@ namespace voldfs::replica {
 class DescriptorCache;
 class SecondaryReserve;
 
-// An update does not fit this copy: its name is taken, its directory is not empty, or its file has another size. Either
-// copy may be the damaged one.
+// An update does not fit this copy: its name is taken, its directory is not empty, or an inode has another size, owner
+// or mode. Either copy may be the damaged one.
 struct Conflict {
   InodeKey obstacle{};  // the inode that is in the way, if there is one
 };
@@ -31,7 +31,7 @@ class UpdateApplier {
 
   // `update` need not be aligned. A conflict has changed nothing. After an error the update's items have to be healed.
   // EBADMSG: it is malformed. ESTALE, ENOENT: this copy lacks what it changes. EUCLEAN: the outcome differs from the
-  // primary's.
+  // primary's. EREMOTE: the primary has adopted files, which only a heal can bring; nothing has changed.
   Result<std::optional<Conflict>> apply(std::span<const std::byte> update, std::span<const InodeCtime> ctimes = {});
 
  private:

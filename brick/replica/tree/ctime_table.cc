@@ -1,39 +1,121 @@
 #include "brick/replica/tree/ctime_table.h"
 
 #include <spdlog/spdlog.h>
+#include <sys/stat.h>
 
+#include <algorithm>
 #include <bit>
 
+#include "brick/replica/tree/key_map.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
+
 namespace {
 
-struct CtimeNote {
-  Timestamp own, primary;
-};
+void warn_of_unwritten_note(const InodeKey& key, const Result<void>& written) {
+  if (!written) spdlog::warn("ctime_note_unwritten key={}:{} error={}", key.term, key.serial, written.error().code);
+}
 
 }  // namespace
 
-Result<void> CtimeTable::note(int fd, const InodeCtime& primary) {
-  const auto own = read_ctime(fd);
-  if (!own) return fail(own.error());
-  const auto put = notes_.put(primary.key, std::bit_cast<KeyTable::Record>(CtimeNote{*own, primary.ctime}));
-  return put || store::is_full(put.error()) ? Result<void>() : put;
+CtimeTable::Change::Change(CtimeTable& table, int fd, const InodeKey& key, bool is_new)
+    : table_(table),
+      fd_(fd),
+      key_(key),
+      doubt_(is_new ? Doubt::kNone : table.assess(fd, key, true)),
+      place_(table.in_flight_.add(key)) {}
+
+CtimeTable::Change::~Change() {
+  if (!is_finished_) warn_of_unwritten_note(key_, finish(fd_));
+  table_.in_flight_.remove(place_);
+}
+
+Result<void> CtimeTable::Change::finish(int fd, const std::optional<Timestamp>& primary) {
+  is_finished_ = true;
+  return fd < 0 ? Result<void>() : table_.renew(fd, key_, primary, {});
 }
 
 Timestamp CtimeTable::translate(const InodeKey& key, const Timestamp& own) {
-  const auto record = notes_.get(key);
-  if (!record) {
-    spdlog::warn("ctime_note_unread key={}:{} error={}", key.term, key.serial, record.error().code);
-    return own;
-  }
-  const auto noted = std::bit_cast<CtimeNote>(*record);
-  return noted.own == own && noted.primary.is_valid() ? noted.primary : own;
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  const Note noted = load(slot, key);
+  const Timestamp primary{noted.primary_seconds, noted.primary_nanoseconds};
+  return noted.own == own && primary.is_valid() ? primary : own;
 }
 
 Result<void> CtimeTable::forget(const InodeKey& key) {
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  slot.key = key;
+  slot.note = {};
   return notes_.erase(key).map([](const KeyTable::Record&) {});
+}
+
+bool CtimeTable::is_untouched(const InodeKey& key, const Timestamp& own) {
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  const Note noted = load(slot, key);
+  return noted.doubt == 0 && explains(noted, own);
+}
+
+Result<void> CtimeTable::lower_doubt(const InodeKey& key, Doubt to) {
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  Note noted = load(slot, key);
+  noted.doubt = std::min(noted.doubt, static_cast<uint32_t>(to));
+  return save(slot, noted);
+}
+
+// A Change leaves InFlight only after it has written its note, for which it needs the slot's lock.
+Doubt CtimeTable::assess(int fd, const InodeKey& key, bool notes_touch) {
+  if (key == store::kDotKey) return Doubt::kNone;  // the replica's local files move its ctime
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  const Note noted = load(slot, key);
+  const auto doubt = static_cast<Doubt>(std::min(noted.doubt, static_cast<uint32_t>(Doubt::kAll)));
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return doubt;  // whoever uses the inode meets the error
+  const Timestamp own{status.st_ctim.tv_sec, status.st_ctim.tv_nsec};
+  if (explains(noted, own) || in_flight_.contains(key)) return doubt;
+  if (status.st_nlink == 0 && keys_.is_indexed(key) == false) return Doubt::kNone;  // an update has removed it
+  if (notes_touch) {
+    const Note touched{own, own.seconds, static_cast<uint32_t>(own.nanoseconds), static_cast<uint32_t>(Doubt::kAll)};
+    warn_of_unwritten_note(key, save(slot, touched));
+  }
+  return Doubt::kAll;
+}
+
+Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, Doubt doubt) {
+  Slot& slot = slot_of(key);
+  const std::lock_guard lock(slot.mutex);
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return fail_errno();
+  if (status.st_nlink == 0 && keys_.is_indexed(key) == false) return {};
+  const Timestamp own{status.st_ctim.tv_sec, status.st_ctim.tv_nsec}, shown = primary.value_or(own);
+  Note noted = load(slot, key);
+  if (primary || noted.own != own) noted = {own, shown.seconds, static_cast<uint32_t>(shown.nanoseconds), noted.doubt};
+  noted.doubt = std::max(noted.doubt, static_cast<uint32_t>(doubt));
+  return save(slot, noted);
+}
+
+// The note's own time counts too, because the clock may have been set back.
+bool CtimeTable::explains(const Note& note, const Timestamp& own) const {
+  return note.own == own || std::max(note.own, own) <= watched_from_;
+}
+
+CtimeTable::Note CtimeTable::load(Slot& slot, const InodeKey& key) {
+  if (std::exchange(slot.key, key) == key) return slot.note;
+  const auto record = notes_.get(key);
+  if (!record) spdlog::warn("ctime_note_unread key={}:{} error={}", key.term, key.serial, record.error().code);
+  slot.note = record ? std::bit_cast<Note>(*record) : Note{};
+  return slot.note;
+}
+
+Result<void> CtimeTable::save(Slot& slot, const Note& note) {
+  if (std::exchange(slot.note, note) == note) return {};
+  const auto put = notes_.put(slot.key, std::bit_cast<KeyTable::Record>(note));
+  return put || store::is_full(put.error()) ? Result<void>() : put;
 }
 
 }  // namespace voldfs::replica

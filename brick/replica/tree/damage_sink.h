@@ -1,6 +1,7 @@
 #pragma once
 
 #include "brick/base/result.h"
+#include "brick/replica/tree/doubt.h"
 #include "brick/replica/tree/item.h"
 
 namespace voldfs::replica {
@@ -11,15 +12,15 @@ class DamageSink {
  public:
   virtual ~DamageSink() = default;
 
-  // False: admits() is true of every inode.
-  virtual bool withholds_any() const { return false; }
   // False: this copy of the inode must not be served.
   virtual bool admits(const InodeKey&) { return true; }
   virtual void met_unreadable(const Item&) {}
   // The inode's record leads to nothing (Tree::is_lost). Returns whether that is damage.
   virtual bool met_lost(const InodeKey&) { return false; }
-  // See store::Disk for these two.
-  virtual void suspect(const InodeKey&) {}
+  // The inode is more in doubt than `tolerated`, or is a directory with an entry that has no key. True: the copies
+  // were compared, and this one stands. False: there is no other to compare with. EIO: it must not be used.
+  virtual Result<bool> vouch(int /*fd*/, const InodeKey&, Doubt /*tolerated*/) { return false; }
+  // See store::Disk.
   virtual Result<void> check_copies(const Item&) { return {}; }
 
   static DamageSink& none() {

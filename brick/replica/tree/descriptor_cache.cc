@@ -34,6 +34,11 @@ Result<int> DescriptorCache::get_writable(const InodeKey& key) {
   return opened.map([&] { return put(key, std::move(file), true); });
 }
 
+int DescriptorCache::peek(const InodeKey& key) {
+  const Entry* const entry = find(key);
+  return entry != nullptr ? entry->fd.get() : -1;
+}
+
 int DescriptorCache::put(const InodeKey& key, unique_fd fd, bool is_writable) {
   Entry* entry = find(key);
   if (entry == nullptr) entry = &*std::ranges::min_element(entries_, {}, &Entry::last_use);

@@ -17,6 +17,7 @@ class DescriptorCache {
   Result<int> get(const InodeKey& key);
   // Of a regular file, even a protected one.
   Result<int> get_writable(const InodeKey& key);
+  int peek(const InodeKey& key);  // -1: it is not open
   int put(const InodeKey& key, unique_fd fd, bool is_writable);
   void drop(const InodeKey& key);
 

@@ -58,12 +58,13 @@ Result<void> write_xattr_map(int fd, const XattrMap& wanted) {
   if (!present) return fail(present.error());
   store::Disk& disk = store::Disk::plain();
   for (const auto& [name, value] : *present)
-    if (!wanted.contains(name) && disk.removexattrat(fd, "", name.c_str()) != 0) return fail_errno();
+    if (!wanted.contains(name) && !store::is_host_xattr(name) && disk.removexattrat(fd, "", name.c_str()) != 0)
+      return fail_errno();
   for (const bool growing : {false, true}) {
     for (const auto& [name, value] : wanted) {
       const auto old = present->find(name);
       const bool grows = old == present->end() || value.size() > old->second.size();
-      if (grows != growing || (!grows && old->second == value)) continue;
+      if (grows != growing || (!grows && old->second == value) || store::is_host_xattr(name)) continue;
       if (disk.setxattrat(fd, "", name.c_str(), std::as_bytes(std::span(value)), 0) != 0) return fail_errno();
     }
   }
@@ -81,6 +82,12 @@ bool take_sized_text(std::span<const std::byte>& in, std::string& text) {
 }
 
 }  // namespace
+
+Timestamp time_of_day() {
+  timespec now{};
+  ::clock_gettime(CLOCK_REALTIME, &now);
+  return {now.tv_sec, now.tv_nsec};
+}
 
 Result<InodeStat> read_stat(int fd) {
   struct stat stat {};
@@ -122,6 +129,11 @@ Result<InodeState> read_state(int fd) {
   return state;
 }
 
+InodeState without_host_xattrs(InodeState state) {
+  std::erase_if(state.xattrs, [](const auto& each) { return store::is_host_xattr(each.first); });
+  return state;
+}
+
 std::string first_difference(const InodeState& one, const InodeState& other) {
   if ((one.stat.mode ^ other.stat.mode) & S_IFMT) return "type";
   if (one.stat.rdev != other.stat.rdev) return "device number";
@@ -130,7 +142,8 @@ std::string first_difference(const InodeState& one, const InodeState& other) {
   if (one.stat.uid != other.stat.uid || one.stat.gid != other.stat.gid) return "owner";
   if (one.stat.mode != other.stat.mode) return "mode";
   if (one.flags != other.flags) return "flags";
-  if (one.xattrs != other.xattrs) return "extended attributes";
+  if (one.xattrs != other.xattrs && without_host_xattrs(one).xattrs != without_host_xattrs(other).xattrs)
+    return "extended attributes";
   return one.stat.mtime != other.stat.mtime ? "mtime" : "";
 }
 

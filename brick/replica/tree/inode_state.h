@@ -27,6 +27,8 @@ struct Timestamp {
   bool is_valid() const { return nanoseconds >= 0 && nanoseconds < 1'000'000'000; }
 };
 
+Timestamp time_of_day();
+
 // The ctime that the primary reports for an inode.
 struct InodeCtime {
   InodeKey key;
@@ -57,7 +59,9 @@ Result<Timestamp> read_ctime(int fd);  // the inode's own; see CtimeTable
 Result<InodeState> read_state(int fd);
 Result<uint32_t> read_flags(int fd);
 
-// Names the first difference, such as "mode", or is empty. Ignores the link count and the atime.
+// The host's own attributes are read and encoded only because older releases compare them, and would remove them.
+InodeState without_host_xattrs(InodeState state);
+// Names the first difference, such as "mode", or is empty. Ignores those, the link count and the atime.
 std::string first_difference(const InodeState& one, const InodeState& other);
 
 // Sets the owner, the mode and the mtime where `wanted` differs from `present`.

@@ -235,7 +235,6 @@ Result<InodeKey> KeyMap::ensure_key(int fd, const std::function<Result<InodeKey>
 }
 
 Result<void> KeyMap::enroll(int fd, const InodeKey& key) {
-  if (key.is_none()) return fail(EINVAL);
   const auto handle = handle_at(fd, "");
   if (!handle) return fail(handle.error());
   const auto former = index_.get(key).map(IndexRecord::decode);

@@ -115,6 +115,14 @@ Result<KeyTable::Record> KeyTable::erase(const InodeKey& key) {
   return write_table_record(fd, key.serial, {}).map([&] { return old; });
 }
 
+bool KeyTable::has_removed_table() {
+  const std::lock_guard lock(tables_mutex_);
+  return std::ranges::any_of(tables_, [](const auto& table) {
+    struct stat stat {};
+    return ::fstat(table.second->get(), &stat) == 0 && stat.st_nlink == 0;
+  });
+}
+
 Result<std::vector<KeyTable::TableSize>> KeyTable::list_tables() const {
   const auto names = names_in(folder_.get());
   if (!names) return fail(names.error());

@@ -34,6 +34,9 @@ class KeyTable {
   // Returns the old record. A block whose last record goes is given back to the file system.
   Result<Record> erase(const InodeKey& key);
 
+  // Whether a file that is open has lost its name.
+  bool has_removed_table();
+
   // Both ascend.
   Result<std::vector<TableSize>> list_tables() const;
   Result<std::vector<InodeKey>> keys_from(const InodeKey& first, size_t count);

@@ -10,6 +10,7 @@ inline constexpr uint64_t kKeySerialMax = uint64_t{1} << 38;
 inline constexpr size_t kOpenIndexTablesMax = 16;    // the least recently used one is closed
 inline constexpr size_t kKeyCacheSlots = 4096;       // an inode displaces another with the same slot
 inline constexpr size_t kAppliedInodesOpenMax = 64;  // the least recently used one is closed
+inline constexpr size_t kInFlightStoredMax = 255;    // after a kill, any further inode counts as touched
 inline constexpr size_t kFileLockStripes = 1024;
 inline constexpr unsigned kHandleTriesMax = 10'000;  // to open an inode, 1 ms apart; then ENOMEM
 

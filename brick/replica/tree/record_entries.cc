@@ -75,7 +75,7 @@ tl::unexpected<Error> undo_create(RecordedChange& change, const EntryPlace& plac
     return call_result(done != 0 && errno == EISDIR ? ::unlinkat(place.dir.fd, place.name, AT_REMOVEDIR) : done);
   });
   if (!removed) return change.diverged(removed.error());
-  const auto recorded = change.record({.op = TreeUpdate::Op::kSetStat}, {place.dir});
+  const auto recorded = change.record({.op = TreeUpdate::Op::kSetStat, .offset = TreeUpdate::kSetsTimes}, {place.dir});
   return recorded ? change.failed(cause) : fail(cause);
 }
 
@@ -99,7 +99,7 @@ Result<unique_fd> record_create(Recorder& recorder, int dir, const char* path, c
                                 std::string_view target) {
   const auto place = find_place(recorder, dir, path);
   if (!place) return fail(place.error());
-  RecordedChange change(recorder, {place->item()});
+  RecordedChange change(recorder, {place->item()}, {place->dir});
   if (const auto begun = change.begin({}); !begun) return fail(begun.error());
   auto fd = make(place->dir.fd, place->name);
   if (!fd) return change.failed(fd.error());
@@ -122,7 +122,7 @@ Result<void> record_link(Recorder& recorder, int fd, int dir, const char* path) 
   std::vector<Item> items{place->item()};
   // The key of a file made with O_TMPFILE may be older than the last checkpoint, so it does not show that all is new.
   if (before->links == 0) items.push_back({Item::Kind::kData, *key});
-  RecordedChange change(recorder, std::move(items));
+  RecordedChange change(recorder, std::move(items), {place->dir, {fd, *key}});
   if (auto begun = change.begin(*key); !begun) return begun;
   const auto state = describe_if_unlinked(fd);
   if (!state) return change.failed(state.error());
@@ -137,7 +137,7 @@ Result<void> record_unlink(Recorder& recorder, int dir, const char* path, int fl
   while (true) {
     const auto victim = find_occupant(recorder, *place);
     if (!victim || !victim->fd) return victim ? fail(ENOENT) : fail(victim.error());
-    RecordedChange change(recorder, {place->item()});
+    RecordedChange change(recorder, {place->item()}, {place->dir, victim->inode()});
     if (auto begun = change.begin(victim->key); !begun) return begun;
     if (!is_current(recorder, *place, *victim)) continue;
     if (::unlinkat(place->dir.fd, place->name, flags) != 0) return change.failed(Error::from_errno());
@@ -159,19 +159,29 @@ Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_pa
     if (!target) return fail(target.error());
     std::vector<Item> items{from->item(), to->item()};
     // On XFS an exchange changes the mtime of a directory that gets another parent.
-    const auto is_touched = [&](const Occupant& moved) {
+    const auto is_redated = [&](const Occupant& moved) {
       return (flags & RENAME_EXCHANGE) && S_ISDIR(moved.stat.st_mode) && !moved.key.is_none();
     };
     for (const Occupant* moved : {&*source, &*target})
-      if (is_touched(*moved)) items.push_back({Item::Kind::kAttributes, moved->key});
-    RecordedChange change(recorder, std::move(items));
+      if (is_redated(*moved)) items.push_back({Item::Kind::kAttributes, moved->key});
+    RecordedChange change(recorder, std::move(items), {from->dir, to->dir, source->inode(), target->inode()});
     if (auto begun = change.begin_rename(source->inode(), target->key); !begun) return begun;
     if (!is_current(recorder, *from, *source) || !is_current(recorder, *to, *target)) continue;
     if (::renameat2(from->dir.fd, from->name, to->dir.fd, to->name, flags) != 0)
       return change.failed(Error::from_errno());
     return change.record({.op = TreeUpdate::Op::kRename, .argument = flags, .name = from->name, .new_name = to->name},
-                         {from->dir, to->dir, target->inode(), is_touched(*source) ? source->inode() : KeyedInode()});
+                         {from->dir, to->dir, target->inode(), is_redated(*source) ? source->inode() : KeyedInode()});
   }
+}
+
+// No replica has the update's inode, so those of older releases fail to apply it, and are healed too.
+Result<void> record_adoption(Recorder& recorder, const InodeKey& dir, const std::string& name) {
+  const auto unused = recorder.tree.take_key();
+  if (!unused) return fail(unused.error());
+  RecordedChange change(recorder, {{Item::Kind::kEntry, dir, name}}, {});
+  return change.begin({}).map([&] {
+    change.append({.op = TreeUpdate::Op::kSetStat, .offset = TreeUpdate::kAdopts, .inodes = {{*unused}}}, {});
+  });
 }
 
 }  // namespace voldfs::replica

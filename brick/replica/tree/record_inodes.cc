@@ -14,8 +14,7 @@ Item data_item(const InodeKey& file, uint64_t begin, uint64_t end) { return {Ite
 
 // Returns `error`. A call that fails may already have changed the mtime, the size, set-id bits and capabilities.
 tl::unexpected<Error> record_failure(RecordedChange& change, const KeyedInode& inode, Error error) {
-  const auto capability = store::get_xattr(inode.fd, "security.capability", {});
-  const bool has_capability = capability || capability.error().code != ENODATA;
+  const bool has_capability = store::may_have_capability(inode.fd);
   const auto recorded = change.record({.op = TreeUpdate::Op::kFailedCall, .argument = has_capability}, {inode});
   return recorded ? change.failed(error) : fail(error);
 }
@@ -75,10 +74,10 @@ Result<void> record_partial_zeroing(RecordedChange& change, const KeyedInode& fi
 Result<void> record_attributes(Recorder& recorder, int fd, TreeUpdate update, const std::function<int()>& call) {
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
-  RecordedChange change(recorder, {{Item::Kind::kAttributes, *key}});
+  RecordedChange change(recorder, {{Item::Kind::kAttributes, *key}}, {KeyedInode{fd, *key}});
   if (auto begun = change.begin(*key); !begun) return begun;
   if (call() == 0) return change.record(std::move(update), {{fd, *key}});
-  const Error error = Error::from_errno();
+  const Error error = update.name.empty() ? Error::from_errno() : Error::from_xattr_errno();
   return update.op == TreeUpdate::Op::kSetOwner ? record_failure(change, {fd, *key}, error) : change.failed(error);
 }
 
@@ -90,7 +89,7 @@ Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::
   const auto seen = read_stat(fd);
   if (!seen) return recorder.report(seen.error(), {});
   for (uint64_t end = std::max<uint64_t>(size, seen->size);; end = Item::kToEnd) {
-    RecordedChange change(recorder, {data_item(*key, size, end)});
+    RecordedChange change(recorder, {data_item(*key, size, end)}, {KeyedInode{fd, *key}});
     if (auto begun = change.begin(*key); !begun) return begun;
     const auto before = read_stat(fd);
     if (!before) return change.failed(before.error());
@@ -108,7 +107,7 @@ Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byt
   if (!key) return fail(key.error());
   // The range has to be named before the file is locked. So an append starts again if the end was elsewhere.
   for (uint64_t at = offset;;) {
-    RecordedChange change(recorder, {data_item(*key, at, at + data.size())});
+    RecordedChange change(recorder, {data_item(*key, at, at + data.size())}, {KeyedInode{fd, *key}});
     if (const auto begun = change.begin(*key, data.size()); !begun) return fail(begun.error());
     const auto before = read_stat(fd);
     if (!before) return change.failed(before.error());
@@ -129,7 +128,7 @@ Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset,
   const auto key = recorder.ensure_key(fd);
   if (!key) return fail(key.error());
   const KeyedInode file{fd, *key};
-  RecordedChange change(recorder, {data_item(*key, offset, offset + size)});
+  RecordedChange change(recorder, {data_item(*key, offset, offset + size)}, {file});
   if (auto begun = change.begin(*key); !begun) return begun;
   if (::fallocate(fd, mode, offset, size) == 0) {
     return change.record({.op = TreeUpdate::Op::kAllocate,

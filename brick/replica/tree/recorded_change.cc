@@ -11,7 +11,7 @@
 namespace voldfs::replica {
 
 tl::unexpected<Error> Recorder::report(Error error, std::span<const Item> items) {
-  if (is_unreadable(error) || error.code == EROFS) sink.disk_failed(error, items);
+  if (is_disk_error(error) || error.code == EROFS) sink.disk_failed(error, items);
   return fail(error);
 }
 
@@ -28,6 +28,11 @@ Result<InodeKey> Recorder::ensure_key(int at, const char* path) {
   return damage.admits(*key) ? key : fail(EIO);
 }
 
+Result<void> Recorder::vouch(const KeyedInode& inode, Doubt tolerated) {
+  if (inode.key.is_none() || tree.ctimes().doubt_of(inode.fd, inode.key) <= tolerated) return {};
+  return damage.vouch(inode.fd, inode.key, tolerated).map([](bool) {});
+}
+
 // A ctime from a clock that is ahead of ours is not used, because the next change would take it back.
 Timestamp Recorder::reported_ctime(int at, const char* path, const Timestamp& own) {
   if (own > began) return own;
@@ -38,12 +43,15 @@ Timestamp Recorder::reported_ctime(int at, const char* path, const Timestamp& ow
 }
 
 RecordedChange::~RecordedChange() {
+  for (auto& change : noted_) change.reset();
   namespace_lock_ = {};
   file_locks_ = {};
   if (ticket_) recorder_.sink.end(*ticket_);
 }
 
 Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
+  for (const KeyedInode& inode : inodes_)
+    if (auto vouched = recorder_.vouch(inode); !vouched) return vouched;
   const auto ticket = recorder_.sink.begin(items_, data_bytes);
   if (!ticket) return fail(ticket.error());
   ticket_ = *ticket;
@@ -55,6 +63,8 @@ Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
   if (high < kFileLockStripes && high != low) file_locks_[1] = std::unique_lock(recorder_.file_locks[high]);
   if (std::ranges::any_of(items_, [](const Item& item) { return item.kind != Item::Kind::kData; }))
     namespace_lock_ = std::unique_lock(recorder_.namespace_lock);
+  for (size_t i = 0; i < inodes_.size(); ++i)
+    if (!inodes_[i].key.is_none()) noted_[i].emplace(recorder_.tree.ctimes(), inodes_[i].fd, inodes_[i].key);
   return {};
 }
 

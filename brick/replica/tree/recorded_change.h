@@ -5,6 +5,7 @@
 #include <optional>
 #include <vector>
 
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/damage_sink.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/tree.h"
@@ -13,6 +14,11 @@
 #include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
+
+struct KeyedInode {
+  int fd = -1;  // borrowed
+  InodeKey key;
+};
 
 // What the changes of one RecordingDisk share. The locks make the order of the updates one in which the system calls
 // could have run. A file's lock covers its data, attributes, ctime and link count. The namespace lock covers every
@@ -31,24 +37,25 @@ struct Recorder {
   tl::unexpected<Error> report_read(Error error, const Item& item);
   // Of `path` in `at`, or of `at`. EIO: this copy of the inode is withheld.
   Result<InodeKey> ensure_key(int at, const char* path = "");
+  // Has the copies compared if the inode is more in doubt than `tolerated`. Outside of any change.
+  Result<void> vouch(const KeyedInode& inode, Doubt tolerated = Doubt::kData);
   // See store::Disk::reported_ctime().
   Timestamp reported_ctime(int at, const char* path, const Timestamp& own);
-};
-
-struct KeyedInode {
-  int fd = -1;  // borrowed
-  InodeKey key;
 };
 
 // One change at a primary. It holds the sink's ticket and the locks from begin() until its destruction.
 class RecordedChange {
  public:
-  RecordedChange(Recorder& recorder, std::vector<Item> items) : recorder_(recorder), items_(std::move(items)) {}
+  using Inodes = std::array<KeyedInode, 4>;  // those without a key do not count
+
+  // `inodes`: all whose ctimes it may move.
+  RecordedChange(Recorder& recorder, std::vector<Item> items, const Inodes& inodes)
+      : recorder_(recorder), items_(std::move(items)), inodes_(inodes) {}
   ~RecordedChange();
   RecordedChange(const RecordedChange&) = delete;
   RecordedChange& operator=(const RecordedChange&) = delete;
 
-  // Locks `file` unless it is none, and the namespace if an item is not of data.
+  // Vouches for the inodes. Locks `file` unless it is none, and the namespace if an item is not of data.
   Result<void> begin(const InodeKey& file, size_t data_bytes = 0);
   // The same for a rename, which also locks the inode that it moves, and sends its ctime.
   Result<void> begin_rename(const KeyedInode& moved, const InodeKey& replaced);
@@ -67,6 +74,8 @@ class RecordedChange {
  private:
   Recorder& recorder_;
   const std::vector<Item> items_;
+  const Inodes inodes_;
+  std::array<std::optional<CtimeTable::Change>, std::tuple_size_v<Inodes>> noted_;
   std::optional<UpdateSink::Ticket> ticket_;
   KeyedInode moved_;
   std::array<std::unique_lock<Mutex<LockLevel::kFile>>, 2> file_locks_;  // in the order of their stripes

@@ -6,28 +6,43 @@
 #include <algorithm>
 #include <cstdlib>
 
+#include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/record_entries.h"
 #include "brick/replica/tree/record_inodes.h"
 #include "brick/replica/tree/system_call.h"
+#include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
 namespace {
 
-// An update that changes nothing, so it has no items. A copy of another size, owner or mode refuses it. A write could
+// An update that changes nothing, so it has no items. A copy of another size refuses it. A write could
 // not tell that: one past the end gives every copy the same size.
 Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
-  RecordedChange change(recorder, {});
+  RecordedChange change(recorder, {}, {});
   if (auto begun = change.begin(file.key); !begun) return begun;
   const auto stat = read_stat(file.fd);
   if (!stat) return change.failed(stat.error());
-  if (stat->links != 0) change.append({.op = TreeUpdate::Op::kSetStat, .offset = 1, .inodes = {{file.key, *stat}}}, {});
+  if (stat->links != 0)
+    change.append({.op = TreeUpdate::Op::kSetStat, .offset = TreeUpdate::kOnlyChecks, .inodes = {{file.key, *stat}}},
+                  {});
   return {};
 }
 
-Timestamp time_of_day() {
-  timespec now{};
-  ::clock_gettime(CLOCK_REALTIME, &now);
-  return {now.tv_sec, now.tv_nsec};
+// An entry without a key is being made, or is from before the brick had replicas, or is another program's.
+Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
+  Tree& tree = recorder.tree;
+  const auto is_keyless = [&] {
+    const std::lock_guard no_creation(recorder.namespace_lock);
+    return tree.key_at(dir, name) == fail(ENODATA);
+  };
+  const auto key = tree.key_of(dir);
+  if (!key || !is_entry_name(name) || Tree::is_local(*key, name) || !is_keyless()) return {};
+  const auto is_compared = recorder.damage.vouch(dir, *key, Doubt::kData);
+  if (!is_compared) return fail(is_compared.error());
+  // A full heal brings what is older than the set.
+  if (!is_keyless() || (!*is_compared && tree.ctimes().doubt_of(dir, *key) != Doubt::kAll)) return {};
+  const auto given = record_adoption(recorder, *key, name).and_then([&] { return recorder.ensure_key(dir, name); });
+  return given || store::is_full(given.error()) ? Result<void>() : fail(given.error());
 }
 
 int with_errno(Error error) {
@@ -119,7 +134,9 @@ int RecordingDisk::renameat2(int from_dir, const char* from, int to_dir, const c
 }
 
 int RecordingDisk::fchownat(int at, const char* path, uid_t uid, gid_t gid) {
-  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetOwner},
+  const uint64_t kept = (uid == static_cast<uid_t>(-1) ? TreeUpdate::kKeepsUid : 0) |
+                        (gid == static_cast<gid_t>(-1) ? TreeUpdate::kKeepsGid : 0);
+  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetOwner, .offset = kept},
                               [&](int inode) { return Disk::fchownat(inode, "", uid, gid); });
 }
 
@@ -130,8 +147,9 @@ int RecordingDisk::fchmod(int fd, mode_t mode) {
 
 int RecordingDisk::utimensat(int at, const char* path, const timespec* times) {
   const bool sets_atime = times == nullptr || times[0].tv_nsec != UTIME_OMIT;
-  return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetStat, .argument = sets_atime},
-                              [&](int inode) { return Disk::utimensat(inode, "", times); });
+  return change_attributes_at(
+      *recorder_, at, path, {.op = TreeUpdate::Op::kSetStat, .argument = sets_atime, .offset = TreeUpdate::kSetsTimes},
+      [&](int inode) { return Disk::utimensat(inode, "", times); });
 }
 
 int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) {
@@ -151,15 +169,14 @@ int RecordingDisk::set_flags(int fd, int flags) {
 }
 
 ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
-  if (recorder_->damage.withholds_any()) {
-    const auto key = recorder_->tree.key_of(fd);
-    if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
-  }
+  const auto key = recorder_->tree.key_of(fd);
+  if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
+  if (const auto vouched = recorder_->vouch({fd, key.value_or(InodeKey())}, Doubt::kUnconfirmed); !vouched)
+    return with_errno(vouched.error());
   const ssize_t size = Disk::pread(fd, out, offset);
   if (size >= 0) return size;
   const Error error = Error::from_errno();
   const auto begin = static_cast<uint64_t>(offset);
-  const auto key = recorder_->tree.key_of(fd);
   if (!key) return with_errno(recorder_->report(error, {}).value());
   return with_errno(recorder_->report_read(error, {Item::Kind::kData, *key, {}, begin, begin + out.size()}).value());
 }
@@ -208,14 +225,14 @@ int RecordingDisk::fallocate(int fd, int mode, off_t offset, off_t size) {
 // Takes no lock, because the callers order their stores into the same bytes.
 void RecordingDisk::store_mapped(const InodeKey& file, uint64_t offset, std::span<const std::byte> bytes,
                                  const std::function<void()>& change) {
-  RecordedChange recorded(*recorder_, {});
+  RecordedChange recorded(*recorder_, {}, {});
   if (!recorded.begin({})) std::abort();  // a sink admits every change without items
   change();
   recorded.append({.op = TreeUpdate::Op::kStore, .offset = offset, .inodes = {{file}}, .data = bytes}, {});
 }
 
 void RecordingDisk::redate_at_secondaries(const InodeKey& inode) {
-  RecordedChange recorded(*recorder_, {});
+  RecordedChange recorded(*recorder_, {}, {});
   if (!recorded.begin(inode)) std::abort();  // as above
   recorded.append({.op = TreeUpdate::Op::kStore, .inodes = {{inode}}}, std::array{InodeCtime{inode, time_of_day()}});
 }
@@ -252,8 +269,22 @@ timespec RecordingDisk::reported_ctime(int at, const char* path, const timespec&
   return {ctime.seconds, ctime.nanoseconds};
 }
 
-void RecordingDisk::suspect(int dir) {
-  if (const auto key = recorder_->tree.key_of(dir)) recorder_->damage.suspect(*key);
+// The caller meets any other error itself, and knows what it was reading.
+Result<void> RecordingDisk::vouch(int at, const char* path, const timespec* ctime) {
+  Tree& tree = recorder_->tree;
+  const auto key = tree.key_at(at, path);
+  if (!key)
+    return key.error().code == ENODATA && *path != '\0' ? vouch_for_keyless(*recorder_, at, path) : Result<void>();
+  if (ctime != nullptr && tree.ctimes().is_untouched(*key, {ctime->tv_sec, ctime->tv_nsec})) return {};
+  if (*path == '\0') return recorder_->vouch({at, *key});
+  const auto inode = tree.open_inode(*key, O_PATH);
+  return inode ? recorder_->vouch({inode->get(), *key}) : Result<void>();
+}
+
+Result<void> RecordingDisk::adopt_entries(const InodeKey& dir) {
+  return recorder_->tree.ctimes().lower_doubt(dir, Doubt::kUnconfirmed).and_then([&] {
+    return record_adoption(*recorder_, dir, "");
+  });
 }
 
 Result<void> RecordingDisk::check_copies(int fd, uint64_t begin, uint64_t end) {
@@ -272,6 +303,7 @@ Result<unique_fd> RecordingDisk::open_by_key(const InodeKey& key, mode_t type, i
   if (!fd && fd.error().code != ESTALE) return recorder_->report_read(fd.error(), {Item::Kind::kAttributes, key});
   if (!fd && S_ISDIR(type) && recorder_->tree.is_indexed(key) == false) return fail(ENOENT);
   if (!fd) return fail(recorder_->tree.is_lost(key).value_or(true) && recorder_->damage.met_lost(key) ? EIO : ESTALE);
+  if (const auto vouched = recorder_->vouch({fd->get(), key}); !vouched) return fail(vouched.error());
   if (S_ISREG(type) && (flags & O_ACCMODE) != O_RDONLY)
     if (auto sent = record_size_check(*recorder_, {fd->get(), key}); !sent) return fail(sent.error());
   return fd;

@@ -49,12 +49,14 @@ class RecordingDisk final : public store::Disk {
   int sync_file_range(int fd, off_t offset, off_t size, unsigned flags) override;
 
   timespec reported_ctime(int at, const char* path, const timespec& own) override;
-  void suspect(int dir) override;
+  Result<void> vouch(int at, const char* path, const timespec* ctime) override;
   Result<void> check_copies(int fd, uint64_t begin, uint64_t end) override;
   bool is_replicated() const override;
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;
 
+  // The directory has matched the other copies, but for entries that have no key. A heal brings those to all.
+  Result<void> adopt_entries(const InodeKey& dir);
   // Gives the inode the present time as its ctime, on the secondaries alone. Nothing of this replica's copy is sent.
   void redate_at_secondaries(const InodeKey& inode);
   // The same on all replicas, for a regular file.

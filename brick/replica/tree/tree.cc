@@ -7,6 +7,7 @@
 #include <array>
 #include <system_error>
 
+#include "brick/base/disk/listing.h"
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/key_map.h"
 #include "brick/replica/tree/page_flusher.h"
@@ -14,6 +15,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/store/disk/id_folder.h"
+#include "brick/store/disk/xattr.h"
 
 namespace voldfs::replica {
 namespace {
@@ -79,7 +81,9 @@ Tree::Tree(int root, int dot, unique_fd folder, std::unique_ptr<KeyMap> keys, un
       dot_(dot),
       folder_(std::move(folder)),
       keys_(std::move(keys)),
-      ctimes_(std::make_unique<CtimeTable>(std::move(ctimes))),
+      erasure_(std::make_unique<ErasureWatch>(root, keys_->index())),
+      in_flight_(std::make_unique<InFlight>()),
+      ctimes_(std::make_unique<CtimeTable>(std::move(ctimes), *keys_, *in_flight_)),
       digests_(std::make_unique<DigestTable>(std::move(digests))),
       flusher_(std::make_unique<PageFlusher>([this](const InodeKey& file) { submit_dirty_pages(*this, file); })) {}
 
@@ -89,16 +93,49 @@ bool Tree::is_local(const InodeKey& dir, std::string_view name) {
   return dir == store::kDotKey && std::ranges::find(kSharedInDot, name) == kSharedInDot.end();
 }
 
+Result<std::set<InodeKey>> Tree::mapped_files() const {
+  std::vector<std::string> paths{"settled", "named"};
+  const auto listed = each_entry(dot_, "sessions", [&](const dirent& entry) {
+    paths.push_back(std::string("sessions/") + entry.d_name);
+    return true;
+  });
+  if (!listed && listed.error().code != ENOENT) return fail(listed.error());
+  std::set<InodeKey> keys;
+  for (const std::string& path : paths) {
+    const auto key = key_at(dot_, path.c_str());
+    if (key) keys.insert(*key);
+    else if (key.error().code != ENOENT && key.error().code != ENODATA) return fail(key.error());
+  }
+  return keys;
+}
+
+// Users' files have an id, which spares them the listing.
+bool Tree::is_mapped(int fd, const InodeKey& key) const {
+  return !store::get_id(fd) && mapped_files().value_or(std::set<InodeKey>()).contains(key);
+}
+
 Result<unique_fd> Tree::open_inode(const InodeKey& key, int flags, mode_t type) const {
   return keys_->open_inode(key, flags, type);
 }
 
 Result<bool> Tree::is_lost(const InodeKey& key) const { return keys_->is_lost(key); }
 
+// A removal is in flight from before the last link goes until the record is zero. That decides the order.
+Result<bool> Tree::is_lost_or_unlinked(const InodeKey& key) const {
+  const auto stat = open_inode(key, O_PATH).and_then([](const unique_fd& fd) { return read_stat(fd.get()); });
+  if (!stat && stat.error().code != ESTALE) return fail(stat.error());
+  if ((stat && stat->links != 0) || in_flight_->contains(key)) return false;
+  return is_indexed(key);
+}
+
 Result<bool> Tree::is_indexed(const InodeKey& key) const { return keys_->is_indexed(key); }
 
 Result<InodeKey> Tree::key_at(int dir, const char* name) const { return keys_->key_at(dir, name); }
-Result<void> Tree::enroll(int fd, const InodeKey& key) { return keys_->enroll(fd, key); }
+Result<void> Tree::enroll(int fd, const InodeKey& key) {
+  if (key.is_none()) return fail(EINVAL);
+  const CtimeTable::Change change(*ctimes_, fd, key, /*is_new=*/true);
+  return keys_->enroll(fd, key);
+}
 
 Result<void> Tree::forget(const InodeKey& key) {
   return keys_->forget(key).and_then([&] { return ctimes_->forget(key); }).and_then([&] {
@@ -151,7 +188,12 @@ Result<InodeKey> Tree::take_key() {
 }
 
 Result<InodeKey> Tree::ensure_key(int fd) {
-  return keys_->ensure_key(fd, [this] { return take_key(); });
+  std::optional<CtimeTable::Change> change;
+  return keys_->ensure_key(fd, [&] {
+    auto key = take_key();
+    if (key) change.emplace(*ctimes_, fd, *key, /*is_new=*/true);
+    return key;
+  });
 }
 
 Result<InodeKey> Tree::ensure_key_at(int dir, const char* name) {

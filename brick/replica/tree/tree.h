@@ -4,11 +4,13 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string_view>
 #include <vector>
 
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
+#include "brick/replica/tree/erasure_watch.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/util/lock_order.h"
 
@@ -16,6 +18,7 @@ namespace voldfs::replica {
 
 class CtimeTable;
 class DigestTable;
+class InFlight;
 class KeyMap;
 class PageFlusher;
 
@@ -37,9 +40,14 @@ class Tree {
   int folder() const { return folder_.get(); }  // .voldfs/replica
   CtimeTable& ctimes() const { return *ctimes_; }
   DigestTable& digests() const { return *digests_; }
+  InFlight& in_flight() const { return *in_flight_; }
+  ErasureWatch& erasure() const { return *erasure_; }
 
   // Whether the entry belongs to this replica alone.
   static bool is_local(const InodeKey& dir, std::string_view name);
+  // The files that a primary changes through mappings. No log and no note tells of those changes.
+  Result<std::set<InodeKey>> mapped_files() const;
+  bool is_mapped(int fd, const InodeKey& key) const;
 
   // `flags` are those of open(2). Only files and directories are opened with them, anything else with O_PATH. `type`:
   // the expected S_IFMT bits, or 0. ESTALE: there is no such inode.
@@ -48,6 +56,8 @@ class Tree {
   // True: its record leads to nothing. The disk cannot read the inode, or fsck or a person has removed it, or a crash
   // has cut its removal. Only a name that still leads to it, here or on an exact replica, proves damage.
   Result<bool> is_lost(const InodeKey& key) const;
+  // The same, or it has no link left, which a descriptor may hide. That is also true of a file made with O_TMPFILE.
+  Result<bool> is_lost_or_unlinked(const InodeKey& key) const;
   // Whether the index has a record of it.
   Result<bool> is_indexed(const InodeKey& key) const;
   // Both restore the inode's record in the index if it was lost. ENODATA: the inode has no key, or one that was copied
@@ -88,6 +98,8 @@ class Tree {
   const int root_, dot_;
   const unique_fd folder_;
   const std::unique_ptr<KeyMap> keys_;
+  const std::unique_ptr<ErasureWatch> erasure_;
+  const std::unique_ptr<InFlight> in_flight_;
   const std::unique_ptr<CtimeTable> ctimes_;
   const std::unique_ptr<DigestTable> digests_;
   const std::unique_ptr<PageFlusher> flusher_;

@@ -39,6 +39,11 @@ struct TreeUpdate {
     kStore = 15,
   };
 
+  // The `offset` of a kSetStat. With 0 it sets the mode.
+  static constexpr uint64_t kOnlyChecks = 1, kSetsTimes = 2, kAdopts = 3;
+  // Bits in the `offset` of a kSetOwner.
+  static constexpr uint64_t kKeepsUid = 1, kKeepsGid = 2;
+
   Op op = Op::kSetStat;
   uint32_t argument = 0;
   uint64_t offset = 0, size = 0;

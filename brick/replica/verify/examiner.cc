@@ -11,6 +11,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/heal_options.h"
 #include "brick/replica/heal/inode_path.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/verify/low_io_priority.h"
 #include "brick/store/disk/small_file.h"
@@ -35,7 +36,7 @@ Result<std::optional<struct stat>> stat_by_key(const Tree& tree, const InodeKey&
   struct stat status {};
   if (fd && ::fstat(fd->get(), &status) == 0) return status;
   const Error error = fd ? Error::from_errno() : fd.error();
-  if (error.code == ESTALE || is_unreadable(error)) return std::nullopt;
+  if (error.code == ESTALE || is_disk_error(error)) return std::nullopt;
   return fail(error);
 }
 
@@ -63,6 +64,7 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
     case HealMessage::kSurvey: return survey();
     case HealMessage::kWeigh: return weigh(request);
     case HealMessage::kConfirm: return confirm(request).map(nothing);
+    case HealMessage::kVouch: return vouch(request).map(nothing);
     case HealMessage::kMark: return mark(request).map(nothing);
     case HealMessage::kSwept: {
       const auto depth = static_cast<Depth>(request.number(static_cast<uint64_t>(Depth::kAll)));
@@ -78,14 +80,20 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
 Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload) {
   const auto probes = decode_probes(payload);
   if (!probes) return fail(EPROTO);
-  return read_probes(copy_.tree, copy_.quarantine, *probes).map([&](const std::vector<Reading>& readings) {
-    VarintWriter reply;
-    for (const Reading& reading : readings) {
-      reply.number(reading.digest);
-      if (link_features_ & kLinkDisputes) reply.number(reading.weight);
+  const auto readings = read_probes(copy_.tree, copy_.quarantine, *probes);
+  if (!readings) return fail(readings.error());
+  VarintWriter reply;
+  for (const Reading& reading : *readings) {
+    reply.number(reading.former_digest);
+    if (link_features_ & kLinkDisputes) reply.number(reading.weight);
+    if (link_features_ & kLinkDoubts) {
+      reply.number(reading.digest).number(reading.core).number(static_cast<uint64_t>(reading.doubt));
+      reply.number(static_cast<uint64_t>(reading.error));
+    } else if (reading.error != 0) {
+      return fail(reading.error);
     }
-    return reply;
-  });
+  }
+  return reply;
 }
 
 VarintWriter Examiner::survey() {
@@ -133,6 +141,15 @@ Result<void> Examiner::confirm(VarintReader& request) {
   return {};
 }
 
+Result<void> Examiner::vouch(VarintReader& request) {
+  while (request.has_more()) {
+    const InodeKey key = request.key();
+    if (!request.is_valid()) return fail(EPROTO);
+    if (auto lowered = copy_.tree.ctimes().lower_doubt(key, Doubt::kNone); !lowered) return lowered;
+  }
+  return {};
+}
+
 // On a full disk the marks hold until the process ends, and the next one begins with a sweep.
 Result<void> Examiner::mark(VarintReader& request) {
   std::set<InodeKey> sound;
@@ -168,7 +185,8 @@ Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool
   if (!readings) return fail(readings.error());
   return holds().map([&](bool still_holds) {
     if (!still_holds || !std::ranges::all_of(*readings, &Reading::is_readable)) return Standing::kUnknown;
-    const bool fits = readings->front().digest == note.attributes &&
+    const Reading& attributes = readings->front();
+    const bool fits = (attributes.digest == note.attributes || attributes.former_digest == note.attributes) &&
                       (probes.size() == 1 || readings->back().summand() == note.content);
     return fits ? Standing::kConfirmed : Standing::kRefuted;
   });

@@ -28,6 +28,7 @@ class Examiner {
   VarintWriter survey();
   Result<VarintWriter> weigh(VarintReader& request);
   Result<void> confirm(VarintReader& request);
+  Result<void> vouch(VarintReader& request);
   Result<void> mark(VarintReader& request);
 
   const ExaminedCopy copy_;

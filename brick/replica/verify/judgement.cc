@@ -15,6 +15,7 @@ struct Merit {
   bool is_unblemished = false;
   int votes = 0;
   bool is_confirmed = false;
+  bool is_untouched = false;
   int64_t entries = 0;  // damage loses entries, and fsck gathers them in lost+found
   bool is_chosen = false;
 
@@ -29,7 +30,7 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
       if (DigestTable::origin_of(voters[i]) == evidence.origin) return mismatch.readings[i].digest != digest;
     return evidence.origin == 0;
   };
-  Merit merit;
+  Merit merit{.is_untouched = true};
   bool is_refuted = false;
   for (size_t i = 0; i < voters.size(); ++i) {
     if (mismatch.readings[i].digest != digest) continue;
@@ -38,6 +39,7 @@ Merit merit_of(uint64_t digest, const Mismatch& mismatch, const Difference& diff
     merit.is_unblemished |= evidence.mark < Mark::kDamaged;
     merit.votes += is_own_vote(evidence) ? 1 : 0;
     merit.is_confirmed |= evidence.standing == Standing::kConfirmed;
+    merit.is_untouched &= mismatch.readings[i].doubt == Doubt::kNone;
     merit.is_chosen |= is_same_replica(voters[i], source);
     is_refuted |= evidence.standing == Standing::kRefuted;
   }

@@ -21,12 +21,12 @@ Panel::~Panel() {
     if (channel.failure().empty() && channel.send(HealMessage::kFinish, {})) static_cast<void>(channel.receive_reply());
 }
 
-bool Panel::has_disputes(size_t replica) const {
-  return replica == 0 || (links_[replica - 1]->features() & kLinkDisputes);
+bool Panel::knows(size_t replica, uint64_t link_feature) const {
+  return replica == 0 || (links_[replica - 1]->features() & link_feature);
 }
 
-bool Panel::has_disputes() const {
-  return std::ranges::all_of(links_, [](const auto& link) { return (link->features() & kLinkDisputes) != 0; });
+bool Panel::do_all_know(uint64_t link_feature) const {
+  return std::ranges::all_of(links_, [&](const auto& link) { return (link->features() & link_feature) != 0; });
 }
 
 std::string Panel::explain_failure(Error error) const {
@@ -38,7 +38,8 @@ std::string Panel::explain_failure(Error error) const {
 Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Take& take, size_t first, size_t limit) {
   std::vector<size_t> asked;
   for (size_t replica = first; replica < std::min(limit, voters_.size()); ++replica) {
-    if (type != HealMessage::kProbes && !has_disputes(replica)) continue;
+    if (type != HealMessage::kProbes && !knows(replica, type == HealMessage::kVouch ? kLinkDoubts : kLinkDisputes))
+      continue;
     if (auto sent = replica == 0 ? Result<void>() : channels_[replica - 1].send(type, request.bytes()); !sent)
       return sent;
     asked.push_back(replica);
@@ -57,10 +58,16 @@ Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Tak
 
 Result<std::vector<std::vector<Reading>>> Panel::read(std::span<const Probe> probes, size_t first) {
   std::vector<std::vector<Reading>> all(probes.size());
-  const bool has_weights = has_disputes();
+  const bool has_weights = has_disputes(), do_all_know_doubts = do_all_know(kLinkDoubts);
   const auto take = [&](size_t replica, VarintReader& reply) {
     for (std::vector<Reading>& readings : all) {
-      Reading reading{reply.number(), has_disputes(replica) ? reply.number() : 0};
+      Reading reading{reply.number(), knows(replica, kLinkDisputes) ? reply.number() : 0};
+      if (knows(replica, kLinkDoubts)) {
+        if (const uint64_t digest = reply.number(); do_all_know_doubts) reading.digest = digest;
+        reading.core = reply.number();
+        reading.doubt = static_cast<Doubt>(reply.number(static_cast<uint64_t>(Doubt::kAll)));
+        reading.error = static_cast<int>(reply.number(INT32_MAX));
+      }
       if (!has_weights) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
       readings.push_back(reading);
     }
@@ -83,10 +90,7 @@ Result<Panel::Survey> Panel::survey() {
 Result<void> Panel::weigh(std::span<Difference> differences) {
   if (differences.empty()) return {};
   VarintWriter request;
-  for (Difference& difference : differences) {
-    request.key(difference.inode);
-    difference.evidence.resize(voters_.size());
-  }
+  for (const Difference& difference : differences) request.key(difference.inode);
   return ask(HealMessage::kWeigh, request, [&](size_t replica, VarintReader& reply) {
     for (Difference& difference : differences) {
       difference.evidence[replica] = {
@@ -100,6 +104,12 @@ Result<void> Panel::confirm(std::span<const Digests> matched) {
   VarintWriter request;
   for (const Digests& each : matched) request.key(each.inode).number(each.attributes).number(each.content);
   return matched.empty() ? Result<void>() : ask(HealMessage::kConfirm, request);
+}
+
+Result<void> Panel::vouch(std::span<const InodeKey> keys) {
+  VarintWriter request;
+  for (const InodeKey& key : keys) request.key(key);
+  return keys.empty() ? Result<void>() : ask(HealMessage::kVouch, request);
 }
 
 Result<void> Panel::mark(size_t replica, std::span<const QuarantineEntry> entries) {

@@ -29,7 +29,7 @@ class Panel {
   Panel& operator=(const Panel&) = delete;
 
   const std::vector<Id>& voters() const { return voters_; }
-  bool has_disputes() const;  // all of them know kLinkDisputes
+  bool has_disputes() const { return do_all_know(kLinkDisputes); }
   // A sentence for the error of any call.
   std::string explain_failure(Error error) const;
 
@@ -40,6 +40,8 @@ class Panel {
   Result<void> weigh(std::span<Difference> differences);
   // All copies have matched since survey().
   Result<void> confirm(std::span<const Digests> matched);
+  // All copies of these touched inodes have matched entirely.
+  Result<void> vouch(std::span<const InodeKey> keys);
   // Of each entry, the inode, mark, path and reason count. Mark::kNone closes the inode's disputes.
   Result<void> mark(size_t replica, std::span<const QuarantineEntry> entries);
   Result<void> note_swept(Depth depth, const InodeKey& from, const InodeKey& limit);
@@ -47,7 +49,8 @@ class Panel {
  private:
   using Take = std::function<void(size_t replica, VarintReader& reply)>;
 
-  bool has_disputes(size_t replica) const;
+  bool do_all_know(uint64_t link_feature) const;
+  bool knows(size_t replica, uint64_t link_feature) const;
   Result<void> ask(HealMessage type, const VarintWriter& request, const Take& take = {}, size_t first = 0,
                    size_t limit = SIZE_MAX);
 

@@ -14,6 +14,7 @@
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch.h"
 #include "brick/replica/log/block_io.h"
+#include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/verify/limits.h"
 
 namespace voldfs::replica {
@@ -36,8 +37,11 @@ Result<Reading> digest_entries(Tree& tree, const Quarantine& quarantine, int dir
     return identify_entry(tree, dir, name, MissingKey::kLeave).map([&](const InodeIdentity& inode) {
       writer.clear();
       PatchStep{.kind = PatchStep::Kind::kEntry, .name = name, .inode = inode}.encode(writer);
-      sum.digest += XXH3_64bits(writer.bytes().data(), writer.size());
-      if (!inode.key.is_none()) sum.weight += quarantine.mark_of(inode.key) == Mark::kWithheld ? 1 : 2;
+      const uint64_t hash = XXH3_64bits(writer.bytes().data(), writer.size());
+      sum.digest += hash;
+      if (inode.key.is_none()) return;
+      sum.core += hash;
+      sum.weight += quarantine.mark_of(inode.key) == Mark::kWithheld ? 1 : 2;
     });
   });
   return listed.map([&] { return sum; });
@@ -77,17 +81,33 @@ Result<uint64_t> digest_data(int file, const Probe& probe, std::span<std::byte> 
   return sum;
 }
 
+Result<Reading> digest_inode(Tree& tree, const Quarantine& quarantine, const Probe& probe, LinkedInode& inode,
+                             std::span<std::byte> buffer) {
+  const uint32_t mode = inode.state.stat.mode;
+  if (probe.kind == Item::Kind::kEntry && S_ISDIR(mode)) return digest_entries(tree, quarantine, inode.fd.get(), probe);
+  if (probe.kind == Item::Kind::kData && S_ISREG(mode))
+    return digest_data(inode.fd.get(), probe, buffer).map([](uint64_t digest) { return Reading{digest}; });
+  Reading reading{.former_digest = digest_attributes(probe.inode, inode.state)};
+  inode.state = probe.inode == store::kDotKey ? InodeState{} : without_host_xattrs(std::move(inode.state));
+  reading.digest = digest_attributes(probe.inode, inode.state);
+  inode.state.stat.mtime = {};
+  if (S_ISDIR(mode)) reading.core = digest_attributes(probe.inode, inode.state);
+  return reading;
+}
+
 Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Probe& probe,
                              std::span<std::byte> buffer) {
-  const auto inode = open_linked(tree, probe.inode);
+  auto inode = open_linked(tree, probe.inode);
   if (!inode) return fail(inode.error());
   if (quarantine.mark_of(probe.inode) == Mark::kWithheld) return fail(EIO);
-  const uint32_t mode = inode->state.stat.mode;
-  if (probe.kind == Item::Kind::kEntry && S_ISDIR(mode))
-    return digest_entries(tree, quarantine, inode->fd.get(), probe);
-  if (probe.kind == Item::Kind::kData && S_ISREG(mode))
-    return digest_data(inode->fd.get(), probe, buffer).map([](uint64_t digest) { return Reading{digest}; });
-  return Reading{digest_attributes(probe.inode, inode->state)};
+  // Each comparison begins with the attributes, and has to read them after its beginning.
+  const bool begins = probe.kind == Item::Kind::kAttributes;
+  const Doubt doubt = begins ? tree.ctimes().begin_comparison(inode->fd.get(), probe.inode)
+                             : tree.ctimes().doubt_of(inode->fd.get(), probe.inode);
+  if (begins && doubt != Doubt::kNone) inode = open_linked(tree, probe.inode);
+  auto reading = inode ? digest_inode(tree, quarantine, probe, *inode, buffer) : fail(inode.error());
+  if (reading) reading->doubt = doubt;
+  return reading;
 }
 
 }  // namespace
@@ -124,16 +144,21 @@ Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantin
   for (const Probe& probe : probes) {
     const auto found = digest_probe(tree, quarantine, probe, buffer->bytes);
     if (found) {
-      readings.push_back({std::max(found->digest, Reading::kEmpty), found->weight});
+      readings.push_back({std::max(found->digest, Reading::kEmpty), found->weight,
+                          std::max(found->core, Reading::kEmpty), found->doubt, found->former_digest});
     } else if (found.error().code == ESTALE) {
       const auto is_indexed = tree.is_indexed(probe.inode);
       if (!is_indexed) return fail(is_indexed.error());
       readings.push_back({Reading::kAbsent, *is_indexed || quarantine.mark_of(probe.inode) != Mark::kNone});
     } else if (is_damage(found.error(), tree.dot())) {
       readings.push_back({Reading::kUnreadable});
+    } else if (const int code = found.error().code;
+               code == ENOMEM || code == EMFILE || code == ENFILE || disk_health(tree.dot()) != DiskHealth::kOk) {
+      return fail(code);
     } else {
-      return fail(found.error());
+      readings.push_back({.digest = Reading::kUnreadable, .error = code});
     }
+    if (readings.back().former_digest == 0) readings.back().former_digest = readings.back().digest;
   }
   return readings;
 }

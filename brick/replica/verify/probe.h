@@ -8,6 +8,7 @@
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/log/varint.h"
+#include "brick/replica/tree/doubt.h"
 
 namespace voldfs::replica {
 
@@ -32,13 +33,19 @@ struct Reading {
   uint64_t digest = kAbsent;
   // Of entries: 2 for each with a key, or 1 if that is withheld. Of an absent inode: 1 if it is lost or marked.
   uint64_t weight = 0;
+  // With kLinkDoubts; otherwise 0. `core` is the digest without what a new file changes: the mtime, and the entries
+  // that have no key.
+  uint64_t core = 0;
+  Doubt doubt = Doubt::kNone;
+  uint64_t former_digest = 0;  // as releases without kLinkDoubts compute it, with the host's own attributes
+  int error = 0;               // with kUnreadable: an errno that says nothing about the copy
 
   bool is_readable() const { return digest >= kEmpty; }
   // These add up to the digest of a whole directory, or of a whole file whose probes begin at whole chunks.
   uint64_t summand() const { return digest == kEmpty ? 0 : digest; }
 };
 
-// Reads data past the page cache. Fails only for a reason that says nothing about the copy, such as a lack of memory.
+// Reads data past the page cache. Fails only if the whole disk has failed, or memory or descriptors are short.
 Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes);
 
 }  // namespace voldfs::replica

@@ -1,5 +1,9 @@
 #pragma once
 
+#include <atomic>
+#include <ctime>
+#include <utility>
+
 #include "brick/base/clock.h"
 #include "brick/replica/log/region.h"
 #include "brick/replica/util/lock_order.h"
@@ -25,20 +29,34 @@ class SweepSchedule {
 
   Due due() {
     const std::lock_guard lock(mutex_);
+    if (due_.from == kEndOfKeys && std::exchange(is_requested_, false)) due_ = {Depth::kMetadata, store::kRootKey};
     if (due_.from == kEndOfKeys && boottime_ms() - deep_ms_ >= kSweepEveryMs)
       due_ = {Depth::kUndigested, store::kRootKey};
     return due_;
   }
+  // One of metadata is to begin after this call. It waits for the one that is under way.
+  void request() {
+    const std::lock_guard lock(mutex_);
+    is_requested_ = true;
+  }
+
   // The inodes in [from, limit) have been compared.
   void advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
     const std::lock_guard lock(mutex_);
     if (depth > Depth::kMetadata) deep_ms_ = boottime_ms();
-    if (depth >= due_.depth && from <= due_.from) due_.from = std::max(due_.from, limit);
+    if (depth < due_.depth || from > due_.from) return;
+    due_.from = std::max(due_.from, limit);
+    if (limit == kEndOfKeys) swept_at_ = std::time(nullptr);
   }
 
+  // When the last sweep ended, or else when the process began. Seconds since 1970.
+  int64_t swept_at() const { return swept_at_.load(); }
+
  private:
+  std::atomic<int64_t> swept_at_ = std::time(nullptr);
   Mutex<LockLevel::kLeaf> mutex_;  // guards the rest
   Due due_{Depth::kMetadata, store::kRootKey};
+  bool is_requested_ = false;
   int64_t deep_ms_ = boottime_ms();
 };
 

@@ -1,6 +1,7 @@
 #include "brick/replica/verify/verify.h"
 
 #include <fcntl.h>
+#include <spdlog/spdlog.h>
 #include <sys/stat.h>
 
 #include <algorithm>
@@ -23,6 +24,10 @@ bool are_all_equal(std::span<const Reading> readings) {
   return std::ranges::all_of(readings, [&](const Reading& each) {
     return each.digest == readings.front().digest && each.digest != Reading::kUnreadable;
   });
+}
+
+bool is_touched_somewhere(std::span<const Reading> readings) {
+  return std::ranges::any_of(readings, [](const Reading& each) { return each.doubt != Doubt::kNone; });
 }
 
 // Which copies are absent, unreadable, or equal to each other.
@@ -64,10 +69,12 @@ class TreeVerifier {
 
   Result<Comparison> run() {
     if (scope_.has_all_copies) host_.settled_position();  // a write moves the ctime before it changes the data
-    const auto end = sweep();
-    if (const auto done = end ? check_batch({}) : fail(end.error()); !done) return fail(done.error());
-    Comparison comparison{{}, *end};
-    for (auto& [key, mismatches] : found_) comparison.differences.push_back({key, std::move(mismatches)});
+    const auto end = sweep().and_then([&](const InodeKey& swept) { return finish_touched(swept); });
+    if (!end) return fail(end.error());
+    Comparison comparison{{}, *end, skipped_};
+    for (auto& [key, mismatches] : found_)
+      comparison.differences.push_back({key, std::move(mismatches), std::vector<Evidence>(panel_.voters().size())});
+    if (!scope_.weighs) return comparison;
     return panel_.weigh(comparison.differences).map([&] { return std::move(comparison); });
   }
 
@@ -83,26 +90,51 @@ class TreeVerifier {
       if (keys->empty()) return kEndOfKeys;
       for (const InodeKey& key : *keys) {
         if (key >= limit) return kEndOfKeys;
-        if (found_.size() >= kDifferencesMax || pace_ != Pace::kGoOn) return key;
-        if (const auto added = add_inode(key); !added) return fail(added.error());
-        if (pace_ != Pace::kEndNow) continue;
-        batch_.clear();  // a part of an inode proves nothing
-        matching_.erase(key);
-        found_.erase(key);
-        return key;
+        if (found_.size() >= kDifferencesMax || touched_.size() >= kDifferencesMax || pace_ != Pace::kGoOn) return key;
+        if (const auto added = add_inode(key, scope_.depth); !added) return fail(added.error());
+        if (pace_ == Pace::kEndNow) return abandon(key);
       }
       next = key_after(keys->back());
     }
   }
 
-  Result<void> add_inode(const InodeKey& key) {
+  // Ends the doubts about the touched inodes before `end` whose copies are equal. Returns how far it has come.
+  Result<InodeKey> finish_touched(InodeKey end) {
+    if (const auto done = check_batch({}); !done) return fail(done.error());
+    const auto mapped = touched_.empty() ? std::set<InodeKey>() : tree_.mapped_files();
+    if (!mapped) return fail(mapped.error());
+    std::vector<InodeKey> equal;
+    for (const InodeKey& key : std::set(touched_)) {
+      if (key >= end || found_.contains(key) || mapped->contains(key)) continue;
+      if (scope_.depth != Depth::kAll) {
+        const auto added = pace_ == Pace::kEndNow ? Result<void>() : add_inode(key, Depth::kAll);
+        if (!added) return fail(added.error());
+        if (pace_ == Pace::kEndNow) end = abandon(key);
+      }
+      if (key < end) equal.push_back(key);
+    }
+    if (const auto done = check_batch({}); !done) return fail(done.error());
+    std::erase_if(equal, [&](const InodeKey& key) { return found_.contains(key) || unproven_.contains(key); });
+    if (!equal.empty())
+      spdlog::info("touched_copies_match inodes={} first={}:{}", equal.size(), equal[0].term, equal[0].serial);
+    return panel_.vouch(equal).map([&] { return end; });
+  }
+
+  // A part of an inode proves nothing. Returns `key`.
+  InodeKey abandon(const InodeKey& key) {
+    batch_.clear();
+    matching_.erase(key);
+    found_.erase(key);
+    return key;
+  }
+
+  Result<void> add_inode(const InodeKey& key, Depth depth) {
     const auto inode = tree_.open_inode(key, O_RDONLY | O_NOATIME);
-    if (!inode && inode.error().code != ESTALE && !is_unreadable(inode.error())) return fail(inode.error());
     if (!inode) return add({Item::Kind::kAttributes, key}, 0);
     ++progress_.inodes;
     struct stat status {};
     if (::fstat(inode->get(), &status) != 0) return fail_errno();
-    const bool is_whole = reads_whole(key, status);
+    const bool is_whole = depth == Depth::kAll || (depth == Depth::kUndigested && needs_digest(key, status));
     if (is_whole && scope_.has_all_copies) matching_[key] = {key};
     if (auto added = add({Item::Kind::kAttributes, key}, 0); !added) return added;
 
@@ -117,8 +149,7 @@ class TreeVerifier {
     return {};
   }
 
-  bool reads_whole(const InodeKey& key, const struct stat& status) const {
-    if (scope_.depth != Depth::kUndigested) return scope_.depth == Depth::kAll;
+  bool needs_digest(const InodeKey& key, const struct stat& status) const {
     return scope_.has_all_copies && std::time(nullptr) - status.st_ctime >= scope_.quiet_seconds &&
            !tree_.digests().get(key).holds_at({status.st_ctim.tv_sec, status.st_ctim.tv_nsec});
   }
@@ -169,7 +200,8 @@ class TreeVerifier {
     const auto second = compare(std::exchange(probes, {}));
     if (!second) return fail(second.error());
     for (const Mismatch& mismatch : *second) {
-      if (!scope_.skips_busy || own_digests.contains(mismatch.readings.front().digest))
+      if (!scope_.skips_busy || is_touched_somewhere(mismatch.readings) ||
+          own_digests.contains(mismatch.readings.front().digest))
         probes.push_back(mismatch.probe);
     }
     if (probes.empty()) return {};
@@ -205,6 +237,14 @@ class TreeVerifier {
     auto readings = panel_.read(probes);
     if (!readings) return fail(readings.error());
     for (size_t i = 0; i < probes.size(); ++i) {
+      if (const int error = std::ranges::max((*readings)[i], {}, &Reading::error).error; error != 0) {
+        if (!scope_.keys.empty()) return fail(error);
+        if (!skipped_) skipped_ = {probes[i].inode, Error(error)};
+        matching_.erase(probes[i].inode);
+        if (touched_.contains(probes[i].inode)) unproven_.insert(probes[i].inode);
+        continue;
+      }
+      if (scope_.has_all_copies && is_touched_somewhere((*readings)[i])) touched_.insert(probes[i].inode);
       if (!are_all_equal((*readings)[i])) {
         matching_.erase(probes[i].inode);
         mismatches.push_back({probes[i], std::move((*readings)[i])});
@@ -214,7 +254,7 @@ class TreeVerifier {
     }
     if (mismatches.empty()) return mismatches;
     // Their mtimes and the sessions' leases are each replica's own.
-    const auto mapped = mapped_files(tree_);
+    const auto mapped = tree_.mapped_files();
     if (!mapped) return fail(mapped.error());
     std::erase_if(mismatches, [&](const Mismatch& each) {
       return mapped->contains(each.probe.inode) || is_removed_somewhere(each);
@@ -245,6 +285,9 @@ class TreeVerifier {
   uint64_t batch_bytes_ = 0;
   std::map<InodeKey, Panel::Digests> matching_;  // the batch's inodes that are read whole, and have matched so far
   std::map<InodeKey, std::vector<Mismatch>> found_;
+  std::set<InodeKey> touched_;   // on any replica
+  std::set<InodeKey> unproven_;  // those of them that were skipped in part
+  std::optional<std::pair<InodeKey, Error>> skipped_;
   Pace pace_ = Pace::kGoOn;
 };
 

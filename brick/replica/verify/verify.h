@@ -21,8 +21,10 @@ struct VerifyScope {
   uint64_t begin = 0, end = Item::kToEnd;  // of the data; all of it with has_all_copies
   // What changes at the primary between two looks is left to the checks of its updates, and holds up no client.
   bool skips_busy = false;
+  bool weighs = true;  // gathers the evidence for each difference, which may read all of its data
   int64_t quiet_seconds = kQuietSeconds;
-  // The panel has every data replica of the set. Only then does a match prove enough to be stored.
+  // The panel has every data replica of the set. Only then does a match prove enough to be stored. An inode
+  // that is touched anywhere is then compared entirely, whatever the depth.
   bool has_all_copies = false;
   enum class Pace : uint8_t { kGoOn, kEndAfterInode, kEndNow };
   // Is called between two requests, and may wait. May be empty.
@@ -32,6 +34,8 @@ struct VerifyScope {
 struct Comparison {
   std::vector<Difference> differences;  // ascending
   InodeKey end = kEndOfKeys;            // of the inodes that were compared; kEndOfKeys: all of the scope
+  // The first inode that was left out for an error that is no damage. With VerifyScope::keys such an error ends all.
+  std::optional<std::pair<InodeKey, Error>> skipped{};
 };
 
 // At the primary: compares the copies of the panel while they change, at low I/O priority. It ends early after about

@@ -25,7 +25,7 @@ enum class Condition : uint8_t {
 
 struct TreeState {
   Condition condition = Condition::kUnusable;
-  Position position;  // unless kExact: of the last completed checkpoint
+  Position position;  // unless kExact: the last one at which it is known to have been
 
   auto operator<=>(const TreeState&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };

@@ -92,8 +92,10 @@ Result<ViewFile> ViewFile::open(int folder) {
   if (!file) return fail_errno();
   Result<Contents> contents = read_newest_block(file.get());
   if (!contents) return fail(contents.error());
-  // A sync alone would miss a page that a failed sync has marked clean.
-  if (auto written = write_block(file.get(), *contents); !written) return fail(written.error());
+  // A sync alone would miss a page that a failed sync has marked clean. A full btrfs allows no more than that.
+  if (auto written = write_block(file.get(), *contents);
+      !written && (written.error().code != ENOSPC || ::fdatasync(file.get()) != 0))
+    return fail(written.error());
   return ViewFile(std::move(file), std::move(*contents));
 }
 

@@ -2,6 +2,7 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/text/user_text.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/server_state.h"
@@ -46,6 +47,13 @@ void examine_disk_error(ServerState& server, uint64_t session, const wire::Reque
   if (server.set != nullptr)
     server.set->check_disk(!is_found && (status == EUCLEAN || status == EBADMSG), request.name);
   else if (request.op() == wire::Op::kRead) note_unreadable_data(server, session, request);
+}
+
+int status_of(const wire::RequestView& request, Error error) {
+  // A file system that takes only UTF-8 says that of other names.
+  const auto is_utf8 = [](std::string_view name) { return escape_invalid_utf8(name) == name; };
+  if (error.code == EILSEQ && !(is_utf8(request.name) && is_utf8(request.name2))) return EILSEQ;
+  return is_disk_error(error) && !is_unreadable(error) ? EIO : error.code;
 }
 
 }  // namespace voldfs::server

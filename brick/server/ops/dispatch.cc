@@ -14,8 +14,10 @@
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/read_grant_offer.h"
+#include "brick/server/ops/redo.h"
 #include "brick/server/state/limits.h"
 #include "brick/server/state/reserve_policy.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/entry/object_open.h"
 #include "brick/store/tables/open_files.h"
@@ -83,12 +85,12 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
     if (const int error = dial.error.load(); error != 0) return {error};
   }
   const store::RequestEpochs::Pass pass(server.store.quotas().requests());
-  Result<void> result = run_with_reserve(server.reserve, operation, call);
+  Result<void> result = run_redoable(call, [&] { return run_with_reserve(server.reserve, operation, call); });
   while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {
     waive_barrier(call);
     result = run_with_reserve(server.reserve, operation, call);
   }
-  return {result ? 0 : result.error().code, call.is_cacheable};
+  return {result ? 0 : status_of(request, result.error()), call.is_cacheable};
 }
 
 // With what others have to be told before the reply, and what the reply lets the client keep: nothing that somebody
@@ -240,7 +242,9 @@ int sync_again(ServerState& server, const std::shared_ptr<Session>& session, con
   if (!written || !(written->flags & (wire::kIoSync | wire::kIoDataSync))) return 0;
   const int status = run_nested_sync(server, session, request.header.slot, {written->object, 0, 0, 0, 0, 0});
   if (to_be_sent_again(status)) return wire::kSlotBusy;
-  return status != 0 && Error(status).is_errno() ? status : 0;  // else the file is gone, or a mover has synced its copy
+  // The kernel says that of an inode that it cannot read too.
+  if (status == wire::kStaleHandle) return store::disk().syncfs(server.store.root()) == 0 ? 0 : EIO;
+  return Error(status).is_errno() ? status : 0;  // else a mover has synced its copy
 }
 
 // The requests that are the payload of another one, in its slot. Others may have to be waited for, and the payload's

@@ -9,6 +9,7 @@
 
 #include <cstring>
 
+#include "brick/store/disk/xattr.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/pins.h"
 #include "brick/store/tables/quota_ledger.h"
@@ -25,7 +26,7 @@ bool is_writable(int flags) { return (flags & O_ACCMODE) != O_RDONLY; }
 bool has_privileges(int fd, wire::Op op, const wire::EntryBody& entry) {
   if (entry.attr.mode & (S_ISUID | S_ISGID)) return true;
   if (op != wire::Op::kOpen && !entry.existed) return false;
-  return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0;
+  return store::may_have_capability(fd);
 }
 
 // The client's kernel does not know of that flag, and would let the file be mapped for writing: by this open, or by a

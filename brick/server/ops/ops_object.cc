@@ -78,14 +78,6 @@ Result<void> op_getattr_many(Call& call) {
   return {};
 }
 
-void note_attribute_change(Call& call, const store::Object& object, uint64_t change) {
-  if (!object.directory() || change != 0) return;
-  Intent intent;
-  intent.op = static_cast<uint16_t>(wire::Op::kSetattr);
-  intent.object = object.id();
-  call.note.write(intent);
-}
-
 Result<void> answer_changed(Call& call, const store::Object& object, const Result<store::Counted>& done) {
   if (!done) return fail(done.error());
   auto entry = store::entry_of(call.store, object);
@@ -101,7 +93,6 @@ Result<void> op_setattr(Call& call) {
   auto object = find(call, body->object, body->open);
   if (!object) return fail(object.error());
   const auto caller = store::Credentials::of(call.request.header);
-  note_attribute_change(call, *object, body->change);
   const bool resizes = object->is_file() && (body->valid & wire::kSetSize);
   store::CountedInode counted(resizes ? &call.store.quotas() : nullptr, object->fd());
   if (auto room = counted.admit_size(body->attr.size); !room) return room;
@@ -203,7 +194,6 @@ Result<void> op_flags_set(Call& call) {
   if (!body) return fail(body.error());
   auto object = find(call, body->object, body->open);
   if (!object) return fail(object.error());
-  note_attribute_change(call, *object, body->change);
   return answer_changed(call, *object, store::set_flags(call.store, *object, body->attr_flags, body->change));
 }
 

@@ -11,11 +11,7 @@ namespace voldfs::server {
 // closed.
 Result<void> release_all(Call& call, std::span<const std::byte> numbers);
 
-// Call before any attribute of the object is changed; `change`: the request's. A directory's home counts a change after
-// it has made it. Killed in between, it would differ from copies that have the same count, for ever if the client has
-// died too: by this note it counts at its next start.
-void note_attribute_change(Call& call, const store::Object& object, uint64_t change);
-// Answers such a change with the object's entry, or fails as it has.
+// Answers a change of attributes with the object's entry, or fails as it has.
 Result<void> answer_changed(Call& call, const store::Object& object, const Result<store::Counted>& done);
 
 }  // namespace voldfs::server

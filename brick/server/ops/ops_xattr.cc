@@ -75,7 +75,6 @@ Result<void> op_setxattr(Call& call) {
   if (!object) return fail(object.error());
   const store::XattrChange change{body->change, static_cast<int>(body->flags & (XATTR_CREATE | XATTR_REPLACE)),
                                   (body->flags & wire::kXattrClearSetgid) != 0};
-  if (!(body->flags & XATTR_CREATE)) note_attribute_change(call, *object, body->change);
   const auto done =
       store::set_user_xattr(call.store, *object, *name, call.request.data, change, note_xattr(call, *body));
   return answer_changed(call, *object, done);

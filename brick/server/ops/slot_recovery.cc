@@ -11,6 +11,7 @@
 #include <cstring>
 #include <vector>
 
+#include "brick/server/ops/redo.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -254,7 +255,7 @@ Outcome recover_append(store::Store& store, const Intent& intent, wire::ReplyBui
 // Whether the file may still have what the write takes away. Then the write may have been cut before it ran.
 bool keeps_privileges(int fd, const Intent& intent, const wire::Attr& attr) {
   if ((intent.flags & wire::kIoKillPrivileges) && (attr.mode & (S_ISUID | S_ISGID))) return true;
-  return ::fgetxattr(fd, "security.capability", nullptr, 0) >= 0 || (errno != ENODATA && errno != ENOTSUP);
+  return store::may_have_capability(fd);
 }
 
 // Unless all of its data is found, the write is repeated, and then meets whatever error was met here.
@@ -284,8 +285,10 @@ Result<wire::DirRecord> count_change(store::Store& store, store::Directory& dir,
   });
 }
 
-// A change of a directory's attributes that can be repeated (note_attribute_change()).
-Outcome recover_attributes(store::Store& store, const Intent& intent) {
+// A directory's home counts a change after it has made it. Killed in between, it would differ from copies that have the
+// same count, for ever if the client has died too.
+Outcome recover_by_redo(store::Store& store, uint64_t session, const Intent& intent, wire::ReplyBuilder& reply) {
+  if (redo(store, session, intent, reply)) return Outcome::kHappened;
   const auto dir = store.directories().find(intent.object);
   const auto counted = dir ? count_change(store, **dir, 0) : fail(dir.error());
   return counted || is_gone(counted.error()) ? Outcome::kDidNot : unknown(intent, counted.error());
@@ -323,7 +326,7 @@ Outcome recover_intent(store::Store& store, uint64_t session_id, const Intent& i
     case wire::Repeat::kAppend:
       return intent.offset == kPositionedWrite ? recover_positioned_write(store, intent, reply)
                                                : recover_append(store, intent, reply);
-    case wire::Repeat::kSetattr: return recover_attributes(store, intent);
+    case wire::Repeat::kRedo: return recover_by_redo(store, session_id, intent, reply);
     case wire::Repeat::kXattr: return recover_xattr(store, intent, reply);
     case wire::Repeat::kCommit: return recover_commit(store, intent, reply);
     case wire::Repeat::kStub: return recover_stub(store, intent, reply);

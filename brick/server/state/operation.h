@@ -48,6 +48,8 @@ class IntentNote {
   // Notes the answer, when all is done and still under the locks. Once they are released other requests may change the
   // same names, and a restarted brick could not tell any more by looking whether this one has happened.
   virtual void done(wire::ReplyBuilder& reply) = 0;
+  // Takes the intent back, because the operation has failed.
+  virtual void withdraw() {}
 };
 
 // One request on its way through the brick. Lives on the lane's stack.

@@ -13,6 +13,7 @@
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
 #include "brick/server/state/payload_pool.h"
+#include "brick/server/state/range_locks.h"
 #include "brick/server/state/read_grants.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/sessions.h"
@@ -80,6 +81,7 @@ struct ServerState {
   MoverState movers{};
   WriteGrants writes{};
   ReadGrants reads{leases};
+  RangeLocks changed_ranges{};  // from a request's intent until its slot has the reply
 };
 
 }  // namespace voldfs::server

@@ -160,6 +160,9 @@ class SlotNote : public IntentNote {
     file_->finish_with(slot_, 0, reply);
     done_ = true;
   }
+  void withdraw() override {
+    if (file_ != nullptr) file_->forget(slot_);
+  }
   bool is_done() const { return done_; }
 
  private:

@@ -55,7 +55,7 @@ Result<std::unique_ptr<SlotFile>> SlotFile::create(int dot, const Id& boot, uint
   const unique_fd fd(store::disk().openat(dot, name.c_str(), O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!fd) return fail_errno();
   const size_t bytes = file_bytes(slots);
-  const auto memory = store::map_new(fd.get(), bytes);
+  const auto memory = store::map_new(dot, name.c_str(), fd.get(), bytes);
   if (!memory) {
     store::disk().unlinkat(dot, name.c_str(), 0);
     return fail(memory.error());
@@ -97,7 +97,7 @@ Result<SlotFileHeader> SlotFile::header_of(int dot, const std::string& name) {
   return fd ? read_header(fd.get(), name) : fail_errno();
 }
 
-SlotFile::~SlotFile() { ::munmap(memory_, bytes_); }
+SlotFile::~SlotFile() { store::unmap_file(memory_, bytes_); }
 
 void SlotFile::set_lease_end(int64_t boottime_ms) {
   if (frozen()) return;
@@ -182,7 +182,7 @@ void SlotFile::finish_with(uint32_t slot, int status, wire::ReplyBuilder& reply)
   wire::ReplyHeader& header = reply.header;
   header.magic = wire::kReplyMagic;
   header.version = wire::kVersion;
-  header.op = intent(slot).op;
+  if (header.op == 0) header.op = intent(slot).op;
   header.status = static_cast<uint32_t>(status);
   header.sequence = sequence(slot);
   finish(slot, reply);

@@ -63,7 +63,7 @@ class SlotFile {
   SlotFile& operator=(const SlotFile&) = delete;
 
   const SlotFileHeader& header() const { return *header_; }
-  bool is_volatile() const { return is_volatile_; }
+  bool is_volatile() const { return is_volatile_ || store::has_become_private(memory_); }
   void set_lease_end(int64_t boottime_ms);  // stays on this replica, and never blocks
   void note_locks();  // the session may have some from now on
   void set_write_grants(bool may_reclaim);
@@ -77,7 +77,7 @@ class SlotFile {
   void forget(uint32_t slot);  // the request changed nothing and may be sent again
   // Remembers a reply, without payload. REQUIRES: header sizes are those of the parts.
   void finish(uint32_t slot, const wire::ReplyBuilder& reply);
-  // The same of an answer that has no header yet. REQUIRES: the slot has noted its intent.
+  // The same of an answer that has no header yet. REQUIRES: it has its `op`, or the slot has noted its intent.
   void finish_with(uint32_t slot, int status, wire::ReplyBuilder& reply);
   void recall(uint32_t slot, wire::ReplyBuilder& reply) const;
 

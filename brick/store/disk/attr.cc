@@ -30,7 +30,9 @@ Result<wire::Attr> statx_attr(int fd, const char* name, int flags) {
     if (::statx(fd, name, flags | AT_SYMLINK_NOFOLLOW | AT_STATX_SYNC_AS_STAT, wire::kStatxMask, &s) < 0)
       return fail_errno();
     if (!KeepTimes::correct(s, ended)) continue;
-    const timespec ctime = disk().reported_ctime(fd, name, {s.stx_ctime.tv_sec, s.stx_ctime.tv_nsec});
+    const timespec own{s.stx_ctime.tv_sec, s.stx_ctime.tv_nsec};
+    if (const auto vouched = disk().vouch(fd, name, &own); !vouched) return fail(vouched.error());
+    const timespec ctime = disk().reported_ctime(fd, name, own);
     s.stx_ctime.tv_sec = ctime.tv_sec, s.stx_ctime.tv_nsec = static_cast<uint32_t>(ctime.tv_nsec);
     if (S_ISDIR(s.stx_mode) && disk().is_replicated()) hide_clock_skew(s);
     apply_kept_ctime(fd, name, s);

@@ -73,8 +73,9 @@ class Disk {
   // The ctime that clients are to see of `path` in `at`, or of `at` if the path is empty. `own` is what stat(2) has
   // just returned. They differ where another replica was primary at the last change.
   virtual timespec reported_ctime(int at, const char* path, const timespec& own);
-  // Another program has changed or removed the directory. A replica set compares its copies before this returns.
-  virtual void suspect(int /*dir*/) {}
+  // Call before a request relies on the attributes or entries of `path` in `at`, or of `at`. If another program has
+  // touched it, a replica set compares its copies first. EIO: this one has lost. `ctime`: as `own` above, or null.
+  virtual Result<void> vouch(int /*at*/, const char* /*path*/, const timespec* /*ctime*/) { return {}; }
   // For a mover, which keeps what this copy has and removes all. A replica set compares the inode's attributes, its
   // entries, and these bytes. EBUSY: try again. EIO: the copies differ, and none is known to be sound.
   virtual Result<void> check_copies(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }

@@ -11,9 +11,7 @@
 
 namespace voldfs::store {
 
-bool looks_like_stub(const wire::Attr& attr) {
-  return S_ISREG(attr.mode) && (attr.mode & 07777) == kStubMode && attr.size == 0;
-}
+bool looks_like_stub(const wire::Attr& attr) { return S_ISREG(attr.mode) && attr.size == 0; }
 
 Result<std::optional<wire::Link>> read_link_at(int dir, const char* name) {
   std::array<std::byte, kRecordMax> value;

@@ -11,7 +11,7 @@
 // is a descriptor of the directory, and `dir_id` its id. A missing entry is ENOENT. Any thread.
 namespace voldfs::store {
 
-// Whether a file may be a link stub, judging by its mode and size.
+// Whether a file may be a link stub, judging by its type and size. Another program may have changed its mode.
 bool looks_like_stub(const wire::Attr& attr);
 // The entry's stub, if it is one.
 Result<std::optional<wire::Link>> read_link_at(int dir, const char* name);

@@ -83,7 +83,8 @@ int safe_flags(wire::ObjectType type, int flags) {
 class SipHash {
  public:
   SipHash() {
-    std::unique_ptr<EVP_MAC, decltype(&EVP_MAC_free)> mac(EVP_MAC_fetch(nullptr, "SIPHASH", nullptr), EVP_MAC_free);
+    // The FIPS provider has none, so a host's default of fips=yes is overridden (property(7ssl)).
+    std::unique_ptr<EVP_MAC, decltype(&EVP_MAC_free)> mac(EVP_MAC_fetch(nullptr, "SIPHASH", "-fips"), EVP_MAC_free);
     context_.reset(mac ? EVP_MAC_CTX_new(mac.get()) : nullptr);
     unsigned size = sizeof(uint64_t);
     const OSSL_PARAM params[] = {OSSL_PARAM_construct_uint(OSSL_MAC_PARAM_SIZE, &size), OSSL_PARAM_construct_end()};

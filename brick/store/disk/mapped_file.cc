@@ -14,6 +14,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/disk/store_fault.h"
 #include "brick/store/disk/write_room.h"
 
 namespace voldfs::store {
@@ -60,10 +61,27 @@ bool is_written_elsewhere(int fd) {
   return ioctl(fd, FS_IOC_GETFLAGS, &flags) != 0 || !(flags & FS_NOCOW_FL);
 }
 
+Result<void*> allocate_and_map(int fd, size_t bytes) {
+  disable_copy_on_write(fd, disk());
+  if (disk().fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
+    if (errno != EOPNOTSUPP) return fail_errno();
+    if (const auto zeroed = disk().write_all(fd, std::vector<std::byte>(bytes), 0); !zeroed)
+      return fail(zeroed.error());
+  }
+  return map(fd, bytes, MAP_SHARED);
+}
+
+Result<void*> guarded(int dot, const char* name, Result<void*> shared, size_t bytes) {
+  const auto is_guarded = shared && is_on_btrfs(dot) ? guard_mapping(dot, name, *shared, bytes) : Result<void>();
+  if (is_guarded) return shared;
+  munmap(*shared, bytes);
+  return fail(is_guarded.error());
+}
+
 Result<void*> replace(int dot, const char* name, const char* fresh, std::span<const std::byte> content) {
   const unique_fd fd(disk().openat(dot, fresh, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC | O_NOFOLLOW, 0600));
   if (!fd) return fail_errno();
-  auto memory = map_new(fd.get(), content.size());
+  auto memory = allocate_and_map(fd.get(), content.size());
   if (!memory) return memory;
   const auto written = disk().write_all(fd.get(), content, 0);
   if (written && disk().renameat(dot, fresh, dot, name) == 0) return memory;
@@ -73,12 +91,8 @@ Result<void*> replace(int dot, const char* name, const char* fresh, std::span<co
 }
 
 Result<void*> map_or_replace(int dot, const char* name, const char* fresh, int fd, size_t bytes) {
-  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd)) {
-    auto shared = map(fd, bytes, MAP_SHARED);
-    // Before Linux 6.17 a full btrfs refuses a store even to such blocks. EFAULT stands for the SIGBUS.
-    if (!shared || !is_on_btrfs(fd) || madvise(*shared, bytes, MADV_POPULATE_WRITE) == 0 || errno != EFAULT) return shared;
-    munmap(*shared, bytes);
-  }
+  if (has_own_blocks(fd, bytes) && !is_written_elsewhere(fd))
+    return guarded(dot, name, map(fd, bytes, MAP_SHARED), bytes);
   auto memory = map(fd, bytes, MAP_PRIVATE);
   if (!memory) return memory;
   auto replaced = replace(dot, name, fresh, {static_cast<const std::byte*>(*memory), bytes});
@@ -89,7 +103,7 @@ Result<void*> map_or_replace(int dot, const char* name, const char* fresh, int f
     return memory;
   }
   munmap(*memory, bytes);
-  return replaced;
+  return guarded(dot, name, replaced, bytes);
 }
 
 Result<void*> map_own(int dot, const char* name, const char* fresh, size_t bytes) {
@@ -100,7 +114,7 @@ Result<void*> map_own(int dot, const char* name, const char* fresh, size_t bytes
   disk().unlinkat(dot, name, 0);
   const unique_fd fd(disk().openat(dot, name, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!fd) return fail_errno();
-  return map_new(fd.get(), bytes);
+  return map_new(dot, name, fd.get(), bytes);
 }
 
 Result<void*> map_own_or_volatile(int dot, const char* name, const char* fresh, size_t bytes) {
@@ -113,14 +127,8 @@ Result<void*> map_own_or_volatile(int dot, const char* name, const char* fresh, 
 
 }  // namespace
 
-Result<void*> map_new(int fd, size_t bytes) {
-  disable_copy_on_write(fd, disk());
-  if (disk().fallocate(fd, 0, 0, static_cast<off_t>(bytes)) != 0) {
-    if (errno != EOPNOTSUPP) return fail_errno();
-    if (const auto zeroed = disk().write_all(fd, std::vector<std::byte>(bytes), 0); !zeroed)
-      return fail(zeroed.error());
-  }
-  return map(fd, bytes, MAP_SHARED);
+Result<void*> map_new(int dot, const char* name, int fd, size_t bytes) {
+  return guarded(dot, name, allocate_and_map(fd, bytes), bytes);
 }
 
 Result<void*> map_again(int dot, const char* name, int fd, size_t bytes) {
@@ -132,9 +140,13 @@ Result<void*> map_file(int dot, const char* name, size_t bytes) {
 }
 
 Result<void*> map_local_file(int dot, const char* name, size_t bytes) {
-  const char* const fresh = disk().is_replicated() ? kFreshLocal : kFresh;
   const DiskScope local(nullptr);
-  return map_own_or_volatile(dot, name, fresh, bytes);
+  return map_own_or_volatile(dot, name, kFreshLocal, bytes);
+}
+
+void unmap_file(void* memory, size_t bytes) {
+  unguard_mapping(memory);
+  munmap(memory, bytes);
 }
 
 }  // namespace voldfs::store

@@ -5,6 +5,7 @@
 
 #include "brick/base/result.h"
 #include "brick/store/disk/disk.h"
+#include "brick/store/disk/store_fault.h"
 
 namespace voldfs::store {
 
@@ -15,21 +16,22 @@ class MappedWriter {
   // `memory` maps `path` below `dot`, or is volatile if there is no such file. The calling thread's disk outlives this
   // object.
   Result<void> attach(int dot, const char* path, const void* memory) {
+    memory_ = static_cast<const std::byte*>(memory);
     if (!disk().is_replicated()) return {};
     const auto key = disk().key_at(dot, path);
     if (!key) return key.error().code == ENOENT ? Result<void>() : fail(key.error());
     disk_ = &disk();
     file_ = *key;
-    memory_ = static_cast<const std::byte*>(memory);
     return {};
   }
 
   // Runs `change`, which stores only into the `size` bytes at `first`. It waits while a replica set blocks updates.
   template <class Change>
   void store(const void* first, size_t size, const Change& change) const {
-    if (disk_ == nullptr) return change();
     const auto* const bytes = static_cast<const std::byte*>(first);
-    disk_->store_mapped(file_, static_cast<uint64_t>(bytes - memory_), {bytes, size}, std::cref(change));
+    if (disk_ == nullptr) change();
+    else disk_->store_mapped(file_, static_cast<uint64_t>(bytes - memory_), {bytes, size}, std::cref(change));
+    remove_file_if_private(memory_);
   }
 
  private:

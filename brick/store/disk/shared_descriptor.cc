@@ -28,7 +28,7 @@ Result<void> SharedDescriptor::suspend() {
   if (!unique_fd(::open(MagicLink(fd_.get()).c_str(), suspended_flags_ | O_CLOEXEC))) return fail_errno();
   // A new description would not hear of a failed writeback that another one has reported.
   if (disk().sync_file_range(fd_.get(), 0, 1, SYNC_FILE_RANGE_WAIT_BEFORE) != 0) {
-    last_error_ = errno;
+    last_error_ = Error::from_errno().code;
     ++failures_;
     was_joined_ = true;
     return fail(last_error_.load());

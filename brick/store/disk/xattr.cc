@@ -26,9 +26,14 @@ Result<size_t> size_or_errno(ssize_t done) {
   return static_cast<size_t>(done);
 }
 
-Result<void> done_or_errno(ssize_t done) {
-  if (done < 0) return fail_errno();
-  return {};
+// Of a call for one attribute. Its ENODATA may also be a bad sector on the way to `entry`, which a stat meets too.
+Result<size_t> size_or_absence(ssize_t done, int dir, const char* entry) {
+  if (done >= 0) return static_cast<size_t>(done);
+  const Error error = Error::from_xattr_errno();
+  struct stat stat;
+  if (error.code == ENODATA && *entry != '\0' && ::fstatat(dir, entry, &stat, AT_SYMLINK_NOFOLLOW) != 0)
+    return fail_errno();
+  return fail(error);
 }
 
 // A value or list of unknown size. `get(span)` is asked with a guess, then with the size it tells; the attribute
@@ -70,11 +75,12 @@ Result<XattrKinds> kinds_in(List list) {
   std::array<std::byte, 128> names;
   const Result<size_t> size = list(std::span(names));
   if (!size) return size.error().code == ERANGE ? Result<XattrKinds>(XattrKinds{}) : fail(size.error());
-  XattrKinds kinds{false, false};
+  XattrKinds kinds{false, false, false};
   for (size_t at = 0; at < *size;) {
     const std::string_view name(reinterpret_cast<const char*>(names.data()) + at);
     at += name.size() + 1;
     kinds.leaving |= name == kXattrLeaving;
+    kinds.link |= name == kXattrLink;
     kinds.others |= !is_internal_xattr(name);
   }
   return kinds;
@@ -91,14 +97,20 @@ Result<Id> to_id(Result<size_t> size, const Id& id) {
 Result<size_t> get_xattr(int fd, const char* name, std::span<std::byte> value) {
   ssize_t done = ::fgetxattr(fd, name, value.data(), value.size());
   if (done < 0 && errno == EBADF) done = ::getxattr(MagicLink(fd).c_str(), name, value.data(), value.size());
-  return size_or_errno(done);
+  return size_or_absence(done, fd, "");
 }
 
 Result<size_t> get_xattr_at(int dir, const char* entry, const char* name, std::span<std::byte> value) {
   const XattrArgs args{reinterpret_cast<uint64_t>(value.data()), static_cast<uint32_t>(value.size()), 0};
-  return size_or_errno(
+  return size_or_absence(
       xattrat_or([&] { return ::lgetxattr(MagicLink(dir, entry).c_str(), name, value.data(), value.size()); },
-                 kGetxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, name, &args, sizeof args));
+                 kGetxattrat, dir, entry, AT_SYMLINK_NOFOLLOW, name, &args, sizeof args),
+      dir, entry);
+}
+
+bool may_have_capability(int fd) {
+  const auto size = get_xattr(fd, "security.capability", {});
+  return size || (size.error().code != ENODATA && size.error().code != ENOTSUP);
 }
 
 Result<std::vector<std::byte>> read_xattr(int fd, const char* name) {
@@ -116,13 +128,13 @@ Result<void> set_xattr(int fd, const char* name, std::span<const std::byte> valu
 }
 
 Result<void> set_xattr_at(int dir, const char* entry, const char* name, std::span<const std::byte> value, int flags) {
-  return done_or_errno(disk().setxattrat(dir, entry, name, value, flags));
+  return size_or_absence(disk().setxattrat(dir, entry, name, value, flags), dir, entry).map([](size_t) {});
 }
 
 Result<void> remove_xattr(int fd, const char* name) { return remove_xattr_at(fd, "", name); }
 
 Result<void> remove_xattr_at(int dir, const char* entry, const char* name) {
-  return done_or_errno(disk().removexattrat(dir, entry, name));
+  return size_or_absence(disk().removexattrat(dir, entry, name), dir, entry).map([](size_t) {});
 }
 
 Result<std::string> list_xattrs(int fd) {
@@ -167,10 +179,8 @@ namespace {
 
 // What belongs to the file and not to the host it lies on, as a label of the local security module does.
 bool is_exported(std::string_view name, bool with_security) {
-  if (is_internal_xattr(name)) return false;
-  const bool is_label = name == "security.selinux" || name == "security.apparmor" || name == "security.ima" ||
-                        name == "security.evm" || name.starts_with("security.SMACK64");
-  if (with_security && name.starts_with("security.")) return !is_label;
+  if (is_internal_xattr(name) || is_host_xattr(name)) return false;
+  if (with_security && name.starts_with("security.")) return true;
   return name.starts_with("user.") || name.starts_with("trusted.") || name == "security.capability" ||
          name == "system.posix_acl_access" || name == "system.posix_acl_default";
 }
@@ -212,6 +222,7 @@ Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted, boo
   });
   if (!removed) return removed;
   for (const auto& attribute : wanted) {
+    if (is_host_xattr(attribute.name)) continue;  // an older release knows fewer of them
     if (!is_exported(attribute.name, true)) return fail(EPERM);
     if (auto done = set_xattr(fd, std::string(attribute.name).c_str(), attribute.value); !done) return done;
   }

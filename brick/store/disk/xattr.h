@@ -39,6 +39,7 @@ Result<std::string> list_xattrs_at(int dir, const char* entry);
 struct XattrKinds {
   bool leaving = true;  // perhaps a leaving mark (kXattrLeaving)
   bool others = true;   // perhaps such as clients see
+  bool link = true;     // perhaps a stub's (kXattrLink)
 };
 Result<XattrKinds> xattr_kinds(int fd);
 Result<XattrKinds> xattr_kinds_at(int dir, const char* entry);
@@ -58,5 +59,8 @@ Result<void> set_id_at(int dir, const char* entry, const Id& id, int flags = 0);
 Result<std::vector<std::byte>> export_xattrs(int fd, bool with_security = false);
 // Makes the user's attributes of an object exactly these. `with_security`: as they were exported.
 Result<void> replace_xattrs(int fd, std::span<const wire::XattrView> wanted, bool with_security = false);
+
+// Whether the file has `security.capability`, or that cannot be read.
+bool may_have_capability(int fd);
 
 }  // namespace voldfs::store

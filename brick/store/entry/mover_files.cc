@@ -16,6 +16,7 @@
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/small_file.h"
+#include "brick/store/disk/xattr.h"
 #include "brick/wire/message.h"
 
 namespace voldfs::store {
@@ -191,7 +192,8 @@ Result<std::vector<std::string>> list_leftovers(const Store& store) {
       const auto attr = get_attr_at(folder.fd, entry.d_name);
       if (!attr && attr.error().code == ENOENT) return true;
       // A parked directory is in the index, by which the mover finds what is in it.
-      const bool is_harmless = attr && (S_ISDIR(attr->mode) || (!folder.counts_stubs && looks_like_stub(*attr)));
+      const bool is_stub = attr && looks_like_stub(*attr) && !get_id_at(folder.fd, entry.d_name);
+      const bool is_harmless = attr && (S_ISDIR(attr->mode) || (!folder.counts_stubs && is_stub));
       if (!is_harmless) sentences.push_back(folder.before + std::string(entry.d_name) + folder.after);
       return sentences.size() < kLeftoversMax;
     });

@@ -164,7 +164,7 @@ Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std:
     entry.link.brick = (*leaving)->authority;
   }
   if (entry.type == wire::ObjectType::kDirectory) return directory_entry(store, dir, name, entry);
-  if (looks_like_stub(*attr)) {
+  if (kinds->link && looks_like_stub(*attr)) {
     auto link = read_link_at(dir.fd(), name.c_str());
     if (!link) return fail(link.error());
     if (*link) {

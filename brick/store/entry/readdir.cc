@@ -52,9 +52,9 @@ class Stream {
   Stream(int dir, uint64_t position, unsigned shift, int more_flags)
       : fd_(openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC | more_flags)) {
     if (!fd_) {
-      error_ = errno;
+      error_ = Error::from_errno().code;
     } else if (position != 0 && lseek(fd_.get(), static_cast<off_t>(position << shift), SEEK_SET) < 0) {
-      error_ = errno;
+      error_ = Error::from_errno().code;
     }
   }
 
@@ -124,7 +124,10 @@ Result<std::optional<Listed>> describe(Store& store, const Directory& dir, const
     if (!shown || !*shown) return std::optional<Listed>();
     listed.header.kind = **shown;
   }
-  if (looks_like_stub(*attr)) {
+  auto kinds = xattr_kinds_at(dir.fd(), name);
+  if (!kinds && kinds.error().code == ENOENT) return std::optional<Listed>();
+  if (!kinds) return fail(kinds.error());
+  if (kinds->link && looks_like_stub(*attr)) {
     auto link = read_link_at(dir.fd(), name);
     if (!link && link.error().code == ENOENT) return std::optional<Listed>();
     if (!link) return fail(link.error());
@@ -140,9 +143,6 @@ Result<std::optional<Listed>> describe(Store& store, const Directory& dir, const
     if (id) listed.header.id = *id;
     else if (id.error().code != ENODATA) return fail(id.error());
   }
-  auto kinds = xattr_kinds_at(dir.fd(), name);
-  if (!kinds && kinds.error().code == ENOENT) return std::optional<Listed>();
-  if (!kinds) return fail(kinds.error());
   note_xattrs(*kinds, listed.attr);
   if (kinds->leaving) {
     auto leaving = read_leaving_at(dir.fd(), name, dir.id());

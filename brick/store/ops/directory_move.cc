@@ -136,7 +136,7 @@ Result<void> untangle(Store& store, const Directory& above, const DirectoryPtr& 
       EntriesGuard entries{{parent, true}};
       auto lock = store.name_locks().name(parent->id(), place->name);
       auto still = get_id_at(parent->fd(), place->name.c_str());
-      if (!still && is_unreadable(still.error())) return fail(still.error());
+      if (!still && is_disk_error(still.error())) return fail(still.error());
       if (!still || *still != at->id()) return {};  // others are at it: look again
       named = lies_under_its_name(*at, *parent, place->name);
       if (!named) return fail(named.error());

@@ -40,7 +40,7 @@ Result<Source> find_source(Store& store, const wire::SettleBody& body, const Dir
                            const std::string& old_name) {
   if (from && !old_name.empty()) {
     auto id = get_id_at(from->fd(), old_name.c_str());
-    if (!id && is_unreadable(id.error())) return fail(id.error());
+    if (!id && is_disk_error(id.error())) return fail(id.error());
     if (id && *id == body.object.id) {
       auto mark = read_leaving_at(from->fd(), old_name.c_str(), from->id());
       if (!mark) return fail(mark.error());
@@ -50,7 +50,7 @@ Result<Source> find_source(Store& store, const wire::SettleBody& body, const Dir
   for (int i = 0; i < kParkedLinksMax; ++i) {  // several links of it may wait there
     const std::string parked = parked_link(body.object.id.hex(), i);
     auto id = get_id_at(store.parked(), parked.c_str());
-    if (!id && is_unreadable(id.error())) return fail(id.error());
+    if (!id && is_disk_error(id.error())) return fail(id.error());
     if (id && *id == body.object.id) return Source{nullptr, store.parked(), parked, false};
   }
   return fail(ENOENT);
@@ -154,7 +154,7 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
   auto objects = store.name_locks().objects(body.object.id, there ? there->object.id : Id{});
   auto source = find_source(store, body, from, old_name);
   const bool settled = there && there->kind == wire::EntryKind::kObject && there->object.id == body.object.id;
-  if (!source && is_unreadable(source.error()) && !settled) return fail(source.error());
+  if (!source && is_disk_error(source.error()) && !settled) return fail(source.error());
   const bool is_marked = source && source->was_name;
   // It may have been renamed since.
   if (!is_marked && store.settled_txns().contains(body.txn, body.object.id)) return settled ? there : fail(ENOENT);

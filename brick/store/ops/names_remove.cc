@@ -109,7 +109,7 @@ Result<wire::EntryBody> drop_parked(Store& store, const std::string& name,
   const std::string parked = body.expected.hex();
   auto object_lock = store.name_locks().object(body.expected);
   auto id = get_id_at(store.parked(), parked.c_str());
-  if (!id && is_unreadable(id.error())) return fail(id.error());
+  if (!id && is_disk_error(id.error())) return fail(id.error());
   if (!id || *id != body.expected) return fail(ENOENT);
   auto had = read_name_mark_at(store.parked(), parked.c_str());
   if (!had) return fail(had.error());

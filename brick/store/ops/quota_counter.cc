@@ -21,8 +21,9 @@ namespace {
 
 constexpr int64_t kQuotaTickMs = 250, kQuotaSaveMs = 1'000;
 constexpr int64_t kRecountPeriod_s = int64_t{30} * 24 * 3600;
-constexpr int64_t kRecountRestFactor = 4;  // the pause after a recount, in multiples of its duration
-constexpr int64_t kRecountRetryMs = 60'000;
+constexpr int64_t kRecountRestFactor = 4;    // the pause after a recount, in multiples of its duration
+constexpr int64_t kRecountRetryMs = 60'000;  // after one that has met errors; doubled while they stay
+constexpr int64_t kRecountRetryMaxMs = int64_t{24} * 3'600'000;
 
 // Whether a quota without a figure has labels already, from a primary that had a newer map. Its scan would change no
 // label, and so count nothing.
@@ -126,7 +127,8 @@ void QuotaCounter::recount() {
   const uint32_t failures = ledger_.end_recount();
   const int64_t took_ms = boottime_ms() - begun_ms;
   counted_at_s_ = ::time(nullptr);
-  recount_from_ms_ = boottime_ms() + kRecountRestFactor * took_ms + (failures != 0 ? kRecountRetryMs : 0);
+  retry_ms_ = failures == 0 ? 0 : std::clamp(2 * retry_ms_, kRecountRetryMs, kRecountRetryMaxMs);
+  recount_from_ms_ = boottime_ms() + kRecountRestFactor * took_ms + retry_ms_;
   spdlog::info("quotas_counted ms={} failures={}", took_ms, failures);
 }
 

@@ -46,7 +46,7 @@ class QuotaCounter {
   // The thread's own.
   QuotaFile file_;
   uint64_t counted_generation_ = 0;
-  int64_t counted_at_s_ = 0, recount_from_ms_ = 0, save_at_ms_ = 0;
+  int64_t counted_at_s_ = 0, recount_from_ms_ = 0, retry_ms_ = 0, save_at_ms_ = 0;
   bool is_saved_ = true;
   BackgroundThread thread_;
 };

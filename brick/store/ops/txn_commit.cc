@@ -146,9 +146,9 @@ Result<std::optional<Leaving>> live_mark(Store& store, int dir, const std::strin
   auto mark = decode_leaving(*value);
   if (!mark) return fail(mark.error());
   auto parent = store.directories().find(mark->parent);
-  if (!parent) return is_unreadable(parent.error()) ? fail(parent.error()) : Result<Mark>();
+  if (!parent) return is_disk_error(parent.error()) ? fail(parent.error()) : Result<Mark>();
   auto id = get_id_at((*parent)->fd(), mark->name.c_str());
-  if (!id && is_unreadable(id.error())) return fail(id.error());
+  if (!id && is_disk_error(id.error())) return fail(id.error());
   return id && *id == object ? Mark(std::move(*mark)) : Mark();
 }
 

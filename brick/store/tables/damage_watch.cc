@@ -71,11 +71,9 @@ Result<std::shared_ptr<DamageWatch>> DamageWatch::open(int dot, bool is_unclean,
   if (!memory) return fail(memory.error());
   std::shared_ptr<DamageWatch> watch(new DamageWatch(static_cast<File*>(*memory), std::move(on_damage)));
   const int64_t now_ns = read_clock_ns();
-  // A secondary changes its directories without noting it here.
-  const bool is_outdated = is_unclean || disk().is_replicated();
   for (Slot& slot : watch->file_->slots) {
     if (slot.changing != 0) slot.was_cut = 1;
-    if (slot.changing != 0 || slot.changed_ns == 0 || is_outdated) {
+    if (slot.changing != 0 || slot.changed_ns == 0 || is_unclean) {
       slot.changed_ns = now_ns;
       slot.changing = 0;
     }
@@ -93,7 +91,7 @@ Result<void> DamageWatch::request_scrub(int dot) {
   return ::msync(*memory, sizeof(File), MS_SYNC) == 0 ? Result<void>() : fail_errno();
 }
 
-DamageWatch::~DamageWatch() { ::munmap(file_, sizeof(File)); }
+DamageWatch::~DamageWatch() { unmap_file(file_, sizeof(File)); }
 
 DamageWatch::Slot& DamageWatch::slot_of(const Id& id) const { return file_->slots[IdHash{}(id) % kChangedSlots]; }
 
@@ -102,15 +100,10 @@ bool DamageWatch::inspect(Directory& directory) {
   struct stat stat {};
   if (::fstat(directory.fd(), &stat) != 0) stat.st_nlink = 1;  // the request meets the error itself
   const bool is_at_rest = slot.changing == 0;
-  if (stat.st_nlink == 0) {
-    if (!is_at_rest || directory.removed()) return true;
-    disk().suspect(directory.fd());
-    return false;
-  }
+  if (stat.st_nlink == 0) return !is_at_rest || directory.removed();
   // A change of names sets both times. A user who sets mtime alone may choose any.
   const int64_t mtime_ns = in_nanoseconds(stat.st_mtim);
   if (is_at_rest && mtime_ns > slot.changed_ns && mtime_ns == in_nanoseconds(stat.st_ctim)) {
-    disk().suspect(directory.fd());
     const std::lock_guard lock(mutex_);
     if (mtime_ns > slot.changed_ns) {
       report(directory.id(), mtime_ns);

@@ -154,6 +154,8 @@ Result<DirectoryPtr> Directories::load_root() {
 
 Result<DirectoryPtr> Directories::find(const Id& id) {
   auto found = find_uninspected(id);
+  if (const auto vouched = found ? disk().vouch((*found)->fd(), "", nullptr) : Result<void>(); !vouched)
+    return fail(vouched.error());
   if (!found || !watch_ || watch_->inspect(**found) || id == kRootId) return found;
   evict(*found);
   return find_uninspected(id);  // meets its entry of the index, which leads to nothing
@@ -232,7 +234,11 @@ DirectoryPtr Directories::insert(DirectoryPtr directory) {
 Result<DirectoryPtr> Directories::open_indexed(const Id& id) {
   char text[256];
   const ssize_t size = readlinkat(index_.fd(), IdFolder::path(id).c_str(), text, sizeof text);
-  if (size < 0 && errno == ENOENT) return fail(tombstones_.absence_of(id));
+  if (size < 0 && errno == ENOENT) {
+    for (const std::string& folder : {std::string(), IdFolder::bucket(id.bytes[0])})
+      if (const auto vouched = disk().vouch(index_.fd(), folder.c_str(), nullptr); !vouched) return fail(vouched.error());
+    return fail(tombstones_.absence_of(id));
+  }
   if (size < 0) return fail_errno();
   auto fd = handles_.open_index_text({text, static_cast<size_t>(size)}, kOpenDirectory);
   const int error = fd ? 0 : fd.error().code;

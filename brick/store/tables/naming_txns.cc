@@ -20,7 +20,7 @@ Result<std::unique_ptr<NamingTxns>> NamingTxns::open(int dot, const Id& boot) {
   return table;
 }
 
-NamingTxns::~NamingTxns() { munmap(buckets_, kBytes); }
+NamingTxns::~NamingTxns() { unmap_file(buckets_, kBytes); }
 
 Id NamingTxns::hash(const Id& dir, std::string_view name, const Id& file) const {
   std::array<char, 3 * sizeof(Id) + 255> text;

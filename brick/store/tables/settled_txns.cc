@@ -28,7 +28,7 @@ Result<std::unique_ptr<SettledTxns>> SettledTxns::open(int dot) {
   return table;
 }
 
-SettledTxns::~SettledTxns() { munmap(buckets_, kBytes); }
+SettledTxns::~SettledTxns() { unmap_file(buckets_, kBytes); }
 
 SettledTxns::Bucket& SettledTxns::bucket(const Id& entry) const {
   uint32_t hash;

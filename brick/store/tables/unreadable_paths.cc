@@ -57,7 +57,7 @@ bool UnreadablePaths::walk(const std::stop_token& stop) {
   const auto visit = [&](const WalkedEntry&) { return stop.stop_requested() ? Walk::kStop : Walk::kGoOn; };
   const bool is_whole = walk_tree(root_, ".", visit, [&](const WalkedEntry& entry, Error error) {
     is_readable = false;
-    if (is_unreadable(error)) note(entry.dir, entry.name);
+    if (is_disk_error(error)) note(entry.dir, entry.name);
   });
   return is_whole && is_readable;
 }

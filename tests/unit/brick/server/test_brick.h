@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "brick/server/ops/redo.h"
 #include "brick/server/state/lock_table.h"
 #include "brick/server/ops/operations.h"
 #include "brick/store/disk/attr.h"
@@ -142,7 +143,7 @@ class TestBrick {
     std::vector<Intent> intents;
     Notes notes(intents, nullptr);
     Call call{view, reply, *store_, locks_, nullptr, 1, Id{}, notes};
-    auto done = find_operation(op)->handler(call);
+    auto done = run_redoable(call, [&] { return find_operation(op)->handler(call); });
     return done ? 0 : done.error().code;
   }
 
@@ -164,7 +165,9 @@ class TestBrick {
     Intent* shared_;
   };
 
-  Answer run(const wire::RequestView& view, const Caller& caller) {
+  Answer run(wire::RequestView view, const Caller& caller) {
+    view.header.name_size = static_cast<uint16_t>(view.name.size());
+    view.header.data_size = static_cast<uint32_t>(view.data.size());
     Answer answer;
     static thread_local std::vector<std::byte> room(wire::kDataMax);
     answer.reply.data_room = room;
@@ -175,7 +178,7 @@ class TestBrick {
       ADD_FAILURE() << "no operation " << view.header.op;
       return answer;
     }
-    auto done = operation->handler(call);
+    auto done = run_redoable(call, [&] { return operation->handler(call); });
     answer.status = done ? 0 : done.error().code;
     const std::span<const std::byte> payload = answer.reply.data_room.first(answer.reply.header.data_size);
     if (answer.reply.data.empty()) answer.reply.data.assign(payload.begin(), payload.end());

@@ -172,6 +172,12 @@ class RandomHealHistory {
     for (const InodeKey& key : unindexed) EXPECT_TRUE(replica.tree().forget(key));
   }
 
+  // As a sweep does. Here a replica that still has such an inode may be elected later, which views do not allow.
+  static void forget_lost(JournaledTree& replica) {
+    const std::vector<InodeKey> keys = replica.tree().keys_from(store::kRootKey, SIZE_MAX).value();
+    for (const InodeKey& key : keys) EXPECT_TRUE(replica.tree().is_lost(key) == false || replica.tree().forget(key));
+  }
+
   // The primary changes between the messages, and the link breaks after `messages` of them.
   void heal(JournaledTree& target, uint64_t messages) {
     if (&target == leader_ || primary_->leads(target)) return;
@@ -191,6 +197,7 @@ class RandomHealHistory {
       }
       return messages > 0 && --messages > 0;
     });
+    if (target.journal().state().condition == Condition::kExact) forget_lost(*leader_), forget_lost(target);
     if (messages == 0) return;
     ASSERT_EQ(outcome.error, "");
     EXPECT_TRUE(!outcome.is_full || !has_common_position_ || term_ > kRunsMax / 2);

@@ -81,7 +81,10 @@ TEST_F(Heal, TargetKnowsNoCtimes_GetsNone) {
   primary->link_features = 0;
   ASSERT_EQ(primary->heal(target).error, "");
   expect_equal_trees();
-  EXPECT_FALSE(std::filesystem::exists(target.path(".voldfs/replica/inodes/1.ctime")));
+  const unique_fd file = open_entry(target.root(), "file").value();
+  const Timestamp own = read_ctime(file.get()).value();
+  EXPECT_EQ(target.tree().ctimes().translate(target.tree().key_of(file.get()).value(), own), own);
+  EXPECT_EQ(touched_paths(target.tree()), "");
 }
 
 TEST_F(Heal, FullHeal_SendsDataOnceAndKeepsHolesPreallocationAndAtime) {

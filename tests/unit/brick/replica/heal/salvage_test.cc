@@ -71,7 +71,7 @@ TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKept) {
   mkdir("dir/inner");
   for (const char* name : {"dir/inner/below", "vanished", "rotten", "emptied"}) write(name, 100'000);
   join_and_leave();
-  const Kept before = on_target({"vanished", "rotten", "emptied"}), surely_lost = on_target({"dir/inner/below"});
+  const Kept before = on_target({"rotten", "emptied"}), surely_lost = on_target({"vanished", "dir/inner/below"});
   std::filesystem::remove_all(source.path("dir"));
   std::filesystem::remove(source.path("vanished"));
   std::filesystem::resize_file(source.path("emptied"), 0);
@@ -84,6 +84,42 @@ TEST_F(HealSalvage, LossesThatNoUpdateExplains_AreKept) {
   heal_and_compare();
   EXPECT_EQ(kept(false), before);
   EXPECT_EQ(kept(true), surely_lost);
+}
+
+TEST_F(HealSalvage, OnlyCopyInSyncIsTouched_NamesStay_AndWhatItReplacesIsDisputed) {
+  mkdir("dir");
+  for (const char* name : {"dir/held", "dir/moved", "dir/replaced", "quiet", "written"}) write(name, 1000);
+  join_and_leave();
+  primary->is_alone = true;
+  const auto spared = [&] { return on_target({"dir/held", "dir/moved", "dir/replaced", "quiet"}); };
+  const Kept before = spared(), overwritten = on_target({"written"});
+  target.journal().demand_heal(
+      std::array{Item{Item::Kind::kEntry, key_of("dir")}, Item{Item::Kind::kData, key_of("quiet"), {}, 0, 1000}});
+  const unique_fd held = open("dir/held");
+  await_next_ctime();
+  std::filesystem::remove(source.path("dir/held"));
+  std::filesystem::rename(source.path("dir/moved"), source.path(".voldfs/outside"));
+  std::filesystem::remove(source.path("dir/replaced"));
+  std::ofstream(source.path("dir/replaced")) << "old";
+  for (const char* name : {"quiet", "written"}) source.overwrite(name, 0, "by hand");
+  write("written", 5, 100);
+  write("dir/new", 5);
+  ASSERT_EQ(primary->heal(target).error, "");
+  EXPECT_EQ(spared(), before);
+  EXPECT_EQ(kept(true), overwritten);
+  EXPECT_EQ(target.quarantine().summary().last_copies, 1U);
+  EXPECT_TRUE(std::filesystem::exists(target.path("dir/new")));
+}
+
+TEST_F(HealSalvage, RemovedFileLivesOnInABackupOfThePrimary_ItsNameGoes) {
+  write("file", 1000);
+  join_and_leave();
+  primary->is_alone = true;
+  await_next_ctime();
+  std::filesystem::create_hard_link(source.path("file"), source.path(".voldfs/outside"));
+  unlink("file");
+  heal_and_compare();
+  EXPECT_EQ(target.quarantine().summary().disputed.entries, 0U);
 }
 
 TEST_F(HealSalvage, RotInARegionThatACrashLeftDirty_TheSoundCopyIsKept) {

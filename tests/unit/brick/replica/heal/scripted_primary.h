@@ -166,6 +166,8 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   void slow_writers(uint32_t level) override { slow_level_ = level; }
   bool await_applied() override { return true; }
   bool give_way(const Item&) override { return has_successor; }
+  Result<bool> vouch(int, const InodeKey&) override { return !is_alone; }
+  bool is_alone = false;  // otherwise its touched copies have matched those of a third replica
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
   uint64_t link_features = kLinkFeatures;

@@ -38,7 +38,7 @@ TEST_F(JournalTest, OrderlyStop_KeepsThePositionAcrossAPowerLoss) {
 
 TEST_F(JournalTest, LostCache_IsRememberedUntilATermBegins) {
   replica.restart();
-  EXPECT_EQ(state(), "inexact 1.2");
+  EXPECT_EQ(state(), "inexact 1.3");
   replica.lose_power();
   EXPECT_EQ(state(), "lost-cache 1.2");
   ASSERT_TRUE(journal().close());
@@ -47,7 +47,7 @@ TEST_F(JournalTest, LostCache_IsRememberedUntilATermBegins) {
   ASSERT_TRUE(journal().begin_term({2, 1}));
   EXPECT_EQ(state(), "exact 2.1");
   replica.restart();
-  EXPECT_EQ(state(), "inexact 1.2");
+  EXPECT_EQ(state(), "inexact 2.1");
 }
 
 TEST_F(JournalTest, FailedSync_CountsAsALostCacheAndVoidsLaterCheckpoints) {
@@ -66,8 +66,30 @@ TEST_F(JournalTest, HealedReplica_IsUnusableOnTheDiskUntilACheckpoint) {
     EXPECT_EQ(state(), "exact 1.9");
     EXPECT_TRUE(!with_checkpoint || journal().complete_checkpoint(begin_checkpoint(10)));
     replica.restart();
-    EXPECT_EQ(state(), with_checkpoint ? "inexact 1.10" : "unusable 1.2");
+    EXPECT_EQ(state(), with_checkpoint ? "inexact 1.10" : "unusable 1.9");
   }
+}
+
+TEST_F(JournalTest, ForeignChange_OutlastsAKillAndCostsThePosition_ButNotARunOfAnOlderRelease) {
+  await_next_ctime();
+  ASSERT_TRUE(journal().cover(std::array{Item{Item::Kind::kAttributes, store::kRootKey}}));
+  ASSERT_EQ(::fchmod(replica.root(), 0750), 0);
+  replica.restart();
+  EXPECT_EQ(state(), "inexact 1.2");
+  EXPECT_NE(touched_paths(replica.tree()), "");
+  for (const off_t end : {8192, 2 * 8192})
+    replica.overwrite(".voldfs/replica/journal", end - 32, std::string(32, '\0'));
+  replica.restart();
+  EXPECT_EQ(touched_paths(replica.tree()), "");
+}
+
+TEST_F(JournalTest, KillBetweenAChangeAndItsNote_LeavesNothingTouched) {
+  await_next_ctime();
+  replica.tree().in_flight().add(store::kRootKey);
+  ASSERT_EQ(::fchmod(replica.root(), 0750), 0);
+  replica.restart();
+  EXPECT_EQ(state(), "inexact 1.3");
+  EXPECT_EQ(touched_paths(replica.tree()), "");
 }
 
 TEST_F(JournalTest, DemandForAFullHeal_ForgetsAllPositions) {
@@ -80,7 +102,7 @@ TEST_F(JournalTest, OneDamagedCopyOfTheHeader_LosesNothing) {
   for (const off_t offset : {20, 8192 + 20}) {
     replica.overwrite(".voldfs/replica/journal", offset, "damage");
     replica.restart();
-    EXPECT_EQ(state(), "inexact 1.2");
+    EXPECT_EQ(state(), "inexact 1.3");
   }
   std::filesystem::resize_file(replica.path(".voldfs/replica/journal"), 0);
   replica.restart();

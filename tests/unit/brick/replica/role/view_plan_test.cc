@@ -41,7 +41,7 @@ class ViewPlan : public testing::Test {
   }
   // Those that are not named are silent. Returns "IN_SYNC of VOTERS min N".
   std::string step(const std::string& current, const std::string& to_heal = "") {
-    SetFacts facts{{}, ids(current + to_heal)};
+    SetFacts facts{{}, ids(current + to_heal), is_primary_damaged_};
     for (const char letter : current)
       if (letter != 'w') facts.health[id(letter)] = Health::kCurrent;
     for (const char letter : to_heal) facts.health[id(letter)] = Health::kNeedsHeal;
@@ -51,7 +51,17 @@ class ViewPlan : public testing::Test {
 
   View view_;
   SetGoal goal_;
+  bool is_primary_damaged_ = false;
 };
+
+TEST_F(ViewPlan, LeavingReplica_StaysWhileThePrimaryIsDamaged) {
+  begin("ab", "ab", 1);
+  map("ac", "b");
+  is_primary_damaged_ = true;
+  EXPECT_EQ(step("bc"), "abc of abc min 1");
+  is_primary_damaged_ = false;
+  EXPECT_EQ(step("bc"), "ac of ac min 1");
+}
 
 TEST_F(ViewPlan, NewSet_GrowsAsReplicasJoin) {
   begin("a", "a", 1);

@@ -53,6 +53,7 @@ struct RecordedPair {
 
   void run_randomly(int threads, int rounds, int calls) {
     uint64_t seed = test::begin_with_seed();
+    for (const TestTree* each : {&primary, &secondary}) each->tree().ctimes().watch_from(time_of_day());
     std::vector<RandomChanges> users;
     users.reserve(threads);
     for (int i = 0; i < threads; ++i) users.emplace_back(disk, primary.root(), seed++);
@@ -63,6 +64,7 @@ struct RecordedPair {
       running.clear();
       expect_equal();
       EXPECT_EQ(describe_ctimes(primary.tree()), describe_ctimes(secondary.tree()));
+      EXPECT_EQ(touched_paths(primary.tree()) + touched_paths(secondary.tree()), "");
     }
     EXPECT_EQ(applied_ops.size(), 14U) << "every operation but kStore";
   }
@@ -261,6 +263,43 @@ TEST_P(RecordingDiskSlow, RandomCallsOnAFullPrimary_TreesStayEqual) {
 
 INSTANTIATE_TEST_SUITE_P(, RecordingDiskSlow, testing::Values("ext4", "xfs"),
                          [](const auto& each) { return std::string(each.param); });
+
+// The primary's own check of the ctime is not on here, as if the foreign call had raced with the client's.
+TEST_F(RecordingDiskTest, OwnerOrModeThatNoCallHasSet_IsRefused) {
+  using Call = std::function<int(RecordedPair&, int)>;
+  const std::vector<Call> of_clients{
+      [](RecordedPair& pair, int fd) { return pair.disk.futimens(fd, nullptr); },
+      [](RecordedPair& pair, int fd) { return pair.disk.ftruncate(fd, 5); },
+      [](RecordedPair& pair, int fd) { return pair.disk.fchown(fd, -1, 7); },
+      [](RecordedPair& pair, int fd) { return pair.disk.setxattrat(fd, "", "user.a", {}, 0); },
+      [](RecordedPair& pair, int fd) { return pair.disk.linkat(fd, "", pair.primary.root(), "link", AT_EMPTY_PATH); },
+      [](RecordedPair& pair, int) { return pair.disk.mkdirat(pair.primary.root(), "dir", 0700); }};
+  for (const Call& call : of_clients) {
+    for (const bool is_of_owner : {false, true}) {
+      RecordedPair pair;
+      const unique_fd file = pair.create("file");
+      pair.expect_equal();
+      const std::string before = describe_tree(pair.secondary.tree());
+      const int touched = &call == &of_clients.back() ? pair.primary.root() : file.get();
+      ASSERT_EQ(is_of_owner ? ::fchown(touched, 33, -1) : ::fchmod(touched, 0777), 0);
+      ASSERT_EQ(call(pair, file.get()), 0);
+      EXPECT_TRUE(pair.applier.apply(pair.sink.updates.at(0).bytes).value().has_value()) << &call - of_clients.data();
+      EXPECT_EQ(describe_tree(pair.secondary.tree()), before);
+    }
+  }
+}
+
+TEST_F(RecordingDiskTest, LinkFromABackup_FailsNoRemoval) {
+  for (const bool is_at_primary : {false, true}) {
+    RecordedPair pair;
+    pair.create("file");
+    pair.expect_equal();
+    const TestTree& tree = is_at_primary ? pair.primary : pair.secondary;
+    ASSERT_EQ(::linkat(tree.root(), "file", tree.dot(), "backup-link", 0), 0);
+    ASSERT_EQ(pair.disk.unlinkat(pair.primary.root(), "file", 0), 0);
+    pair.expect_equal();
+  }
+}
 
 }  // namespace
 }  // namespace voldfs::replica

@@ -107,6 +107,22 @@ inline std::string describe_ctimes(const Tree& tree) {
   return out.str();
 }
 
+// Before Linux 6.13, changes within one tick of the clock get the same ctime.
+inline void await_next_ctime() {
+  const Timestamp now = time_of_day();
+  for (timespec coarse{}; Timestamp{coarse.tv_sec, coarse.tv_nsec} <= now;)
+    ::clock_gettime(CLOCK_REALTIME_COARSE, &coarse);
+}
+
+// Those outside of `.voldfs` that the replica does not vouch for, a line each.
+inline std::string touched_paths(const Tree& tree) {
+  std::string out;
+  walk_test_tree(tree.root(), "", ".", [&](int fd, const InodeStat&, const std::string& path) {
+    if (const auto key = tree.key_of(fd); key && tree.ctimes().doubt_of(fd, *key) != Doubt::kNone) out += path + '\n';
+  });
+  return out;
+}
+
 // Keeps what a RecordingDisk hands over, and checks the order of its calls. Read the fields while no change runs.
 class CollectingSink : public UpdateSink {
  public:

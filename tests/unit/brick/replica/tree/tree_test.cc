@@ -99,7 +99,7 @@ TEST_F(TreeKeysTest, ManyTerms_KeysAscendAndDescriptorsAreBounded) {
   EXPECT_EQ(tree().keys_from({1, 1}, 1000).value(), keys);
   EXPECT_EQ(tree().keys_from({9, 2}, 1).value(), std::vector{keys[2]});
   EXPECT_EQ(tree().key_limit().value(), tree().next_key());
-  EXPECT_LE(names_in(AT_FDCWD, "/proc/self/fd")->size(), descriptors + kOpenIndexTablesMax);
+  EXPECT_LE(names_in(AT_FDCWD, "/proc/self/fd")->size(), descriptors + 2 * kOpenIndexTablesMax);  // with the notes
   EXPECT_EQ(errno_of(tree().open_inode({8, UINT64_MAX}, O_RDONLY)), ESTALE);
   EXPECT_EQ(errno_of(tree().enroll(make("far").get(), {8, UINT64_MAX})), EOVERFLOW);
 }

@@ -226,7 +226,8 @@ class DirectoryChangeFault : public SettleFault {
       const auto before = mkdir(name).body<wire::EntryBody>();
       was_cut = killed_at(stop, [&] { change(before.object); });
       wire::ReplyBuilder reply;
-      ASSERT_EQ(Outcome::kDidNot, settle(reply));
+      const Outcome outcome = settle(reply);
+      ASSERT_EQ(is_made(brick_ / name) ? Outcome::kHappened : Outcome::kDidNot, outcome);
       if (is_made(brick_ / name)) EXPECT_GT(lookup(name).body<wire::EntryBody>().dir.change, before.dir.change) << stop;
       else EXPECT_TRUE(was_cut);
     }

@@ -1,0 +1,105 @@
+#include "brick/replica/log/note_recovery.h"
+
+#include <fcntl.h>
+
+#include <functional>
+
+#include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/listing.h"
+#include "brick/replica/log/limits.h"
+#include "brick/replica/log/range_set.h"
+#include "brick/replica/tree/ctime_table.h"
+#include "brick/replica/tree/tree.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+
+namespace {
+
+// Until `visit` returns false. What is gone or cannot be read is left to the sweep.
+Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
+                           const std::function<Result<bool>(int, const InodeKey&)>& visit) {
+  RangeSet<InodeKey> ranges;
+  for (const Region& region : regions)
+    ranges.add(region.inode, region.is_key_range() ? region.limit : key_after(region.inode));
+  for (const auto& [first, limit] : ranges) {
+    for (InodeKey next = first; next < limit;) {
+      const auto keys = key_after(next) == limit ? std::vector{next} : tree.keys_from(next, kSweepKeys);
+      if (!keys) return fail(keys.error());
+      next = keys->empty() ? limit : key_after(keys->back());
+      for (const InodeKey& key : *keys) {
+        if (key >= limit) break;
+        const auto inode = tree.open_inode(key, O_PATH);
+        if (!inode && (inode.error().code == ESTALE || is_disk_error(inode.error()))) continue;
+        const auto goes_on = inode ? visit(inode->get(), key) : fail(inode.error());
+        if (goes_on != true) return goes_on.map([](bool) {});
+      }
+    }
+  }
+  return {};
+}
+
+// No heal will compare all data of these, so the sweep has to. A rename or a link moves the ctime of an entry that is
+// in no dirty region.
+Result<void> accept_with_entries(Tree& tree, int fd, const InodeKey& key) {
+  const auto accept = [&](int inode, const InodeKey& its_key) {
+    const bool is_touched = tree.ctimes().doubt_of(inode, its_key) == Doubt::kAll;
+    return is_touched ? tree.ctimes().accept(inode, its_key, Doubt::kUnconfirmed) : Result<void>();
+  };
+  Result<void> accepted = accept(fd, key);
+  const auto listed = each_entry(fd, ".", [&](const dirent& entry) {
+    const unique_fd inode(::openat(fd, entry.d_name, O_PATH | O_NOFOLLOW | O_CLOEXEC));
+    const auto its_key = inode ? tree.key_of(inode.get()) : fail_errno();
+    if (accepted && its_key) accepted = accept(inode.get(), *its_key);
+    return accepted.has_value();
+  });
+  return listed || listed.error().code == ENOTDIR || is_disk_error(listed.error()) ? accepted : listed;
+}
+
+}  // namespace
+
+Result<void> finish_cut_changes(Tree& tree, std::span<const InodeKey> in_flight) {
+  for (const InodeKey& key : in_flight) {
+    const auto inode = tree.open_inode(key, O_PATH);
+    if (!inode && is_disk_error(inode.error())) continue;
+    if (!inode && inode.error().code != ESTALE) return fail(inode.error());
+    if (auto done = inode ? tree.ctimes().accept(inode->get(), key) : tree.forget(key);
+        !done && !store::is_full(done.error()))
+      return done;
+  }
+  return {};
+}
+
+Result<void> accept_ctimes(Tree& tree, std::span<const Region> uncertain) {
+  std::vector<Region> with_data(uncertain.begin(), uncertain.end());
+  std::erase_if(with_data, [](const Region& region) {
+    return region.kind == Region::Kind::kMetadata || region.kind == Region::Kind::kHeads;
+  });
+  auto done = each_inode_in(tree, with_data, [&](int fd, const InodeKey& key) {
+    return tree.ctimes().accept(fd, key).map([] { return true; });
+  });
+  if (!done) return done;
+  return each_inode_in(tree, uncertain, [&](int fd, const InodeKey& key) {
+    return accept_with_entries(tree, fd, key).map([] { return true; });
+  });
+}
+
+Result<void> note_all_touches(Tree& tree) {
+  const Region all = Region::all_from(store::kRootKey);
+  return each_inode_in(tree, {&all, 1}, [&](int fd, const InodeKey& key) {
+    tree.ctimes().begin_comparison(fd, key);
+    return true;
+  });
+}
+
+Result<bool> has_touched_inode(Tree& tree, std::span<const Region> uncertain) {
+  bool is_found = false;
+  size_t left = kTouchSearchMax;
+  const auto searched = each_inode_in(tree, uncertain, [&](int fd, const InodeKey& key) {
+    is_found = tree.ctimes().doubt_of(fd, key) > Doubt::kUnconfirmed && !tree.is_mapped(fd, key);
+    return !is_found && --left > 0;
+  });
+  return searched.map([&] { return is_found; });
+}
+
+}  // namespace voldfs::replica
