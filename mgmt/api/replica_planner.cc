@@ -22,6 +22,8 @@ namespace {
 constexpr int64_t kUnmountMs = 2'000;
 constexpr std::chrono::milliseconds kUnmountPoll{100};
 constexpr int kTryPortMs = 1'000;
+constexpr const char* kKeepItsDisk =
+    "Keep the files on that brick's disk. Its set has damage, and they may be the only sound copies.";
 
 // Renews `live` while it waits.
 Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
@@ -44,6 +46,21 @@ Explained<void> check_current_primary(const Volume& volume, const dht::BrickEntr
       "current. Bring its replicas back. If they are lost, promote the one that is left: voldctl volume promote {} "
       "HOST:/PATH force.",
       name_of(brick), volume.map.name));
+}
+
+Explained<void> check_no_last_copy(const Volume& volume, const SetStatus& set, const BrickInstance& replica,
+                                   const std::vector<Id>& leaving = {}) {
+  if (set.may_have_only_sound_copy(replica.id, leaving))
+    return explain(fmt::format(
+        "Nothing was changed: brick {0} may have the only sound copy of a file, because the other copies are tied or "
+        "damaged. This lists them: voldctl volume quarantine {1}. Wait for their repair, or settle a tie: voldctl "
+        "volume heal {1} verify source HOST:/PATH.",
+        name_of(replica), volume.map.name));
+  if (const status::Replica own = set.report(replica.id); own.quarantine->last_copies == 0 || own.erased) return {};
+  return explain(
+      fmt::format("Nothing was changed: the quarantine of brick {} may hold the only sound copy of a file. Restore "
+                  "what is needed, and discard those entries: voldctl volume quarantine {}.",
+                  name_of(replica), volume.map.name));
 }
 
 Id voter_in(const Json& directory) { return Id::parse(text_in(directory, "voter")).value_or(Id{}); }
@@ -144,17 +161,30 @@ Explained<void> ReplicaPlanner::plan_removal(Draft& draft, const std::vector<Bri
                       name_of(replica), draft.volume.map.name));
     }
   }
+  std::vector<Id> leaving(named.size());
+  std::ranges::transform(named, leaving.begin(), &BrickInstance::id);
+  for (const BrickInstance& replica : named) {
+    const SetStatus set = SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live);
+    if (auto spare = check_no_last_copy(draft.volume, set, replica, leaving); !spare) return spare;
+  }
   if (std::ranges::none_of((*after)->map.bricks, is_becoming_plain)) return {};
   return check_unmounted(draft.volume, draft.live);
 }
 
 Explained<void> ReplicaPlanner::plan_stop(Draft& draft, const BrickInstance& replica) {
   for (const Id& stopped : draft.volume.offline) draft.live.erase(stopped.uuid());  // it may not have ended yet
-  if (!SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live).can_spare(replica.id))
+  const SetStatus set = SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live);
+  if (!set.can_spare(replica.id))
     return explain(
         fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
                     "others are up and in sync: voldctl volume heal {} info.",
                     name_of(replica), draft.volume.map.name));
+  if (auto spare = check_no_last_copy(draft.volume, set, replica); !spare) {
+    // Only a stopped replica can have its disk repaired.
+    const status::Brick& live = draft.live.of(replica.id);
+    if (live.replica->quarantine->newest_unrepaired->state != "needs-fsck" && !live.has_faulty_disk()) return spare;
+    draft.command["notes"].push_back(kKeepItsDisk);
+  }
   draft.command.update({{"op", "volume-set-replica-offline"}, {"offline", true}});
   return {};
 }
@@ -180,6 +210,9 @@ Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstan
         fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "
                     "volume reset-brick {1} {0} start.",
                     name_of(old), draft.volume.map.name));
+  if (auto spare = check_no_last_copy(draft.volume, set, old); !spare) return spare;
+  if (is_dead && !old.is_witness && set.primary.quarantine->unrepaired != 0)
+    draft.command["notes"].push_back(kKeepItsDisk);
   draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
   if (auto valid = validate(draft); !valid || !is_in_place) return valid;
   const uint16_t port = port_kept_by(old.id).value_or(old.port);

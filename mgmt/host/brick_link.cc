@@ -31,6 +31,7 @@ status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDeta
   brick.origin = {};
   if (detail != BrickDetail::kCounters) brick.operations = {}, brick.uptime_s = brick.open_files = {};
   if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(*brick.disk), brick);
+  if (brick.replica->erased) brick.trouble = "The brick " + contact.brick.path + " has left its set. " + kErasedRemedy;
   return brick;
 }
 

@@ -11,6 +11,7 @@ namespace voldfs::mgmt {
 DamageReport DamageReport::of(const status::Brick& live, const std::string& volume) {
   const status::Quarantine& held = *live.replica->quarantine;
   const std::string list = "voldctl volume quarantine " + volume;
+  if (live.replica->erased) return {"was erased or overwritten while it ran, and has left its set.", kErasedRemedy};
   if (live.replica->rolled_back) {
     return {"was rolled back, as to a snapshot. It cannot become the primary before it is healed.",
             "Bring the other replicas back. If all newer copies are lost: voldctl volume promote"};
@@ -25,10 +26,19 @@ DamageReport DamageReport::of(const status::Brick& live, const std::string& volu
                         paths.size() == 1 ? "" : fmt::format(", and {} more that its log names", paths.size() - 1)),
             kDiskFaultRemedy};
   }
+  if (held.last_copies != 0) {
+    return {
+        fmt::format("has met damage, and keeps what may be the only sound copy of a file ({} in its quarantine).",
+                    held.last_copies),
+        "Restore each kept copy to a scratch file, compare it with the volume's, and put back what is right: " + list};
+  }
   if (held.disputed == 0) return {};
-  return {fmt::format("has met damage ({} in its quarantine), last at {}: {}", held.disputed,
-                      printable(held.newest->path), printable(held.newest->reason)),
-          "Check the disks and these files, and then discard the entries: " + list, true};
+  return {
+      fmt::format("has met damage ({} in its quarantine), last at {}: {}", held.disputed, printable(held.newest->path),
+                  printable(held.newest->reason)),
+      "Check the disks and these files. A kept copy may be the only one of its content, so restore what is needed, and then discard the entries: " +
+          list,
+      true};
 }
 
 Json examine_damage(const ClusterState& state, const status::Bricks& bricks) {

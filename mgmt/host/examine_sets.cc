@@ -2,6 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <ctime>
+
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/host/set_outage.h"
@@ -17,8 +19,11 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
   const auto say = [&](const char* severity, const std::string& what, const std::string& mend) {
     return finding(severity, "bricks", fmt::format("Replica {} of volume {} {}", name, volume, what), mend);
   };
+  if (replica.is_leaving && !replica.is_witness && set.primary.quarantine->unrepaired != 0)
+    return say("warning", "cannot leave while its set has a tie or damage, because it may have the only sound copy.",
+               "This says what to do: voldctl volume quarantine " + volume);
   if (replica.is_leaving) return say("warning", "is leaving, once the rest of its set is in sync.", follow);
-  if (replica.id == set.primary.id) return nullptr;
+  if (replica.id == set.primary.id || set.report(replica.id).erased) return nullptr;
   if (set.is_superseded(replica.id))
     return say("error", "was left behind by a forced promotion, and is not healed.",
                fmt::format("voldctl volume reset-brick {0} {1} start; move its directory aside; then: voldctl volume "
@@ -36,6 +41,30 @@ Json replica_finding(const std::string& volume, const SetStatus& set, const Repl
   return say("warning", "is not in sync yet.", follow);
 }
 
+// The limits are those of the alert VoldfsVerificationOverdue. Older releases report no times.
+void examine_comparisons(const std::string& volume, const std::string& subject, const SetStatus& set, Json& findings) {
+  constexpr int64_t kDaySeconds = int64_t{24} * 3600, kVerifiedDaysMax = 40, kSweptDaysMax = 7;
+  const auto warn = [&](const std::string& what, const char* mend) {
+    findings.push_back(finding("warning", "bricks", subject + " " + what,
+                               fmt::format("{}: voldctl volume heal {} verify", mend, volume)));
+  };
+  const status::Verification& last = *set.primary.verification;
+  if (!last.error.empty())
+    warn("was not verified to the end. " + printable(last.error), "Remove the cause, and verify it again");
+  if (!last.sweep_error.empty())
+    warn("cannot be swept for damage. " + printable(last.sweep_error), "Remove the cause, and verify it");
+  if (!set.primary.verified_at.has_value()) return;
+  int64_t verified_at = 0, swept_at = 0;
+  for (const status::Replica& report : set.reports)
+    verified_at = std::max(verified_at, *report.verified_at), swept_at = std::max(swept_at, *report.swept_at);
+  const int64_t now = std::time(nullptr);
+  if (now - verified_at > kVerifiedDaysMax * kDaySeconds)
+    warn(fmt::format("is overdue for a verification: none has ended in {} days.", kVerifiedDaysMax), "To run one");
+  else if (now - swept_at > kSweptDaysMax * kDaySeconds)
+    warn(fmt::format("is overdue for a sweep: none has ended in {} days.", kSweptDaysMax),
+         "A verification includes one");
+}
+
 void examine_set(const std::string& volume, const dht::BrickEntry& brick, const status::Bricks& bricks,
                  Json& findings) {
   const std::string subject = fmt::format("The replica set of {} in volume {}", name_of(brick), volume);
@@ -50,6 +79,7 @@ void examine_set(const std::string& volume, const dht::BrickEntry& brick, const 
   for (const ReplicaEntry& replica : brick.replicas) {
     if (Json found = replica_finding(volume, set, replica); !found.is_null()) findings.push_back(std::move(found));
   }
+  examine_comparisons(volume, subject, set, findings);
   if (set.primary.verification->unrepaired() != 0)
     findings.push_back(finding(
         "error", "bricks",

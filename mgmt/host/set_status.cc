@@ -60,7 +60,7 @@ bool SetStatus::can_spare(const Id& replica) const {
   const status::Replica own = report(replica);
   if (!own.answers() && !has_current_primary()) return false;  // it may have the only current copy
   const bool is_running = own.answers() || primary.peer(replica).reachable;
-  if (!is_running || is_superseded(replica)) return true;
+  if (!is_running || own.erased || is_superseded(replica)) return true;
   if (!primary.serves) return !(primary.answers() ? primary : own).view->in_sync.contains(replica);  // a heal needs it
   const auto others_in = [&](const status::Ids& ids) {
     return static_cast<size_t>(
@@ -70,6 +70,19 @@ bool SetStatus::can_spare(const Id& replica) const {
       primary.view->voters.size() <= 2 || 2 * others_in(primary.view->voters) > primary.view->voters.size();
   return keeps_quorum && !primary.view->changing_voters &&
          others_in(primary.view->in_sync) >= primary.view->min_in_sync;
+}
+
+bool SetStatus::may_have_only_sound_copy(const Id& replica, const std::vector<Id>& leaving) const {
+  const status::Replica own = report(replica);
+  if (!own.quarantine.has_value() || own.condition == "unusable") return false;
+  bool has_damaged_other = false;
+  for (const Id& id : newest_view().in_sync) {
+    const status::Replica other = report(id);
+    if (id == replica || std::ranges::count(leaving, id) != 0 || !other.answers()) continue;
+    if (other.quarantine->unrepaired == 0 && !other.erased) return false;
+    has_damaged_other = true;
+  }
+  return has_damaged_other;
 }
 
 status::View SetStatus::newest_view() const {
@@ -87,7 +100,8 @@ bool SetStatus::is_away(const Id& replica, const status::Bricks& bricks) const {
 Id SetStatus::more_current_than(const Id& replica) const {
   const status::Ids in_sync = newest_view().in_sync;
   if (in_sync.contains(replica)) return {};
-  const auto found = std::ranges::find_if(in_sync, [&](const Id& id) { return report(id).view.has_value(); });
+  const auto found =
+      std::ranges::find_if(in_sync, [&](const Id& id) { return report(id).view.has_value() && !report(id).erased; });
   return found == in_sync.end() ? Id{} : *found;
 }
 

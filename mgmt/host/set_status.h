@@ -30,6 +30,9 @@ struct SetStatus {
   bool has_current_primary() const;
   // Whether the set serves as before while this replica is stopped.
   bool can_spare(const Id& replica) const;
+  // Whether it may have the only sound copy of a file: it has data and answers, and each other copy in sync has a tie
+  // or damage that is not repaired. Those in `leaving` do not count.
+  bool may_have_only_sound_copy(const Id& replica, const std::vector<Id>& leaving = {}) const;
   // Another replica that answers and is in sync in the newest view, if that view excludes this one. Otherwise none.
   Id more_current_than(const Id& replica) const;
   // Whether a forced promotion has left this replica behind.

@@ -187,6 +187,11 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
     wanted.peers[id] = peer;
     peers.push_back(peer_to_json(peer));
   }
+  for (const auto& [id, peer] : wanted.peers) {
+    if (wanted.peer_of_voter(peer.voter)->id != id)
+      return explain("Nothing was changed: with this backup, peer " + peer.name +
+                     " would have the voter number of another. Use a backup that was not edited.");
+  }
   retire_peers_except(wanted, present);
   return proposer_.commit(new_command(
       "cluster-replace",

@@ -167,6 +167,28 @@ tests:
           - {labels: '{alertname="VoldfsReplicaDamaged",ordinal="1"}', value: 1}
           - {labels: '{alertname="VoldfsReplicasDiffer",ordinal="2"}', value: 1}
 
+  - name: Verifications that fail or are overdue
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_brick_info{brick="a",volume="vol",ordinal="1"}', values: 1+0x70}
+      - {series: 'voldfs_cluster_brick_info{brick="b",volume="vol",ordinal="2"}', values: 1+0x70}
+      - {series: 'voldfs_cluster_brick_info{brick="c",volume="vol",ordinal="3"}', values: 1+0x70}
+      - {series: 'voldfs_replica_verification_failing{brick="a"}', values: 1+0x70}
+      - {series: 'voldfs_replica_verification_failing{brick="b"}', values: 0+0x70}
+      - {series: 'voldfs_replica_verified_timestamp_seconds{brick="a",replica="x"}', values: -9000000+0x70}
+      - {series: 'voldfs_replica_verified_timestamp_seconds{brick="a",replica="y"}', values: -3400000+0x70}
+      - {series: 'voldfs_replica_verified_timestamp_seconds{brick="b",replica="z"}', values: -3500000+0x70}
+      - {series: 'voldfs_replica_swept_timestamp_seconds{brick="a",replica="x"}', values: -500000+0x70}
+      - {series: 'voldfs_replica_swept_timestamp_seconds{brick="c",replica="w"}', values: -700000+0x70}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, ordinal) (ALERTS{alertstate="firing",volume="vol"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="VoldfsVerificationFailing",ordinal="1"}', value: 1}
+          - {labels: '{alertname="VoldfsVerificationOverdue",ordinal="2"}', value: 1}
+          - {labels: '{alertname="VoldfsVerificationOverdue",ordinal="3"}', value: 1}
+
   - name: Quotas above their soft limits
     interval: 1m
     input_series:

@@ -186,7 +186,32 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A replica in set {{ $labels.ordinal }} of volume {{ $labels.volume }} has met damage.
-          description: voldctl volume quarantine VOLUME names the files. Check them and the disk, and discard the entries.
+          description: voldctl volume quarantine VOLUME names the files. Check them and the disk, and restore what is needed before you discard an entry.
+
+      - alert: VoldfsVerificationFailing
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) voldfs_replica_verification_failing > 0
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The copies in set {{ $labels.ordinal }} of volume {{ $labels.volume }} cannot be compared.
+          description: voldctl doctor says why. Remove the cause, and run voldctl volume heal VOLUME verify.
+
+      - alert: VoldfsVerificationOverdue
+        expr: |
+          max by (job, volume, ordinal) (
+            voldfs_cluster_brick_info and on (job, brick) (
+              time() - max by (job, brick) (voldfs_replica_verified_timestamp_seconds) > 40 * 86400
+              or time() - max by (job, brick) (voldfs_replica_swept_timestamp_seconds) > 7 * 86400
+            )
+          )
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: Set {{ $labels.ordinal }} of volume {{ $labels.volume }} has had no verification in 40 days, or no sweep in 7.
+          description: Damage to a copy would go unnoticed. Run voldctl volume heal VOLUME verify.
 
       - alert: VoldfsPrimaryFlapping
         expr: |

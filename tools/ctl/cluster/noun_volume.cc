@@ -412,7 +412,7 @@ std::vector<Verb> replica_verbs() {
      .forms = {"NAME [list]", "NAME restore ID FILE", "NAME discard ID...|all [force]"}, .example = "vol list",
      .run = manage_quarantine,
      .force = "gives up the repair of an entry that is not settled. The replica's copy then counts as it is, "
-              "although it may be wrong or incomplete."},
+              "although it may be wrong or incomplete. It also deletes a kept copy that may be the only sound one."},
     {.name = "ok-to-stop", .summary = "Tell whether all volumes stay available without a node",
      .forms = {"NODE"}, .example = "server2",
      .run = [](const Place& p, const VerbLine& line) { return ok_to_stop(p, line["NODE"]); }},

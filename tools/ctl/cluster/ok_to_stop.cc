@@ -37,8 +37,10 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
   if (!primary.serves) return subject + " does not serve, and may need this node to recover";
   if (primary.view->changing_voters) return subject + " is changing its members";
   size_t voters = 0, copies = 0;
+  std::vector<Id> stopping;
   for (const Json& replica : instances_of(brick)) {
     const Id id = instance_id(replica);
+    if (replica.at("node") == node) stopping.push_back(id);
     const bool is_in_touch = set.report(id).view.has_value() && (id == primary.id || primary.peer(id).reachable);
     if (replica.at("node") == node || !is_in_touch || !primary.view->voters.contains(id)) continue;
     ++voters;
@@ -47,6 +49,8 @@ std::string why_node_is_needed(const Json& brick, const status::Bricks& bricks, 
   if (copies < primary.view->min_in_sync)
     return fmt::format("{} would keep {} of its copies in sync, and needs {}", subject, copies,
                        primary.view->min_in_sync);
+  if (std::ranges::any_of(stopping, [&](const Id& id) { return set.may_have_only_sound_copy(id, stopping); }))
+    return subject + " would keep only copies with a tie or with damage that is not repaired";
   // Of two voters, the primary goes on alone.
   if (primary.view->voters.size() > 2 && 2 * voters <= primary.view->voters.size())
     return fmt::format("{} would keep {} of its {} votes, and needs a majority", subject, voters,
