@@ -265,7 +265,7 @@ std::string TreeStress::run() {
     const std::string& mount = options_.mounts[through];
     const bool as_other = options_.other_user && random_() % 4 == 0;
     const auto run = [&](const std::string& root) {
-      return as_other ? in_child(operation, root) : carry_out(operation, root);
+      return options_.blur(as_other ? in_child(operation, root) : carry_out(operation, root));
     };
     const std::string local = run(options_.local);
     std::string mounted;
@@ -289,9 +289,9 @@ std::string TreeStress::run() {
 }
 
 void TreeStress::compare_trees() {
-  const std::string local = tree_of(options_.local);
+  const std::string local = options_.blur(tree_of(options_.local));
   for (const std::string& mount : options_.mounts) {
-    const std::string mounted = tree_of(mount);
+    const std::string mounted = options_.blur(tree_of(mount));
     if (local != mounted) failure_ = "trees differ through " + mount + "\n  " + first_difference(local, mounted);
   }
 }

@@ -25,6 +25,8 @@ class TreeStress {
     uint64_t compare_every = 200;  // operations
     uint32_t other_user = 0;       // operations are this user's at times; 0: all are root's
     bool others_read = false;      // what is in the mounts, meanwhile: times of access are theirs
+    // Is applied to both sides before they are compared.
+    std::function<std::string(const std::string&)> blur = [](const std::string& text) { return text; };
     // Is handed each operation on the volume to carry it out, and the index of its mount.
     std::function<void(size_t mount, const std::function<void()>&)> around = [](size_t, const auto& act) { act(); };
   };
