@@ -145,6 +145,7 @@ TEST_F(LocalReadsFault, Copies_InDoubt_AreNeitherGrantedNorRead) {
   const wire::CopyVersion granted = ask_for_grant().value();
   change_copy(kBeside, "wrong", true);
   change_copy(2, "worse", true);
+  change_copy(set().primary(), "first", true);  // an untouched copy would win
   ASSERT_EQ(cluster_.command(1, set().primary(), {{"command", "verify"}}).value("error", ""), "");
   EXPECT_TRUE(eventually([&] { return code(read_copy(granted)) == ESTALE && !ask_for_grant(); }));
   EXPECT_FALSE(reads_locally("first"));

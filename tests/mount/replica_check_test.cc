@@ -62,6 +62,7 @@ TEST_F(ReplicaCheck, Compare_EachKindOfDifference_IsFoundAndRepairLeadsToAHeal) 
   run("voldcheck --compare $r0", 2);
   run("voldcheck --compare --repair $r0 $r1", 2);
 
+  set().expect_damage();  // what a touched copy replaces is kept as disputed
   run("mkdir $r0/d/by-hand; echo mine >$r0/d/by-hand/file");
   EXPECT_THAT(run("voldcheck --repair $r2 $r1 $r0").out,
               testing::HasSubstr("note full-heal " + set().path(0).string() + ":"));
