@@ -30,6 +30,7 @@ void keep_private(int dot) {
   if (::fstat(dot, &status) != 0 || (status.st_uid == 0 && (status.st_mode & (S_IRWXG | S_IRWXO)) == 0)) return;
   const store::RootScope root;
   if (::fchown(dot, 0, 0) == 0 && ::fchmod(dot, S_IRWXU) == 0) spdlog::warn("own_folder_closed_again");
+  else spdlog::error("own_folder_not_private error={}", errno);
 }
 
 }  // namespace
