@@ -4,6 +4,7 @@
 
 #include <fstream>
 #include <future>
+#include <thread>
 #include <nlohmann/json.hpp>
 
 #include "tests/lib/cluster.h"
@@ -41,8 +42,9 @@ class ReplicaRolesFault : public testing::Test {
     std::ifstream(set().path(replica) / name) >> content;
     return content;
   }
-  // As a disk does it: size and time stay.
+  // Size and mtime stay. The ctime moves, so a sweep or a lookup would find it before a verification does.
   void corrupt(size_t replica) {
+    ASSERT_TRUE(set().await_swept());
     set().expect_damage();
     const auto path = set().path(replica) / "first";
     const auto time = std::filesystem::last_write_time(path);
@@ -238,11 +240,28 @@ TEST_F(ReplicaRolesFault, Verification_RepairsThePrimary_TheFileGetsANewCtime) {
     return std::pair(attr.ctime, attr.ctime_ns);
   };
   const size_t odd = set().primary();
-  corrupt(odd);
   const auto before = ctime();
+  corrupt(odd);
   ASSERT_EQ(verify().size(), 1);
   ASSERT_TRUE(eventually([&] { return on_disk(odd, "first") == "first"; }));
   EXPECT_GT(ctime(), before);
+}
+
+TEST_F(ReplicaRolesFault, Verification_AskedForWhileTheRoleEnds_IsShownAsEnded) {
+  found(Replicas::kThree);
+  for (int round = 0; round < 10; ++round) {
+    ASSERT_TRUE(set().await_swept());
+    const size_t old = set().primary(), next = set().secondary();
+    verify();
+    {
+      const std::jthread asker([&](const std::stop_token& stop) {
+        while (!stop.stop_requested()) refusal(old, {{"command", "verify"}});
+      });
+      ASSERT_EQ(refusal(old, {{"command", "hand-over"}, {"to", id(next)}}), "");
+      ASSERT_TRUE(eventually([&] { return set().find_primary() == next; }));
+    }
+    ASSERT_TRUE(eventually([&] { return set().status(old)["verification"]["running"] == false; }));
+  }
 }
 
 TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {

@@ -3,6 +3,8 @@
 #include <pthread.h>
 #include <spdlog/spdlog.h>
 
+#include <ctime>
+
 #include "brick/base/clock.h"
 #include "brick/store/disk/credentials.h"
 
@@ -55,6 +57,10 @@ bool RoleSwitch::serves() const {
 void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
   const std::lock_guard lock(mutex_);
   if (primary_) last_verification_ = primary_->verifier().state();
+  if (std::exchange(last_verification_.is_running, false)) {
+    last_verification_.finished_at = std::time(nullptr);
+    last_verification_.error = "The primary changed before it began: start it again.";
+  }
   primary_ = std::move(primary);
   if (primary_ && is_stopping_.load()) primary_->withhold_replies();
 }
