@@ -6,6 +6,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/stream_sender.h"
+#include "brick/replica/tree/lost_and_found.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
@@ -53,7 +54,9 @@ int64_t Peer::attempt() {
   std::optional<Refusal> refusal;
   if (greeting.has_refused != 0) {
     // An inode that cannot be read is as lost as one that is gone.
-    const auto is_lost = term_.context.copy.tree().is_lost_or_unlinked(opened->obstacle);
+    const Tree& tree = term_.context.copy.tree();
+    auto is_lost = tree.is_lost_or_unlinked(opened->obstacle);
+    if (is_lost == false) is_lost = is_in_lost_and_found(tree, opened->obstacle);
     refusal = {greeting.position, greeting.is_confirmed != 0 || (is_lost ? *is_lost : is_disk_error(is_lost.error()))};
   }
   {

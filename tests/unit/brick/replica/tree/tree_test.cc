@@ -1,3 +1,4 @@
+#include "brick/replica/tree/lost_and_found.h"
 #include "brick/replica/tree/tree.h"
 
 #include <linux/fs.h>
@@ -41,6 +42,27 @@ TEST_F(TreeKeysTest, LostRecord_IsRestoredWhenTheInodeIsMet) {
   EXPECT_EQ(errno_of(tree().open_inode(key, O_RDONLY)), ESTALE);
   EXPECT_EQ(tree().key_at(root(), "file").value(), key);
   EXPECT_TRUE(tree().open_inode(key, O_RDONLY));
+}
+
+TEST_F(TreeKeysTest, InodeThatFsckHasGathered_IsFoundInTheBrickAndAboveIt) {
+  const TestTree brick(path());
+  brick.tree().begin_term(7);
+  const unique_fd file = make_inode(brick.root(), "file", {.mode = S_IFREG | 0600}, {}).value();
+  const InodeKey key = brick.tree().ensure_key(file.get()).value();
+  struct stat status {};
+  ASSERT_EQ(::fstat(file.get(), &status), 0);
+  const std::string number = std::to_string(status.st_ino), home = brick.path() + "/file";
+  for (const std::filesystem::path dir : {brick.path() + "/lost+found", path() + "/lost+found"}) {
+    std::filesystem::create_directory(dir);
+    for (const std::string& name : {"#" + number, number, std::string("by a client")}) {
+      std::filesystem::rename(home, dir / name);
+      EXPECT_EQ(is_in_lost_and_found(brick.tree(), key).value(), name.ends_with(number)) << dir / name;
+      std::filesystem::rename(dir / name, home);
+      std::filesystem::copy_file(home, dir / name);
+      EXPECT_FALSE(is_in_lost_and_found(brick.tree(), key).value()) << dir / name;
+    }
+  }
+  EXPECT_FALSE(is_in_lost_and_found(brick.tree(), {}).value());
 }
 
 using TreeKeysSlow = TreeKeysTest;
