@@ -11,7 +11,7 @@ from pathlib import Path
 
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
-from benchmark.rebalance import files, foreground, rows, table, volumes  # noqa: E402
+from benchmark.rebalance import files, foreground, rows, table, target  # noqa: E402
 
 
 class TreeTest(unittest.TestCase):
@@ -48,10 +48,10 @@ class FiguresTest(unittest.TestCase):
         self.assertEqual(files.Movement.between([0, 0, 0, 1, 1, 1], [0, 1, 2, 0, 1, 2]), (4, 2))
 
     def test_status_is_completed_only_on_all_nodes(self):
-        self.assertTrue(volumes.is_completed("failures status\n0 fix-layout completed"))
-        self.assertFalse(volumes.is_completed("0 completed\n0 in progress"))
-        self.assertFalse(volumes.is_completed("0 completed\n0 not started"))
-        self.assertRaises(files.WrongResult, volumes.is_completed, "0 completed\n0 failed")
+        self.assertTrue(target.is_completed("failures status\n0 fix-layout completed"))
+        self.assertFalse(target.is_completed("0 completed\n0 in progress"))
+        self.assertFalse(target.is_completed("0 completed\n0 not started"))
+        self.assertRaises(files.WrongResult, target.is_completed, "0 completed\n0 failed")
 
     def test_loop_error_of_a_step_is_raised(self):
         begun = threading.Event()

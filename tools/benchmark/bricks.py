@@ -1,4 +1,4 @@
-"""The commands that make, serve and mount a volume of voldfs without management."""
+"""The commands that make and serve a volume of voldfs without management."""
 
 import hashlib
 import json
@@ -6,11 +6,6 @@ import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any, NamedTuple
-
-
-def mount_command(programs: str, map_file: str, directory: str, options: str) -> list[str]:
-    every = ",".join(filter(None, (f"log-file={directory}.log", options)))
-    return [f"{programs}/mount.voldfs", map_file, directory, "-o", every]
 
 
 class Brick(NamedTuple):

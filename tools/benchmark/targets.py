@@ -1,14 +1,13 @@
 """What is measured: file systems, each started on fresh ext4 file systems of its own."""
 
 import contextlib
-import json
 import os
 import shutil
 import subprocess
 import tempfile
 
-from benchmark.bricks import make_bricks, mount_command
-from benchmark.machine import ADDRESS, answers, drop_caches, fresh_ext4, run, start, unmount, wait_for
+from benchmark import machine, volumes
+from benchmark.machine import ADDRESS, drop_caches, fresh_ext4, run, start, unmount, wait_for
 
 BRICKS = 2
 GLUSTERD = "/var/lib/glusterd"
@@ -104,66 +103,51 @@ class Given(Target):
         drop_caches()
 
 
-class Voldfs(Target):
+class Distributed(Target):
     """A volume of two bricks on this machine."""
 
     sections = (*Target.sections, "shared")
-    client, servers = ("voldfs",), ("voldbrick",)
 
-    def __init__(self, name, place, tcp=False, against=False, **options):
-        """`against`: run the programs of the other build."""
-        super().__init__(name, place, **options)
-        self.tcp, self.against = tcp, against
-        self.programs = place.against_programs if against else place.programs
-        self.map_file = f"{self.mount}.json"
+    def __init__(self, volume, addresses, place, **options):
+        super().__init__(volume.name, place, **options)
+        self.volume, self.addresses, self.is_gluster = volume, addresses, isinstance(volume, volumes.Gluster)
+        self.client, self.servers = (volume.client_program,), (volume.brick_program,)
 
     def prepare(self):
-        bricks = self.fresh_bricks()
-        first = 11 if self.tcp else 1  # of the addresses: two volumes may be up at once
-        first += 20 if self.against else 0
-        specs = [f"127.0.0.{first + n}:{path}" for n, path in enumerate(bricks)]
-        sockets = "" if self.tcp else self.place.work
-        for brick in make_bricks(run, self.programs, self.map_file, "--unix-dir", sockets, self.name, *specs):
-            start(*brick.command, log=f"{self.mount}-bricks.log")
-            wait_for(f"voldbrick at {brick.host}", lambda b=brick: answers(b.host, b.port))
-        self.bricks = [f"{path}/bench" for path in bricks]
-
-    def attach(self, mount):
-        run(*mount_command(self.programs, self.map_file, mount, self.place.voldfs_options))
-
-    def facts(self):
-        key = "against_fuse_over_io_uring" if self.against else "fuse_over_io_uring"
-        return {key: json.loads(os.getxattr(self.mount, "trusted.voldfs.status"))["over_io_uring"]}  # which floor counts depends on it
-
-
-class Gluster(Target):
-    """A Distribute volume of two bricks on this machine."""
-
-    sections = (*Target.sections, "shared")
-    client, servers = ("glusterfs",), ("glusterfsd",)
-
-    def __init__(self, name, place, groups=(), **options):
-        super().__init__(name, place, **options)
-        self.groups = groups
-
-    def prepare(self):
-        start_glusterd(self.place.work)
+        if self.is_gluster:
+            start_glusterd(self.place.work)
         paths = self.fresh_bricks()
-        run("gluster", "--mode=script", "volume", "create", self.name, *(f"{ADDRESS}:{path}" for path in paths), "force")
-        for group in self.groups:
-            run("gluster", "--mode=script", "volume", "set", self.name, "group", group)
-        run("gluster", "--mode=script", "volume", "start", self.name)
+        self.volume.serve([f"{address}:{path}" for address, path in zip(self.addresses, paths)])
         self.bricks = [f"{path}/bench" for path in paths]
 
     def start(self):
         super().start()
-        self.remount()  # with nl-cache, the mount that has made the directory was seen to take it for missing a minute later
+        if self.is_gluster:
+            self.remount()  # with nl-cache, the mount that has made the directory was seen to take it for missing a minute later
 
     def attach(self, mount):
-        run("mount", "-t", "glusterfs", f"{ADDRESS}:/{self.name}", mount)
+        self.volume.mount(mount)
+
+    def facts(self):
+        key = "against_fuse_over_io_uring" if self.name.startswith("against") else "fuse_over_io_uring"
+        status = self.volume.status(self.mount)
+        return status and {key: status["over_io_uring"]}  # which floor counts depends on it
 
     def versions(self):
-        return {"glusterfs": run("glusterfs", "--version").splitlines()[0]}
+        return {"glusterfs": run("glusterfs", "--version").splitlines()[0]} if self.is_gluster else {}
+
+
+def voldfs(name, place, tcp=False, against=False, **options):
+    """`against`: run the programs of the other build."""
+    first = 11 if tcp else 1  # of the addresses: two volumes may be up at once
+    first += 20 if against else 0
+    volume = volumes.Voldfs(machine, name, place.work, programs=place.against_programs if against else place.programs,
+                            mount_options=place.voldfs_options, map_flags=["--unix-dir", "" if tcp else place.work])
+    return Distributed(volume, [f"127.0.0.{first + n}" for n in range(BRICKS)], place, **options)
+
+
+def gluster(name, place, groups=(), **options):
+    return Distributed(volumes.Gluster(machine, name, place.work, groups=groups), [ADDRESS] * BRICKS, place, **options)
 
 
 def start_glusterd(work):

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ..rebalance.files import WrongResult
-from ..replica.volumes import Place, make
+from ..replica.target import Place, make
 from .rows import ROWS, Row, Sizes, Work
 from .site import Site
 

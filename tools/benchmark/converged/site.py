@@ -10,7 +10,7 @@ from pathlib import Path
 
 from ..network.link import DEVICE, check, libc
 from ..replica.switch import Switch
-from ..replica.volumes import Gluster, Volume
+from ..replica.target import ReplicaSet
 
 CLONE_NEWUTS = 0x04000000
 PORT = "rate 1gbit burst 256k latency 20ms"
@@ -46,7 +46,7 @@ class Servers(Switch):
 
 
 class Site:
-    def __init__(self, volume: Volume) -> None:
+    def __init__(self, volume: ReplicaSet) -> None:
         self.volume = volume
 
     def start(self) -> None:
@@ -73,7 +73,7 @@ class Site:
 
     def cpu_s(self) -> dict[int, float]:
         """Of each of the file system's processes so far, by its id."""
-        prefix = "gluster" if isinstance(self.volume, Gluster) else "vold"
+        prefix = "gluster" if self.volume.name == "glusterfs" else "vold"
         used = {}
         for process in Path("/proc").glob("[0-9]*"):
             with suppress(OSError):  # it has ended

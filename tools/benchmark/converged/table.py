@@ -5,7 +5,7 @@ import json
 import statistics
 
 from ..network.table import VERDICTS, Line, at_least, cell, quotient
-from ..replica.volumes import AGAINST
+from ..replica.target import AGAINST
 from .rounds import Results, Sample
 from .rows import ROWS
 from .site import SEATS

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from ..rebalance.files import MIB, WrongResult
 from .rows import ROWS, Archive, Figures, Run, Sizes
-from .volumes import DISK, Place, make
+from .target import DISK, Place, make
 
 
 @dataclass

@@ -11,7 +11,7 @@ from contextlib import contextmanager
 from typing import NamedTuple
 
 from ..rebalance.files import MIB, WrongResult
-from .volumes import Target
+from .target import Target
 
 TREE = "/usr/include/linux"
 READ_BLOCK = random.Random(0).randbytes(MIB)

@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from .rounds import Results
 from .rows import ROWS
-from .volumes import DISK
+from .target import DISK
 
 GOALS_RTT_S = 0.0005  # the goals are set for this wire only
 PART_OF_CAPACITY_MIN = 0.8

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from .files import MIB, Movement, Tree, WrongResult, expect_names, holds_file, locate
 from .foreground import Loop, churn, create
-from .volumes import Cluster, Volume
+from .target import Cluster, GrowingVolume
 
 FOREGROUND_POLL_S = 0.5  # a status command takes CPU time from the workload
 CREATE_REST_S = 0.005
@@ -32,7 +32,7 @@ GLUSTER_NAMES_MAX = 100_000  # it would take half an hour to make a million
 
 
 class Run(NamedTuple):
-    volume: Volume
+    volume: GrowingVolume
     sizes: Sizes
     settle_s: float
 
@@ -158,14 +158,15 @@ def measure(clusters: list[Cluster], rows: list[str], sizes: Sizes, rounds: int,
     for row in rows:
         for number in range(1, rounds + 1):
             for cluster in clusters if number % 2 else reversed(clusters):
-                if row == "pause" and cluster.name == "glusterfs" and sizes.names > GLUSTER_NAMES_MAX:
+                name = cluster.template.name
+                if row == "pause" and name == "glusterfs" and sizes.names > GLUSTER_NAMES_MAX:
                     continue
-                print(f"{row}: {cluster.name}, round {number}", file=sys.stderr)
+                print(f"{row}: {name}, round {number}", file=sys.stderr)
                 try:
                     with ExitStack() as cleanup:
-                        volume = Volume(cluster, f"{cluster.name}-{row}-{number}", cleanup)
+                        volume = GrowingVolume(cluster, f"{name}-{row}-{number}", cleanup)
                         figures = ROWS[row](Run(volume, sizes, settle_s))
-                        results[row].setdefault(cluster.name, []).append(figures)
-                except (WrongResult, OSError, cluster.place.machine.Failed) as error:
-                    failures.append(f"{row}, {cluster.name}: {error}")
+                        results[row].setdefault(name, []).append(figures)
+                except (WrongResult, OSError, cluster.template.machine.Failed) as error:
+                    failures.append(f"{row}, {name}: {error}")
     return results, failures

@@ -13,7 +13,7 @@ from ..network.rows import Archive
 from ..network.table import VERDICTS, Line, at_least, cell, quotient
 from ..rebalance.files import WrongResult
 from .rows import ROWS, Run, Sizes
-from .volumes import AGAINST, NAMES, Place, make
+from .target import AGAINST, NAMES, Place, make
 
 
 @dataclass

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import NamedTuple, cast
 
 from ..network import rows as network
-from ..network.volumes import Target
+from ..network.target import Target
 from ..rebalance.files import MIB, WrongResult
-from .volumes import Volume
+from .target import ReplicaSet
 
 SMALL_BYTES = 4096
 PREPARING_THREADS = 16
@@ -35,7 +35,7 @@ def write_synced(path: Path, data: bytes, offset: int = 0) -> None:
 class Run:
     """One round on one volume."""
 
-    def __init__(self, volume: Volume, number: int, sizes: Sizes, archive: network.Archive) -> None:
+    def __init__(self, volume: ReplicaSet, number: int, sizes: Sizes, archive: network.Archive) -> None:
         self.volume, self.number, self.sizes = volume, number, sizes
         # A volume has all that those rows use of a target.
         self.plain = network.Run(cast(Target, volume), number, network.Sizes(sizes.seconds, sizes.file_mib), archive)
