@@ -25,14 +25,16 @@ struct ServiceLine {
   uint64_t verifier = 0;
   std::string boot;  // in `served` only
   int64_t time_s = 0;
+  bool is_unreadable = false;  // then it may say "unclean"
 };
 
 ServiceLine read_service_line(int dot, const char* name) {
   ServiceLine line;
   struct stat file {};
   if (::fstatat(dot, name, &file, AT_SYMLINK_NOFOLLOW) == 0) line.time_s = file.st_mtime;
-  std::istringstream(read_small_file(dot, name).value_or("")) >> line.word >> line.since >> std::hex >> line.verifier >>
-      line.boot;
+  const auto text = read_small_file(dot, name);
+  line.is_unreadable = !text && text.error().code != ENOENT;
+  std::istringstream(text.value_or("")) >> line.word >> line.since >> std::hex >> line.verifier >> line.boot;
   return line;
 }
 
@@ -59,7 +61,7 @@ ServiceRecord ServiceRecord::of_plain_brick(int dot, const Id& host_boot) {
   record.boot_ = host_boot;
   record.verifier_ = keeps_verifier ? line.verifier : verifier_of(host_boot);
   // Stays as it is until a scrub has been here, however often the brick starts meanwhile.
-  record.was_unclean_ = line.word == "unclean" && !is_this_boot;
+  record.was_unclean_ = line.is_unreadable || (line.word == "unclean" && !is_this_boot);
   record.served_until_s_ = line.time_s;
   return record;
 }
@@ -68,6 +70,7 @@ ServiceRecord ServiceRecord::of_plain_brick(int dot, const Id& host_boot) {
 // outlast the conversion.
 ServiceRecord ServiceRecord::of_primary(int dot, const Id& host_boot, const Id& view_boot, bool owes_scrub) {
   const ServiceLine line = read_service_line(dot, kServedFile);
+  owes_scrub |= line.is_unreadable;
   const std::optional<Id> former_boot = Id::parse(line.boot);
   ServiceRecord record;
   if (!former_boot && !owes_scrub) {
@@ -89,7 +92,8 @@ ServiceRecord ServiceRecord::of_primary(int dot, const Id& host_boot, const Id& 
 Result<void> ServiceRecord::return_to_plain(int dot, bool is_clean) {
   const ServiceLine line = read_service_line(dot, kServedFile);
   if (::syncfs(dot) != 0) return fail_errno();
-  if (!line.boot.empty()) {
+  is_clean &= !line.is_unreadable;
+  if (!line.boot.empty() || line.is_unreadable) {
     ServiceRecord record;
     record.dot_ = dot;
     record.verifier_ = is_clean ? line.verifier : 0;
