@@ -3,6 +3,12 @@
 #include <cerrno>
 #include <cstdint>
 #include <string>
+
+// A result that is dropped does not compile in the gate. Where that is meant, cast it to void, and say why.
+namespace tl {
+template <class T, class E>
+class [[nodiscard]] expected;
+}
 #include <tl/expected.hpp>
 
 namespace voldfs {

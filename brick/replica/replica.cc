@@ -18,6 +18,7 @@
 #include "brick/replica/status.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/file_system_probe.h"
 
 namespace voldfs::replica {
@@ -245,6 +246,7 @@ void Replica::Impl::wake_roles() {
 
 Explained<std::unique_ptr<Replica>> Replica::start(ReplicaOptions options) {
   const store::RootScope root;
+  const store::DiskScope own_files(nullptr);
   if (std::exchange(options.server.store.init, false))
     if (const auto made = init_replica(options.server.store, options.is_first); !made) return explain(made.error());
   auto directory = store::BrickDirectory::open(options.server.store);

@@ -28,10 +28,10 @@ status::View describe_view(const View& view, const SetGoal& goal) {
           !view.old_voters.empty()};
 }
 
-const char* state_name(const MemberState& member) {
-  if (member.health == Health::kNeedsHeal) return "healing";
-  if (member.health == Health::kFailed || !member.follower.is_streaming) return "away";
-  return member.is_in_sync ? "in-sync" : "catching-up";
+status::PeerState state_name(const MemberState& member) {
+  if (member.health == Health::kNeedsHeal) return status::PeerState::kHealing;
+  if (member.health == Health::kFailed || !member.follower.is_streaming) return status::PeerState::kAway;
+  return member.is_in_sync ? status::PeerState::kInSync : status::PeerState::kCatchingUp;
 }
 
 // An estimate, in inodes. Of a replica that has not been seen in this term, it counts from the term's beginning.
@@ -63,13 +63,13 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
     const MemberState member = has_data ? *found : MemberState{};
     const uint64_t applied = std::max(member.follower.report.applied, member.follower.kept_after);
     peers.push_back({.id = entry.id,
-                     .state = entry.is_witness ? "witness" : state_name(member),
+                     .state = entry.is_witness ? status::PeerState::kWitness : state_name(member),
                      .reachable = std::ranges::any_of(voter.reachable, is_this),
                      .lag_updates = has_data ? last - std::min(last, applied) : 0,
                      .items_pending = has_data ? items_pending(member, *parts.copy, primary) : 0,
                      .heals = member.peer.heals,
-                     .slow = to_string(member.slowness),
                      .wait_ms = member.follower.is_awaited ? member.wait_ms : 0});
+    if (member.slowness != Slowness::kNone) peers.back().slow = member.slowness;
     if (member.peer.heal.progress) peers.back().heal = describe_heal(member.peer.heal);
   }
   return peers;
@@ -87,10 +87,11 @@ status::Verification describe_verification(const VerificationState& state, const
   return shown;
 }
 
-const char* entry_state(const QuarantineEntry& entry) {
-  if (!entry.is_open) return "settled";
-  if (entry.needs_fsck) return "needs-fsck";
-  return entry.mark == Mark::kTied ? "tied" : entry.mark == Mark::kWithheld ? "withheld" : "damaged";
+status::EntryState entry_state(const QuarantineEntry& entry) {
+  using enum status::EntryState;
+  if (!entry.is_open) return kSettled;
+  if (entry.needs_fsck) return kNeedsFsck;
+  return entry.mark == Mark::kTied ? kTied : entry.mark == Mark::kWithheld ? kWithheld : kDamaged;
 }
 
 status::Quarantine describe_quarantine(const Quarantine::Summary& summary) {
@@ -109,10 +110,10 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   const bool leads = primary != nullptr && voter.led;
   const std::optional<View>& view = leads ? voter.led : voter.view;
   const TreeState tree = parts.copy != nullptr ? parts.copy->journal().state() : TreeState{};
-  const char* const other_role = parts.copy != nullptr ? "secondary" : "witness";
+  const status::Role other_role = parts.copy != nullptr ? status::Role::kSecondary : status::Role::kWitness;
   status::Replica replica{.id = id_in_map(goal, parts.directory.identity().replica),
-                          .role = leads ? "primary" : other_role,
-                          .condition = to_string(tree.condition),
+                          .role = leads ? status::Role::kPrimary : other_role,
+                          .condition = tree.condition,
                           .serves = leads && parts.serves(),
                           .superseded = voter.is_superseded,
                           .rolled_back = voter.is_rolled_back,
@@ -125,7 +126,7 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   if (parts.copy != nullptr) {
     replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
     replica.erased = parts.copy->tree().erasure().is_erased();
-    if (replica.erased) replica.condition = to_string(Condition::kUnusable);
+    if (replica.erased) replica.condition = Condition::kUnusable;
     replica.verified_at = Verifier::verified_at(parts.copy->tree().folder());
     replica.swept_at = parts.copy->examined().sweeps.swept_at();
   }
@@ -170,9 +171,8 @@ void expose_set(Exposition& text, const ReplicaParts& parts, Primary& primary, c
 }  // namespace
 
 status::QuarantineEntry describe_entry(const QuarantineEntry& entry) {
-  constexpr std::array kContents{"none", "ranges", "whole"};
-  const char* const content = kContents.at(static_cast<size_t>(entry.content));
-  return {entry.id, entry.path, entry.reason, entry_state(entry), content, entry.is_disputed, entry.time, entry.bytes};
+  return {entry.id,      entry.path,        entry.reason, entry_state(entry),
+          entry.content, entry.is_disputed, entry.time,   entry.bytes};
 }
 
 Id id_in_map(const SetGoal& goal, const Id& voter) {
@@ -189,7 +189,7 @@ std::string status_document(const ReplicaParts& parts) {
   const bool has_server = brick.pid.has_value();
   if (!has_server) brick = server::directory_status(parts.directory, parts.access);
   brick.replica = describe_replica(parts, has_server ? primary.get() : nullptr);
-  if (brick.replica->erased) brick.disk = std::string(voldfs::to_string(DiskHealth::kFailed));
+  if (brick.replica->erased) brick.disk = OpenEnum(DiskHealth::kFailed);
   return brick.to_wire();
 }
 

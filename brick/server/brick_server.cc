@@ -105,6 +105,7 @@ struct BrickServer::Impl : LeaseTeller {
         (item.what & kLeaseAttr ? wire::kRecallAttr : 0) | (item.what & kLeaseEntries ? wire::kRecallEntries : 0);
     if (!item.name.empty()) recall.what |= wire::kRecallEntry;
     if (item.what & kLeaseOwnerOfNames) recall.what |= wire::kRecallOwner;
+    const store::DiskScope scope(state.disk);  // any thread may recall, and that ends a session that is deaf
     return state.notify(found, wire::Op::kNotifyRecall, &recall, sizeof recall, item.name);
   }
 

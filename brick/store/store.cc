@@ -100,8 +100,8 @@ struct Store::Impl {
 
 Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
   RootScope scope;
-  const auto has = [&options](const char* name) { return ::access((options.path + name).c_str(), F_OK) == 0; };
-  if (options.init && has("/.") && !has("/.voldfs/brick.json")) {
+  const auto has = [&options](const char* name) { return exists_at(AT_FDCWD, (options.path + name).c_str(), 0); };
+  if (options.init && has("/.") == true && has("/.voldfs/brick.json") == false) {
     if (auto made = init(options); !made) return explain(made.error());
   }
   auto opened = BrickDirectory::open(options);
@@ -145,7 +145,7 @@ Explained<void> Store::Impl::open_folders() {
   };
   const Folder folders[] = {{"tmp", tmp}, {"open", open_dir}, {"parked", parked}, {"backup", backups}, {"txn", txn}};
   for (const Folder& folder : folders) {
-    if (!exists_at(dot, folder.name) && disk().mkdirat(dot, folder.name, 0700) != 0) {
+    if (exists_at(dot, folder.name) != true && disk().mkdirat(dot, folder.name, 0700) != 0) {
       return explain(directory->complaint(std::string("lacks .voldfs/") + folder.name, Error::from_errno()));
     }
     folder.fd.reset(openat(dot, folder.name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));

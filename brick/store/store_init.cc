@@ -246,7 +246,9 @@ Explained<void> Store::init(const StoreOptions& options) {
   const MapDocument::Brick* const brick = place->brick;
   // Of a directory that is a brick already read_identity() tells more.
   const std::string mark = brick_mark(map->volume, brick->id);
-  if (!exists_at(root.get(), ".voldfs/brick.json", 0)) {
+  const auto is_brick = exists_at(root.get(), ".voldfs/brick.json", 0);
+  if (!is_brick) return explain(sentence(options.path, ".voldfs", is_brick.error().code));
+  if (!*is_brick) {
     if (const std::string use = former_use(options.path, mark); !use.empty())
       return explain("The directory " + options.path + " cannot become a brick: " + use);
     // The newest time of all copies is the directory's, and adding a brick does not change the root.
@@ -256,7 +258,7 @@ Explained<void> Store::init(const StoreOptions& options) {
       return explain(sentence(options.path, "times of its root", errno));
   }
   std::optional<MtimeGuard> times;  // of a root that is adopted; one that is a brick already may be in use
-  if (!exists_at(root.get(), ".voldfs/brick.json", 0)) times.emplace(root.get());
+  if (!*is_brick) times.emplace(root.get());
   if (mkdirat(root.get(), ".voldfs", 0700) != 0 && errno != EEXIST) {
     if (is_full(Error::from_errno()))
       return explain("The file system of the brick " + options.path + " is full: free some space.");

@@ -4,10 +4,10 @@
 #include <atomic>
 #include <string_view>
 
+#include "brick/base/task_pool.h"
 #include "dht/cache/change.h"
 #include "dht/lease/grants.h"
 #include "dht/subvolume/topology.h"
-#include "dht/util/later.h"
 
 namespace voldfs::dht {
 
@@ -68,7 +68,7 @@ class Coherence {
   NodeTable& nodes_;
   Grants grants_;
   std::array<std::atomic<CacheListener*>, kListenersMax> listeners_{};  // null after the last one
-  Later late_acknowledgements_;                                         // of recalls that a cache has failed to heed
+  TaskPool late_acknowledgements_;                                      // of recalls that a cache has failed to heed
 };
 
 // Lives while this mount removes or moves a name. What is cached of the name serves the operation and is out of date

@@ -10,9 +10,9 @@
 #include <mutex>
 #include <unordered_map>
 
+#include "brick/base/task_pool.h"
 #include "dht/files/held_locks.h"
 #include "dht/names/namespace.h"
-#include "dht/util/later.h"
 #include "dht/files/open_file.h"
 
 namespace voldfs::dht {
@@ -107,7 +107,7 @@ class LockWaits {
   std::unordered_map<uint16_t, uint64_t> reclaims_;  // guarded by mutex_; by brick: calls of reclaim()
   std::map<uint16_t, std::deque<Untold>> untold_;    // guarded by mutex_; by brick, which was away; no deque is empty
   uint64_t next_ticket_ = 1;                         // guarded by mutex_
-  Later later_;                                      // last: its thread uses all of the above
+  TaskPool later_;                                      // last: its thread uses all of the above
 };
 
 }  // namespace voldfs::dht

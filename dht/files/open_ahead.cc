@@ -29,7 +29,7 @@ void OpenAhead::opened(const Node& node, uint32_t flags, const Caller& caller) {
     if (size() >= kOpensMax) return;
     ++queued_;
     const SubvolumeId authority = ns_.topology.hashed(name.parent, next);
-    pool_.run(authority, [this, dir = name.parent, next = std::move(next), flags, opener] {
+    pool_.run_in_lane(authority, [this, dir = name.parent, next = std::move(next), flags, opener] {
       fetch(dir, next, flags, opener);
       --queued_;
     });

@@ -8,14 +8,14 @@
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/names/namespace.h"
 #include "dht/prefetch/scans.h"
-#include "dht/util/later_pool.h"
 
 namespace voldfs::dht {
 
 // Opens the next files of a scan in the background, with their content. The reply to such an open serves one open(2),
-// if the brick would still say the same. Any thread; mutex_ comes before that of Later.
+// if the brick would still say the same. Any thread; mutex_ comes before that of TaskPool.
 class OpenAhead {
  public:
   static constexpr size_t kOpensMax = 64;      // under way or at hand
@@ -55,8 +55,8 @@ class OpenAhead {
   std::unordered_map<Id, Open> opens_;
   bool is_sweeping_ = false;
   std::condition_variable answered_;
-  LaterPool pool_;
-  Later timer_;
+  TaskPool pool_{kThreadsPerBrick};
+  TaskPool timer_;
 };
 
 }  // namespace voldfs::dht

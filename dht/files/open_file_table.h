@@ -7,10 +7,10 @@
 #include <functional>
 #include <atomic>
 
+#include "brick/base/task_pool.h"
 #include "dht/files/lock_waits.h"
 #include "dht/files/open_file.h"
 #include "dht/route/deferred.h"
-#include "dht/util/later.h"
 
 namespace voldfs::dht {
 
@@ -59,7 +59,7 @@ class OpenFileTable {
   std::mutex mutex_;
   std::unordered_map<const OpenFile*, std::weak_ptr<OpenFile>> files_;  // guarded by mutex_
   std::unordered_set<Id> to_follow_;  // guarded by mutex_; what follow_later() has queued
-  Later later_;                       // last: its thread uses all of the above
+  TaskPool later_;                    // last: its thread uses all of the above
 };
 
 }  // namespace voldfs::dht

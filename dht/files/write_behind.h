@@ -18,7 +18,7 @@ namespace voldfs::dht {
 // from overtaking gathered writes. This class does that for the mount's own requests: one that reads a file calls
 // flush() first, and one that changes it goes through bypass().
 //
-// Any thread. mutex_ comes before that of Later, and is not held while a buffer is called.
+// Any thread. mutex_ comes before that of TaskPool, and is not held while a buffer is called.
 class WriteBehind final : public CacheListener {
  public:
   WriteBehind(const Topology& topology, Rpc& rpc, Coherence& coherence, const VolumeOptions& options);
@@ -106,7 +106,7 @@ class WriteBehind final : public CacheListener {
   mutable std::mutex mutex_;  // guards the next three
   std::unordered_map<Id, BufferPtr> buffers_;
   bool is_ticking_ = false, is_draining_ = false;
-  Later timer_;
+  TaskPool timer_;
 };
 
 }  // namespace voldfs::dht

@@ -15,7 +15,7 @@ namespace voldfs::dht {
 namespace {
 
 // Of one file; beyond, a write waits. A recall has to wait for all of them.
-constexpr size_t kQueuedBatchesMax = LaterPool::kThreadsPerBrick + 2;
+constexpr size_t kQueuedBatchesMax = kThreadsPerBrick + 2;
 // The brick's word that it has room counts for this long. Then a write goes through, and asks again.
 constexpr int64_t kRoomConfirmedMs = 1'000;
 // ext4 and xfs take files of this size. Beyond it a write goes through, so that EFBIG is its own.
@@ -141,7 +141,7 @@ WriteBuffer::Queue::iterator WriteBuffer::claim_next() {
 
 void WriteBuffer::send_in_background() {
   for (auto next = claim_next(); next != queue_.end(); next = claim_next())
-    context_.senders.run(grant_.brick, [self = shared_from_this(), next] { self->send(next, false); });
+    context_.senders.run_in_lane(grant_.brick, [self = shared_from_this(), next] { self->send(next, false); });
 }
 
 Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, uint16_t hints) {
@@ -191,7 +191,7 @@ std::optional<wire::Reply> WriteBuffer::send(Queue::iterator queued, bool only_i
 
 Result<void> WriteBuffer::await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done) {
   while (!progress_.wait_for(lock, std::chrono::milliseconds(client::kInterruptMs), is_done)) {
-    context_.senders.see_to_threads(grant_.brick);
+    context_.senders.see_to_thread();
     if (context_.topology.is_up(grant_.brick)) continue;
     // The request only waits for the brick, by the same rules and limits as any other.
     lock.unlock();
@@ -259,7 +259,7 @@ bool WriteBuffer::tick() {
   }
   if (boottime_ms() >= queue_.back().begun_ms + kGatherMs) seal();
   send_in_background();
-  context_.senders.see_to_threads(grant_.brick);
+  context_.senders.see_to_thread();
   return true;
 }
 

@@ -9,9 +9,9 @@
 #include <optional>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/files/open_file.h"
 #include "dht/files/write_batch.h"
-#include "dht/util/later_pool.h"
 
 namespace voldfs::dht {
 
@@ -24,11 +24,11 @@ struct WriteContext {
   const std::function<void(const Id& file)> written;
   std::atomic<int64_t> free_bytes;  // of the memory for gathered data
   std::atomic<bool> is_stopping = false;
-  LaterPool senders{};
+  TaskPool senders{kThreadsPerBrick};
 };
 
 // What one open has gathered under one write grant: a queue of batches, of which several may be in flight. Once it
-// stops gathering it never begins again. Any thread; mutex_ comes before those of Grants, Topology and LaterPool.
+// stops gathering it never begins again. Any thread; mutex_ comes before those of Grants, Topology and TaskPool.
 class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
  public:
   // A batch that is not full is sent by the first tick() at which it is this old.

@@ -13,6 +13,7 @@
 #include "dht/names/lost_subdirectories.h"
 #include "dht/route/lost_home.h"
 #include "dht/names/volume_lookup.h"
+#include "dht/route/pager.h"
 
 namespace voldfs::dht {
 
@@ -232,22 +233,16 @@ Result<void> DirStream::read_on(uint64_t cookie, uint32_t attr_room, const Calle
 std::vector<std::string> DirStream::find_copies(const Caller& caller) const {
   std::set<std::string> names;
   for (const uint16_t ordinal : ns_.topology.all_ordinals()) {
-    uint64_t position = 0;
-    for (bool is_last = !ns_.topology.is_up(ordinal); !is_last;) {
-      const wire::ReaddirBody body{
-          {record_.id, 0, record_.epoch, 0}, position, kPageSize, wire::kReaddirCopies | wire::kReaddirKeepAtime};
-      const auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), unless_down(caller));
-      const auto page = reply ? reply->body<wire::ReaddirReply>() : fail(reply.error());
-      const auto entries = page ? parse_dirents(reply->data, page->count) : fail(page.error());
-      if (!entries) break;  // it has nothing of the directory, or does not tell
-      for (const DirentView& entry : *entries) {
+    if (!ns_.topology.is_up(ordinal)) continue;
+    const wire::DirRef dir{record_.id, 0, record_.epoch, 0};
+    Pager<DirentView> pager(ns_.rpc, ordinal, unless_down(caller), dir, wire::kReaddirCopies);
+    while (pager.next()) {  // or it has nothing of the directory, or does not tell
+      for (const DirentView& entry : pager.page()) {
         std::string name(entry.name);
         const bool is_missing = entry.header.type == wire::ObjectType::kDirectory && !names_.contains(name) &&
                                 !ns_.topology.is_up(ns_.topology.hashed(record_, name));
         if (is_missing) names.insert(std::move(name));
       }
-      is_last = page->end != 0 || page->position == position;
-      position = page->position;
     }
   }
   return {names.begin(), names.end()};

@@ -75,9 +75,9 @@ void ListAhead::fetch(const NodePtr& parent, Subdirectory& next) {
 }
 
 void ListAhead::run(SubvolumeId brick, std::weak_ptr<NodePtr> fetched, std::function<void(NodePtr&)> task) {
-  if (tasks_ >= kTasksMax) return pool_.see_to_threads(brick);
+  if (tasks_ >= kTasksMax) return pool_.see_to_thread();
   ++tasks_;
-  pool_.run(brick, [this, fetched = std::move(fetched), task = std::move(task)] {
+  pool_.run_in_lane(brick, [this, fetched = std::move(fetched), task = std::move(task)] {
     if (const auto wanted = fetched.lock()) task(*wanted);
     --tasks_;
   });

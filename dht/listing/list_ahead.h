@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/names/namespace.h"
-#include "dht/util/later_pool.h"
 
 namespace voldfs::dht {
 
@@ -18,7 +18,7 @@ bool has_remote_brick(const Topology& topology, const NodePtr& dir);
 
 // Recognizes a process that lists a directory and then its subdirectories in that order (find, du, tar, rm -r), and
 // looks up and lists the next ones in the background. It only fills the mount's caches, which judge what is still
-// valid. Any thread; mutex_ comes before the locks of LaterPool, Topology and NodeTable.
+// valid. Any thread; mutex_ comes before the locks of TaskPool, Topology and NodeTable.
 class ListAhead {
  public:
   static constexpr size_t kAhead = 8;        // subdirectories of one directory
@@ -58,7 +58,7 @@ class ListAhead {
   std::atomic<size_t> tasks_ = 0;
   std::mutex mutex_;
   std::list<Level> levels_;  // guarded by mutex_; the one used last comes first
-  LaterPool pool_;
+  TaskPool pool_{kThreadsPerBrick};
 };
 
 }  // namespace voldfs::dht

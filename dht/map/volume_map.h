@@ -10,13 +10,14 @@
 #include "brick/base/config/map_order.h"
 #include "brick/base/config/quota_table.h"
 #include "brick/base/config/replica_entry.h"
+#include "brick/base/enum_words.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "dht/map/layout.h"
 
 namespace voldfs::dht {
 
-enum class BrickState : uint8_t { kActive, kLeaving, kGone };
+VOLDFS_ENUM(BrickState, kActive, kLeaving, kGone);
 
 struct BrickEntry {
   Id id;
@@ -39,7 +40,7 @@ struct BrickEntry {
   std::vector<ReplicaEntry> members() const;
 };
 
-enum class TaskKind : uint8_t { kFixLayout, kRebalance, kRemoveBrick };
+VOLDFS_ENUM(TaskKind, kFixLayout, kRebalance, kRemoveBrick);
 
 // What the movers of the bricks are to do (docs/design/rebalance.md). Its target is the newest layout.
 struct Task {

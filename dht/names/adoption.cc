@@ -4,15 +4,14 @@
 
 #include <spdlog/spdlog.h>
 
+#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
-#include "dht/util/dirent_view.h"
 #include "dht/names/object_path.h"
 
 namespace voldfs::dht {
 
 namespace {
 
-constexpr uint32_t kPageSize = 256u << 10;
 constexpr int kScansMax = 4;  // of a directory that changes meanwhile
 
 bool is_directory(const Part& part) {
@@ -249,17 +248,9 @@ bool is_hidden(const wire::DirentHeader& entry, uint16_t ordinal, const Resolved
 
 // One brick's names: each is asked for at its authority, which leads to it from then on.
 Result<void> meet_names(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
-  uint64_t position = 0;
-  for (;;) {
-    const wire::ReaddirBody body{by_id(dir->id()), position, kPageSize, 0};
-    auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
-    if (!reply && is_gone(reply.error())) return {};
-    if (!reply) return fail(reply.error());
-    auto page = reply->body<wire::ReaddirReply>();
-    if (!page) return fail(page.error());
-    auto entries = parse_dirents(reply->data, page->count);
-    if (!entries) return fail(entries.error());
-    for (const DirentView& entry : *entries) {
+  Pager<DirentView> pager(ns.rpc, ordinal, caller, by_id(dir->id()));
+  while (pager.next()) {
+    for (const DirentView& entry : pager.page()) {
       const bool at_authority = ns.topology.hashed(dir, entry.name) == ordinal;
       const bool settled = !entry.header.id.is_none() && entry.header.type != wire::ObjectType::kDirectory;
       if (at_authority && settled) continue;
@@ -269,9 +260,8 @@ Result<void> meet_names(const Namespace& ns, const NodePtr& dir, uint16_t ordina
         spdlog::warn("name_twice dir={} name=\"{}\" brick={}: another brick has the name too, and what it has is shown",
                      dir->id().hex(), entry.name, ordinal);
     }
-    if (page->end) return {};
-    position = page->position;
   }
+  return pager.status();
 }
 
 }  // namespace

@@ -5,8 +5,8 @@
 
 #include "dht/names/lost_subdirectories.h"
 #include "dht/names/name_ops.h"
+#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
-#include "dht/util/dirent_view.h"
 #include "dht/route/lost_home.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
@@ -19,7 +19,6 @@ namespace voldfs::dht {
 namespace {
 
 constexpr int kOrphanRoundsMax = 4;
-constexpr uint32_t kOrphanPageSize = 256u << 10;
 
 wire::Request removal_request(wire::RemovePhase phase, const wire::DirRef& parent, std::string_view name,
                               const Id& victim, const Id& txn, uint32_t flags = 0) {
@@ -208,25 +207,17 @@ Result<void> cancel_removal(const Namespace& ns, const Id& victim, const Id& txn
 }
 
 Result<void> park_orphans(const Namespace& ns, const NodePtr& dir, uint16_t ordinal, const Caller& caller) {
-  uint64_t position = 0;
-  for (;;) {
-    const wire::ReaddirBody body{by_id(dir->id()), position, kOrphanPageSize, wire::kReaddirKeepAtime};
-    auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller);
-    if (!reply) return is_gone(reply.error()) ? Result<void>{} : fail(reply.error());
-    auto page = reply->body<wire::ReaddirReply>();
-    if (!page) return fail(page.error());
-    auto entries = parse_dirents(reply->data, page->count);
-    if (!entries) return fail(entries.error());
-    for (const DirentView& entry : *entries) {
+  Pager<DirentView> pager(ns.rpc, ordinal, caller, by_id(dir->id()));
+  while (pager.next()) {
+    for (const DirentView& entry : pager.page()) {
       auto met = entry_at(ns, ordinal, dir->id(), entry.name, caller);
       if (!met && is_gone(met.error())) continue;
       if (!met) return fail(met.error());
       if (auto free = make_way(ns, ordinal, dir, entry.name, *met, {}, caller); !free)
         return free.error().code == EEXIST ? fail(ENOTEMPTY) : free;
     }
-    if (page->end) return {};
-    position = page->position;
   }
+  return pager.status();
 }
 
 namespace {

@@ -10,9 +10,9 @@
 #include <string_view>
 #include <unordered_map>
 
+#include "brick/base/task_pool.h"
 #include "dht/cache/metadata_cache.h"
 #include "dht/route/directories.h"
-#include "dht/util/later.h"
 #include "dht/prefetch/walks.h"
 
 namespace voldfs::dht {
@@ -127,7 +127,7 @@ class LookAhead final : public CacheListener {
   Walks walks_;
   std::mutex mutex_;
   std::list<Table> tables_;  // guarded by mutex_; the one used last comes first
-  Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::dht

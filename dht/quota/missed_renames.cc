@@ -5,6 +5,7 @@
 #include <map>
 
 #include "dht/names/ancestry.h"
+#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
 
 namespace voldfs::dht {
@@ -80,16 +81,15 @@ Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, Stray
                                  const std::stop_token& stop) {
   strays.before = std::exchange(strays.now, {});
   Result<void> result;
-  for (Id after; !stop.stop_requested();) {
-    const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kDirList, by_id(after)), {});
-    auto ids = reply ? wire::parse_array<Id>(reply->data) : fail(reply.error());
-    if (!ids) return fail(ids.error());
-    if (ids->empty()) return result;
-    ids->resize(std::min(ids->size(), kRecordsAskedMax));
-    if (auto mended = mend_copies(ns, ordinal, strays, *ids); !mended) result = mended;
-    after = ids->back();
+  Pager<Id> pager(ns.rpc, ordinal, {}, {});
+  while (pager.next()) {
+    for (size_t first = 0; first < pager.page().size(); first += kRecordsAskedMax) {
+      if (stop.stop_requested()) return fail(ECANCELED);
+      const auto ids = pager.page().subspan(first, std::min(pager.page().size() - first, kRecordsAskedMax));
+      if (auto mended = mend_copies(ns, ordinal, strays, {ids.begin(), ids.end()}); !mended) result = mended;
+    }
   }
-  return fail(ECANCELED);
+  return pager.status() ? result : pager.status();
 }
 
 }  // namespace voldfs::dht

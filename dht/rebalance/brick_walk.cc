@@ -1,5 +1,6 @@
 #include "dht/rebalance/brick_walk.h"
 
+#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
 #include "dht/util/retry.h"
 
@@ -18,15 +19,10 @@ Result<NodePtr> own_directory(TaskRun& run, const Id& id, wire::EntryBody& copy)
 
 Result<void> each_directory_page(TaskRun& run, SubvolumeId brick, const Id& after,
                                  const std::function<Result<void>(std::span<const Id>)>& visit) {
-  for (wire::DirRef last{after, 0, 0, 0};;) {
-    const auto page = run.ns.rpc.call(brick, wire::Request(wire::Op::kDirList, last), run.caller);
-    const auto ids = page ? wire::parse_array<Id>(page->data) : fail(page.error());
-    if (!ids) return fail(ids.error());
-    if (ids->empty()) return {};
-    if (ids->back() <= last.id) return fail(EPROTO);
-    if (auto visited = visit(*ids); !visited) return visited;
-    last.id = ids->back();
-  }
+  Pager<Id> pager(run.ns.rpc, brick, run.caller, by_id(after));
+  while (pager.next() && !pager.page().empty())
+    if (auto visited = visit(pager.page()); !visited) return visited;
+  return pager.status();
 }
 
 Result<void> each_own_directory(TaskRun& run, const Id& after, const std::function<Result<void>(const Id&)>& visit) {
@@ -39,19 +35,13 @@ Result<void> each_own_directory(TaskRun& run, const Id& after, const std::functi
 
 Result<void> each_page(TaskRun& run, SubvolumeId brick, const Id& dir, WithAttributes attributes,
                        const std::function<Result<void>(std::span<const DirentView>, bool is_last)>& visit) {
-  constexpr uint32_t kWalkPageSize = 128u << 10;
-  const uint32_t flags = wire::kReaddirKeepAtime | (attributes == WithAttributes::kYes ? wire::kReaddirAttr : 0);
-  for (uint64_t position = 0;;) {
-    const wire::ReaddirBody body{by_id(dir), position, kWalkPageSize, flags};
-    const auto reply = run.ns.rpc.call(brick, wire::Request(wire::Op::kReaddir, body), run.caller);
-    if (!reply) return is_gone(reply.error()) ? Result<void>() : fail(reply.error());
-    const auto page = reply->body<wire::ReaddirReply>();
-    const auto entries = page ? parse_dirents(reply->data, page->count) : fail(page.error());
-    if (!entries) return fail(entries.error());
-    if (auto visited = visit(*entries, page->end != 0); !visited || page->end) return visited;
-    if (std::exchange(position, page->position) == page->position) return fail(EPROTO);
+  Pager<DirentView> pager(run.ns.rpc, brick, run.caller, by_id(dir),
+                          attributes == WithAttributes::kYes ? wire::kReaddirAttr : 0);
+  while (pager.next()) {
+    if (auto visited = visit(pager.page(), pager.is_last()); !visited || pager.is_last()) return visited;
     if (auto go = run.checkpoint(); !go) return go;
   }
+  return pager.status();
 }
 
 }  // namespace voldfs::dht

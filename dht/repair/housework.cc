@@ -8,6 +8,7 @@
 
 #include "dht/names/adoption.h"
 #include "dht/names/brick_sync.h"
+#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
 #include "dht/util/dirent_view.h"
 #include "dht/names/object_path.h"
@@ -18,7 +19,6 @@ namespace voldfs::dht {
 
 namespace {
 
-constexpr uint32_t kListPageSize = 128u << 10;
 constexpr size_t kOrphansMax = 4096;      // found at a time; the rest another time
 constexpr int64_t kNewMax_s = 24 * 3600;  // an older directory is not what a client that has just died was making
 constexpr auto kPause = std::chrono::milliseconds(2);  // after each page, at least: others work here
@@ -97,16 +97,10 @@ bool passes_over(const Error& error, uint16_t ordinal, const Id& dir) {
 }  // namespace
 
 Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& visit) {
-  wire::DirRef after{};
-  for (;;) {
+  for (Pager<Id> pager(ns_.rpc, ordinal, caller_, {}); !pager.is_last();) {
     if (auto go = pause(); !go) return go;
-    auto page = ns_.rpc.call(ordinal, wire::Request(wire::Op::kDirList, after), caller_);
-    if (!page) return fail(page.error());
-    const auto ids = wire::parse_array<Id>(page->data);
-    if (!ids) return fail(ids.error());
-    if (ids->empty()) return {};
-    if (ids->back() <= after.id) return fail(EPROTO);
-    for (const Id& id : *ids) {
+    if (!pager.next()) return pager.status();
+    for (const Id& id : pager.page()) {
       const wire::DirBody body{by_id(id)};
       auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kDirGet, body), caller_);
       if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, id))) continue;
@@ -119,28 +113,20 @@ Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& v
       dir->set_location({dir->record().home, {}});
       if (auto visited = visit(dir, *entry); !visited) return visited;
     }
-    after.id = ids->back();
   }
+  return {};
 }
 
 Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const VisitEntry& visit) {
-  uint64_t position = 0;
-  for (;;) {
+  Pager<DirentView> pager(ns_.rpc, ordinal, caller_, by_id(dir->id()));
+  while (!pager.is_last()) {
     if (auto go = pause(); !go) return go;
-    const wire::ReaddirBody body{by_id(dir->id()), position, kListPageSize, 0};
-    auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kReaddir, body), caller_);
-    if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, dir->id()))) return {};
-    if (!reply) return fail(reply.error());
-    auto page = reply->body<wire::ReaddirReply>();
-    if (!page) return fail(page.error());
-    auto entries = parse_dirents(reply->data, page->count);
-    if (!entries) return fail(entries.error());
-    for (const DirentView& entry : *entries)
+    if (!pager.next()) break;
+    for (const DirentView& entry : pager.page())
       if (auto visited = visit(dir, entry.header, entry.name); !visited) return visited;
-    if (page->end) return {};
-    if (page->position == position) return fail(EPROTO);
-    position = page->position;
   }
+  const auto listed = pager.status();
+  return listed || passes_over(listed.error(), ordinal, dir->id()) ? Result<void>() : listed;
 }
 
 Result<void> Housework::each_name(uint16_t ordinal, const VisitEntry& visit) {

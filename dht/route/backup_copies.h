@@ -14,8 +14,8 @@
 #include <unordered_set>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/route/rpc.h"
-#include "dht/util/later.h"
 
 namespace voldfs::dht {
 
@@ -103,7 +103,7 @@ class BackupCopies {
   // Held while backups are told, for minutes where much has waited: they hear of things in their order, and when
   // tell_all() returns, nothing is under way. Before mutex_. No operation waits for it.
   std::mutex telling_;
-  std::mutex mutex_;                          // before Later's
+  std::mutex mutex_;                          // before TaskPool's
   std::condition_variable packet_ended_;      // with mutex_
   uint64_t packets_ = 0;                      // guarded by mutex_; that have ended
   std::unordered_set<Id> in_hand_;            // guarded by mutex_; whose copies are in the packet under way
@@ -111,7 +111,7 @@ class BackupCopies {
   std::map<uint16_t, std::vector<Due>> due_;  // guarded by mutex_; by backup, in the order of events
   std::set<uint16_t> left_at_;                // guarded by mutex_; as stop() tells them
   bool scheduled_ = false;                    // guarded by mutex_
-  Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::dht

@@ -10,9 +10,9 @@
 #include <unordered_map>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/subvolume/map_watch.h"
 #include "dht/subvolume/volume_options.h"
-#include "dht/util/later.h"
 
 namespace voldfs::dht {
 
@@ -94,7 +94,7 @@ class Topology {
   std::unordered_map<SubvolumeId, uint64_t> maps_passed_on_;  // versions
   std::unordered_map<SubvolumeId, std::unique_ptr<Subvolume>> subvolumes_;  // only grows
 
-  Later closings_;
+  TaskPool closings_;
   MapWatch map_watch_{[this](SubvolumeId ordinal) { return probe_map(ordinal); }};
 };
 

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "brick/base/clock.h"
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 
 namespace voldfs::dht {
 
@@ -97,11 +97,11 @@ class ToldLater {
   const Limits limits_;
   const Tell tell_;
   std::mutex telling_;                              // so that tell_all() returns when all has been told; before mutex_
-  std::mutex mutex_;                                // before Later's
+  std::mutex mutex_;                                // before TaskPool's
   std::map<uint16_t, std::vector<Thing>> waiting_;  // guarded by mutex_; by brick
   bool scheduled_ = false;                          // guarded by mutex_
   int64_t told_ms_ = 0;                             // guarded by mutex_
-  Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::dht

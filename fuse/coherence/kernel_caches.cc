@@ -90,9 +90,7 @@ void KernelCaches::verify_pages(const dht::OpenFilePtr& file, uint64_t ticket, u
   std::lock_guard lock(mutex_);
   if (stopped_) return;
   waiters_[ticket] = {thread, std::move(then)};
-  auto& verifier = verifiers_[file->brick()];
-  if (!verifier) verifier = std::make_unique<dht::Later>();
-  verifier->run(std::chrono::milliseconds(0), [this, file, pages, ticket] {
+  verifiers_.run_in_lane(file->brick(), [this, file, pages, ticket] {
     verify(file, *pages);
     end_verifying(ticket);
   });
@@ -133,10 +131,10 @@ void KernelCaches::verify(const dht::OpenFilePtr& file, KernelPages& pages) {
 }
 
 void KernelCaches::stop_verifying() {
-  decltype(verifiers_) verifiers;  // each ends what it is at, which takes the mutex
-  std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   stopped_ = true;
-  verifiers.swap(verifiers_);
+  lock.unlock();  // each ends what it is at, which takes the mutex
+  verifiers_.stop();
 }
 
 }  // namespace voldfs::fuse

@@ -5,7 +5,7 @@
 #include <mutex>
 #include <unordered_map>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel.h"
 #include "fuse/coherence/kernel_pages.h"
@@ -52,11 +52,11 @@ class KernelCaches {
 
   const KernelLink link_;
   dht::Volume& volume_;
-  dht::Later later_;
+  TaskPool later_;
   std::mutex mutex_;
   bool stopped_ = false;                                                 // guarded by mutex_
   std::unordered_map<uint64_t, Waiter> waiters_;                         // guarded by mutex_; by ticket
-  std::unordered_map<uint16_t, std::unique_ptr<dht::Later>> verifiers_;  // guarded by mutex_; by brick
+  TaskPool verifiers_;
 };
 
 }  // namespace voldfs::fuse

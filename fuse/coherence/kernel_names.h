@@ -16,7 +16,7 @@
 #include <utility>
 
 #include "brick/base/result.h"
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "fuse/coherence/kernel.h"
 #include "fuse/coherence/name_table.h"
 
@@ -104,7 +104,7 @@ class KernelNames {
   // Guarded by mutex_. A directory is in here while a thread works for it.
   std::unordered_map<const dht::Node*, std::deque<Invalidation>> queues_;
   std::list<std::future<void>> threads_;  // guarded by mutex_
-  dht::Later timer_;
+  TaskPool timer_;
 };
 
 }  // namespace voldfs::fuse

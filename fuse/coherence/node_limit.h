@@ -2,7 +2,7 @@
 
 #include <atomic>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "dht/node/node.h"
 #include "dht/volume.h"
 #include "fuse/coherence/kernel.h"
@@ -31,7 +31,7 @@ class NodeLimit {
   const bool can_prune_;
   const size_t max_;
   std::atomic<size_t> new_ = 0;
-  dht::Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::fuse

@@ -10,7 +10,7 @@
 #include <unordered_map>
 #include <vector>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "dht/volume.h"
 #include "fuse/open/handles.h"
 
@@ -20,7 +20,7 @@ namespace voldfs::fuse {
 // next open(2) without a request to the brick. It does so only while the grant holds that came with the attributes of
 // the open, so nothing that another client has done can change the outcome; the kernel checks permissions before it
 // asks us. It ends when the brick recalls the file, before this mount removes the file's name, and after kKeptMs. Any
-// thread. mutex_ comes before Later's.
+// thread. mutex_ comes before TaskPool's.
 class KeptOpens final : public dht::CacheListener {
  public:
   // The mount's volume and backing files outlive close_all().
@@ -76,7 +76,7 @@ class KeptOpens final : public dht::CacheListener {
   std::array<size_t, 64> ended_names_{};
   size_t next_ended_ = 0;                   // guarded by mutex_
   bool sweeping_ = false, closed_ = false;  // guarded by mutex_
-  dht::Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::fuse

@@ -17,7 +17,7 @@ uint64_t hash_of_open(uint32_t thread, const dht::Node& file) { return IdHash{}(
 
 }  // namespace
 
-void SecondLooks::note(dht::Volume& volume, dht::Later& later, uint32_t thread) {
+void SecondLooks::note(dht::Volume& volume, TaskPool& later, uint32_t thread) {
   std::lock_guard lock(mutex_);
   const bool is_new = !looks_.contains(thread);
   if (thread == 0 || (is_new && looks_.size() == kThreadsMax)) return;
@@ -26,7 +26,7 @@ void SecondLooks::note(dht::Volume& volume, dht::Later& later, uint32_t thread) 
   if (is_new) end_later(volume, later, thread);
 }
 
-void SecondLooks::end_later(dht::Volume& volume, dht::Later& later, uint32_t thread) {
+void SecondLooks::end_later(dht::Volume& volume, TaskPool& later, uint32_t thread) {
   later.run(std::chrono::milliseconds(kDueMs), [this, &volume, &later, thread] {
     std::unique_lock lock(mutex_);
     if (boottime_ms() < looks_.at(thread).end_ms) return end_later(volume, later, thread);

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <unordered_map>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "dht/volume.h"
 
 namespace voldfs::fuse {
@@ -19,7 +19,7 @@ namespace voldfs::fuse {
 class SecondLooks {
  public:
   // Call before the thread is told ESTALE. 0, of another PID namespace, is no thread.
-  void note(dht::Volume& volume, dht::Later& later, uint32_t thread);
+  void note(dht::Volume& volume, TaskPool& later, uint32_t thread);
   // As Volume::lookup. If it may be the thread's second look, a file that is found is held open for a while.
   Result<dht::Entry> lookup(dht::Volume& volume, const dht::NodePtr& dir, std::string_view name,
                             const dht::Caller& caller, dht::Grant* missing);
@@ -42,7 +42,7 @@ class SecondLooks {
 
   bool is_due(uint32_t thread);
   dht::OpenFilePtr hold(uint32_t thread, dht::OpenFilePtr file);  // returns what is not held any more, or null
-  void end_later(dht::Volume& volume, dht::Later& later, uint32_t thread);
+  void end_later(dht::Volume& volume, TaskPool& later, uint32_t thread);
 
   std::array<std::atomic<uint64_t>, kThreadsMax> nameless_{};  // hashes of a thread and the file that it was refused
   std::atomic<bool> used_ = false;

@@ -7,7 +7,7 @@
 #include <optional>
 #include <string>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 #include "dht/volume.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/validity.h"
@@ -56,7 +56,7 @@ struct Mount {
   std::unique_ptr<DirectIoPages> direct_io;
   std::unique_ptr<NodeLimit> node_limit;
   SecondLooks second_looks;  // before `later`, which works for it to the end
-  dht::Later later;
+  TaskPool later;
   ForgottenNodes forgotten_nodes;
   KnownDirectories known_directories;
   StubCopies stub_copies;

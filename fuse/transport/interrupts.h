@@ -8,7 +8,7 @@
 #include <mutex>
 #include <vector>
 
-#include "dht/util/later.h"
+#include "brick/base/task_pool.h"
 
 namespace voldfs::fuse {
 
@@ -58,7 +58,7 @@ class Interrupts {
   const std::chrono::milliseconds look_every_;
   std::function<void(uint64_t ticket, uint32_t thread)> look_at_;  // null: nobody does
   std::atomic<bool> looking_ = false;                              // look() will be called, and sees all parked now
-  dht::Later later_;
+  TaskPool later_;
 };
 
 }  // namespace voldfs::fuse

@@ -13,16 +13,14 @@
 #include "dht/map/replica_shape.h"
 #include "mgmt/api/primary_order.h"
 #include "mgmt/host/brick_path.h"
-#include "mgmt/host/brick_questions.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
 #include "mgmt/host/replica_directory.h"
 #include "mgmt/host/set_placement.h"
 #include "mgmt/host/status_fields.h"
-#include "mgmt/host/task_status.h"
 #include "mgmt/state/added_weight.h"
-#include "mgmt/util/refusals.h"
+#include "mgmt/util/fault_point.h"
 #include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
@@ -31,11 +29,6 @@ namespace {
 
 constexpr int kValidateTimeoutMs = 3000;
 constexpr size_t kSocketPathMax = 108;  // sun_path, unix(7)
-
-// The status of the bricks, if it decides whether the volume's task is over.
-status::Bricks ask_if_busy(const Volume& volume) {
-  return volume.map.has_running_task() ? ask_volume(volume) : status::Bricks();
-}
 
 // What to ask each node that holds a brick of `volume`, by peer. `before`: the volume without the new bricks, or null.
 std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, bool force) {
@@ -54,34 +47,30 @@ std::map<Id, Json> questions_about(const Volume& volume, const Volume* before, b
   return questions;
 }
 
-Id id_field(const Json& object, const char* key) { return Id::parse(text_in(object, key)).value_or(Id{}); }
-
 // Fails if a node that is to hold a brick of `command` refuses or does not answer. Otherwise it adds their unix
 // sockets, busy ports and mount points to `command`.
-Explained<void> take_answers(const ClusterState& state, const std::map<Id, Explained<Json>>& answers, Json& command) {
+Explained<void> take_answers(const ClusterState& state, const NodeAnswers& answers, Placement& command) {
   std::string refused;
   const auto refuse = [&](const std::string& why) { refused += (refused.empty() ? "" : "\n") + why; };
   for (const auto& [id, answer] : answers) {
-    const auto is_its = [peer = id.uuid()](const Json& brick) { return brick.at("peer") == peer; };
-    if (std::none_of(command.at("bricks").begin(), command.at("bricks").end(), is_its)) continue;
+    if (std::ranges::count(command.bricks, id, &NewBrick::peer) == 0) continue;
     const std::string& name = state.peer(id)->name;
     if (!answer) refuse("Peer " + name + ", which is to hold a brick, does not answer. Nothing was changed.");
     if (!answer) continue;
     if (answer->contains("error")) refuse("On " + name + ": " + answer->value("error", ""));
     for (const Json& refusal : answer->value("refusals", Json::array()))
       refuse("On " + name + ": " + refusal.get<std::string>());
-    if (const Json busy = answer->value("busy", Json::array()); !busy.empty()) command["busy"][id.uuid()] = busy;
+    if (const Json busy = answer->value("busy", Json::array()); !busy.empty())
+      busy.get_to(command.busy.ensure()[id.uuid()]);
   }
   if (!refused.empty()) return explain(refused);
-  for (Json& brick : command.at("bricks")) {
-    const Json& answer = *answers.at(id_field(brick, "peer"));
+  for (NewBrick& brick : command.bricks) {
+    const Json& answer = *answers.at(brick.peer);
     // For mounts on the brick's own host.
-    const std::string socket =
-        answer.value("run_dir", "/run/voldfs") + "/" + brick.at("id").get<std::string>() + ".socket";
-    if (socket.size() < kSocketPathMax) brick["unix_socket"] = socket;
+    const std::string socket = answer.value("run_dir", "/run/voldfs") + "/" + brick.id.uuid() + ".socket";
+    if (socket.size() < kSocketPathMax) brick.unix_socket = socket;
     const auto disks = answer.find("disks");  // an older release sends none
-    const std::string path = brick.at("path");
-    if (disks != answer.end() && disks->contains(path)) brick["disk"] = disks->at(path);
+    if (disks != answer.end() && disks->contains(brick.path)) brick.disk = text_in(*disks, brick.path.c_str());
   }
   return {};
 }
@@ -124,12 +113,78 @@ std::vector<std::string> check_empty(const std::vector<std::string>& paths) {
 // text, which is all that nodes send.
 bool advises_cleaning(const std::string& refusal) { return refusal.find("brick clean-glusterfs") != std::string::npos; }
 
+// Returns nothing if all wanted ports are free. Otherwise it returns every port, from the lowest wanted one up, on
+// which a process other than the cluster's bricks listens.
+std::vector<uint16_t> busy_ports(const Node& node, const std::vector<uint16_t>& wanted) {
+  if (std::ranges::all_of(wanted, [&](uint16_t port) { return is_free_port(node.options().address, port); })) return {};
+  const std::set<uint16_t> listened = listened_ports(node.options().address);
+  if (std::ranges::none_of(wanted, [&](uint16_t port) { return listened.contains(port); })) return {};
+  std::set<uint16_t> busy(listened.lower_bound(*std::ranges::min_element(wanted)), listened.end());
+  const auto state = node.state();
+  for (const auto& [name, volume] : state->volumes) {
+    for (const BrickInstance& brick : volume->instances_on(node.identity().node)) busy.erase(brick.port);
+  }
+  return {busy.begin(), busy.end()};
+}
+
+// Checks the sets that get the command's bricks. Marks as the founder a new replica that has files to adopt.
+Explained<void> check_sets(Proposal& proposal, const Volume& after, bool force, Placement& command) {
+  std::map<Id, NewBrick*> added;
+  for (NewBrick& brick : command.bricks) added[brick.id] = &brick;
+  std::vector<BrickInstance> replicas = instances_of(after.map);
+  std::erase_if(replicas, [&](const BrickInstance& each) {
+    return std::ranges::none_of(after.map.brick(each.brick_id)->replicas,
+                                [&](const ReplicaEntry& replica) { return added.contains(replica.id); });
+  });
+  const std::map<Id, Json> directories = describe_instances(proposal, after, replicas);
+  std::map<uint16_t, std::vector<PlacedReplica>> sets;
+  for (const BrickInstance& replica : replicas) {
+    const Json& directory = directories.at(replica.id);
+    const bool is_new = added.contains(replica.id);
+    sets[replica.ordinal].push_back({replica, is_new, directory});
+    if (is_new && member_of(directory, "holds_files") == true) added.at(replica.id)->founder = true;
+  }
+  for (const auto& [ordinal, set] : sets) {
+    const auto warning = check_set_placement(set, force);
+    if (!warning) return explain(warning.error());
+    if (!warning->empty()) proposal.notes.push_back(*warning);
+  }
+  return {};
+}
+
+Explained<Json> propose_volume(Proposal& proposal, auto command) {
+  command.secret = to_hex(random_bytes(32));
+  command.created = ::time(nullptr);
+  command.volume = *proposal.request.volume;
+  command.volume_id = Id::random().uuid();
+  if (auto named = plan_bricks(*proposal.state, *proposal.request.bricks, command); !named)
+    return explain(named.error());
+  const auto volume = proposal.dry_run(command);
+  if (!volume) return explain(volume.error());
+  const NodeAnswers answers = ask_nodes(proposal, questions_about(**volume, nullptr, proposal.force()));
+  if (const auto taken = take_answers(*proposal.state, answers, command); !taken) {
+    const auto fit =
+        advises_cleaning(taken.error()) ? check_sets(proposal, **volume, /*force=*/true, command) : Explained<void>();
+    if (fit) return explain(taken.error());
+    return explain(
+        fit.error() +
+        " Only one GlusterFS brick of each set is cleaned and adopted. Name new, empty directories beside it, and keep the other GlusterFS bricks as they are until the heal has ended.");
+  }
+  if (auto fit = check_sets(proposal, **volume, proposal.force(), command); !fit) return explain(fit.error());
+  order_by_primaries(*proposal.state, command.volume, dht::ReplicaShape::of((*volume)->map), command.bricks);
+  // An older release sends no weights. Then all bricks weigh the same.
+  if (std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) {
+    for (NewBrick& brick : command.bricks) brick.weight = answers.at(brick.peer)->at("weights").value(brick.path, 0U);
+  }
+  fault_point("create.planned");
+  return proposal.commit(command);
+}
+
 }  // namespace
 
-Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
-  Json bricks = Json::array();
-  for (const Json& text : texts) {
-    const auto spec = parse_brick(text.get<std::string>());
+Explained<void> plan_bricks(const ClusterState& state, const std::vector<std::string>& texts, Placement& command) {
+  for (const std::string& text : texts) {
+    const auto spec = parse_brick(text);
     if (!spec) return explain(spec.error());
     if (auto plain = check_new_brick_path(spec->path); !plain) return explain(plain.error());
     const Peer* peer = state.peer_named(spec->host);
@@ -140,15 +195,9 @@ Explained<Json> plan_bricks(const ClusterState& state, const Json& texts) {
       return explain("Host " + spec->host + " is not a peer of this cluster, which has " + names +
                      ". To take it in: voldctl peer probe " + spec->host + ".");
     }
-    bricks.push_back({{"id", Id::random().uuid()}, {"peer", peer->id.uuid()}, {"path", spec->path}});
+    command.bricks.push_back({Id::random(), peer->id, spec->path});
   }
-  return bricks;
-}
-
-Explained<VolumePtr> dry_run(ClusterState trial, const Json& command) {
-  if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
-  if (auto within = check_limits(trial, command); !within) return explain(within.error());
-  return trial.volume(command.at("volume").get<std::string>());
+  return {};
 }
 
 Explained<BrickInstance> instance_named(const Volume& volume, const std::string& text) {
@@ -159,164 +208,84 @@ Explained<BrickInstance> instance_named(const Volume& volume, const std::string&
                  ". To list its bricks: voldctl volume info " + volume.map.name + ".");
 }
 
-Explained<const dht::BrickEntry*> brick_named(const Volume& volume, const std::string& text) {
-  const auto instance = instance_named(volume, text);
-  if (!instance) return explain(instance.error());
-  return volume.map.brick(instance->brick_id);
+Explained<Json> VolumeCreate::propose(Proposal& proposal) {
+  if (proposal.request.replica.value_or(1) == 1) return propose_volume(proposal, VolumeCreate{});
+  return explain("Nothing was changed: the command for a volume with replicas is volume-create-replicated.");
 }
 
-status::Bricks ask_volume(const Volume& volume) { return ask_bricks(contacts_of(volume), kValidateTimeoutMs); }
-
-Json growth_command(const ClusterState& state, const Volume& volume, const Json& request, const status::Bricks& live) {
-  Json command = {{"id", request.at("id")},
-                  {"op", request.at("op")},
-                  {"volume", volume.map.name},
-                  {"volume_id", request.value("volume_id", volume.map.volume.uuid())},
-                  {"voters", state.voter_numbers()}};
-  if (volume.map.has_running_task() && TaskStatus::of(volume.map, volume.task_notes, live).is_complete())
-    command["completed"] = volume.map.task->id.uuid();
-  return command;
+Explained<Json> VolumeCreateReplicated::propose(Proposal& proposal) {
+  if (const auto known = proposal.check_peers_know(kFormatOfReplicas); !known) return explain(known.error());
+  VolumeCreateReplicated command;
+  command.replica = *proposal.request.replica;
+  command.arbiter = proposal.request.arbiter.value_or(0);
+  command.voters = proposal.state->voter_numbers();
+  return propose_volume(proposal, command);
 }
 
-Explained<Json> BrickPlanner::plan_volume(const Json& request) const {
-  const auto state = node_.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
-  Json planned = {{"id", request.at("id")},
-                  {"op", request.at("op")},
-                  {"volume", request.at("volume")},
-                  {"volume_id", Id::random().uuid()},
-                  {"secret", to_hex(random_bytes(32))},
-                  {"created", static_cast<int64_t>(::time(nullptr))}};
-  if (request.at("op") == "volume-create-replicated") {
-    if (const auto known = check_peers_know(*state, kFormatOfReplicas); !known) return explain(known.error());
-    planned.update({{"replica", request.at("replica")},
-                    {"arbiter", request.value("arbiter", Json(0))},
-                    {"voters", state->voter_numbers()}});
-  } else if (request.value("replica", Json(1)) != 1) {
-    return explain("Nothing was changed: the command for a volume with replicas is volume-create-replicated.");
-  }
-  auto bricks = plan_bricks(*state, request.at("bricks"));
-  if (!bricks) return bricks;
-  planned["bricks"] = std::move(*bricks);
-  const auto volume = dry_run(*state, planned);
-  if (!volume) return explain(volume.error());
-  const Answers answers = ask_nodes(*state, questions_about(**volume, nullptr, request.value("force", false)));
-  if (const auto taken = take_answers(*state, answers, planned); !taken) {
-    const auto fit =
-        advises_cleaning(taken.error()) ? check_sets(*state, **volume, /*force=*/true, planned) : Explained<void>();
-    if (fit) return explain(taken.error());
-    return explain(
-        fit.error() +
-        " Only one GlusterFS brick of each set is cleaned and adopted. Name new, empty directories beside it, and keep the other GlusterFS bricks as they are until the heal has ended.");
-  }
-  if (auto fit = check_sets(*state, **volume, request.value("force", false), planned); !fit)
-    return explain(fit.error());
-  order_by_primaries(*state, (*volume)->map.name, dht::ReplicaShape::of((*volume)->map), planned.at("bricks"));
-  // An older release sends no weights. Then all bricks weigh the same.
-  if (!std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) return planned;
-  for (Json& brick : planned.at("bricks"))
-    brick["weight"] = answers.at(id_field(brick, "peer"))->at("weights").value(text_in(brick, "path"), 0U);
-  return planned;
-}
-
-Explained<Json> BrickPlanner::plan_added_bricks(const Json& request) const {
-  const auto state = node_.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
-  const VolumePtr before = state->volume(request.at("volume").get<std::string>());
-  if (!before) return explain(no_volume(request.at("volume").get<std::string>()));
-  Json planned = growth_command(*state, *before, request, ask_if_busy(*before));
-  const dht::ReplicaShape shape = dht::ReplicaShape::of(before->map);
-  planned.update({{"replica", shape.size()}, {"arbiter", shape.witnesses}});
-  auto bricks = plan_bricks(*state, request.at("bricks"));
-  if (!bricks) return bricks;
-  planned["bricks"] = std::move(*bricks);
-  const auto volume = dry_run(*state, planned);
-  if (!volume) return explain(volume.error());
-  if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
-  const auto answers = validate(*state, *before, **volume, request.value("force", false), planned);
+Explained<Json> AddBrick::propose(Proposal& proposal) {
+  const dht::VolumeMap& before = proposal.volume->map;
+  if (before.has_running_task()) proposal.ask_volume();
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(before);
+  AddBrick command{{proposal.change(), {}, {}, shape.size(), shape.witnesses}};
+  if (auto named = plan_bricks(*proposal.state, *proposal.request.bricks, command); !named)
+    return explain(named.error());
+  const auto after = proposal.dry_run(command);
+  if (!after) return explain(after.error());
+  if (const auto known = proposal.check_peers_know(kFormatOfGrowth); !known) return explain(known.error());
+  const auto answers = validate(proposal, **after, proposal.force(), &command);
   if (!answers) return explain(answers.error());
-  order_by_primaries(*state, before->map.name, shape, planned.at("bricks"));
+  order_by_primaries(*proposal.state, before.name, shape, command.bricks);
+
   std::map<Id, uint64_t> sizes;  // by brick; a set has that of its smallest data replica
   std::map<Id, Id> brick_ids;    // by instance
-  for (const BrickInstance& brick : instances_of((*volume)->map)) {
+  for (const BrickInstance& brick : instances_of((*after)->map)) {
     brick_ids[brick.id] = brick.brick_id;
-    const auto& answer = answers->at((*volume)->owners.at(brick.id));
+    const auto& answer = answers->at((*after)->owners.at(brick.id));
     const auto size = answer ? count_in(member_of(*answer, "sizes"), brick.path.c_str()) : std::nullopt;
     if (size && (!sizes.contains(brick.brick_id) || *size < sizes[brick.brick_id])) sizes[brick.brick_id] = *size;
   }
-  for (Json& brick : planned.at("bricks"))
-    brick["weight"] = added_weight(before->map, sizes, sizes[brick_ids.at(id_field(brick, "id"))]);
-  return planned;
+  for (NewBrick& brick : command.bricks) brick.weight = added_weight(before, sizes, sizes[brick_ids.at(brick.id)]);
+  return proposal.commit(command);
 }
 
-Explained<Json> BrickPlanner::plan_weights(const Json& request) const {
-  const auto state = node_.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
-  const VolumePtr volume = state->volume(request.at("volume").get<std::string>());
-  if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
-  Json weights = Json::object();
-  for (const auto& [text, weight] : request.at("weights").items()) {
-    const auto brick = brick_named(*volume, text);
-    if (!brick) return explain(brick.error());
-    if (!weights.emplace((*brick)->id.uuid(), weight).second) return explain("Brick " + text + " was named twice.");
+Explained<Json> SetWeight::propose(Proposal& proposal) {
+  if (proposal.volume->map.has_running_task()) proposal.ask_volume();
+  SetWeight command{proposal.change(), {}};
+  for (const auto& [text, weight] : *proposal.request.weights) {
+    const auto named = instance_named(*proposal.volume, text);
+    if (!named) return explain(named.error());
+    if (!command.weights.emplace(named->brick_id.uuid(), weight).second)
+      return explain("Brick " + text + " was named twice.");
   }
-  Json planned = growth_command(*state, *volume, request, ask_if_busy(*volume));
-  planned["weights"] = std::move(weights);
-  const auto after = dry_run(*state, planned);
+  const auto after = proposal.dry_run(command);
   if (!after) return explain(after.error());
-  if (const auto known = check_peers_know(*state, kFormatOfGrowth); !known) return explain(known.error());
-  if (const auto valid = validate(*state, *volume, **after, false, planned); !valid) return explain(valid.error());
-  return planned;
+  if (const auto known = proposal.check_peers_know(kFormatOfGrowth); !known) return explain(known.error());
+  if (const auto valid = validate(proposal, **after, false); !valid) return explain(valid.error());
+  return proposal.commit(command);
 }
 
-Explained<BrickPlanner::Answers> BrickPlanner::validate(const ClusterState& state, const Volume& before,
-                                                        const Volume& after, bool force, Json& command) const {
-  Answers answers = ask_nodes(state, questions_about(after, &before, force));
-  if (command.contains("bricks")) {
-    if (const auto taken = take_answers(state, answers, command); !taken) return explain(taken.error());
-    if (const auto fit = check_sets(state, after, force, command); !fit) return explain(fit.error());
+Explained<NodeAnswers> validate(Proposal& proposal, const Volume& after, bool force, Placement* placement) {
+  const Volume& before = *proposal.volume;
+  NodeAnswers answers = ask_nodes(proposal, questions_about(after, &before, force));
+  if (placement) {
+    if (const auto taken = take_answers(*proposal.state, answers, *placement); !taken) return explain(taken.error());
+    if (const auto fit = check_sets(proposal, after, force, *placement); !fit) return explain(fit.error());
   }
   for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
     if (answer && answer->value("epoch", 0U) > before.map.newest_layout().epoch())
       return explain(
-          "Nothing was changed: a brick on " + state.peer(id)->name + " knows of bricks or weights of volume " +
-          before.map.name +
+          "Nothing was changed: a brick on " + proposal.state->peer(id)->name +
+          " knows of bricks or weights of volume " + before.map.name +
           " that this node does not. If an older backup was restored, restore it again now; otherwise try again.");
   }
   return answers;
 }
 
-// Checks the sets that get the command's "bricks". Marks as the founder a new replica that has files to adopt.
-Explained<void> BrickPlanner::check_sets(const ClusterState& state, const Volume& after, bool force,
-                                         Json& command) const {
-  std::map<Id, Json*> added;
-  for (Json& brick : command.at("bricks")) added[id_field(brick, "id")] = &brick;
-  std::vector<BrickInstance> replicas = instances_of(after.map);
-  std::erase_if(replicas, [&](const BrickInstance& each) {
-    return std::ranges::none_of(after.map.brick(each.brick_id)->replicas,
-                                [&](const ReplicaEntry& replica) { return added.contains(replica.id); });
-  });
-  const std::map<Id, Json> directories = describe(state, after, replicas);
-  std::map<uint16_t, std::vector<PlacedReplica>> sets;
-  for (const BrickInstance& replica : replicas) {
-    const Json& directory = directories.at(replica.id);
-    const bool is_new = added.contains(replica.id);
-    sets[replica.ordinal].push_back({replica, is_new, directory});
-    if (is_new && member_of(directory, "holds_files") == true) (*added.at(replica.id))["founder"] = true;
-  }
-  for (const auto& [ordinal, set] : sets) {
-    const auto warning = check_set_placement(set, force);
-    if (!warning) return explain(warning.error());
-    if (!warning->empty()) command["notes"].push_back(*warning);
-  }
-  return {};
-}
-
-std::map<Id, Json> BrickPlanner::describe(const ClusterState& state, const Volume& volume,
-                                          const std::vector<BrickInstance>& instances) const {
+std::map<Id, Json> describe_instances(const Proposal& proposal, const Volume& volume,
+                                      const std::vector<BrickInstance>& instances) {
   std::map<Id, Json> questions, directories;
   for (const BrickInstance& each : instances) questions[volume.owners.at(each.id)]["describe"].push_back(each.path);
-  const Answers answers = ask_nodes(state, questions);
+  const NodeAnswers answers = ask_nodes(proposal, questions);
   for (const BrickInstance& each : instances) {
     const auto& answer = answers.at(volume.owners.at(each.id));
     const Json directory = answer ? member_of(*answer, each.path.c_str()) : Json();
@@ -326,31 +295,23 @@ std::map<Id, Json> BrickPlanner::describe(const ClusterState& state, const Volum
   return directories;
 }
 
-// Once the log has such a command, no older node is admitted. From then on a peer may be down.
-Explained<void> BrickPlanner::check_peers_know(const ClusterState& state, uint32_t format) const {
-  const std::string older = state.commands_format < format ? node_.peers().find_older_than(format) : "";
-  if (older.empty()) return {};
-  return explain("Nothing was changed: peer " + older +
-                 " runs an older voldmgmt, or does not answer. All peers must confirm that they know this change. "
-                 "Update voldmgmt there, or start it.");
-}
-
 // In parallel.
-BrickPlanner::Answers BrickPlanner::ask_nodes(const ClusterState& state, const std::map<Id, Json>& questions) const {
+NodeAnswers ask_nodes(const Proposal& proposal, const std::map<Id, Json>& questions) {
+  const Node& node = proposal.node;
   std::map<Id, std::future<Explained<Json>>> asked;
   for (const auto& [id, question] : questions) {
     asked[id] =
-        std::async(std::launch::async, [this, peer = state.peer(id), &question = question]() -> Explained<Json> {
-          if (peer->id == node_.identity().node) return validate_here(question);
-          return node_.peers().call(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
+        std::async(std::launch::async, [&, peer = proposal.state->peer(id), &question = question]() -> Explained<Json> {
+          if (peer->id == node.identity().node) return validate_here(node, question);
+          return node.peers().call(*peer, "POST", "/v1/local/validate", question, kValidateTimeoutMs);
         });
   }
-  Answers answers;
+  NodeAnswers answers;
   for (auto& [id, future] : asked) answers.emplace(id, future.get());
   return answers;
 }
 
-Json BrickPlanner::validate_here(const Json& request) const {
+Json validate_here(const Node& node, const Json& request) {
   if (request.contains("measure")) return measure_bricks(request.at("measure"));
   if (request.contains("describe")) return describe_directories(request.at("describe").get<std::vector<std::string>>());
   std::vector<std::string> paths, data_paths, witness_paths;
@@ -374,27 +335,12 @@ Json BrickPlanner::validate_here(const Json& request) const {
   const uint32_t epoch = newest_epoch_at(beside);
   beside.insert(beside.end(), data_paths.begin(), data_paths.end());
   return {{"ok", true},
-          {"run_dir", node_.options().run_dir},
-          {"busy", busy_ports(ports)},
+          {"run_dir", node.options().run_dir},
+          {"busy", busy_ports(node, ports)},
           {"disks", std::move(disks)},
           {"epoch", epoch},
           {"sizes", brick_sizes(beside)},
           {"weights", brick_weights(data_paths)}};
-}
-
-// Returns nothing if all wanted ports are free. Otherwise it returns every port, from the lowest wanted one up, on
-// which a process other than the cluster's bricks listens.
-std::vector<uint16_t> BrickPlanner::busy_ports(const std::vector<uint16_t>& wanted) const {
-  if (std::ranges::all_of(wanted, [&](uint16_t port) { return is_free_port(node_.options().address, port); }))
-    return {};
-  const std::set<uint16_t> listened = listened_ports(node_.options().address);
-  if (std::ranges::none_of(wanted, [&](uint16_t port) { return listened.contains(port); })) return {};
-  std::set<uint16_t> busy(listened.lower_bound(*std::ranges::min_element(wanted)), listened.end());
-  const auto state = node_.state();
-  for (const auto& [name, volume] : state->volumes) {
-    for (const BrickInstance& brick : volume->instances_on(node_.identity().node)) busy.erase(brick.port);
-  }
-  return {busy.begin(), busy.end()};
 }
 
 }  // namespace voldfs::mgmt

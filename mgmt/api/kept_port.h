@@ -8,11 +8,12 @@
 // (docs/design/management.md, "Keeping a port").
 namespace voldfs::mgmt {
 
-// The entries that do what `replacement` does, a volume-replace-replica of a dead replica on its own node, and give the
-// new one `port`. The last has the id of `replacement`. Where `state` does not allow that, it is `replacement` alone.
-std::vector<Json> entries_keeping_port(const ClusterState& state, const Json& replacement, uint16_t port);
+// The entries that do what `replacement` does to a dead replica on its own node, and give the new one `port`.
+// The last has `id`. Where `state` does not allow that, it is `replacement` alone.
+std::vector<Json> entries_keeping_port(const ClusterState& state, const ReplaceReplica& replacement,
+                                       const std::string& id, uint16_t port);
 
 // Commits those entries. A set gets its replica back even on another port; the result's "notes" then say so.
-Json commit_keeping_port(Node& node, const Json& replacement, uint16_t port);
+Json commit_keeping_port(Node& node, const ReplaceReplica& replacement, const std::string& id, uint16_t port);
 
 }  // namespace voldfs::mgmt

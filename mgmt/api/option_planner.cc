@@ -1,10 +1,9 @@
-#include "mgmt/api/option_planner.h"
-
 #include <fmt/format.h>
 
 #include <algorithm>
 
 #include "brick/base/text/user_text.h"
+#include "mgmt/api/proposal.h"
 #include "mgmt/host/access_status.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/option_input.h"
@@ -16,29 +15,8 @@ namespace {
 
 using OptionKeys = std::vector<std::string>;
 
-// This and draft_reset() fill in the plan, and return the keys of its command.
-Explained<OptionKeys> draft_set(const Json& request, OptionPlan& plan) {
-  auto settings = resolve_options(request.value("options", OptionValues()));
-  if (!settings) return explain(settings.error());
-  plan.command["options"] = settings->values;
-  plan.notes = std::move(settings->notes);
-  OptionKeys keys;
-  for (const auto& [key, value] : settings->values) keys.push_back(key);
-  return keys;
-}
-
-Explained<OptionKeys> draft_reset(const Json& request, const OptionValues& stored, OptionPlan& plan) {
-  if (!request.contains("keys")) return explain("The command is malformed: the field \"keys\" is missing.");
-  auto keys = request.at("keys").get<OptionKeys>();
-  if (keys.size() == 1 && ascii_lower(keys.front()) == "all") keys.clear();
-  for (std::string& key : keys) {
-    if (stored.contains(key)) continue;  // a later release may have set it
-    auto resolved = resolve_option_key(key);
-    if (!resolved) return explain(resolved.error());
-    key = std::move(*resolved);
-  }
-  plan.command["keys"] = keys;
-  return keys;
+auto missing_field(const std::string& key) {
+  return explain("The command is malformed: the field \"" + key + "\" is missing.");
 }
 
 uint32_t format_needed(const OptionKeys& keys, const OptionValues& stored) {
@@ -52,57 +30,78 @@ uint32_t format_needed(const OptionKeys& keys, const OptionValues& stored) {
 }
 
 // A brick that does not answer is no obstacle: shutting a client out must not wait for it. voldctl reports it.
-Explained<void> check_bricks_heed(const Volume& volume, const OptionValues& after) {
+Explained<void> check_bricks_heed(Proposal& proposal, const OptionValues& after) {
+  const Volume& volume = *proposal.volume;
   OptionKeys keys = access_rules(after);
   for (const char* key : {kOwnerUidOption.key, kOwnerGidOption.key}) {
     if (option_value(after, key) != option_value({}, key)) keys.emplace_back(key);
   }
   std::erase_if(keys, [&](const std::string& key) { return after.at(key) == option_value(volume.map.options, key); });
   if (keys.empty()) return {};
-  return check_no_older_brick(volume, ask_volume(volume), fmt::format("would ignore {}", fmt::join(keys, ", ")));
+  proposal.ask_volume();
+  return check_no_older_brick(volume, proposal.live, fmt::format("would ignore {}", fmt::join(keys, ", ")));
 }
 
 // Names the changes of access that the keys themselves do not show.
 void note_access_changes(const OptionValues& before, const OptionValues& after, const OptionKeys& keys,
-                         OptionPlan& plan) {
+                         std::vector<std::string>& notes) {
   const OptionKeys rules = access_rules(after);
   for (const std::string& key : access_rules(before)) {
     if (std::ranges::count(rules, key) == 0 && std::ranges::count(keys, key) == 0)
-      plan.notes.push_back(fmt::format("This lifts the access rule {} {}.", key, before.at(key)));
+      notes.push_back(fmt::format("This lifts the access rule {} {}.", key, before.at(key)));
   }
   if (kEncryptionOption.in(after) == EncryptionChoice::kRequired &&
       kEncryptionOption.in(before) != EncryptionChoice::kRequired)
-    plan.notes.emplace_back("Encryption is required now, which locks out programs that cannot encrypt.");
+    notes.emplace_back("Encryption is required now, which locks out programs that cannot encrypt.");
+}
+
+// Commits the oldest form of command that can carry `changes`. Fails if a peer does not know that form, or if a running
+// brick would ignore a new access rule or owner.
+template <class Oldest, class Newer>
+Explained<Json> propose_options(Proposal& proposal, const auto& changes, const OptionKeys& keys) {
+  if (!proposal.request.volume.has_value()) return missing_field("volume");
+  Oldest oldest{*proposal.request.volume, changes};
+  const VolumePtr volume = proposal.volume = proposal.state->volume(oldest.volume);
+  const uint32_t format = format_needed(keys, volume ? volume->map.options : OptionValues());
+  if (format != 0) {
+    if (!volume) return explain(no_volume(oldest.volume));
+    if (auto known = proposal.check_peers_know(format); !known) return explain(known.error());
+    oldest.voters = proposal.state->voter_numbers();
+  }
+  Json entry = proposal.body;
+  entry.update(format < kFormatOfAccess ? proposal.entry(oldest) : proposal.entry(Newer{proposal.change(), changes}));
+  if (volume) {  // otherwise the leader's state may be newer, so the log decides
+    const auto after = proposal.dry_run(entry);
+    if (!after) return explain(after.error());
+    if (auto heeded = check_bricks_heed(proposal, (*after)->map.options); !heeded) return explain(heeded.error());
+    note_access_changes(volume->map.options, (*after)->map.options, keys, proposal.notes);
+  }
+  return proposal.commit_within_limits(entry);
 }
 
 }  // namespace
 
-Explained<OptionPlan> plan_options(const ClusterState& state, const BrickPlanner& planner, const Json& request) {
-  const std::string name = request.value("volume", "");
-  const VolumePtr volume = state.volume(name);
-  const OptionValues stored = volume ? volume->map.options : OptionValues();
-  const bool is_set = request.at("op") == "volume-set";
-  OptionPlan plan{request, {}};
-  const auto keys = is_set ? draft_set(request, plan) : draft_reset(request, stored, plan);
-  if (!keys) return explain(keys.error());
+Explained<Json> VolumeSet::propose(Proposal& proposal) {
+  auto settings = resolve_options(proposal.request.options.value_or({}));
+  if (!settings) return explain(settings.error());
+  proposal.notes = std::move(settings->notes);
+  OptionKeys keys;
+  for (const auto& [key, value] : settings->values) keys.push_back(key);
+  return propose_options<VolumeSet, OptionsSet>(proposal, settings->values, keys);
+}
 
-  const uint32_t format = format_needed(*keys, stored);
-  if (format != 0) {
-    if (!volume) return explain(no_volume(name));
-    if (auto known = planner.check_peers_know(state, format); !known) return explain(known.error());
-    plan.command["voters"] = state.voter_numbers();
+Explained<Json> VolumeReset::propose(Proposal& proposal) {
+  if (!proposal.request.keys.has_value()) return missing_field("keys");
+  const VolumePtr target = proposal.state->volume(proposal.request.volume.value_or(""));
+  OptionKeys named = *proposal.request.keys;
+  if (named.size() == 1 && ascii_lower(named.front()) == "all") named.clear();
+  for (std::string& key : named) {
+    if (target && target->map.options.contains(key)) continue;  // a later release may have set it
+    auto resolved = resolve_option_key(key);
+    if (!resolved) return explain(resolved.error());
+    key = std::move(*resolved);
   }
-  if (format >= kFormatOfAccess) {
-    plan.command["op"] = is_set ? "options-set" : "options-reset";
-    plan.command.emplace("volume_id", volume->map.volume.uuid());
-  }
-  if (!volume) return plan;  // the leader's state may be newer, so the log decides
-
-  const auto after = dry_run(state, plan.command);
-  if (!after) return explain(after.error());
-  if (auto heeded = check_bricks_heed(*volume, (*after)->map.options); !heeded) return explain(heeded.error());
-  note_access_changes(stored, (*after)->map.options, *keys, plan);
-  return plan;
+  return propose_options<VolumeReset, OptionsReset>(proposal, named, named);
 }
 
 }  // namespace voldfs::mgmt

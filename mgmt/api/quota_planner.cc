@@ -1,8 +1,6 @@
-#include "mgmt/api/quota_planner.h"
-
 #include "brick/base/text/user_text.h"
+#include "mgmt/api/proposal.h"
 #include "mgmt/host/quota_paths.h"
-#include "mgmt/state/quota_commands.h"
 #include "mgmt/util/refusals.h"
 
 namespace voldfs::mgmt {
@@ -34,35 +32,34 @@ Explained<void> check_not_nested(QuotaBricks& bricks, const std::string& path, c
 }
 
 // Asks the bricks what the action needs, and adds that to the command.
-Explained<void> consult_bricks(const Volume& volume, const std::string& action, Json& command) {
-  const bool sets = action == "limit-usage" || action == "limit-objects";
-  const bool enables = action == "enable" && !volume.map.quotas.enabled;
-  if (!sets && !enables && action != "remove" && action != "remove-objects") return {};
+Explained<void> consult_bricks(const Volume& volume, ChangeQuota& command) {
+  const OpenEnum<QuotaAction>& action = command.action;
+  const bool sets = action == QuotaAction::kLimitUsage || action == QuotaAction::kLimitObjects;
+  const bool enables = action == QuotaAction::kEnable && !volume.map.quotas.enabled;
+  if (!sets && !enables && action != QuotaAction::kRemove && action != QuotaAction::kRemoveObjects) return {};
   if (!volume.map.started) return explain("Volume " + volume.map.name + " is not started.");
   QuotaBricks bricks(volume, kQuotaPlanMs);
   if (enables) return bricks.check_all_know_quotas();
-  const std::string path = command.value("path", "");
+  const std::string path = command.path.value_or("");
   const auto way = resolve_quota_path(bricks, path);
   if (!way) return explain(way.error());
-  command["directory"] = way->back().uuid();
+  command.directory = way->back();
   return sets ? check_not_nested(bricks, path, *way) : Explained<void>();
 }
 
 }  // namespace
 
-Explained<Json> plan_quota_change(const Node& node, const BrickPlanner& planner, const Json& request) {
-  const auto state = node.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node.why_nobody_leads());
-  const std::string name = request.at("volume"), action = request.at("action");
-  const VolumePtr volume = state->volume(name);
-  if (!volume) return explain(no_volume(name));
-  // Only `enable` may lock older programs out.
-  if (action != "enable" && !volume->map.quotas.enabled) return explain(quotas_are_off(name));
-  if (auto known = planner.check_peers_know(*state, kFormatOfQuotas); !known) return explain(known.error());
-  Json command = {{"volume_id", volume->map.volume.uuid()}, {"voters", state->voter_numbers()}};
-  for (const char* key : {"id", "op", "volume", "volume_id", "action", "path", "limit", "percent"})
-    if (request.contains(key)) command[key] = request.at(key);
-  return consult_bricks(*volume, action, command).map([&] { return command; });
+// The user names a path, and the command the directory's id.
+Explained<Json> ChangeQuota::propose(Proposal& proposal) {
+  const Request& request = proposal.request;
+  ChangeQuota command{proposal.change(), *request.action, request.path, request.limit, request.percent};
+  const bool enables = command.action == QuotaAction::kEnable;  // only that may lock older programs out
+  if (!enables && !proposal.volume->map.quotas.enabled) return explain(quotas_are_off(command.volume));
+  if (auto known = proposal.check_peers_know(kFormatOfQuotas); !known) return explain(known.error());
+  if (auto asked = consult_bricks(*proposal.volume, command); !asked) return explain(asked.error());
+  if (enables && proposal.runs_older_programs())
+    proposal.notes.emplace_back("From now on, an older voldbrick cannot serve this volume.");
+  return proposal.commit_within_limits(proposal.entry(command));
 }
 
 }  // namespace voldfs::mgmt

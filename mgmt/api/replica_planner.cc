@@ -1,19 +1,19 @@
-#include "mgmt/api/replica_planner.h"
-
 #include <fmt/format.h>
 
 #include <chrono>
 #include <thread>
 
 #include "brick/base/clock.h"
+#include "mgmt/api/brick_planner.h"
+#include "mgmt/api/kept_port.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/conversion.h"
 #include "mgmt/host/set_status.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/state/interim_replica.h"
 #include "mgmt/util/address.h"
-#include "mgmt/util/refusals.h"
 
+// Plans the commands of state/replica_commands.cc. It asks who is up, and who has a current copy.
 namespace voldfs::mgmt {
 
 namespace {
@@ -26,15 +26,15 @@ constexpr const char* kKeepItsDisk =
     "Keep the files on that brick's disk. Its set has damage, and they may be the only sound copies.";
 
 // Renews `live` while it waits.
-Explained<void> check_unmounted(const Volume& volume, status::Bricks& live) {
-  for (const int64_t until = boottime_ms() + kUnmountMs;; live = ask_volume(volume)) {
-    const std::string mounts = list_mounts(volume.map, live);
+Explained<void> check_unmounted(Proposal& proposal) {
+  for (const int64_t until = boottime_ms() + kUnmountMs;; proposal.ask_volume()) {
+    const std::string mounts = list_mounts(proposal.volume->map, proposal.live);
     if (mounts.empty()) return {};
     if (boottime_ms() >= until)
       return explain(fmt::format(
           "Nothing was changed: volume {} is mounted on {}. Unmount it everywhere for the switch between plain and "
           "replicated bricks, and give the command again. A mount that has died counts for 20 s.",
-          volume.map.name, mounts));
+          proposal.volume->map.name, mounts));
     std::this_thread::sleep_for(kUnmountPoll);
   }
 }
@@ -81,181 +81,175 @@ std::string conversion_obstacle(const Volume& volume, const status::Brick& live,
   return "";
 }
 
-}  // namespace
-
-Explained<Json> ReplicaPlanner::plan(const Json& request) const {
-  const auto state = node_.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node_.why_nobody_leads());
-  const VolumePtr volume = state->volume(request.at("volume").get<std::string>());
-  if (!volume) return explain(no_volume(request.at("volume").get<std::string>()));
-  if (const auto known = bricks_.check_peers_know(*state, kFormatOfReplicas); !known) return explain(known.error());
-  Draft draft{*state, *volume, request, ask_volume(*volume), {}};
-  draft.command = growth_command(*state, *volume, request, draft.live);
-  draft.command["map_version"] = volume->map.version;
-  for (const char* key : {"replica", "arbiter"}) {
-    if (request.contains(key)) draft.command[key] = request.at(key);
-  }
-  const auto planned = request.at("op") == "volume-add-replicas" ? plan_addition(draft) : plan_of_named(draft);
-  if (!planned) return explain(planned.error());
-  return draft.command;
-}
-
-Explained<void> ReplicaPlanner::plan_addition(Draft& draft) const {
-  auto places = plan_bricks(draft.state, draft.request.at("bricks"));
-  if (!places) return explain(places.error());
-  draft.command["bricks"] = std::move(*places);
-  if (auto valid = validate(draft); !valid) return valid;
-  return check_conversion(draft);
-}
-
-Explained<void> ReplicaPlanner::check_conversion(Draft& draft) const {
-  std::vector<BrickInstance> plain = instances_of(draft.volume.map);
+Explained<void> check_conversion(Proposal& proposal) {
+  std::vector<BrickInstance> plain = instances_of(proposal.volume->map);
   std::erase_if(plain, [](const BrickInstance& each) { return each.is_replica; });
   if (plain.empty()) return {};
-  if (auto unmounted = check_unmounted(draft.volume, draft.live); !unmounted) return unmounted;
-  const auto directories = bricks_.describe(draft.state, draft.volume, plain);
+  if (auto unmounted = check_unmounted(proposal); !unmounted) return unmounted;
+  const auto directories = describe_instances(proposal, *proposal.volume, plain);
   for (const BrickInstance& brick : plain) {
     const std::string obstacle =
-        conversion_obstacle(draft.volume, serving_entry(brick, draft.live), directories.at(brick.id));
+        conversion_obstacle(*proposal.volume, serving_entry(brick, proposal.live), directories.at(brick.id));
     if (!obstacle.empty()) return explain(fmt::format("Nothing was changed: brick {} {}", name_of(brick), obstacle));
   }
   return {};
 }
 
-// The commands whose "bricks" are replicas that the volume has.
-Explained<void> ReplicaPlanner::plan_of_named(Draft& draft) const {
-  std::vector<BrickInstance> named;
-  for (const Json& text : draft.request.at("bricks")) {
-    auto instance = instance_named(draft.volume, text.get<std::string>());
-    if (!instance) return explain(instance.error());
-    if (!instance->is_replica) return explain("Brick " + name_of(*instance) + " has no replicas.");
-    named.push_back(std::move(*instance));
-  }
-  if (!draft.volume.map.started)
-    return explain(
-        fmt::format("Volume {0} is not started, and only its replicas know which copies are current: "
-                    "voldctl volume start {0}.",
-                    draft.volume.map.name));
-  if (draft.request.at("op") == "volume-remove-replicas") return plan_removal(draft, named);
-  if (named.size() != 1) return explain("Name one brick.");
-  draft.command["old"] = named.front().id.uuid();
-  if (draft.request.at("op") == "volume-stop-replica") return plan_stop(draft, named.front());
-  return plan_replacement(draft, named.front());
-}
-
-Explained<void> ReplicaPlanner::plan_removal(Draft& draft, const std::vector<BrickInstance>& named) {
-  draft.command["leaving"] = Json::array();
-  for (const BrickInstance& replica : named) draft.command["leaving"].push_back(replica.id.uuid());
-  const auto after = dry_run(draft.state, draft.command);
+Explained<void> check_removal(Proposal& proposal, const std::vector<BrickInstance>& named,
+                              const RemoveReplicas& command) {
+  const auto after = proposal.dry_run(command);
   if (!after) return explain(after.error());
   for (const dht::BrickEntry& brick : (*after)->map.bricks) {
     if (is_gone(brick)) continue;
-    const SetStatus set = SetStatus::of(brick, draft.live);
-    if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
+    const SetStatus set = SetStatus::of(brick, proposal.live);
+    if (auto current = check_current_primary(*proposal.volume, brick, set); !current) return current;
     for (const ReplicaEntry& replica : brick.replicas) {
       if (replica.is_leaving || (set.primary.view->in_sync.contains(replica.id) && set.report(replica.id).answers()))
         continue;
       return explain(
           fmt::format("Nothing was changed: brick {} would stay, but is down or not in sync. Wait for its "
                       "heal, or remove that one: voldctl volume heal {} info.",
-                      name_of(replica), draft.volume.map.name));
+                      name_of(replica), proposal.volume->map.name));
     }
   }
-  std::vector<Id> leaving(named.size());
-  std::ranges::transform(named, leaving.begin(), &BrickInstance::id);
   for (const BrickInstance& replica : named) {
-    const SetStatus set = SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live);
-    if (auto spare = check_no_last_copy(draft.volume, set, replica, leaving); !spare) return spare;
+    const SetStatus set = SetStatus::of(*proposal.volume->map.brick(replica.brick_id), proposal.live);
+    if (auto spare = check_no_last_copy(*proposal.volume, set, replica, command.leaving); !spare) return spare;
   }
   if (std::ranges::none_of((*after)->map.bricks, is_becoming_plain)) return {};
-  return check_unmounted(draft.volume, draft.live);
-}
-
-Explained<void> ReplicaPlanner::plan_stop(Draft& draft, const BrickInstance& replica) {
-  for (const Id& stopped : draft.volume.offline) draft.live.erase(stopped.uuid());  // it may not have ended yet
-  const SetStatus set = SetStatus::of(*draft.volume.map.brick(replica.brick_id), draft.live);
-  if (!set.can_spare(replica.id))
-    return explain(
-        fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
-                    "others are up and in sync: voldctl volume heal {} info.",
-                    name_of(replica), draft.volume.map.name));
-  if (auto spare = check_no_last_copy(draft.volume, set, replica); !spare) {
-    // Only a stopped replica can have its disk repaired.
-    const status::Brick& live = draft.live.of(replica.id);
-    if (live.replica->quarantine->newest_unrepaired->state != "needs-fsck" && !live.has_faulty_disk()) return spare;
-    draft.command["notes"].push_back(kKeepItsDisk);
-  }
-  draft.command.update({{"op", "volume-set-replica-offline"}, {"offline", true}});
-  return {};
-}
-
-Explained<void> ReplicaPlanner::plan_replacement(Draft& draft, const BrickInstance& old) const {
-  auto places = plan_bricks(draft.state, Json::array({draft.request.at("to")}));
-  if (!places) return explain(places.error());
-  const bool is_in_place =
-      places->front().at("path") == old.path && places->front().at("peer") == draft.volume.owners.at(old.id).uuid();
-  if (is_in_place && draft.volume.offline.contains(old.id) &&
-      is_same_replica(voter_in(bricks_.describe(draft.state, draft.volume, {old}).at(old.id)), old.id)) {
-    draft.command.update({{"op", "volume-set-replica-offline"}, {"offline", false}});
-    draft.command["notes"].push_back("The directory is still the old replica, which starts again with its files.");
-    return {};
-  }
-  const dht::BrickEntry& brick = *draft.volume.map.brick(old.brick_id);
-  const SetStatus set = SetStatus::of(brick, draft.live);
-  if (auto current = check_current_primary(draft.volume, brick, set); !current) return current;
-  // One that cannot be reached from here may still serve its set.
-  const bool is_dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).reachable);
-  if (is_in_place && !is_dead)
-    return explain(
-        fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "
-                    "volume reset-brick {1} {0} start.",
-                    name_of(old), draft.volume.map.name));
-  if (auto spare = check_no_last_copy(draft.volume, set, old); !spare) return spare;
-  if (is_dead && !old.is_witness && set.primary.quarantine->unrepaired != 0)
-    draft.command["notes"].push_back(kKeepItsDisk);
-  draft.command.update({{"bricks", std::move(*places)}, {"dead", is_dead}});
-  if (auto valid = validate(draft); !valid || !is_in_place) return valid;
-  const uint16_t port = port_kept_by(old.id).value_or(old.port);
-  draft.command["wanted_port"] = port;
-  if (can_connect(old.host, port, kTryPortMs))  // a process that hangs on its disk may keep it
-    draft.command["busy"][draft.volume.owners.at(old.id).uuid()].push_back(port);
-  return {};
+  return check_unmounted(proposal);
 }
 
 // Compares each new data replica with the copy that it will be healed from. What cannot be measured passes.
-Explained<void> ReplicaPlanner::check_room(const Draft& draft, const Volume& after) const {
+Explained<void> check_room_for_heals(const Proposal& proposal, const Volume& after) {
   std::vector<std::pair<BrickInstance, BrickInstance>> heals;
   std::map<Id, Json> questions;
   for (const BrickInstance& target : instances_of(after.map)) {
-    if (target.is_witness || draft.volume.owners.contains(target.id)) continue;
-    const dht::BrickEntry& brick = *draft.volume.map.brick(target.brick_id);
+    if (target.is_witness || proposal.volume->owners.contains(target.id)) continue;
+    const dht::BrickEntry& brick = *proposal.volume->map.brick(target.brick_id);
     const std::vector<BrickInstance> copies = instances_of(brick);
-    const auto primary = std::ranges::find(copies, SetStatus::of(brick, draft.live).primary.id, &BrickInstance::id);
+    const auto primary = std::ranges::find(copies, SetStatus::of(brick, proposal.live).primary.id, &BrickInstance::id);
     const BrickInstance& source = primary == copies.end() ? copies.front() : *primary;
     if (heals.empty() || heals.back().first.id != source.id)
-      questions[draft.volume.owners.at(source.id)]["measure"].push_back({{"path", source.path}, {"leaving", true}});
+      questions[proposal.volume->owners.at(source.id)]["measure"].push_back({{"path", source.path}, {"leaving", true}});
     questions[after.owners.at(target.id)]["measure"].push_back({{"path", target.path}, {"leaving", false}});
     heals.emplace_back(source, target);
   }
-  const BrickPlanner::Answers answers = bricks_.ask_nodes(draft.state, questions);
+  const NodeAnswers answers = ask_nodes(proposal, questions);
   const auto measured = [&](const Volume& volume, const BrickInstance& each) {
     const auto& answer = answers.at(volume.owners.at(each.id));
     return answer ? room_in(*answer, each.host, each.path) : std::nullopt;
   };
   std::vector<PlannedCopy> planned;
   for (const auto& [source, target] : heals) {
-    const auto from = measured(draft.volume, source), to = measured(after, target);
+    const auto from = measured(*proposal.volume, source), to = measured(after, target);
     if (from && to) planned.push_back({name_of(target), *from, *to});
   }
   return check_room_to_copy(planned);
 }
 
-Explained<void> ReplicaPlanner::validate(Draft& draft) const {
-  const auto after = dry_run(draft.state, draft.command);
+Explained<void> validate_replicas(Proposal& proposal, auto& command) {
+  const auto after = proposal.dry_run(command);
   if (!after) return explain(after.error());
-  const auto valid =
-      bricks_.validate(draft.state, draft.volume, **after, draft.request.value("force", false), draft.command);
-  return valid ? check_room(draft, **after) : explain(valid.error());
+  const auto valid = validate(proposal, **after, proposal.force(), &command);
+  return valid ? check_room_for_heals(proposal, **after) : explain(valid.error());
+}
+
+// The first step of the plans whose bricks are replicas that the volume has.
+Explained<std::vector<BrickInstance>> replicas_named(Proposal& proposal) {
+  if (const auto known = proposal.check_peers_know(kFormatOfReplicas); !known) return explain(known.error());
+  proposal.ask_volume();
+  std::vector<BrickInstance> named;
+  for (const std::string& text : *proposal.request.bricks) {
+    auto instance = instance_named(*proposal.volume, text);
+    if (!instance) return explain(instance.error());
+    if (!instance->is_replica) return explain("Brick " + name_of(*instance) + " has no replicas.");
+    named.push_back(std::move(*instance));
+  }
+  if (proposal.volume->map.started) return named;
+  return explain(fmt::format(
+      "Volume {0} is not started, and only its replicas know which copies are current: voldctl volume start {0}.",
+      proposal.volume->map.name));
+}
+
+}  // namespace
+
+Explained<Json> AddReplicas::propose(Proposal& proposal) {
+  if (const auto known = proposal.check_peers_know(kFormatOfReplicas); !known) return explain(known.error());
+  proposal.ask_volume();
+  const Request& request = proposal.request;
+  AddReplicas command{{proposal.change(), {}, {}, request.replica, request.arbiter}, proposal.volume->map.version};
+  if (auto named = plan_bricks(*proposal.state, *request.bricks, command); !named) return explain(named.error());
+  if (auto valid = validate_replicas(proposal, command); !valid) return explain(valid.error());
+  return check_conversion(proposal).map([&] { return proposal.commit(command); });
+}
+
+Explained<Json> RemoveReplicas::propose(Proposal& proposal) {
+  const auto named = replicas_named(proposal);
+  if (!named) return explain(named.error());
+  const Request& request = proposal.request;
+  RemoveReplicas command{proposal.change(), proposal.volume->map.version, {}, request.replica, request.arbiter};
+  for (const BrickInstance& each : *named) command.leaving.push_back(each.id);
+  return check_removal(proposal, *named, command).map([&] { return proposal.commit(command); });
+}
+
+Explained<Json> SetReplicaOffline::propose(Proposal& proposal) {
+  const auto named = replicas_named(proposal);
+  if (!named || named->size() != 1) return explain(named ? "Name one brick." : named.error());
+  const Volume& before = *proposal.volume;
+  const BrickInstance& replica = named->front();
+  const SetReplicaOffline command{proposal.change(), before.map.version, replica.id, true};
+  for (const Id& stopped : before.offline) proposal.live.erase(stopped.uuid());  // it may not have ended yet
+  const SetStatus set = SetStatus::of(*before.map.brick(replica.brick_id), proposal.live);
+  if (!set.can_spare(replica.id))
+    return explain(
+        fmt::format("Nothing was changed: without brick {}, its set would stop serving. Wait until the "
+                    "others are up and in sync: voldctl volume heal {} info.",
+                    name_of(replica), before.map.name));
+  if (auto spare = check_no_last_copy(before, set, replica); !spare) {
+    // Only a stopped replica can have its disk repaired.
+    const status::Brick& live = proposal.live.of(replica.id);
+    if (live.replica->quarantine->newest_unrepaired->state != status::EntryState::kNeedsFsck && !live.has_faulty_disk())
+      return explain(spare.error());
+    proposal.notes.emplace_back(kKeepItsDisk);
+  }
+  return proposal.commit(command);
+}
+
+Explained<Json> ReplaceReplica::propose(Proposal& proposal) {
+  const auto named = replicas_named(proposal);
+  if (!named || named->size() != 1) return explain(named ? "Name one brick." : named.error());
+  const Volume& before = *proposal.volume;
+  const BrickInstance& old = named->front();
+  ReplaceReplica command{{proposal.change()}, before.map.version, old.id};
+  if (auto placed = plan_bricks(*proposal.state, {*proposal.request.to}, command); !placed)
+    return explain(placed.error());
+  const Id& owner = before.owners.at(old.id);
+  const bool is_in_place = command.bricks.front().path == old.path && command.bricks.front().peer == owner;
+  if (is_in_place && before.offline.contains(old.id) &&
+      is_same_replica(voter_in(describe_instances(proposal, before, {old}).at(old.id)), old.id)) {
+    proposal.notes.emplace_back("The directory is still the old replica, which starts again with its files.");
+    return proposal.commit(SetReplicaOffline{proposal.change(), before.map.version, old.id, false});
+  }
+  const dht::BrickEntry& brick = *before.map.brick(old.brick_id);
+  const SetStatus set = SetStatus::of(brick, proposal.live);
+  if (auto current = check_current_primary(before, brick, set); !current) return explain(current.error());
+  // One that cannot be reached from here may still serve its set.
+  command.dead = !set.report(old.id).answers() && (is_in_place || !set.primary.peer(old.id).reachable);
+  if (is_in_place && !command.dead)
+    return explain(
+        fmt::format("Nothing was changed: brick {0} is running. Stop it, and then change its disk: voldctl "
+                    "volume reset-brick {1} {0} start.",
+                    name_of(old), before.map.name));
+  if (auto spare = check_no_last_copy(before, set, old); !spare) return explain(spare.error());
+  if (command.dead && !old.is_witness && set.primary.quarantine->unrepaired != 0)
+    proposal.notes.emplace_back(kKeepItsDisk);
+  if (auto valid = validate_replicas(proposal, command); !valid) return explain(valid.error());
+  if (!is_in_place) return proposal.commit(command);
+  const uint16_t port = port_kept_by(old.id).value_or(old.port);
+  // A process that hangs on its disk may keep it.
+  if (can_connect(old.host, port, kTryPortMs)) command.busy.ensure()[owner.uuid()].push_back(port);
+  return commit_keeping_port(proposal.node, command, *proposal.request.id, port);
 }
 
 }  // namespace voldfs::mgmt

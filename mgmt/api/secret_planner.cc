@@ -1,11 +1,9 @@
-#include "mgmt/api/secret_planner.h"
-
 #include <algorithm>
 #include <ctime>
 
 #include "dht/map/secret.h"
+#include "mgmt/api/proposal.h"
 #include "mgmt/host/access_status.h"
-#include "mgmt/util/refusals.h"
 #include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
@@ -29,33 +27,23 @@ Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const
 
 }  // namespace
 
-Explained<Json> plan_secret_rotation(const Node& node, const BrickPlanner& planner, const Json& request) {
-  const auto state = node.state();
-  if (state->cluster.is_none()) return explain("Nothing was changed: " + node.why_nobody_leads());
-  const std::string name = request.at("volume");
-  const VolumePtr volume = state->volume(name);
-  if (!volume) return explain(no_volume(name));
-  if (auto known = planner.check_peers_know(*state, kFormatOfAccess); !known) return explain(known.error());
-  Json command = {{"id", request.at("id")},
-                  {"op", request.at("op")},
-                  {"volume", name},
-                  {"volume_id", request.value("volume_id", volume->map.volume.uuid())},
-                  {"voters", state->voter_numbers()}};
-  if (request.at("op") == "volume-rotate-secret-finish") return command;
-
-  const int64_t period_s = request.value("period_s", kRotationDefaultS);
+Explained<Json> RotateSecret::propose(Proposal& proposal) {
+  if (auto known = proposal.check_peers_know(kFormatOfAccess); !known) return explain(known.error());
+  const auto period_s = static_cast<int64_t>(proposal.request.period_s.value_or(kRotationDefaultS));
   if (period_s < 0 || period_s > kRotationMaxS) return explain("The period must be between 0 and 365 days.");
-  const status::Bricks bricks = ask_volume(*volume);
-  if (auto able = check_no_older_brick(*volume, bricks, "cannot change its secret"); !able)
-    return explain(able.error());
-  const bool force = request.value("force", false);
-  if (!force) {
-    if (auto reached = check_bricks_learn(node, *volume, bricks); !reached) return explain(reached.error());
-  }
-  const int64_t now = std::time(nullptr);
-  command.update(
-      {{"secret", to_hex(random_bytes(dht::kSecretSize))}, {"now", now}, {"until", now + period_s}, {"force", force}});
-  return command;
+  RotateSecret command{proposal.change(), to_hex(random_bytes(dht::kSecretSize)), 0, 0, proposal.force()};
+  proposal.ask_volume();
+  auto able = check_no_older_brick(*proposal.volume, proposal.live, "cannot change its secret");
+  if (able && !proposal.force()) able = check_bricks_learn(proposal.node, *proposal.volume, proposal.live);
+  if (!able) return explain(able.error());
+  command.now = std::time(nullptr);
+  command.until = command.now + period_s;
+  return proposal.commit_within_limits(proposal.entry(command));
+}
+
+Explained<Json> RotateSecretFinish::propose(Proposal& proposal) {
+  if (auto known = proposal.check_peers_know(kFormatOfAccess); !known) return explain(known.error());
+  return proposal.commit_within_limits(proposal.entry(RotateSecretFinish{proposal.change()}));
 }
 
 }  // namespace voldfs::mgmt

@@ -60,10 +60,9 @@ QuotaWatch::Levels QuotaWatch::report_crossings(QuotaBricks& bricks, QuotaSurvey
 // A failure is tried again at the next search.
 void QuotaWatch::forget(const ClusterState& state, const dht::VolumeMap& map, const std::vector<Id>& removed) {
   if (removed.empty()) return;
-  Json fields = {
-      {"volume", map.name}, {"volume_id", map.volume.uuid()}, {"voters", state.voter_numbers()}, {"action", "forget"}};
-  for (const Id& id : removed) fields["directories"].push_back(id.uuid());
-  const Json result = node_.commit_here(new_command("volume-quota", std::move(fields)));
+  ChangeQuota command{change_of(state, map), QuotaAction::kForget};
+  command.directories = removed;
+  const Json result = node_.commit_here(new_command(command));
   if (!result.value("ok", false))
     spdlog::warn("quotas_not_dropped volume={} reason=\"{}\"", map.name, result.value("error", ""));
 }

@@ -253,8 +253,7 @@ void Reconciler::tell_first_port(const ClusterState& state) {
   const Peer* me = state.peer(node_.identity().node);
   const uint16_t first = node_.options().brick_port_first;
   if (!me || me->brick_port_first == first || !node_.knowledge().led) return;
-  const Json told =
-      node_.commit(new_command("peer-set-address", {{"peer", me->id.uuid()}, {"brick_port_first", first}}));
+  const Json told = node_.commit(new_command(PeerSetAddress{.peer = me->id, .brick_port_first = Json(first)}));
   if (told.value("ok", false)) spdlog::info("ports_of_new_bricks first={} before={}", first, me->brick_port_first);
 }
 
@@ -335,10 +334,10 @@ void Reconciler::run_brick(const Volume& volume, const BrickInstance& brick) {
   if (volume.ready.contains(brick.id) && !volume.converting.contains(brick.id)) {
     ::unlink(prepared_path(brick).c_str());
   } else if (is_initialized(brick) && node_.knowledge().led) {
-    Json made = {{"volume_id", volume.map.volume.uuid()}, {"brick", brick.id.uuid()}};
-    if (brick.generation != 0) made["generation"] = brick.generation;
-    if (brick.is_replica) made["as_replica"] = true;
-    node_.commit(new_command("brick-ready", std::move(made)));
+    BrickReady made{volume.map.volume, brick.id};
+    if (brick.generation != 0) made.generation = brick.generation;
+    if (brick.is_replica) made.as_replica = true;
+    node_.commit(new_command(made));
   }
   if (!trouble.empty() || stopping_since_ms_.contains(brick.id)) unsettled_.insert(volume.map.name);
   note_trouble(brick, trouble);

@@ -110,11 +110,7 @@ bool ReplicaWatch::drop_released(const ClusterState& state, const Volume& volume
                                  const status::Brick& report) {
   if (std::ranges::none_of(brick.replicas, &ReplicaEntry::is_leaving)) return false;
   if (!has_released(report, brick, volume.map.version) || !node_.knowledge().led) return false;
-  const Json done = node_.commit(new_command("volume-drop-replicas", {{"volume", volume.map.name},
-                                                                      {"volume_id", volume.map.volume.uuid()},
-                                                                      {"voters", state.voter_numbers()},
-                                                                      {"map_version", volume.map.version},
-                                                                      {"brick", brick.id.uuid()}}));
+  const Json done = node_.commit(new_command(DropReplicas{change_of(state, volume.map), volume.map.version, brick.id}));
   if (!done.value("ok", false))
     spdlog::info("replicas_not_dropped volume={} reason=\"{}\"", volume.map.name, done.value("error", ""));
   return true;

@@ -42,16 +42,12 @@ void TaskWatch::look(const ClusterState& state) {
 
 // A failure is tried again at the next look.
 void TaskWatch::commit_removal(const ClusterState& state, const Volume& volume) {
-  Json leaving = Json::array();
+  RemoveBrickCommit command{change_of(state, volume.map)};
+  command.completed = volume.map.task->id;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
-    if (is_leaving(brick)) leaving.push_back(brick.id.uuid());
+    if (is_leaving(brick)) command.leaving.push_back(brick.id);
   }
-  const Json done =
-      node_.commit_here(new_command("volume-remove-brick-commit", {{"volume", volume.map.name},
-                                                                   {"volume_id", volume.map.volume.uuid()},
-                                                                   {"voters", state.voter_numbers()},
-                                                                   {"leaving", std::move(leaving)},
-                                                                   {"completed", volume.map.task->id.uuid()}}));
+  const Json done = node_.commit_here(new_command(command));
   if (!done.value("ok", false))
     spdlog::warn("removal_not_committed volume={} reason=\"{}\"", volume.map.name, done.value("error", ""));
 }

@@ -131,8 +131,7 @@ void Watch::replace_lost_voter(const ClusterState& state) {
   if (!lost || !standby) return;
   spdlog::warn("voter_replaced lost={} standby={} reason=\"it has been silent for {} s\"", lost->name, standby->name,
                node_.options().voter_lost_ms / 1000);
-  const Json done =
-      node_.commit_here(new_command("voter-replace", {{"lost", lost->id.uuid()}, {"standby", standby->id.uuid()}}));
+  const Json done = node_.commit_here(new_command(VoterReplace{lost->id, standby->id}));
   if (!done.value("ok", false)) spdlog::warn("voter_not_replaced reason=\"{}\"", done.value("error", ""));
 }
 

@@ -30,7 +30,7 @@ status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDeta
   auto brick = status::Brick::from_wire(*answer);
   brick.origin = {};
   if (detail != BrickDetail::kCounters) brick.operations = {}, brick.uptime_s = brick.open_files = {};
-  if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(*brick.disk), brick);
+  if (brick.disk.has_value()) note_disk(contact.brick.path, parse_disk_health(brick.disk->word), brick);
   if (brick.replica->erased) brick.trouble = "The brick " + contact.brick.path + " has left its set. " + kErasedRemedy;
   return brick;
 }
@@ -38,7 +38,7 @@ status::Brick ask_one(const BrickContact& contact, int64_t timeout_ms, BrickDeta
 }  // namespace
 
 void note_disk(const std::string& path, DiskHealth health, status::Brick& brick) {
-  brick.disk = std::string(to_string(health));
+  brick.disk = OpenEnum(health);
   if (health != DiskHealth::kOk)
     brick.trouble = "The brick " + path + " cannot be written: " + disk_fault(health) + ". " + kDiskFaultRemedy;
 }

@@ -21,13 +21,13 @@ std::vector<Delay> delays_in(const dht::BrickEntry& brick, const status::Bricks&
   const status::Brick& serving = serving_entry(brick, bricks);
   std::vector<Delay> delays;
   for (const status::Peer& peer : *serving.replica->peers) {
-    const char* const mend = peer.slow == "link" ? kCheckLink : kCheckDisk;
+    const char* const mend = peer.slow == status::Slowness::kLink ? kCheckLink : kCheckDisk;
     if (peer.wait_ms >= kReplicaWaitMs)
       delays.push_back(
           {peer.id, fmt::format("is slow, and has held up clients for {} s.", peer.wait_ms / 1000), mend, true});
-    else if (!peer.slow.empty())
+    else if (!peer.slow.word.empty())
       delays.push_back(
-          {peer.id, fmt::format("has a far slower {} than the other replicas.", printable(peer.slow)), mend});
+          {peer.id, fmt::format("has a far slower {} than the other replicas.", printable(peer.slow.word)), mend});
   }
   if (*serving.longest_request_ms >= kRequestWaitMs && std::ranges::none_of(delays, &Delay::holds_up_clients))
     delays.push_back(

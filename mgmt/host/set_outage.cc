@@ -25,11 +25,13 @@ SetOutage outage_with_primary(const std::string& volume, const dht::BrickEntry& 
   const auto cut_off = replica_names(brick, [&](const Id& id) {
     return id != set.primary.id && set.report(id).answers() && !set.primary.peer(id).reachable;
   });
-  const auto lacking = replica_names(brick, [&](const Id& id) { return set.primary.peer(id).state == "away"; });
+  const auto lacking =
+      replica_names(brick, [&](const Id& id) { return set.primary.peer(id).state == status::PeerState::kAway; });
   const std::string follow = "To follow it: voldctl volume heal " + volume + " info";
   for (const ReplicaEntry& replica : brick.replicas) {
     const status::Peer peer = set.primary.peer(replica.id);
-    if (!peer.reachable || (peer.state != "healing" && peer.state != "catching-up")) continue;
+    if (!peer.reachable || (peer.state != status::PeerState::kHealing && peer.state != status::PeerState::kCatchingUp))
+      continue;
     if (peer.heal->error.empty())
       return {fmt::format("the heal of {}, with about {} items left.", name_of(replica), peer.items_pending), follow};
     return {fmt::format("the heal of {}, which fails: {}", name_of(replica), printable(peer.heal->error)),
@@ -37,7 +39,7 @@ SetOutage outage_with_primary(const std::string& volume, const dht::BrickEntry& 
   }
   if (!cut_off.empty())
     return {fmt::format("a connection from its primary to {}.", fmt::join(cut_off, " or ")), kOpenReplicaPorts};
-  const auto others = std::ranges::count(*set.primary.peers, "in-sync", &status::Peer::state);
+  const auto others = std::ranges::count(*set.primary.peers, status::PeerState::kInSync, &status::Peer::state);
   if (lacking.empty() || static_cast<uint64_t>(others) + 1 >= set.primary.view->min_in_sync)
     return {"its primary to finish starting.", follow};
   return {
@@ -49,7 +51,8 @@ SetOutage outage_without_primary(const dht::BrickEntry& brick, const SetStatus& 
   const auto silent = replica_names(brick, [&](const Id& id) { return !set.report(id).answers(); });
   const auto candidates = replica_names(brick, [&](const Id& id) {
     const status::Replica report = set.report(id);
-    return view.in_sync.contains(id) && report.answers() && report.condition != "unusable" && !report.rolled_back;
+    return view.in_sync.contains(id) && report.answers() && report.condition != status::Condition::kUnusable &&
+           !report.rolled_back;
   });
   if (candidates.empty()) {
     const auto current = replica_names(brick, [&](const Id& id) { return view.in_sync.contains(id); });
@@ -60,7 +63,8 @@ SetOutage outage_without_primary(const dht::BrickEntry& brick, const SetStatus& 
     return {fmt::format("{}, because a replica that was rolled back votes only when all others answer.",
                         fmt::join(silent, " and ")),
             kStartReplicas};
-  if (!silent.empty() && std::ranges::count(set.reports, "lost-cache", &status::Replica::condition) != 0)
+  if (!silent.empty() &&
+      std::ranges::count(set.reports, status::Condition::kLostCache, &status::Replica::condition) != 0)
     return {fmt::format("{}, which may have changes that the others lost in a power cut.", fmt::join(silent, " and ")),
             "It goes on by itself after half a minute."};
   return {"the election of a primary, which takes a few seconds.",

@@ -74,7 +74,7 @@ bool SetStatus::can_spare(const Id& replica) const {
 
 bool SetStatus::may_have_only_sound_copy(const Id& replica, const std::vector<Id>& leaving) const {
   const status::Replica own = report(replica);
-  if (!own.quarantine.has_value() || own.condition == "unusable") return false;
+  if (!own.quarantine.has_value() || own.condition == status::Condition::kUnusable) return false;
   bool has_damaged_other = false;
   for (const Id& id : newest_view().in_sync) {
     const status::Replica other = report(id);

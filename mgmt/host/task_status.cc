@@ -91,7 +91,7 @@ uint64_t TaskStatus::sum(uint64_t status::Moves::*field) const {
 
 Json TaskStatus::to_json() const {
   TaskSummary summary{task.id.uuid(),
-                      to_string(task.kind),
+                      task.kind,
                       task.force,
                       task.running,
                       notes.auto_commit,

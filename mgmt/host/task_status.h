@@ -26,7 +26,8 @@ struct MoverStatus : status::Moves {
 
 // The schema Task of openapi.json.
 struct TaskSummary {
-  std::string id, kind;
+  std::string id;
+  OpenEnum<dht::TaskKind> kind;
   bool force = false, running = false, auto_commit = false;
   TaskState state = TaskState::kInProgress;
   uint64_t files = 0, bytes = 0, bytes_left = 0;

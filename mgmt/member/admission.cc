@@ -192,7 +192,7 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t
       if (id != peer.id && (has_its_address || other.name == peer.name) && !peers_.ping(other, kProbeTimeoutMs))
         return explain(successor_advice(other, peer));
     }
-    command = new_command("peer-add", {{"peer", peer_to_json(peer)}});
+    command = new_command(PeerAdd{peer, commands_format});
   } else {
     const Peer* old = known->peer_named(probe.replace);
     if (!old) return explain(no_peer(probe.replace));
@@ -206,9 +206,8 @@ Explained<Json> Admission::plan_command(const Probe& probe, Peer& peer, uint32_t
     peer.api_port = probed.api_port;
     peer.raft_port = probed.raft_port;
     peer.voter = probed.voter;
-    command = new_command("peer-takeover", {{"peer", peer_to_json(peer)}, {"was", old->voter}});
+    command = new_command(PeerTakeover{{peer, commands_format}, old->voter});
   }
-  command["commands_format"] = commands_format;
   ClusterState trial = *known;
   if (const Json tried = trial.apply(command); !tried.value("ok", false)) return explain(tried.value("error", ""));
   if (auto within = check_limits(trial, command); !within) return explain(within.error());
@@ -269,8 +268,7 @@ Explained<Json> Admission::renew(const Json& request) {
       if (auto opened = lifecycle_.open_alone(held); !opened) return explain(opened.error());
     }
   }
-  Json result =
-      proposer_.commit(new_command("peer-renew", {{"peer", id->uuid()}, {"voter", voter}, {"was", peer->voter}}));
+  Json result = proposer_.commit(new_command(PeerRenew{*id, voter, peer->voter}));
   if (result.value("ok", false)) result["contacts"] = contacts_in(*local_.state());
   return result;
 }

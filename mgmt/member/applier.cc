@@ -3,7 +3,6 @@
 #include <malloc.h>
 
 #include "brick/base/clock.h"
-#include "mgmt/state/command_event.h"
 #include "mgmt/util/fault_point.h"
 
 namespace voldfs::mgmt {
@@ -23,18 +22,16 @@ void Applier::reset() {
 }
 
 void Applier::apply(uint64_t, std::string_view text) {
-  const Json command = Json::parse(text, nullptr, false);
-  const auto before = local_.state();  // equals machine_ after the replay
   const uint64_t version = machine_.version;
   fault_point(local_.is_current() ? "apply.begin" : "replay.begin");
-  const Json result = machine_.apply(command);
+  Effects effects;
+  machine_.apply(Json::parse(text, nullptr, false), &effects);
   has_cluster_ = !machine_.cluster.is_none();
-  if (result.value("ok", false) && places_bricks(command)) record_disks(command);
+  record_disks(effects.new_bricks);
   if (!local_.is_current()) return;
   publish(machine_.version != version);
   fault_point("apply.published");
-  if (machine_.version == version) return;  // refused, or a repetition
-  if (const Json event = event_of(*before, command, result); !event.is_null())
+  if (const Json& event = effects.event; !event.is_null())
     listeners_.emit_event(event.at("type"), event.at("data"), /*of_the_state=*/true);
 }
 
@@ -77,13 +74,12 @@ void Applier::publish(bool has_changed) {
 
 // The mount points are not part of the state. Only one node needs them, briefly, and an older release would compute a
 // different state without them.
-void Applier::record_disks(const Json& command) {
-  const std::string me = local_.identity().node.uuid();
+void Applier::record_disks(const std::vector<NewBrick>& bricks) {
+  if (bricks.empty()) return;
+  const Id me = local_.identity().node;
   const std::lock_guard lock(disks_mutex_);
-  for (const Json& brick : command.at("bricks")) {
-    const auto disk = brick.find("disk");
-    if (disk != brick.end() && disk->is_string() && brick.at("peer") == me)
-      disks_[Id::parse(brick.at("id").get<std::string>()).value()] = disk->get<std::string>();
+  for (const NewBrick& brick : bricks) {
+    if (brick.disk.has_value() && brick.peer == me) disks_[brick.id] = *brick.disk.held;
   }
 }
 

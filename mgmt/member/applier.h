@@ -8,6 +8,7 @@
 #include "mgmt/member/listeners.h"
 #include "mgmt/member/local_state.h"
 #include "mgmt/raft/consensus.h"
+#include "mgmt/state/commands.h"
 
 namespace voldfs::mgmt {
 
@@ -37,7 +38,7 @@ class Applier : public StateMachine {
 
  private:
   void publish(bool has_changed);
-  void record_disks(const Json& command);
+  void record_disks(const std::vector<NewBrick>& bricks);
 
   LocalState& local_;
   Listeners& listeners_;

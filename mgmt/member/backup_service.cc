@@ -181,11 +181,11 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
   for (const auto& [id, peer] : backup.peers) {
     if (holders.contains(id)) wanted.peers[id] = peer;
   }
-  Json peers = Json::array();  // the command copies their addresses into the maps
+  std::vector<Peer> peers;  // the command copies their addresses into the maps
   for (const auto& [id, peer] : known->peers) {
     present.insert(id);
     wanted.peers[id] = peer;
-    peers.push_back(peer_to_json(peer));
+    peers.push_back(peer);
   }
   for (const auto& [id, peer] : wanted.peers) {
     if (wanted.peer_of_voter(peer.voter)->id != id)
@@ -193,28 +193,24 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
                      " would have the voter number of another. Use a backup that was not edited.");
   }
   retire_peers_except(wanted, present);
-  return proposer_.commit(new_command(
-      "cluster-replace",
-      {{"state", wanted.to_json()}, {"peers", std::move(peers)}, {"incarnation", Id::random().uuid()}}, command_id));
+  return proposer_.commit(
+      new_command(ClusterReplace{.state = wanted, .peers = peers, .incarnation = Id::random()}, command_id));
 }
 
 // Adds all volumes of the backup or none. The command for a single volume has a form that every release knows.
 Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std::string& command_id) const {
-  Json volumes = Json::object();
-  for (const auto& [name, volume] : backup.volumes)
-    volumes[name] = {{"map", volume->map.to_json()}, {"secret", volume->secret}, {"created", volume->created}};
-  Json fields = {{"volumes", volumes}};
+  std::map<std::string, FormerVolume> volumes;
+  for (const auto& [name, each] : backup.volumes) volumes[name] = {each->map.to_json(), each->secret, each->created};
+  VolumeReturn command{{}, Id::random(), {}, volumes};
   if (volumes.size() == 1) {
-    fields = volumes.front();
-    fields["volume"] = volumes.begin().key();
+    command = {volumes.begin()->second, Id::random(), volumes.begin()->first};
   } else if (const std::string older = peers_.find_older_than(kFormatOfReturns); !older.empty()) {
     return explain(
         "Nothing was changed: several volumes come back together only when all peers run this version of "
         "voldmgmt. Update it on " +
         older + " first, or start it there; or bring them back one by one, with a backup of each.");
   }
-  fields["incarnation"] = Id::random().uuid();
-  return proposer_.commit(new_command("volume-return", std::move(fields), command_id));
+  return proposer_.commit(new_command(command, command_id));
 }
 
 // Begins a new log whose first entry is the backup.

@@ -18,12 +18,6 @@ constexpr auto kReadYourWritesTimeout = std::chrono::seconds(1);
 
 }  // namespace
 
-Json new_command(const std::string& op, Json fields, const std::string& id) {
-  fields["id"] = id.empty() ? Id::random().uuid() : id;
-  fields["op"] = op;
-  return fields;
-}
-
 Json refused_command(std::string sentence) { return {{"ok", false}, {"error", std::move(sentence)}}; }
 
 Json Proposer::commit(const Json& command) const {
@@ -72,7 +66,8 @@ Json Proposer::commit_here(const Json& command) const {
   // A command ahead of the one that creates the cluster would be refused. A command ahead of the one that completes a
   // recovery would be lost.
   const std::string op = command.value("op", "");
-  if ((!applier_.has_cluster() || intent_.exists()) && op != "cluster-init" && op != "cluster-replace") {
+  if ((!applier_.has_cluster() || intent_.exists()) && op != kInfoOf<ClusterInit>.op &&
+      op != kInfoOf<ClusterReplace>.op) {
     Json result = refused_command("This node does not lead the cluster yet.");
     result["not_leading"] = true;
     return result;

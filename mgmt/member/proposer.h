@@ -7,12 +7,10 @@
 
 namespace voldfs::mgmt {
 
-// Returns a command of the state machine. It gets a random id if `id` is empty.
-Json new_command(const std::string& op, Json fields = Json::object(), const std::string& id = "");
 // Returns the result of a command that was refused.
 Json refused_command(std::string sentence);
 
-// Commits commands of the state machine (cluster_state.h) and returns their results.
+// Commits commands of the state machine (commands.h) and returns their results.
 // Any thread but the log's; it has no state of its own. The caller must not hold the transition lock (LogLifecycle).
 class Proposer {
  public:

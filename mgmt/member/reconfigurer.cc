@@ -38,20 +38,14 @@ void Reconfigurer::step(const ConsensusStatus& status) {
 }
 
 void Reconfigurer::commit_first_entry(const ClusterState& known, const Identity& me) const {
-  const Json peer = peer_to_json(local_.as_peer(me));
+  const Peer peer = local_.as_peer(me);
   if (known.cluster.is_none()) {
-    proposer_.commit_here(new_command(
-        "cluster-init", {{"cluster", me.cluster.uuid()}, {"incarnation", me.incarnation.uuid()}, {"peer", peer}}));
+    proposer_.commit_here(new_command(ClusterInit{me.cluster, me.incarnation, peer}));
     return;
   }
   // This log replaces another. The known state may lack the last entries of that one, so a new incarnation begins.
-  const std::string id = local_.seed_command_id();
-  proposer_.commit_here(new_command("cluster-replace",
-                                    {{"state", known.to_json()},
-                                     {"peers", Json::array({peer})},
-                                     {"incarnation", Id::random().uuid()},
-                                     {"blank", true}},
-                                    id));
+  const ClusterReplace command{.state = known, .peers = std::vector{peer}, .incarnation = Id::random(), .blank = true};
+  proposer_.commit_here(new_command(command, local_.seed_command_id()));
 }
 
 // Removals come first. The other changes go round robin, so that a peer that does not take the log delays no other.

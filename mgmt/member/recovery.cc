@@ -183,17 +183,11 @@ Explained<void> Recovery::begin(const std::weak_ptr<Consensus>& examined, const 
     if (!listed) return explain("This node is not a peer of the cluster any more.");
     return lifecycle_.seed(held, newest, *listed, command_id);
   }
-  Json ids = Json::array();
-  for (const Id& id : lost) ids.push_back(id.uuid());
-  Json fields = {{"lost", std::move(ids)}, {"incarnation", Id::random().uuid()}, {"state", newest.to_json()}};
+  ClusterReplace command{
+      .state = newest, .lost = std::vector<Id>(lost.begin(), lost.end()), .incarnation = Id::random()};
   // Only the lost peers may have known this node's present voter number.
-  if (listed && listed->voter != me.voter) {
-    Peer self = *listed;
-    self.voter = me.voter;
-    fields["peers"] = Json::array({peer_to_json(self)});
-  }
-  if (auto written = intent_.write(me.voter, new_command("cluster-replace", std::move(fields), command_id)); !written)
-    return written;
+  if (listed && listed->voter != me.voter) command.peers.ensure().emplace_back(*listed).voter = me.voter;
+  if (auto written = intent_.write(me.voter, new_command(command, command_id)); !written) return written;
   fault_point("recover.noted");
   auto opened = lifecycle_.open_alone(held);
   fault_point("recover.alone");

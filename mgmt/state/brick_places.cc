@@ -21,9 +21,9 @@ uint16_t next_ordinal(const dht::VolumeMap& map) {
 
 }  // namespace
 
-Taken::Taken(const ClusterState& state, const Json& busy, const Id& vacated) {
-  for (const auto& [peer, ports] : busy.items()) {
-    for (const Json& port : ports) of_[Id::parse(peer).value_or(Id{})].ports.set(port.get<uint16_t>());
+Taken::Taken(const ClusterState& state, const BusyPorts& busy, const Id& vacated) {
+  for (const auto& [peer, ports] : busy) {
+    for (const uint16_t port : ports) of_[Id::parse(peer).value_or(Id{})].ports.set(port);
   }
   for (const auto& [name, volume] : state.volumes) {
     const auto note_instance = [&, &name = name, &owners = volume->owners](const auto& each) {
@@ -77,52 +77,50 @@ Explained<uint16_t> Taken::free_port(const Peer& peer, uint16_t wanted) const {
 }
 
 Explained<void> place_brick(const ClusterState& state, Taken& taken, Volume& volume, dht::BrickEntry& brick,
-                            const Json& place) {
-  const auto owner = Id::parse(place.at("peer").get<std::string>());
-  if (!owner) return explain("A brick has an id and a peer.");
-  const Peer* peer = state.peer(*owner);
-  if (!peer) return explain("Peer " + owner->uuid() + " is not in this cluster.");
+                            const NewBrick& place) {
+  if (place.peer.is_none()) return explain("A brick has an id and a peer.");
+  const Peer* peer = state.peer(place.peer);
+  if (!peer) return explain("Peer " + place.peer.uuid() + " is not in this cluster.");
   if (peer->witness)
     return explain("Peer " + peer->name + " is a witness and holds no bricks: name a directory of another peer.");
   brick.node = peer->name;
   brick.host = peer->address;
-  brick.path = place.at("path").get<std::string>();
-  brick.unix_socket = place.value("unix_socket", "");
+  brick.path = place.path;
+  brick.unix_socket = place.unix_socket.value_or("");
   if (brick.path.size() < 2 || brick.path[0] != '/' || brick.path.size() > 1024)
     return explain("A brick's path is absolute, as in HOST:/data/brick1.");
   if (auto free = taken.check_path(*peer, brick.path); !free) return free;
   const auto port = taken.free_port(*peer);
   if (!port) return explain(port.error());
   brick.port = *port;
-  taken.note(*owner, peer->address, brick.port, {place.at("path").get_ref<const std::string&>(), volume.map.name});
-  volume.owners[brick.id] = *owner;
+  taken.note(place.peer, peer->address, brick.port, {place.path, volume.map.name});
+  volume.owners[brick.id] = place.peer;
   volume.ready.erase(brick.id);
   return {};
 }
 
-Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const Json& json) {
-  const auto id = Id::parse(json.at("id").get<std::string>());
-  if (!id || id->is_none()) return explain("A brick has an id and a peer.");
-  if (volume.map.brick(*id)) return explain("A brick id was given twice.");
+Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place) {
+  if (place.id.is_none()) return explain("A brick has an id and a peer.");
+  if (volume.map.brick(place.id)) return explain("A brick id was given twice.");
   dht::BrickEntry brick;
-  brick.id = *id;
+  brick.id = place.id;
   brick.ordinal = next_ordinal(volume.map);
-  brick.weight = json.value("weight", 100U);
-  if (auto placed = place_brick(state, taken, volume, brick, json); !placed) return placed;
+  brick.weight = place.weight.value_or(100U);
+  if (auto placed = place_brick(state, taken, volume, brick, place); !placed) return placed;
   volume.map.bricks.push_back(std::move(brick));
   return {};
 }
 
-Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const Json& place) {
+Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place) {
   dht::BrickEntry placed;
-  placed.id = Id::parse(place.at("id").get<std::string>()).value_or(Id{});
+  placed.id = place.id;
   if (placed.id.is_none()) return explain("A brick has an id and a peer.");
   if (volume.map.brick(placed.id) || volume.owners.contains(placed.id)) return explain("A brick id was given twice.");
   if (auto done = place_brick(state, taken, volume, placed, place); !done) return explain(done.error());
   return placed.members().front();
 }
 
-Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const Json& places,
+Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const std::vector<NewBrick>& places,
                            const dht::ReplicaShape& shape) {
   if (auto whole = shape.check_count(places.size()); !whole) return whole;
   const size_t known = volume.map.bricks.size();
@@ -135,14 +133,14 @@ Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volu
     brick.ordinal = next_ordinal(volume.map);
     brick.weight = UINT32_MAX;
     for (size_t i = 0; i < shape.size(); ++i) {
-      const Json& place = places.at(first + i);
+      const NewBrick& place = places.at(first + i);
       auto replica = place_replica(state, taken, volume, place);
       if (!replica) return explain(replica.error());
       replica->is_witness = i >= shape.data;
       brick.replicas.push_back(*replica);
       if (replica->is_witness) continue;
-      brick.weight = std::min(brick.weight, place.value("weight", 100U));
-      if (place.value("founder", false)) brick.id = replica->id;
+      brick.weight = std::min(brick.weight, place.weight.value_or(100U));
+      if (place.founder.value_or(false)) brick.id = replica->id;
     }
     volume.map.bricks.push_back(std::move(brick));
   }

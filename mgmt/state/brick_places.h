@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "dht/map/replica_shape.h"
-#include "mgmt/state/cluster_state.h"
+#include "mgmt/state/commands.h"
 
 // Gives bricks their directories and ports.
 namespace voldfs::mgmt {
@@ -20,8 +20,8 @@ class Taken {
     bool is_new = true;  // it is one of this command's
   };
 
-  // `busy` is {PEER: [PORT]}, the ports that other programs have. The place of the instance `vacated` counts as free.
-  Taken(const ClusterState& state, const Json& busy, const Id& vacated = {});
+  // The place of the instance `vacated` counts as free.
+  Taken(const ClusterState& state, const BusyPorts& busy, const Id& vacated = {});
 
   void note(const Id& peer, std::string_view host, uint16_t port, Place place);
   // Checks the path of a new brick.
@@ -39,19 +39,19 @@ class Taken {
   std::map<std::string_view, Ports> at_;
 };
 
-// Puts `brick` of the volume at `place`, {peer, path, unix_socket?}. Its directory is still to be made there.
+// Puts `brick` of the volume at `place`. Its directory is still to be made there.
 Explained<void> place_brick(const ClusterState& state, Taken& taken, Volume& volume, dht::BrickEntry& brick,
-                            const Json& place);
+                            const NewBrick& place);
 
-// Appends the brick {id, peer, path, unix_socket?, weight?} to the volume's bricks, and to no layout.
-Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const Json& json);
+// Appends the brick to the volume's bricks, and to no layout.
+Explained<void> add_brick(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place);
 
-// Places the new replica {id, peer, path, unix_socket?}. The caller puts it into its set.
-Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const Json& place);
+// Places the new replica. The caller puts it into its set.
+Explained<ReplicaEntry> place_replica(const ClusterState& state, Taken& taken, Volume& volume, const NewBrick& place);
 
-// Appends a brick for each `shape.size()` places, which are as for add_brick(). A set has the lowest weight of its
-// data replicas. It begins with the one that has "founder", or else with its preferred primary.
-Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const Json& places,
+// Appends a brick for each `shape.size()` places. A set has the lowest weight of its
+// data replicas. It begins with its founder, or else with its preferred primary.
+Explained<void> add_bricks(const ClusterState& state, Taken& taken, Volume& volume, const std::vector<NewBrick>& places,
                            const dht::ReplicaShape& shape);
 
 }  // namespace voldfs::mgmt

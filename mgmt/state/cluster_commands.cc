@@ -1,10 +1,7 @@
-#include "mgmt/state/cluster_commands.h"
-
 #include <algorithm>
 #include <utility>
 
-#include "brick/base/text/json_input.h"
-#include "mgmt/state/quota_commands.h"
+#include "mgmt/state/commands.h"
 #include "mgmt/state/volume_edits.h"
 #include "mgmt/util/refusals.h"
 #include "mgmt/util/webhook_url.h"
@@ -13,68 +10,10 @@ namespace voldfs::mgmt {
 
 namespace {
 
-// Of a map's text, which ends at wire::kDataMax. What is left is for what it becomes without anybody wanting more of
-// it: longer names and addresses of nodes, further incarnations.
-constexpr size_t kNewMapSizeMax = 640 << 10, kOptionsSizeMax = 256 << 10;
-
-// Every command that a log may carry. A name, once in a log, keeps its meaning.
-const std::map<std::string, Explained<Json> (*)(ClusterState&, const Json&), std::less<>> kCommands = {
-    {"cluster-init", Commands::cluster_init},
-    {"cluster-replace", Commands::cluster_replace},
-    {"peer-add", Commands::peer_add},
-    {"peer-remove", Commands::peer_remove},
-    {"peer-set-address", Commands::peer_set_address},
-    {"peer-set-role", Commands::peer_set_role},
-    {"peer-renew", Commands::peer_renew},
-    {"peer-takeover", Commands::peer_takeover},
-    {"voter-replace", Commands::voter_replace},
-    {"webhook-add", Commands::webhook_add},
-    {"webhook-remove", Commands::webhook_remove},
-    {"volume-create", Commands::volume_create},
-    {"volume-create-replicated", Commands::volume_create},
-    {"volume-add-replicas", ReplicaCommands::add},
-    {"volume-remove-replicas", ReplicaCommands::remove},
-    {"volume-replace-replica", ReplicaCommands::replace},
-    {"volume-drop-replicas", ReplicaCommands::drop},
-    {"volume-set-replica-offline", ReplicaCommands::set_offline},
-    {"volume-add-brick", Commands::volume_add_brick},
-    {"volume-set-weight", Commands::volume_set_weight},
-    {"volume-rebalance-start", TaskCommands::rebalance_start},
-    {"volume-rebalance-stop", TaskCommands::rebalance_stop},
-    {"volume-remove-brick-start", TaskCommands::remove_brick_start},
-    {"volume-remove-brick-force", TaskCommands::remove_brick_force},
-    {"volume-remove-brick-stop", TaskCommands::remove_brick_stop},
-    {"volume-remove-brick-commit", TaskCommands::remove_brick_commit},
-    {"volume-replace-brick-start", TaskCommands::replace_brick_start},
-    {"volume-replace-brick-force", TaskCommands::replace_brick_force},
-    {"volume-start", Commands::volume_start},
-    {"volume-stop", Commands::volume_stop},
-    {"volume-delete", Commands::volume_delete},
-    {"volume-set", OptionCommands::volume_set},
-    {"volume-reset", OptionCommands::volume_reset},
-    {"options-set", OptionCommands::options_set},
-    {"options-reset", OptionCommands::options_reset},
-    {"volume-rotate-secret", SecretCommands::rotate},
-    {"volume-rotate-secret-finish", SecretCommands::finish},
-    {"volume-quota", change_quotas},
-    {"volume-rename", Commands::volume_rename},
-    {"volume-return", Commands::volume_return},
-    {"brick-ready", Commands::brick_ready},
-};
-
-std::string text(const Json& command, const char* key) { return command.at(key).get<std::string>(); }
-
-Explained<Id> id_at(const Json& command, const char* key) {
-  const auto id = Id::parse(text(command, key));
-  if (!id || id->is_none()) return explain(std::string(key) + " is no UUID.");
-  return *id;
-}
-
-Explained<Peer*> peer_at(ClusterState& state, const Json& command) {
-  const auto id = id_at(command, "peer");
-  if (!id) return explain(id.error());
-  const auto found = state.peers.find(*id);
-  if (found == state.peers.end()) return explain(no_peer(id->uuid()));
+Explained<Peer*> peer_at(ClusterState& state, const Id& id) {
+  if (id.is_none()) return explain("peer is no UUID.");
+  const auto found = state.peers.find(id);
+  if (found == state.peers.end()) return explain(no_peer(id.uuid()));
   return &found->second;
 }
 
@@ -124,7 +63,9 @@ void readdress(ClusterState& state, const Peer& peer) {
 }
 
 // Nodes that share an address share its ports.
-Explained<void> check_ports(const ClusterState& state, const Peer& moved) {
+Explained<void> check_ports(const ClusterState& state, const Id& peer) {
+  if (!state.peer(peer)) return {};
+  const Peer& moved = *state.peer(peer);
   std::map<uint16_t, std::string_view> taken;
   for (const auto& [name, volume] : state.volumes) {
     for (const BrickInstance& brick : instances_of(volume->map)) {
@@ -138,91 +79,23 @@ Explained<void> check_ports(const ClusterState& state, const Peer& moved) {
   return {};
 }
 
-// A map that its own reader refuses never gets into the state: a node that is started again could not read any of it.
-Explained<void> check_maps(const ClusterState& before, const ClusterState& after) {
-  for (const auto& [name, volume] : after.volumes) {
-    if (before.volume(name) == volume) continue;
-    if (const auto read = dht::VolumeMap::parse(volume->map.to_json()); !read)
-      return explain("Volume " + name + ": " + read.error());
-  }
-  return {};
-}
-
 // Of a command that admits a node, which will read the whole log.
-Explained<void> check_format(const ClusterState& state, const Json& command, const Peer& peer) {
-  if (state.commands_format == 0 || command.value("commands_format", 0u) >= state.commands_format) return {};
+Explained<void> check_format(const ClusterState& state, const PeerAdd& command) {
+  if (state.commands_format == 0 || command.commands_format.value_or(0) >= state.commands_format) return {};
   return explain(
-      "The node at " + peer.address +
+      "The node at " + command.peer.address +
       " runs an older voldmgmt, which cannot follow the changes that this cluster has had. Update it there first.");
 }
 
-// Of a command that gives a peer a new voter number: whether another has done so since it was made.
-bool is_overtaken(const Json& command, const Peer& peer) { return command.value("was", peer.voter) != peer.voter; }
-
 }  // namespace
 
-Explained<Json> Commands::run(ClusterState& state, const Json& command) try {
-  const std::string op = text(command, "op");
-  const auto found = kCommands.find(op);
-  if (found == kCommands.end()) return explain("There is no command \"" + op + "\".");
-  if (state.cluster.is_none() && op != "cluster-init" && op != "cluster-replace")
-    return explain("The cluster has not been set up yet.");
-  ClusterState changed = state;
-  auto result = found->second(changed, command);
-  if (!result) return result;
-  if (auto readable = check_maps(state, changed); !readable) return explain(readable.error());
-  state = std::move(changed);
-  return result;
-} catch (const std::exception& error) {
-  return explain("The command is malformed: " + cause_of(error) + ".");
-}
-
-Explained<void> check_limits(const ClusterState& after, const Json& command) {
-  const std::string op = text(command, "op");
-  if (op == "peer-set-address" || op == "peer-takeover") {
-    const Json& peer = command.at("peer");
-    if (command.contains("address")) {
-      if (auto reached = check_address(text(command, "address")); !reached) return reached;
-    }
-    const Peer* moved = after.peer_named((peer.is_object() ? peer.at("id") : peer).get<std::string>());
-    return moved ? check_ports(after, *moved) : Explained<void>();
-  }
-  if (op == "volume-quota") return check_room_for_quotas(after, command);
-  const bool adds_layout = op == "volume-add-brick" || op == "volume-set-weight" || op == "volume-remove-brick-start" ||
-                           op == "volume-remove-brick-force" || op == "volume-replace-brick-start";
-  const bool adds_places = op.starts_with("volume-create") || op == "volume-add-replicas";
-  if (!adds_places && op != "volume-set" && op != "options-set" && !adds_layout) return {};
-  const VolumePtr volume = after.volume(text(command, "volume"));
-  if (!volume) return {};  // the command was done long ago, and is only tried again
-  dht::VolumeMap without_quotas = volume->map;
-  without_quotas.quotas = {};
-  if (adds_layout) {
-    dht::VolumeMap without_options = without_quotas;
-    without_options.options.clear();
-    if (without_options.to_json().size() <= kNewMapSizeMax) return {};
-    return explain("The map of volume " + volume->map.name + " has no room for this: its bricks and layouts may take " +
-                   std::to_string(kNewMapSizeMax >> 10) +
-                   " KiB, and each change of bricks or weights adds a layout of all bricks.");
-  }
-  if (adds_places && without_quotas.to_json().size() > kNewMapSizeMax)
-    return explain("The volume's map would be too large: it takes fewer bricks, or shorter paths of them.");
-  if (Json(volume->map.options).dump().size() > kOptionsSizeMax)
-    return explain("The options of a volume take at most " + std::to_string(kOptionsSizeMax >> 10) +
-                   " KiB together. Reset some first: voldctl volume reset " + volume->map.name + " KEY.");
-  return {};
-}
-
-// {cluster, incarnation, peer}: the first command of a new cluster, by its only node.
-Explained<Json> Commands::cluster_init(ClusterState& state, const Json& command) {
+// The first command of a new cluster, by its only node.
+Explained<Json> ClusterInit::apply(ClusterState& state) const {
   if (!state.cluster.is_none()) return explain("The cluster is set up already.");
-  const auto cluster = id_at(command, "cluster");
-  const auto incarnation = id_at(command, "incarnation");
-  if (!cluster || !incarnation) return explain("A cluster has an id and an incarnation.");
-  auto peer = peer_from_json(command.at("peer"));
-  if (!peer) return explain(peer.error());
-  state.cluster = *cluster;
-  state.incarnation = *incarnation;
-  state.peers[peer->id] = *peer;
+  if (cluster.is_none() || incarnation.is_none()) return explain("A cluster has an id and an incarnation.");
+  state.cluster = cluster;
+  state.incarnation = incarnation;
+  state.peers[peer.id] = peer;
   return Json::object();
 }
 
@@ -253,116 +126,104 @@ void begin_incarnation(const ClusterState& state, ClusterState& replaced, const 
 
 }  // namespace
 
-// {state?, peers?, lost?, incarnation?, blank?}: the whole state anew, as a recovered or restored cluster has it:
+// The whole state anew, as a recovered or restored cluster has it:
 // `state` (else the one that is there), in which `peers` are as given and the votes of those `lost` are refused for
 // ever. With a new incarnation, every map becomes a descendant of what it was. With `blank`, only at the beginning of a
 // log.
-Explained<Json> Commands::cluster_replace(ClusterState& state, const Json& command) {
-  if (!command.contains("state") && !command.contains("incarnation")) return explain("Nothing is to be replaced.");
-  if (command.value("blank", false) && !state.cluster.is_none())
+Explained<Json> ClusterReplace::apply(ClusterState& present) const {
+  if (!state.has_value() && !incarnation.has_value()) return explain("Nothing is to be replaced.");
+  if (blank.value_or(false) && !present.cluster.is_none())
     return explain("The log is not a new one: it has a cluster already.");
-  auto replaced =
-      command.contains("state") ? ClusterState::from_json(command.at("state")) : Explained<ClusterState>(state);
-  if (!replaced) return explain(replaced.error());
-  if (!state.cluster.is_none() && replaced->cluster != state.cluster)
-    return explain("This is the state of another cluster (" + replaced->cluster.uuid() + ").");
-  replaced->commands_format = state.commands_format;  // it describes this log, and not the one of a backup
-  for (const auto& [name, volume] : replaced->volumes) {
-    replaced->commands_format = std::max(replaced->commands_format, format_of_map(volume->map));
+  ClusterState replaced = state.value_or(present);
+  if (!present.cluster.is_none() && replaced.cluster != present.cluster)
+    return explain("This is the state of another cluster (" + replaced.cluster.uuid() + ").");
+  replaced.commands_format = present.commands_format;  // it describes this log, and not the one of a backup
+  for (const auto& [name, volume] : replaced.volumes) {
+    replaced.commands_format = std::max(replaced.commands_format, format_of_map(volume->map));
     if (!volume->previous.secret.empty())
-      replaced->commands_format = std::max(replaced->commands_format, kFormatOfAccess);
+      replaced.commands_format = std::max(replaced.commands_format, kFormatOfAccess);
   }
   // What was refused once is refused for ever.
-  replaced->retired.insert(state.retired.begin(), state.retired.end());
-  for (const Json& entry : command.value("peers", Json::array())) {
-    auto peer = peer_from_json(entry);
-    if (!peer) return explain(peer.error());
-    const auto old = replaced->peers.find(peer->id);
-    if (old != replaced->peers.end() && old->second.voter != peer->voter) replaced->retired.insert(old->second.voter);
-    replaced->peers[peer->id] = *peer;
-    readdress(*replaced, *peer);
+  replaced.retired.insert(present.retired.begin(), present.retired.end());
+  for (const Peer& peer : peers.value_or({})) {
+    const auto old = replaced.peers.find(peer.id);
+    if (old != replaced.peers.end() && old->second.voter != peer.voter) replaced.retired.insert(old->second.voter);
+    replaced.peers[peer.id] = peer;
+    readdress(replaced, peer);
   }
-  for (const Json& lost : command.value("lost", Json::array())) {
-    const auto id = Id::parse(lost.get<std::string>());
-    const auto found = id ? replaced->peers.find(*id) : replaced->peers.end();
-    if (found == replaced->peers.end()) return explain("A lost peer that is not in this cluster was named.");
-    replaced->retired.insert(found->second.voter);  // its bricks stay in the maps: the node is the way to their files
+  for (const Id& id : lost.value_or({})) {
+    const auto found = replaced.peers.find(id);
+    if (found == replaced.peers.end()) return explain("A lost peer that is not in this cluster was named.");
+    replaced.retired.insert(found->second.voter);  // its bricks stay in the maps: the node is the way to their files
   }
-  for (auto& [id, peer] : replaced->peers) {
-    if (replaced->retired.contains(peer.voter)) peer.role = PeerRole::kStandby;
+  for (auto& [id, peer] : replaced.peers) {
+    if (replaced.retired.contains(peer.voter)) peer.role = PeerRole::kStandby;
   }
-  if (voters(*replaced) == 0) fill_voters(*replaced);
-  if (voters(*replaced) == 0) return explain("Nobody would be left that has a vote.");
-  if (command.contains("incarnation")) {
-    const auto incarnation = id_at(command, "incarnation");
-    if (!incarnation) return explain(incarnation.error());
-    begin_incarnation(state, *replaced, *incarnation);
+  if (voters(replaced) == 0) fill_voters(replaced);
+  if (voters(replaced) == 0) return explain("Nobody would be left that has a vote.");
+  if (incarnation.has_value()) {
+    if (incarnation->is_none()) return explain("incarnation is no UUID.");
+    begin_incarnation(present, replaced, *incarnation);
   }
-  if (!state.cluster.is_none()) {
+  if (!present.cluster.is_none()) {
     // Retries of commands of this log are answered as they were; its version goes on, for readers compare it.
-    replaced->remembered_ = state.remembered_;
-    replaced->version = std::max(replaced->version, state.version);
+    replaced.remembered_ = present.remembered_;
+    replaced.version = std::max(replaced.version, present.version);
   }
-  state = std::move(*replaced);
+  present = std::move(replaced);
   return Json::object();
 }
 
-// {peer, commands_format?}: adds it, as a voter while there are fewer than kVotersMax.
-Explained<Json> Commands::peer_add(ClusterState& state, const Json& command) {
-  auto peer = peer_from_json(command.at("peer"));
-  if (!peer) return explain(peer.error());
-  if (state.retired.contains(peer->voter))
-    return explain("The node " + peer->name + " has lost its memory of past votes and needs a new voter number.");
-  if (const Peer* there = state.peer(peer->id); there && *there == *peer) return Json::object();
-  if (state.peers.contains(peer->id)) return explain("The node " + peer->name + " is in this cluster already.");
-  if (auto known = check_format(state, command, *peer); !known) return explain(known.error());
+// Adds it, as a voter while there are fewer than kVotersMax.
+Explained<Json> PeerAdd::apply(ClusterState& state) const {
+  if (state.retired.contains(peer.voter))
+    return explain("The node " + peer.name + " has lost its memory of past votes and needs a new voter number.");
+  if (const Peer* there = state.peer(peer.id); there && *there == peer) return Json::object();
+  if (state.peers.contains(peer.id)) return explain("The node " + peer.name + " is in this cluster already.");
+  if (auto known = check_format(state, *this); !known) return explain(known.error());
   if (state.peers.size() >= kPeersMax)
     return explain("A cluster has at most " + std::to_string(kPeersMax) +
                    " peers. Detach one first: voldctl peer detach HOST.");
-  if (auto unique = check_unique(state, *peer); !unique) return explain(unique.error());
-  peer->role = voters(state) < kVotersMax ? PeerRole::kVoter : PeerRole::kStandby;
-  state.peers[peer->id] = *peer;
-  return Json{{"peer", peer->id.uuid()}};
+  if (auto unique = check_unique(state, peer); !unique) return explain(unique.error());
+  const PeerRole role = voters(state) < kVotersMax ? PeerRole::kVoter : PeerRole::kStandby;
+  (state.peers[peer.id] = peer).role = role;
+  return Json{{"peer", peer.id.uuid()}};
 }
 
-// {peer, id}: refused while it holds bricks. A peer that is not there is gone already.
-Explained<Json> Commands::peer_remove(ClusterState& state, const Json& command) {
-  const auto id = id_at(command, "peer");
-  if (!id) return explain(id.error());
-  const auto found = state.peers.find(*id);
+// Refused while it holds bricks. A peer that is not there is gone already.
+Explained<Json> PeerRemove::apply(ClusterState& state) const {
+  if (peer.is_none()) return explain("peer is no UUID.");
+  const auto found = state.peers.find(peer);
   if (found == state.peers.end()) return Json{{"already", true}};
-  const Peer& peer = found->second;
+  const Peer& leaving = found->second;
   if (state.peers.size() == 1)
     return explain(
         "The last peer of a cluster cannot be detached from it. Another cluster takes it in by a command given there: voldctl peer probe " +
-        peer.address + ".");
+        leaving.address + ".");
   for (const auto& [name, volume] : state.volumes) {
     for (const auto& [brick, owner] : volume->owners) {
-      if (owner == *id && volume->map.is_replicated())
-        return explain("Peer " + peer.name + " holds a brick of volume " + name +
+      if (owner == peer && volume->map.is_replicated())
+        return explain("Peer " + leaving.name + " holds a brick of volume " + name +
                        ". Replace it first: voldctl volume replace-brick " + name + " OLD NEW start.");
-      if (owner == *id)
-        return explain("Peer " + peer.name + " holds a brick of volume " + name +
+      if (owner == peer)
+        return explain("Peer " + leaving.name + " holds a brick of volume " + name +
                        ". Another machine can take its place, with its disks: voldctl peer probe ADDRESS --replace=" +
-                       peer.name + ". Otherwise delete the volume first.");
+                       leaving.name + ". Otherwise delete the volume first.");
     }
   }
-  if (peer.role == PeerRole::kVoter && voters(state) == 1)
-    return explain("Peer " + peer.name + " is the last voter: make another peer a voter first.");
-  state.retired.insert(peer.voter);
+  if (leaving.role == PeerRole::kVoter && voters(state) == 1)
+    return explain("Peer " + leaving.name + " is the last voter: make another peer a voter first.");
+  state.retired.insert(leaving.voter);
   state.peers.erase(found);
   fill_voters(state);
   return Json::object();
 }
 
-// {peer, address?, name?, api_port?, raft_port?, brick_port_first?}
-Explained<Json> Commands::peer_set_address(ClusterState& state, const Json& command) {
-  const auto found = peer_at(state, command);
+Explained<Json> PeerSetAddress::apply(ClusterState& state) const {
+  const auto found = peer_at(state, peer);
   if (!found) return explain(found.error());
   Json json = peer_to_json(**found);
-  for (const char* key : {"address", "name", "api_port", "raft_port", "brick_port_first"}) {
-    if (command.contains(key)) json[key] = command.at(key);
-  }
+  json.update(status::written(*this));
   auto changed = peer_from_json(json);
   if (!changed) return explain(changed.error());
   if (auto unique = check_unique(state, *changed); !unique) return explain(unique.error());
@@ -371,33 +232,35 @@ Explained<Json> Commands::peer_set_address(ClusterState& state, const Json& comm
   return done(already);
 }
 
-// {peer, role: voter | standby}
-Explained<Json> Commands::peer_set_role(ClusterState& state, const Json& command) {
-  const auto found = peer_at(state, command);
+Explained<void> PeerSetAddress::check_limits(const ClusterState& after) const {
+  const auto reached = address.has_value() ? check_address(*address) : Explained<void>();
+  return reached ? check_ports(after, peer) : reached;
+}
+
+Explained<Json> PeerSetRole::apply(ClusterState& state) const {
+  const auto found = peer_at(state, peer);
   if (!found) return explain(found.error());
-  const std::string role = text(command, "role");
-  if (role != "voter" && role != "standby") return explain("A peer is a voter or a standby.");
+  if (role != PeerRole::kVoter && role != PeerRole::kStandby) return explain("A peer is a voter or a standby.");
   size_t others = 0;
-  for (const auto& [id, peer] : state.peers) others += &peer != *found && peer.role == PeerRole::kVoter;
-  if (role == "standby" && others == 0)
+  for (const auto& [id, other] : state.peers) others += id != peer && other.role == PeerRole::kVoter;
+  if (role == PeerRole::kStandby && others == 0)
     return explain("The last voter must stay one. Make another peer a voter first: voldctl peer set-role HOST voter.");
-  if (role == "voter" && state.retired.contains((*found)->voter))
+  if (role == PeerRole::kVoter && state.retired.contains((*found)->voter))
     return explain("Peer " + (*found)->name + " was given up as lost, and its vote is refused. Take it in again: " +
                    "voldctl peer probe " + (*found)->address + " --replace=" + (*found)->name + ".");
-  if (role == "voter" && others >= kVotersMax)
+  if (role == PeerRole::kVoter && others >= kVotersMax)
     return explain("There are at most " + std::to_string(kVotersMax) +
                    " voters. Make one of them a stand-by first: voldctl peer set-role HOST standby.");
-  const PeerRole wanted = role == "voter" ? PeerRole::kVoter : PeerRole::kStandby;
+  const PeerRole wanted = role == PeerRole::kVoter ? PeerRole::kVoter : PeerRole::kStandby;
   return done(std::exchange((*found)->role, wanted) == wanted);
 }
 
-// {peer, voter, was}: the node lost its memory of past votes: its old voter number, `was`, is refused for ever.
-Explained<Json> Commands::peer_renew(ClusterState& state, const Json& command) {
-  const auto found = peer_at(state, command);
+// The node lost its memory of past votes: its old voter number, `was`, is refused for ever.
+Explained<Json> PeerRenew::apply(ClusterState& state) const {
+  const auto found = peer_at(state, peer);
   if (!found) return explain(found.error());
-  const auto voter = command.at("voter").get<uint64_t>();
   if ((*found)->voter == voter) return Json{{"already", true}};
-  if (is_overtaken(command, **found)) return explain("The peer has got another voter number meanwhile.");
+  if (was.has_value() && *was != (*found)->voter) return explain("The peer has got another voter number meanwhile.");
   if (voter == 0 || state.retired.contains(voter) || state.peer_of_voter(voter))
     return explain("This voter number was used before.");
   state.retired.insert((*found)->voter);
@@ -406,39 +269,38 @@ Explained<Json> Commands::peer_renew(ClusterState& state, const Json& command) {
   return Json::object();
 }
 
-// {peer, was, commands_format?}: another machine in the place of a peer of this id, which is lost: with its bricks, and
+// Another machine in the place of a peer of this id, which is lost: with its bricks, and
 // with a voter number of its own.
-Explained<Json> Commands::peer_takeover(ClusterState& state, const Json& command) {
-  auto peer = peer_from_json(command.at("peer"));
-  if (!peer) return explain(peer.error());
-  const auto found = state.peers.find(peer->id);
-  if (found == state.peers.end()) return explain("Peer " + peer->name + " is not in this cluster.");
-  if (found->second.voter == peer->voter) return Json{{"already", true}};
-  if (is_overtaken(command, found->second)) {
-    // By another probe of the same machine. If that has an older number, the machine asks for a renewal itself.
-    if (found->second.address == peer->address && found->second.api_port == peer->api_port)
+Explained<Json> PeerTakeover::apply(ClusterState& state) const {
+  const auto found = state.peers.find(peer.id);
+  if (found == state.peers.end()) return explain("Peer " + peer.name + " is not in this cluster.");
+  if (found->second.voter == peer.voter) return Json{{"already", true}};
+  if (was.has_value() && *was != found->second.voter) {
+    // Overtaken by another probe of the same machine. If that has an older number, the machine asks for a renewal itself.
+    if (found->second.address == peer.address && found->second.api_port == peer.api_port)
       return Json{{"already", true}};
     return explain("Nothing was changed in the cluster: meanwhile the machine at " + found->second.address +
-                   " has been taken in as peer " + peer->name +
-                   ". If that is lost too, give the command again: the one at " + peer->address + " waits for it.");
+                   " has been taken in as peer " + peer.name +
+                   ". If that is lost too, give the command again: the one at " + peer.address + " waits for it.");
   }
-  if (auto known = check_format(state, command, *peer); !known) return explain(known.error());
-  if (state.retired.contains(peer->voter) || state.peer_of_voter(peer->voter))
+  if (auto known = check_format(state, *this); !known) return explain(known.error());
+  if (state.retired.contains(peer.voter) || state.peer_of_voter(peer.voter))
     return explain("This voter number was used before.");
-  if (auto unique = check_unique(state, *peer); !unique) return explain(unique.error());
+  if (auto unique = check_unique(state, peer); !unique) return explain(unique.error());
   state.retired.insert(found->second.voter);
-  peer->role = PeerRole::kStandby;
-  found->second = *peer;
+  found->second = peer;
+  found->second.role = PeerRole::kStandby;
   if (voters(state) < kVotersMax) found->second.role = PeerRole::kVoter;
-  readdress(state, *peer);
-  return Json{{"peer", peer->id.uuid()}};
+  readdress(state, peer);
+  return Json{{"peer", peer.id.uuid()}};
 }
 
-// {lost, standby}: a voter that is lost changes places with a stand-by, in one step.
-Explained<Json> Commands::voter_replace(ClusterState& state, const Json& command) {
-  const auto lost = id_at(command, "lost"), standby = id_at(command, "standby");
-  if (!lost || !standby) return explain("Two peers are to change places.");
-  const auto out = state.peers.find(*lost), in = state.peers.find(*standby);
+Explained<void> PeerTakeover::check_limits(const ClusterState& after) const { return check_ports(after, peer.id); }
+
+// A voter that is lost changes places with a stand-by, in one step.
+Explained<Json> VoterReplace::apply(ClusterState& state) const {
+  if (lost.is_none() || standby.is_none()) return explain("Two peers are to change places.");
+  const auto out = state.peers.find(lost), in = state.peers.find(standby);
   if (out == state.peers.end() || in == state.peers.end()) return explain("One of the two is not in this cluster.");
   if (out->second.role != PeerRole::kVoter) return explain("Peer " + out->second.name + " is not a voter.");
   if (in->second.role != PeerRole::kStandby || state.retired.contains(in->second.voter))
@@ -448,9 +310,7 @@ Explained<Json> Commands::voter_replace(ClusterState& state, const Json& command
   return Json::object();
 }
 
-// {url}
-Explained<Json> Commands::webhook_add(ClusterState& state, const Json& command) {
-  const std::string url = text(command, "url");
+Explained<Json> WebhookAdd::apply(ClusterState& state) const {
   if (!(url.starts_with("http://") || url.starts_with("https://")) || url.size() > kWebhookUrlMax ||
       std::any_of(url.begin(), url.end(), [](unsigned char c) { return c <= ' ' || c >= 0x7f; }))
     return explain("A webhook is a URL, as in http://monitor.example:8080/voldfs.");
@@ -460,9 +320,7 @@ Explained<Json> Commands::webhook_add(ClusterState& state, const Json& command) 
   return done(!state.webhooks.insert(url).second);
 }
 
-// {url}
-Explained<Json> Commands::webhook_remove(ClusterState& state, const Json& command) {
-  const std::string url = text(command, "url");
+Explained<Json> WebhookRemove::apply(ClusterState& state) const {
   if (state.webhooks.erase(url) == 0)
     return explain("There is no webhook " + without_password(url) + ". To list them: voldctl webhook list.");
   return Json::object();

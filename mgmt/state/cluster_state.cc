@@ -8,7 +8,7 @@
 
 #include "brick/base/text/json_input.h"
 #include "brick/base/text/user_text.h"
-#include "mgmt/state/cluster_commands.h"
+#include "mgmt/state/commands.h"
 
 namespace voldfs::mgmt {
 
@@ -29,12 +29,6 @@ std::string leaving_names(const dht::VolumeMap& map) {
   return names;
 }
 
-const char* to_string(dht::TaskKind kind) {
-  return kind == dht::TaskKind::kFixLayout   ? "fix-layout"
-         : kind == dht::TaskKind::kRebalance ? "rebalance"
-                                             : "remove-brick";
-}
-
 std::vector<BrickInstance> Volume::instances_on(const Id& peer) const {
   std::vector<BrickInstance> held = instances_of(map);
   std::erase_if(held, [&](const BrickInstance& each) { return !is_held_by(each, peer); });
@@ -52,7 +46,7 @@ void Volume::forget(const Id& instance) {
   for (std::set<Id>* instances : {&ready, &converting, &offline}) instances->erase(instance);
 }
 
-Json ClusterState::apply(const Json& command) {
+Json ClusterState::apply(const Json& command, Effects* effects) {
   // A refusal may cut a user's text inside a character. Results are part of the state, which must be written as JSON.
   const auto refused = [](std::string_view sentence) {
     return Json{{"ok", false}, {"error", escape_invalid_utf8(sentence)}};
@@ -64,11 +58,12 @@ Json ClusterState::apply(const Json& command) {
   if (!id || id->is_none()) return refused("A command carries an id (a UUID), so that it can be tried again.");
   if (const Json* before = result_of(*id)) return *before;
 
-  Explained<Json> outcome = Commands::run(*this, command);
+  Explained<Json> outcome = run_command(*this, command, effects);
   Json result = outcome ? std::move(*outcome) : refused(outcome.error());
   if (outcome) {
     result["ok"] = true;
     result["version"] = ++version;
+    if (effects && !effects->event.is_null()) effects->event["data"]["version"] = version;
   }
   remembered_.push_back({*id, std::make_shared<const Json>(result)});
   while (remembered_.size() > kRememberedMax) remembered_.pop_front();
@@ -117,7 +112,7 @@ Json peer_to_json(const Peer& peer) {
   return {{"id", peer.id.uuid()},        {"name", peer.name},
           {"address", peer.address},     {"api_port", peer.api_port},
           {"raft_port", peer.raft_port}, {"brick_port_first", peer.brick_port_first},
-          {"voter", peer.voter},         {"role", peer.role == PeerRole::kVoter ? "voter" : "standby"},
+          {"voter", peer.voter},         {"role", to_string(peer.role)},
           {"witness", peer.witness}};
 }
 

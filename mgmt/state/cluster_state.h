@@ -13,6 +13,7 @@
 #include <vector>
 
 #include "brick/base/config/ports.h"
+#include "brick/base/enum_words.h"
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "dht/map/volume_map.h"
@@ -25,7 +26,9 @@ namespace voldfs::mgmt {
 
 using Json = nlohmann::json;
 
-enum class PeerRole { kVoter, kStandby };
+struct Effects;
+
+VOLDFS_ENUM(PeerRole, kVoter, kStandby);
 
 struct Peer {
   Id id;                   // the node's identity, for good
@@ -69,8 +72,6 @@ inline std::string name_of(const ReplicaEntry& replica) { return replica.node + 
 // The names of the leaving bricks, with spaces between.
 std::string leaving_names(const dht::VolumeMap& map);
 
-// "fix-layout", "rebalance" or "remove-brick".
-const char* to_string(dht::TaskKind kind);
 
 // What management knows of a volume's task, and the bricks need not.
 struct TaskNotes {
@@ -139,7 +140,7 @@ class ClusterState {
   // Applies one command, {"id": UUID, "op": NAME, ...}, and returns its result: {"ok": true, ...} or
   // {"ok": false, "error": sentence}. A refused command changes nothing but the list of results. A command whose id
   // was applied before changes nothing and returns the first result. Takes any JSON.
-  Json apply(const Json& command);
+  Json apply(const Json& command, Effects* effects = nullptr);
   // The result of a command applied before; null: not known.
   const Json* result_of(const Id& command) const;
 
@@ -169,7 +170,7 @@ class ClusterState {
   uint32_t commands_format = 0;
 
  private:
-  friend struct Commands;
+  friend struct ClusterReplace;
   struct Remembered {
     Id command;
     std::shared_ptr<const Json> result;

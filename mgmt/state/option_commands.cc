@@ -1,4 +1,4 @@
-#include "mgmt/state/cluster_commands.h"
+#include "mgmt/state/commands.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/volume_edits.h"
 
@@ -7,11 +7,12 @@ namespace voldfs::mgmt {
 namespace {
 
 // volume-set and volume-reset must refuse what earlier releases have refused, because their log entries are replayed
-// here. Entries from before kFormatOfGrowth have no "voters".
-Explained<void> check_option_format(ClusterState& state, const Json& command, const std::string& key) {
+// here. Entries from before kFormatOfGrowth have no `voters`.
+Explained<void> check_option_format(ClusterState& state, const Maybe<std::vector<uint64_t>>& voters,
+                                    const std::string& key) {
   const uint32_t format = format_of_option(key);
   if (format == 0) return {};
-  if (format == kFormatOfGrowth && command.contains("voters")) return require_format(state, command, format);
+  if (format == kFormatOfGrowth && voters.has_value()) return require_format(state, *voters, format);
   if (!known_option(key)) return explain(no_option(key));
   return explain("There is no option " + key + ". `voldctl volume set help` lists them.");
 }
@@ -26,52 +27,46 @@ Json publish_options(ClusterState& state, Volume changed) {
 
 }  // namespace
 
-// {volume, voters?, options: {KEY: VALUE}}: all of them or none.
-Explained<Json> OptionCommands::volume_set(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  Volume changed = **volume;
-  const Json& options = command.at("options");
-  if (!options.is_object() || options.empty()) return explain("No option was given.");
-  for (const auto& [key, value] : options.items()) {
-    if (auto known = check_option_format(state, command, key); !known) return explain(known.error());
-    auto canonical = check_option(key, value.get<std::string>());
+// Every release knows this and VolumeReset. They check their keys, and take none from after kFormatOfGrowth.
+Explained<Json> VolumeSet::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  Volume changed = **target;
+  if (options.empty()) return explain("No option was given.");
+  for (const auto& [key, value] : options) {
+    if (auto known = check_option_format(state, voters, key); !known) return explain(known.error());
+    auto canonical = check_option(key, value);
     if (!canonical) return explain(canonical.error());
     changed.map.options[key] = *canonical;
   }
   return publish_options(state, std::move(changed));
 }
 
-// {volume, voters?, keys: [KEY]}: empty: all of them.
-Explained<Json> OptionCommands::volume_reset(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  Volume changed = **volume;
-  const Json& keys = command.at("keys");
+Explained<Json> VolumeReset::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  Volume changed = **target;
   if (keys.empty()) changed.map.options.clear();
-  for (const Json& key : keys) {
-    const auto name = key.get<std::string>();
-    if (auto known = check_option_format(state, command, name); !known) return explain(known.error());
+  for (const std::string& name : keys) {
+    if (auto known = check_option_format(state, voters, name); !known) return explain(known.error());
     changed.map.options.erase(name);
   }
   return publish_options(state, std::move(changed));
 }
 
-// {volume, volume_id, voters, options: {KEY: VALUE}}
-Explained<Json> OptionCommands::options_set(ClusterState& state, const Json& command) {
-  auto volume = volume_to_change(state, command, kFormatOfAccess);
-  if (!volume) return explain(volume.error());
-  for (const auto& [key, value] : command.at("options").get<OptionValues>())
-    store_option(volume->map.options, key, value);
-  return publish_options(state, std::move(*volume));
+// This and OptionsReset take any key and value, because the proposer has checked them (option_input.h).
+Explained<Json> OptionsSet::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this, kFormatOfAccess);
+  if (!target) return explain(target.error());
+  for (const auto& [key, value] : options) store_option(target->map.options, key, value);
+  return publish_options(state, std::move(*target));
 }
 
-// {volume, volume_id, voters, keys: [KEY]}
-Explained<Json> OptionCommands::options_reset(ClusterState& state, const Json& command) {
-  auto volume = volume_to_change(state, command, kFormatOfAccess);
-  if (!volume) return explain(volume.error());
-  for (const Json& key : command.at("keys")) erase_option(volume->map.options, key.get<std::string>());
-  return publish_options(state, std::move(*volume));
+Explained<Json> OptionsReset::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this, kFormatOfAccess);
+  if (!target) return explain(target.error());
+  for (const std::string& key : keys) erase_option(target->map.options, key);
+  return publish_options(state, std::move(*target));
 }
 
 }  // namespace voldfs::mgmt

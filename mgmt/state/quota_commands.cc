@@ -1,25 +1,25 @@
-#include "mgmt/state/quota_commands.h"
+#include <fmt/format.h>
 
 #include "brick/base/text/user_text.h"
-#include "mgmt/state/cluster_commands.h"
+#include "mgmt/state/commands.h"
 #include "mgmt/state/volume_edits.h"
+#include "mgmt/util/refusals.h"
 
 namespace voldfs::mgmt {
 namespace {
 
 constexpr size_t kMapWithQuotasSizeMax = size_t{896} << 10;  // the rest of 1 MiB is for bricks that are added later
 
-Explained<uint64_t> quota_number_at(const Json& command, const char* key, uint64_t max) {
-  const Json value = command.value(key, Json());
-  if (value.is_number_integer() && value.get<uint64_t>() != 0 && value.get<uint64_t>() <= max)
-    return value.get<uint64_t>();
-  return explain(fmt::format("The {} must be a whole number from 1 to {}.", key, max));
+Explained<uint64_t> quota_number(const Maybe<uint64_t>& number, uint64_t max) {
+  if (number.value_or(0) != 0 && *number <= max) return *number;
+  return explain(fmt::format("The {} must be a whole number from 1 to {}.", number.key, max));
 }
 
-Explained<void> set_quota_limit(QuotaTable& table, uint64_t version, QuotaLimit Quota::*kind, const Json& command) {
-  const Id directory = Id::parse(command.at("directory").get<std::string>()).value_or(Id{});
-  const auto hard = quota_number_at(command, "limit", kQuotaLimitMax);
-  const auto percent = command.contains("percent") ? quota_number_at(command, "percent", 100) : 0;
+Explained<void> set_quota_limit(QuotaTable& table, uint64_t version, QuotaLimit Quota::*kind,
+                                const ChangeQuota& command) {
+  const Id directory = *command.directory;
+  const auto hard = quota_number(command.limit, kQuotaLimitMax);
+  const auto percent = command.percent.has_value() ? quota_number(command.percent, 100) : 0;
   if (!hard || !percent) return explain(hard ? percent.error() : hard.error());
   auto quota = std::ranges::find(table.limits, directory, &Quota::directory);
   if (quota == table.limits.end()) {
@@ -34,63 +34,60 @@ Explained<void> set_quota_limit(QuotaTable& table, uint64_t version, QuotaLimit 
   return {};
 }
 
-Explained<void> remove_quota_limit(QuotaTable& table, QuotaLimit Quota::*kind, const Json& command) {
-  const Id directory = Id::parse(command.at("directory").get<std::string>()).value_or(Id{});
+Explained<void> remove_quota_limit(QuotaTable& table, QuotaLimit Quota::*kind, const ChangeQuota& command) {
+  const Id directory = *command.directory;
   const auto quota = std::ranges::find(table.limits, directory, &Quota::directory);
   if (quota == table.limits.end() || (*quota.*kind).hard == 0)
-    return explain(quote_for_message(command.at("path").get<std::string>()) + " has no such limit.");
+    return explain(quote_for_message(*command.path) + " has no such limit.");
   *quota.*kind = {};
   if (quota->bytes.hard == 0 && quota->objects.hard == 0) table.limits.erase(quota);
   return {};
 }
 
-Explained<void> edit_quotas(dht::VolumeMap& map, const Json& command) {
+Explained<void> edit_quotas(dht::VolumeMap& map, const ChangeQuota& command) {
   QuotaTable& table = map.quotas;
   const uint64_t version = map.version + 1;
-  const std::string action = command.at("action");
-  if (action == "enable" || action == "disable") {
-    if (table.enabled != (action == "enable")) table = {!table.enabled, version};
+  const OpenEnum<QuotaAction>& action = command.action;
+  if (action == QuotaAction::kEnable || action == QuotaAction::kDisable) {
+    if (table.enabled != (action == QuotaAction::kEnable)) table = {!table.enabled, version};
     return {};
   }
   if (!table.enabled) return explain(quotas_are_off(map.name));
-  if (action == "limit-usage") return set_quota_limit(table, version, &Quota::bytes, command);
-  if (action == "limit-objects") return set_quota_limit(table, version, &Quota::objects, command);
-  if (action == "remove") return remove_quota_limit(table, &Quota::bytes, command);
-  if (action == "remove-objects") return remove_quota_limit(table, &Quota::objects, command);
-  if (action == "default-soft-limit")
-    return quota_number_at(command, "percent", 100).map([&](uint64_t percent) { table.soft_percent = percent; });
-  if (action == "recount") {
+  if (action == QuotaAction::kLimitUsage) return set_quota_limit(table, version, &Quota::bytes, command);
+  if (action == QuotaAction::kLimitObjects) return set_quota_limit(table, version, &Quota::objects, command);
+  if (action == QuotaAction::kRemove) return remove_quota_limit(table, &Quota::bytes, command);
+  if (action == QuotaAction::kRemoveObjects) return remove_quota_limit(table, &Quota::objects, command);
+  if (action == QuotaAction::kDefaultSoftLimit)
+    return quota_number(command.percent, 100).map([&](uint64_t percent) { table.soft_percent = percent; });
+  if (action == QuotaAction::kRecount) {
     table.generation = version;
     return {};
   }
-  if (action != "forget") return explain("There is no action " + quote_for_message(action) + " on quotas.");
-  const auto removed = command.at("directories").get<std::set<std::string>>();
-  std::erase_if(table.limits, [&](const Quota& quota) { return removed.contains(quota.directory.uuid()); });
+  if (action != QuotaAction::kForget)
+    return explain("There is no action " + quote_for_message(action.word) + " on quotas.");
+  const std::set<Id> removed(command.directories->begin(), command.directories->end());
+  std::erase_if(table.limits, [&](const Quota& quota) { return removed.contains(quota.directory); });
   return {};
 }
 
 }  // namespace
 
-std::string quotas_are_off(const std::string& volume) {
-  return fmt::format("Quotas are off for volume {0}. Turn them on: voldctl volume quota {0} enable.", volume);
-}
-
-Explained<Json> change_quotas(ClusterState& state, const Json& command) {
-  auto volume = volume_to_change(state, command, kFormatOfQuotas);
-  if (!volume) return explain(volume.error());
-  if (auto edited = edit_quotas(volume->map, command); !edited) return explain(edited.error());
-  const bool already = volume->map.quotas == state.volume(volume->map.name)->map.quotas;
+Explained<Json> ChangeQuota::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this, kFormatOfQuotas);
+  if (!target) return explain(target.error());
+  if (auto edited = edit_quotas(target->map, *this); !edited) return explain(edited.error());
+  const bool already = target->map.quotas == state.volume(target->map.name)->map.quotas;
   Json result = done(already);
-  result["map_version"] = volume->map.version + (already ? 0 : 1);
-  if (!already) publish(state, std::move(*volume));
+  result["map_version"] = target->map.version + (already ? 0 : 1);
+  if (!already) publish(state, std::move(*target));
   return result;
 }
 
-Explained<void> check_room_for_quotas(const ClusterState& after, const Json& command) {
-  const VolumePtr volume = after.volume(command.at("volume").get<std::string>());
-  if (!volume || !command.contains("limit") || volume->map.to_json().size() <= kMapWithQuotasSizeMax) return {};
+Explained<void> ChangeQuota::check_limits(const ClusterState& after) const {
+  const VolumePtr target = after.volume(volume);
+  if (!target || !limit.has_value() || target->map.to_json().size() <= kMapWithQuotasSizeMax) return {};
   return explain(fmt::format("The map of volume {} has no room for this limit: with its quotas it may take {} KiB.",
-                             volume->map.name, kMapWithQuotasSizeMax >> 10));
+                             volume, kMapWithQuotasSizeMax >> 10));
 }
 
 }  // namespace voldfs::mgmt

@@ -3,12 +3,12 @@
 #include <algorithm>
 
 #include "mgmt/state/brick_places.h"
-#include "mgmt/state/cluster_commands.h"
+#include "mgmt/state/commands.h"
+#include "mgmt/state/interim_replica.h"
 #include "mgmt/state/volume_edits.h"
 
 // The commands that change which replicas a brick has (docs/design/management.md). They only edit the map; each set's
-// primary does the rest. All have {volume, volume_id, voters, map_version}. A new replica is {id, peer, path,
-// unix_socket?}.
+// primary does the rest.
 namespace voldfs::mgmt {
 
 namespace {
@@ -16,9 +16,9 @@ namespace {
 using dht::ReplicaShape;
 
 // The proposer has asked the replicas whether the change is safe. Their answers hold only for the map that it saw.
-Explained<Volume> volume_as_planned(ClusterState& state, const Json& command) {
+Explained<Volume> volume_as_planned(ClusterState& state, const auto& command) {
   auto volume = volume_to_change(state, command, kFormatOfReplicas);
-  if (!volume || command.at("map_version") == volume->map.version) return volume;
+  if (!volume || command.map_version == volume->map.version) return volume;
   return explain("Nothing was changed: volume " + volume->map.name + " has changed meanwhile. Give the command again.");
 }
 
@@ -27,8 +27,7 @@ struct ReplicaInMap {
   std::vector<ReplicaEntry>::iterator replica;
 };
 
-Explained<ReplicaInMap> find_replica(Volume& volume, const Json& text) {
-  const Id id = Id::parse(text.get<std::string>()).value_or(Id{});
+Explained<ReplicaInMap> find_replica(Volume& volume, const Id& id) {
   for (dht::BrickEntry& brick : volume.map.bricks) {
     const auto found = std::ranges::find(brick.replicas, id, &ReplicaEntry::id);
     if (found != brick.replicas.end()) return ReplicaInMap{brick, found};
@@ -44,7 +43,7 @@ void finish_set(dht::BrickEntry& brick) {
   ++brick.set_version;
 }
 
-Explained<void> require_steady_sets(Volume& volume, const Json& command) {
+Explained<void> require_steady_sets(Volume& volume, const VolumeChange& command) {
   const std::string& name = volume.map.name;
   for (const dht::BrickEntry& brick : volume.map.bricks) {
     if (std::ranges::any_of(brick.replicas, &ReplicaEntry::is_leaving))
@@ -68,137 +67,133 @@ void make_plain(Volume& volume, dht::BrickEntry& brick) {
 
 }  // namespace
 
-// {replica, arbiter, bricks, busy?, completed?}: `bricks` has the new replicas of the first set, then of the next.
-Explained<Json> ReplicaCommands::add(ClusterState& state, const Json& command) {
-  auto volume = volume_as_planned(state, command);
-  if (!volume) return explain(volume.error());
-  if (auto steady = require_steady_sets(*volume, command); !steady) return explain(steady.error());
-  const auto wanted = shape_at(command);
+Explained<Json> AddReplicas::apply(ClusterState& state) const {
+  auto target = volume_as_planned(state, *this);
+  if (!target) return explain(target.error());
+  if (auto steady = require_steady_sets(*target, *this); !steady) return explain(steady.error());
+  const auto wanted = shape_at(*this);
   if (!wanted) return explain(wanted.error());
-  const ReplicaShape present = ReplicaShape::of(volume->map);
+  const ReplicaShape present = ReplicaShape::of(target->map);
   if (wanted->size() <= present.size())
     return explain(
         fmt::format("Volume {} is {}, and cannot grow to {}. Take a replica of each set out first, with "
                     "remove-brick.",
-                    volume->map.name, present.text(), wanted->text()));
-  const Json& places = command.at("bricks");
+                    target->map.name, present.text(), wanted->text()));
   const size_t each = wanted->size() - present.size();
   const size_t sets =
-      volume->map.bricks.size() - static_cast<size_t>(std::ranges::count_if(volume->map.bricks, is_gone));
-  if (places.size() != sets * each)
+      target->map.bricks.size() - static_cast<size_t>(std::ranges::count_if(target->map.bricks, is_gone));
+  if (bricks.size() != sets * each)
     return explain(fmt::format("For {}, volume {} needs {} more for each set. Name {} bricks, and not {}.",
-                               wanted->text(), volume->map.name, each, sets * each, places.size()));
-  Taken taken(state, command.value("busy", Json::object()));
+                               wanted->text(), target->map.name, each, sets * each, bricks.size()));
+  Taken taken(state, busy.value_or({}));
   size_t next = 0;
-  for (dht::BrickEntry& brick : volume->map.bricks) {
+  for (dht::BrickEntry& brick : target->map.bricks) {
     if (is_gone(brick)) continue;
-    if (brick.replicas.empty()) make_founder(*volume, brick);
+    if (brick.replicas.empty()) make_founder(*target, brick);
     while (brick.replicas.size() < wanted->size()) {
-      auto replica = place_replica(state, taken, *volume, places.at(next++));
-      if (!replica) return explain(replica.error());
-      replica->is_witness = brick.replicas.size() >= wanted->data;
-      brick.replicas.push_back(std::move(*replica));
+      auto added = place_replica(state, taken, *target, bricks.at(next++));
+      if (!added) return explain(added.error());
+      added->is_witness = brick.replicas.size() >= wanted->data;
+      brick.replicas.push_back(std::move(*added));
     }
     finish_set(brick);
   }
-  dht::spread_primaries(volume->map);
-  publish(state, std::move(*volume));
+  dht::spread_primaries(target->map);
+  publish(state, std::move(*target));
   return Json::object();
 }
 
-// {replica, leaving: [ID], completed?}
-Explained<Json> ReplicaCommands::remove(ClusterState& state, const Json& command) {
-  auto volume = volume_as_planned(state, command);
-  if (!volume) return explain(volume.error());
-  if (auto steady = require_steady_sets(*volume, command); !steady) return explain(steady.error());
-  const auto wanted = shape_at(command);
+Explained<Json> RemoveReplicas::apply(ClusterState& state) const {
+  auto target = volume_as_planned(state, *this);
+  if (!target) return explain(target.error());
+  if (auto steady = require_steady_sets(*target, *this); !steady) return explain(steady.error());
+  const auto wanted = shape_at(*this);
   if (!wanted) return explain(wanted.error());
-  const ReplicaShape present = ReplicaShape::of(volume->map);
+  const ReplicaShape present = ReplicaShape::of(target->map);
   if (wanted->size() >= present.size())
     return explain(
-        fmt::format("Volume {} is {}, and cannot shrink to {}.", volume->map.name, present.text(), wanted->text()));
+        fmt::format("Volume {} is {}, and cannot shrink to {}.", target->map.name, present.text(), wanted->text()));
   Json names = Json::array();
-  for (const Json& id : command.at("leaving")) {
-    const auto found = find_replica(*volume, id);
+  for (const Id& id : leaving) {
+    const auto found = find_replica(*target, id);
     if (!found) return explain(found.error());
     if (found->replica->is_leaving) return explain("Brick " + name_of(*found->replica) + " was named twice.");
     found->replica->is_leaving = true;
     names.push_back(name_of(*found->replica));
   }
-  for (dht::BrickEntry& brick : volume->map.bricks) {
+  for (dht::BrickEntry& brick : target->map.bricks) {
     if (is_gone(brick)) continue;
     if (ReplicaShape::of(brick) != *wanted)
       return explain(fmt::format("For {}, name {} of each set{}. The sets: voldctl volume info {}.", wanted->text(),
                                  present.size() - wanted->size(),
-                                 present.witnesses == 0 ? "" : ", including its arbiter", volume->map.name));
+                                 present.witnesses == 0 ? "" : ", including its arbiter", target->map.name));
     finish_set(brick);
   }
-  dht::spread_primaries(volume->map);
-  publish(state, std::move(*volume));
+  dht::spread_primaries(target->map);
+  publish(state, std::move(*target));
   return Json{{"leaving", std::move(names)}};
 }
 
-// {old: ID, bricks: [NEW], dead, busy?}: a dead replica goes at once, so that its directory and its node are free.
+// A dead replica goes at once, so that its directory and its node are free.
 // It adds no layout, so it is also allowed while a task runs.
-Explained<Json> ReplicaCommands::replace(ClusterState& state, const Json& command) {
-  auto volume = volume_as_planned(state, command);
-  if (!volume) return explain(volume.error());
-  const auto found = find_replica(*volume, command.at("old"));
+Explained<Json> ReplaceReplica::apply(ClusterState& state) const {
+  auto target = volume_as_planned(state, *this);
+  if (!target) return explain(target.error());
+  const auto found = find_replica(*target, old);
   if (!found) return explain(found.error());
-  ReplicaEntry old = *found->replica;
-  const bool is_dead = command.at("dead").get<bool>();
-  if (command.at("bricks").size() != 1) return explain("One brick is replaced by one.");
-  if (old.is_leaving) return explain("Brick " + name_of(old) + " is leaving already.");
-  if (!is_dead && found->brick.replicas.size() >= kReplicasMax)
+  ReplicaEntry former = *found->replica;
+  if (bricks.size() != 1) return explain("One brick is replaced by one.");
+  if (former.is_leaving) return explain("Brick " + name_of(former) + " is leaving already.");
+  if (!dead && found->brick.replicas.size() >= kReplicasMax)
     return explain("Too many replicas are leaving this set. Wait until they are gone.");
-  Json busy = command.value("busy", Json::object());
-  busy[volume->owners.at(old.id).uuid()].push_back(old.port);  // a process that hangs on its disk may keep it
-  Taken taken(state, busy, is_dead ? old.id : Id{});
-  auto successor = place_replica(state, taken, *volume, command.at("bricks").at(0));
+  BusyPorts ports = busy.value_or({});
+  ports[target->owners.at(former.id).uuid()].push_back(former.port);  // a process that hangs on its disk may keep it
+  Taken taken(state, ports, dead ? former.id : Id{});
+  auto successor = place_replica(state, taken, *target, bricks.at(0));
   if (!successor) return explain(successor.error());
-  successor->is_witness = old.is_witness;
+  successor->is_witness = former.is_witness;
   *found->replica = std::move(*successor);
-  old.is_leaving = true;
-  if (is_dead) volume->forget(old.id);
-  else found->brick.replicas.push_back(old);
+  former.is_leaving = true;
+  if (dead) target->forget(former.id);
+  else found->brick.replicas.push_back(former);
   finish_set(found->brick);
-  publish(state, std::move(*volume));
-  return Json{{is_dead ? "lost" : "leaving", Json::array({name_of(old)})}};
+  publish(state, std::move(*target));
+  return Json{{dead ? "lost" : "leaving", Json::array({name_of(former)})}};
 }
 
-// {brick: ID}: the set's view has none of its leaving replicas any more. A set of one becomes a plain brick.
-Explained<Json> ReplicaCommands::drop(ClusterState& state, const Json& command) {
-  auto volume = volume_as_planned(state, command);
-  if (!volume) return explain(volume.error());
-  const Id id = Id::parse(command.at("brick").get<std::string>()).value_or(Id{});
-  const auto brick = std::ranges::find(volume->map.bricks, id, &dht::BrickEntry::id);
-  if (brick == volume->map.bricks.end()) return explain("Volume " + volume->map.name + " has no such brick.");
+void ReplaceReplica::describe(const ClusterState& /*before*/, Json& event) const {
+  if (port_kept_by(bricks.front().id)) event = nullptr;  // users do not hear of an interim replica
+}
+
+// The set's view has none of its leaving replicas any more. A set of one becomes a plain brick.
+Explained<Json> DropReplicas::apply(ClusterState& state) const {
+  auto target = volume_as_planned(state, *this);
+  if (!target) return explain(target.error());
+  const auto set = std::ranges::find(target->map.bricks, brick, &dht::BrickEntry::id);
+  if (set == target->map.bricks.end()) return explain("Volume " + target->map.name + " has no such brick.");
   Json names = Json::array();
-  for (const ReplicaEntry& replica : brick->replicas) {
+  for (const ReplicaEntry& replica : set->replicas) {
     if (!replica.is_leaving) continue;
     names.push_back(name_of(replica));
-    volume->forget(replica.id);
+    target->forget(replica.id);
   }
   if (names.empty()) return done(true);
-  std::erase_if(brick->replicas, [](const ReplicaEntry& replica) { return replica.is_leaving; });
-  finish_set(*brick);
-  if (brick->replicas.size() == 1) make_plain(*volume, *brick);
-  publish(state, std::move(*volume));
+  std::erase_if(set->replicas, [](const ReplicaEntry& replica) { return replica.is_leaving; });
+  finish_set(*set);
+  if (set->replicas.size() == 1) make_plain(*target, *set);
+  publish(state, std::move(*target));
   return Json{{"leaving", std::move(names)}};
 }
 
-// {old: ID, offline}: whether the replica's node is to keep its process stopped.
-Explained<Json> ReplicaCommands::set_offline(ClusterState& state, const Json& command) {
-  auto volume = volume_as_planned(state, command);
-  if (!volume) return explain(volume.error());
-  const auto found = find_replica(*volume, command.at("old"));
+Explained<Json> SetReplicaOffline::apply(ClusterState& state) const {
+  auto target = volume_as_planned(state, *this);
+  if (!target) return explain(target.error());
+  const auto found = find_replica(*target, old);
   if (!found) return explain(found.error());
-  const Id id = found->replica->id;
-  const bool offline = command.at("offline").get<bool>();
-  if (offline == volume->offline.contains(id)) return done(true);
-  if (offline) volume->offline.insert(id);
-  else volume->offline.erase(id);
-  publish(state, std::move(*volume));
+  if (offline == target->offline.contains(old)) return done(true);
+  if (offline) target->offline.insert(old);
+  else target->offline.erase(old);
+  publish(state, std::move(*target));
   return Json::object();
 }
 

@@ -2,16 +2,12 @@
 #include <utility>
 
 #include "mgmt/state/brick_places.h"
-#include "mgmt/state/cluster_commands.h"
+#include "mgmt/state/commands.h"
 #include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
 
 namespace {
-
-std::string text_field(const Json& command, const char* key) { return command.at(key).get<std::string>(); }
-
-bool flag(const Json& command, const char* key) { return command.value(key, false); }
 
 Explained<void> check_name(const std::string& name) {
   if (valid_name(name) && name.front() != '_') return {};
@@ -32,24 +28,13 @@ Explained<void> check_free(const ClusterState& state, const std::string& name) {
                  " NEWNAME.");
 }
 
-Explained<dht::ReplicaShape> shape_to_create(ClusterState& state, const Json& command) {
-  if (command.at("op") == "volume-create") return dht::ReplicaShape{};
-  if (auto known = require_format(state, command, kFormatOfReplicas); !known) return explain(known.error());
-  return shape_at(command);
-}
-
-}  // namespace
-
-// {volume, volume_id, incarnation, secret, created, bricks: [{id, peer, path, unix_socket?, weight?, disk?}], busy?}
-// `disk`, the mount point below which the directory is to be made, is for the brick's node alone (Applier::record_disks()).
-// volume-create-replicated also has {replica, arbiter?, voters}, and `bricks` as for add_bricks().
-Explained<Json> Commands::volume_create(ClusterState& state, const Json& command) {
-  const std::string name = text_field(command, "volume");
+Explained<Json> create_volume(ClusterState& state, const VolumeCreate& command, bool is_replicated) {
+  const std::string& name = command.volume;
   if (auto valid = check_name(name); !valid) return explain(valid.error());
   if (auto free = check_free(state, name); !free) return explain(free.error());
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
-  const auto id = Id::parse(text_field(command, "volume_id"));
+  const auto id = Id::parse(command.volume_id);
   if (!id || id->is_none()) return explain("A volume has an id.");
   for (const auto& [other_name, other] : state.volumes) {
     if (other->map.volume == *id) return explain("Volume " + other_name + " has this id already.");
@@ -60,15 +45,18 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
   volume.map.parent_incarnation = state.parent_incarnation;
   volume.map.version = 1;
   volume.map.started = false;
-  volume.secret = text_field(command, "secret");
+  volume.secret = command.secret;
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
-  volume.created = command.at("created").get<int64_t>();
-  const Json& bricks = command.at("bricks");
-  if (!bricks.is_array() || bricks.empty() || bricks.size() > kBricksPerVolumeMax)
+  volume.created = command.created;
+
+  const std::vector<NewBrick>& bricks = command.bricks;
+  if (bricks.empty() || bricks.size() > kBricksPerVolumeMax)
     return explain("A volume has 1 to " + std::to_string(kBricksPerVolumeMax) + " bricks.");
-  const auto shape = shape_to_create(state, command);
+  const auto known = is_replicated ? require_format(state, *command.voters, kFormatOfReplicas) : Explained<void>();
+  if (!known) return explain(known.error());
+  const auto shape = is_replicated ? shape_at(command) : dht::ReplicaShape{};
   if (!shape) return explain(shape.error());
-  Taken taken(state, command.value("busy", Json::object()));
+  Taken taken(state, command.busy.value_or({}));
   if (auto added = add_bricks(state, taken, volume, bricks, *shape); !added) return explain(added.error());
   std::vector<dht::Target> targets;
   targets.reserve(volume.map.bricks.size());
@@ -79,8 +67,6 @@ Explained<Json> Commands::volume_create(ClusterState& state, const Json& command
   return Json{{"volume", name}, {"volume_id", id->uuid()}};
 }
 
-namespace {
-
 Explained<Json> add_layout(ClusterState& state, Volume volume) {
   if (auto appended = append_layout(volume.map); !appended) return explain(appended.error());
   const uint32_t epoch = volume.map.newest_layout().epoch();
@@ -90,52 +76,58 @@ Explained<Json> add_layout(ClusterState& state, Volume volume) {
 
 }  // namespace
 
-// {volume, volume_id, voters, completed?, bricks, busy?, replica?, arbiter?}: as in volume-create-replicated.
-Explained<Json> Commands::volume_add_brick(ClusterState& state, const Json& command) {
-  auto volume = volume_to_change(state, command);
-  if (!volume) return explain(volume.error());
-  if (auto idle = require_no_task(*volume, command); !idle) return explain(idle.error());
-  const Json& bricks = command.at("bricks");
-  if (!bricks.is_array() || bricks.empty()) return explain("No brick was given.");
-  if (volume->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
+Explained<Json> VolumeCreate::apply(ClusterState& state) const { return create_volume(state, *this, false); }
+Explained<Json> VolumeCreateReplicated::apply(ClusterState& state) const { return create_volume(state, *this, true); }
+
+Explained<Json> AddBrick::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this);
+  if (!target) return explain(target.error());
+  if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
+  if (bricks.empty()) return explain("No brick was given.");
+  if (target->map.bricks.back().ordinal + bricks.size() > kBricksPerVolumeMax)
     return explain("A volume has at most " + std::to_string(kBricksPerVolumeMax) + " bricks.");
-  Taken taken(state, command.value("busy", Json::object()));
-  const dht::ReplicaShape shape = dht::ReplicaShape::of(volume->map);
-  if (command.contains("replica") && shape_at(command) != shape)
-    return explain("Nothing was changed: volume " + volume->map.name + " is " + shape.text() + " by now.");
-  if (auto added = add_bricks(state, taken, *volume, bricks, shape); !added) return explain(added.error());
-  return add_layout(state, std::move(*volume));
+  Taken taken(state, busy.value_or({}));
+  const dht::ReplicaShape shape = dht::ReplicaShape::of(target->map);
+  if (replica.has_value() && shape_at(*this) != shape)
+    return explain("Nothing was changed: volume " + target->map.name + " is " + shape.text() + " by now.");
+  if (auto added = add_bricks(state, taken, *target, bricks, shape); !added) return explain(added.error());
+  return add_layout(state, std::move(*target));
 }
 
-// {volume, volume_id, voters, completed?, weights: {BRICK_ID: WEIGHT}}: all of them or none.
-Explained<Json> Commands::volume_set_weight(ClusterState& state, const Json& command) {
-  auto volume = volume_to_change(state, command);
-  if (!volume) return explain(volume.error());
-  if (auto idle = require_no_task(*volume, command); !idle) return explain(idle.error());
-  const Json& weights = command.at("weights");
-  if (!weights.is_object() || weights.empty()) return explain("No weight was given.");
+// All of them or none.
+Explained<Json> SetWeight::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this);
+  if (!target) return explain(target.error());
+  if (auto idle = require_no_task(*target, *this); !idle) return explain(idle.error());
+  if (weights.empty()) return explain("No weight was given.");
   bool already = true;
-  for (const auto& [id, weight] : weights.items()) {
-    const auto brick = std::ranges::find(volume->map.bricks, Id::parse(id).value_or(Id{}), &dht::BrickEntry::id);
-    if (brick == volume->map.bricks.end() || is_gone(*brick))
-      return explain("Volume " + volume->map.name + " has no such brick.");
-    if (!weight.is_number_integer() || weight < 0 || weight > UINT32_MAX)
+  for (const auto& [id, weight] : weights) {
+    const auto brick = std::ranges::find(target->map.bricks, Id::parse(id).value_or(Id{}), &dht::BrickEntry::id);
+    if (brick == target->map.bricks.end() || is_gone(*brick))
+      return explain("Volume " + target->map.name + " has no such brick.");
+    if (weight > UINT32_MAX)
       return explain("A weight is a whole number from 0 to " + std::to_string(UINT32_MAX) + ".");
-    already = std::exchange(brick->weight, weight.get<uint32_t>()) == weight.get<uint32_t>() && already;
+    already = std::exchange(brick->weight, static_cast<uint32_t>(weight)) == weight && already;
   }
-  return already ? done(true) : add_layout(state, std::move(*volume));
+  return already ? done(true) : add_layout(state, std::move(*target));
+}
+
+void SetWeight::describe(const ClusterState& before, Json& event) const {
+  const VolumePtr target = before.volume(volume);
+  for (const dht::BrickEntry& brick : target->map.bricks) {
+    if (weights.contains(brick.id.uuid())) event["data"]["weights"][name_of(brick)] = weights.at(brick.id.uuid());
+  }
 }
 
 namespace {
 
 // One that was deleted comes back, stopped, as its bricks know it. Mounts and bricks that know a later map take the new
 // incarnation for its successor all the same.
-Explained<Json> return_volume(ClusterState& state, const Json& command) {
-  const std::string name = text_field(command, "volume");
-  auto map = dht::VolumeMap::parse(text_field(command, "map"));
-  const auto incarnation = Id::parse(text_field(command, "incarnation"));
+Explained<Json> return_volume(ClusterState& state, const std::string& name, const FormerVolume& former,
+                              const Id& incarnation) {
+  auto map = dht::VolumeMap::parse(*former.map);
   if (!map) return explain(map.error());
-  if (map->name != name || !incarnation || incarnation->is_none())
+  if (map->name != name || incarnation.is_none())
     return explain("A volume that comes back has its name and a new incarnation.");
   for (const auto& [other_name, other] : state.volumes) {
     if (other->map.volume == map->volume && other_name == name) return Json{{"already", true}};
@@ -147,10 +139,10 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   if (auto room = check_room(state); !room) return explain(room.error());
   Volume volume;
   volume.map = std::move(*map);
-  volume.secret = text_field(command, "secret");
+  volume.secret = *former.secret;
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
-  volume.created = command.at("created").get<int64_t>();
-  Taken taken(state, Json::object());
+  volume.created = *former.created;
+  Taken taken(state, {});
   state.commands_format = std::max(state.commands_format, format_of_map(volume.map));
   std::vector<BrickInstance> instances = instances_of(volume.map);
   for (BrickInstance& brick : instances) {
@@ -171,7 +163,7 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
   std::vector<Id>& ancestors = volume.map.ancestors;
   if (!volume.map.parent_incarnation.is_none()) ancestors.insert(ancestors.begin(), volume.map.parent_incarnation);
   if (ancestors.size() > dht::kIncarnationsKept) ancestors.resize(dht::kIncarnationsKept);
-  volume.map.parent_incarnation = std::exchange(volume.map.incarnation, *incarnation);
+  volume.map.parent_incarnation = std::exchange(volume.map.incarnation, incarnation);
   volume.map.started = false;
   move_root_home(volume);
   publish(state, std::move(volume));
@@ -180,88 +172,80 @@ Explained<Json> return_volume(ClusterState& state, const Json& command) {
 
 }  // namespace
 
-// {volumes: {NAME: {map, secret, created}}, incarnation}: all of them or none; or one alone, {volume, map, secret,
-// created, incarnation}.
-Explained<Json> Commands::volume_return(ClusterState& state, const Json& command) {
-  if (!command.contains("volumes")) return return_volume(state, command);
+// All of them or none.
+Explained<Json> VolumeReturn::apply(ClusterState& state) const {
+  if (!volumes.has_value()) return return_volume(state, *volume, *this, incarnation);
   bool already = true;
-  for (auto [name, volume] : command.at("volumes").get<std::map<std::string, Json>>()) {
-    volume["volume"] = name;
-    volume["incarnation"] = command.at("incarnation");
-    const auto returned = return_volume(state, volume);
+  for (const auto& [name, former] : *volumes) {
+    const auto returned = return_volume(state, name, former, incarnation);
     if (!returned) return returned;
     already = already && returned->value("already", false);
   }
-  return already ? Json{{"already", true}} : Json::object();
+  return done(already);
 }
 
-// {volume, force?}
-Explained<Json> Commands::volume_start(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  if ((*volume)->map.started && !flag(command, "force"))
-    return explain("Volume " + (*volume)->map.name +
-                   " is already started. To start bricks that are down: voldctl volume start " + (*volume)->map.name +
+Explained<Json> VolumeStart::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  if ((*target)->map.started && !force.value_or(false))
+    return explain("Volume " + (*target)->map.name +
+                   " is already started. To start bricks that are down: voldctl volume start " + (*target)->map.name +
                    " force.");
-  Volume changed = **volume;
+  Volume changed = **target;
   changed.map.started = true;
   changed.offline.clear();
   publish(state, std::move(changed));
   return Json::object();
 }
 
-// {volume, force?}
-Explained<Json> Commands::volume_stop(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  if (!(*volume)->map.started && !flag(command, "force"))
-    return explain("Volume " + (*volume)->map.name + " is not started.");
-  Volume changed = **volume;
+Explained<Json> VolumeStop::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  if (!(*target)->map.started && !force.value_or(false))
+    return explain("Volume " + (*target)->map.name + " is not started.");
+  Volume changed = **target;
   changed.map.started = false;
   publish(state, std::move(changed));
   return Json::object();
 }
 
-// {volume, volume_id?}: with the id, a volume of that name which was made anew is left alone.
-Explained<Json> Commands::volume_delete(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  const std::string& name = (*volume)->map.name;
-  if (command.contains("volume_id") && text_field(command, "volume_id") != (*volume)->map.volume.uuid())
+// With the id, a volume of that name which was made anew is left alone.
+Explained<Json> VolumeDelete::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  const std::string& name = (*target)->map.name;
+  if (volume_id.has_value() && *volume_id != (*target)->map.volume.uuid())
     return explain("Volume " + name + " is another one now than the one that was to be deleted.");
-  if ((*volume)->map.started)
+  if ((*target)->map.started)
     return explain("Volume " + name + " is started: stop it before deleting it (voldctl volume stop " + name + ").");
   state.volumes.erase(state.volumes.find(name));
   return Json::object();
 }
 
-// {volume, to}: mounts keep on, for they know the volume by its id.
-Explained<Json> Commands::volume_rename(ClusterState& state, const Json& command) {
-  const auto volume = volume_at(state, command);
-  if (!volume) return explain(volume.error());
-  const std::string to = text_field(command, "to");
-  const std::string from = (*volume)->map.name;
+// Mounts keep on, for they know the volume by its id.
+Explained<Json> VolumeRename::apply(ClusterState& state) const {
+  const auto target = volume_at(state, volume);
+  if (!target) return explain(target.error());
+  const std::string from = (*target)->map.name;
   if (auto valid = check_name(to); !valid) return explain(valid.error());
   if (auto free = check_free(state, to); !free) return explain(free.error());
-  Volume changed = **volume;
+  Volume changed = **target;
   changed.map.name = to;
   state.volumes.erase(state.volumes.find(from));
   publish(state, std::move(changed));
   return Json::object();
 }
 
-// {volume_id, brick, generation?, as_replica?}: its node has made the instance's directory; from now on a directory
+// Its node has made the instance's directory; from now on a directory
 // that is missing is an unmounted disk, and is never made again.
-Explained<Json> Commands::brick_ready(ClusterState& state, const Json& command) {
-  const auto id = Id::parse(text_field(command, "volume_id"));
-  const auto brick = Id::parse(text_field(command, "brick"));
+Explained<Json> BrickReady::apply(ClusterState& state) const {
   for (auto& [name, volume] : state.volumes) {
-    if (!id || volume->map.volume != *id) continue;
+    if (volume->map.volume != volume_id) continue;
     const std::vector<BrickInstance> instances = instances_of(volume->map);
-    const auto entry = std::ranges::find(instances, brick.value_or(Id{}), &BrickInstance::id);
-    if (entry == instances.end() || entry->generation != command.value("generation", 0U))
+    const auto entry = std::ranges::find(instances, brick, &BrickInstance::id);
+    if (entry == instances.end() || entry->generation != generation.value_or(0))
       return explain("Volume " + name + " has no such brick.");
-    const bool is_converted = entry->is_replica && flag(command, "as_replica");
+    const bool is_converted = entry->is_replica && as_replica.value_or(false);
     if (volume->ready.contains(entry->id) && !(is_converted && volume->converting.contains(entry->id)))
       return Json{{"already", true}};
     auto changed = std::make_shared<Volume>(*volume);

@@ -21,8 +21,7 @@ Id hash_id_of(const dht::VolumeMap& map, uint16_t ordinal) {
 
 }  // namespace
 
-Explained<VolumePtr> volume_at(const ClusterState& state, const Json& command) {
-  const std::string name = command.at("volume").get<std::string>();
+Explained<VolumePtr> volume_at(const ClusterState& state, const std::string& name) {
   VolumePtr volume = state.volume(name);
   if (!volume) return explain(no_volume(name));
   return volume;
@@ -34,11 +33,10 @@ void publish(ClusterState& state, Volume volume) {
   state.volumes[name] = std::make_shared<const Volume>(std::move(volume));
 }
 
-Explained<void> require_format(ClusterState& state, const Json& command, uint32_t format) {
-  const auto voters = command.at("voters").get<std::set<uint64_t>>();
+Explained<void> require_format(ClusterState& state, const std::vector<uint64_t>& voters, uint32_t format) {
   if (state.commands_format >= format) return {};
   for (const auto& [id, peer] : state.peers) {
-    if (!state.retired.contains(peer.voter) && !voters.contains(peer.voter))
+    if (!state.retired.contains(peer.voter) && std::ranges::count(voters, peer.voter) == 0)
       return explain("Nothing was changed: peer " + peer.name + " has joined meanwhile. Give the command again.");
   }
   state.commands_format = format;
@@ -53,13 +51,6 @@ uint32_t format_of_map(const dht::VolumeMap& map) {
     if (brick.generation != 0) format = kFormatOfGrowth;
   }
   return format;
-}
-
-Explained<dht::ReplicaShape> shape_at(const Json& command) {
-  const Json& replica = command.at("replica");
-  const Json arbiter = command.value("arbiter", Json(0));
-  if (!replica.is_number_integer() || !arbiter.is_number_integer()) return explain("A count is a whole number.");
-  return dht::ReplicaShape::from_counts(replica.get<size_t>(), arbiter.get<size_t>());
 }
 
 void set_address(dht::VolumeMap& map, const BrickInstance& instance) {
@@ -80,12 +71,12 @@ void forget_instances(Volume& volume, dht::BrickEntry& brick) {
   brick.replicas.clear();
 }
 
-Explained<Volume> volume_to_change(ClusterState& state, const Json& command, uint32_t format) {
-  const auto volume = volume_at(state, command);
+Explained<Volume> volume_to_change(ClusterState& state, const VolumeChange& command, uint32_t format) {
+  const auto volume = volume_at(state, command.volume);
   if (!volume) return explain(volume.error());
-  if (command.at("volume_id") != (*volume)->map.volume.uuid())
+  if (command.volume_id != (*volume)->map.volume.uuid())
     return explain("Volume " + (*volume)->map.name + " is another one now than the one that was to be changed.");
-  if (auto known = require_format(state, command, format); !known) return explain(known.error());
+  if (auto known = require_format(state, *command.voters, format); !known) return explain(known.error());
   return **volume;
 }
 
@@ -96,11 +87,11 @@ void end_task(Volume& volume, bool completed) {
   volume.task_notes = {.completed = completed};
 }
 
-bool reports_completion(const Volume& volume, const Json& command) {
-  return volume.map.task && command.value("completed", "") == volume.map.task->id.uuid();
+bool reports_completion(const Volume& volume, const VolumeChange& command) {
+  return volume.map.task && command.completed.value_or({}) == volume.map.task->id;
 }
 
-Explained<void> require_no_task(Volume& volume, const Json& command) {
+Explained<void> require_no_task(Volume& volume, const VolumeChange& command) {
   if (!volume.map.has_running_task()) return {};
   const std::string& name = volume.map.name;
   if (volume.map.task->kind == dht::TaskKind::kRemoveBrick)

@@ -13,5 +13,8 @@ inline std::string no_volume(const std::string& name) {
 inline std::string no_peer(const std::string& name) {
   return name + " is not a peer of this cluster. To list the nodes: voldctl pool list.";
 }
+inline std::string quotas_are_off(const std::string& volume) {
+  return "Quotas are off for volume " + volume + ". Turn them on: voldctl volume quota " + volume + " enable.";
+}
 
 }  // namespace voldfs::mgmt

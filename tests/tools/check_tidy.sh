@@ -8,7 +8,7 @@ mkdir dht tests build
 cp "$source/.clang-tidy" .
 cp "$source/tests/.clang-tidy" tests
 for file in dht/{a,b,c}.cc tests/{a,b}.cc; do
-	printf '{"directory": "%s", "command": "c++ -I%s -o %s.dir/%s.o -c %s", "file": "%s"}\n' \
+	printf '{"directory": "%s", "command": "c++ -std=c++20 -I%s -o %s.dir/%s.o -c %s", "file": "%s"}\n' \
 		"$PWD" "$PWD" "${file%/*}" "$file" "$PWD/$file" "$PWD/$file"
 done | paste -sd , | sed 's/.*/[&]/' >build/compile_commands.json
 
@@ -39,6 +39,11 @@ expect 'dht/b.h:1:.*identifier-naming' dht/b.h 'void BadName();'
 expect 'dht/alone.h:1:.*identifier-naming' dht/alone.h 'void BadName();'
 expect 'tests/b.cc:1:.*identifier-naming' tests/b.cc 'void BadName();'
 expect 'dht/c.cc:1:.*unused-using-decls' dht/c.cc 'namespace n { struct Unused; } using n::Unused;'
+locks="#include \"$source/brick/base/mutex.h\"
+voldfs::Mutex<voldfs::LockLevel::kLeaf> mutex; int count GUARDED_BY(mutex);
+void locked() { const voldfs::MutexLock lock(mutex); ++count; }
+void unlocked() { voldfs::MutexLock lock(mutex); lock.unlock(); ++count; }"
+expect '^[^:]*dht/c.cc:4:.*thread-safety' dht/c.cc "$locks"
 expect 'could not compile .*dht/c.cc' dht/c.cc 'Shared needs_the_file_before;'
 
 exit $failed

@@ -255,7 +255,7 @@ class Export {
   // Where another brick's has the name already: one like those of cp --backup=numbered.
   static std::string free_name(int dir, const std::string& wanted) {
     std::string name = wanted;
-    for (int i = 1; exists_at(dir, name.c_str()); ++i) {
+    for (int i = 1; exists_at(dir, name.c_str()) == true; ++i) {  // the exclusive create meets an error again
       const std::string suffix = ".~" + std::to_string(i) + "~";
       name = wanted.substr(0, NAME_MAX - suffix.size()) + suffix;
     }

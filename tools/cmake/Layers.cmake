@@ -5,18 +5,18 @@
 # the layers and libraries it may use.
 # DIRECTORY: the folder, if it is not the calling one.
 # Behind the libraries may stand: PCH, the precompiled header if it is not pch_common; WITHOUT, rooms that are left out;
-# ALONE and JOIN, as in voldfs_unity().
+# ALONE, AS_ONE and JOIN, as in voldfs_unity().
 function(voldfs_layer name)
-  cmake_parse_arguments(arg "" "DIRECTORY;PCH" "WITHOUT;ALONE;JOIN" ${ARGN})
+  cmake_parse_arguments(arg "" "DIRECTORY;PCH" "WITHOUT;ALONE;AS_ONE;JOIN" ${ARGN})
   get_filename_component(directory ${CMAKE_CURRENT_SOURCE_DIR}/${arg_DIRECTORY} ABSOLUTE)
   file(GLOB_RECURSE sources CONFIGURE_DEPENDS ${directory}/*.cc)
   list(FILTER sources EXCLUDE REGEX "_main\\.cc$")
   foreach(room ${arg_WITHOUT})
-    file(GLOB left_out ${directory}/${room}/*.cc)
+    file(GLOB_RECURSE left_out ${directory}/${room}/*.cc)
     list(REMOVE_ITEM sources ${left_out})
   endforeach()
   add_library(${name} STATIC ${sources})
-  voldfs_unity(${name} ALONE ${arg_ALONE} JOIN ${arg_JOIN})
+  voldfs_unity(${name} ALONE ${arg_ALONE} AS_ONE ${arg_AS_ONE} JOIN ${arg_JOIN})
   if(NOT arg_PCH)
     set(arg_PCH pch_common)
   endif()

@@ -8,7 +8,7 @@ endif()
 set(VOLDFS_COMMON_HEADERS
   <algorithm> <array> <atomic> <charconv> <chrono> <condition_variable> <deque> <filesystem> <fstream> <functional> <future>
   <list> <map> <memory> <mutex> <optional> <set> <shared_mutex> <span> <sstream> <string> <thread> <unordered_map>
-  <unordered_set> <vector> <brick/base/fmt_instance.h> <brick/base/json_instance.h> <spdlog/spdlog.h> <tl/expected.hpp>)
+  <unordered_set> <vector> <brick/base/fmt_instance.h> <brick/base/json_instance.h> <spdlog/spdlog.h> <brick/base/result.h>)
 
 # GCC takes a precompiled header only under the options that it was made with, so every user gets -fPIE and -pthread.
 # ccache needs -fpch-preprocess.

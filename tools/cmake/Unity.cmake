@@ -7,6 +7,9 @@
 option(VOLDFS_UNITY "Compile the sources in batches" ON)
 set(VOLDFS_UNITY_MEAN_MAX 32)  # files in a batch, on average; the tests have their own
 
+# The files that the linters leave alone may also drop a Result.
+file(STRINGS ${CMAKE_SOURCE_DIR}/tools/lint-exempt.txt VOLDFS_EXEMPT_SOURCES REGEX "^[^#].*\\.cc$")
+
 # voldfs_unity(TARGET [ALONE SOURCE...] [AS_ONE FOLDER...] [JOIN FOLDER+FOLDER...]): replaces the .cc files that TARGET has so far by batches.
 # A batch holds files of one folder, chosen by a hash of the file's name. A folder has a power of two of batches, so a
 # growing folder splits its batches and never brings two old files together.
@@ -14,6 +17,8 @@ set(VOLDFS_UNITY_MEAN_MAX 32)  # files in a batch, on average; the tests have th
 # AS_ONE: folders, from the top of the tree, that count as one with all below them. The first that fits is taken.
 # JOIN: small folders, by their last names, that count as one.
 function(voldfs_unity target)
+  list(TRANSFORM VOLDFS_EXEMPT_SOURCES PREPEND ${CMAKE_SOURCE_DIR}/ OUTPUT_VARIABLE exempt)
+  set_property(SOURCE ${exempt} PROPERTY COMPILE_FLAGS -Wno-unused-result)
   if(NOT VOLDFS_UNITY)
     return()
   endif()
@@ -69,7 +74,11 @@ function(voldfs_write_batches result prefix)
     string(SUBSTRING ${hash} 0 4 hash)
     math(EXPR number "0x${hash} % ${count}")
     list(APPEND numbers ${number})
-    string(APPEND text_${number} "#include \"${file}\"\n")
+    set(line "#include \"${file}\"\n")
+    if(file IN_LIST VOLDFS_EXEMPT_SOURCES)
+      set(line "#pragma GCC diagnostic push\n#pragma GCC diagnostic ignored \"-Wunused-result\"\n${line}#pragma GCC diagnostic pop\n")
+    endif()
+    string(APPEND text_${number} "${line}")
   endforeach()
   list(REMOVE_DUPLICATES numbers)
   set(paths)

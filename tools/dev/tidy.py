@@ -89,7 +89,7 @@ class Tidy:
         analyzer = ["-Xclang", "-analyzer-config", "-Xclang", f"max-nodes={ANALYZER_NODES_MAX}"]
         header_filter = "|".join(re.sub(r"[^\w-]", ".", file.name) + "$" for file in self.files)
         run = subprocess.run(["clang-tidy", "--quiet", f"--header-filter={header_filter}",
-                              *(f"--extra-arg={word}" for word in analyzer), *arguments],
+                              *(f"--extra-arg={word}" for word in ["-Wthread-safety", *analyzer]), *arguments],
                              stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, errors="replace")
         if run.returncode != 0:
             return Outcome(False, run.stdout, set())

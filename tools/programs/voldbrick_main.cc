@@ -27,6 +27,7 @@
 #include "brick/replica/replica.h"
 #include "brick/replica/role/setup.h"
 #include "brick/server/brick_server.h"
+#include "brick/store/disk/disk.h"
 #include "dht/quota/quota_agent.h"
 #include "dht/rebalance/mover.h"
 #include "dht/repair/maintenance.h"
@@ -248,6 +249,7 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
   const auto start_clients = [&options](voldfs::server::BrickServer& server) {
     return std::make_unique<InternalClients>(server, options.listen_address);
   };
+  voldfs::store::require_disk_scopes();
   const auto replica =
       voldfs::replica::Replica::start({options, FLAGS_first_replica, FLAGS_election_timeout_ms, start_clients});
   if (!replica) return refuse(replica.error());

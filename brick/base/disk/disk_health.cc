@@ -34,11 +34,6 @@ DiskHealth disk_health(const std::string& brick_path) {
   return dot ? disk_health(dot.get()) : health_after(Error::from_errno());
 }
 
-std::string_view to_string(DiskHealth health) {
-  if (health == DiskHealth::kOk) return "ok";
-  return health == DiskHealth::kReadOnly ? "read-only" : "failed";
-}
-
 DiskHealth parse_disk_health(std::string_view text) {
   if (text == to_string(DiskHealth::kOk)) return DiskHealth::kOk;
   return text == to_string(DiskHealth::kReadOnly) ? DiskHealth::kReadOnly : DiskHealth::kFailed;

@@ -1,19 +1,16 @@
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
+#include "brick/base/enum_words.h"
 #include "brick/base/result.h"
 
 // Tells whether the file system of a brick still takes writes. Any thread.
 namespace voldfs {
 
-enum class DiskHealth : std::uint8_t {
-  kOk,
-  kReadOnly,  // mounted read-only, or made read-only by the kernel after an error
-  kFailed,    // shut down, or it answers with I/O errors
-};
+// kReadOnly: mounted so, or made so by the kernel after an error. kFailed: shut down, or it answers with I/O errors.
+VOLDFS_ENUM(DiskHealth, kOk, kReadOnly, kFailed);
 
 // Writes nothing. Blocks if the disk hangs. A missing brick is no fault of its disk: the result is kOk.
 DiskHealth disk_health(const std::string& brick_path);
@@ -38,8 +35,6 @@ inline bool is_damage(const Error& error, int dot) {
   return is_disk_error(error) && disk_health(dot) == DiskHealth::kOk;
 }
 
-// The value in JSON documents and logs: "ok", "read-only" or "failed".
-std::string_view to_string(DiskHealth health);
 // Unknown text counts as kFailed.
 DiskHealth parse_disk_health(std::string_view text);
 

@@ -4,17 +4,17 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include <cerrno>
+#include "brick/base/result.h"
 
 namespace voldfs {
 
-// Whether `path` below `dir` leads to anything. If not, errno says why. libc's faccessat() uses faccessat2 of Linux
+// Whether `path` below `dir` leads to anything. libc's faccessat() uses faccessat2 of Linux
 // 5.8, and has no fallback if a seccomp filter refuses that with another error than ENOSYS.
-inline bool exists_at(int dir, const char* path, int flags = AT_SYMLINK_NOFOLLOW) {
+inline Result<bool> exists_at(int dir, const char* path, int flags = AT_SYMLINK_NOFOLLOW) {
   if (::faccessat(dir, path, F_OK, flags) == 0) return true;
-  if (errno != EPERM && errno != EACCES) return false;
   struct stat ignored {};
-  return ::fstatat(dir, path, &ignored, flags) == 0;
+  if ((errno == EPERM || errno == EACCES) && ::fstatat(dir, path, &ignored, flags) == 0) return true;
+  return errno == ENOENT ? Result<bool>(false) : fail_errno();
 }
 
 }  // namespace voldfs

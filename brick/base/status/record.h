@@ -7,22 +7,32 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/enum_words.h"
 #include "brick/base/id.h"
 
 // Ends a struct and makes it a record: a JSON object whose keys are the names of these members. The second form is for
-// a struct that is derived from a record.
-#define VOLDFS_FIELDS(...) VOLDFS_RECORD(, __VA_ARGS__)
-#define VOLDFS_FIELDS_AFTER(Base, ...) VOLDFS_RECORD(Base::each_field(record, visit), __VA_ARGS__)
-#define VOLDFS_VISIT(name) visit(#name, record.name);
-#define VOLDFS_RECORD(inherited, ...)                                    \
-  static void each_field(auto& record, const auto& visit) {              \
-    inherited;                                                           \
-    NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(VOLDFS_VISIT, __VA_ARGS__)) \
-  }                                                                      \
+// a struct that is derived from a record. It does not compile unless each member is listed once: an aggregate takes
+// as many initializers as it has members, and no more.
+#define VOLDFS_FIELDS(...) VOLDFS_RECORD(VOLDFS_EACH(VOLDFS_VISIT, __VA_ARGS__), VOLDFS_EACH(VOLDFS_BLANK, __VA_ARGS__))
+#define VOLDFS_FIELDS_AFTER(Base, ...)           \
+  VOLDFS_RECORD(Base::each_field(record, visit); \
+                VOLDFS_EACH(VOLDFS_VISIT, __VA_ARGS__), {}, VOLDFS_EACH(VOLDFS_BLANK, __VA_ARGS__))
+#define VOLDFS_EACH(macro, ...) __VA_OPT__(NLOHMANN_JSON_EXPAND(NLOHMANN_JSON_PASTE(macro, __VA_ARGS__)))
+#define VOLDFS_VISIT(name)              \
+  const char* const key_##name = #name; \
+  visit(key_##name, record.name);
+#define VOLDFS_BLANK(name) {},
+// clang-format off
+#define VOLDFS_RECORD(visits, ...)                                                                          \
+  static void each_field(auto& record, const auto& visit) { visits }                                        \
+  template <class T>                                                                                        \
+  static constexpr bool kListsAll = requires { T{__VA_ARGS__ {}}; } && !requires { T{__VA_ARGS__ {}, {}}; }; \
+  void check_fields() { static_assert(kListsAll<std::decay_t<decltype(*this)>>, "a member is not listed"); } \
   ::voldfs::status::Origin origin {}
+// clang-format on
 
 // The one mapping between the status and JSON. Releases differ, so it refuses nothing: a field that is missing or has
-// another type keeps its default, and is left out when the record is written again. Unknown fields are passed on.
+// another type keeps its default, and is not written again until it has another value. Unknown fields are passed on.
 namespace voldfs::status {
 
 using Json = nlohmann::json;
@@ -53,6 +63,8 @@ template <class T>
 concept Record = requires(T record) {
   record.origin;
 };
+template <class T>
+concept List = std::derived_from<T, std::vector<typename T::value_type>>;
 
 // False: `json` has another type. `value` then stays as it is.
 template <class T>
@@ -72,6 +84,8 @@ bool read_value(const Json& json, T& value) {
   } else if constexpr (requires { value.held; }) {
     if (!read_value(json, value.held.emplace())) value.held.reset();
     return value.has_value() || json.is_null();
+  } else if constexpr (requires { value.word; }) {
+    return read_value(json, value.word);
   } else if constexpr (std::is_same_v<T, Id>) {
     if (!json.is_string()) return false;
     value = Id::parse(json.get<std::string>()).value_or(Id{});
@@ -99,27 +113,33 @@ Json written(const T& value) {
   if constexpr (Record<T>) {
     Json json = value.origin.unknown;
     uint64_t absent = value.origin.absent;
+    const Json defaults = absent != 0 ? written(T{}) : Json();
     T::each_field(value, [&]<class Field>(const char* key, const Field& field) {
       bool is_there = (std::exchange(absent, absent >> 1U) & 1U) == 0;
       if constexpr (requires { field.held; })
         is_there = field.has_value() || (is_there && std::is_same_v<Field, Nullable<std::decay_t<decltype(*field)>>>);
+      else is_there = is_there || written(field) != defaults.at(key);
       if (is_there) json[key] = written(field);
     });
     return json;
   } else if constexpr (requires { value.held; }) {
     return value.has_value() ? written(*value) : Json();
+  } else if constexpr (requires { value.word; }) {
+    return value.word;
+  } else if constexpr (std::is_enum_v<T>) {
+    return to_string(value);
   } else if constexpr (std::is_same_v<T, Id>) {
     return value.uuid();
-  } else if constexpr (std::is_same_v<T, std::string> || std::is_scalar_v<T>) {
-    return value;
   } else if constexpr (requires { typename T::mapped_type; }) {
     Json json = Json::object();
     for (const auto& [key, each] : value) json[key] = written(each);
     return json;
-  } else {
+  } else if constexpr (List<T>) {
     Json json = Json::array();
     for (const auto& each : value) json.push_back(written(each));
     return json;
+  } else {
+    return value;
   }
 }
 

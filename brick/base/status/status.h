@@ -1,6 +1,8 @@
 #pragma once
 
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/status/record.h"
+#include "brick/base/status/replica_words.h"
 
 // What bricks and nodes report, and all outputs show. mgmt/openapi.json describes the fields.
 namespace voldfs::status {
@@ -59,12 +61,12 @@ struct Heal {
 // Another replica, as its primary sees it.
 struct Peer {
   Id id;
-  std::string state;  // "in-sync", "catching-up", "healing", "away" or "witness"
+  OpenEnum<PeerState> state;
   bool reachable = false;
   uint64_t lag_updates = 0, items_pending = 0, heals = 0;
   Optional<Heal> heal{};
-  std::string slow{};   // "link" or "disk" if it is far slower than the others
-  int64_t wait_ms = 0;  // for how long clients have been waiting for it
+  OpenEnum<Slowness> slow{};  // empty unless it is far slower than the others
+  int64_t wait_ms = 0;        // for how long clients have been waiting for it
   VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms);
 };
 
@@ -88,7 +90,9 @@ struct Verification {
 };
 
 struct QuarantineEntry {
-  std::string id, path, reason, state, content;
+  std::string id, path, reason;
+  OpenEnum<EntryState> state;
+  OpenEnum<EntryContent> content;
   bool disputed = false;
   int64_t time = 0;
   uint64_t bytes = 0;
@@ -105,7 +109,8 @@ struct Quarantine {
 
 struct Replica {
   Id id;  // none: no replica has answered
-  std::string role, condition;
+  OpenEnum<Role> role;
+  OpenEnum<Condition> condition;
   bool serves = false, superseded = false, rolled_back = false;
   uint64_t elections_won = 0;
   Position position;
@@ -121,7 +126,7 @@ struct Replica {
                 verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at);
 
   bool answers() const { return !id.is_none(); }
-  bool is_primary() const { return role == "primary"; }
+  bool is_primary() const { return role == Role::kPrimary; }
   Peer peer(const Id& replica) const;  // empty if it reports nothing of that one
 };
 
@@ -161,7 +166,9 @@ struct Brick {
   bool online = false;
   Optional<bool> unsure{};  // nobody can say whether it is up
   Optional<bool> unclean{}, adopting{}, follows_moves{}, read_only{};
-  Optional<std::string> listen{}, disk{}, trouble{}, encryption{}, secret_id{};
+  Optional<std::string> listen{};
+  Optional<OpenEnum<DiskHealth>> disk{};
+  Optional<std::string> trouble{}, encryption{}, secret_id{};
   Optional<std::string> version{};  // none: before 0.4.0
   Optional<int64_t> pid{}, since{}, rotation_ends{}, longest_request_ms{};
   Optional<uint64_t> map_version{}, total_bytes{}, free_bytes{}, total_inodes{}, free_inodes{}, pinned_files{};
@@ -179,7 +186,7 @@ struct Brick {
                 uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
-  bool has_faulty_disk() const { return disk.has_value() && *disk != "ok"; }
+  bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }
   // The reply to Op::kStatus, which has other keys for some fields.
   std::string to_wire() const;
   static Brick from_wire(std::string_view text);

@@ -9,8 +9,8 @@
 
 #include "brick/base/disk/sparse_file.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/system_call.h"
+#include "brick/replica/util/checksummed_file.h"
 
 namespace voldfs::replica {
 

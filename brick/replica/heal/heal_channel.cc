@@ -13,7 +13,7 @@ HealChannel::HealChannel(Link& link, int64_t silence_ms)
 
 HealChannel::~HealChannel() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_ending_ = true;
   }
   ending_.notify_one();
@@ -21,15 +21,16 @@ HealChannel::~HealChannel() {
 }
 
 void HealChannel::keep_alive() {
-  std::unique_lock lock(mutex_);
-  while (!ending_.wait_for(lock, std::chrono::milliseconds(silence_ms_ / 10), [&] { return is_ending_; })) {
+  MutexLock lock(mutex_);
+  while (!ending_.wait_for(lock, std::chrono::milliseconds(silence_ms_ / 10),
+                           [&]() REQUIRES(mutex_) { return is_ending_; })) {
     if (!link_.send(static_cast<uint16_t>(HealMessage::kAlive), {})) return;  // the owner's next call fails too
   }
 }
 
 Result<void> HealChannel::send(HealMessage type, std::span<const std::byte> payload) {
   if (payload.size() > kHealMessageMax) return fail(EMSGSIZE);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (; payload.size() > kMessageMax; payload = payload.subspan(kMessageMax)) {
     const auto sent = link_.send(static_cast<uint16_t>(HealMessage::kPart), {payload.first(kMessageMax)});
     if (!sent) return lose_link(sent.error());
@@ -39,7 +40,7 @@ Result<void> HealChannel::send(HealMessage type, std::span<const std::byte> payl
 }
 
 Result<HealChannel::Received> HealChannel::receive() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   parts_ = std::vector<std::byte>();
   for (int64_t heard_ms = boottime_ms();;) {
     const auto message = link_.receive(silence_ms_);

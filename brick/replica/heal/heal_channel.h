@@ -6,9 +6,9 @@
 #include <thread>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/replica/net/link.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -73,7 +73,7 @@ class HealChannel {
   std::vector<std::byte> parts_;
   Mutex<LockLevel::kLeaf> mutex_;  // held during each call of the link
   ConditionVariable ending_;
-  bool is_ending_ = false;  // guarded by mutex_
+  bool is_ending_ GUARDED_BY(mutex_) = false;
   std::thread keep_alive_;
 };
 

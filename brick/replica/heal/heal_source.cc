@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <tuple>
 
+#include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/replica/heal/explanations.h"
 #include "brick/replica/heal/inode_path.h"
@@ -131,6 +132,7 @@ class HealRounds {
       is_name_search_due_ = true;
       return false;
     }
+    CHECK(!has_target_log_);  // the trees differ in what either log names
     const auto finished = pipeline_.ask(HealMessage::kFinish, VarintWriter().position(*position));
     if (!finished) return finished;
     if (!freeze.follow()) return channel_.abort("The replica has confirmed the end of the heal too late.");

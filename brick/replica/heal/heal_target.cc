@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "brick/base/check.h"
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch_applier.h"
@@ -51,6 +52,7 @@ class HealTarget {
     if (changes && !std::exchange(is_changing_, true)) {
       if (auto begun = journal_.begin_heal().and_then([&] { return applier_.open(); }); !begun) return begun;
     }
+    CHECK(!changes || journal_.state().condition == Condition::kUnusable);  // a half-healed copy is never elected
     const auto report = answer(request);
     return report ? channel_.send(HealMessage::kReply, report->encode().bytes()) : fail(report.error());
   }

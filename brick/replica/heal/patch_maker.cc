@@ -7,9 +7,9 @@
 
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/ctime_table.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {

@@ -14,9 +14,9 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/text/json_input.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/system_call.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"
 
@@ -47,14 +47,15 @@ Result<void> write_description(int folder, const QuarantineEntry& entry) {
   return written;
 }
 
-QuarantineEntry read_quarantine_entry(int folder, const std::string& id) {
-  using enum QuarantineEntry::Content;
+Result<QuarantineEntry> read_quarantine_entry(int folder, const std::string& id) {
+  using enum status::EntryContent;
   QuarantineEntry entry{.id = id, .is_disputed = id.starts_with(kDisputedPrefix)};
   struct stat content {};
-  const bool has_content = ::fstatat(folder, id.c_str(), &content, AT_SYMLINK_NOFOLLOW) == 0;
+  const bool has_content = ::fstatat(folder, id.c_str(), &content, AT_SYMLINK_NOFOLLOW) == 0 || errno != ENOENT;
   entry.content = has_content ? kRanges : kNone;
   entry.bytes = static_cast<uint64_t>(content.st_blocks) * S_BLKSIZE;
   const auto text = store::read_small_file(folder, (id + std::string(kDescriptionSuffix)).c_str());
+  if (!text && text.error().code != ENOENT && entry.is_disputed) return fail(text.error());  // it may withhold a file
   const nlohmann::json about = parse_json_or_null(text.value_or(""), kSmallJson);
   try {
     about.at("path").get_to(entry.path);
@@ -92,14 +93,16 @@ Result<std::unique_ptr<Quarantine>> Quarantine::open(int dot) {
 Result<void> Quarantine::load() {
   const unique_fd folder(::openat(dot_, kQuarantineFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!folder) return errno == ENOENT ? Result<void>() : fail_errno();
-  return names_in(folder.get()).map([&](const std::vector<std::string>& names) {
+  return names_in(folder.get()).and_then([&](const std::vector<std::string>& names) -> Result<void> {
     for (std::string id : names) {
       if (id.ends_with(kDescriptionSuffix)) id.resize(id.size() - kDescriptionSuffix.size());
       if (!id.starts_with(kDisputedPrefix) && !id.starts_with(kUnexplainedPrefix)) continue;
-      const QuarantineEntry entry = read_quarantine_entry(folder.get(), id);
-      const std::lock_guard lock(mutex_);
-      remember(entry);
+      const auto entry = read_quarantine_entry(folder.get(), id);
+      if (!entry) return fail(entry.error());
+      const MutexLock lock(mutex_);
+      remember(*entry);
     }
+    return {};
   });
 }
 
@@ -110,7 +113,7 @@ Result<unique_fd> Quarantine::open_folder() const {
 
 Result<void> Quarantine::save(QuarantineEntry& entry) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const std::chrono::nanoseconds now = std::chrono::system_clock::now().time_since_epoch();
     if (entry.time == 0) entry.time = now / std::chrono::seconds(1);
     for (bool needs_id = entry.id.empty(); needs_id; needs_id = entries_.contains(entry.id)) {
@@ -124,7 +127,7 @@ Result<void> Quarantine::save(QuarantineEntry& entry) {
 
 Result<void> Quarantine::discard(const std::string& id, bool also_open) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     const auto found = entries_.find(id);
     if (found == entries_.end()) return fail(ENOENT);
     if (found->second.is_open && !also_open) return fail(EBUSY);
@@ -134,7 +137,7 @@ Result<void> Quarantine::discard(const std::string& id, bool also_open) {
   return unlink_if_present(dot_, path)
       .and_then([&] { return unlink_if_present(dot_, path + std::string(kDescriptionSuffix)); })
       .map([&] {
-        const std::lock_guard lock(mutex_);
+        const MutexLock lock(mutex_);
         forget(id);
       });
 }
@@ -142,7 +145,7 @@ Result<void> Quarantine::discard(const std::string& id, bool also_open) {
 Result<void> Quarantine::close_entries(const std::function<bool(const QuarantineEntry&)>& is_settled) {
   std::vector<QuarantineEntry> disputes;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [inode, id] : std::multimap(open_)) {
       QuarantineEntry entry = entries_.at(id);
       if (!is_settled(entry)) continue;
@@ -166,20 +169,20 @@ void Quarantine::expire() {
     const auto discarded = discard(entry.id);
     if (discarded || discarded.error().code == EBUSY || discarded.error().code == ENOENT) continue;
     spdlog::warn("quarantine_entry_stays id={} error={}", entry.id, discarded.error().code);
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     forget(entry.id);  // until the next start, so that it holds up no other
   }
 }
 
 bool Quarantine::may_hold_last_copy(const std::string& id) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = entries_.find(id);
   return found != entries_.end() && found->second.may_be_last_copy();
 }
 
 std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
                                                      const std::optional<std::string>& name) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::optional<QuarantineEntry> found;
   for (auto [each, end] = open_.equal_range(inode); each != end && !inode.is_none(); ++each) {
     const QuarantineEntry& entry = entries_.at(each->second);
@@ -189,7 +192,7 @@ std::optional<QuarantineEntry> Quarantine::find_open(const InodeKey& inode,
 }
 
 std::vector<QuarantineEntry> Quarantine::open_disputes() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<QuarantineEntry> disputes;
   for (const auto& [inode, id] : open_)
     if (id.starts_with(kDisputedPrefix)) disputes.push_back(entries_.at(id));
@@ -207,7 +210,7 @@ bool Quarantine::needs_fsck(const InodeKey& inode) const {
 }
 
 Result<void> Quarantine::raise(QuarantineEntry wanted) {
-  const std::lock_guard raising(raising_mutex_);
+  const MutexLock raising(raising_mutex_);
   // No server starts without these two.
   if (wanted.inode <= store::kDotKey) wanted.mark = std::min(wanted.mark, Mark::kDamaged);
   wanted.is_disputed = wanted.is_open = true;
@@ -234,7 +237,7 @@ bool Quarantine::is_disk_short() const {
 }
 
 bool Quarantine::has_room(bool is_disputed, Usage more, uint64_t own_bytes) const {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const Usage now = is_disputed ? disputed_ : unexplained_;
   lock.unlock();
   if (is_disputed) {
@@ -246,7 +249,7 @@ bool Quarantine::has_room(bool is_disputed, Usage more, uint64_t own_bytes) cons
 }
 
 std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t count) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<QuarantineEntry> listed;
   for (auto each = entries_.upper_bound(after); each != entries_.end() && listed.size() < count; ++each)
     listed.push_back(each->second);
@@ -254,7 +257,7 @@ std::vector<QuarantineEntry> Quarantine::list(const std::string& after, size_t c
 }
 
 Quarantine::Summary Quarantine::summary() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Summary summary{disputed_, unexplained_, unrepaired_.load(), disk_bytes_ / 100 * kDisputedPercentMax,
                   {},        {},           last_copies_};
   std::string_view newest;

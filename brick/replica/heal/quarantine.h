@@ -10,10 +10,11 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
+#include "brick/base/status/replica_words.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -33,7 +34,7 @@ enum class Mark : uint8_t {
 
 // A damage that this replica has met, or a file that a heal would have destroyed, or both.
 struct QuarantineEntry {
-  enum class Content : uint8_t { kNone, kRanges, kWhole };
+  using Content = status::EntryContent;
 
   std::string id{};          // also the name of the content's file
   bool is_disputed = false;  // otherwise a crash may explain the difference, and the entry expires
@@ -106,20 +107,19 @@ class Quarantine {
 
   Result<void> load();
   bool is_disk_short() const;
-  // REQUIRES: mutex_ is held
-  void remember(const QuarantineEntry& entry);
-  void forget(const std::string& id);
+  void remember(const QuarantineEntry& entry) REQUIRES(mutex_);
+  void forget(const std::string& id) REQUIRES(mutex_);
 
   const int dot_;
   const uint64_t disk_bytes_;
 
-  Mutex<LockLevel::kAboveLeaf> raising_mutex_;      // held throughout raise()
-  mutable Mutex<LockLevel::kLeaf> mutex_;           // never held across a system call
-  std::map<std::string, QuarantineEntry> entries_;  // guarded by mutex_, as all below
-  std::multimap<InodeKey, std::string> open_;       // the ids of the open entries
-  Usage disputed_, unexplained_;
-  uint64_t last_copies_ = 0;
-  uint64_t last_number_ = 0;
+  Mutex<LockLevel::kAboveLeaf> raising_mutex_;  // held throughout raise()
+  mutable Mutex<LockLevel::kLeaf> mutex_;       // never held across a system call
+  std::map<std::string, QuarantineEntry> entries_ GUARDED_BY(mutex_);
+  std::multimap<InodeKey, std::string> open_ GUARDED_BY(mutex_);  // the ids of the open entries
+  Usage disputed_ GUARDED_BY(mutex_), unexplained_ GUARDED_BY(mutex_);
+  uint64_t last_copies_ GUARDED_BY(mutex_) = 0;
+  uint64_t last_number_ GUARDED_BY(mutex_) = 0;
   std::atomic<uint64_t> unrepaired_ = 0;  // written under mutex_
 };
 

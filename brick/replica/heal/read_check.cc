@@ -9,7 +9,7 @@
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/log/block_io.h"
+#include "brick/replica/util/checksummed_file.h"
 
 namespace voldfs::replica {
 

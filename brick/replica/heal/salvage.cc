@@ -15,8 +15,8 @@
 #include "brick/replica/heal/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/ctime_table.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
 

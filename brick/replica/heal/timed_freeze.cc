@@ -5,22 +5,22 @@ namespace voldfs::replica {
 TimedFreeze::TimedFreeze(HealHost& host, int64_t limit_ms) : host_(host) {
   // The thread starts first, so that a failure to start it leaves nothing frozen.
   timer_ = std::thread([this] {
-    std::unique_lock lock(mutex_);
-    changed_.wait(lock, [&] { return deadline_ || is_ending_; });
+    MutexLock lock(mutex_);
+    changed_.wait(lock, [&]() REQUIRES(mutex_) { return deadline_ || is_ending_; });
     if (!deadline_) return;
-    changed_.wait_until(lock, *deadline_, [&] { return is_ending_; });
+    changed_.wait_until(lock, *deadline_, [&]() REQUIRES(mutex_) { return is_ending_; });
     deadline_.reset();
     host_.thaw();
   });
   position_ = host_.freeze();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (position_) deadline_ = std::chrono::steady_clock::now() + std::chrono::milliseconds(limit_ms);
   changed_.notify_one();
 }
 
 TimedFreeze::~TimedFreeze() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_ending_ = true;
   }
   changed_.notify_one();
@@ -28,12 +28,12 @@ TimedFreeze::~TimedFreeze() {
 }
 
 bool TimedFreeze::holds() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return deadline_.has_value();
 }
 
 bool TimedFreeze::follow() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (!deadline_ || !position_) return false;
   host_.follow(*position_);
   return true;

@@ -5,8 +5,8 @@
 #include <optional>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/heal/heal_host.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -28,8 +28,8 @@ class TimedFreeze {
   std::optional<Position> position_;
   mutable Mutex<LockLevel::kFreeze> mutex_;
   ConditionVariable changed_;
-  std::optional<std::chrono::steady_clock::time_point> deadline_;  // guarded by mutex_; set while frozen
-  bool is_ending_ = false;                                         // guarded by mutex_
+  std::optional<std::chrono::steady_clock::time_point> deadline_ GUARDED_BY(mutex_);  // set while frozen
+  bool is_ending_ GUARDED_BY(mutex_) = false;
   std::thread timer_;
 };
 

@@ -45,7 +45,7 @@ ChangeLog::ChangeLog(unique_fd file, Layout layout)
 }
 
 void ChangeLog::append(const Region& region) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   record_.clear();
   record_.position({position_.term ^ layout_.last_tag.term, position_.index ^ layout_.last_tag.index}).region(region);
   if (BlockAddress::kHeaderBytes + open_block_.size() + record_.size() > kLogBlockBytes) write_open_block();
@@ -56,18 +56,18 @@ void ChangeLog::append(const Region& region) {
 }
 
 void ChangeLog::advance(const Position& position) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   position_ = std::max(position_, position);
 }
 
 uint64_t ChangeLog::seal() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   write_open_block();
   return layout_.end_block;
 }
 
 Result<ChangeLog::Layout> ChangeLog::sync() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   write_open_block();
   Layout synced = layout_;
   lock.unlock();
@@ -82,7 +82,7 @@ Result<ChangeLog::Layout> ChangeLog::sync() {
 void ChangeLog::release_before(const Position& position) {
   const auto needed = find(position);
   if (!needed) return;
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // The newest segments stay, because the position that two replicas have in common may be older than `position`.
   const size_t segments = layout_.slots.size();
   while (layout_.slots.size() >= kSegmentsMin && layout_.first_segment < needed->block / layout_.segment_blocks) {
@@ -96,7 +96,7 @@ void ChangeLog::release_before(const Position& position) {
 }
 
 Result<ChangeLog::Cursor> ChangeLog::find(const Position& since) const {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const uint64_t first = layout_.first_block;
   uint64_t high = layout_.end_block + 1;
   lock.unlock();
@@ -137,13 +137,13 @@ uint64_t ChangeLog::count_since(const Position& since) const {
     older = block->records_before;
     for (const auto& record : block->records) older += record.first < since ? 1U : 0U;
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return layout_.records - older;
 }
 
 Result<ChangeLog::Block> ChangeLog::load(uint64_t number) const {
   Result<std::vector<std::byte>> payload;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (number < layout_.first_block || number > layout_.end_block) return fail(ERANGE);
   if (number == layout_.end_block) {
     payload->assign(open_block_.bytes().begin(), open_block_.bytes().end());

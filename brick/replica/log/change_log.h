@@ -5,12 +5,12 @@
 #include <memory>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/region.h"
 #include "brick/replica/log/varint.h"
-#include "brick/replica/util/lock_order.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -65,20 +65,19 @@ class ChangeLog {
 
   ChangeLog(unique_fd file, Layout layout);
   Result<Block> load(uint64_t number) const;
-  // These require mutex_.
-  void begin_block();
-  void write_open_block();
-  void add_segment();
-  uint64_t drop_first_segment();
-  BlockAddress address_of(uint64_t number) const;
+  void begin_block() REQUIRES(mutex_);
+  void write_open_block() REQUIRES(mutex_);
+  void add_segment() REQUIRES(mutex_);
+  uint64_t drop_first_segment() REQUIRES(mutex_);
+  BlockAddress address_of(uint64_t number) const REQUIRES(mutex_);
 
   const unique_fd file_;
-  // Guards the rest; held across writes into the page cache, but not across reads or syncs.
+  // Held across writes into the page cache, but not across reads or syncs.
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  Layout layout_;
-  Position position_;
-  VarintWriter open_block_, record_;
-  bool has_open_records_ = false;
+  Layout layout_ GUARDED_BY(mutex_);
+  Position position_ GUARDED_BY(mutex_);
+  VarintWriter open_block_ GUARDED_BY(mutex_), record_ GUARDED_BY(mutex_);
+  bool has_open_records_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

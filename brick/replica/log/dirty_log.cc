@@ -6,8 +6,8 @@
 #include <algorithm>
 #include <functional>
 
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
+#include "brick/replica/util/checksummed_file.h"
 
 namespace voldfs::replica {
 namespace {
@@ -67,6 +67,7 @@ DirtyLog::DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new)
     : file_(std::move(file)), slots_(slots), first_new_(first_new) {}
 
 Result<void> DirtyLog::load() {
+  const MutexLock lock(mutex_);
   std::vector<DirtySlot> table(slots_);
   bool is_damaged = !pread_fully(file_.get(), std::as_writable_bytes(std::span(table)), 0);
   for (uint64_t number = slots_; number-- > 0;) {
@@ -90,7 +91,7 @@ Result<void> DirtyLog::load() {
 }
 
 bool DirtyLog::is_covered(std::span<const Item> items) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Item& item : items) {
     if (item.inode >= first_new_) continue;
     for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
@@ -104,7 +105,7 @@ bool DirtyLog::is_covered(std::span<const Item> items) {
 Result<void> DirtyLog::cover(std::span<const Item> items) {
   bool is_synced = true;
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const Item& item : items) {
       if (item.inode >= first_new_) continue;
       for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
@@ -115,13 +116,13 @@ Result<void> DirtyLog::cover(std::span<const Item> items) {
     }
   }
   if (is_synced) return {};
-  const std::lock_guard writing(write_mutex_);
+  const MutexLock writing(write_mutex_);
   return is_covered(items) ? Result<void>() : flush(true);
 }
 
 std::vector<Item> DirtyLog::widen(std::span<const Item> items) const {
   std::vector<Item> widened(items.begin(), items.end());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const Item& item : items) {
     auto [cell, last] = DirtyCells::of(item);
     if (cell.kind != DirtyCell::Kind::kData || cell.is_wide() || item.end > INT64_MAX) continue;
@@ -137,16 +138,16 @@ std::vector<Item> DirtyLog::widen(std::span<const Item> items) const {
 }
 
 uint64_t DirtyLog::begin_epoch(const InodeKey& first_new) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   first_new_ = std::max(first_new_, first_new);
   return ++epoch_;
 }
 
 Result<void> DirtyLog::retire_before(uint64_t epoch) {
-  const std::lock_guard writing(write_mutex_);
+  const MutexLock writing(write_mutex_);
   {
-    const std::lock_guard lock(mutex_);
-    std::erase_if(records_, [&](const auto& entry) {
+    const MutexLock lock(mutex_);
+    std::erase_if(records_, [&](const auto& entry) REQUIRES(mutex_) {
       const Record& record = entry.second;
       if (record.epoch >= epoch) return false;
       unwritten_[record.slot] = {};
@@ -159,7 +160,7 @@ Result<void> DirtyLog::retire_before(uint64_t epoch) {
 }
 
 std::vector<Region> DirtyLog::regions() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<Region> regions;
   regions.reserve(records_.size());
   for (const auto& entry : records_) regions.push_back(entry.first.region());
@@ -167,7 +168,7 @@ std::vector<Region> DirtyLog::regions() const {
 }
 
 Result<void> DirtyLog::flush(bool with_sync) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const std::map<uint64_t, DirtyCell> batch = unwritten_;
   lock.unlock();
   for (const auto& [number, cell] : batch) {

@@ -6,10 +6,10 @@
 #include <span>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/log/dirty_cell.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -43,21 +43,20 @@ class DirtyLog {
 
   DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new);
   Result<void> load();
-  Result<void> flush(bool with_sync);  // requires write_mutex_
-  // These require mutex_.
-  Record* use(const DirtyCell& cell);
-  DirtyCell choose(const DirtyCell& cell) const;
-  Record& insert(const DirtyCell& cell);
+  Result<void> flush(bool with_sync) REQUIRES(write_mutex_);
+  Record* use(const DirtyCell& cell) REQUIRES(mutex_);
+  DirtyCell choose(const DirtyCell& cell) const REQUIRES(mutex_);
+  Record& insert(const DirtyCell& cell) REQUIRES(mutex_);
 
   const unique_fd file_;
   const uint64_t slots_;
   Mutex<LockLevel::kAboveLeaf> write_mutex_;  // held across writes and syncs
-  mutable Mutex<LockLevel::kLeaf> mutex_;     // guards the rest
-  InodeKey first_new_;
-  uint64_t epoch_ = 1;
-  std::map<DirtyCell, Record> records_;
-  std::vector<uint64_t> free_slots_;
-  std::map<uint64_t, DirtyCell> unwritten_;  // by slot
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  InodeKey first_new_ GUARDED_BY(mutex_);
+  uint64_t epoch_ GUARDED_BY(mutex_) = 1;
+  std::map<DirtyCell, Record> records_ GUARDED_BY(mutex_);
+  std::vector<uint64_t> free_slots_ GUARDED_BY(mutex_);
+  std::map<uint64_t, DirtyCell> unwritten_ GUARDED_BY(mutex_);  // by slot
 };
 
 }  // namespace voldfs::replica

@@ -8,7 +8,6 @@
 #include <algorithm>
 #include <system_error>
 
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/change_log.h"
 #include "brick/replica/log/dirty_log.h"
 #include "brick/replica/log/index_repair.h"
@@ -17,6 +16,7 @@
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
 #include "brick/replica/tree/tree.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
@@ -71,6 +71,7 @@ Journal::Journal(Tree& tree, const Id& host_boot) : tree_(tree), host_boot_(host
 Journal::~Journal() = default;
 
 Result<void> Journal::recover() {
+  const MutexLock committing(commit_mutex_);
   const int folder = tree_.folder();
   auto file = JournalFile::open(folder, O_RDWR);
   if (!file && is_journal_lost(file.error())) {
@@ -87,6 +88,7 @@ Result<void> Journal::recover() {
   if (!dirty) return fail(dirty.error());
   dirty_ = std::move(*dirty);
 
+  MutexLock lock(mutex_);
   condition_ = header.state_in(host_boot_).condition;
   history_ = synced_history_ = header.history;
   first_new_ = header.first_new;
@@ -94,9 +96,10 @@ Result<void> Journal::recover() {
   has_failed_sync_ = header.has_failed_sync && header.boot == host_boot_;
   watched_from_ = header.watched_from.value_or(time_of_day());
   tree_.ctimes().watch_from(*watched_from_);
+  lock.unlock();
   if (auto repaired = repair_index_if_shrunk(tree_); !repaired) return repaired;
   if (auto recovered = recover_in_flight(); !recovered) return recovered;
-  changes_->advance(history_.newest());
+  changes_->advance(state().position);
   if (header.is_closed) return {};
   const std::vector<Region> uncertain = log_uncertain_regions();
   for (const Region& region : uncertain) {
@@ -112,7 +115,7 @@ Result<void> Journal::recover() {
 
 Result<void> Journal::note_start() {
   if (is_start_noted_.load()) return {};
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   return commit().map([this] { is_start_noted_ = true; });
 }
 
@@ -127,20 +130,21 @@ Result<void> Journal::recover_in_flight() {
     if (auto finished = finish_cut_changes(tree_, remains->inodes); !finished) return finished;
     const auto is_touched = has_touched_inode(tree_, uncertain_regions());
     if (!is_touched) return fail(is_touched.error());
+    const MutexLock lock(mutex_);
     if (!*is_touched && remains->position > history_.newest()) history_.add(remains->position);
   }
-  in_flight.set_position(history_.newest());
+  in_flight.set_position(state().position);
   in_flight.clear();
   return {};
 }
 
 TreeState Journal::state() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {condition_, history_.newest()};
 }
 
 Position Journal::durable_position() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return durable_position_;
 }
 
@@ -158,7 +162,7 @@ void Journal::append(Position position, std::span<const Item> items, std::span<c
   }
   changes_->advance(position);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (condition_ != Condition::kExact) return;
     history_.add(position);
   }
@@ -166,7 +170,7 @@ void Journal::append(Position position, std::span<const Item> items, std::span<c
 }
 
 Result<void> Journal::begin_term(Position first) {
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   const Condition stored = file_->header().condition;
   if (auto synced = stored == Condition::kUnusable ? sync_tree() : Result<void>(); !synced) return synced;
   become_exact(first, false);
@@ -176,7 +180,7 @@ Result<void> Journal::begin_term(Position first) {
 
 Checkpoint Journal::begin_checkpoint(Position position, InodeKey next_key) {
   const uint64_t epoch = dirty_->begin_epoch(next_key);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return {position, next_key, history_, epoch, breaks_};
 }
 
@@ -193,9 +197,9 @@ Result<void> Journal::complete(const Checkpoint& checkpoint, uint64_t oldest_epo
   }
   if (const auto noted = index_size.and_then([&](auto size) { return note_index_size(tree_, size); }); !noted)
     spdlog::warn("index_size_unwritten error={}", noted.error().code);
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (checkpoint.breaks != breaks_) return {};
     synced_history_ = checkpoint.history;
     first_new_ = std::max(first_new_, checkpoint.first_new);
@@ -207,9 +211,9 @@ Result<void> Journal::complete(const Checkpoint& checkpoint, uint64_t oldest_epo
 }
 
 void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     condition_ = std::min({condition_, at_best, Condition::kInexact});
     if (is_heal_unsynced_ && condition_ == Condition::kLostCache) condition_ = Condition::kUnusable;
     if (at_best == Condition::kLostCache) has_failed_sync_ = true;
@@ -222,9 +226,9 @@ void Journal::invalidate(Condition at_best, std::span<const Item> suspects) {
 }
 
 void Journal::demand_heal(std::span<const Item> suspects) {
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     condition_ = std::min(condition_, Condition::kInexact);
   }
   commit_suspects(suspects);
@@ -240,7 +244,7 @@ void Journal::commit_suspects(std::span<const Item> suspects) {
 
 void Journal::demand_full_heal() {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     condition_ = std::min(condition_, Condition::kInexact);
     history_ = synced_history_ = {};
     bookmark_.reset();
@@ -261,29 +265,29 @@ Result<void> Journal::close() {
 }
 
 History Journal::history() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return history_;
 }
 
 std::optional<Bookmark> Journal::bookmark() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return bookmark_;
 }
 
 bool Journal::is_new(const InodeKey& key) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return key >= first_new_;
 }
 
 bool Journal::has_failed_sync() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return has_failed_sync_;
 }
 
 Result<void> Journal::begin_heal() {
-  const std::lock_guard committing(commit_mutex_);
+  const MutexLock committing(commit_mutex_);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     condition_ = Condition::kUnusable;
     ++breaks_;
   }
@@ -303,7 +307,7 @@ void Journal::end_heal(Position position) { become_exact(position, true); }
 void Journal::become_exact(const Position& position, bool is_healed) {
   changes_->advance(position);
   tree_.in_flight().set_position(position);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   condition_ = Condition::kExact;
   is_heal_unsynced_ = is_healed;
   history_.add(position);
@@ -329,7 +333,7 @@ std::vector<Region> Journal::log_uncertain_regions() {
 Result<void> Journal::commit(bool is_closed) {
   JournalHeader header{.is_closed = is_closed, .boot = host_boot_, .dirty_slots = file_->header().dirty_slots};
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     header.condition = is_heal_unsynced_ ? Condition::kUnusable : condition_;
     if (header.condition != Condition::kUnusable) bookmark_.reset();
     header.has_failed_sync = has_failed_sync_;
@@ -341,10 +345,10 @@ Result<void> Journal::commit(bool is_closed) {
   auto layout = changes_->sync();
   if (!layout) return fail(layout.error());
   header.changes = std::move(*layout);
-  return file_->store(std::move(header)).map([this] {
-    const std::lock_guard lock(mutex_);
-    durable_position_ = file_->header().history.newest();
-  });
+  if (auto stored = file_->store(std::move(header)); !stored) return stored;
+  const MutexLock lock(mutex_);
+  durable_position_ = file_->header().history.newest();
+  return {};
 }
 
 }  // namespace voldfs::replica

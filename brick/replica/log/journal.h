@@ -8,11 +8,11 @@
 #include <vector>
 
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/replica/log/history.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/inode_state.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -108,15 +108,14 @@ class Journal {
   Journal(Tree& tree, const Id& host_boot);
 
   Result<void> recover();
-  Result<void> recover_in_flight();
+  Result<void> recover_in_flight() REQUIRES(commit_mutex_);
   Result<void> sync_tree();
   Result<void> complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed);
   void become_exact(const Position& position, bool is_healed);
-  // These require commit_mutex_.
-  std::vector<Region> uncertain_regions() const;
-  std::vector<Region> log_uncertain_regions();
-  Result<void> commit(bool is_closed = false);
-  void commit_suspects(std::span<const Item> suspects);
+  std::vector<Region> uncertain_regions() const REQUIRES(commit_mutex_);
+  std::vector<Region> log_uncertain_regions() REQUIRES(commit_mutex_);
+  Result<void> commit(bool is_closed = false) REQUIRES(commit_mutex_);
+  void commit_suspects(std::span<const Item> suspects) REQUIRES(commit_mutex_);
 
   Tree& tree_;
   const Id host_boot_;
@@ -125,19 +124,19 @@ class Journal {
 
   std::atomic<bool> is_start_noted_ = false;
   Mutex<LockLevel::kLog> commit_mutex_;  // held across syncs
-  std::unique_ptr<JournalFile> file_;
+  std::unique_ptr<JournalFile> file_ GUARDED_BY(commit_mutex_);
 
-  mutable Mutex<LockLevel::kLeaf> mutex_;  // guards the rest; never held across a system call
-  Condition condition_ = Condition::kUnusable;
-  bool is_heal_unsynced_ = false;
-  bool has_failed_sync_ = false;
-  History history_;
-  History synced_history_;  // as of the last completed checkpoint
-  InodeKey first_new_;      // likewise
-  Position durable_position_;
-  std::optional<Timestamp> watched_from_;
-  std::optional<Bookmark> bookmark_;
-  uint64_t breaks_ = 0;  // counts invalidations and heals, which void the checkpoints under way
+  mutable Mutex<LockLevel::kLeaf> mutex_;  // never held across a system call
+  Condition condition_ GUARDED_BY(mutex_) = Condition::kUnusable;
+  bool is_heal_unsynced_ GUARDED_BY(mutex_) = false;
+  bool has_failed_sync_ GUARDED_BY(mutex_) = false;
+  History history_ GUARDED_BY(mutex_);
+  History synced_history_ GUARDED_BY(mutex_);  // as of the last completed checkpoint
+  InodeKey first_new_ GUARDED_BY(mutex_);      // likewise
+  Position durable_position_ GUARDED_BY(mutex_);
+  std::optional<Timestamp> watched_from_ GUARDED_BY(mutex_);
+  std::optional<Bookmark> bookmark_ GUARDED_BY(mutex_);
+  uint64_t breaks_ GUARDED_BY(mutex_) = 0;  // counts invalidations and heals, which void the checkpoints under way
 };
 
 }  // namespace voldfs::replica

@@ -4,9 +4,9 @@
 
 #include <algorithm>
 
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/log/varint.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
@@ -97,9 +97,7 @@ Result<void> JournalFile::create(int folder, const JournalHeader& header) {
   if (!file) return fail(file.error());
   // Allocates both copies, and erases those of an earlier journal.
   if (auto erased = pwrite_fully(file->get(), std::vector<std::byte>(2 * kJournalCopyBytes), 0); !erased) return erased;
-  if (auto stored = JournalFile(std::move(*file)).store(header); !stored) return stored;
-  const unique_fd names(::openat(folder, ".", O_RDONLY | O_CLOEXEC));
-  return names && ::fsync(names.get()) == 0 ? Result<void>() : fail_errno();
+  return JournalFile(std::move(*file)).store(header).and_then([&] { return sync_names(folder); });
 }
 
 Result<std::unique_ptr<JournalFile>> JournalFile::open(int folder, int access) {

@@ -10,10 +10,10 @@
 #include <thread>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/net/gateway_connection.h"
 #include "brick/replica/net/limits.h"
 #include "brick/replica/net/map_relay.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/server/net/listener.h"
 
 namespace voldfs::replica {
@@ -31,7 +31,7 @@ class Gateway::Impl {
   void stop();
   uint16_t port() const { return listener_.port(); }
   void set_server(server::BrickServer* server) {
-    const std::lock_guard lock(context_.server_mutex);
+    const MutexLock lock(context_.server_mutex);
     context_.server = server;
   }
 
@@ -44,7 +44,7 @@ class Gateway::Impl {
   };
 
   void admit(server::Incoming incoming);
-  void make_room(GatewayConnection::Phase phase, size_t count_max);  // REQUIRES: served_mutex_
+  void make_room(GatewayConnection::Phase phase, size_t count_max) REQUIRES(served_mutex_);
   void housekeep();
   void heed_map();
 
@@ -53,9 +53,9 @@ class Gateway::Impl {
   server::Listener listener_;
   MapRelay relay_;
   Mutex<LockLevel::kGateway> map_mutex_;  // held while a new map is heeded
-  uint64_t maps_heeded_;                  // guarded by map_mutex_
+  uint64_t maps_heeded_ GUARDED_BY(map_mutex_);
   Mutex<LockLevel::kGateway> served_mutex_;
-  std::list<Served> served_;  // guarded by served_mutex_; the oldest first
+  std::list<Served> served_ GUARDED_BY(served_mutex_);  // the oldest first
   BackgroundThread accepting_, housekeeping_, relaying_;
 };
 
@@ -82,17 +82,16 @@ Explained<void> Gateway::Impl::start() {
 void Gateway::Impl::stop() {
   accepting_.join();
   listener_.close();
-  {
-    const std::lock_guard lock(served_mutex_);
-    for (Served& each : served_) each.connection.cut();
-  }
+  MutexLock lock(served_mutex_);
+  std::list<Served> ending = std::exchange(served_, {});
+  lock.unlock();
+  for (Served& each : ending) each.connection.cut();
   housekeeping_.join();
   relaying_.join();
-  served_.clear();
 }
 
 void Gateway::Impl::admit(server::Incoming incoming) {
-  const std::lock_guard lock(served_mutex_);
+  const MutexLock lock(served_mutex_);
   served_.remove_if([](const Served& each) { return each.is_finished.load(); });
   make_room(GatewayConnection::Phase::kHandshake, server::kUnauthenticatedMax);
   make_room(GatewayConnection::Phase::kQueries, kGatewayQueriesMax);
@@ -123,13 +122,13 @@ void Gateway::Impl::housekeep() {
   heed_map();  // a client may have put one through the server
   context_.access.refresh_keyring();
   const auto policy = context_.access.policy();
-  const std::lock_guard lock(served_mutex_);
+  const MutexLock lock(served_mutex_);
   served_.remove_if([](const Served& each) { return each.is_finished.load(); });
   for (Served& each : served_) each.connection.cut_unless_kept(*policy);
 }
 
 void Gateway::Impl::heed_map() {
-  const std::lock_guard lock(map_mutex_);
+  const MutexLock lock(map_mutex_);
   const uint64_t taken = context_.directory.maps_taken();
   if (std::exchange(maps_heeded_, taken) == taken) return;
   context_.access.refresh_options();

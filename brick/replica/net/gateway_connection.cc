@@ -24,7 +24,7 @@ Result<void> set_reply_text(wire::ReplyBuilder& reply, std::string_view text) {
 }  // namespace
 
 void GatewayConnection::serve() {
-  server::Handshake handshake(context_.directory, context_.access, socket_.get(), peer_);
+  server::Handshake handshake(context_.directory, context_.access, socket(), peer_);
   if (auto client = handshake.run()) serve_authenticated(*client);
   else if (handshake.has_refused()) count_refusal();
   cut();
@@ -47,7 +47,7 @@ void GatewayConnection::serve_authenticated(server::Authenticated& client) {
     reply.set_body(welcome);
     enter(kind == wire::ConnectionKind::kAsk ? Phase::kQueries : Phase::kLink, client.info);
   }
-  server::RequestChannel channel(socket_.get(), client.tls.get());
+  server::RequestChannel channel(socket(), client.tls.get());
   if (!channel.answer(client.request, outcome, reply, gateway_deadline(server::kHandshakeMs)) || !outcome) return;
   if (kind == wire::ConnectionKind::kAsk) return answer_queries(channel, client.info);
   if (const auto served = serve_link(client); !served) {
@@ -57,9 +57,9 @@ void GatewayConnection::serve_authenticated(server::Authenticated& client) {
 }
 
 bool GatewayConnection::hand_to_server(server::Authenticated& client) {
-  const std::lock_guard keeps_server(context_.server_mutex);
+  const MutexLock keeps_server(context_.server_mutex);
   if (context_.server == nullptr) return false;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   server::Incoming incoming{std::move(socket_), peer_, std::move(client)};
   lock.unlock();
   context_.server->take_connection(std::move(incoming));
@@ -67,7 +67,7 @@ bool GatewayConnection::hand_to_server(server::Authenticated& client) {
 }
 
 void GatewayConnection::count_refusal() {
-  const std::lock_guard keeps_server(context_.server_mutex);
+  const MutexLock keeps_server(context_.server_mutex);
   if (context_.server != nullptr) context_.server->count_refused_connection();
 }
 
@@ -110,7 +110,7 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, b
 
 // Not under server_mutex, because a disk that hangs must not keep the primary from resigning.
 Result<void> GatewayConnection::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
-  std::unique_lock lock(context_.server_mutex);
+  MutexLock lock(context_.server_mutex);
   server::BrickServer* const server = context_.server;
   if (server == nullptr) return fail(wire::kNotPrimary);
   const auto alive = server->keep_alive();
@@ -131,7 +131,7 @@ Result<void> GatewayConnection::check_opening(const LinkOpening& opening, const 
 }
 
 Result<void> GatewayConnection::serve_link(server::Authenticated& client) {
-  unique_fd copy(::fcntl(socket_.get(), F_DUPFD_CLOEXEC, 0));  // cut() keeps the original
+  unique_fd copy(::fcntl(socket(), F_DUPFD_CLOEXEC, 0));  // cut() keeps the original
   if (!copy) return fail_errno();
   const auto link = SocketLink::make(std::move(copy), client.hello.client, std::move(client.tls));
   if (!link) return fail(link.error());
@@ -151,24 +151,29 @@ Result<void> GatewayConnection::serve_link(server::Authenticated& client) {
 }
 
 void GatewayConnection::enter(Phase phase, const server::ConnectionInfo& info) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (phase_ != Phase::kOver) phase_ = phase;
   info_ = info;
 }
 
 GatewayConnection::Phase GatewayConnection::phase() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return phase_;
 }
 
+int GatewayConnection::socket() const {
+  const MutexLock lock(mutex_);
+  return socket_.get();
+}
+
 void GatewayConnection::cut() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   phase_ = Phase::kOver;
   if (socket_) ::shutdown(socket_.get(), SHUT_RDWR);
 }
 
 void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (phase_ != Phase::kLink) return;  // a query looks by itself
   if (info_.secret == policy.keyring.current || info_.secret == policy.keyring.previous) secret_ended_ms_ = 0;
   else if (secret_ended_ms_ == 0) secret_ended_ms_ = boottime_ms();

@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <functional>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/net/gateway.h"
 #include "brick/replica/net/link_opening.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/server/net/handshake.h"
 #include "brick/server/net/request_channel.h"
 
@@ -19,7 +19,7 @@ struct GatewayContext {
   const std::function<void()> heed_map;  // after a map was put
   const int64_t secret_grace_ms;
   Mutex<LockLevel::kGateway> server_mutex{};
-  server::BrickServer* server = nullptr;  // guarded by server_mutex
+  server::BrickServer* server GUARDED_BY(server_mutex) = nullptr;
 };
 
 // One connection of a gateway, until it ends or the server has taken it. serve() is for one thread, the rest for any.
@@ -40,6 +40,7 @@ class GatewayConnection {
  private:
   void serve_authenticated(server::Authenticated& client);
   bool hand_to_server(server::Authenticated& client);
+  int socket() const;
   void count_refusal();
   void enter(Phase phase, const server::ConnectionInfo& info);
   void answer_queries(server::RequestChannel& channel, const server::ConnectionInfo& info);
@@ -50,11 +51,11 @@ class GatewayConnection {
 
   GatewayContext& context_;
   const server::Peer peer_;
-  mutable Mutex<LockLevel::kLeaf> mutex_;  // guards all below
-  unique_fd socket_;                       // only serve() changes it, and reads it without the lock
-  Phase phase_ = Phase::kHandshake;
-  server::ConnectionInfo info_;
-  int64_t secret_ended_ms_ = 0;  // 0: the secret of info_ counts
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  unique_fd socket_ GUARDED_BY(mutex_);  // only serve() gives it away
+  Phase phase_ GUARDED_BY(mutex_) = Phase::kHandshake;
+  server::ConnectionInfo info_ GUARDED_BY(mutex_);
+  int64_t secret_ended_ms_ GUARDED_BY(mutex_) = 0;  // 0: the secret of info_ counts
 };
 
 }  // namespace voldfs::replica

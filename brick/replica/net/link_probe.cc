@@ -54,7 +54,7 @@ LinkProbe::LinkProbe(Dialer dial, const Id& replica) : dial_(std::move(dial)), r
 
 void LinkProbe::stop() {
   thread_.stop();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto link = link_.lock()) link->shut_down();
 }
 
@@ -64,7 +64,7 @@ Result<void> LinkProbe::probe_while_wanted() {
   if (!dialed) return fail(dialed.error());
   const std::shared_ptr<Link> link = std::move(*dialed);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     link_ = link;
   }
   for (int64_t pause_ms = 0; thread_.wait(pause_ms) && is_wanted_.load();) {

@@ -3,8 +3,8 @@
 #include <atomic>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/net/link.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -34,7 +34,7 @@ class LinkProbe {
   const Id replica_;
   std::atomic<bool> is_wanted_{false}, is_in_doubt_{false}, has_stopped_{false};
   Mutex<LockLevel::kLeaf> mutex_;
-  std::weak_ptr<Link> link_;  // guarded by mutex_
+  std::weak_ptr<Link> link_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 

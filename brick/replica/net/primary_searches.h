@@ -5,7 +5,7 @@
 #include <string>
 
 #include "brick/base/clock.h"
-#include "brick/replica/util/lock_order.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::replica {
 
@@ -18,11 +18,11 @@ class PrimarySearches {
   class Entry {
    public:
     Entry(PrimarySearches& all, const std::string& address) : all_(all) {
-      const std::lock_guard lock(all_.mutex_);
+      const MutexLock lock(all_.mutex_);
       at_ = all_.list_.emplace(all_.list_.end(), address, boottime_ms());
     }
     ~Entry() {
-      const std::lock_guard lock(all_.mutex_);
+      const MutexLock lock(all_.mutex_);
       all_.list_.erase(at_);
     }
     Entry(const Entry&) = delete;
@@ -37,7 +37,7 @@ class PrimarySearches {
   std::set<std::string> lasting() const {
     constexpr int64_t kLastingMs = 5'000;
     std::set<std::string> addresses;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     for (const auto& [address, since_ms] : list_)
       if (boottime_ms() - since_ms >= kLastingMs) addresses.insert(address);
     return addresses;
@@ -45,7 +45,7 @@ class PrimarySearches {
 
  private:
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  List list_;  // guarded by mutex_
+  List list_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

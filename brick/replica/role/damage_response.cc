@@ -79,7 +79,7 @@ Result<TouchResponse::Compared> DamageResponse::compare(const VerifyScope& scope
   auto found = verify(term_.context.copy.tree(), **panel, host, progress, scope);
   if (!found) return fail(EBUSY);
   if (!found->differences.empty()) compared.difference = std::move(found->differences.front());
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   spare_panel_.swap(*panel);
   return compared;
 }
@@ -88,7 +88,7 @@ Result<std::unique_ptr<Panel>> DamageResponse::take_panel() {
   std::vector<Id> voters{term_.context.self()};
   for (const MemberState& member : membership_.members())
     if (member.can_succeed()) voters.push_back(member.peer.voter);
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   std::unique_ptr<Panel> spare = std::move(spare_panel_);
   lock.unlock();
   if (spare && spare->voters() == voters) return spare;

@@ -2,12 +2,12 @@
 
 #include <functional>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/role/link_opener.h"
 #include "brick/replica/role/membership.h"
 #include "brick/replica/role/touch_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/damage_sink.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -60,7 +60,7 @@ class DamageResponse final : public DamageSink {
   TouchResponse touches_;
   const int64_t began_ms_ = boottime_ms();
   Mutex<LockLevel::kLeaf> mutex_;
-  std::unique_ptr<Panel> spare_panel_;  // guarded by mutex_; saves the connections for each inode
+  std::unique_ptr<Panel> spare_panel_ GUARDED_BY(mutex_);  // saves the connections for each inode
 };
 
 }  // namespace voldfs::replica

@@ -3,8 +3,8 @@
 #include <map>
 
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -15,7 +15,7 @@ class HandOverBudget {
   // Counts a hand-over for the inode `cause`, or for slowness if that is none. False: there have been `count_max`
   // within `period_ms` of the first.
   bool spend(const InodeKey& cause, unsigned count_max, int64_t period_ms) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     std::erase_if(spent_, [](const auto& each) { return each.second.ends_ms <= boottime_ms(); });
     Spent& spent = spent_.try_emplace(cause, Spent{boottime_ms() + period_ms}).first->second;
     if (spent.count == count_max) return false;
@@ -30,7 +30,7 @@ class HandOverBudget {
   };
 
   Mutex<LockLevel::kLeaf> mutex_;
-  std::map<InodeKey, Spent> spent_;  // guarded by mutex_
+  std::map<InodeKey, Spent> spent_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

@@ -8,7 +8,7 @@ Result<OpenLink> LinkOpener::open(const Id& replica, LinkKind kind, std::span<co
   if (!dialed) return fail(dialed.error());
   const std::shared_ptr<Link> link = std::move(*dialed);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (is_cancelled_.load()) return fail(ECANCELED);
     std::erase_if(links_, [](const auto& old) { return old.expired(); });
     links_.push_back(link);
@@ -40,14 +40,14 @@ Result<std::unique_ptr<Panel>> LinkOpener::open_panel(std::span<const Id> voters
 }
 
 Transit LinkOpener::transit() {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto link = links_.empty() ? nullptr : links_.back().lock();
   lock.unlock();
   return link ? link->transit() : Transit{};
 }
 
 void LinkOpener::cut() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (const auto& known : links_)
     if (const auto link = known.lock()) link->shut_down();
 }

@@ -4,9 +4,9 @@
 #include <span>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/role/term.h"
 #include "brick/replica/stream/messages.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/panel.h"
 
 namespace voldfs::replica {
@@ -40,7 +40,7 @@ class LinkOpener {
  private:
   Term& term_;
   Mutex<LockLevel::kLeaf> mutex_;
-  std::vector<std::weak_ptr<Link>> links_;  // guarded by mutex_
+  std::vector<std::weak_ptr<Link>> links_ GUARDED_BY(mutex_);
   std::atomic<bool> is_cancelled_{false};
 };
 

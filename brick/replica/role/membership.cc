@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/stream/record.h"
@@ -34,7 +35,7 @@ Membership::Membership(Term& term)
 
 void Membership::start() {
   const SetGoal goal = goal_of(*term_.context.directory);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   reachable_ = term_.context.voter.state().reachable;
   follow_map(goal);
   thread_.start("membership", [this] { run(); });
@@ -43,14 +44,14 @@ void Membership::start() {
 void Membership::stop() {
   thread_.join();
   std::list<Member> all;  // goes after the lock, because a peer may wait for a change that asks for members()
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   all.splice(all.end(), members_);
   all.splice(all.end(), former_);
   for (Member& member : all) member.peer.stop();
 }
 
 void Membership::retry_heals() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (Member& member : members_) {
     member.removals = 0;
     member.peer.wake();
@@ -58,13 +59,13 @@ void Membership::retry_heals() {
 }
 
 void Membership::excuse(const Id& voter) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (Member& member : members_)
     if (is_same_replica(voter, member.replica) && member.in_sync_since_ms != 0) member.is_excused = true;
 }
 
 void Membership::lower_minimum(uint32_t min_in_sync) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   lowered_minimum_ = min_in_sync;
   wake();
 }
@@ -75,7 +76,7 @@ void Membership::note_scrubbed() {
 }
 
 std::vector<MemberState> Membership::members() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::vector<MemberState> states;
   states.reserve(members_.size());
   for (const Member& member : members_) states.push_back(assess(member));
@@ -83,12 +84,12 @@ std::vector<MemberState> Membership::members() const {
 }
 
 Id Membership::indispensable_full_member() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return full_member_;
 }
 
 std::optional<Defeat> Membership::defeat() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return defeat_;
 }
 
@@ -104,7 +105,7 @@ void Membership::run() {
     if (!term_.lasts_in(voter)) return term_.commits.close();
     const SetGoal goal = goal_of(*term_.context.directory);
     term_.commits.trim();
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     stored_ = *voter.led;
     reachable_ = voter.reachable;
     follow_map(goal);
@@ -187,11 +188,11 @@ bool Membership::should_abdicate(const VoterState& voter) const {
   if (term_.context.copy.tree().erasure().is_erased()) return true;  // it would answer that files are not there
   // The election finds the best copy. If that is this one, the new term gives it a position to heal others from.
   const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > patience_.stall_ms();
-  const auto can_succeed = [this](const Member& member) { return assess(member).can_succeed(); };
+  const auto can_succeed = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_succeed(); };
   if (may_restart && !term_.is_sound() && std::ranges::none_of(members_, can_succeed)) return true;
   if (voter.can_store && term_.context.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience_.disk_hang_ms())
     return false;
-  return std::ranges::any_of(members_, [this](const Member& member) {
+  return std::ranges::any_of(members_, [this](const Member& member) REQUIRES(mutex_) {
     const MemberState state = assess(member);
     return state.is_in_sync && state.health != Health::kFailed;
   });
@@ -199,7 +200,7 @@ bool Membership::should_abdicate(const VoterState& voter) const {
 
 Id Membership::best_successor() const {
   const SetGoal goal = goal_of(*term_.context.directory);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return successor_among(goal);
 }
 
@@ -300,6 +301,11 @@ void Membership::propose(const SetGoal& goal, const SetFacts& facts) {
   if (lowered_minimum_ != 0) base.min_in_sync = lowered_minimum_;
   if (is_scrubbed_.load()) base.owes_scrub = false;
   const View next = plan_view(base, goal, facts);
+  const auto is_awaited = [&](const Id& id) { return id == next.primary || term_.commits.follower(id).is_awaited; };
+  CHECK(std::ranges::all_of(next.in_sync, is_awaited));  // WAIT_FOR_ADDED
+  CHECK(std::ranges::all_of(base.in_sync, is_awaited));  // WAIT_FOR_REMOVED
+  for (const Id& id : next.in_sync)
+    CHECK(base.is_in_sync(id) || facts.health.at(id) == Health::kCurrent);  // HEAL_FIRST
   if (next == stored_ || term_.context.voter.propose(next)) lowered_minimum_ = 0;
 }
 
@@ -349,7 +355,7 @@ bool Membership::may_join(const Member& member, const MemberState& state) const 
 }
 
 bool Membership::lacks_minimum() const {
-  const auto is_current = [this](const Member& member) { return assess(member).can_succeed(); };
+  const auto is_current = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_succeed(); };
   return std::ranges::count_if(members_, is_current) + 1 < stored_.min_in_sync;
 }
 

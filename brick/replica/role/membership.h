@@ -7,10 +7,10 @@
 #include <vector>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/net/link_probe.h"
 #include "brick/replica/role/pace.h"
 #include "brick/replica/role/peer.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -89,38 +89,38 @@ class Membership {
 
   void run();
   bool has_promotable_member() const;
-  // REQUIRES: mutex_ is held
-  bool step(const SetGoal& goal);                                             // whether a replica is about to join
-  bool settle_dispute(std::span<const MemberState> states, SetFacts& facts);  // false: the primary has lost
-  bool should_abdicate(const VoterState& voter) const;
-  void abdicate(Slowness cause, const SetGoal& goal);
-  Slowness judge_paces();      // returns the verdict on the primary
-  bool lacks_minimum() const;  // of replicas that are in sync and answer
-  int64_t probation_ms(const Member& member) const;
-  Id successor_among(const SetGoal& goal) const;
-  void follow_map(const SetGoal& goal);
-  void note_changes(Member& member, const MemberState& state);
-  void watch_heal(Member& member, const PeerState& peer) const;
-  bool may_join(const Member& member, const MemberState& state) const;
-  MemberState assess(const Member& member) const;
-  Health health_of(const MemberState& state) const;
-  void propose(const SetGoal& goal, const SetFacts& facts);
+  bool step(const SetGoal& goal) REQUIRES(mutex_);  // whether a replica is about to join
+  bool settle_dispute(std::span<const MemberState> states, SetFacts& facts)
+      REQUIRES(mutex_);  // false: the primary has lost
+  bool should_abdicate(const VoterState& voter) const REQUIRES(mutex_);
+  void abdicate(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
+  Slowness judge_paces() REQUIRES(mutex_);      // returns the verdict on the primary
+  bool lacks_minimum() const REQUIRES(mutex_);  // of replicas that are in sync and answer
+  int64_t probation_ms(const Member& member) const REQUIRES(mutex_);
+  Id successor_among(const SetGoal& goal) const REQUIRES(mutex_);
+  void follow_map(const SetGoal& goal) REQUIRES(mutex_);
+  void note_changes(Member& member, const MemberState& state) REQUIRES(mutex_);
+  void watch_heal(Member& member, const PeerState& peer) const REQUIRES(mutex_);
+  bool may_join(const Member& member, const MemberState& state) const REQUIRES(mutex_);
+  MemberState assess(const Member& member) const REQUIRES(mutex_);
+  Health health_of(const MemberState& state) const REQUIRES(mutex_);
+  void propose(const SetGoal& goal, const SetFacts& facts) REQUIRES(mutex_);
 
   Term& term_;
   const Patience patience_;
   std::atomic<bool> is_scrubbed_{false};
 
   mutable Mutex<LockLevel::kRole> mutex_;
-  std::list<Member> members_, former_;  // guarded by mutex_, as all below
-  View stored_;
-  std::vector<Id> reachable_;
-  int64_t watching_since_ms_;
-  Pace pace_;
-  int64_t judged_ms_ = 0;
-  int64_t probes_from_ms_ = 0;    // they rest if the primary stays on a slow link
-  uint32_t lowered_minimum_ = 0;  // 0: none was asked for
-  Id full_member_;
-  std::optional<Defeat> defeat_;
+  std::list<Member> members_ GUARDED_BY(mutex_), former_ GUARDED_BY(mutex_);
+  View stored_ GUARDED_BY(mutex_);
+  std::vector<Id> reachable_ GUARDED_BY(mutex_);
+  int64_t watching_since_ms_ GUARDED_BY(mutex_);
+  Pace pace_ GUARDED_BY(mutex_);
+  int64_t judged_ms_ GUARDED_BY(mutex_) = 0;
+  int64_t probes_from_ms_ GUARDED_BY(mutex_) = 0;    // they rest if the primary stays on a slow link
+  uint32_t lowered_minimum_ GUARDED_BY(mutex_) = 0;  // 0: none was asked for
+  Id full_member_ GUARDED_BY(mutex_);
+  std::optional<Defeat> defeat_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 

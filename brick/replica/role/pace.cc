@@ -17,8 +17,6 @@ constexpr int64_t kOneChangeMaxMs = 3'000;
 
 }  // namespace
 
-const char* to_string(Slowness slowness) { return std::array{"", "link", "disk"}.at(static_cast<size_t>(slowness)); }
-
 void Pace::advance(int64_t now_ms) {
   elapsed_ms_ = std::min(now_ms - std::exchange(sampled_ms_, now_ms), kSampleMaxMs);
 }

@@ -3,13 +3,13 @@
 #include <array>
 #include <span>
 
+#include "brick/base/status/replica_words.h"
 #include "brick/replica/net/link.h"
 #include "brick/replica/stream/commit_tracker.h"
 
 namespace voldfs::replica {
 
-enum class Slowness : uint8_t { kNone, kLink, kDisk };
-const char* to_string(Slowness slowness);  // "", "link" or "disk"
+using status::Slowness;
 
 // How one replica keeps up, from a sample about every 100 ms (docs/design/replication.md, "Slow replicas"). All
 // replicas of a set have the same work, so one that is busy while the others are idle is the slower one. No I/O; one

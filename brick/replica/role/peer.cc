@@ -2,6 +2,7 @@
 
 #include <spdlog/spdlog.h>
 
+#include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/role/stream_heal_host.h"
@@ -22,7 +23,7 @@ Peer::Peer(Term& term, const Id& replica, std::function<void()> news, std::funct
 }
 
 PeerState Peer::state() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return state_;
 }
 
@@ -60,7 +61,7 @@ int64_t Peer::attempt() {
     refusal = {greeting.position, greeting.is_confirmed != 0 || (is_lost ? *is_lost : is_disk_error(is_lost.error()))};
   }
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     state_.voter = voter;
     state_.refusal = refusal;
     state_.is_full |= greeting.is_full != 0;
@@ -95,7 +96,7 @@ int64_t Peer::stream(const OpenLink& opened, ResendBuffer::Cursor cursor) {
   const int64_t began_ms = boottime_ms();
   if (!term_.commits.follower(link.peer()).is_awaited) {
     const Position checkpoint = term_.sequencer.checkpoint({});
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     state_.join_checkpoint = checkpoint;
   }
   enter(PeerState::Phase::kStreaming);
@@ -120,13 +121,15 @@ void Peer::detach() {
 int64_t Peer::try_heal(const Id& voter) {
   LocalCopy& copy = term_.context.copy;
   if (!term_.is_sound()) return kRedialLastMs;  // the term is about to end
+  const VoterState votes = term_.context.voter.state();
+  CHECK(!term_.lasts_in(votes) || !votes.led->is_in_sync(voter));  // DIRECTION
   const auto opened = opener_.open(replica_, LinkKind::kHeal);
   if (!opened || !opened->is_accepted() || opened->link->peer() != voter) return next_redial_ms();
   spdlog::info("heal_begins replica={} condition={} position={}", replica_.uuid(),
                to_string(opened->greeting.condition), to_string(opened->greeting.position));
   const auto progress = std::make_shared<HealProgress>();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (state_.heal.progress) state_.earlier_heals_sent_bytes += state_.heal.progress->bytes_sent.load();
     state_.heal = {progress, boottime_ms(), 0, state_.heal.error};
     state_.is_full = false;
@@ -138,7 +141,7 @@ int64_t Peer::try_heal(const Id& voter) {
   const HealOptions options{.reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
   const auto healed = heal(copy.tree(), copy.journal(), copy.quarantine(), *opened->link, host, *progress, options);
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     state_.heal.ended_ms = boottime_ms();
     state_.heal.error = healed ? "" : healed.error();
     state_.is_promotable = healed.has_value();
@@ -159,7 +162,7 @@ int64_t Peer::try_heal(const Id& voter) {
 void Peer::enter(PeerState::Phase phase) {
   if (phase != PeerState::Phase::kStreaming) detach();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (phase == PeerState::Phase::kStreaming) ++state_.streams;
     if (phase == PeerState::Phase::kAway) state_.is_promotable = false;
     if (std::exchange(state_.phase, phase) == phase) return;

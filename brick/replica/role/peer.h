@@ -6,10 +6,10 @@
 #include <string>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/heal/heal_source.h"
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/role/link_opener.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -77,7 +77,7 @@ class Peer {
   std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  PeerState state_;  // guarded by mutex_
+  PeerState state_ GUARDED_BY(mutex_);
   BackgroundThread thread_;
 };
 

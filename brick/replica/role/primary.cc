@@ -57,7 +57,7 @@ Explained<server::BrickServer*> Primary::start(server::BrickServerOptions option
   auto server = server::BrickServer::start(std::move(options));
   if (!server) return explain(server.error());
   checkpoint_thread_.start("checkpoints", [this] { checkpoint_periodically(); });
-  const std::lock_guard lock(server_mutex_);
+  const WriterLock lock(server_mutex_);
   server_ = std::move(*server);
   return server_.get();
 }
@@ -72,17 +72,13 @@ void Primary::drain(const Retirement& retirement) {
   if (term_.lasts_in(context_.voter.state())) term_.commits.drain(context_.patience.silence_ms);
 }
 
-void Primary::stop_server() {
-  if (server_) server_->stop();
-}
-
 void Primary::stop() {
   withhold_replies();
   checkpoint_thread_.join();
   verifier_.stop();
   membership_.stop();
   {
-    const std::lock_guard lock(server_mutex_);
+    const WriterLock lock(server_mutex_);
     server_.reset();
   }
   if (std::exchange(has_stopped_, true)) return;
@@ -96,7 +92,7 @@ std::optional<Retirement> Primary::due_retirement() const {
   const VoterState voter = context_.voter.state();
   if (!term_.lasts_in(voter)) return Retirement{"deposed"};
   if (context_.is_volume_stopping()) return Retirement{"the volume stops"};
-  if (const std::lock_guard lock(retirement_mutex_); requested_) return requested_;
+  if (const MutexLock lock(retirement_mutex_); requested_) return requested_;
   if (const auto defeat = membership_.defeat()) return Retirement{"it is outvoted", defeat->successor, true};
   if (const Id full = membership_.indispensable_full_member(); !full.is_none())
     return Retirement{"a secondary is full", full, true};
@@ -125,7 +121,7 @@ std::optional<Retirement> Primary::due_retirement() const {
 
 void Primary::request_retirement(const Retirement& retirement) {
   {
-    const std::lock_guard lock(retirement_mutex_);
+    const MutexLock lock(retirement_mutex_);
     if (!requested_) requested_ = retirement;
   }
   withhold_replies();
@@ -138,7 +134,7 @@ void Primary::retire_abruptly(const char* reason, const Id& successor) {
 }
 
 void Primary::with_server(const std::function<void(server::BrickServer&)>& use) const {
-  const std::shared_lock lock(server_mutex_);
+  const ReaderLock lock(server_mutex_);
   if (server_) use(*server_);
 }
 

@@ -3,16 +3,15 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <shared_mutex>
 #include <string_view>
 #include <utility>
 #include <vector>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/role/damage_response.h"
 #include "brick/replica/role/verifier.h"
 #include "brick/replica/tree/recording_disk.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/server/brick_server.h"
 #include "brick/server/state/replica_set.h"
 
@@ -40,7 +39,7 @@ class Primary final : public server::ReplicaSet {
   void withhold_replies() { term_.commits.close(); }
   // Stops serving, and gives the secondaries what they lack. If abrupt, it does not wait for this replica's disk.
   void drain(const Retirement& retirement);
-  void stop_server();
+  void stop_server() { with_server(&server::BrickServer::stop); }
   // Afterwards nothing changes the tree.
   void stop();
 
@@ -93,10 +92,10 @@ class Primary final : public server::ReplicaSet {
   std::atomic<bool> demands_heal_{false};  // once the term has ended
 
   mutable Mutex<LockLevel::kLeaf> retirement_mutex_;
-  std::optional<Retirement> requested_;  // guarded by retirement_mutex_
+  std::optional<Retirement> requested_ GUARDED_BY(retirement_mutex_);
 
-  mutable std::shared_mutex server_mutex_;
-  std::unique_ptr<server::BrickServer> server_;  // set and reset under server_mutex_
+  mutable SharedMutex server_mutex_;
+  std::unique_ptr<server::BrickServer> server_ GUARDED_BY(server_mutex_);
 };
 
 }  // namespace voldfs::replica

@@ -40,12 +40,12 @@ TreeState RoleSwitch::candidacy() const {
 }
 
 std::shared_ptr<Primary> RoleSwitch::primary() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return primary_;
 }
 
 VerificationState RoleSwitch::last_verification() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return last_verification_;
 }
 
@@ -55,7 +55,7 @@ bool RoleSwitch::serves() const {
 }
 
 void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (primary_) last_verification_ = primary_->verifier().state();
   if (std::exchange(last_verification_.is_running, false)) {
     last_verification_.finished_at = std::time(nullptr);

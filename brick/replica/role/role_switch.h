@@ -4,11 +4,11 @@
 #include <memory>
 #include <thread>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/net/gateway.h"
 #include "brick/replica/role/primary.h"
 #include "brick/replica/role/replica_options.h"
 #include "brick/replica/role/secondary.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -52,8 +52,8 @@ class RoleSwitch {
   std::atomic<int64_t> stands_back_until_ms_{0};  // after its server has failed to start
 
   mutable Mutex<LockLevel::kRole> mutex_;
-  std::shared_ptr<Primary> primary_;     // guarded by mutex_
-  VerificationState last_verification_;  // guarded by mutex_
+  std::shared_ptr<Primary> primary_ GUARDED_BY(mutex_);
+  VerificationState last_verification_ GUARDED_BY(mutex_);
   std::thread thread_;
 };
 

@@ -4,6 +4,7 @@
 
 #include <chrono>
 
+#include "brick/base/check.h"
 #include "brick/replica/heal/heal_target.h"
 #include "brick/replica/role/dispute.h"
 #include "brick/replica/stream/copy_read.h"
@@ -26,13 +27,15 @@ void Secondary::serve(LinkKind kind, Link& link) {
     return;
   }
   serve_writer(kind, link, *opening);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
+  CHECK(writer_ == &link);
   writer_ = nullptr;
   changed_.notify_all();
 }
 
 void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) {
   LocalCopy& copy = context_.copy;
+  CHECK(opening.term <= context_.voter.promised() && follower_.stream_number() == 0);  // FENCE: one writer at a time
   if (kind == LinkKind::kStream) {
     const Follower::Refused* refused = follower_.refused();
     if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
@@ -76,9 +79,10 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
   using Answer = Greeting::Answer;
   if (follower_.is_stopping() || !context_.disk.is_ok() || boottime_ms() < context_.unavailable_until_ms.load())
     return Answer::kUnavailable;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   // The opening may overtake the view that announces its term, or the end of our own term.
-  changed_.wait_for(lock, std::chrono::milliseconds(kRoleChangeMs), [&] { return !is_suspended_ && follows(opening); });
+  changed_.wait_for(lock, std::chrono::milliseconds(kRoleChangeMs),
+                    [&]() REQUIRES(mutex_) { return !is_suspended_ && follows(opening); });
   if (!follows(opening)) return Answer::kOtherTerm;
   if (writer != nullptr) {
     const std::pair own{opening.term, opening.attempt};
@@ -86,7 +90,8 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
     newest_ = own;
     if (writer_ != nullptr) writer_->shut_down();
     const std::chrono::milliseconds patience(context_.patience.silence_ms);
-    if (!changed_.wait_for(lock, patience, [this] { return writer_ == nullptr; })) return Answer::kUnavailable;
+    if (!changed_.wait_for(lock, patience, [this]() REQUIRES(mutex_) { return writer_ == nullptr; }))
+      return Answer::kUnavailable;
     if (own != newest_ || !follows(opening)) return Answer::kOtherTerm;
   }
   if (is_suspended_) return Answer::kUnavailable;
@@ -110,22 +115,22 @@ Result<void> Secondary::greet(Link& link, Greeting::Answer answer, const Followe
 
 void Secondary::suspend() {
   {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     is_suspended_ = true;
     if (writer_ != nullptr) writer_->shut_down();
-    changed_.wait(lock, [this] { return writer_ == nullptr; });
+    changed_.wait(lock, [this]() REQUIRES(mutex_) { return writer_ == nullptr; });
   }
   follower_.await_syncs();
 }
 
 void Secondary::resume() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_suspended_ = false;
   changed_.notify_all();
 }
 
 void Secondary::wake() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (writer_ != nullptr && newest_.first != context_.voter.promised()) writer_->shut_down();
   changed_.notify_all();
 }
@@ -138,7 +143,7 @@ Result<size_t> Secondary::read(const wire::CopyVersion& version, uint64_t offset
 }
 
 bool Secondary::has_link() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return writer_ != nullptr;
 }
 

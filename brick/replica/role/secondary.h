@@ -1,8 +1,8 @@
 #pragma once
 
+#include "brick/base/mutex.h"
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/follower.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/wire/read_grant.h"
 
 namespace voldfs::replica {
@@ -42,9 +42,9 @@ class Secondary {
 
   mutable Mutex<LockLevel::kRole> mutex_;
   ConditionVariable changed_;
-  Link* writer_ = nullptr;                // guarded by mutex_, as all below
-  std::pair<uint64_t, uint64_t> newest_;  // the term and attempt of the newest writer
-  bool is_suspended_ = false;
+  Link* writer_ GUARDED_BY(mutex_) = nullptr;
+  std::pair<uint64_t, uint64_t> newest_ GUARDED_BY(mutex_);  // the term and attempt of the newest writer
+  bool is_suspended_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

@@ -32,8 +32,10 @@ unique_fd open_folder(int dir, const std::string& path) {
 // Nothing: it is no brick.
 Explained<std::optional<store::Identity>> identity_at(const std::string& path) {
   const unique_fd dot = open_folder(AT_FDCWD, path + "/.voldfs");
-  if (!dot) return std::nullopt;
-  return store::read_identity(dot.get(), path);
+  if (dot) return store::read_identity(dot.get(), path);
+  if (errno == ENOENT || errno == ENOTDIR) return std::nullopt;
+  const std::string cause = std::generic_category().message(errno);
+  return explain("The brick " + path + " cannot be read: " + cause + ". Check its disk.");
 }
 
 struct Listed {
@@ -78,9 +80,9 @@ bool has_set_begun(const store::StoreOptions& options, const Listed& listed) {
 }
 
 // A brick that has served may hold files outside of its tree.
-bool has_data(const std::string& path) {
+bool may_have_data(const std::string& path) {
   const auto parked = names_in(AT_FDCWD, (path + "/.voldfs/parked").c_str());
-  return holds_files(path) || (parked && !parked->empty());
+  return holds_files(path) || (parked ? !parked->empty() : parked.error().code != ENOENT);
 }
 
 Result<void> remove_replica_files(const store::BrickDirectory& directory) {
@@ -162,7 +164,7 @@ Explained<void> init_replica(const store::StoreOptions& options, bool is_first) 
   if (is_first && has_set_begun(options, *listed))
     return explain(
         "Nothing was changed: the replica set exists already. An empty directory joins it as a further replica.");
-  if (!is_first && has_data(options.path)) {
+  if (!is_first && may_have_data(options.path)) {
     return explain("The directory " + options.path +
                    " has files, which a heal would remove. Empty it, or make it the first replica of its set.");
   }

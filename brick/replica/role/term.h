@@ -2,9 +2,9 @@
 
 #include <atomic>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/sequencer.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 

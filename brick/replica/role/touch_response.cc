@@ -60,9 +60,9 @@ bool TouchResponse::is_one_coming(std::span<const MemberState> members, bool is_
 
 // EAGAIN: another thread compares it.
 Result<void> TouchResponse::compare_in_turn(int fd, const InodeKey& key, Doubt tolerated) {
-  if (const std::lock_guard lock(mutex_); !comparing_.insert(key).second) return fail(EAGAIN);
+  if (const MutexLock lock(mutex_); !comparing_.insert(key).second) return fail(EAGAIN);
   auto compared = compare(fd, key, tolerated);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   comparing_.erase(key);
   return compared;
 }

@@ -45,7 +45,7 @@ class TouchResponse {
   Verifier& verifier_;
   const Hooks hooks_;
   Mutex<LockLevel::kLeaf> mutex_;
-  std::set<InodeKey> comparing_;  // guarded by mutex_
+  std::set<InodeKey> comparing_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

@@ -47,7 +47,7 @@ int64_t Verifier::verified_at(int folder) {
 }
 
 bool Verifier::request(const Id& source) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (std::exchange(state_.is_running, true)) return false;
   source_ = source;
   is_idle_ = false;
@@ -56,43 +56,43 @@ bool Verifier::request(const Id& source) {
 }
 
 VerificationState Verifier::state() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return state_;
 }
 
 void Verifier::suspect(const InodeKey& key) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (suspects_.size() < kListedInodesMax) suspects_.insert(key);
   term_.owes_comparison = true;
   thread_.notify();
 }
 
 bool Verifier::is_suspected(const InodeKey& key) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return suspects_.contains(key);
 }
 
 void Verifier::request_sweep() {
   term_.context.copy.examined().sweeps.request();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   term_.owes_comparison = is_sweep_requested_ = true;
 }
 
 bool Verifier::has_found_sound(const Id& voter) const {
   const Lineup now = lineup();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return !state_.is_running && now == tended_ && std::ranges::count(sound_, voter) != 0;
 }
 
 bool Verifier::has_no_repair_due() const {
   const Lineup now = lineup();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return now == tended_ && !awaits_repair_.load();
 }
 
 bool Verifier::is_idle() const {
   const Lineup now = lineup();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return is_idle_ && !state_.is_running && suspects_.empty() && !is_sweep_requested_ && now == tended_;
 }
 
@@ -130,7 +130,7 @@ void Verifier::run() {
       tend_ms = 0, with_marked = true;
       continue;
     }
-    if (const std::lock_guard lock(mutex_); std::exchange(is_sweep_requested_, false) || !suspects_.empty())
+    if (const MutexLock lock(mutex_); std::exchange(is_sweep_requested_, false) || !suspects_.empty())
       tend_ms = 0, is_idle_ = false;
     if (awaits_repair_) tend_ms = hour_ms;
     if (tend_ms > boottime_ms()) continue;
@@ -144,7 +144,7 @@ void Verifier::run() {
       spdlog::info("sweep_postponed reason=\"{}\"", has_more.error());
       tend_ms = boottime_ms() + std::exchange(retry_ms, std::min(2 * retry_ms, kVerifyLookMs));
     }
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!has_more) suspects_.clear(), sound_.clear();
     if (has_more || retry_ms > kSweepFailingMs) state_.sweep_error = has_more ? skipped_ : has_more.error();
     is_idle_ = has_more && !*has_more;
@@ -166,7 +166,7 @@ Explained<std::unique_ptr<Panel>> Verifier::convene() {
 
 void Verifier::verify_all() {
   const auto progress = std::make_shared<VerifyProgress>();
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   state_.is_running = true;
   state_.progress = progress;
   const Id source = std::exchange(source_, {});
@@ -205,7 +205,7 @@ Explained<bool> Verifier::tend(bool with_marked) {
   if (!convened) return explain(convened.error());
   if (const auto& panel = *convened; panel && panel->has_disputes())
     return tend(*panel, with_marked).map_error([&](Error error) { return panel->explain_failure(error); });
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   suspects_.clear();
   sound_ = *convened ? (*convened)->voters() : std::vector<Id>();
   return false;
@@ -214,7 +214,7 @@ Explained<bool> Verifier::tend(bool with_marked) {
 Result<bool> Verifier::tend(Panel& panel, bool with_marked) {
   const auto survey = panel.survey();
   if (!survey) return fail(survey.error());
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   sound_ = survey->sound;
   std::set<InodeKey> keys = suspects_;
   lock.unlock();
@@ -240,7 +240,7 @@ Result<std::vector<Judged>> Verifier::sweep(Panel& panel, const SweepSchedule::D
     if (have_clients_worked) thread_.wait(std::min(kSweepRestFactor * (boottime_ms() - resumed_ms), kSweepRestMaxMs));
     resumed_ms = boottime_ms();
     const bool has_same_lineup = lineup() == convened_;
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (!has_same_lineup || !suspects_.empty() || state_.is_running) return VerifyScope::Pace::kEndNow;
     return resumed_ms - began_ms < kSweepSliceMs ? VerifyScope::Pace::kGoOn : VerifyScope::Pace::kEndAfterInode;
   };

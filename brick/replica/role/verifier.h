@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "brick/base/background_thread.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/role/repairer.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/verify.h"
 #include "brick/replica/role/membership.h"
 
@@ -87,13 +87,13 @@ class Verifier {
   std::string skipped_;                      // a sentence on an inode that the running comparison has left out
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  VerificationState state_;      // guarded by mutex_
-  Id source_;                    // guarded by mutex_
-  std::set<InodeKey> suspects_;  // guarded by mutex_, as the next three; at most kListedInodesMax
-  std::vector<Id> sound_;
-  Lineup tended_;  // for which sound_ and is_idle_ hold
-  bool is_idle_ = false;
-  bool is_sweep_requested_ = false;  // guarded by mutex_
+  VerificationState state_ GUARDED_BY(mutex_);
+  Id source_ GUARDED_BY(mutex_);
+  std::set<InodeKey> suspects_ GUARDED_BY(mutex_);  // at most kListedInodesMax
+  std::vector<Id> sound_ GUARDED_BY(mutex_);
+  Lineup tended_ GUARDED_BY(mutex_);  // for which sound_ and is_idle_ hold
+  bool is_idle_ GUARDED_BY(mutex_) = false;
+  bool is_sweep_requested_ GUARDED_BY(mutex_) = false;
   BackgroundThread thread_;
 };
 

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <vector>
 
-#include "brick/replica/util/lock_order.h"
+#include "brick/base/mutex.h"
 
 namespace voldfs::replica {
 
@@ -31,9 +31,9 @@ class Barrier {
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
   ConditionVariable left_, thawed_;
-  std::vector<Operation> under_way_;  // guarded by mutex_; the oldest first
-  uint64_t tickets_ = 0;              // guarded by mutex_
-  bool is_frozen_ = false;            // guarded by mutex_
+  std::vector<Operation> under_way_ GUARDED_BY(mutex_);  // the oldest first
+  uint64_t tickets_ GUARDED_BY(mutex_) = 0;
+  bool is_frozen_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

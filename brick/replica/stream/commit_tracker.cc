@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 
+#include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/replica/stream/limits.h"
 
@@ -35,36 +36,40 @@ void CommitTracker::tell_gate() {
 }
 
 void CommitTracker::flush() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   wake_senders();
 }
 
 bool CommitTracker::await_commit(uint64_t index) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   wake_senders();
   const auto has_applied = [index](const Entry& follower) { return follower.report.applied >= index; };
   for (;;) {
-    changed_.wait(lock, [&] { return is_closed_ || (has_minimum_ && all_awaited(has_applied)); });
+    changed_.wait(lock,
+                  [&]() REQUIRES(mutex_) { return is_closed_ || (in_sync_ >= minimum_ && all_awaited(has_applied)); });
     if (is_closed_) return false;
+    const size_t copies =
+        1 + std::ranges::count_if(followers_, [&](const auto& each) { return has_applied(each.second); });
+    CHECK(copies >= in_sync_ && copies >= minimum_);  // COMMIT, Minimum
     if (has_lease_()) return true;
     changed_.wait_for(lock, std::chrono::milliseconds(kRecheckMs));
   }
 }
 
 bool CommitTracker::await_synced(uint64_t index) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   wake_senders();
   const auto has_synced = [index](const Entry& follower) {
     const Report& report = follower.report;
     return report.applied >= index && !std::binary_search(report.syncing.begin(), report.syncing.end(), index);
   };
-  changed_.wait(lock, [&] { return is_closed_ || all_awaited(has_synced); });
+  changed_.wait(lock, [&]() REQUIRES(mutex_) { return is_closed_ || all_awaited(has_synced); });
   return !is_closed_;
 }
 
 void CommitTracker::reserve_room(size_t bytes) {
-  std::unique_lock lock(mutex_);
-  const auto holds_writers = [this, bytes](const auto& entry) {
+  MutexLock lock(mutex_);
+  const auto holds_writers = [this, bytes](const auto& entry) REQUIRES(mutex_) {
     const Entry& follower = entry.second;
     const bool catches_up = follower.is_streaming && !follower.is_slow &&
                             boottime_ms() - follower.progressed_ms < kCatchUpMs &&
@@ -81,29 +86,30 @@ void CommitTracker::reserve_room(size_t bytes) {
 }
 
 void CommitTracker::release_room(size_t bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   reserved_bytes_ -= bytes;
 }
 
 bool CommitTracker::drain(int64_t timeout_ms) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   wake_senders();
   const auto has_all = [last = flushed_](const Entry& follower) { return follower.report.applied >= last; };
   const auto is_done = [&](const Entry& follower) { return !follower.is_streaming || has_all(follower); };
-  changed_.wait_for(lock, std::chrono::milliseconds(timeout_ms), [&] { return all_awaited(is_done); });
+  changed_.wait_for(lock, std::chrono::milliseconds(timeout_ms),
+                    [&]() REQUIRES(mutex_) { return all_awaited(is_done); });
   return all_awaited(has_all);
 }
 
 bool CommitTracker::is_serving() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   // One that is away and cannot be removed holds every reply back as well.
   const auto is_there = [](const auto& follower) { return follower.second.is_awaited && follower.second.is_streaming; };
   const auto there = static_cast<size_t>(std::count_if(followers_.begin(), followers_.end(), is_there));
-  return !is_closed_ && has_minimum_ && there + 1 >= minimum_ && has_lease_();
+  return !is_closed_ && in_sync_ >= minimum_ && there + 1 >= minimum_ && has_lease_();
 }
 
 std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   std::optional<server::ReplicaSet::Room> least;
   for (const auto& [voter, follower] : followers_) {
     if (!follower.is_awaited || follower.reported_ms == 0) continue;
@@ -117,31 +123,31 @@ std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
 }
 
 void CommitTracker::close() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_closed_ = true;
   gate_.open_for_good();
   changed_.notify_all();
 }
 
 bool CommitTracker::is_closed() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return is_closed_;
 }
 
 void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto& [voter, follower] : followers_)
     follower.is_awaited &= std::find(joining.begin(), joining.end(), voter) != joining.end();
   for (const Id& voter : stored.in_sync)
     if (voter != stored.primary) entry(voter).is_awaited = true;
   minimum_ = stored.min_in_sync;
-  has_minimum_ = stored.in_sync.size() >= minimum_;
+  in_sync_ = stored.in_sync.size();
   tell_gate();
   changed_.notify_all();
 }
 
 bool CommitTracker::begin_awaiting(const Id& voter) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Entry& follower = entry(voter);
   if (!follower.is_streaming) return false;
   follower.is_awaited = true;
@@ -151,7 +157,7 @@ bool CommitTracker::begin_awaiting(const Id& voter) {
 }
 
 std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position position) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto cursor = buffer_.find(position);
   if (!cursor) return std::nullopt;
   Entry& follower = entry(link.peer());
@@ -163,7 +169,7 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
 }
 
 void CommitTracker::detach(const Id& voter) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   Entry& follower = entry(voter);
   follower.link = nullptr;
   follower.is_streaming = false;
@@ -171,7 +177,7 @@ void CommitTracker::detach(const Id& voter) {
 }
 
 void CommitTracker::take_report(const Id& voter, Report report) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   Entry& follower = entry(voter);
   follower.reported_ms = boottime_ms();
   follower.kept_after = report.applied;
@@ -193,22 +199,22 @@ void CommitTracker::take_report(const Id& voter, Report report) {
 }
 
 void CommitTracker::set_slow(const Id& voter, bool is_slow) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (const auto found = followers_.find(voter); found != followers_.end()) found->second.is_slow = is_slow;
 }
 
 uint64_t CommitTracker::flushed() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return flushed_;
 }
 
 void CommitTracker::keep_after(const Id& voter, uint64_t index) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   entry(voter).kept_after = index;
 }
 
 uint64_t CommitTracker::trim() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const uint64_t first = buffer_.first().index;
   uint64_t unneeded = buffer_.last().index;
   for (const auto& [voter, follower] : followers_)
@@ -218,7 +224,7 @@ uint64_t CommitTracker::trim() {
 }
 
 FollowerState CommitTracker::follower(const Id& voter) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto found = followers_.find(voter);
   return found == followers_.end() ? FollowerState{} : static_cast<const FollowerState&>(found->second);
 }

@@ -5,10 +5,10 @@
 #include <optional>
 #include <span>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/stream/messages.h"
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/stream/stream_gate.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/view.h"
 
 namespace voldfs::replica {
@@ -78,12 +78,11 @@ class CommitTracker {
     Link* link = nullptr;  // while it streams
   };
 
-  // REQUIRES: mutex_ is held
-  Entry& entry(const Id& voter);
-  void wake_senders();
-  void tell_gate();
+  Entry& entry(const Id& voter) REQUIRES(mutex_);
+  void wake_senders() REQUIRES(mutex_);
+  void tell_gate() REQUIRES(mutex_);
   template <class Predicate>
-  bool all_awaited(Predicate holds) const;
+  bool all_awaited(Predicate holds) const REQUIRES(mutex_);
 
   ResendBuffer& buffer_;
   const std::function<bool()> has_lease_;
@@ -91,12 +90,12 @@ class CommitTracker {
 
   mutable Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable changed_;
-  std::map<Id, Entry> followers_;  // guarded by mutex_, as all below
-  uint64_t flushed_ = 0;           // index
-  size_t reserved_bytes_ = 0;
-  size_t minimum_ = 1;        // min-in-sync
-  bool has_minimum_ = false;  // in the stored view
-  bool is_closed_ = false;
+  std::map<Id, Entry> followers_ GUARDED_BY(mutex_);
+  uint64_t flushed_ GUARDED_BY(mutex_) = 0;  // index
+  size_t reserved_bytes_ GUARDED_BY(mutex_) = 0;
+  size_t minimum_ GUARDED_BY(mutex_) = 1;  // min-in-sync
+  size_t in_sync_ GUARDED_BY(mutex_) = 0;  // in the stored view
+  bool is_closed_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

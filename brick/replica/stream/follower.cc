@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
+#include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/salvage.h"
@@ -11,6 +12,7 @@
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/boot.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
@@ -137,6 +139,7 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   } else {
     journal.invalidate(Condition::kInexact, items);
   }
+  CHECK(refused_ || !copy_.is_exact());  // Prefix: it takes no further record
   return fail(EUCLEAN);
 }
 
@@ -161,15 +164,16 @@ void Follower::concede() {
 
 void Follower::start_sync(uint64_t index, std::function<Result<void>()> sync) {
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     syncing_.insert(index);
   }
-  syncs_.add([this, index, sync = std::move(sync)] {
+  syncs_.run({}, [this, index, sync = std::move(sync)] {
+    const store::RootScope root;
     if (const auto synced = sync(); !synced) {
       spdlog::warn("sync_failed index={} error={}", index, synced.error().code);
       copy_.journal().invalidate(Condition::kLostCache, {});
     }
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     syncing_.erase(index);
     if (link_ != nullptr) link_->wake();
   });
@@ -186,7 +190,7 @@ Result<void> Follower::report(Link& link) {
                  file_system_};
   report.is_stopping = is_stopping_.load();
   {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     report.syncing.assign(syncing_.begin(), syncing_.end());
   }
   // Afterwards, so that a sync that has failed is never reported as done.
@@ -201,12 +205,12 @@ void Follower::announce_stop() {
 }
 
 void Follower::set_link(Link* link) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   link_ = link;
 }
 
 void Follower::wake() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (link_ != nullptr) link_->wake();
 }
 

@@ -6,11 +6,11 @@
 #include <set>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/stream/messages.h"
 #include "brick/replica/tree/applier.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -20,7 +20,7 @@ namespace voldfs::replica {
 class Follower {
  public:
   explicit Follower(LocalCopy& copy);
-  ~Follower() { copy_.await_checkpoints(); }
+  ~Follower() { await_syncs(), copy_.await_checkpoints(); }
   Follower(const Follower&) = delete;
   Follower& operator=(const Follower&) = delete;
 
@@ -74,9 +74,9 @@ class Follower {
   std::optional<Refused> refused_;
 
   Mutex<LockLevel::kLeaf> mutex_;
-  Link* link_ = nullptr;        // guarded by mutex_
-  std::set<uint64_t> syncing_;  // guarded by mutex_; indexes of records
-  TaskQueue syncs_{"sync", kSyncThreadsMax};
+  Link* link_ GUARDED_BY(mutex_) = nullptr;
+  std::set<uint64_t> syncing_ GUARDED_BY(mutex_);  // indexes of records
+  TaskPool syncs_{kSyncThreadsMax, "sync"};
 };
 
 }  // namespace voldfs::replica

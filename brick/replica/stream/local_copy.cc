@@ -8,6 +8,7 @@
 
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/tree/ctime_table.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
@@ -57,10 +58,11 @@ void LocalCopy::tell(const std::string& path, const std::string& reason) {
 
 void LocalCopy::begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done) {
   const auto checkpoint = journal_->begin_checkpoint(position, record.next_key);
-  checkpoints_.add([this, checkpoint, position, released = record.released, done = std::move(done)] {
+  checkpoints_.run({}, [this, checkpoint, position, released = record.released, done = std::move(done)] {
+    const store::RootScope root;
     if (const auto completed = journal_->complete_checkpoint(checkpoint)) {
       if (released != Position{}) journal_->release_before(released);
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       checkpointed_ = position;
     } else {
       spdlog::warn("checkpoint_failed position={} error={}", to_string(position), completed.error().code);
@@ -70,7 +72,7 @@ void LocalCopy::begin_checkpoint(Position position, const CheckpointRecord& reco
 }
 
 Position LocalCopy::checkpointed() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return checkpointed_;
 }
 

@@ -7,13 +7,13 @@
 #include <string>
 #include <string_view>
 
+#include "brick/base/mutex.h"
+#include "brick/base/task_pool.h"
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/log/journal.h"
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
 #include "brick/replica/tree/tree.h"
-#include "brick/replica/util/lock_order.h"
-#include "brick/replica/util/task_queue.h"
 #include "brick/replica/verify/examiner.h"
 
 namespace voldfs::replica {
@@ -24,6 +24,7 @@ class LocalCopy {
   // `root` and `dot` are borrowed. `host_boot` tells whether the page cache has lived on since the last run.
   static Explained<std::unique_ptr<LocalCopy>> open(int root, int dot, const Id& host_boot);
   LocalCopy(std::unique_ptr<Tree> tree, std::unique_ptr<Journal> journal, std::unique_ptr<Quarantine> quarantine);
+  ~LocalCopy() { await_checkpoints(); }
 
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
@@ -41,7 +42,7 @@ class LocalCopy {
 
   // Call in the stream's order, with no change under way. It completes in the background, and then calls `done`.
   void begin_checkpoint(Position position, const CheckpointRecord& record, std::function<void()> done);
-  bool is_checkpointing() const { return !checkpoints_.is_idle(); }
+  bool is_checkpointing() { return !checkpoints_.is_idle(); }
   void await_checkpoints() { checkpoints_.await_idle(); }
   // The last one that this process has completed.
   Position checkpointed() const;
@@ -54,9 +55,9 @@ class LocalCopy {
   SweepSchedule sweeps_;
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  Position checkpointed_;  // guarded by mutex_
+  Position checkpointed_ GUARDED_BY(mutex_);
 
-  TaskQueue checkpoints_{"checkpoint", 1};
+  TaskPool checkpoints_{1, "checkpoint"};
 };
 
 }  // namespace voldfs::replica

@@ -3,9 +3,9 @@
 #include <sys/mman.h>
 
 #include <algorithm>
-#include <cstdlib>
 #include <new>
 
+#include "brick/base/check.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/record.h"
 
@@ -29,7 +29,7 @@ struct ResendBuffer::Chunk {
 };
 
 void ResendBuffer::reset(Position last) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   while (!chunks_.empty()) drop_oldest();
   add_chunk(last);
 }
@@ -37,8 +37,9 @@ void ResendBuffer::reset(Position last) {
 void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts) {
   size_t size = 0;
   for (const auto& part : parts) size += part.size();
-  if (size > kChunkBytes) std::abort();
-  const std::lock_guard lock(mutex_);
+  CHECK(size <= kChunkBytes);
+  const MutexLock lock(mutex_);
+  CHECK(position.index == chunks_.back()->last.index + 1);  // Prefix
   if (chunks_.back()->used + size > kChunkBytes) add_chunk(chunks_.back()->last);
   Chunk& chunk = *chunks_.back();
   for (const auto& part : parts) {
@@ -50,12 +51,12 @@ void ResendBuffer::append(Position position, std::initializer_list<std::span<con
 
 // A cursor at the end of a chunk still names that chunk, so it goes only when a later record is not needed either.
 void ResendBuffer::trim(uint64_t index) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   while (chunks_.size() > 1 && chunks_.front()->last.index < index) drop_oldest();
 }
 
 std::optional<ResendBuffer::Cursor> ResendBuffer::find(Position position) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (size_t number = chunks_.size(); number-- != 0;) {
     const Chunk& chunk = *chunks_[number];
     if (chunk.before.index > position.index) continue;
@@ -69,7 +70,7 @@ std::optional<ResendBuffer::Cursor> ResendBuffer::find(Position position) const 
 }
 
 std::optional<ResendBuffer::Slice> ResendBuffer::read(Cursor& cursor) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (cursor.chunk < dropped_) return std::nullopt;
   const bool is_last = cursor.chunk - dropped_ + 1 == chunks_.size();
   if (!is_last && cursor.offset == chunks_[cursor.chunk - dropped_]->used) cursor = {cursor.chunk + 1, 0};
@@ -80,17 +81,17 @@ std::optional<ResendBuffer::Slice> ResendBuffer::read(Cursor& cursor) const {
 }
 
 Position ResendBuffer::first() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return chunks_.front()->before;
 }
 
 Position ResendBuffer::last() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return chunks_.back()->last;
 }
 
 size_t ResendBuffer::bytes_after(uint64_t index) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto is_later = [index](const auto& chunk) { return chunk->last.index > index; };
   return static_cast<size_t>(std::count_if(chunks_.begin(), chunks_.end(), is_later)) * kChunkBytes;
 }

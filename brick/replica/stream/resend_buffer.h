@@ -7,7 +7,7 @@
 #include <span>
 #include <vector>
 
-#include "brick/replica/util/lock_order.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -50,14 +50,13 @@ class ResendBuffer {
   size_t bytes_after(uint64_t index) const;
 
  private:
-  // REQUIRES: mutex_ is held
-  void add_chunk(Position before);
-  void drop_oldest();
+  void add_chunk(Position before) REQUIRES(mutex_);
+  void drop_oldest() REQUIRES(mutex_);
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  std::deque<std::shared_ptr<Chunk>> chunks_;  // guarded by mutex_; never empty
-  std::vector<std::shared_ptr<Chunk>> spare_;  // guarded by mutex_
-  uint64_t dropped_ = 0;                       // guarded by mutex_; the number of the first chunk
+  std::deque<std::shared_ptr<Chunk>> chunks_ GUARDED_BY(mutex_);  // never empty
+  std::vector<std::shared_ptr<Chunk>> spare_ GUARDED_BY(mutex_);
+  uint64_t dropped_ GUARDED_BY(mutex_) = 0;  // the number of the first chunk
 };
 
 }  // namespace voldfs::replica

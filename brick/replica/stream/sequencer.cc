@@ -33,7 +33,7 @@ Result<void> Sequencer::begin_term(uint64_t term) {
   } else {
     buffer.reset(first);
   }
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   last_ = first;
   checkpoints_due_ = kCheckpointsToClean;
   return {};
@@ -47,7 +47,7 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
     // Inside the barrier, so that no checkpoint discards the records between this look and the change.
     const Ticket ticket = changes_.enter();
     if (journal.is_covered(items)) {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       if (data_bytes != 0) reserved_bytes_.emplace(ticket, data_bytes);
       return ticket;
     }
@@ -84,7 +84,7 @@ size_t Sequencer::await_turn_to_copy(size_t bytes) {
 
 void Sequencer::end(Ticket ticket) {
   changes_.leave(ticket);
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   const auto reserved = reserved_bytes_.extract(ticket);
   lock.unlock();
   if (reserved) commits_.release_room(reserved.mapped());
@@ -92,7 +92,7 @@ void Sequencer::end(Ticket ticket) {
 
 Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
                         std::span<const std::byte> data, std::span<const InodeCtime> ctimes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   ++last_.index;
   const std::span<const Item> changed = kind == RecordKind::kUpdate ? items : std::span<const Item>();
   copy_.journal().append(last_, changed, ctimes);
@@ -153,7 +153,7 @@ void Sequencer::note_failure(Error error, Condition at_best, std::span<const Ite
 
 Position Sequencer::settled_position() {
   changes_.await_entered();
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return last_;
 }
 
@@ -173,7 +173,7 @@ Position Sequencer::checkpoint(Position released) {
 }
 
 bool Sequencer::is_checkpoint_due() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const int64_t now_ms = boottime_ms();
   const bool has_burst_ended = dirty_bytes_ >= kBurstBytes && now_ms - changed_ms_ >= kBurstEndMs;
   return checkpoints_due_ != 0 &&
@@ -181,7 +181,7 @@ bool Sequencer::is_checkpoint_due() const {
 }
 
 uint64_t Sequencer::inodes_changed_after(uint64_t index) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return changed_inodes_.count_after(index);
 }
 

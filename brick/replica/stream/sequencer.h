@@ -4,12 +4,12 @@
 #include <functional>
 #include <map>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/stream/barrier.h"
 #include "brick/replica/stream/changed_inodes.h"
 #include "brick/replica/stream/commit_tracker.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -70,13 +70,13 @@ class Sequencer final : public UpdateSink {
   std::atomic<bool> is_cut_{false}, has_failed_{false};
 
   mutable Mutex<LockLevel::kLog> mutex_;
-  Position last_;  // guarded by mutex_, as all below
-  std::vector<std::byte> encoded_items_;
-  std::map<Ticket, size_t> reserved_bytes_;
-  ChangedInodes changed_inodes_;
-  unsigned checkpoints_due_ = 0;
-  int64_t changed_ms_ = 0, checkpointed_ms_ = 0;
-  uint64_t dirty_bytes_ = 0;  // written since no checkpoint was due
+  Position last_ GUARDED_BY(mutex_);
+  std::vector<std::byte> encoded_items_ GUARDED_BY(mutex_);
+  std::map<Ticket, size_t> reserved_bytes_ GUARDED_BY(mutex_);
+  ChangedInodes changed_inodes_ GUARDED_BY(mutex_);
+  unsigned checkpoints_due_ GUARDED_BY(mutex_) = 0;
+  int64_t changed_ms_ GUARDED_BY(mutex_) = 0, checkpointed_ms_ GUARDED_BY(mutex_) = 0;
+  uint64_t dirty_bytes_ GUARDED_BY(mutex_) = 0;  // written since no checkpoint was due
 };
 
 }  // namespace voldfs::replica

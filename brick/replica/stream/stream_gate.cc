@@ -7,13 +7,13 @@
 namespace voldfs::replica {
 
 void StreamGate::note_small_request() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (unconfirmed_bytes_ > kGateWindowMin || !waiters_.empty()) limits_until_us_ = now_us_() + kGateHoldUs;
 }
 
 size_t StreamGate::await_turn(const server::ReplicaSet::Write& write, size_t bytes) {
   if (bytes < kEagerBytes) return bytes;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   ConditionVariable turn;
   const auto place = waiters_.emplace(write.begun_us + static_cast<int64_t>(write.bytes / kGateTurnBytesPerUs), &turn);
   const int64_t begun_us = now_us_();
@@ -43,7 +43,7 @@ bool StreamGate::has_proved_slow(int64_t now_us) {
 }
 
 void StreamGate::appended(uint64_t index, size_t bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   admitted_bytes_ -= std::min(admitted_bytes_, bytes);
   if (index <= confirmed_) return wake_first();
   records_.emplace(index, Unconfirmed{bytes, now_us_()});
@@ -51,7 +51,7 @@ void StreamGate::appended(uint64_t index, size_t bytes) {
 }
 
 void StreamGate::confirmed(uint64_t index) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   confirmed_ = index;
   const auto end = records_.upper_bound(index);
   if (end == records_.begin()) return;
@@ -84,13 +84,13 @@ void StreamGate::wake_first() {
 }
 
 void StreamGate::open_for_good() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   is_over_ = true;
   wake_first();
 }
 
 size_t StreamGate::waiting() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return waiters_.size();
 }
 

@@ -5,8 +5,8 @@
 #include <map>
 
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/stream/limits.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/server/state/replica_set.h"
 
 namespace voldfs::replica {
@@ -42,27 +42,28 @@ class StreamGate {
     uint64_t passed_bytes = 0;
   };
 
-  // REQUIRES: mutex_ is held
-  bool is_limiting(int64_t now_us) const { return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_; }
-  bool has_proved_slow(int64_t now_us);
-  void adapt_window(size_t bytes, int64_t delay_us);
-  void wake_first();
+  bool is_limiting(int64_t now_us) const REQUIRES(mutex_) {
+    return !is_over_ && now_us < limits_until_us_ && now_us >= open_until_us_;
+  }
+  bool has_proved_slow(int64_t now_us) REQUIRES(mutex_);
+  void adapt_window(size_t bytes, int64_t delay_us) REQUIRES(mutex_);
+  void wake_first() REQUIRES(mutex_);
 
   const std::function<int64_t()> now_us_;
 
-  mutable Mutex<LockLevel::kLeaf> mutex_;               // guards all below
-  std::multimap<int64_t, ConditionVariable*> waiters_;  // in the order of their turns
-  std::map<uint64_t, Unconfirmed> records_;             // by index
-  uint64_t confirmed_ = 0;
-  size_t unconfirmed_bytes_ = 0;
-  size_t admitted_bytes_ = 0;  // and not appended yet
-  int64_t admitted_us_ = 0;
-  Demand demand_;
-  size_t window_bytes_ = kGateWindowMin;
-  int64_t base_delay_us_ = kGatePatienceUs;  // of a record that meets no queue
-  int64_t limits_until_us_ = 0, open_until_us_ = 0;
-  uint64_t confirmed_while_open_ = 0;  // bytes
-  bool is_over_ = false;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::multimap<int64_t, ConditionVariable*> waiters_ GUARDED_BY(mutex_);  // in the order of their turns
+  std::map<uint64_t, Unconfirmed> records_ GUARDED_BY(mutex_);             // by index
+  uint64_t confirmed_ GUARDED_BY(mutex_) = 0;
+  size_t unconfirmed_bytes_ GUARDED_BY(mutex_) = 0;
+  size_t admitted_bytes_ GUARDED_BY(mutex_) = 0;  // and not appended yet
+  int64_t admitted_us_ GUARDED_BY(mutex_) = 0;
+  Demand demand_ GUARDED_BY(mutex_);
+  size_t window_bytes_ GUARDED_BY(mutex_) = kGateWindowMin;
+  int64_t base_delay_us_ GUARDED_BY(mutex_) = kGatePatienceUs;  // of a record that meets no queue
+  int64_t limits_until_us_ GUARDED_BY(mutex_) = 0, open_until_us_ GUARDED_BY(mutex_) = 0;
+  uint64_t confirmed_while_open_ GUARDED_BY(mutex_) = 0;  // bytes
+  bool is_over_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

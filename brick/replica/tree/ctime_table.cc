@@ -38,7 +38,7 @@ Result<void> CtimeTable::Change::finish(int fd, const std::optional<Timestamp>& 
 
 Timestamp CtimeTable::translate(const InodeKey& key, const Timestamp& own) {
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
   const Timestamp primary{noted.primary_seconds, noted.primary_nanoseconds};
   return noted.own == own && primary.is_valid() ? primary : own;
@@ -46,7 +46,7 @@ Timestamp CtimeTable::translate(const InodeKey& key, const Timestamp& own) {
 
 Result<void> CtimeTable::forget(const InodeKey& key) {
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   slot.key = key;
   slot.note = {};
   return notes_.erase(key).map([](const KeyTable::Record&) {});
@@ -54,14 +54,14 @@ Result<void> CtimeTable::forget(const InodeKey& key) {
 
 bool CtimeTable::is_untouched(const InodeKey& key, const Timestamp& own) {
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
   return noted.doubt == 0 && explains(noted, own);
 }
 
 Result<void> CtimeTable::lower_doubt(const InodeKey& key, Doubt to) {
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   Note noted = load(slot, key);
   noted.doubt = std::min(noted.doubt, static_cast<uint32_t>(to));
   return save(slot, noted);
@@ -71,7 +71,7 @@ Result<void> CtimeTable::lower_doubt(const InodeKey& key, Doubt to) {
 Doubt CtimeTable::assess(int fd, const InodeKey& key, bool notes_touch) {
   if (key == store::kDotKey) return Doubt::kNone;  // the replica's local files move its ctime
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   const Note noted = load(slot, key);
   const auto doubt = static_cast<Doubt>(std::min(noted.doubt, static_cast<uint32_t>(Doubt::kAll)));
   struct stat status {};
@@ -88,7 +88,7 @@ Doubt CtimeTable::assess(int fd, const InodeKey& key, bool notes_touch) {
 
 Result<void> CtimeTable::renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, Doubt doubt) {
   Slot& slot = slot_of(key);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   struct stat status {};
   if (::fstat(fd, &status) != 0) return fail_errno();
   if (status.st_nlink == 0 && keys_.is_indexed(key) == false) return {};

@@ -76,17 +76,16 @@ class CtimeTable {
   // Caches one note. The mutex covers the notes of all keys that hash to it.
   struct Slot {
     Mutex<LockLevel::kAboveLeaf> mutex;
-    InodeKey key;
-    Note note;
+    InodeKey key GUARDED_BY(mutex);
+    Note note GUARDED_BY(mutex);
   };
 
   Doubt assess(int fd, const InodeKey& key, bool notes_touch);
   Result<void> renew(int fd, const InodeKey& key, const std::optional<Timestamp>& primary, Doubt doubt);
   Slot& slot_of(const InodeKey& key) { return slots_[store::InodeKeyHash()(key) % slots_.size()]; }
   bool explains(const Note& note, const Timestamp& own) const;
-  // REQUIRES: slot.mutex is held
-  Note load(Slot& slot, const InodeKey& key);
-  Result<void> save(Slot& slot, const Note& note);  // after load()
+  Note load(Slot& slot, const InodeKey& key) REQUIRES(slot.mutex);
+  Result<void> save(Slot& slot, const Note& note) REQUIRES(slot.mutex);  // after load()
 
   KeyTable notes_;
   KeyMap& keys_;

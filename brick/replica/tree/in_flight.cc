@@ -31,7 +31,7 @@ InFlight::~InFlight() {
 
 Result<InFlight::Remains> InFlight::open(int folder) {
   static_assert(sizeof(File) == 4096);
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (file_ == nullptr) {
     const auto memory = store::map_local_file(folder, "in-flight", sizeof(File));
     if (!memory) return fail(memory.error());
@@ -45,12 +45,12 @@ Result<InFlight::Remains> InFlight::open(int folder) {
 }
 
 void InFlight::clear() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (File::Pair& inode : file_->inodes) inode.store(0, 0);
 }
 
 size_t InFlight::add(const InodeKey& inode) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const auto place = static_cast<size_t>(std::ranges::find(inodes_, InodeKey{}) - inodes_.begin());
   if (place == inodes_.size()) inodes_.emplace_back();
   set(place, inode);
@@ -58,17 +58,17 @@ size_t InFlight::add(const InodeKey& inode) {
 }
 
 void InFlight::remove(size_t place) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   set(place, {});
 }
 
 bool InFlight::contains(const InodeKey& inode) const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::ranges::find(inodes_, inode) != inodes_.end();
 }
 
 void InFlight::set_position(const Position& position) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (file_ != nullptr) file_->position.store(position.term, position.index);
 }
 

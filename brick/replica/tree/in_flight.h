@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -39,11 +39,11 @@ class InFlight {
  private:
   struct File;
 
-  void set(size_t place, const InodeKey& inode);  // REQUIRES: mutex_ is held
+  void set(size_t place, const InodeKey& inode) REQUIRES(mutex_);
 
-  mutable Mutex<LockLevel::kLeaf> mutex_;  // guards the rest
-  std::vector<InodeKey> inodes_;           // none: a free place
-  File* file_ = nullptr;
+  mutable Mutex<LockLevel::kLeaf> mutex_;
+  std::vector<InodeKey> inodes_ GUARDED_BY(mutex_);  // none: a free place
+  File* file_ GUARDED_BY(mutex_) = nullptr;
 };
 
 }  // namespace voldfs::replica

@@ -115,7 +115,7 @@ KeyMap::Slot& KeyMap::slot_of(const KernelHandle& handle) {
 
 void KeyMap::evict(const KernelHandle& handle) {
   Slot& slot = slot_of(handle);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   if (slot.handle == handle) slot.handle = {};
 }
 
@@ -191,7 +191,7 @@ Result<unique_fd> KeyMap::open_inode(const InodeKey& key, int flags, mode_t type
   auto fd = open_by_handle(root_, record->handle, is_special ? O_PATH | (flags & O_DIRECTORY) : flags);
   if (!fd) return fd;
   Slot& slot = slot_of(record->handle);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   const auto own = load(slot, fd->get(), record->handle);
   if (!own && own.error().code != ENODATA) return fail(own.error());
   if (!own || *own != key) return fail(ESTALE);
@@ -214,7 +214,7 @@ Result<InodeKey> KeyMap::key_at(int at, const char* name) {
   if (!handle) return fail(handle.error());
   {
     Slot& slot = slot_of(*handle);
-    const std::lock_guard lock(slot.mutex);
+    const MutexLock lock(slot.mutex);
     if (*name == '\0') return load(slot, at, *handle);
     if (slot.handle == *handle) return slot.key;
   }
@@ -227,7 +227,7 @@ Result<InodeKey> KeyMap::ensure_key(int fd, const std::function<Result<InodeKey>
   const auto handle = handle_at(fd, "");
   if (!handle) return fail(handle.error());
   Slot& slot = slot_of(*handle);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   if (auto known = load(slot, fd, *handle); known || known.error().code != ENODATA) return known;
   auto key = make_key();
   if (!key) return key;
@@ -241,7 +241,7 @@ Result<void> KeyMap::enroll(int fd, const InodeKey& key) {
   if (!former) return fail(former.error());
   evict(former->handle);
   Slot& slot = slot_of(*handle);
-  const std::lock_guard lock(slot.mutex);
+  const MutexLock lock(slot.mutex);
   return assign(slot, fd, *handle, key);
 }
 

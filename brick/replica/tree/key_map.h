@@ -7,9 +7,9 @@
 #include <functional>
 #include <memory>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/tree/key_table.h"
 #include "brick/replica/tree/limits.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -45,8 +45,8 @@ class KeyMap {
   // the slot. It is taken before the index's locks, and a thread holds one at most.
   struct Slot {
     Mutex<LockLevel::kAboveLeaf> mutex;
-    KernelHandle handle;
-    InodeKey key;
+    KernelHandle handle GUARDED_BY(mutex);
+    InodeKey key GUARDED_BY(mutex);
   };
 
   KeyMap(int root, int mount_id, unique_fd tables, uint64_t salt)
@@ -59,9 +59,8 @@ class KeyMap {
   uint32_t checksum(const KernelHandle& handle, const InodeKey& key) const;
   Result<InodeKey> read_attribute(int fd, const KernelHandle& handle) const;
   Result<bool> is_linked_with_key(const KernelHandle& handle, const InodeKey& key) const;
-  // REQUIRES: slot.mutex is held.
-  Result<InodeKey> load(Slot& slot, int fd, const KernelHandle& handle);
-  Result<void> assign(Slot& slot, int fd, const KernelHandle& handle, const InodeKey& key);
+  Result<InodeKey> load(Slot& slot, int fd, const KernelHandle& handle) REQUIRES(slot.mutex);
+  Result<void> assign(Slot& slot, int fd, const KernelHandle& handle, const InodeKey& key) REQUIRES(slot.mutex);
 
   const int root_, mount_id_;
   const uint64_t salt_;

@@ -69,7 +69,7 @@ Result<void> collect_keys(int table, InodeKey next, size_t count, std::vector<In
 
 Result<KeyTable::Table> KeyTable::table_of(const InodeKey& key, bool create) {
   if (key.serial > kKeySerialMax) return create ? fail(EOVERFLOW) : Result<Table>();
-  const std::lock_guard lock(tables_mutex_);
+  const MutexLock lock(tables_mutex_);
   const auto known = std::ranges::find_if(tables_, [&](const auto& table) { return table.first == key.term; });
   if (known != tables_.end()) {
     std::rotate(tables_.begin(), known, known + 1);
@@ -92,7 +92,7 @@ Result<KeyTable::Record> KeyTable::get(const InodeKey& key) {
 Result<void> KeyTable::put(const InodeKey& key, const Record& record) {
   const auto table = table_of(key, true);
   if (!table) return fail(table.error());
-  const std::lock_guard lock(write_mutex_);
+  const MutexLock lock(write_mutex_);
   return write_table_record((*table)->get(), key.serial, record);
 }
 
@@ -103,7 +103,7 @@ Result<KeyTable::Record> KeyTable::erase(const InodeKey& key) {
   const int fd = (*table)->get();
   const off_t block_offset = record_offset(key.serial - key.serial % kRecordsInBlock);
   std::array<Record, kRecordsInBlock> block{};
-  const std::lock_guard lock(write_mutex_);
+  const MutexLock lock(write_mutex_);
   const ssize_t size = ::pread(fd, block.data(), sizeof block, block_offset);
   if (size < 0) return fail_errno();
   const Record old = std::exchange(block[key.serial % kRecordsInBlock], {});
@@ -116,7 +116,7 @@ Result<KeyTable::Record> KeyTable::erase(const InodeKey& key) {
 }
 
 bool KeyTable::has_removed_table() {
-  const std::lock_guard lock(tables_mutex_);
+  const MutexLock lock(tables_mutex_);
   return std::ranges::any_of(tables_, [](const auto& table) {
     struct stat stat {};
     return ::fstat(table.second->get(), &stat) == 0 && stat.st_nlink == 0;

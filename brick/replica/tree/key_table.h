@@ -7,10 +7,10 @@
 #include <utility>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -52,7 +52,7 @@ class KeyTable {
   const std::string suffix_;
   Mutex<LockLevel::kLeaf> write_mutex_;  // keeps a record from being put into a block that is about to be freed
   Mutex<LockLevel::kLeaf> tables_mutex_;
-  std::vector<std::pair<uint64_t, Table>> tables_;  // guarded by tables_mutex_; with their terms, the last used first
+  std::vector<std::pair<uint64_t, Table>> tables_ GUARDED_BY(tables_mutex_);  // with their terms, the last used first
 };
 
 inline constexpr char kTablesFolder[] = "inodes";

@@ -1,11 +1,12 @@
 #include "brick/replica/tree/page_flusher.h"
 
 #include "brick/replica/tree/limits.h"
+#include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
 void PageFlusher::note(const InodeKey& file, uint64_t bytes) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   const uint64_t of_file = dirty_[file] += bytes;
   dirty_bytes_ += bytes;
   if (of_file >= kWriteBackFileBytes) {
@@ -22,8 +23,9 @@ void PageFlusher::note(const InodeKey& file, uint64_t bytes) {
 
 void PageFlusher::enqueue(const InodeKey& file, uint64_t bytes) {
   backlog_bytes_ += bytes;
-  due_.add([this, file, bytes] {
-    if (!is_stopping_.load()) submit_(file);
+  due_.run({}, [this, file, bytes] {
+    const store::RootScope root;
+    submit_(file);
     backlog_bytes_ -= bytes;
   });
 }

@@ -6,9 +6,9 @@
 #include <unordered_map>
 #include <utility>
 
+#include "brick/base/mutex.h"
+#include "brick/base/task_pool.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
-#include "brick/replica/util/task_queue.h"
 
 namespace voldfs::replica {
 
@@ -18,9 +18,6 @@ class PageFlusher {
  public:
   // `submit` hands a file's dirty pages to the disk, and blocks while that is busy. It runs on this object's thread.
   explicit PageFlusher(std::function<void(const InodeKey&)> submit) : submit_(std::move(submit)) {}
-  ~PageFlusher() { is_stopping_ = true; }
-  PageFlusher(const PageFlusher&) = delete;
-  PageFlusher& operator=(const PageFlusher&) = delete;
 
   void note(const InodeKey& file, uint64_t bytes);
   // Bytes that are due and not yet submitted. The primary bounds this by delaying writers.
@@ -31,12 +28,11 @@ class PageFlusher {
 
   const std::function<void(const InodeKey&)> submit_;
   std::atomic<uint64_t> backlog_bytes_ = 0;
-  std::atomic<bool> is_stopping_ = false;
 
-  Mutex<LockLevel::kAboveLeaf> mutex_;                                 // guards the next two
-  std::unordered_map<InodeKey, uint64_t, store::InodeKeyHash> dirty_;  // not yet due
-  uint64_t dirty_bytes_ = 0;
-  TaskQueue due_{"page_flusher", 1};
+  Mutex<LockLevel::kAboveLeaf> mutex_;
+  std::unordered_map<InodeKey, uint64_t, store::InodeKeyHash> dirty_ GUARDED_BY(mutex_);  // not yet due
+  uint64_t dirty_bytes_ GUARDED_BY(mutex_) = 0;
+  TaskPool due_{1, "page_flusher"};
 };
 
 }  // namespace voldfs::replica

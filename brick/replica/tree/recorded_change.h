@@ -5,13 +5,13 @@
 #include <optional>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/damage_sink.h"
 #include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_sink.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 

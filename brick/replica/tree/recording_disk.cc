@@ -32,7 +32,7 @@ Result<void> record_size_check(Recorder& recorder, const KeyedInode& file) {
 Result<void> vouch_for_keyless(Recorder& recorder, int dir, const char* name) {
   Tree& tree = recorder.tree;
   const auto is_keyless = [&] {
-    const std::lock_guard no_creation(recorder.namespace_lock);
+    const MutexLock no_creation(recorder.namespace_lock);
     return tree.key_at(dir, name) == fail(ENODATA);
   };
   const auto key = tree.key_of(dir);

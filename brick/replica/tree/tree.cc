@@ -172,17 +172,17 @@ Result<uint64_t> Tree::count_keys(const InodeKey& first, const InodeKey& limit) 
 }
 
 void Tree::begin_term(uint64_t term) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   next_key_ = std::max(next_key_, InodeKey{term, 1});
 }
 
 InodeKey Tree::next_key() const {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return next_key_;
 }
 
 Result<InodeKey> Tree::take_key() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (next_key_.term == 0) return fail(ENODATA);
   return InodeKey{next_key_.term, next_key_.serial++};
 }

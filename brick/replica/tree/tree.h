@@ -8,11 +8,11 @@
 #include <string_view>
 #include <vector>
 
+#include "brick/base/mutex.h"
 #include "brick/base/result.h"
 #include "brick/base/unique_fd.h"
 #include "brick/replica/tree/erasure_watch.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/lock_order.h"
 
 namespace voldfs::replica {
 
@@ -105,7 +105,7 @@ class Tree {
   const std::unique_ptr<PageFlusher> flusher_;
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  InodeKey next_key_;  // guarded by mutex_
+  InodeKey next_key_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

@@ -13,8 +13,8 @@
 #include "brick/base/disk/sparse_file.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/heal/patch.h"
-#include "brick/replica/log/block_io.h"
 #include "brick/replica/tree/ctime_table.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/verify/limits.h"
 
 namespace voldfs::replica {

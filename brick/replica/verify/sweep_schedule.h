@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/log/region.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/verify/limits.h"
 
 namespace voldfs::replica {
@@ -28,7 +28,7 @@ class SweepSchedule {
   };
 
   Due due() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (due_.from == kEndOfKeys && std::exchange(is_requested_, false)) due_ = {Depth::kMetadata, store::kRootKey};
     if (due_.from == kEndOfKeys && boottime_ms() - deep_ms_ >= kSweepEveryMs)
       due_ = {Depth::kUndigested, store::kRootKey};
@@ -36,13 +36,13 @@ class SweepSchedule {
   }
   // One of metadata is to begin after this call. It waits for the one that is under way.
   void request() {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     is_requested_ = true;
   }
 
   // The inodes in [from, limit) have been compared.
   void advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (depth > Depth::kMetadata) deep_ms_ = boottime_ms();
     if (depth < due_.depth || from > due_.from) return;
     due_.from = std::max(due_.from, limit);
@@ -54,10 +54,10 @@ class SweepSchedule {
 
  private:
   std::atomic<int64_t> swept_at_ = std::time(nullptr);
-  Mutex<LockLevel::kLeaf> mutex_;  // guards the rest
-  Due due_{Depth::kMetadata, store::kRootKey};
-  bool is_requested_ = false;
-  int64_t deep_ms_ = boottime_ms();
+  Mutex<LockLevel::kLeaf> mutex_;
+  Due due_ GUARDED_BY(mutex_){Depth::kMetadata, store::kRootKey};
+  bool is_requested_ GUARDED_BY(mutex_) = false;
+  int64_t deep_ms_ GUARDED_BY(mutex_) = boottime_ms();
 };
 
 }  // namespace voldfs::replica

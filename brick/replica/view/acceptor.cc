@@ -2,6 +2,8 @@
 
 #include <algorithm>
 
+#include "brick/base/check.h"
+
 namespace voldfs::replica::views {
 
 Acceptor::Acceptor(const Id& self, Timing timing, const VoteRecord& stored, int64_t now_ms)
@@ -16,6 +18,7 @@ bool Acceptor::can_store(int64_t now_ms) const {
 }
 
 void Acceptor::on_stored(const VoteRecord& record, int64_t now_ms) {
+  CHECK(record.promised >= stored_.promised && record.stamp() >= stored_.stamp());  // the file never goes back
   stored_ = record;
   has_failed_ = false;
   dirty_since_ms_.reset();
@@ -47,6 +50,7 @@ void Acceptor::refuse_before(uint64_t term, int64_t now_ms) {
 }
 
 void Acceptor::grant_lease(int64_t asked_ms, int64_t now_ms) {
+  CHECK(record_.stamp().term == record_.promised);  // REFUSE_OLDER
   bound_until_ms_ = now_ms + timing_.election_timeout_ms;
   lease_end_ms_ = std::max(lease_end_ms_, asked_ms + timing_.lease_ms());
 }
@@ -63,6 +67,7 @@ void Acceptor::release(const Id& successor, int64_t now_ms) {
 }
 
 void Acceptor::enter_term(uint64_t term, const Id& owner, int64_t now_ms) {
+  CHECK(term >= record_.promised);  // REFUSE_OLDER
   record_.promised = term;
   record_.promised_to = owner;
   bound_until_ms_ = now_ms + timing_.election_timeout_ms;

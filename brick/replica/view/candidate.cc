@@ -2,6 +2,7 @@
 
 #include <tuple>
 
+#include "brick/base/check.h"
 #include "brick/replica/view/quorum.h"
 
 namespace voldfs::replica::views {
@@ -65,7 +66,12 @@ Candidate::Outcome Candidate::count(const Replies& replies, Condition condition)
     const Heartbeat* reply = replies.find(voter);
     return reply != nullptr && reply->report.stored.has_promised(term_, self_);
   };
-  if (is_election_quorum(base_, self_, has_promised)) return Outcome::kWon;
+  if (is_election_quorum(base_, self_, has_promised)) {
+    // MAJORITY: the others cannot commit a view. Or ALONE_IS_QUORUM.
+    CHECK(!is_write_quorum(base_, [&](const Id& voter) { return voter != self_ && !has_promised(voter); }) ||
+          (base_.in_sync.size() == 1 && is_write_quorum(base_, [&](const Id& voter) { return voter == self_; })));
+    return Outcome::kWon;
+  }
 
   const auto may_promise = [&](const Id& voter) {
     const Heartbeat* reply = replies.find(voter);

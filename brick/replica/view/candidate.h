@@ -45,6 +45,7 @@ class Candidate {
       : self_(self), term_(term), base_(std::move(base)), condition_(condition) {}
 
   uint64_t term() const { return term_; }
+  const View& base() const { return base_; }
   Condition condition() const { return condition_; }
   // Takes the candidate's own promise for granted. `condition` is that of its tree now.
   Outcome count(const Replies& replies, Condition condition) const;

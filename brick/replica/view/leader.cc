@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "brick/base/check.h"
 #include "brick/replica/view/quorum.h"
 
 namespace voldfs::replica::views {
@@ -26,7 +27,15 @@ void Leader::count(ViewStamp stored, const Replies& replies) {
     return voter == newest_.primary || (reply != nullptr && reply->report.stored.stamp() == newest_.stamp());
   };
   if (is_proposing() && stored == newest_.stamp() && is_write_quorum(newest_, has_stored)) commit();
-  if (committed_) extend_lease(*committed_, replies);
+  CHECK(committed_ || lease_end_ms_ == 0);  // LEASE
+  if (!committed_) return;
+  const View& view = *committed_;
+  extend_lease(view, replies);
+  const auto is_primary = [&](const Id& voter) { return voter == view.primary; };
+  CHECK(lease_end_ms_ != kForever || is_write_quorum(view, is_primary));                                 // JOINT_LEASE
+  CHECK(newest_.old_voters == view.voters || std::ranges::is_permutation(newest_.voters, view.voters));  // JOINT
+  CHECK(newest_.number - view.number <= 1);  // ONE_AT_A_TIME
+  CHECK(view.stamp() <= stored);             // STORE_FIRST
 }
 
 bool Leader::is_in_contact(const Replies& replies, int64_t since_ms) const {

@@ -4,6 +4,8 @@
 #include <cstdint>
 #include <string>
 
+#include "brick/base/status/replica_words.h"
+
 namespace voldfs::replica {
 
 // A point in a set's history. Two replicas that are exactly at one position have equal trees. Within a term, indexes
@@ -15,13 +17,7 @@ struct Position {
 };
 static_assert(sizeof(Position) == 16);
 
-// What a replica knows of its own tree, from the worst candidate for primary to the best.
-enum class Condition : uint8_t {
-  kUnusable = 0,   // blank, partly healed, or a witness: never a primary
-  kLostCache = 1,  // a power loss or a failed sync may have taken what was not synced
-  kInexact = 2,    // it has all that it has acknowledged, and perhaps parts of more: after a kill or a failed update
-  kExact = 3,      // exactly at its position
-};
+using status::Condition;
 
 struct TreeState {
   Condition condition = Condition::kUnusable;
@@ -32,6 +28,5 @@ struct TreeState {
 
 // For logs and the status.
 std::string to_string(const Position& position);
-const char* to_string(Condition condition);
 
 }  // namespace voldfs::replica

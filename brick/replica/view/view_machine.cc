@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "brick/base/check.h"
 #include "brick/replica/view/quorum.h"
 
 namespace voldfs::replica::views {
@@ -31,6 +32,7 @@ ViewMachine::ViewMachine(const Id& self, Timing timing, const VoteRecord& stored
       random_(random),
       started_ms_(now_ms),
       acceptor_(self, timing, stored, now_ms) {
+  CHECK(acceptor_.is_bound(now_ms) || stored.promised_to.is_none() || stored.promised_to == self);  // BOUND_AT_START
   update_report(now_ms);
 }
 
@@ -38,7 +40,10 @@ void ViewMachine::on_request(const Id& from, const Heartbeat& request, int64_t n
   const Report& report = request.report;
   if (!admit(from, report, now_ms) || report.stored.promised_to != from || !report.stored.view) return;
   const bool may_promise = !floor_ || (!abstains() && newest_view()->is_in_sync(from));
+  const auto [term, owner] = std::pair(acceptor_.record().promised, acceptor_.record().promised_to);
+  const bool may_move_on = report.stored.promised > term && !acceptor_.is_bound(now_ms);
   if (report.claim == Claim::kCandidate && may_promise) acceptor_.promise(report.stored.promised, from, now_ms);
+  CHECK(may_move_on || acceptor_.record().has_promised(term, owner));  // ONE_PROMISE, BOUND
   if (report.claim != Claim::kPrimary) return;
 
   const bool was_blank = !acceptor_.record().view;
@@ -115,10 +120,13 @@ void ViewMachine::advance(const TreeState& tree, int64_t now_ms) {
   if (candidate_) run_candidate(*candidate_, now_ms);
   if (leader_) run_leader(*leader_, now_ms);
   if (!candidate_ && !leader_) run_pre_vote(now_ms);
+  CHECK(!leader_ || (owns(leader_->term()) && !candidate_ && !pre_vote_));  // LEASE: it ends with a later promise
   update_report(now_ms);
 }
 
 Heartbeat ViewMachine::heartbeat(int64_t asked_ms) const {
+  const VoteRecord &told = report_.stored, &stored = acceptor_.stored();
+  CHECK(told.promised <= stored.promised && told.stamp() <= stored.stamp());  // SYNC_PROMISE, SYNC_VIEW
   return {report_, self_.tree.position, asked_ms, acceptor_.lease_end_ms()};
 }
 
@@ -214,7 +222,12 @@ void ViewMachine::run_candidate(const Candidate& candidate, int64_t now_ms) {
   if (outcome == Candidate::Outcome::kLost || !owns(candidate.term()) || !acceptor_.can_store(now_ms)) {
     step_down({}, now_ms);
   } else if (outcome == Candidate::Outcome::kWon && !acceptor_.is_dirty()) {
-    leader_.emplace(candidate.first_view(boot_for(candidate.term())), candidate.condition(), now_ms);
+    View first = candidate.first_view(boot_for(candidate.term()));
+    CHECK(first.is_in_sync(self_.id) && candidate.condition() != Condition::kUnusable);          // SUCCESSION
+    CHECK(newest_view()->stamp() <= candidate.base().stamp());                                   // NEWEST_VIEW
+    CHECK(acceptor_.stored().has_promised(first.term, self_.id));                                // SYNC_PROMISE
+    CHECK(candidate.condition() > Condition::kLostCache || first.boot == boot_for(first.term));  // NEW_BOOT
+    leader_.emplace(std::move(first), candidate.condition(), now_ms);
     candidate_.reset();
   }
 }

@@ -19,27 +19,28 @@ VoteLinks::VoteLinks(Dialer dial, Timing timing, Handlers handlers)
 void VoteLinks::stop() {
   std::list<Channel> outgoing;
   {
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     is_stopped_ = true;
     outgoing.swap(outgoing_);
-    std::ranges::for_each(outgoing, close);
-    std::ranges::for_each(incoming_, close);
+    for (Channel& channel : outgoing) close(channel);
+    for (Channel& channel : incoming_) close(channel);
     changed_.notify_all();
-    changed_.wait(lock, [&] { return incoming_.empty(); });
+    changed_.wait(lock, [&]() REQUIRES(mutex_) { return incoming_.empty(); });
   }
   for (Channel& channel : outgoing) channel.thread.join();
 }
 
 void VoteLinks::set_peers(const std::vector<Id>& peers) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   if (is_stopped_) return;
   for (Channel& channel : outgoing_) {
     if (std::ranges::count(peers, channel.dialed) == 0) close(channel);
     if (channel.has_ended) channel.thread.join();
   }
-  outgoing_.remove_if([](const Channel& channel) { return channel.has_ended; });
+  outgoing_.remove_if([](const Channel& channel) REQUIRES(mutex_) { return channel.has_ended; });
   for (const Id& peer : peers) {
-    const auto is_for_peer = [&](const Channel& channel) { return channel.dialed == peer && !channel.is_closed; };
+    const auto is_for_peer = [&](const Channel& channel)
+                                 REQUIRES(mutex_) { return channel.dialed == peer && !channel.is_closed; };
     if (std::ranges::any_of(outgoing_, is_for_peer)) continue;
     Channel& channel = outgoing_.emplace_back();
     channel.dialed = peer;
@@ -49,7 +50,7 @@ void VoteLinks::set_peers(const std::vector<Id>& peers) {
 }
 
 void VoteLinks::serve(Link& link) {
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   if (is_stopped_) return;
   const auto channel = incoming_.emplace(incoming_.end());
   channel->link = &link;
@@ -62,7 +63,7 @@ void VoteLinks::serve(Link& link) {
 }
 
 void VoteLinks::broadcast() {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   for (auto* channels : {&outgoing_, &incoming_}) {
     for (Channel& channel : *channels) {
       if (!std::exchange(channel.is_due, true) && channel.link != nullptr) channel.link->wake();
@@ -73,7 +74,7 @@ void VoteLinks::broadcast() {
 void VoteLinks::keep_dialing(Channel& channel) {
   ::pthread_setname_np(::pthread_self(), "vote-link");
   int64_t failures = 0;
-  std::unique_lock lock(mutex_);
+  MutexLock lock(mutex_);
   while (!channel.is_closed) {
     lock.unlock();
     Result<std::unique_ptr<Link>> link = dial_(channel.dialed, LinkKind::kVotes);
@@ -140,7 +141,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
 }
 
 bool VoteLinks::take_due(Channel& channel) {
-  const std::lock_guard lock(mutex_);
+  const MutexLock lock(mutex_);
   return std::exchange(channel.is_due, false);
 }
 

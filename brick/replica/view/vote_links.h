@@ -7,8 +7,8 @@
 #include <vector>
 
 #include "brick/base/id.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/net/link.h"
-#include "brick/replica/util/lock_order.h"
 #include "brick/replica/view/heartbeat.h"
 #include "brick/replica/view/limits.h"
 
@@ -42,18 +42,17 @@ class VoteLinks {
   // An incoming link, or one outgoing link after another.
   struct Channel {
     Id dialed;  // none: incoming
-    // These are guarded by mutex_.
-    Link* link = nullptr;
-    bool is_due = false;
-    bool is_closed = false;
-    bool has_ended = false;  // `thread` can be joined at once
+    Link* link GUARDED_BY(&VoteLinks::mutex_) = nullptr;
+    bool is_due GUARDED_BY(&VoteLinks::mutex_) = false;
+    bool is_closed GUARDED_BY(&VoteLinks::mutex_) = false;
+    bool has_ended GUARDED_BY(&VoteLinks::mutex_) = false;  // `thread` can be joined at once
     std::thread thread;
   };
 
   void keep_dialing(Channel& channel);
   void exchange(Channel& channel, Link& link);
   bool take_due(Channel& channel);
-  static void close(Channel& channel);
+  void close(Channel& channel) REQUIRES(mutex_);
 
   const Dialer dial_;
   const Timing timing_;
@@ -61,8 +60,8 @@ class VoteLinks {
 
   Mutex<LockLevel::kLeaf> mutex_;
   ConditionVariable changed_;
-  std::list<Channel> outgoing_, incoming_;
-  bool is_stopped_ = false;
+  std::list<Channel> outgoing_ GUARDED_BY(mutex_), incoming_ GUARDED_BY(mutex_);
+  bool is_stopped_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica::views

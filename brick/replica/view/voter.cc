@@ -12,7 +12,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/config/replica_entry.h"
-#include "brick/replica/util/lock_order.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/view/view_file.h"
 #include "brick/replica/view/view_machine.h"
 #include "brick/replica/view/vote_links.h"
@@ -62,7 +62,7 @@ class Voter::Impl {
 
   void stop() {
     std::call_once(stop_once_, [&] {
-      command([&](int64_t now_ms) {
+      command([&](int64_t now_ms) REQUIRES(mutex_) {
         is_stopped_ = true;
         machine_.resign({}, now_ms);
       });
@@ -75,7 +75,7 @@ class Voter::Impl {
   void set_replicas(std::vector<Id> ids) {
     const auto is_self = [&](const Id& id) { return is_same_replica(id, options_.self); };
     const auto rank = static_cast<uint8_t>(std::ranges::find_if(ids, is_self) - ids.begin());
-    command([&](int64_t) { machine_.set_rank(rank); });
+    command([&](int64_t) REQUIRES(mutex_) { machine_.set_rank(rank); });
     std::erase_if(ids, is_self);
     links_.set_peers(ids);
   }
@@ -83,7 +83,7 @@ class Voter::Impl {
   void serve(Link& link) { links_.serve(link); }
 
   VoterState state() const {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     return state_;
   }
 
@@ -96,28 +96,28 @@ class Voter::Impl {
 
   bool propose(const View& next) {
     bool is_taken = false;
-    command([&](int64_t) { is_taken = machine_.propose(next); });
+    command([&](int64_t) REQUIRES(mutex_) { is_taken = machine_.propose(next); });
     return is_taken;
   }
 
   void resign(const Id& successor) {
-    command([&](int64_t now_ms) { machine_.resign(successor, now_ms); });
+    command([&](int64_t now_ms) REQUIRES(mutex_) { machine_.resign(successor, now_ms); });
   }
 
   Explained<void> force_promote() {
     Explained<void> begun = explain("This replica is stopping. Start it, and promote it again.");
     uint64_t term = 0;
     step([](int64_t) {});  // the machine decides by the tree that it saw last
-    step([&](int64_t now_ms) {
+    step([&](int64_t now_ms) REQUIRES(mutex_) {
       begun = machine_.force_promote(now_ms);
       term = machine_.acceptor().record().promised;
     });
     if (!begun) return begun;
 
-    std::unique_lock lock(mutex_);
-    const auto is_stored = [&] { return machine_.acceptor().stored().promised >= term; };
+    MutexLock lock(mutex_);
+    const auto is_stored = [&]() REQUIRES(mutex_) { return machine_.acceptor().stored().promised >= term; };
     wake_.wait_for(lock, std::chrono::milliseconds(views::kPromotionMaxMs),
-                   [&] { return is_stored() || has_write_failed_ || is_stopped_; });
+                   [&]() REQUIRES(mutex_) { return is_stored() || has_write_failed_ || is_stopped_; });
     if (is_stored()) return {};
     return explain(
         "This replica cannot write .voldfs/replica/view. Check its disk: the promotion takes effect "
@@ -125,23 +125,23 @@ class Voter::Impl {
   }
 
  private:
-  using Event = std::function<void(int64_t now_ms)>;
+  using Event = std::function<void(int64_t now_ms)>;  // runs under mutex_
 
   views::VoteLinks::Handlers link_handlers() {
     views::VoteLinks::Handlers handlers;
     handlers.heartbeat = [this](int64_t asked_ms) {
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       return machine_.heartbeat(asked_ms);
     };
     handlers.on_request = [this](const Id& from, const views::Heartbeat& request) {
-      step([&](int64_t now_ms) { machine_.on_request(from, request, now_ms); });
+      step([&](int64_t now_ms) REQUIRES(mutex_) { machine_.on_request(from, request, now_ms); });
     };
     handlers.on_reply = [this](const Id& from, const views::Heartbeat& reply) {
-      step([&](int64_t now_ms) { machine_.on_reply(from, reply, now_ms); });
+      step([&](int64_t now_ms) REQUIRES(mutex_) { machine_.on_reply(from, reply, now_ms); });
     };
     handlers.watermarks = [this](const Id& to) {
       const Position checkpoint = options_.durable_position ? options_.durable_position() : Position{};
-      const std::lock_guard lock(mutex_);
+      const MutexLock lock(mutex_);
       const views::VoteRecord& stored = machine_.acceptor().stored();
       return views::Watermarks{{stored.promised, stored.stamp(), checkpoint}, watermarks_.get(to)};
     };
@@ -156,7 +156,7 @@ class Voter::Impl {
 
   void take_own_watermark(const views::Watermark& mark) {
     const Position position = tree_state().position;
-    command([&](int64_t now_ms) {
+    command([&](int64_t now_ms) REQUIRES(mutex_) {
       const auto floor = machine_.on_watermark(mark, position, now_ms);
       if (!floor) return;
       if (!state_.is_rolled_back)
@@ -167,9 +167,9 @@ class Voter::Impl {
 
   // Applies an event, and advances the machine.
   void step(const Event& event) {
-    const std::lock_guard in_order(step_mutex_);
+    const MutexLock in_order(step_mutex_);
     const TreeState tree = tree_state();
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     if (is_stopped_) return;
     const uint64_t revision = machine_.revision();
     const int64_t now_ms = boottime_ms();
@@ -182,15 +182,15 @@ class Voter::Impl {
 
   // Applies an event, and leaves advancing to the timer: the caller may hold locks that the callbacks take.
   void command(const Event& event) {
-    const std::lock_guard lock(mutex_);
+    const MutexLock lock(mutex_);
     event(boottime_ms());
     publish();
     has_news_ = true;
     wake_.notify_all();
   }
 
-  // Shows the machine's state to this process. Requires mutex_, so a lease ends here before any peer can hear of that.
-  void publish() {
+  // Shows the machine's state to this process. Under the lock, so a lease ends here before any peer can hear of that.
+  void publish() REQUIRES(mutex_) {
     const int64_t now_ms = boottime_ms();
     const views::Acceptor& acceptor = machine_.acceptor();
     const views::Leader* leader = machine_.leader();
@@ -227,8 +227,8 @@ class Voter::Impl {
     ::pthread_setname_np(::pthread_self(), "vote-timer");
     const std::chrono::milliseconds tick(std::min(views::kTickMaxMs, timing_.heartbeat_ms() / 2));
     while (true) {
-      std::unique_lock lock(mutex_);
-      wake_.wait_for(lock, tick, [&] { return has_news_ || is_stopped_; });
+      MutexLock lock(mutex_);
+      wake_.wait_for(lock, tick, [&]() REQUIRES(mutex_) { return has_news_ || is_stopped_; });
       if (is_stopped_) return;
       const bool has_news = std::exchange(has_news_, false);
       lock.unlock();
@@ -239,9 +239,9 @@ class Voter::Impl {
 
   void run_writer() {
     ::pthread_setname_np(::pthread_self(), "vote-writer");
-    std::unique_lock lock(mutex_);
+    MutexLock lock(mutex_);
     while (true) {
-      wake_.wait(lock, [&] { return machine_.acceptor().is_dirty() || is_stopped_; });
+      wake_.wait(lock, [&]() REQUIRES(mutex_) { return machine_.acceptor().is_dirty() || is_stopped_; });
       if (is_stopped_) return;
       const views::VoteRecord record = machine_.acceptor().record();
       const bool is_retry = has_write_failed_;
@@ -249,14 +249,15 @@ class Voter::Impl {
       store(record, is_retry);
       lock.lock();
       if (!has_write_failed_) continue;
-      wake_.wait_for(lock, std::chrono::milliseconds(timing_.heartbeat_ms()), [&] { return is_stopped_; });
+      wake_.wait_for(lock, std::chrono::milliseconds(timing_.heartbeat_ms()),
+                     [&]() REQUIRES(mutex_) { return is_stopped_; });
     }
   }
 
   void store(const views::VoteRecord& record, bool is_retry) {
     const bool is_new_view = record.stamp() != file_.contents().record.stamp();
     const Result<void> written = file_.write(record);
-    step([&](int64_t now_ms) {
+    step([&](int64_t now_ms) REQUIRES(mutex_) {
       has_write_failed_ = !written;
       written ? machine_.on_stored(record, now_ms) : machine_.on_store_failed();
     });
@@ -279,13 +280,12 @@ class Voter::Impl {
   Mutex<LockLevel::kVoteStep> step_mutex_;  // keeps an older state of the tree from overtaking a newer one
   mutable Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable wake_;
-  // Guarded by mutex_.
-  views::ViewMachine machine_;
-  VoterState state_;
-  bool has_news_ = true;  // the timer is to advance the machine and to call `changed`
-  bool was_leased_ = false;
-  bool has_write_failed_ = false;
-  bool is_stopped_ = false;
+  views::ViewMachine machine_ GUARDED_BY(mutex_);
+  VoterState state_ GUARDED_BY(mutex_);
+  bool has_news_ GUARDED_BY(mutex_) = true;  // the timer is to advance the machine and to call `changed`
+  bool was_leased_ GUARDED_BY(mutex_) = false;
+  bool has_write_failed_ GUARDED_BY(mutex_) = false;
+  bool is_stopped_ GUARDED_BY(mutex_) = false;
   // Written under mutex_.
   std::atomic<uint64_t> promised_ = 0, lease_term_ = 0;
   std::atomic<int64_t> lease_end_ms_ = 0;

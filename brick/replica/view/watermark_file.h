@@ -3,8 +3,7 @@
 #include <array>
 
 #include "brick/base/background_thread.h"
-#include "brick/base/result.h"
-#include "brick/replica/util/lock_order.h"
+#include "brick/base/mutex.h"
 #include "brick/replica/view/heartbeat.h"
 #include "brick/replica/view/limits.h"
 
@@ -30,15 +29,16 @@ class WatermarkFile {
     std::array<Entry, kMembersMax> entries{};  // the last one raised comes first
     std::array<std::byte, kBlockBytes - sizeof checksum - sizeof entries>
         zeros{};  // btrfs overwrites only whole blocks in place
+
+    const auto& checked() const { return entries; }
   };
 
   void run();
-  Result<void> write(Contents contents) const;
 
   const int folder_;
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  Contents contents_;  // guarded by mutex_, as is_dirty_
-  bool is_dirty_ = false;
+  Contents contents_ GUARDED_BY(mutex_);
+  bool is_dirty_ GUARDED_BY(mutex_) = false;
   BackgroundThread writer_;  // writes what is left before it ends
 };
 

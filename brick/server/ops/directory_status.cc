@@ -15,7 +15,7 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
   const auto policy = access.policy();
   status::Brick out{.follows_moves = true,
                     .read_only = policy->is_read_only,
-                    .disk = std::string(to_string(disk_health(directory.dot()))),
+                    .disk = OpenEnum(disk_health(directory.dot())),
                     .encryption = std::string(policy->encryption_name()),
                     .secret_id = secret_id(policy->keyring.current),
                     .version = release_text(own_release()),

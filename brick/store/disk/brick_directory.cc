@@ -14,6 +14,7 @@
 #include "brick/base/config/secret_text.h"
 #include "brick/base/config/volume_options.h"
 #include "brick/base/disk/brick_processes.h"
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/former_use.h"
 #include "brick/base/text/input_file.h"
@@ -37,8 +38,9 @@ Explained<std::shared_ptr<BrickDirectory>> BrickDirectory::open(const StoreOptio
   self->root_.reset(::open(options.path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (!self->root_) return explain(self->complaint("cannot be opened", Error::from_errno()));
   self->dot_.reset(openat(self->root(), ".voldfs", O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
-  if (!self->dot_ || !exists_at(self->dot(), "brick.json", 0))
-    return explain(self->complaint("is not a brick: make it one with `voldctl brick init`."));
+  const auto is_brick = self->dot_ ? exists_at(self->dot(), "brick.json", 0) : fail_errno();
+  if (!is_brick && is_disk_error(is_brick.error())) return explain(self->complaint("cannot be read", is_brick.error()));
+  if (is_brick != true) return explain(self->complaint("is not a brick: make it one with `voldctl brick init`."));
   if (auto done = self->take_lock(); !done) return explain(done.error());
   if (auto done = self->load_identity(); !done) return explain(done.error());
   if (auto done = self->load_secrets(); !done) return explain(done.error());

@@ -8,9 +8,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include <atomic>
 #include <cstdio>
 #include <utility>
 
+#include "brick/base/check.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/xattrat.h"
 
@@ -18,6 +20,7 @@ namespace voldfs::store {
 namespace {
 
 thread_local Disk* bound_disk = nullptr;
+std::atomic<bool> needs_scopes = false;
 
 }  // namespace
 
@@ -26,9 +29,13 @@ Disk& Disk::plain() {
   return *instance;
 }
 
-Disk& disk() { return bound_disk != nullptr ? *bound_disk : Disk::plain(); }
+Disk& disk() {
+  CHECK(bound_disk != nullptr || !needs_scopes.load());
+  return bound_disk != nullptr ? *bound_disk : Disk::plain();
+}
+void require_disk_scopes() { needs_scopes = true; }
 
-DiskScope::DiskScope(Disk* disk) : outer_(std::exchange(bound_disk, disk)) {}
+DiskScope::DiskScope(Disk* disk) : outer_(std::exchange(bound_disk, disk != nullptr ? disk : &Disk::plain())) {}
 DiskScope::~DiskScope() { bound_disk = outer_; }
 
 int Disk::openat(int dir, const char* path, int flags, mode_t mode) {

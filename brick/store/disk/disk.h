@@ -88,8 +88,10 @@ class Disk {
   virtual Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags);
 };
 
-// The disk of the calling thread's innermost DiskScope, or else the plain one.
+// The disk of the calling thread's innermost DiskScope. Without one it is the plain disk, but a process that has
+// called require_disk_scopes() ends: a replica would change its own copy alone.
 Disk& disk();
+void require_disk_scopes();
 
 // Binds a disk to the calling thread. Scopes nest.
 class DiskScope {

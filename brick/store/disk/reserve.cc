@@ -130,7 +130,8 @@ Result<void> Reserve::load() {
   }
   if (is_loaded_) return {};
   uint64_t found = 0;
-  while (exists_at(dot_, placeholder(found).c_str())) ++found;
+  for (Result<bool> exists; (exists = exists_at(dot_, placeholder(found).c_str())) != false; ++found)
+    if (!exists) return fail(exists.error());
   inodes_ = found;
   is_loaded_ = true;
   return {};

@@ -80,8 +80,9 @@ Result<void> record_prepared(const Store& store, const TxnValue& txn, const wire
   };
   unique_fd fd(make());
   if (!fd && errno == EEXIST) {
-    const bool is_recorded = exists_at(store.txn(), record.c_str());
-    if (is_recorded || !is_unprepared(store.txn(), stub)) return fail(EEXIST);
+    const auto is_recorded = exists_at(store.txn(), record.c_str());
+    if (!is_recorded) return fail(is_recorded.error());
+    if (*is_recorded || !is_unprepared(store.txn(), stub)) return fail(EEXIST);
     disk().unlinkat(store.txn(), stub.c_str(), 0);  // of an attempt that failed
     fd.reset(make());
   }

@@ -64,8 +64,8 @@ Result<void> install_copy(Store& store, const wire::MoverBody& mover, const wire
   if (!staging) return fail(staging.error());
   const std::string staged = staged_name(step.file.id, step.link);
   const auto installed = change_unseen(store, step.dir, name, [&](const Directory& dir) -> Result<void> {
-    if (!exists_at(staging->get(), staged.c_str())) {
-      if (errno != ENOENT) return fail_errno();
+    if (const auto is_staged = exists_at(staging->get(), staged.c_str()); is_staged != true) {
+      if (!is_staged) return fail(is_staged.error());
       // Installed before, unless the copy is lost. Then the original must stay.
       return get_id_at(dir.fd(), name.c_str()) == step.file.id ? Result<void>() : fail(EUCLEAN);
     }

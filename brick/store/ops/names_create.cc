@@ -90,7 +90,7 @@ Result<void> check_takes_names(const Directory& dir) {
 
 Result<void> vacate(Store& store, const Directory& dir, const std::string& name, wire::EntryBody& met) {
   // First what is nearly always so, and what read_entry() says of a skeleton too.
-  if (!exists_at(dir.fd(), name.c_str())) return errno == ENOENT ? Result<void>() : fail_errno();
+  if (const auto is_taken = exists_at(dir.fd(), name.c_str()); is_taken != true) return is_taken.map([](bool) {});
   auto found = read_entry(store, dir, name);
   if (found && !is_mere_copy(*found)) {
     met = *found;

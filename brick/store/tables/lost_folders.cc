@@ -48,7 +48,7 @@ void restore_lost_folders(Store& store) {
     spdlog::warn("folder_made_again name={} error={}", name, made ? 0 : made.error().code);
   }
   const std::string root_entry = IdFolder::path(kRootId);
-  if (exists_at(directories.index_fd(), root_entry.c_str()) || errno != ENOENT) return;
+  if (exists_at(directories.index_fd(), root_entry.c_str()) != false) return;
   const auto built = directories.rebuild_index();
   spdlog::warn("index_rebuilt error={}", built ? 0 : built.error().code);
 }

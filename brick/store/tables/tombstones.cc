@@ -24,8 +24,8 @@ Error Tombstones::absence_of(const Id& directory) const {
 }
 
 Result<void> Tombstones::refuse(const Id& id, int status) const {
-  if (exists_at(folder_.fd(), IdFolder::path(id).c_str())) return fail(status);
-  return errno == ENOENT ? Result<void>() : fail_errno();
+  const auto exists = exists_at(folder_.fd(), IdFolder::path(id).c_str());
+  return exists == true ? fail(status) : exists.map([](bool) {});
 }
 
 Result<void> Tombstones::make(const Id& id) {

@@ -12,12 +12,12 @@
 #include "mgmt/member/backup.h"
 #include "mgmt/host/examine.h"
 #include "mgmt/util/files.h"
+#include "tools/ctl/cluster/activity/live_top.h"
 #include "tools/ctl/cluster/backup_output.h"
-#include "tools/ctl/cluster/change.h"
-#include "tools/ctl/cluster/examination.h"
-#include "tools/ctl/cluster/live_top.h"
-#include "tools/ctl/cluster/state_source.h"
-#include "tools/ctl/cluster/status_verb.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/state_source.h"
+#include "tools/ctl/cluster/status/examination.h"
+#include "tools/ctl/cluster/status/status_verb.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
 #include "tools/ctl/verb.h"
@@ -161,7 +161,8 @@ Explained<Report> events(const Place& place, bool follow) {
 
 Explained<Report> webhooks(const Place& place, const std::string& op, const std::string& url) {
   if (op != "list") {
-    const auto result = change_cluster(place, "webhook-" + op, {{"url", url}});
+    const auto result =
+        op == "add" ? change_cluster(place, mgmt::WebhookAdd{url}) : change_cluster(place, mgmt::WebhookRemove{url});
     if (!result) return explain("webhook " + op + ": failed: " + result.error());
     return Report{"webhook " + op + ": " + success_text(*result) + "\n", {{"result", *result}}};
   }

@@ -9,9 +9,9 @@
 #include "mgmt/util/address.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/brick_spec.h"
-#include "tools/ctl/cluster/change.h"
-#include "tools/ctl/cluster/peer_names.h"
-#include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/peer_names.h"
+#include "tools/ctl/cluster/client/state_source.h"
 #include "tools/ctl/progress.h"
 #include "tools/ctl/table.h"
 #include "tools/ctl/verb.h"
@@ -128,14 +128,13 @@ Explained<Report> probe(const Place& place, const ProbeWords& words) {
   return report;
 }
 
-Explained<Report> change_peer(const Place& place, const std::string& verb, const std::string& host,
-                              const std::string& op, Json fields) {
+Explained<Report> change_peer(const Place& place, const std::string& verb, const std::string& host, auto command) {
   const auto reading = read_peers(place, false);
   if (!reading) return explain(reading.error());
   const Json* const peer = peer_of(place, *reading, host);
   if (!peer) return explain("peer " + verb + ": failed: " + mgmt::no_peer(host));
-  fields["peer"] = peer->at("id");
-  const auto result = change_cluster(place, op, std::move(fields));
+  command.peer = mgmt::decode<Id>(peer->at("id"));
+  const auto result = change_cluster(place, command);
   if (!result) return explain("peer " + verb + ": failed: " + result.error());
   Report report{"peer " + verb + ": " + success_text(*result) + "\n", *result};
   const std::string behind = joined(result->value("behind", Arguments()));
@@ -148,11 +147,11 @@ Explained<Report> change_peer(const Place& place, const std::string& verb, const
 // ADDRESS or ADDRESS:PORT; the log's port goes with the other, as that of the daemon does.
 Explained<Report> set_address(const Place& place, const std::string& host, const std::string& where,
                               uint16_t raft_port) {
-  Json fields = {{"address", canonical_host(where)}};
+  mgmt::PeerSetAddress command{.address = canonical_host(where)};
   if (const auto with_port = parse_host_port(where))
-    fields = {{"address", with_port->host}, {"api_port", with_port->port}, {"raft_port", with_port->port - 1}};
-  if (raft_port != 0) fields["raft_port"] = raft_port;
-  auto report = change_peer(place, "set-address", host, "peer-set-address", std::move(fields));
+    command = {.address = with_port->host, .api_port = Json(with_port->port), .raft_port = Json(with_port->port - 1)};
+  if (raft_port != 0) command.raft_port = Json(raft_port);
+  auto report = change_peer(place, "set-address", host, command);
   if (report && report->json.value("pending", false)) {
     report->text = "peer set-address: noted\n";
     report->note =
@@ -169,7 +168,7 @@ Explained<Report> set_address(const Place& place, const std::string& host, const
 
 Explained<Report> detach(const Place& place, const std::string& host) {
   if (!confirm(place, "The peer will leave the cluster. Do you want to continue?")) return declined("peer detach");
-  return change_peer(place, "detach", host, "peer-remove", Json::object());
+  return change_peer(place, "detach", host, mgmt::PeerRemove{});
 }
 
 Explained<Report> status(const Place& place) {
@@ -185,7 +184,7 @@ Explained<Report> status(const Place& place) {
             "Uuid: " + peer.at("id").get<std::string>() + "\nState: Peer in Cluster (" +
             state_coloured(*reading, peer) + ")\n" +
             (peer.value("witness", false) ? "Witness: holds no bricks\n" : "") +
-            (peer.value("role", "") == "standby" ? "Role: stand-by, without a vote\n" : "");
+            (peer.value("role", "") == to_string(mgmt::PeerRole::kStandby) ? "Role: stand-by, without a vote\n" : "");
   }
   return report_of(*reading, "Number of Peers: " + std::to_string(others) + "\n" + text,
                    {{"peers", reading->state.at("peers")}, {"status", reading->status->peers}});
@@ -286,13 +285,14 @@ void add_peer_commands(CLI::App& app, Chosen& chosen, const std::shared_ptr<Plac
     {.name = "rename", .summary = "Rename a node",
      .forms = {"HOST NAME"}, .example = "server2 store2",
      .run = [](const Place& p, const VerbLine& line) {
-       return change_peer(p, "rename", line["HOST"], "peer-set-address", {{"name", line["NAME"]}});
+       return change_peer(p, "rename", line["HOST"], mgmt::PeerSetAddress{.name = line["NAME"]});
      },
      .new_names = {"NAME"}},
     {.name = "set-role", .summary = "Give a node a vote, or take it away",
      .forms = {"HOST voter|standby"}, .example = "server4 standby",
      .run = [](const Place& p, const VerbLine& line) {
-       return change_peer(p, "set-role", line["HOST"], "peer-set-role", {{"role", line.keywords[0]}});
+       const OpenEnum<mgmt::PeerRole> role(line.keywords[0]);
+       return change_peer(p, "set-role", line["HOST"], mgmt::PeerSetRole{.role = role});
      }},
     {.name = "recover", .summary = "Give up lost voters, and regain a majority",
      .forms = {"HOST..."}, .example = "server2 server3",

@@ -7,22 +7,22 @@
 
 #include "brick/base/text/user_text.h"
 #include "dht/map/volume_map.h"
-#include "tools/ctl/cluster/change.h"
-#include "tools/ctl/cluster/instances.h"
-#include "tools/ctl/cluster/ok_to_stop.h"
-#include "tools/ctl/cluster/option_verbs.h"
-#include "tools/ctl/cluster/profile_verbs.h"
-#include "tools/ctl/cluster/quarantine_verbs.h"
-#include "tools/ctl/cluster/quota_verbs.h"
-#include "tools/ctl/cluster/replica_changes.h"
-#include "tools/ctl/cluster/replica_verbs.h"
-#include "tools/ctl/cluster/secret_verbs.h"
-#include "tools/ctl/cluster/state_source.h"
-#include "tools/ctl/cluster/summary.h"
-#include "tools/ctl/cluster/task_text.h"
-#include "tools/ctl/cluster/task_verbs.h"
-#include "tools/ctl/cluster/volume_change.h"
-#include "tools/ctl/cluster/volume_text.h"
+#include "tools/ctl/cluster/activity/profile_verbs.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/client/state_source.h"
+#include "tools/ctl/cluster/client/volume_change.h"
+#include "tools/ctl/cluster/replicas/ok_to_stop.h"
+#include "tools/ctl/cluster/replicas/quarantine_verbs.h"
+#include "tools/ctl/cluster/replicas/replica_changes.h"
+#include "tools/ctl/cluster/replicas/replica_verbs.h"
+#include "tools/ctl/cluster/settings/option_verbs.h"
+#include "tools/ctl/cluster/settings/quota_verbs.h"
+#include "tools/ctl/cluster/settings/secret_verbs.h"
+#include "tools/ctl/cluster/status/summary.h"
+#include "tools/ctl/cluster/status/volume_text.h"
+#include "tools/ctl/cluster/tasks/task_text.h"
+#include "tools/ctl/cluster/tasks/task_verbs.h"
 
 // voldctl volume: verbs, order of arguments and output are those of `gluster volume`.
 namespace voldfs::ctl {
@@ -38,7 +38,7 @@ Explained<Report> create(const Place& place, const VerbLine& line) {
   name_peers(place, bricks);
   if (*shape && !(*shape)->is_plain()) return create_replicated(place, name, **shape, bricks, force);
   return changed("create", name,
-                 change_cluster(place, "volume-create", {{"volume", name}, {"bricks", bricks}, {"force", force}}),
+                 change_volume(place, kRequestOp<mgmt::VolumeCreate>, name, {.bricks = bricks, .force = force}),
                  ": please start the volume to access data");
 }
 
@@ -48,14 +48,12 @@ Explained<Report> serve(const Place& place, const VerbLine& line, bool online) {
   const bool force = line.has("force");
   if (!online && !confirm(place, "Stopping volume will make its data inaccessible. Do you want to continue?"))
     return declined("volume stop");
-  auto report = changed(verb, name, change_cluster(place, "volume-" + verb, {{"volume", name}, {"force", force}}));
+  auto report = changed(verb, name,
+                        online ? change_cluster(place, mgmt::VolumeStart{name, force})
+                               : change_cluster(place, mgmt::VolumeStop{name, force}));
   if (!report) return report;
   report = with_pending(std::move(*report), await_bricks(place, verb, name, online), online);
   return online ? await_sets(place, name, std::move(*report)) : report;
-}
-
-Explained<Report> grow(const Place& place, const std::string& verb, const std::string& name, Json fields) {
-  return changed(verb, name, change_volume(place, verb, name, std::move(fields)));
 }
 
 Explained<Report> add_bricks(const Place& place, const VerbLine& line) {
@@ -71,7 +69,8 @@ Explained<Report> add_bricks(const Place& place, const VerbLine& line) {
   if (*shape && volume.is_null())
     return changed("add-brick", name, before ? take_one_volume(*before, name) : explain(before.error()));
   if (*shape && *shape != shape_in(volume.at("map"))) return add_replicas(place, volume, **shape, bricks, force);
-  auto report = grow(place, "add-brick", name, {{"bricks", bricks}, {"force", force}});
+  auto report = changed("add-brick", name,
+                        change_volume(place, kRequestOp<mgmt::AddBrick>, name, {.bricks = bricks, .force = force}));
   if (!report) return report;
   if (volume.is_null() || !volume.value("started", false)) return with_pending(std::move(*report), Json::array(), true);
   const size_t first = volume.at("map").at("bricks").back().at("ordinal").get<size_t>() + 1;
@@ -82,7 +81,7 @@ Explained<Report> add_bricks(const Place& place, const VerbLine& line) {
 Explained<Report> set_weights(const Place& place, const VerbLine& line) {
   Arguments bricks = line.all(kBrickTerm);
   name_peers(place, bricks);
-  Json weights = Json::object();
+  mgmt::Request request;
   for (size_t i = 0; i < bricks.size(); ++i) {
     const std::string& text = line.all("WEIGHT")[i];
     uint32_t weight = 0;
@@ -90,28 +89,28 @@ Explained<Report> set_weights(const Place& place, const VerbLine& line) {
     if (error != std::errc() || end != text.data() + text.size())
       return wrong_line("volume set-weight: " + quote_for_message(text) + " is not a whole number from 0 to " +
                         std::to_string(UINT32_MAX) + ".");
-    if (!weights.emplace(bricks[i], weight).second)
+    if (!request.weights.ensure().emplace(bricks[i], weight).second)
       return wrong_line("volume set-weight: the brick " + quote_for_message(bricks[i]) + " was named twice.");
   }
-  return grow(place, "set-weight", line["NAME"], {{"weights", std::move(weights)}});
+  return changed("set-weight", line["NAME"], change_volume(place, kRequestOp<mgmt::SetWeight>, line["NAME"], request));
 }
 
 Explained<Report> remove(const Place& place, const std::string& name) {
   // The volume that was asked about is deleted, and none that was made under its name meanwhile.
   const auto reading = read_cluster(place, false, name);
   if (!reading) return explain(reading.error());
-  Json fields = {{"volume", name}};
+  mgmt::VolumeDelete command{name};
   if (reading->state["volumes"].contains(name))
-    fields["volume_id"] = reading->state["volumes"][name].at("map").at("volume").at("id");
+    command.volume_id = reading->state["volumes"][name].at("map").at("volume").at("id").get<std::string>();
   if (!confirm(
           place,
           "Deleting volume will erase all information about the volume. The files stay on its bricks. Do you want to continue?"))
     return declined("volume delete");
-  return changed("delete", name, change_cluster(place, "volume-delete", std::move(fields)));
+  return changed("delete", name, change_cluster(place, command));
 }
 
 Explained<Report> rename(const Place& place, const std::string& name, const std::string& to) {
-  return changed("rename", name, change_cluster(place, "volume-rename", {{"volume", name}, {"to", to}}));
+  return changed("rename", name, change_cluster(place, mgmt::VolumeRename{name, to}));
 }
 
 // Of a volume's name on the command line: all volumes, or this one.
@@ -169,7 +168,7 @@ Explained<Report> status(const Place& place, const VerbLine& line) {
   std::map<std::string, std::string> health;
   for (const auto& [each, volume] : volumes->items()) {
     task_by_volume[each] = task_of(volume, bricks);
-    health[each] = health_word(health_of(volume, bricks));
+    health[each] = to_string(health_of(volume, bricks));
   }
   if (!brick.empty())
     if (auto kept = keep_brick(*volumes, name, brick); !kept) return explain(kept.error());

@@ -10,8 +10,8 @@
 #include "tools/ctl/command_line/verb_path.h"
 #include "tools/ctl/xml.h"
 #ifdef VOLDFS_HAVE_MGMT
-#include "tools/ctl/cluster/peer_names.h"
-#include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/client/peer_names.h"
+#include "tools/ctl/cluster/client/state_source.h"
 #include "tools/ctl/dashboard/noun_dashboard.h"
 #include "tools/ctl/gluster/program.h"
 #include "tools/ctl/gluster/queries.h"

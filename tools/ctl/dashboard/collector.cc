@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "brick/base/clock.h"
-#include "tools/ctl/cluster/activity.h"
-#include "tools/ctl/cluster/examination.h"
-#include "tools/ctl/cluster/quota_list.h"
+#include "tools/ctl/cluster/activity/activity.h"
+#include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/cluster/status/examination.h"
 #include "tools/ctl/dashboard/overview.h"
 
 namespace voldfs::ctl {

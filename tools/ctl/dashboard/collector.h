@@ -6,7 +6,7 @@
 #include <optional>
 #include <string>
 
-#include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/client/state_source.h"
 #include "tools/ctl/dashboard/poller.h"
 #include "tools/ctl/dashboard/rate_history.h"
 

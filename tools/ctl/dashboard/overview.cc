@@ -5,10 +5,10 @@
 #include <utility>
 
 #include "mgmt/host/examine_damage.h"
-#include "tools/ctl/cluster/instances.h"
-#include "tools/ctl/cluster/summary.h"
-#include "tools/ctl/cluster/task_text.h"
-#include "tools/ctl/cluster/volume_text.h"
+#include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/status/summary.h"
+#include "tools/ctl/cluster/status/volume_text.h"
+#include "tools/ctl/cluster/tasks/task_text.h"
 
 namespace voldfs::ctl {
 namespace {
@@ -27,7 +27,7 @@ Json overview_of_brick(const std::string& volume, bool is_started, const Json& w
           {"volume", volume},
           {"host", entry.at("node")},
           {"path", entry.at("path")},
-          {"leaving", whole.value("state", "") == "leaving" || entry.value("leaving", false)},
+          {"leaving", state_in(whole) == dht::BrickState::kLeaving || entry.value("leaving", false)},
           {"state", brick_state_word(live, is_started)},
           {"trouble", live.trouble.held.value_or(damage.what.empty() ? "" : "It " + damage.what + " " + damage.mend)},
           {"device", live.file_system->device},

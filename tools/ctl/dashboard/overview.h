@@ -1,6 +1,6 @@
 #pragma once
 
-#include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/client/state_source.h"
 
 namespace voldfs::ctl {
 

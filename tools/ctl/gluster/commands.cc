@@ -7,7 +7,7 @@
 
 #include "brick/base/text/json_input.h"
 #include "tools/ctl/abbreviation.h"
-#include "tools/ctl/cluster/change.h"
+#include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/gluster/failure.h"
 #include "tools/ctl/gluster/handlers.h"
 

@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/ctl/cluster/volume_change.h"
+#include "tools/ctl/cluster/client/volume_change.h"
 
 namespace voldfs::ctl::gluster {
 

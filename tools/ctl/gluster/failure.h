@@ -1,6 +1,6 @@
 #pragma once
 
-#include "tools/ctl/cluster/volume_change.h"
+#include "tools/ctl/cluster/client/volume_change.h"
 #include "tools/ctl/gluster/answer.h"
 
 namespace voldfs::ctl::gluster {

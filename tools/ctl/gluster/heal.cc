@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tools/ctl/cluster/heal_report.h"
+#include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/gluster/failure.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
@@ -22,9 +22,9 @@ struct HealRow {
 // next server, so a set counts at least 1 while it is down, or has replicas that run and have not joined.
 uint64_t entries_to_heal(const HealSet& set) {
   const bool all_run = std::ranges::all_of(set.replicas, &HealReplica::online);
-  const auto has = [&](const char* state) { return std::ranges::count(set.replicas, state, &HealReplica::state) != 0; };
-  const bool is_busy =
-      set.state == "down" || has("healing") || has("catching-up") || (all_run && set.state != "healthy");
+  const auto has = [&](CopyState state) { return std::ranges::count(set.replicas, state, &HealReplica::state) != 0; };
+  const bool is_busy = set.state == Health::kDown || has(CopyState::kHealing) || has(CopyState::kCatchingUp) ||
+                       (all_run && set.state != Health::kHealthy);
   return std::max<uint64_t>(*set.items_pending, is_busy ? 1 : 0);
 }
 
@@ -40,7 +40,7 @@ Explained<std::vector<HealRow>> read_heal_rows(Context& context, const std::stri
   status::read_value(info->at("sets"), sets);
   for (const HealSet& set : sets) {
     for (const HealReplica& replica : set.replicas) {
-      const bool is_source = replica.state == "primary" || set.primary->empty();
+      const bool is_source = replica.state == CopyState::kPrimary || set.primary->empty();
       rows.push_back(
           {replica.brick, peer_ids[replica.id.uuid()], replica.online, is_source ? entries_to_heal(set) : 0});
     }

@@ -6,7 +6,7 @@
 
 #include "brick/base/host.h"
 #include "mgmt/state/cluster_state.h"
-#include "tools/ctl/cluster/peer_names.h"
+#include "tools/ctl/cluster/client/peer_names.h"
 
 namespace voldfs::ctl::gluster {
 

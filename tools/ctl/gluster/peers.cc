@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "tools/ctl/cluster/peer_names.h"
+#include "tools/ctl/cluster/client/peer_names.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/host_names.h"
 

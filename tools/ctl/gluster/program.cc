@@ -7,7 +7,7 @@
 #include <iostream>
 #include <sstream>
 
-#include "tools/ctl/cluster/peer_names.h"
+#include "tools/ctl/cluster/client/peer_names.h"
 #include "tools/ctl/gluster/commands.h"
 
 namespace voldfs::ctl::gluster {

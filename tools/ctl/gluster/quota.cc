@@ -1,7 +1,7 @@
 #include <spdlog/fmt/fmt.h>
 
 #include "mgmt/host/task_status.h"
-#include "mgmt/state/quota_commands.h"
+#include "mgmt/util/refusals.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/table.h"
 

@@ -45,7 +45,7 @@ struct TaskTable {
 TaskTable make_task_table(const mgmt::TaskSummary& task, const Reading& cluster) {
   TaskTable table;
   table.id = task.id;
-  table.fix_layout = task.kind == "fix-layout";
+  table.fix_layout = task.kind == dht::TaskKind::kFixLayout;
   table.seconds_left = task.seconds_left.held;
   table.total.phase = task_phase(task.state, table.fix_layout);
   std::map<std::string, TaskRow> nodes;

@@ -1,6 +1,6 @@
 #include <fmt/format.h>
 
-#include "tools/ctl/cluster/instances.h"
+#include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/host_names.h"
 #include "tools/ctl/gluster/volume_view.h"

@@ -122,7 +122,7 @@ void show_tasks(const std::string& name, const Json& tasks, std::string& text, X
   std::vector<mgmt::TaskSummary> summaries;
   status::read_value(tasks, summaries);
   for (const mgmt::TaskSummary& task : summaries) {
-    const bool is_removal = task.kind == "remove-brick";
+    const bool is_removal = task.kind == dht::TaskKind::kRemoveBrick;
     // GlusterFS forgets a task that was stopped or committed.
     if (!task.running && (is_removal || task.state == mgmt::TaskState::kStopped)) continue;
     const std::string type = is_removal ? "Remove brick" : "Rebalance", id = task.id;

@@ -2,8 +2,8 @@
 
 #include "brick/base/id.h"
 #include "mgmt/state/option_aliases.h"
-#include "tools/ctl/cluster/instances.h"
-#include "tools/ctl/cluster/quota_list.h"
+#include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/settings/quota_list.h"
 
 namespace voldfs::ctl::gluster {
 
@@ -35,9 +35,10 @@ std::map<std::string, std::string> reconfigured_options(const Json& volume) {
 }
 
 TaskPhase task_phase(status::TaskState task, bool fix_layout) {
+  using status::TaskState;
   const std::string state = to_string(task);
   constexpr int kStarted = 1, kStopped = 2, kComplete = 3, kFixLayoutOffset = 4;
-  const int code = state == "completed" ? kComplete : state == "stopped" ? kStopped : kStarted;
+  const int code = task == TaskState::kCompleted ? kComplete : task == TaskState::kStopped ? kStopped : kStarted;
   return fix_layout ? TaskPhase{code + kFixLayoutOffset, "fix-layout " + state} : TaskPhase{code, state};
 }
 

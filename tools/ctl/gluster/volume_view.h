@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "tools/ctl/cluster/state_source.h"
+#include "tools/ctl/cluster/client/state_source.h"
 
 // The parts of a volume as GlusterFS names them. `volume` is an entry of Reading::state.
 namespace voldfs::ctl::gluster {

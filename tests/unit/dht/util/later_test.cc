@@ -1,5 +1,3 @@
-#include "dht/util/later.h"
-
 #include <gtest/gtest.h>
 #include <sched.h>
 
@@ -8,6 +6,7 @@
 #include <future>
 #include <vector>
 
+#include "brick/base/task_pool.h"
 #include "dht/util/told_later.h"
 #include "tests/lib/no_threads.h"
 
@@ -20,7 +19,7 @@ TEST(Later, NoThreadToBeHad_TheNextOneRunsBoth) {
   const auto run = [&] {
     if (++runs == 2) both.set_value();
   };
-  Later later;
+  TaskPool later;
   {
     const test::NoThreads none;
     later.run(std::chrono::milliseconds(0), run);
@@ -71,7 +70,7 @@ TEST(Later, StartedByAThreadThatKeepsToOneCpu_RunsOnAll) {
   if (count_cpus() == 1) GTEST_SKIP() << "with one CPU this could not fail";
   std::promise<int> counted;
   auto cpus = counted.get_future();
-  Later later;
+  TaskPool later;
   std::thread([&] {
     cpu_set_t one;
     CPU_ZERO(&one);

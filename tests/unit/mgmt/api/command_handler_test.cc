@@ -4,6 +4,7 @@
 
 #include "tests/lib/loopback.h"
 #include "tests/lib/private_directory.h"
+#include "tests/unit/mgmt/state/untyped_command.h"
 
 namespace voldfs::mgmt {
 namespace {

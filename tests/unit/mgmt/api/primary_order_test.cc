@@ -17,10 +17,10 @@ class PrimaryOrderTest : public ClusterStateTest {
     std::string primaries;
     for (int number = 1; number <= volumes; ++number) {
       const std::string name = "v" + std::to_string(number);
-      Json places = Json::array();
+      std::vector<NewBrick> places;
       for (unsigned i = 0; i < 3 * sets; ++i) {
-        const std::string id = id_of(10'000 + ++last_).uuid();
-        places.push_back({{"id", id}, {"peer", id_of(1'000'000 + i % 3).uuid()}, {"path", "/" + id}});
+        const Id id = id_of(10'000 + ++last_);
+        places.push_back({id, id_of(1'000'000 + i % 3), "/" + id.uuid()});
       }
       order_by_primaries(state_, name, shape, places);
       Json planned = create(name, 0, "", number);
@@ -28,7 +28,7 @@ class PrimaryOrderTest : public ClusterStateTest {
                       {"replica", 3},
                       {"arbiter", shape.witnesses},
                       {"voters", state_.voter_numbers()},
-                      {"bricks", places}});
+                      {"bricks", status::written(places)}});
       expect_ok(state_.apply(planned));
       const dht::VolumeMap& map = state_.volumes.at(name)->map;
       for (const dht::BrickEntry& brick : map.bricks) primaries += brick.node.back();

@@ -1,5 +1,5 @@
-#include "mgmt/state/command_event.h"
 #include "tests/unit/mgmt/state/cluster_state_fixture.h"
+#include "tests/unit/mgmt/state/untyped_command.h"
 
 namespace voldfs::mgmt {
 namespace {
@@ -61,8 +61,8 @@ TEST_F(AccessCommandsTest, Rotation_DuringAPeriod_TakesForce) {
 }
 
 TEST_F(AccessCommandsTest, Secrets_AreInSnapshots_AndNowhereElse) {
-  const Json rotate = rotation('b', 10, 20), result = state_.apply(rotate);
-  const Json shown = {Json::parse(state_.public_text()), result, event_of(state_, rotate, result)};
+  const Json rotate = rotation('b', 10, 20), event = event_of(state_, rotate), result = state_.apply(rotate);
+  const Json shown = {Json::parse(state_.public_text()), result, event};
   EXPECT_EQ(shown[2].at("type"), "volume.secret-rotated");
   for (const char digit : {'a', 'b'}) EXPECT_EQ(shown.dump().find(std::string(64, digit)), std::string::npos);
   const Json snapshot = state_.to_json();

@@ -5,8 +5,8 @@
 
 #include "mgmt/member/backup.h"
 #include "mgmt/state/added_weight.h"
-#include "mgmt/state/command_event.h"
 #include "tests/unit/mgmt/state/cluster_state_fixture.h"
+#include "tests/unit/mgmt/state/untyped_command.h"
 
 namespace voldfs::mgmt {
 namespace {
@@ -57,7 +57,7 @@ TEST_F(GrowthTest, AddBrick_TwoBricks_AddOneLayoutAndKeepTheFirst) {
   ASSERT_EQ(map().layouts[1].targets().size(), 3U);
   EXPECT_EQ(map().layouts[1].targets()[2].ordinal, 3);
   EXPECT_EQ(map().layouts[1].targets()[2].weight, 7U);
-  const Json event = event_of(before, adding, result);
+  const Json event = event_of(before, adding);
   EXPECT_EQ(event.at("type"), "volume.bricks-added");
   EXPECT_EQ(event.at("data").at("bricks"), Json::array({"node0:/b", "node1:/a"}));
 }
@@ -85,7 +85,7 @@ TEST_F(GrowthTest, SetWeight_EachChange_AddsALayout) {
   EXPECT_EQ(result.at("epoch"), 3);
   EXPECT_EQ(map().layouts[1].targets()[0].weight, 100U);
   EXPECT_EQ(map().layouts[2].targets()[0].weight, 0U);
-  EXPECT_EQ(event_of(before, weighing, result).at("data").at("weights"), Json({{"node0:/a", 0}}));
+  EXPECT_EQ(event_of(before, weighing).at("data").at("weights"), Json({{"node0:/a", 0}}));
   EXPECT_TRUE(state_.apply(weigh(0, 0)).value("already", false));
   EXPECT_EQ(map().layouts.size(), 3U);
   expect_no_change(weigh(1, 0), "above 0");

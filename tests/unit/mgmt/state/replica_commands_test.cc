@@ -5,9 +5,9 @@
 
 #include "mgmt/api/kept_port.h"
 #include "mgmt/member/backup.h"
-#include "mgmt/state/command_event.h"
 #include "mgmt/state/interim_replica.h"
 #include "tests/unit/mgmt/state/cluster_state_fixture.h"
+#include "tests/unit/mgmt/state/untyped_command.h"
 
 namespace voldfs::mgmt {
 namespace {
@@ -63,7 +63,7 @@ class ReplicaCommandsTest : public ClusterStateTest {
     given.update(fields);
     ClusterState other = ClusterState::restore(state_.snapshot()).value();
     Json result = propose(given);
-    event_ = event_of(other, given, result);
+    event_ = event_of(other, given);
     other.apply(given);
     EXPECT_EQ(other, state_);
     for (const auto& [name, each] : state_.volumes) EXPECT_EQ(each->owners.size(), instances_of(each->map).size());
@@ -190,11 +190,14 @@ class KeptPortTest : public ReplicaCommandsTest {
     given["busy"][peer(1).at("id").get<std::string>()] = busy;
     return given;
   }
+  std::vector<Json> keeping_port(const Json& planned, uint16_t port) const {
+    return entries_keeping_port(state_, decode<ReplaceReplica>(planned), planned.at("id"), port);
+  }
 };
 
 TEST_F(KeptPortTest, Reset_KeepsThePortAndTheFormat_AndMakesOneEvent) {
   const Json planned = replacement();
-  const std::vector<Json> entries = entries_keeping_port(state_, planned, kPort);
+  const std::vector<Json> entries = keeping_port(planned, kPort);
   ASSERT_EQ(entries.size(), 2U);
   expect_ok(give("replace-replica", entries.front()));
   EXPECT_TRUE(is_interim(volume(), replica().id));
@@ -208,18 +211,17 @@ TEST_F(KeptPortTest, Reset_KeepsThePortAndTheFormat_AndMakesOneEvent) {
 }
 
 TEST_F(KeptPortTest, Reset_OvertakenBetweenItsEntries_IsRefused) {
-  const std::vector<Json> overtaken = entries_keeping_port(state_, replacement(), kPort);
+  const std::vector<Json> overtaken = keeping_port(replacement(), kPort);
   expect_ok(state_.apply(overtaken.front()));
-  for (const Json& entry : entries_keeping_port(state_, replacement({kPort - 1}), kPort))
-    expect_ok(state_.apply(entry));
+  for (const Json& entry : keeping_port(replacement({kPort - 1}), kPort)) expect_ok(state_.apply(entry));
   expect_refused(state_.apply(overtaken.back()), "changed meanwhile");
   EXPECT_EQ(replica().port, kPort);
 }
 
 TEST_F(KeptPortTest, Port_BusyOrOutOfRange_IsGivenUp) {
   const Json planned = replacement({kPort});
-  EXPECT_EQ(entries_keeping_port(state_, planned, kPort), std::vector<Json>(1, planned));
-  EXPECT_EQ(entries_keeping_port(state_, planned, kBrickPortFirst - 1), std::vector<Json>(1, planned));
+  EXPECT_EQ(keeping_port(planned, kPort), std::vector<Json>(1, planned));
+  EXPECT_EQ(keeping_port(planned, kBrickPortFirst - 1), std::vector<Json>(1, planned));
 }
 
 TEST_F(ReplicaCommandsTest, LiveReplica_StaysUntilItIsDropped) {

@@ -4,8 +4,8 @@
 #include <vector>
 
 #include "mgmt/member/backup.h"
-#include "mgmt/state/command_event.h"
 #include "tests/unit/mgmt/state/cluster_state_fixture.h"
+#include "tests/unit/mgmt/state/untyped_command.h"
 
 namespace voldfs::mgmt {
 namespace {
@@ -68,7 +68,7 @@ class TaskCommandsTest : public ClusterStateTest {
     expect_ok(result);
     other.apply(given);
     EXPECT_EQ(other, state_);
-    return event_of(before, given, result);
+    return event_of(before, given);
   }
   void refuse(const std::string& op, Json fields, const std::string& word) {
     const std::string before = state_.public_text();

@@ -26,8 +26,8 @@ class PaceTest : public testing::Test {
       primary_.sample_primary(now_ms_, change_wait_ms_, sync_wait_ms_);
       for (Secondary* each : {&a_, &b_}) each->pace.sample_secondary(now_ms_, each->state, sent_, each->transit);
       using Two = std::array<const Pace*, 2>;
-      const std::string of_a = to_string(a_.pace.judge(Two{&primary_, &b_.pace}, patience_ms));
-      if (!of_a.empty()) return "a " + of_a;
+      const Slowness of_a = a_.pace.judge(Two{&primary_, &b_.pace}, patience_ms);
+      if (of_a != Slowness::kNone) return "a " + to_string(of_a);
       if (b_.pace.judge(Two{&primary_, &a_.pace}, patience_ms) != Slowness::kNone) return "b";
       if (primary_.judge_uplink(Two{&a_.pace, &b_.pace}, do_probes_doubt_, client_bytes_, patience_ms))
         return "primary link";

@@ -1,0 +1,159 @@
+#include "tools/ctl/cluster/settings/option_verbs.h"
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <algorithm>
+
+#include "brick/base/text/user_text.h"
+#include "mgmt/host/access_status.h"
+#include "mgmt/state/cluster_state.h"
+#include "mgmt/state/foreign_options.h"
+#include "mgmt/state/option_aliases.h"
+#include "mgmt/state/option_input.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/settings/enforcement.h"
+#include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/cluster/status/volume_text.h"
+
+namespace voldfs::ctl {
+namespace {
+
+Report option_help() {
+  Json options = Json::array();
+  for (const OptionInfo& option : kVolumeOptions)
+    options.push_back({{"key", option.key},
+                       {"default", option.default_value},
+                       {"range", mgmt::range_of(option)},
+                       {"meaning", option.meaning}});
+  return {option_help_text(), {{"options", std::move(options)}}};
+}
+
+OptionValues stored_options(const Explained<Reading>& reading, const std::string& name) {
+  if (!reading || !reading->state.at("volumes").contains(name)) return {};
+  return reading->state.at("volumes").at(name).at("map").value("options", OptionValues());
+}
+
+// What the settings would store in a volume without options. Nothing if they are invalid, which the daemon reports.
+OptionValues effect_of(const OptionValues& typed) {
+  OptionValues stored;
+  const mgmt::OptionSettings settings = mgmt::resolve_options(typed).value_or(mgmt::OptionSettings());
+  for (const auto& [key, value] : settings.values) mgmt::store_option(stored, key, value);
+  return stored;
+}
+
+bool concerns_access(const std::string& typed_key) {
+  const std::string key = mgmt::resolve_option_key(typed_key).value_or("");
+  const mgmt::OptionAlias* alias = mgmt::find_alias(key);
+  return mgmt::is_access_option(alias ? alias->option : key);
+}
+
+bool requires_encryption(const OptionValues& options) {
+  return kEncryptionOption.in(options) == EncryptionChoice::kRequired;
+}
+
+// The question before encryption is required. Empty if it is required already.
+std::string encryption_warning(const Place& place, const std::string& name) {
+  const auto reading = read_cluster(place, true, name);
+  if (requires_encryption(stored_options(reading, name))) return "";
+  std::string warning = "Required encryption locks out the mounts and other programs that cannot encrypt.";
+  const auto hosts = reading ? mgmt::older_mounts(reading->status->bricks) : std::set<std::string>();
+  if (!hosts.empty()) warning += fmt::format(" Such mounts are connected from {}.", fmt::join(hosts, ", "));
+  return warning + " Do you want to continue?";
+}
+
+// The first use of a newer option raises the format of the cluster's log.
+bool locks_out_older_nodes(const Place& place, const std::string& name, const OptionValues& options) {
+  uint32_t format = 0;
+  for (const auto& [key, value] : effect_of(options)) format = std::max(format, mgmt::format_of_option(key));
+  if (format < mgmt::kFormatOfAccess) return false;
+  const auto reading = read_cluster(place, false, name);
+  return reading && reading->state.value("commands_format", uint32_t{0}) < format && runs_older_programs(place);
+}
+
+bool has_newest_map(const Json& volume, const status::Brick& live) {
+  return *live.map_version == volume.at("map").at("version");
+}
+
+void await_access_options(const Place& place, const std::string& name, Report& report) {
+  uint64_t writable = 0;
+  for (const auto& [id, live] : await_enforcement(place, name, has_newest_map, report)) {
+    if (*live.read_only) writable += *live.pinned_files;
+  }
+  if (writable != 0)
+    add_note(report, fmt::format("Mounts on the bricks' hosts have files open for writing by passthrough ({}). "
+                                 "These stay writable until they are closed.",
+                                 writable));
+}
+
+}  // namespace
+
+Explained<Report> set_options(const Place& place, const VerbLine& line) {
+  if (line.has("help")) return option_help();
+  const std::string name = line["NAME"];
+  OptionValues options;
+  for (size_t i = 0; i < line.all("KEY").size(); ++i) options[line.all("KEY")[i]] = line.all("VALUE")[i];
+  if (!place.script && requires_encryption(effect_of(options))) {
+    const std::string warning = encryption_warning(place, name);
+    if (!warning.empty() && !confirm(place, warning)) return declined("volume set");
+  }
+  if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
+      !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
+    return declined("volume set");
+  auto report = changed("set", name, change_cluster(place, mgmt::VolumeSet{name, options}));
+  if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
+    await_access_options(place, name, *report);
+  return report;
+}
+
+Explained<Report> reset_options(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  Arguments keys = line.all("KEY");
+  if (keys.size() == 1 && ascii_lower(keys[0]) == "all") keys.clear();  // as an older voldmgmt takes it
+  const bool changes_access = keys.empty()
+                                  ? !mgmt::access_rules(stored_options(read_cluster(place, false, name), name)).empty()
+                                  : std::ranges::any_of(keys, concerns_access);
+  auto report = changed("reset", name, change_cluster(place, mgmt::VolumeReset{name, keys}));
+  if (report && changes_access) await_access_options(place, name, *report);
+  return report;
+}
+
+Explained<Report> get_options(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"], key = line["KEY"];
+  auto reading = read_cluster(place, false, name);
+  if (!reading) return explain(reading.error());
+  const OptionValues stored = stored_options(reading, name);
+  const auto volumes = take_one_volume(*reading, name);
+  if (!volumes) return explain("volume get: " + volumes.error());
+  OptionValues shown;
+  if (line.has("all") || ascii_lower(key) == "all") {
+    shown = stored;
+    for (const OptionInfo& option : kVolumeOptions) shown.emplace(option.key, option.default_value);
+  } else {
+    const std::string resolved = mgmt::resolve_option_key(key).value_or(key);
+    const mgmt::ForeignOptions* foreign = mgmt::find_foreign_option(resolved);
+    const auto value = mgmt::value_in_effect(stored, resolved);
+    if (!value && !foreign) return explain("volume get: " + mgmt::no_option(key));
+    shown[resolved] = value.value_or(foreign && foreign->true_value ? foreign->true_value : "");
+    if (const auto states = quota_options(volumes->at(name).at("map")); states.contains(resolved))
+      shown[resolved] = states.at(resolved);
+  }
+  std::string text = "Option                                   Value\n------                                   -----\n";
+  for (const auto& [each, value] : shown) text += fmt::format("{:<40} {}\n", each, value);
+  Report report = report_of(*reading, text, {{"options", shown}});
+  note_options_without_effect(shown, report);
+  return report;
+}
+
+void note_options_without_effect(const Json& options, Report& report) {
+  std::vector<std::string> keys;
+  for (const auto& [key, value] : options.items()) {
+    const bool shows_quotas = key.ends_with("quota") && value == "on";  // quota_options()
+    if (mgmt::find_foreign_option(key) && !shows_quotas) keys.push_back(key);
+  }
+  if (keys.empty()) return;
+  add_note(report, fmt::format("These options have no effect in voldfs: {}.", fmt::join(keys, ", ")));
+  report.json["without_effect"] = std::move(keys);
+}
+
+}  // namespace voldfs::ctl

@@ -1,0 +1,116 @@
+#include "tools/ctl/cluster/settings/quota_verbs.h"
+
+#include <unistd.h>
+
+#include <thread>
+
+#include "brick/base/clock.h"
+#include "mgmt/host/quota_survey.h"
+#include "tools/ctl/amounts.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/volume_change.h"
+#include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/progress.h"
+
+namespace voldfs::ctl {
+namespace {
+
+constexpr int64_t kQuotaMapWaitMs = 15'000;
+constexpr int64_t kQuotaCountWaitMs = 2'000;  // a longer count goes on after the command
+constexpr std::chrono::milliseconds kQuotaPoll{50};
+constexpr const char* kQuotaLockOut =
+    "After this, no older voldmgmt can join the cluster, and no older voldbrick can serve the volume. "
+    "Do you want to continue?";
+
+Explained<mgmt::Request> quota_fields(const VerbLine& line) {
+  mgmt::Request fields{.action = OpenEnum<mgmt::QuotaAction>(line.keywords.at(0))};
+  if (line.has("PATH")) fields.path = line["PATH"];
+  std::string size = line["SIZE"];
+  Arguments rest = line.all("PERCENT");
+  // The shell has split "10 GiB".
+  if (line.has("SIZE") && !rest.empty() && std::isalpha(static_cast<unsigned char>(rest[0][0])) != 0) {
+    size += " " + rest[0];
+    rest.erase(rest.begin());
+  }
+  if (rest.size() > 1) return explain("a size is one number and its unit, and only a percentage may follow it.");
+  if (line.has("SIZE") || line.has("NUMBER")) {
+    const auto limit = line.has("SIZE") ? parse_size(size) : parse_count(line["NUMBER"]);
+    if (!limit) return explain(limit.error());
+    fields.limit = *limit;
+  }
+  if (rest.empty()) return fields;
+  const auto percent = parse_percent(rest[0]);
+  if (!percent) return explain(percent.error());
+  fields.percent = *percent;
+  return fields;
+}
+
+// Waits until the bricks enforce the change, and a moment for their count.
+Explained<void> await_quota_change(const Place& place, const std::string& name, Report& report) {
+  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
+  const auto read = read_secrets(place).and_then([&](const Reading& all) { return volume_with_secrets(all, name); });
+  if (!read) return explain(read.error());
+  if (!(*read)->map.started) return {};
+  mgmt::Volume volume = **read;
+  volume.map.version = report.json.at("result").at("map_version");
+  mgmt::QuotaBricks bricks(volume, kAskQuotasMs);
+  mgmt::QuotaSurvey survey;
+  for (const int64_t begun_ms = boottime_ms();; std::this_thread::sleep_for(kQuotaPoll)) {
+    survey = mgmt::QuotaSurvey::of(bricks);
+    survey.is_counting &= volume.map.quotas.enabled;
+    const int64_t wait_ms = !survey.with_older_map.empty() ? kQuotaMapWaitMs
+                            : survey.is_counting           ? kQuotaCountWaitMs
+                                                           : 0;
+    if (boottime_ms() >= begun_ms + wait_ms) break;
+  }
+  Json pending = Json::array();
+  for (const std::string& brick : survey.silent)
+    pending.push_back({{"brick", brick}, {"trouble", "it does not answer"}});
+  for (const std::string& brick : survey.with_older_map)
+    pending.push_back({{"brick", brick}, {"trouble", "it gets the change from its own voldmgmt"}});
+  add_pending(report, pending, "these bricks do not enforce the change yet:");
+  report.json["counting"] = survey.is_counting;
+  if (survey.is_counting)
+    add_note(report, "The bricks are counting. Their progress: voldctl volume quota " + name + " list");
+  return {};
+}
+
+Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"];
+  if (line.has("list") || line.has("list-objects")) {
+    return list_quotas(place, name, line.has("list-objects"), line.all("PATH")).map_error([&](const std::string& why) {
+      return "volume quota: " + name + ": failed: " + why;
+    });
+  }
+  auto fields = quota_fields(line);
+  if (!fields) return wrong_line("volume quota: " + fields.error());
+  if (line.has("disable") && !confirm(place, "This removes all limits of the volume. Do you want to continue?"))
+    return declined("volume quota");
+  // Scripts that were written for GlusterFS expect no question.
+  if (line.has("enable") && ::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kQuotaLockOut))
+    return declined("volume quota");
+  auto report = changed("quota", name, change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(*fields)));
+  if (!report) return report;
+  if (const auto asked = await_quota_change(place, name, *report); !asked) {
+    add_note(*report, "It is not known whether the bricks have the change. " + asked.error());
+    report->exit_code = kExitPartial;
+  }
+  return report;
+}
+
+}  // namespace
+
+std::vector<Verb> quota_verbs() {
+  return {{.name = "quota",
+           .summary = "Limit the size of directories",
+           .forms = {"NAME enable|disable|recount", "NAME limit-usage PATH SIZE [PERCENT]",
+                     "NAME limit-objects PATH NUMBER [PERCENT]", "NAME remove|remove-objects PATH",
+                     "NAME list|list-objects [PATH...]", "NAME default-soft-limit PERCENT"},
+           .example = "vol limit-usage /home/ada 10GB",
+           .run = manage_quotas,
+           .note = "PATH begins at the root of the volume, and PERCENT is the soft limit.",
+           .details = "After `enable`, servers need release 0.3.0 or later.\n",
+           .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};
+}
+
+}  // namespace voldfs::ctl

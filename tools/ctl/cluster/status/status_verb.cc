@@ -1,0 +1,82 @@
+#include "tools/ctl/cluster/status/status_verb.h"
+
+#include <fmt/format.h>
+
+#include <array>
+#include <future>
+
+#include "tools/ctl/cluster/status/examination.h"
+#include "tools/ctl/table.h"
+
+namespace voldfs::ctl {
+namespace {
+
+constexpr size_t kConcernsShownMax = 8;
+
+std::string node_table(const std::vector<NodeSummary>& nodes) {
+  Table table({"Node", "Management", "Bricks up"});
+  for (const NodeSummary& node : nodes) {
+    table.add({node.name,
+               {to_string(node.state), node.state == NodeState::kUp ? Colour::kGood : Colour::kBad},
+               fmt::format("{} of {}", node.bricks_up, node.bricks)});
+  }
+  return table.text();
+}
+
+std::string volume_table(const std::vector<VolumeSummary>& volumes) {
+  constexpr std::array kColours{Colour::kNone, Colour::kGood, Colour::kWarning, Colour::kBad};
+  const auto space = [](const status::Nullable<uint64_t>& bytes) {
+    return bytes.has_value() ? bytes_text(*bytes) : "-";
+  };
+  Table table({"Volume", "Health", "Type", "Bricks up", "Size", "Free", "Clients"});
+  for (const VolumeSummary& volume : volumes) {
+    table.add({volume.name,
+               {to_string(volume.health), kColours.at(static_cast<size_t>(volume.health))},
+               volume.type,
+               fmt::format("{} of {}", volume.bricks_up, volume.bricks),
+               space(volume.total_bytes),
+               space(volume.free_bytes),
+               std::to_string(volume.clients)});
+  }
+  return volumes.empty() ? "There are no volumes yet: voldctl volume create --help\n" : table.text();
+}
+
+std::string attention_text(const std::vector<Concern>& concerns) {
+  std::string text = "Needs attention:\n";
+  for (size_t i = 0; i < std::min(concerns.size(), kConcernsShownMax); ++i) text += concern_text(concerns[i]);
+  if (concerns.size() > kConcernsShownMax)
+    text += fmt::format("  and {} more: voldctl doctor\n", concerns.size() - kConcernsShownMax);
+  return text;
+}
+
+}  // namespace
+
+std::string cluster_status_text(const ClusterSummary& cluster) {
+  std::string text = node_table(cluster.nodes) + "\n" + volume_table(cluster.volumes) + "\n";
+  if (!cluster.work.empty()) {
+    text += "Running:\n";
+    for (const RunningWork& work : cluster.work) {
+      text += fmt::format("  {}: {}{}: {}\n", work.volume, work.kind, work.brick.empty() ? "" : " on " + work.brick,
+                          work.progress);
+    }
+    text += "\n";
+  }
+  return text + (cluster.ok ? coloured("All is well.", Colour::kGood) + "\n" : attention_text(cluster.attention));
+}
+
+Explained<Report> show_cluster_status(const Place& place) {
+  auto examined = std::async(std::launch::async, examination, std::cref(place));
+  const auto reading = read_status_patiently(place);
+  if (!reading) return explain(reading.error());
+  std::vector<Concern> findings;
+  if (const auto answer = examined.get()) answer->at("findings").get_to(findings);
+  else findings.push_back({"error", "state", "The nodes could not be examined. " + answer.error(), "voldctl doctor"});
+
+  const ClusterSummary cluster = summarize(*reading, findings);
+  Report report = report_of(*reading, cluster_status_text(cluster), status::written(cluster));
+  const auto suffers = [](const VolumeSummary& volume) { return volume.health >= Health::kDegraded; };
+  if (reading->complete() ? !cluster.ok : std::ranges::any_of(cluster.volumes, suffers)) report.exit_code = kExitFailed;
+  return report;
+}
+
+}  // namespace voldfs::ctl

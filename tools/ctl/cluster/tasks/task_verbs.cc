@@ -1,0 +1,279 @@
+#include "tools/ctl/cluster/tasks/task_verbs.h"
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <mutex>
+#include <thread>
+
+#include "brick/base/text/user_text.h"
+#include "mgmt/host/older_programs.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/replicas/replica_changes.h"
+#include "tools/ctl/cluster/tasks/task_text.h"
+#include "tools/ctl/progress.h"
+
+namespace voldfs::ctl {
+namespace {
+
+constexpr std::chrono::milliseconds kWatchPeriod{500};
+
+// One volume, and what its bricks say now.
+struct LiveVolume {
+  Json volume;
+  status::Bricks bricks;
+  Report report;  // says how complete the reading is
+
+  bool is_started() const { return volume.value("started", false); }
+  bool is_up(const Json& brick) const { return live_in(bricks, brick).online; }
+  // The latest brick of that name, which may be gone. Null: there is none.
+  const Json* brick_named(const std::string& text) const {
+    const Json* found = nullptr;
+    const auto has_name = [&](const Json& instance) { return is_named(instance, text); };
+    for (const Json& brick : volume.at("map").at("bricks")) {
+      if (has_name(brick) || std::ranges::any_of(instances_of(brick), has_name)) found = &brick;
+    }
+    return found;
+  }
+};
+
+// A verb at work. `title` begins its messages, as in "remove-brick start".
+struct TaskVerb {
+  const Place& place;
+  std::string title, name;
+
+  tl::unexpected<std::string> failed(const std::string& sentence) const {
+    return explain("volume " + title + ": " + name + ": failed: " + sentence);
+  }
+  tl::unexpected<std::string> no_brick(const std::string& text) const {
+    return failed("Volume " + name + " has no brick " + quote_for_message(text) +
+                  ". To list its bricks: voldctl volume info " + name + ".");
+  }
+  Explained<LiveVolume> read() const {
+    auto reading = read_cluster(place, true, name);
+    if (!reading) return failed(reading.error());
+    Report report = report_of(*reading, "", Json::object());
+    auto volumes = take_one_volume(*reading, name);
+    if (!volumes) return failed(volumes.error());
+    return LiveVolume{std::move(volumes->at(name)), reading->status->bricks, std::move(report)};
+  }
+  Explained<Report> change(const char* op, mgmt::Request fields) const {
+    return changed(title, name, change_volume(place, op, name, std::move(fields)));
+  }
+};
+
+std::string loss_warning(const Arguments& bricks) {
+  return "The files that are stored on " + joined(bricks, " ") +
+         " will be LOST to the volume. Its directories, and all files on other bricks, stay. The old disk cannot serve "
+         "the volume again; if it comes back, copy its files in through a mount.";
+}
+
+// Makes the change, after the user has agreed to `warning`. In a script the warning becomes the note.
+Explained<Report> change_if_agreed(const TaskVerb& verb, const LiveVolume& live, const char* op, mgmt::Request fields,
+                                   const std::string& warning) {
+  const bool asks = !warning.empty() && live.is_started();  // the daemon refuses a stopped volume
+  if (asks && !confirm(verb.place, warning + "\nDo you want to continue?")) return declined("volume " + verb.title);
+  // What was agreed to is about this volume, and none that has got its name meanwhile.
+  fields.volume_id = live.volume.at("map").at("volume").at("id").get<std::string>();
+  auto report = verb.change(op, std::move(fields));
+  if (report && asks && verb.place.script) report->note = warning;
+  return report;
+}
+
+Explained<Report> start_task(const TaskVerb& verb, const LiveVolume& live, const char* op, mgmt::Request fields,
+                             const std::string& loss = "") {
+  const std::string lockout = lockout_warning(live.volume, live.bricks);
+  const bool finishes = fields.auto_commit.value_or(false) || !loss.empty();
+  auto report = change_if_agreed(verb, live, op, std::move(fields),
+                                 loss + (loss.empty() || lockout.empty() ? "" : "\n") + lockout);
+  if (!report) return report;
+  const Json& result = report->json.at("result");
+  report->text +=
+      "ID: " + result.value("task", "") + "\nTo follow it: voldctl volume rebalance " + verb.name + " status --watch\n";
+  if (!result.contains("leaving")) return report;
+  const std::string leaving = joined(result.at("leaving"), " ");
+  if (!loss.empty())
+    report->text += "An empty stand-in rebuilds the directories and hands them over: " + leaving + "\n";
+  const bool has_others = result.contains("lost") && result.at("lost").size() < result.at("leaving").size();
+  report->text += finishes && !has_others
+                      ? "The removal is committed by itself when it is completed.\n"
+                      : "When it is completed: voldctl volume remove-brick " + verb.name + " " + leaving + " commit\n";
+  return report;
+}
+
+bool is_under_way(const mgmt::TaskStatus& status) {
+  return status.task.running && (status.notes.auto_commit || !status.is_complete());
+}
+
+// A lost brick's name has gone over to its stand-in, so any name may have been one's.
+Explained<void> check_removal(const TaskVerb& verb, const LiveVolume& live, const Arguments& bricks) {
+  const Json& map = live.volume.at("map");
+  if (map.value("task", Json::object()).value("kind", "") != to_string(dht::TaskKind::kRemoveBrick))
+    return verb.failed("remove-brick is not started for volume " + verb.name + ".");
+  const Json& all = map.at("bricks");
+  if (std::any_of(all.begin(), all.end(), [](const Json& brick) { return brick.contains("generation"); })) return {};
+  for (const std::string& text : bricks) {
+    const Json* brick = live.brick_named(text);
+    if (!brick) return verb.no_brick(text);
+    if (map.at("task").value("running", false) && state_in(*brick) != dht::BrickState::kLeaving)
+      return verb.failed("Brick " + text + " is not leaving. The task that runs: voldctl volume status " + verb.name +
+                         " tasks.");
+  }
+  return {};
+}
+
+// `leaving`: the bricks that the task must be removing. Empty: any task will do.
+Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool watch) {
+  std::mutex mutex;
+  std::string bar;  // guarded by mutex
+  const Progress progress(!watch || verb.place.quiet(), [&] {
+    const std::lock_guard lock(mutex);
+    return bar;
+  });
+  for (;; std::this_thread::sleep_for(kWatchPeriod)) {
+    auto live = verb.read();
+    if (!live) return explain(live.error());
+    if (!leaving.empty()) {
+      if (auto named = check_removal(verb, *live, leaving); !named) return explain(named.error());
+    }
+    const auto status = task_of(live->volume, live->bricks);
+    if (!status) return verb.failed("Rebalance not started for volume " + verb.name + ".");
+    if (watch && is_under_way(*status) && live->is_started()) {
+      const std::lock_guard lock(mutex);
+      bar = task_progress_text(*status);
+      continue;
+    }
+    Report report = std::move(live->report);
+    report.text = task_status_text(*status) + "volume " + verb.title + ": " + verb.name + ": success\n";
+    report.json.update({{"volume", verb.name}, {"task", status->to_json()}});
+    const bool is_paused = status->task.running && !live->is_started();
+    if (is_paused || (watch && status->state() == mgmt::TaskState::kStopped)) {
+      report.note += (report.note.empty() ? "" : " ") +
+                     std::string(is_paused ? "The volume is stopped. The task goes on when it is started."
+                                           : "The task was stopped before its end.");
+      report.exit_code = kExitPartial;
+    }
+    return report;
+  }
+}
+
+Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks) {
+  auto report = verb.change(kRequestOp<mgmt::RemoveBrickCommit>, {.bricks = bricks});
+  if (report) report->text += "Nothing was erased. The removed directories hold no files of the volume any more.\n";
+  return report;
+}
+
+Explained<Report> force_removal(const TaskVerb& verb, const LiveVolume& live, const Arguments& bricks) {
+  for (const std::string& text : bricks) {
+    const Json* brick = live.brick_named(text);
+    if (!brick || is_gone(*brick)) return verb.no_brick(text);
+    if (live.is_up(*brick))
+      return verb.failed("Nothing was changed: brick " + text +
+                         " is up, and `force` gives up the files of a dead one. To move them to the other bricks: " +
+                         "voldctl volume remove-brick " + verb.name + " " + joined(bricks, " ") + " start.");
+  }
+  return start_task(verb, live, kRequestOp<mgmt::RemoveBrickForce>, {.bricks = bricks}, loss_warning(bricks));
+}
+
+// gluster's `commit force`: the files of a brick that is up are moved, and those of a dead one are given up.
+Explained<Report> replace_at_once(const TaskVerb& verb, const LiveVolume& live, const Arguments& pair) {
+  const Json* old = live.brick_named(pair[0]);
+  if (!old || is_gone(*old)) return verb.no_brick(pair[0]);
+  mgmt::Request fields = {.bricks = Arguments{pair[0]}, .to = pair[1], .force = true};
+  if (live.is_up(*old) && state_in(*old) == dht::BrickState::kLeaving && live.brick_named(pair[1]))
+    return commit_removal(verb, {pair[0]});
+  if (live.is_up(*old)) {
+    fields.auto_commit = true;
+    return start_task(verb, live, kRequestOp<mgmt::ReplaceBrickStart>, std::move(fields));
+  }
+  auto report =
+      change_if_agreed(verb, live, kRequestOp<mgmt::ReplaceBrickForce>, std::move(fields), loss_warning({pair[0]}));
+  if (!report) return report;
+  report->text += pair[1] + " gets back what the other bricks know of the directories and names of " + pair[0] + ".\n";
+  const size_t ordinal = old->at("ordinal");
+  return with_pending(std::move(*report), await_bricks(verb.place, verb.title, verb.name, true, ordinal, ordinal),
+                      true);
+}
+
+}  // namespace
+
+std::string lockout_warning(const Json& volume, const status::Bricks& bricks) {
+  if (volume.at("map").contains("requires")) return "";
+  std::map<std::string, std::string> hosts;  // of the older mounts, by their ids
+  for (const Json& brick : volume.at("map").at("bricks")) {
+    for (const status::Client& client : *live_in(bricks, brick).clients)
+      if (!client.follows_moves) hosts[client.client] = client.host;
+  }
+  if (hosts.empty() && !mgmt::has_older_programs(bricks)) return "";
+  std::string text =
+      "Once files can move, older releases of voldfs cannot use this volume any more. Their mounts wait or fail with "
+      "EIO. This cannot be undone.\n";
+  text += hosts.empty() ? "No mount that is connected now is too old." : "These mounts are too old; update them first:";
+  for (const auto& [id, host] : hosts) text += "\n  " + mgmt::printable(host + " (client " + id.substr(0, 8) + ")");
+  return text;
+}
+
+Explained<Report> rebalance(const Place& place, const VerbLine& line) {
+  const TaskVerb verb{place, "rebalance", line["NAME"]};
+  if (line.has("status")) return show_task(verb, {}, line.has("--watch"));
+  if (line.has("stop")) return verb.change(kRequestOp<mgmt::RebalanceStop>, {});
+  const bool force = line.has("force"), fix_layout = line.has("fix-layout");
+  const auto live = verb.read();
+  if (!live) return explain(live.error());
+  return start_task(verb, *live, kRequestOp<mgmt::RebalanceStart>,
+                    {.force = force && !fix_layout, .fix_layout = fix_layout});
+}
+
+Explained<Report> remove_bricks(const Place& place, const VerbLine& line) {
+  const auto shape = shape_on_line("remove-brick", line);
+  if (!shape) return explain(shape.error());
+  const std::string action = line["start"] + line["status"] + line["stop"] + line["commit"] + line["force"];
+  Arguments bricks = line.all(kBrickTerm);
+  if (action.empty() || bricks.empty()) return line.misused();
+  name_peers(place, bricks);
+  const TaskVerb verb{place, "remove-brick " + action, line["NAME"]};
+  if (*shape) {
+    const auto live = verb.read();
+    if (!live) return explain(live.error());
+    // Nobody who says `replica 1` means to give up files, as a repeated command would.
+    const bool keeps_count = (*shape)->size() == shape_in(live->volume.at("map")).size() && !(*shape)->is_plain();
+    if (!keeps_count && action == "force") return remove_replicas(place, live->volume, **shape, bricks);
+    if (!keeps_count)
+      return verb.failed("No files move when replicas are removed. Say `force`, and not `" + action + "`.");
+  }
+  if (action == "status") return show_task(verb, bricks, line.has("--watch"));
+  if (action == "stop") return verb.change(kRequestOp<mgmt::RemoveBrickStop>, {.bricks = bricks});
+  if (action == "commit") return commit_removal(verb, bricks);
+  const auto live = verb.read();
+  if (!live) return explain(live.error());
+  if (action == "force") return force_removal(verb, *live, bricks);
+  return start_task(verb, *live, kRequestOp<mgmt::RemoveBrickStart>, {.bricks = bricks});
+}
+
+Explained<Report> replace_brick(const Place& place, const VerbLine& line) {
+  const std::string name = line["NAME"], action = line.keywords[0];
+  const bool force = line.has("force");
+  Arguments bricks = {line["OLD"], line["NEW"]};
+  name_peers(place, bricks);
+  const TaskVerb verb{place, "replace-brick", name};
+  const Arguments old = {bricks[0]};
+  const auto live = verb.read();
+  if (live && !shape_in(live->volume.at("map")).is_plain()) {
+    if (action == "start" || force) return replace_replica(place, verb.title, name, bricks, force);
+    return verb.failed("A replica is replaced in one step, by `start`. To follow it: voldctl volume heal " + name +
+                       " info.");
+  }
+  if (action == "status") return show_task(verb, old, line.has("--watch"));
+  if (action == "commit" && !force) return commit_removal(verb, old);
+  if (action == "stop") {
+    auto report = verb.change(kRequestOp<mgmt::RemoveBrickStop>, {.bricks = old});
+    if (report) report->text += "Both bricks stay in the volume. remove-brick takes one of them out.\n";
+    return report;
+  }
+  if (!live) return explain(live.error());
+  if (action == "commit") return replace_at_once(verb, *live, bricks);
+  return start_task(verb, *live, kRequestOp<mgmt::ReplaceBrickStart>, {.bricks = old, .to = bricks[1], .force = force});
+}
+
+}  // namespace voldfs::ctl
