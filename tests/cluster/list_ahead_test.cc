@@ -52,6 +52,7 @@ class ListAheadTest : public testing::Test, public MovingVolume {
       ASSERT_TRUE(volume().setattr(dir, nullptr, {}, wire::kSetAtime, kRoot));
     }
     volume().tell_releases();
+    volume().components().backups.tell_all();  // or a late backup copy recalls what has been fetched
     for (const dht::ListedEntry& listed : list(reader_->root())) names_.push_back(listed.name);
     for (size_t i = 0; i < visits; ++i)
       for (const auto& listed : list(known_.emplace_back(child(*reader_, names_[i]))))
