@@ -59,10 +59,12 @@ std::map<ino_t, std::string> named_inodes(const std::filesystem::path& brick) {
   return named;
 }
 
-class ForeignScenario : public testing::TestWithParam<int> {
+class ForeignScenario : public testing::TestWithParam<uint64_t> {
  protected:
   enum class Hand : uint8_t { kNone, kHarmless, kHarmful };
   using enum SecondFault;
+
+  explicit ForeignScenario(uint64_t seed = begin_with_seed()) : random_(seed + GetParam()) {}
 
   void TearDown() override {
     if (HasFailure()) std::cout << set().describe() << volume_.logs();
@@ -309,7 +311,7 @@ class ForeignScenario : public testing::TestWithParam<int> {
     volume_.check_bricks();  // which may find what has spread
   }
 
-  std::mt19937_64 random_{begin_with_seed() + GetParam()};
+  std::mt19937_64 random_;
   SecondFault fault_ = static_cast<SecondFault>(draw(kSecondFaultNames.size()));
   const bool has_disks_ = cuts_power();
   const size_t sets_ = fault_ == kRebalance || (!has_disks_ && draw(5) == 0) ? 2 : 1;
@@ -332,7 +334,20 @@ TEST_P(ForeignChangesFaultSlow, OnlyTheClientsChangesSpread) {
   play(Hand::kHarmful);
 }
 
-INSTANTIATE_TEST_SUITE_P(Replica, ForeignChangesFaultSlow, testing::Range(0, 200));
+INSTANTIATE_TEST_SUITE_P(Replica, ForeignChangesFaultSlow, testing::Range<uint64_t>(0, 200));
+
+// Two copies are killed together. The victim has only lost inodes, or has a checkpoint at the other's last position.
+class ForeignSeedsFault : public ForeignScenario {
+ protected:
+  ForeignSeedsFault() : ForeignScenario(0) {}
+};
+
+TEST_P(ForeignSeedsFault, OnlyTheClientsChangesSpread) {
+  set().expect_damage();
+  play(Hand::kHarmful);
+}
+
+INSTANTIATE_TEST_SUITE_P(Replica, ForeignSeedsFault, testing::Values(269'986'158, 2'730'562'059));
 
 // Each set fails its test if it has a dispute at the end.
 using ForeignControlFaultSlow = ForeignScenario;
@@ -344,7 +359,7 @@ TEST_P(ForeignControlFaultSlow, NoForeignCall_NothingCountsAsTouched) {
 
 TEST_P(ForeignControlFaultSlow, BackupsAndLabels_RaiseNoAlarm) { play(Hand::kHarmless); }
 
-INSTANTIATE_TEST_SUITE_P(Replica, ForeignControlFaultSlow, testing::Range(0, 20));
+INSTANTIATE_TEST_SUITE_P(Replica, ForeignControlFaultSlow, testing::Range<uint64_t>(0, 20));
 
 }  // namespace
 }  // namespace voldfs::test

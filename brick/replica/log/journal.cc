@@ -119,8 +119,7 @@ Result<void> Journal::note_start() {
   return commit().map([this] { is_start_noted_ = true; });
 }
 
-// The tree differs from that of any position since the checkpoint only in the uncertain regions. As primary it would
-// copy those to the others, so a replica that is touched there leaves the election to one that names a later position.
+// The tree differs from that of any position since the checkpoint only in the uncertain regions.
 Result<void> Journal::recover_in_flight() {
   InFlight& in_flight = tree_.in_flight();
   const auto remains = in_flight.open(tree_.folder());
@@ -131,7 +130,8 @@ Result<void> Journal::recover_in_flight() {
     const auto is_touched = has_touched_inode(tree_, uncertain_regions());
     if (!is_touched) return fail(is_touched.error());
     const MutexLock lock(mutex_);
-    if (!*is_touched && remains->position > history_.newest()) history_.add(remains->position);
+    is_touched_ = *is_touched;
+    if (remains->position > history_.newest()) history_.add(remains->position);
   }
   in_flight.set_position(state().position);
   in_flight.clear();
@@ -140,7 +140,7 @@ Result<void> Journal::recover_in_flight() {
 
 TreeState Journal::state() const {
   const MutexLock lock(mutex_);
-  return {condition_, history_.newest()};
+  return {condition_, history_.newest(), is_touched_};
 }
 
 Position Journal::durable_position() const {
@@ -309,6 +309,7 @@ void Journal::become_exact(const Position& position, bool is_healed) {
   tree_.in_flight().set_position(position);
   const MutexLock lock(mutex_);
   condition_ = Condition::kExact;
+  is_touched_ = false;
   is_heal_unsynced_ = is_healed;
   history_.add(position);
   if (!is_healed) return;

@@ -16,9 +16,9 @@ namespace voldfs::replica {
 
 namespace {
 
-// Until `visit` returns false. What is gone or cannot be read is left to the sweep.
-Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
-                           const std::function<Result<bool>(int, const InodeKey&)>& visit) {
+// Until `visit` returns false.
+Result<void> each_key_in(Tree& tree, std::span<const Region> regions,
+                         const std::function<Result<bool>(const InodeKey&)>& visit) {
   RangeSet<InodeKey> ranges;
   for (const Region& region : regions)
     ranges.add(region.inode, region.is_key_range() ? region.limit : key_after(region.inode));
@@ -29,14 +29,29 @@ Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
       next = keys->empty() ? limit : key_after(keys->back());
       for (const InodeKey& key : *keys) {
         if (key >= limit) break;
-        const auto inode = tree.open_inode(key, O_PATH);
-        if (!inode && (inode.error().code == ESTALE || is_disk_error(inode.error()))) continue;
-        const auto goes_on = inode ? visit(inode->get(), key) : fail(inode.error());
-        if (goes_on != true) return goes_on.map([](bool) {});
+        if (const auto goes_on = visit(key); goes_on != true) return goes_on.map([](bool) {});
       }
     }
   }
   return {};
+}
+
+// What is gone or cannot be read is left to the sweep.
+Result<void> each_inode_in(Tree& tree, std::span<const Region> regions,
+                           const std::function<Result<void>(int, const InodeKey&)>& visit) {
+  return each_key_in(tree, regions, [&](const InodeKey& key) -> Result<bool> {
+    const auto inode = tree.open_inode(key, O_PATH);
+    if (!inode && (inode.error().code == ESTALE || is_disk_error(inode.error()))) return true;
+    return inode ? visit(inode->get(), key).map([] { return true; }) : fail(inode.error());
+  });
+}
+
+Result<bool> is_touched_or_lost(Tree& tree, const InodeKey& key) {
+  const auto inode = tree.open_inode(key, O_PATH);
+  if (inode)
+    return tree.ctimes().doubt_of(inode->get(), key) > Doubt::kUnconfirmed && !tree.is_mapped(inode->get(), key);
+  if (is_disk_error(inode.error())) return true;
+  return inode.error().code == ESTALE ? tree.is_indexed(key) : fail(inode.error());
 }
 
 // No heal will compare all data of these, so the sweep has to. A rename or a link moves the ctime of an entry that is
@@ -75,29 +90,29 @@ Result<void> accept_ctimes(Tree& tree, std::span<const Region> uncertain) {
   std::erase_if(with_data, [](const Region& region) {
     return region.kind == Region::Kind::kMetadata || region.kind == Region::Kind::kHeads;
   });
-  auto done = each_inode_in(tree, with_data, [&](int fd, const InodeKey& key) {
-    return tree.ctimes().accept(fd, key).map([] { return true; });
-  });
+  auto done =
+      each_inode_in(tree, with_data, [&](int fd, const InodeKey& key) { return tree.ctimes().accept(fd, key); });
   if (!done) return done;
-  return each_inode_in(tree, uncertain, [&](int fd, const InodeKey& key) {
-    return accept_with_entries(tree, fd, key).map([] { return true; });
-  });
+  return each_inode_in(tree, uncertain,
+                       [&](int fd, const InodeKey& key) { return accept_with_entries(tree, fd, key); });
 }
 
 Result<void> note_all_touches(Tree& tree) {
   const Region all = Region::all_from(store::kRootKey);
   return each_inode_in(tree, {&all, 1}, [&](int fd, const InodeKey& key) {
     tree.ctimes().begin_comparison(fd, key);
-    return true;
+    return Result<void>();
   });
 }
 
 Result<bool> has_touched_inode(Tree& tree, std::span<const Region> uncertain) {
   bool is_found = false;
   size_t left = kTouchSearchMax;
-  const auto searched = each_inode_in(tree, uncertain, [&](int fd, const InodeKey& key) {
-    is_found = tree.ctimes().doubt_of(fd, key) > Doubt::kUnconfirmed && !tree.is_mapped(fd, key);
-    return !is_found && --left > 0;
+  const auto searched = each_key_in(tree, uncertain, [&](const InodeKey& key) {
+    return is_touched_or_lost(tree, key).map([&](bool is_touched) {
+      is_found = is_touched;
+      return !is_found && --left > 0;
+    });
   });
   return searched.map([&] { return is_found; });
 }

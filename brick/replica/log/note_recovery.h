@@ -17,7 +17,7 @@ Result<void> finish_cut_changes(Tree& tree, std::span<const InodeKey> in_flight)
 Result<void> accept_ctimes(Tree& tree, std::span<const Region> uncertain);
 // Before the watch begins anew: keeps the inodes touched that are touched now. It opens every inode.
 Result<void> note_all_touches(Tree& tree);
-// Whether one of the first kTouchSearchMax inodes in the regions is touched.
+// Whether one of the first kTouchSearchMax inodes in the regions is touched or lost.
 Result<bool> has_touched_inode(Tree& tree, std::span<const Region> uncertain);
 
 }  // namespace voldfs::replica

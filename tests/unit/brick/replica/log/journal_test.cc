@@ -70,17 +70,30 @@ TEST_F(JournalTest, HealedReplica_IsUnusableOnTheDiskUntilACheckpoint) {
   }
 }
 
-TEST_F(JournalTest, ForeignChange_OutlastsAKillAndCostsThePosition_ButNotARunOfAnOlderRelease) {
+TEST_F(JournalTest, ForeignChange_OutlastsAKill_ButNotARunOfAnOlderRelease) {
   await_next_ctime();
   ASSERT_TRUE(journal().cover(std::array{Item{Item::Kind::kAttributes, store::kRootKey}}));
   ASSERT_EQ(::fchmod(replica.root(), 0750), 0);
   replica.restart();
-  EXPECT_EQ(state(), "inexact 1.2");
+  EXPECT_EQ(journal().state(), (TreeState{Condition::kInexact, {1, 3}, true}));
   EXPECT_NE(touched_paths(replica.tree()), "");
   for (const off_t end : {8192, 2 * 8192})
     replica.overwrite(".voldfs/replica/journal", end - 32, std::string(32, '\0'));
   replica.restart();
   EXPECT_EQ(touched_paths(replica.tree()), "");
+}
+
+TEST_F(JournalTest, ForeignRemoval_CountsAsATouchAfterAKill_UntilAHeal) {
+  replica.overwrite("new", 0, "x");
+  ASSERT_TRUE(replica.tree().enroll(open_entry(replica.root(), "new").value().get(), {1, 1}));
+  replica.restart();
+  EXPECT_FALSE(journal().state().is_touched);
+  ASSERT_EQ(::unlinkat(replica.root(), "new", 0), 0);
+  replica.restart();
+  EXPECT_TRUE(journal().state().is_touched);
+  ASSERT_TRUE(journal().begin_heal());
+  journal().end_heal({2, 9});
+  EXPECT_FALSE(journal().state().is_touched);
 }
 
 TEST_F(JournalTest, KillBetweenAChangeAndItsNote_LeavesNothingTouched) {

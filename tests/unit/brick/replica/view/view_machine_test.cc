@@ -52,6 +52,16 @@ TEST(ViewMachine, AllStartTogether_TheFirstOfTheMapLeadsAtOnce) {
   EXPECT_TRUE(set.leads_within(0, kAtOnceMs));
 }
 
+TEST(ViewMachine, AllWereKilled_ATouchedReplicaLoses_AtAnyPosition) {
+  for (const uint64_t index : {7, 8}) {
+    SimulatedSet set(3, {0, 1, 2}, {0, 1, 2});
+    set[0].tree = {Condition::kInexact, {1, index}, true};
+    set[1].tree = set[2].tree = {Condition::kInexact, {1, 7}};
+    set.start_all();
+    EXPECT_TRUE(set.leads_within(1, kAtOnceMs)) << index;
+  }
+}
+
 TEST(ViewMachine, PrimaryDies_TheHighestExactPositionWins_AndKeepsTheView) {
   LedSet set;
   View expected = set.led(0);
