@@ -4,6 +4,7 @@
 
 #include "brick/wire/barriers.h"
 #include "brick/wire/quota.h"
+#include "brick/wire/scrub.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::wire {
@@ -102,6 +103,8 @@ constexpr OpInfo describe(Op op) {
         Reach::kNone, Tells::kNone);
     case Op::kReplacedFree: return {op, "replaced_free", sizeof(ReplacedBody), kHasData, Repeat::kAgain,
         ReadOnly::kAllowed, Space::kNone, Reach::kNone, Writes::kNone, Changes::kNone, Renames::kNone, Tells::kNone};
+    case Op::kScrub: return changes_nothing(op, "scrub", sizeof(ScrubBody), kHasData, Repeat::kAgain, Reach::kNone,
+        Tells::kNone);
     case Op::kGetattr: return changes_nothing(op, "getattr", sizeof(ObjectBody), 0, Repeat::kOrAbandon, Reach::kObject,
         Tells::kObject);
     case Op::kSetattr: return {op, "setattr", sizeof(SetattrBody), 0, Repeat::kRedo, ReadOnly::kSetattrAtHome,

@@ -80,6 +80,7 @@ enum class Op : uint16_t {
   kSettle = 67,       // SettleBody; name, name2: brings a file to the path that its name has (cleanup)
   kWriteBack = 68,    // WriteBackBody; data: its extents' bytes, in order -> none
   kAccess = 69,       // AccessBody: the content that an open has brought was read -> none
+  kScrub = 70,        // ScrubBody (scrub.h): asks whether the brick wants a scrub, or tells it of one -> ScrubBody
   // Locks
   kLock = 80,  // LockBody -> LockBody: with EAGAIN or kLockTest the conflicting lock (type kUnlock: there is none)
   kLockCancel = 81,  // LockBody: gives up the wait `ticket`; ENOENT: it has ended, kNotifyLock tells how

@@ -67,7 +67,8 @@ struct Peer {
   Optional<Heal> heal{};
   OpenEnum<Slowness> slow{};  // empty unless it is far slower than the others
   int64_t wait_ms = 0;        // for how long clients have been waiting for it
-  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms);
+  bool provisional = false;   // it is in sync, but a heal has still to compare what a blackout has left
+  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms, provisional);
 };
 
 struct Difference {
@@ -162,6 +163,15 @@ struct MoverReport : Moves {
   VOLDFS_FIELDS_AFTER(Moves, task, surveyed, work_behind, files_due, bytes_due, moving_ms, cursor);
 };
 
+// A walk of the whole brick that is under way. `kind` is a JobKind.
+struct Job {
+  std::string kind;
+  double done = 0;  // from 0 to 1
+  uint64_t seconds = 0;
+  Nullable<uint64_t> seconds_left{};
+  VOLDFS_FIELDS(kind, done, seconds, seconds_left);
+};
+
 struct Brick {
   bool online = false;
   Optional<bool> unsure{};  // nobody can say whether it is up
@@ -177,13 +187,14 @@ struct Brick {
   Optional<std::vector<Client>> clients{};
   Optional<Replica> replica{};
   Optional<MoverReport> mover{};
+  Optional<std::vector<Job>> jobs{};
   // The counters, which management passes on only if it is asked for them.
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
                 secret_id, version, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
-                total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, operations,
-                uptime_s, open_files);
+                total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, jobs,
+                operations, uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }

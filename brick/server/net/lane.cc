@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <cstring>
+#include <optional>
 
 #include "brick/base/clock.h"
 #include "brick/server/net/control_lane.h"
@@ -12,6 +13,7 @@
 #include "brick/server/net/session_join.h"
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/tables/damage_watch.h"
 
 namespace voldfs::server {
@@ -144,8 +146,11 @@ void Lane::serve_requests(Stream& stream) {
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
     if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
     const int64_t begin_us = monotonic_us();
-    if (session_ && !wire::caches_nothing(session_->client())) timer.start(begin_us);
+    const bool is_of_mount = session_ && !wire::caches_nothing(session_->client());
+    if (is_of_mount) timer.start(begin_us);
     if (!server_.is_serving() && !server_.await_commit()) return;
+    std::optional<Pacer::Request> paced;
+    if (is_of_mount) paced.emplace(server_.store.directory().pacer());
 
     reply.header = {};
     reply.name.clear();
@@ -161,6 +166,7 @@ void Lane::serve_requests(Stream& stream) {
     give_back_payloads(reply);
     if (!await_commit(server_, session_.get()) || server_.killed.load(std::memory_order_relaxed)) return;
     timer.stop();
+    paced.reset();
     if (server_.set && !peer_.address.empty()) server_.set->count_transfer(header_.data_size + reply.header.data_size);
     count_request(server_.metrics, session_.get(), request_, reply, monotonic_us() - begin_us);
     drop_request();

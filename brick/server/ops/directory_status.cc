@@ -28,6 +28,11 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
   if (!policy->keyring.previous.empty()) out.rotation_ends = policy->keyring.previous_until_s;
   for (const ReplicaEntry& entry : directory.replicas())
     if (is_same_replica(entry.id, identity.replica)) out.listen = endpoint_text(entry.host, entry.port);
+  std::vector<status::Job>& jobs = out.jobs.held.emplace();
+  for (const Pacer::Progress& job : directory.pacer().jobs()) {
+    jobs.push_back({to_string(job.kind), job.done, job.seconds});
+    jobs.back().seconds_left.held = job.seconds_left;
+  }
   struct statvfs space {};
   if (::fstatvfs(directory.root(), &space) == 0) {
     out.total_bytes = uint64_t{space.f_blocks} * space.f_frsize;

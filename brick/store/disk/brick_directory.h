@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "brick/base/clock.h"
+#include "brick/base/disk/pacer.h"
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/map_document.h"
@@ -31,6 +32,7 @@ class BrickDirectory {
   int root() const { return root_.get(); }  // O_RDONLY
   int dot() const { return dot_.get(); }    // of .voldfs
   const Identity& identity() const { return identity_; }
+  Pacer& pacer() { return pacer_; }
   bool is_replica() const { return !identity_.replica.is_none(); }
   // Writes brick.json. REQUIRES: no other thread uses the directory yet
   Result<void> set_identity(const Identity& identity);
@@ -75,6 +77,7 @@ class BrickDirectory {
   const int64_t opened_at_ = ::time(nullptr), opened_ms_ = boottime_ms();
   unique_fd root_, dot_, lock_;
   Identity identity_;
+  Pacer pacer_;
   std::vector<uint8_t> secret_, handle_key_;
 
   // A new map is on the disk before anybody hears of it, which may take seconds: put_map() alone waits for that.

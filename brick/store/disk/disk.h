@@ -79,6 +79,11 @@ class Disk {
   // For a mover, which keeps what this copy has and removes all. A replica set compares the inode's attributes, its
   // entries, and these bytes. EBUSY: try again. EIO: the copies differ, and none is known to be sound.
   virtual Result<void> check_copies(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }
+  // Call before a client learns in another way than by pread() what these bytes are. A replica set makes its copies
+  // agree on them, if a blackout has left that open.
+  virtual Result<void> reconcile(int /*fd*/, uint64_t /*begin*/, uint64_t /*end*/) { return {}; }
+  // For an unclean brick. False: the power cut has taken no link or rename of the file `path` in `at` from this disk.
+  virtual bool may_have_lost_name(int /*at*/, const char* /*path*/) { return true; }
 
   // Only a replicated disk has keys.
   virtual bool is_replicated() const;
