@@ -42,7 +42,8 @@ class Replica::Impl {
       : options_(std::move(options)),
         patience_{options_.election_timeout_ms},
         directory_(std::move(directory)),
-        access_(*directory_, options_.server.store.map_file) {}
+        access_(*directory_, options_.server.store.map_file),
+        disk_meter_(options_.meters_disk ? DiskMeter::counters_of(directory_->root()) : unique_fd()) {}
   ~Impl() { stop(false); }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
@@ -70,6 +71,7 @@ class Replica::Impl {
   const Patience patience_;
   const std::shared_ptr<store::BrickDirectory> directory_;
   server::AccessControl access_;
+  DiskMeter disk_meter_;
   Wakeup role_wakeup_;
   HandOverBudget hand_overs_;
   std::atomic<int64_t> unavailable_until_ms_{0};
@@ -91,6 +93,7 @@ Explained<void> Replica::Impl::open() {
   const store::Identity& identity = directory_->identity();
   folder_.reset(::openat(directory_->dot(), kReplicaFolder, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC));
   if (!folder_) return explain(directory_->complaint("cannot open .voldfs/replica", Error::from_errno()));
+  disk_meter_.load(boottime_ms());  // so that the reads of the start count
   if (auto checked = refuse_if_restored(); !checked) return checked;
   if (!identity.is_witness) {
     if (auto fit = store::probe_for_existing_brick(directory_->dot(), directory_->path()); !fit) return fit;
@@ -100,6 +103,8 @@ Explained<void> Replica::Impl::open() {
     copy_ = std::move(*copy);
   }
   watch_disk();
+  const auto found_view = Voter::read_view(folder_.get());  // the voter reports an error
+  const bool owed_scrub = !found_view || !*found_view || (*found_view)->owes_scrub;
   const Dialer dial = make_dialer(*directory_, access_, options_.server.listen_address);
   auto voter = Voter::start({
       .folder = folder_.get(),
@@ -113,13 +118,14 @@ Explained<void> Replica::Impl::open() {
           },
       .changed = [this] { wake_roles(); },
       .durable_position = [this] { return durable_position(); },
+      .disk_load = [this] { return disk_meter_.load(boottime_ms()); },
   });
   if (!voter) return explain(voter.error());
   voter_ = std::move(*voter);
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
-    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, hand_overs_, dial, patience_,
-                             [this] { role_wakeup_.notify(); }, unavailable_until_ms_});
+    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, dial, patience_,
+                             [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }

@@ -68,7 +68,8 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
                      .lag_updates = has_data ? last - std::min(last, applied) : 0,
                      .items_pending = has_data ? items_pending(member, *parts.copy, primary) : 0,
                      .heals = member.peer.heals,
-                     .wait_ms = member.follower.is_awaited ? member.wait_ms : 0});
+                     .wait_ms = member.follower.is_awaited ? member.wait_ms : 0,
+                     .provisional = member.peer.is_provisional && member.is_in_sync});
     if (member.slowness != Slowness::kNone) peers.back().slow = member.slowness;
     if (member.peer.heal.progress) peers.back().heal = describe_heal(member.peer.heal);
   }
@@ -127,12 +128,13 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
     replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());
     replica.erased = parts.copy->tree().erasure().is_erased();
     if (replica.erased) replica.condition = Condition::kUnusable;
-    replica.verified_at = Verifier::verified_at(parts.copy->tree().folder());
+    replica.verified_at = parts.copy->examined().sweeps.verified_at();
     replica.swept_at = parts.copy->examined().sweeps.swept_at();
   }
   if (leads) {
     const std::vector<MemberState> members = primary->membership().members();
-    const auto current = static_cast<size_t>(std::ranges::count_if(members, &MemberState::can_succeed));
+    const auto is_current = [](const MemberState& each) { return each.can_succeed() && !each.peer.is_provisional; };
+    const auto current = static_cast<size_t>(std::ranges::count_if(members, is_current));
     replica.settled =
         parts.serves() && !voter.is_proposing && is_settled(*view, goal) && current + 1 == view->in_sync.size();
     replica.swept = primary->verifier().is_idle();
@@ -212,8 +214,10 @@ std::string prometheus_document(const ReplicaParts& parts) {
              kept.disputed.entries);
     text.add("quarantine_unrepaired", "Those of them that are not repaired.", kept.unrepaired);
     text.add("quarantine_bytes", "Bytes that the quarantine takes.", kept.disputed.bytes + kept.unexplained.bytes);
-    text.add("verified_timestamp_seconds", "When it last led a whole verification, or was made.",
-             static_cast<uint64_t>(Verifier::verified_at(parts.copy->tree().folder())));
+    text.add("verified_timestamp_seconds", "When the last verification of its set ended, or it was made.",
+             static_cast<uint64_t>(parts.copy->examined().sweeps.verified_at()));
+    text.add("prefetches_total", "Changes for which it has read ahead from its disk.",
+             parts.copy->prefetcher().count());
     text.add("swept_timestamp_seconds", "When its last sweep ended, or its process began.",
              static_cast<uint64_t>(parts.copy->examined().sweeps.swept_at()));
   }

@@ -7,6 +7,7 @@
 #include <thread>
 #include <nlohmann/json.hpp>
 
+#include "brick/replica/verify/sweep_schedule.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/embedded_replicas.h"
 #include "tests/lib/eventually.h"
@@ -262,6 +263,44 @@ TEST_F(ReplicaRolesFault, Verification_AskedForWhileTheRoleEnds_IsShownAsEnded) 
     }
     ASSERT_TRUE(eventually([&] { return set().status(old)["verification"]["running"] == false; }));
   }
+}
+
+TEST_F(ReplicaRolesFault, Verification_ThroughAHandoverAndARestart_GoesOnInsideALargeFile) {
+  found(Replicas::kThree);
+  constexpr uint64_t kMib = 1 << 20, kSize = 384 * kMib;
+  const auto file = volume_->create(volume_->root(), "large", 0644, O_RDWR, kRoot).value().file;
+  const std::vector data(kMib, std::byte{1});
+  for (uint64_t at = 0; at < kSize; at += kMib) ASSERT_EQ(code(volume_->write(file, at, data, 0, kRoot)), 0);
+  ASSERT_EQ(code(volume_->fsync(file, false, kRoot)), 0);
+  volume_->release(file, kRoot);
+  ASSERT_TRUE(set().await_swept());
+  const auto stored = [&](size_t replica) {
+    const unique_fd folder(::open((set().path(replica) / ".voldfs/replica").c_str(), O_RDONLY | O_CLOEXEC));
+    return replica::SweepSchedule(folder.get()).passes().verification;
+  };
+  const size_t old = set().primary(), next = set().secondary();
+  uint64_t reached = 0;
+  {
+    // It rests while a client works.
+    const std::jthread client([&](const std::stop_token& stop) {
+      while (!stop.stop_requested()) EXPECT_EQ(code(volume_->statfs(kRoot)), 0);
+    });
+    ASSERT_EQ(refusal(old, {{"command", "verify"}}), "");
+    ASSERT_TRUE(eventually([&] { return (reached = stored(next).bytes) != 0; }));
+    set().stop(old);
+  }
+  ASSERT_LT(reached, kSize);
+  set().start(old);
+  const size_t primary = set().primary();
+  nlohmann::json shown;
+  ASSERT_TRUE(eventually([&] {
+    shown = set().status(primary)["verification"];
+    EXPECT_GE(shown["bytes"], reached);
+    return shown["running"] == false;
+  }));
+  EXPECT_EQ(shown["error"], "");
+  EXPECT_NEAR(shown["bytes"].get<double>(), kSize, 16 * kMib);
+  for (size_t i = 0; i < set().size(); ++i) EXPECT_EQ(set().status(i)["verified_at"], stored(primary).ended_at);
 }
 
 TEST_F(ReplicaRolesFault, Verification_OfTwoCopies_LeavesTheChoiceToTheAdministrator) {

@@ -251,7 +251,7 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
   };
   voldfs::store::require_disk_scopes();
   const auto replica =
-      voldfs::replica::Replica::start({options, FLAGS_first_replica, FLAGS_election_timeout_ms, start_clients});
+      voldfs::replica::Replica::start({options, FLAGS_first_replica, FLAGS_election_timeout_ms, start_clients, true});
   if (!replica) return refuse(replica.error());
   announce(options.listen_address, (*replica)->port());
   wait_for_end(ends);

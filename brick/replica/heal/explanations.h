@@ -8,7 +8,7 @@
 #include <utility>
 
 #include "brick/replica/log/limits.h"
-#include "brick/replica/log/range_set.h"
+#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/region.h"
 
 namespace voldfs::replica {

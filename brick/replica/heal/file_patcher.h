@@ -5,7 +5,7 @@
 #include <span>
 #include <vector>
 
-#include "brick/replica/heal/extents.h"
+#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/heal_recorder.h"
 #include "brick/replica/heal/salvage.h"
 

@@ -37,6 +37,11 @@ enum class HealMessage : uint16_t {
   kSwept = 82,
   // With kLinkDoubts.
   kVouch = 83,
+  // With kLinkPasses.
+  kPasses = 84,
+  kPacedProbes = 85,
+  kNames = 86,
+  kPacedNames = 87,
 };
 
 // Carries requests and replies over a link. Each request gets its reply before the next is sent, so neither end sends

@@ -5,6 +5,7 @@
 #include <span>
 
 #include "brick/base/result.h"
+#include "brick/replica/tree/deferred_ranges.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/view/position.h"
 
@@ -23,10 +24,16 @@ class HealHost {
   virtual void thaw() = 0;
   // While frozen: the target is exactly at `position`, and needs the updates after it.
   virtual void follow(Position position) = 0;
+  // While frozen: the target is to follow although it may differ in these bytes. False: they have to be compared.
+  virtual bool defer(const DeferredRanges::Files& files) = 0;
+  // Between two steps of a heal. It may rest, but not while frozen.
+  virtual void pace() = 0;
   // Each level doubles the delay of a change, and 0 ends it.
   virtual void slow_writers(uint32_t level) = 0;
   // While frozen: waits until the replicas under verification have applied all updates. False: one has not.
   virtual bool await_applied() = 0;
+  // Not frozen: the same for the updates that have begun, however long it takes. False: one has left.
+  virtual bool catch_up() = 0;
   // The primary cannot read this, or has lost it. True: it hands over to a replica that can.
   virtual bool give_way(const Item& damaged) = 0;
   // The primary is about to copy a touched inode. As DamageSink::vouch().

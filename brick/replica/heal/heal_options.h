@@ -13,6 +13,7 @@ struct HealOptions {
   size_t work_max = 65'536;                  // inodes, names and ranges in a work list
   size_t batch_steps = 2'048;                // in one message
   uint64_t listing_bytes = size_t{8} << 20;  // a larger directory is compared in several passes
+  bool may_defer = false;                    // file data, to a later heal; see HealHost::defer()
   bool reads_first = false;  // the target stays as it is unless the primary can read all that the logs name
 };
 

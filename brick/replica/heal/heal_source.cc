@@ -32,9 +32,14 @@ class HealRounds {
         has_disputes_((link.features() & kLinkDisputes) != 0),
         channel_(link, options.silence_ms),
         work_(options.work_max),
-        pipeline_(channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); }),
+        deferral_(options.may_defer && (link.features() & kLinkProvisional) != 0),
+        pipeline_(
+            channel_, progress, options.batch_steps, [this](const Region& region) { add_wanted(region); },
+            [this] {
+              if (slow_level_ == 0) host_.pace();  // a heal that cannot keep up with the writers does not rest
+            }),
         damage_(tree, quarantine, host, channel_, pipeline_, link.features()),
-        maker_(tree, journal, pipeline_, damage_, progress, options.listing_bytes, link.features()) {}
+        maker_(tree, journal, pipeline_, damage_, deferral_, progress, options.listing_bytes, link.features()) {}
 
   Explained<void> run() {
     auto healed = begin();
@@ -70,7 +75,15 @@ class HealRounds {
     }
     VarintWriter request;
     request.number(static_cast<uint64_t>(start)).position(cursor_.since);
-    return pipeline_.ask(HealMessage::kBegin, request).map([&](bool has_more) { has_target_log_ = has_more; });
+    return read_target_log(HealMessage::kBegin, request);
+  }
+
+  Result<void> read_target_log(HealMessage type, const VarintWriter& request = {}) {
+    if (auto drained = pipeline_.drain(); !drained) return drained;
+    is_reading_log_ = true;
+    const auto has_more = pipeline_.ask(type, request);
+    is_reading_log_ = false;
+    return has_more.map([&](bool more) { has_target_log_ = more; });
   }
 
   // Goes through the work of the first round, and leaves it to be done.
@@ -82,7 +95,8 @@ class HealRounds {
     const uint64_t end_block = journal_.changes().seal();
     ReadCheck check(tree_, journal_, damage_, channel_, progress_);
     do {
-      if (auto read = load_slice(end_block).and_then([&] { return check.read_all(work_); }); !read) return read;
+      auto read = load_slice(end_block).and_then([&] { return check.read_all(work_, !deferral_.is_on()); });
+      if (!read) return read;
     } while (cursor_.block < end_block);
     std::tie(work_, cursor_, sweep_start_) = std::move(before);
     progress_.items_done = 0;
@@ -114,6 +128,7 @@ class HealRounds {
   }
 
   Result<bool> try_to_finish() {
+    if (!deferral_.is_worth_it()) deferral_.give_up(work_);
     // A round beforehand leaves little of the mapped files to send, and brings them into the caches.
     auto done = add_mapped_files().and_then([&] { return run_round(host_.settled_position()); });
     if (!done) return fail(done.error());
@@ -133,7 +148,13 @@ class HealRounds {
       return false;
     }
     CHECK(!has_target_log_);  // the trees differ in what either log names
-    const auto finished = pipeline_.ask(HealMessage::kFinish, VarintWriter().position(*position));
+    VarintWriter request;
+    request.position(*position);
+    if (!deferral_.files().empty()) {
+      if (!host_.defer(deferral_.files())) return deferral_.give_up(work_), false;
+      request.number(1);
+    }
+    const auto finished = pipeline_.ask(HealMessage::kFinish, request);
     if (!finished) return finished;
     if (!freeze.follow()) return channel_.abort("The replica has confirmed the end of the heal too late.");
     return true;
@@ -183,9 +204,7 @@ class HealRounds {
   Result<void> load_slice(uint64_t end_block) {
     do {
       if (has_target_log_) {
-        const auto has_more = pipeline_.ask(HealMessage::kReadLog);
-        if (!has_more) return fail(has_more.error());
-        has_target_log_ = *has_more;
+        if (auto read = read_target_log(HealMessage::kReadLog); !read) return read;
       } else if (cursor_.block >= end_block) {
         break;
       } else if (const auto regions = journal_.changes().read(cursor_)) {
@@ -264,6 +283,7 @@ class HealRounds {
   void add_wanted(const Region& region) {
     if (has_target_log_) damage_.note_of_target(region);
     else damage_.note_changed(region);
+    if (!is_reading_log_ || SourceDamage::is_mark(region)) deferral_.insist(region);
     add(region);
   }
 
@@ -271,6 +291,7 @@ class HealRounds {
     if (region.limit == kEndOfKeys) {
       if (region.kind == Region::Kind::kWhole) sweep_start_ = std::min(sweep_start_, region.inode);
       if (sweep_start_ <= store::kRootKey) progress_.is_full = true;
+      if (progress_.is_full) deferral_.give_up(work_);  // a bookmark says that all before it is equal
     }
     // Inodes that are made from now on are in the log. A sweep that included them might never end.
     if (region.is_key_range()) region.limit = std::min(region.limit, tree_.next_key());
@@ -306,12 +327,14 @@ class HealRounds {
   const bool has_disputes_;
   HealChannel channel_;
   WorkList work_;
+  Deferral deferral_;
   PatchPipeline pipeline_;
   SourceDamage damage_;
   PatchMaker maker_;
 
   ChangeLog::Cursor cursor_;           // in our log
   bool has_target_log_ = true;         // there is more to read of it
+  bool is_reading_log_ = false;        // so what the target reports is no request
   InodeKey sweep_start_ = kEndOfKeys;  // this round compares all inodes from here on entirely
   uint64_t nameless_ = 0;              // inodes that have a name here, and none on the target
   bool has_searched_names_ = false, is_name_search_due_ = false;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <cstdint>
 
@@ -20,6 +21,12 @@ struct HealProgress {
   std::atomic<uint64_t> items_left = 0;  // in this round; an estimate
   std::atomic<uint64_t> bytes_read = 0;  // of file data, on both replicas
   std::atomic<uint64_t> bytes_sent = 0;
+  std::atomic<double> item_done = 0;  // how far the file is that is being compared, from 0 to 1
+
+  double done() const {
+    const auto done = static_cast<double>(items_done.load());
+    return (done + item_done.load()) / (done + static_cast<double>(std::max<uint64_t>(items_left.load(), 1)));
+  }
 };
 
 // At the primary: makes the tree of the replica that runs be_healed() equal to ours, while ours changes. On success it

@@ -141,9 +141,10 @@ class HealTarget {
 
   Result<HealReport> finish(VarintReader& reader) {
     const Position position = reader.position();
+    const bool is_provisional = reader.has_more() && reader.number(1) == 1;
     if (!reader.is_complete()) return channel_.reject_message();
     if (const auto finished = applier_.finish(); !finished) return fail(finished.error());
-    journal_.end_heal(position);
+    journal_.end_heal(position, is_provisional);
     has_finished_ = true;
     return HealReport{};
   }

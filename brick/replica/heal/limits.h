@@ -25,6 +25,9 @@ inline constexpr uint64_t kBytesPerLogBlock = uint64_t{2} << 20;
 inline constexpr size_t kReportEntriesMax = 4096;
 // Lost inodes that one round asks the target for. Beyond that, all directories are compared, which meets the rest.
 inline constexpr size_t kLostInodesMax = 65'536;
+// A provisional heal compares data at once that costs no more than this to read, and what is beyond so many ranges.
+inline constexpr uint64_t kUndeferredBytesMax = uint64_t{8} << 20, kBytesPerSeek = uint64_t{1} << 20;
+inline constexpr uint64_t kDeferredRangesMax = 65'536;
 // Staged inodes whose former paths are remembered.
 inline constexpr size_t kLostNamesMax = 65'536;
 // An empty staging folder that is larger is made anew.

@@ -1,6 +1,9 @@
 #include "brick/replica/heal/patch.h"
 
 #include <sys/stat.h>
+#include <xxhash.h>
+
+#include <algorithm>
 
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/util/encoding.h"
@@ -108,6 +111,10 @@ Result<PatchBatch> PatchBatch::decode(std::span<const std::byte> payload) {
     }
   }
   return batch;
+}
+
+uint64_t hash_heal_block(std::span<const std::byte> block) {
+  return std::max<uint64_t>(1, XXH3_64bits(block.data(), block.size()));
 }
 
 VarintWriter HealReport::encode() const {

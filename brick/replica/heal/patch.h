@@ -65,6 +65,9 @@ struct PatchBatch {
   static Result<PatchBatch> decode(std::span<const std::byte> payload);
 };
 
+// For kCompare. Never 0, which stands for a block that the target does not have.
+uint64_t hash_heal_block(std::span<const std::byte> block);
+
 // Which part of its change log the target contributes.
 enum class HealStart : uint8_t { kNothing = 0, kSincePosition = 1, kSinceBookmark = 2 };
 

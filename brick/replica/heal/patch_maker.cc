@@ -14,12 +14,13 @@
 
 namespace voldfs::replica {
 
-PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage,
+PatchMaker::PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage, Deferral& deferral,
                        HealProgress& progress, uint64_t listing_bytes, uint64_t link_features)
     : tree_(tree),
       journal_(journal),
       pipeline_(pipeline),
       damage_(damage),
+      deferral_(deferral),
       progress_(progress),
       listing_bytes_(listing_bytes),
       link_features_(link_features),
@@ -84,7 +85,10 @@ Result<void> PatchMaker::describe_inode(const InodeWork& work) {
     encoding::put(subject->state, tree_.ctimes().translate(work.key, *own));
   }
   if (auto selected = pipeline_.select(subject); !selected) return selected;
-  if (!S_ISDIR(inode->state.stat.mode)) return describe_file(subject, *inode, work);
+  if (!S_ISDIR(inode->state.stat.mode)) {
+    const bool is_sound = *copying == SourceDamage::Copying::kAsUsual && !damage_.is_marked(work.key);
+    return is_sound && deferral_.take(work, *inode) ? Result<void>() : describe_file(subject, *inode, work);
+  }
   // An entry without a key may stand where the target has the file. In a full heal it may be older than the set.
   const bool adopts = *copying == SourceDamage::Copying::kAsUsual || progress_.is_full;
   return describe_directory(subject, inode->fd.get(), work, adopts ? MissingKey::kGive : MissingKey::kLeave);
@@ -152,8 +156,10 @@ Result<void> PatchMaker::describe_file(const Subject& file, const LinkedInode& i
       if (auto sent = describe_extent(file, inode.fd.get(), *extent); !sent) return sent;
       if (auto followed = follow_answers(); !followed) return followed;
       offset = extent->end;
+      progress_.item_done = static_cast<double>(offset) / static_cast<double>(inode.state.stat.size);
     }
   }
+  progress_.item_done = 0;
   return {};
 }
 

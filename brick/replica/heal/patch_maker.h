@@ -5,7 +5,8 @@
 #include <utility>
 #include <vector>
 
-#include "brick/replica/heal/extents.h"
+#include "brick/replica/heal/deferral.h"
+#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/patch_pipeline.h"
 #include "brick/replica/heal/source_damage.h"
 #include "brick/replica/heal/work_list.h"
@@ -20,8 +21,8 @@ class PatchMaker {
     uint64_t gone = 0, alive = 0;  // at the primary
   };
 
-  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage, HealProgress& progress,
-             uint64_t listing_bytes, uint64_t link_features);
+  PatchMaker(Tree& tree, Journal& journal, PatchPipeline& pipeline, SourceDamage& damage, Deferral& deferral,
+             HealProgress& progress, uint64_t listing_bytes, uint64_t link_features);
 
   Result<void> describe(const InodeWork& work);
   // With all their entries. That finds a name for each inode, and touches no other file.
@@ -53,6 +54,7 @@ class PatchMaker {
   Journal& journal_;
   PatchPipeline& pipeline_;
   SourceDamage& damage_;
+  Deferral& deferral_;
   HealProgress& progress_;
   const uint64_t listing_bytes_;
   const uint64_t link_features_;

@@ -7,8 +7,12 @@
 namespace voldfs::replica {
 
 PatchPipeline::PatchPipeline(HealChannel& channel, HealProgress& progress, size_t batch_steps,
-                             std::function<void(const Region&)> wanted)
-    : channel_(channel), progress_(progress), batch_steps_(batch_steps), wanted_(std::move(wanted)) {}
+                             std::function<void(const Region&)> wanted, std::function<void()> pace)
+    : channel_(channel),
+      progress_(progress),
+      batch_steps_(batch_steps),
+      wanted_(std::move(wanted)),
+      pace_(std::move(pace)) {}
 
 Result<void> PatchPipeline::select(const std::shared_ptr<const Subject>& subject) {
   if (auto room = make_room(); !room || open_.subject == subject) return room;
@@ -59,6 +63,7 @@ void PatchPipeline::append(const PatchStep& step) {
 }
 
 Result<void> PatchPipeline::make_room() {
+  pace_();
   const bool is_full =
       open_.steps >= batch_steps_ || encoded_.size() >= kHealBatchBytes || open_.hashed_bytes >= kHealBatchHashedBytes;
   return is_full ? send_batch() : Result<void>();

@@ -27,9 +27,9 @@ class PatchPipeline {
     std::vector<uint64_t> hashes{};
   };
 
-  // `wanted` gets each region that the target reports.
+  // `wanted` gets each region that the target reports. `pace` is called before each step.
   PatchPipeline(HealChannel& channel, HealProgress& progress, size_t batch_steps,
-                std::function<void(const Region&)> wanted);
+                std::function<void(const Region&)> wanted, std::function<void()> pace);
 
   // Sends the inode's attributes, unless the last step was about it.
   Result<void> select(const std::shared_ptr<const Subject>& subject);
@@ -68,6 +68,7 @@ class PatchPipeline {
   HealProgress& progress_;
   const size_t batch_steps_;
   const std::function<void(const Region&)> wanted_;
+  const std::function<void()> pace_;
   VarintWriter encoded_;  // of open_
   Batch open_;
   Batch sent_;  // without steps: it is answered

@@ -6,7 +6,7 @@
 #include <algorithm>
 
 #include "brick/base/clock.h"
-#include "brick/replica/heal/extents.h"
+#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/util/checksummed_file.h"
@@ -22,13 +22,14 @@ ReadCheck::ReadCheck(Tree& tree, const Journal& journal, const SourceDamage& dam
       progress_(progress),
       buffer_(kHealChunkBytes) {}
 
-Result<void> ReadCheck::read_all(WorkList& list) {
+Result<void> ReadCheck::read_all(WorkList& list, bool with_data) {
   progress_.items_left = list.count_inodes(tree_);
   for (;; ++progress_.items_done) {
-    const auto next = check_link().and_then([&] { return list.take(tree_, kEndOfKeys); });
+    auto next = check_link().and_then([&] { return list.take(tree_, kEndOfKeys); });
     if (!next) return fail(next.error());
-    const std::optional<InodeWork>& work = *next;
+    std::optional<InodeWork>& work = *next;
     if (!work) return {};
+    if (!with_data) work->bytes = {};
     if (const auto read = read_inode(*work); !read && !damage_.is_skippable(read.error()))
       return channel_.failure().empty() ? channel_.abort("read " + path_of(tree_, work->key), read.error()) : read;
   }

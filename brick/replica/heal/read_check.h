@@ -19,7 +19,7 @@ class ReadCheck {
             HealProgress& progress);
 
   // Empties the list. An error that the heal could not skip aborts the channel with its path.
-  Result<void> read_all(WorkList& list);
+  Result<void> read_all(WorkList& list, bool with_data);
 
  private:
   Result<void> read_inode(const InodeWork& work);

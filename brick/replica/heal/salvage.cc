@@ -12,7 +12,7 @@
 #include "brick/base/disk/sparse_file.h"
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/user_text.h"
-#include "brick/replica/heal/extents.h"
+#include "brick/replica/tree/extents.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/ctime_table.h"

@@ -19,8 +19,7 @@ void SourceDamage::note_changed(const Region& region) {
 }
 
 void SourceDamage::note_of_target(const Region& region) {
-  const bool is_mark = region.kind == Region::Kind::kWhole && region.limit == key_after(region.inode);
-  if (is_mark && marked_at_target_.size() < kLostInodesMax) marked_at_target_.insert(region.inode);
+  if (is_mark(region) && marked_at_target_.size() < kLostInodesMax) marked_at_target_.insert(region.inode);
 }
 
 Result<SourceDamage::Copying> SourceDamage::vouch(const InodeKey& key, int fd) {

@@ -4,7 +4,7 @@
 #include "brick/replica/heal/heal_host.h"
 #include "brick/replica/heal/patch_pipeline.h"
 #include "brick/replica/heal/quarantine.h"
-#include "brick/replica/log/range_set.h"
+#include "brick/replica/util/range_set.h"
 #include "brick/replica/tree/tree.h"
 
 namespace voldfs::replica {
@@ -31,6 +31,9 @@ class SourceDamage {
 
   // The target's log names it, or one of its marks does.
   void note_of_target(const Region& region);
+  static bool is_mark(const Region& region) {
+    return region.kind == Region::Kind::kWhole && region.limit == key_after(region.inode);
+  }
 
   // Call before an inode is described. It tells the target of one that is touched, and has no copy to be compared with.
   Result<Copying> vouch(const InodeKey& key, int fd);
@@ -38,6 +41,7 @@ class SourceDamage {
   Result<void> check_index();
 
   bool is_withheld(const InodeKey& key) const { return quarantine_.mark_of(key) == Mark::kWithheld; }
+  bool is_marked(const InodeKey& key) const { return quarantine_.mark_of(key) != Mark::kNone; }
   bool is_skippable(Error error) const;
   // Marks the item's inode. Fails with `error` unless that is skippable, and ends the heal if the primary gives way.
   Result<void> mark(const Item& item, Error error);

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "brick/base/result.h"
-#include "brick/replica/log/range_set.h"
+#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/region.h"
 #include "brick/replica/tree/tree.h"
 

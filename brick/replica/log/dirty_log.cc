@@ -4,7 +4,9 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <array>
 #include <functional>
+#include <utility>
 
 #include "brick/replica/log/limits.h"
 #include "brick/replica/util/checksummed_file.h"
@@ -64,7 +66,7 @@ Result<std::unique_ptr<DirtyLog>> DirtyLog::open(int folder, uint64_t slots, con
 }
 
 DirtyLog::DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new)
-    : file_(std::move(file)), slots_(slots), first_new_(first_new) {}
+    : file_(std::move(file)), slots_(slots), first_new_(first_new), sightings_(kDirtySightings) {}
 
 Result<void> DirtyLog::load() {
   const MutexLock lock(mutex_);
@@ -73,7 +75,8 @@ Result<void> DirtyLog::load() {
   for (uint64_t number = slots_; number-- > 0;) {
     DirtySlot& slot = table[number];
     DirtyCell cell{slot.kind, slot.inode, slot.level, slot.index};
-    if (slot != DirtySlot::of(cell, number) || cell.kind > kEverythingDirty.kind || cell.level > DirtyCell::kLevelMax) {
+    if (slot != DirtySlot::of(cell, number) || cell.kind > DirtyCell::Kind::kInodes ||
+        cell.level > DirtyCell::kLevelMax) {
       is_damaged = true;
       cell = kEverythingDirty;
       slot = DirtySlot::of(cell, number);
@@ -90,13 +93,14 @@ Result<void> DirtyLog::load() {
   return write_dirty_table(file_.get(), table);
 }
 
-bool DirtyLog::is_covered(std::span<const Item> items) {
+bool DirtyLog::use_all(std::span<const Item> items, bool are_changed) {
   const MutexLock lock(mutex_);
   for (const Item& item : items) {
     if (item.inode >= first_new_) continue;
     for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
-      const Record* record = use(cell);
+      Record* const record = use(cell);
       if (record == nullptr || !record->is_synced) return false;
+      if (are_changed) count_change(cell, *record);
     }
   }
   return true;
@@ -117,7 +121,7 @@ Result<void> DirtyLog::cover(std::span<const Item> items) {
   }
   if (is_synced) return {};
   const MutexLock writing(write_mutex_);
-  return is_covered(items) ? Result<void>() : flush(true);
+  return has_records(items) ? Result<void>() : flush(true);
 }
 
 std::vector<Item> DirtyLog::widen(std::span<const Item> items) const {
@@ -191,7 +195,7 @@ Result<void> DirtyLog::flush(bool with_sync) {
 // keep it forever.
 DirtyLog::Record* DirtyLog::use(const DirtyCell& cell) {
   if (const auto own = records_.find(cell); own != records_.end()) {
-    own->second.epoch = epoch_;
+    if (std::exchange(own->second.epoch, epoch_) != epoch_) own->second.changes = 0;
     return &own->second;
   }
   for (DirtyCell wider = cell; wider != kEverythingDirty;) {
@@ -210,21 +214,56 @@ DirtyCell DirtyLog::choose(const DirtyCell& cell) const {
   for (uint64_t free = free_slots_.size() * 2; free < slots_ && chosen.level < DirtyCell::kLevelMax; free *= 2) {
     chosen = chosen.parent();
   }
-  // Metadata is cheap to compare, so a parent is taken once a few of its children have records.
-  while (chosen.kind == DirtyCell::Kind::kMetadata && chosen.level < DirtyCell::kLevelMax) {
-    DirtyCell first = chosen, last = chosen;
-    first.index &= ~(DirtyCell::kFanOut - 1);
-    last.index |= DirtyCell::kFanOut - 1;
-    if (std::distance(records_.lower_bound(first), records_.upper_bound(last)) < kDirtySiblingsMax) break;
-    chosen = chosen.parent();
-  }
+  const uint8_t level = cell.kind == DirtyCell::Kind::kInodes ? level_for_inodes(cell)
+                        : cell.kind == DirtyCell::Kind::kData ? level_for_data(cell)
+                                                              : cell.level;
+  while (chosen.level < level) chosen = chosen.parent();
   return chosen;
+}
+
+// A start after a power loss reads these inodes, with all their entries, before the set serves. So the width follows
+// the changes, and never the size of the tree.
+uint8_t DirtyLog::level_for_inodes(const DirtyCell& cell) const {
+  std::array<uint64_t, DirtyCell::kLevelMax + 1> changes{};
+  for (const auto& [other, record] : records_beside(cell))
+    if (const uint8_t level = cell.level_in_common(other); level < changes.size()) changes[level] += record.changes;
+  uint8_t widest = 0;
+  for (uint8_t level = 1; level <= DirtyCell::kLevelMax; ++level) {
+    changes[level] += changes[level - 1];
+    if (changes[level] * kDirtyKeysPerChange >= uint64_t{1} << (DirtyCell::kFanOutBits * level)) widest = level;
+  }
+  return widest;
+}
+
+// Data is compared while the set serves, so scattered writes soon get wide records.
+uint8_t DirtyLog::level_for_data(const DirtyCell& cell) const {
+  std::array<size_t, DirtyCell::kLevelMax + 1> ranges{};
+  DirtyCell before;
+  for (const auto& [other, record] : records_beside(cell)) {
+    if (record.changes >= kDirtyCellsToRenew && cell.level_in_common(other) == other.level) return other.level;
+    ++before.index;
+    if (std::exchange(before, other) != other) ++ranges[other.level];
+  }
+  uint8_t level = cell.level;
+  while (level < DirtyCell::kLevelMax && ranges[level] >= kDirtyRangesMax) ++level;
+  return level;
+}
+
+// One busy directory or block must not pass for a job that goes through many.
+void DirtyLog::count_change(const DirtyCell& cell, Record& record) {
+  const std::array words{static_cast<uint64_t>(cell.kind), cell.inode.term, cell.inode.serial, cell.index, epoch_};
+  const uint64_t tag = XXH3_64bits(words.data(), sizeof words);
+  Sighting& seen = sightings_[tag % sightings_.size()];
+  if (seen.tag != tag) seen = {tag, 0};
+  if (seen.changes == (cell.kind == DirtyCell::Kind::kInodes ? kDirtyChangesCountedMax : 1)) return;
+  ++seen.changes;
+  ++record.changes;
 }
 
 DirtyLog::Record& DirtyLog::insert(const DirtyCell& cell) {
   const auto [entry, is_new] = records_.try_emplace(cell);
   Record& record = entry->second;
-  record.epoch = epoch_;
+  if (std::exchange(record.epoch, epoch_) != epoch_) record.changes = 0;
   if (is_new) {
     record.slot = cell == kEverythingDirty ? kSlotOfEverything : free_slots_.back();
     if (record.slot != kSlotOfEverything) free_slots_.pop_back();

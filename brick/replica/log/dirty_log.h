@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <map>
 #include <memory>
+#include <ranges>
 #include <span>
 #include <vector>
 
@@ -24,7 +25,8 @@ class DirtyLog {
   static Result<std::unique_ptr<DirtyLog>> open(int folder, uint64_t slots, const InodeKey& first_new);
 
   // As in Journal.
-  bool is_covered(std::span<const Item> items);
+  bool is_covered(std::span<const Item> items) { return use_all(items, true); }
+  bool has_records(std::span<const Item> items) { return use_all(items, false); }
   Result<void> cover(std::span<const Item> items);
   std::vector<Item> widen(std::span<const Item> items) const;
 
@@ -39,13 +41,27 @@ class DirtyLog {
     uint64_t slot = 0;
     uint64_t epoch = 0;  // of its last use
     bool is_synced = false;
+    uint64_t changes = 0;  // in that epoch, as count_change() counts them
+  };
+  struct Sighting {
+    uint64_t tag = 0;  // of a narrowest cell and an epoch
+    uint8_t changes = 0;
   };
 
   DirtyLog(unique_fd file, uint64_t slots, const InodeKey& first_new);
   Result<void> load();
   Result<void> flush(bool with_sync) REQUIRES(write_mutex_);
+  bool use_all(std::span<const Item> items, bool are_changed);
   Record* use(const DirtyCell& cell) REQUIRES(mutex_);
+  void count_change(const DirtyCell& cell, Record& record) REQUIRES(mutex_);
   DirtyCell choose(const DirtyCell& cell) const REQUIRES(mutex_);
+  uint8_t level_for_inodes(const DirtyCell& cell) const REQUIRES(mutex_);
+  uint8_t level_for_data(const DirtyCell& cell) const REQUIRES(mutex_);
+  // Those of the cell's kind and inode.
+  auto records_beside(const DirtyCell& cell) const REQUIRES(mutex_) {
+    return std::ranges::subrange(records_.lower_bound({cell.kind, cell.inode}),
+                                 records_.upper_bound({cell.kind, cell.inode, UINT8_MAX}));
+  }
   Record& insert(const DirtyCell& cell) REQUIRES(mutex_);
 
   const unique_fd file_;
@@ -55,6 +71,7 @@ class DirtyLog {
   InodeKey first_new_ GUARDED_BY(mutex_);
   uint64_t epoch_ GUARDED_BY(mutex_) = 1;
   std::map<DirtyCell, Record> records_ GUARDED_BY(mutex_);
+  std::vector<Sighting> sightings_ GUARDED_BY(mutex_);
   std::vector<uint64_t> free_slots_ GUARDED_BY(mutex_);
   std::map<uint64_t, DirtyCell> unwritten_ GUARDED_BY(mutex_);  // by slot
 };

@@ -11,7 +11,7 @@
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
 #include "brick/replica/log/limits.h"
-#include "brick/replica/log/range_set.h"
+#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/varint.h"
 #include "brick/replica/util/checksummed_file.h"
 

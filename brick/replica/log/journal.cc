@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <system_error>
 
+#include "brick/base/check.h"
 #include "brick/replica/log/change_log.h"
 #include "brick/replica/log/dirty_log.h"
 #include "brick/replica/log/index_repair.h"
@@ -110,6 +111,12 @@ Result<void> Journal::recover() {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
     if (auto accepted = accept_ctimes(tree_, uncertain); !accepted) return accepted;
   }
+  if (header.boot != host_boot_ && header.condition > Condition::kLostCache) {
+    lock.lock();
+    RangeSet<InodeKey>& keys = dirty_at_power_cut_.emplace();
+    for (const Region& region : uncertain)
+      if (region.is_key_range()) keys.add(region.inode, region.limit);
+  }
   return {};
 }
 
@@ -140,7 +147,22 @@ Result<void> Journal::recover_in_flight() {
 
 TreeState Journal::state() const {
   const MutexLock lock(mutex_);
-  return {condition_, history_.newest(), is_touched_};
+  return {condition_, is_provisional() ? *provisional_position_ : history_.newest(), is_touched_};
+}
+
+TreeState Journal::lasting_state() const {
+  const MutexLock lock(mutex_);
+  return {is_provisional() ? Condition::kInexact : condition_, history_.newest(), is_touched_};
+}
+
+void Journal::end_provisional() {
+  const MutexLock lock(mutex_);
+  if (is_provisional()) condition_ = Condition::kInexact;  // as it is on the disk
+}
+
+std::optional<RangeSet<InodeKey>> Journal::dirty_at_power_cut() const {
+  const MutexLock lock(mutex_);
+  return dirty_at_power_cut_;
 }
 
 Position Journal::durable_position() const {
@@ -149,6 +171,8 @@ Position Journal::durable_position() const {
 }
 
 bool Journal::is_covered(std::span<const Item> items) { return dirty_->is_covered(items); }
+bool Journal::has_records(std::span<const Item> items) { return dirty_->has_records(items); }
+
 Result<void> Journal::cover(std::span<const Item> items) { return dirty_->cover(items); }
 std::vector<Item> Journal::widen(std::span<const Item> items) { return dirty_->widen(items); }
 
@@ -164,6 +188,10 @@ void Journal::append(Position position, std::span<const Item> items, std::span<c
   {
     const MutexLock lock(mutex_);
     if (condition_ != Condition::kExact) return;
+    if (provisional_position_) {
+      provisional_position_ = position;
+      return;
+    }
     history_.add(position);
   }
   tree_.in_flight().set_position(position);
@@ -302,13 +330,25 @@ Result<void> Journal::checkpoint_heal(std::optional<Bookmark> bookmark) {
   return complete(checkpoint, checkpoint.epoch, false);
 }
 
-void Journal::end_heal(Position position) { become_exact(position, true); }
+void Journal::end_heal(Position position, bool is_provisional) {
+  if (!is_provisional) return become_exact(position, true);
+  changes_->advance(position);
+  const MutexLock lock(mutex_);
+  condition_ = Condition::kExact;
+  provisional_position_ = position;
+  dirty_at_power_cut_.reset();
+  is_heal_unsynced_ = true;
+  ++breaks_;
+}
 
 void Journal::become_exact(const Position& position, bool is_healed) {
   changes_->advance(position);
   tree_.in_flight().set_position(position);
   const MutexLock lock(mutex_);
+  CHECK(!is_provisional());  // ONE_TERM
   condition_ = Condition::kExact;
+  provisional_position_.reset();
+  dirty_at_power_cut_.reset();
   is_touched_ = false;
   is_heal_unsynced_ = is_healed;
   history_.add(position);
@@ -335,7 +375,7 @@ Result<void> Journal::commit(bool is_closed) {
   JournalHeader header{.is_closed = is_closed, .boot = host_boot_, .dirty_slots = file_->header().dirty_slots};
   {
     const MutexLock lock(mutex_);
-    header.condition = is_heal_unsynced_ ? Condition::kUnusable : condition_;
+    header.condition = is_heal_unsynced_ ? Condition::kUnusable : is_provisional() ? Condition::kInexact : condition_;
     if (header.condition != Condition::kUnusable) bookmark_.reset();
     header.has_failed_sync = has_failed_sync_;
     header.first_new = first_new_;

@@ -13,6 +13,7 @@
 #include "brick/replica/log/history.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/inode_state.h"
+#include "brick/replica/util/range_set.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {
@@ -54,11 +55,20 @@ class Journal {
   Result<void> note_start();
 
   TreeState state() const;  // never waits for the disk
+  // What is left of that after end_provisional().
+  TreeState lasting_state() const;
+  // Call before this replica takes part in another term or a heal. A provisional copy becomes kInexact.
+  void end_provisional();
+  // The inodes that were dirty when the power failed, if that has taken this tree's cache, and nothing has changed the
+  // tree since.
+  std::optional<RangeSet<InodeKey>> dirty_at_power_cut() const;
   // No crash takes the replica behind this position. Never waits for the disk.
   Position durable_position() const;
 
   // Whether the items may be changed before the next checkpoint begins. Never waits for the disk.
   bool is_covered(std::span<const Item> items);
+  // The same, for who is not about to change them.
+  bool has_records(std::span<const Item> items);
   // Makes is_covered() true. Concurrent calls share a sync.
   Result<void> cover(std::span<const Item> items);
   // The items, and what a sequential writer will change next.
@@ -102,7 +112,8 @@ class Journal {
   // A checkpoint between two changes of a heal. It fills in the bookmark's `block`.
   Result<void> checkpoint_heal(std::optional<Bookmark> bookmark);
   // The tree is exactly at `position`. On the disk it stays kUnusable until a checkpoint completes.
-  void end_heal(Position position);
+  // A provisional copy follows the stream, but adds nothing to its history, so the next heal compares all again.
+  void end_heal(Position position, bool is_provisional);
 
  private:
   Journal(Tree& tree, const Id& host_boot);
@@ -112,6 +123,7 @@ class Journal {
   Result<void> sync_tree();
   Result<void> complete(const Checkpoint& checkpoint, uint64_t oldest_epoch_kept, bool is_closed);
   void become_exact(const Position& position, bool is_healed);
+  bool is_provisional() const REQUIRES(mutex_) { return condition_ == Condition::kExact && provisional_position_; }
   std::vector<Region> uncertain_regions() const REQUIRES(commit_mutex_);
   std::vector<Region> log_uncertain_regions() REQUIRES(commit_mutex_);
   Result<void> commit(bool is_closed = false) REQUIRES(commit_mutex_);
@@ -134,6 +146,8 @@ class Journal {
   History history_ GUARDED_BY(mutex_);
   History synced_history_ GUARDED_BY(mutex_);  // as of the last completed checkpoint
   InodeKey first_new_ GUARDED_BY(mutex_);      // likewise
+  std::optional<Position> provisional_position_ GUARDED_BY(mutex_);
+  std::optional<RangeSet<InodeKey>> dirty_at_power_cut_ GUARDED_BY(mutex_);
   Position durable_position_ GUARDED_BY(mutex_);
   std::optional<Timestamp> watched_from_ GUARDED_BY(mutex_);
   std::optional<Bookmark> bookmark_ GUARDED_BY(mutex_);

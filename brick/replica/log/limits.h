@@ -22,8 +22,14 @@ inline constexpr uint64_t kDirtyDataBytes = uint64_t{16} << 20;
 inline constexpr uint64_t kDirtyMetadataKeys = 256;
 inline constexpr uint64_t kDirtyHeadKeys = 64;
 inline constexpr uint64_t kHeadBytes = kDirtyDataBytes / kDirtyHeadKeys;
-// Records of metadata under one parent. The next one is made for the parent.
-inline constexpr int kDirtySiblingsMax = 3;
+// A record of inodes may stand for so many keys for each recent change among them. Of one inode, only so many count.
+inline constexpr uint64_t kDirtyKeysPerChange = 8;
+inline constexpr uint8_t kDirtyChangesCountedMax = 32;
+// Separate ranges of one file with records of one width. The next record is wider. It is chosen again in the next epoch
+// if so many of its narrowest cells were written to.
+inline constexpr size_t kDirtyRangesMax = 32;
+inline constexpr uint64_t kDirtyCellsToRenew = 8;
+inline constexpr size_t kDirtySightings = 4096;  // cells whose changes are counted; one displaces another
 // Records made ahead of a sequential writer.
 inline constexpr uint64_t kDirtyAheadMax = 14;
 

@@ -19,8 +19,11 @@ inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the pri
 inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss
 inline constexpr uint64_t kLinkProbes = 4;    // a stream carries kStreamProbe
 inline constexpr uint64_t kLinkDoubts = 8;    // comparisons and heals tell which copies another program has touched
+inline constexpr uint64_t kLinkProvisional = 16;  // a heal after a blackout may leave data to a later one
+inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep cursors, and compare single names
 // Those that this program knows.
-inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts;
+inline constexpr uint64_t kLinkFeatures =
+    kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional | kLinkPasses;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

@@ -5,6 +5,7 @@
 
 #include "brick/base/disk/disk_watch.h"
 #include "brick/replica/net/link.h"
+#include "brick/replica/role/disk_meter.h"
 #include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"
 #include "brick/replica/role/view_plan.h"
@@ -22,11 +23,13 @@ struct Context {
   LocalCopy& copy;
   Voter& voter;
   const DiskWatch& disk;
+  DiskMeter& disk_meter;
   HandOverBudget& hand_overs;
   const Dialer dial;
   const Patience patience;
   const std::function<void()> review_role;     // has the replica look whether its role should end; does not wait
   std::atomic<int64_t>& unavailable_until_ms;  // it takes no stream or heal before, because its disk was slow
+  const bool owed_scrub_at_start;              // by the view that this process has found
   const uint64_t first_map = directory->maps_taken();
 
   const Id& self() const { return directory->identity().replica; }

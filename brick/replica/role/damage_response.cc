@@ -8,6 +8,7 @@
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/role/stream_heal_host.h"
 #include "brick/replica/stream/limits.h"
+#include "brick/replica/verify/limits.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {

@@ -32,6 +32,15 @@ inline constexpr uint64_t kShortHealRecords = 100'000;
 inline constexpr int64_t kRoleTickMs = 100;  // between two looks at timers
 inline constexpr int64_t kJoinTickMs = 5;    // the same while a replica is about to join
 inline constexpr int64_t kDiskLookMs = 500;
+// Work on a disk that goes on completing other requests may take this many times as long before it counts as hanging.
+inline constexpr int64_t kWorkingDiskHangs = 20;
+
+// The DiskMeter. A sound disk with work to do reaches one of the two rates; one that spins reaches several times that.
+inline constexpr int64_t kDiskSampleMs = 200, kDiskWindowMs = 1'000;
+inline constexpr uint64_t kSoundRequestsPerSecond = 30, kSoundBytesPerSecond = 4'000'000;
+inline constexpr uint64_t kSeekMs = 2;
+inline constexpr int64_t kSoughtLastsMs = 60'000;
+
 inline constexpr int64_t kMarkerLookMs = 500;
 inline constexpr int64_t kCheckpointLookMs = 500;
 inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary
@@ -40,15 +49,16 @@ inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this
 inline constexpr int64_t kRedialFirstMs = 20, kRedialLastMs = 500;
 inline constexpr int64_t kHealRetryFirstMs = 250, kHealRetryLastMs = 30'000;
 
-inline constexpr int64_t kVerifyEverySeconds = int64_t{30} * 24 * 3600;
-inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether that is due
+inline constexpr int64_t kVerifyLookMs = 3'600'000;  // between two looks at whether a pass is due
 inline constexpr size_t kDifferencesShownMax = 100;
 inline constexpr size_t kEntriesListedMax = 1000,
                         kEntriesListedBytesMax = size_t{512} << 10;  // of the quarantine, in one answer
 
-// A sweep acts on what it has found after each slice. While clients work, it rests for a multiple of its own time.
-inline constexpr int64_t kSweepSliceMs = 2'000;
-inline constexpr int64_t kSweepRestFactor = 19, kSweepRestMaxMs = 10'000;
+// A walk acts on what it has found after each slice, and stores its cursor more often.
+inline constexpr int64_t kSweepSliceMs = 2'000, kVerifySliceMs = 600'000;
+inline constexpr int64_t kCursorEveryMs = 1'000;
+inline constexpr uint64_t kBytesPerInode = 4096;    // for the progress of a verification
+inline constexpr unsigned kVerifyTriesMax = 5;      // that fail in a row with the same replicas; then it is given up
 inline constexpr int64_t kSweepRetryFirstMs = 250;  // doubled up to kVerifyLookMs
 inline constexpr int64_t kSweepFailingMs = 8'000;   // a sweep that waits so long for its next try shows in the status
 

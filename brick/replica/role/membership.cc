@@ -23,6 +23,12 @@ std::vector<Item> items_after(const ResendBuffer& buffer, Position position) {
   return record ? disputed_items(*record) : std::vector<Item>();
 }
 
+// Whether work that has waited for a disk since `since_ms` hangs. A busy disk is no fault.
+bool hangs(int64_t since_ms, int64_t disk_worked_ms, int64_t limit_ms) {
+  const int64_t now_ms = boottime_ms();
+  return now_ms - std::max(since_ms, disk_worked_ms) > limit_ms || now_ms - since_ms > kWorkingDiskHangs * limit_ms;
+}
+
 Id voter_for(const std::vector<Id>& voters, const Id& replica) {
   const auto found = std::ranges::find_if(voters, [&](const Id& voter) { return is_same_replica(voter, replica); });
   return found == voters.end() ? Id{} : *found;
@@ -109,6 +115,7 @@ void Membership::run() {
     stored_ = *voter.led;
     reachable_ = voter.reachable;
     follow_map(goal);
+    watch_disks();
     if (should_abdicate(voter)) return abdicate(Slowness::kDisk, goal);
     // Without a lease it is this replica that is cut off, or was frozen.
     const bool has_lease = term_.context.voter.has_lease(stored_.term);
@@ -127,6 +134,22 @@ void Membership::run() {
       return abdicate(own, goal);
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
   }
+}
+
+void Membership::watch_disks() {
+  const int64_t now_ms = boottime_ms();
+  const DiskLoad own = term_.context.disk_meter.load(now_ms);
+  pace_.sample_disk(own);
+  if (own.works) disk_worked_ms_ = now_ms;
+  bool has_one_sought = own.has_sought;
+  for (Member& member : members_) {
+    const Id voter = voter_for(reachable_, member.replica);
+    const DiskLoad load = term_.context.voter.disk_load_of(voter);
+    member.pace.sample_disk(load);
+    if (load.works) member.disk_worked_ms = now_ms;
+    has_one_sought |= load.has_sought && stored_.is_in_sync(voter);
+  }
+  term_.sequencer.set_prefetching(has_one_sought);
 }
 
 void Membership::abdicate(Slowness cause, const SetGoal& goal) {
@@ -190,8 +213,9 @@ bool Membership::should_abdicate(const VoterState& voter) const {
   const bool may_restart = term_.context.disk.is_ok() && boottime_ms() - voter.elected_ms > patience_.stall_ms();
   const auto can_succeed = [this](const Member& member) REQUIRES(mutex_) { return assess(member).can_succeed(); };
   if (may_restart && !term_.is_sound() && std::ranges::none_of(members_, can_succeed)) return true;
-  if (voter.can_store && term_.context.disk.is_ok() && term_.sequencer.disk_wait_ms() < patience_.disk_hang_ms())
-    return false;
+  const bool has_hung =
+      hangs(boottime_ms() - term_.sequencer.disk_wait_ms(), disk_worked_ms_, patience_.disk_hang_ms());
+  if (voter.can_store && term_.context.disk.is_ok() && !has_hung) return false;
   return std::ranges::any_of(members_, [this](const Member& member) REQUIRES(mutex_) {
     const MemberState state = assess(member);
     return state.is_in_sync && state.health != Health::kFailed;
@@ -209,8 +233,9 @@ Id Membership::successor_among(const SetGoal& goal) const {
   for (const Member& member : members_) {
     const MemberState state = assess(member);
     if (!state.can_succeed()) continue;
-    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone) return state.peer.voter;
-    second_best = state.peer.voter;
+    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.peer.is_provisional)
+      return state.peer.voter;
+    if (second_best.is_none() || !state.peer.is_provisional) second_best = state.peer.voter;
   }
   return second_best;
 }
@@ -256,6 +281,7 @@ bool Membership::step(const SetGoal& goal) {
   term_.commits.set_awaited(stored_, joining);
   auto state = states.begin();
   for (Member& member : members_) note_changes(member, *state++);
+  recall_provisional(states);
 
   const auto is_full = [](const MemberState& each) { return each.is_in_sync && each.peer.is_full; };
   const auto is_usable = [&](const MemberState& each) {
@@ -270,6 +296,19 @@ bool Membership::step(const SetGoal& goal) {
   }
   propose(goal, facts);
   return !joining.empty();
+}
+
+// One at a time, and only while the set serves without it.
+void Membership::recall_provisional(std::span<const MemberState> states) {
+  const auto stays = [](const MemberState& each) { return each.can_succeed() && !each.peer.is_recalled; };
+  auto state = states.begin();
+  for (Member& member : members_) {
+    const MemberState& own = *state++;
+    const auto others = std::ranges::count_if(states, stays) - (stays(own) ? 1 : 0);
+    if (!own.peer.is_provisional || own.peer.is_recalled || others + 1 < stored_.min_in_sync) continue;
+    member.is_excused = true;
+    return member.peer.recall();
+  }
 }
 
 // Those that have refused an update stay in sync, and so unhealed, until it is known that they have lost.
@@ -327,8 +366,9 @@ void Membership::note_changes(Member& member, const MemberState& state) {
   const bool was_reachable = std::exchange(member.was_reachable, is_reachable);
   if (is_reachable && !was_reachable) member.peer.wake();
   const int64_t quiet_ms = now_ms - std::max(state.follower.reported_ms, state.peer.phase_began_ms);
-  if (state.follower.is_streaming && quiet_ms > (is_reachable ? patience_.stall_ms() : patience_.silence_ms))
-    member.peer.reconnect();
+  const bool is_lost = is_reachable ? hangs(now_ms - quiet_ms, member.disk_worked_ms, patience_.stall_ms())
+                                    : quiet_ms > patience_.silence_ms;
+  if (state.follower.is_streaming && is_lost) member.peer.reconnect();
   watch_heal(member, state.peer);
 }
 
@@ -371,7 +411,7 @@ MemberState Membership::assess(const Member& member) const {
   state.follower = term_.commits.follower(state.peer.voter);
   state.is_in_sync = stored_.is_in_sync(state.peer.voter);
   if (state.is_in_sync && member.in_sync_since_ms != 0) state.in_sync_for_ms = boottime_ms() - member.in_sync_since_ms;
-  state.health = health_of(state);
+  state.health = health_of(member, state);
   state.slowness = member.slowness;
   state.is_excused = member.is_excused;
   state.was_slow = member.slow_ms != 0;
@@ -379,7 +419,7 @@ MemberState Membership::assess(const Member& member) const {
   return state;
 }
 
-Health Membership::health_of(const MemberState& state) const {
+Health Membership::health_of(const Member& member, const MemberState& state) const {
   using Phase = PeerState::Phase;
   const FollowerState& follower = state.follower;
   if (state.peer.phase == Phase::kNeedsHeal || state.peer.phase == Phase::kHealing) return Health::kNeedsHeal;
@@ -388,9 +428,12 @@ Health Membership::health_of(const MemberState& state) const {
   const int64_t now_ms = boottime_ms();
   const bool is_silent =
       std::ranges::count(reachable_, state.peer.voter) == 0 && now_ms - follower.reported_ms > patience_.silence_ms;
-  const bool is_stalled = now_ms - std::max(follower.progressed_ms, watching_since_ms_) > patience_.stall_ms();
-  const bool hangs = now_ms - std::max(follower.disk_moved_ms, watching_since_ms_) > patience_.disk_hang_ms();
-  if (is_silent || is_stalled || hangs) return Health::kFailed;
+  // A disk that works explains nothing of a stream that is lost.
+  const int64_t worked_ms = follower.is_streaming ? member.disk_worked_ms : 0;
+  const bool is_stalled = hangs(std::max(follower.progressed_ms, watching_since_ms_), worked_ms, patience_.stall_ms());
+  const bool has_hung =
+      hangs(std::max(follower.disk_moved_ms, watching_since_ms_), worked_ms, patience_.disk_hang_ms());
+  if (is_silent || is_stalled || has_hung) return Health::kFailed;
 
   if (!follower.is_streaming || !follower.is_awaited || follower.reported_ms == 0) return Health::kPending;
   return state.is_in_sync || follower.report.has_completed(follower.awaited_after) ? Health::kCurrent

@@ -83,6 +83,7 @@ class Membership {
     uint64_t heal_work = 0;
     int64_t heal_moved_ms = 0;
     Pace pace;
+    int64_t disk_worked_ms = 0;  // when its disk last completed requests as a sound one does
     Slowness slowness = Slowness::kNone;
     int64_t slow_ms = 0;  // when it was last found slow; 0: never
   };
@@ -92,6 +93,8 @@ class Membership {
   bool step(const SetGoal& goal) REQUIRES(mutex_);  // whether a replica is about to join
   bool settle_dispute(std::span<const MemberState> states, SetFacts& facts)
       REQUIRES(mutex_);  // false: the primary has lost
+  void watch_disks() REQUIRES(mutex_);
+  void recall_provisional(std::span<const MemberState> states) REQUIRES(mutex_);
   bool should_abdicate(const VoterState& voter) const REQUIRES(mutex_);
   void abdicate(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
   Slowness judge_paces() REQUIRES(mutex_);      // returns the verdict on the primary
@@ -103,7 +106,7 @@ class Membership {
   void watch_heal(Member& member, const PeerState& peer) const REQUIRES(mutex_);
   bool may_join(const Member& member, const MemberState& state) const REQUIRES(mutex_);
   MemberState assess(const Member& member) const REQUIRES(mutex_);
-  Health health_of(const MemberState& state) const REQUIRES(mutex_);
+  Health health_of(const Member& member, const MemberState& state) const REQUIRES(mutex_);
   void propose(const SetGoal& goal, const SetFacts& facts) REQUIRES(mutex_);
 
   Term& term_;
@@ -116,6 +119,7 @@ class Membership {
   std::vector<Id> reachable_ GUARDED_BY(mutex_);
   int64_t watching_since_ms_ GUARDED_BY(mutex_);
   Pace pace_ GUARDED_BY(mutex_);
+  int64_t disk_worked_ms_ GUARDED_BY(mutex_) = 0;  // as in Member
   int64_t judged_ms_ GUARDED_BY(mutex_) = 0;
   int64_t probes_from_ms_ GUARDED_BY(mutex_) = 0;    // they rest if the primary stays on a slow link
   uint32_t lowered_minimum_ GUARDED_BY(mutex_) = 0;  // 0: none was asked for

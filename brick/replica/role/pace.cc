@@ -11,6 +11,7 @@ namespace {
 constexpr int64_t kSampleMaxMs = 500;     // a longer gap is the sampler's own delay
 constexpr int64_t kOthersBusyWeight = 4;  // so a replica must take five times as long as the others
 constexpr int64_t kIdleDivisor = 4;
+constexpr int64_t kWorkingDivisor = 3;  // equal disks begin their write-back seconds apart
 // The primary makes each change before the others, so one long change, such as the removal of a huge file, proves
 // nothing.
 constexpr int64_t kOneChangeMaxMs = 3'000;
@@ -19,6 +20,7 @@ constexpr int64_t kOneChangeMaxMs = 3'000;
 
 void Pace::advance(int64_t now_ms) {
   elapsed_ms_ = std::min(now_ms - std::exchange(sampled_ms_, now_ms), kSampleMaxMs);
+  saturated_ms_ = load_.is_saturated && load_.works ? saturated_ms_ + elapsed_ms_ : 0;
 }
 
 void Pace::sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit) {
@@ -56,11 +58,15 @@ Slowness Pace::judge(std::span<const Pace* const> others, int64_t patience_ms) {
   bool is_slow = choked_ms_ == patience_ms && std::ranges::none_of(others, &Pace::has_choked_link);
   for (const Kind kind : {kChanges, kSyncs}) {
     Queue& queue = queues_[kind];
-    if (std::ranges::any_of(others, [kind](const Pace* other) { return other->queues_[kind].is_busy; }))
-      queue.debt_ms -= kOthersBusyWeight * elapsed_ms_;
-    else if (queue.is_late) queue.debt_ms += elapsed_ms_;
+    const auto is_busy = [kind](const Pace* other) {
+      return other->queues_[kind].is_busy || other->saturated_ms_ != 0;
+    };
+    if (std::ranges::any_of(others, is_busy)) queue.debt_ms -= kOthersBusyWeight * elapsed_ms_;
+    else if (queue.is_late) queue.debt_ms += load_.reads ? 0 : elapsed_ms_ / (load_.works ? kWorkingDivisor : 1);
     else if (!queue.is_busy) queue.debt_ms -= std::clamp(queue.debt_ms, -elapsed_ms_, elapsed_ms_ / kIdleDivisor);
-    queue.debt_ms = std::clamp(queue.debt_ms, -patience_ms / 2, patience_ms);
+    // While its disk works through a long backlog, it keeps what the others have needed for theirs.
+    const int64_t credit_max_ms = std::max(patience_ms / 2, kOthersBusyWeight * saturated_ms_);
+    queue.debt_ms = std::clamp(queue.debt_ms, -credit_max_ms, patience_ms);
     is_slow |= queue.is_late && queue.debt_ms == patience_ms;
   }
   // Of two replicas nobody can say which one the link belongs to, or which one is as it should be.

@@ -6,6 +6,7 @@
 #include "brick/base/status/replica_words.h"
 #include "brick/replica/net/link.h"
 #include "brick/replica/stream/commit_tracker.h"
+#include "brick/replica/view/disk_load.h"
 
 namespace voldfs::replica {
 
@@ -19,6 +20,9 @@ class Pace {
   // `sent`: the index of the last record that the secondary is to have.
   void sample_secondary(int64_t now_ms, const FollowerState& follower, uint64_t sent, const Transit& transit);
   void sample_primary(int64_t now_ms, int64_t change_wait_ms, int64_t sync_wait_ms);
+
+  // Before either.
+  void sample_disk(const DiskLoad& load) { load_ = load; }
 
   // Call these once after each sample of all. `others`: the other replicas in sync.
   Slowness judge(std::span<const Pace* const> others, int64_t patience_ms);
@@ -55,6 +59,8 @@ class Pace {
   int64_t sampled_ms_ = 0, elapsed_ms_ = 0;
   std::array<Queue, 2> queues_;
   Mark record_, sync_;
+  DiskLoad load_;
+  int64_t saturated_ms_ = 0;  // without a pause
   Transit transit_;
   uint64_t delivered_bytes_ = 0;  // since the sample before
   int64_t choked_ms_ = 0;

@@ -32,6 +32,25 @@ void Peer::stop() {
   opener_.cancel();
 }
 
+void Peer::recall() {
+  {
+    const MutexLock lock(mutex_);
+    if (!state_.is_provisional || std::exchange(state_.is_recalled, true)) return;
+  }
+  reconnect();
+  wake();
+}
+
+// REQUIRES: it does not stream, and is not awaited
+void Peer::release_deferred() {
+  if (!std::exchange(holds_deferred_, false)) return;
+  {
+    const MutexLock lock(mutex_);
+    state_.is_recalled = true;
+  }
+  term_.deferred.release();
+}
+
 void Peer::run() {
   const store::RootScope root;
   while (thread_.wait(attempt())) {
@@ -41,6 +60,10 @@ void Peer::run() {
 }
 
 int64_t Peer::attempt() {
+  if (const PeerState own = state(); own.is_recalled) {
+    detach();
+    if (!term_.commits.follower(own.voter).is_awaited) release_deferred();
+  }
   // A dial to a silent host cannot be cancelled, and would hold up the end of the term.
   const auto is_this = [this](const Id& voter) { return is_same_replica(voter, replica_); };
   const bool is_reachable = std::ranges::any_of(term_.context.voter.state().reachable, is_this);
@@ -71,17 +94,33 @@ int64_t Peer::attempt() {
     enter(PeerState::Phase::kUnavailable);
     return next_redial_ms();
   }
-  if (greeting.condition == Condition::kExact && !refusal) {
+  if (greeting.condition == Condition::kExact && !refusal && !state().is_recalled) {
     if (const auto cursor = term_.commits.attach(*opened->link, greeting.position)) return stream(*opened, *cursor);
   }
   opened->link.reset();
   enter(PeerState::Phase::kNeedsHeal);
   // It is awaited until a stored view excludes it, and not again before it streams.
   if (term_.commits.follower(voter).is_awaited) return kRedialLastMs;
+  release_deferred();
+  if (gives_way_to_provisional()) return kRoleTickMs;
   std::unique_lock turn(term_.healing, std::defer_lock);
   const bool may_heal =
       greeting.condition == Condition::kUnusable || turn.try_lock() || may_heal_out_of_turn(greeting.position);
   return may_heal ? try_heal(voter) : next_redial_ms();
+}
+
+// This heal would take the disks from the replica that is about to let the set serve.
+bool Peer::gives_way_to_provisional() const {
+  return term_.deferred.is_held() && !term_.commits.is_serving() &&
+         boottime_ms() - state().phase_began_ms < term_.context.patience.stall_ms();
+}
+
+// The rules are those of tests/models/blackout.pml. Only a set that can spare a replica could heal it a second time.
+bool Peer::may_defer(const OpenLink& opened) const {
+  const View& first = term_.first_view;
+  return term_.follows_blackout && first.is_in_sync(opened.link->peer()) && !term_.commits.may_have_served() &&
+         opened.greeting.may_defer != 0 && opened.greeting.condition != Condition::kUnusable &&
+         goal_of(*term_.context.directory).data_replicas() > first.min_in_sync;
 }
 
 // The other heal is a long one, and this one is short.
@@ -138,7 +177,10 @@ int64_t Peer::try_heal(const Id& voter) {
   enter(PeerState::Phase::kHealing);
   StreamHealHost host(term_, {voter}, &is_slow_);
   // A read error halfway would leave the set without any whole copy.
-  const HealOptions options{.reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
+  const HealOptions options{.may_defer = may_defer(*opened),
+                            .reads_first = opened->greeting.condition != Condition::kUnusable && !has_spare_()};
+  Pacer::Job job(term_.context.directory->pacer(), JobKind::kHeal);
+  host.pace_with(job, *progress);
   const auto healed = heal(copy.tree(), copy.journal(), copy.quarantine(), *opened->link, host, *progress, options);
   {
     const MutexLock lock(mutex_);
@@ -146,15 +188,17 @@ int64_t Peer::try_heal(const Id& voter) {
     state_.heal.error = healed ? "" : healed.error();
     state_.is_promotable = healed.has_value();
     if (healed) ++state_.heals;
+    holds_deferred_ = host.has_deferred();
+    if (healed || holds_deferred_) state_.is_provisional = holds_deferred_, state_.is_recalled = !healed;
   }
   if (!healed) {
     spdlog::warn("heal_failed replica={} reason=\"{}\"", replica_.uuid(), healed.error());
     enter(PeerState::Phase::kNeedsHeal);
     return std::exchange(heal_retry_ms_, std::min(2 * heal_retry_ms_, kHealRetryLastMs));
   }
-  spdlog::info("heal_ended replica={} full={} rounds={} items={} bytes_sent={}", replica_.uuid(),
+  spdlog::info("heal_ended replica={} full={} rounds={} items={} bytes_sent={} provisional={}", replica_.uuid(),
                progress->is_full.load(), progress->round.load(), progress->items_done.load(),
-               progress->bytes_sent.load());
+               progress->bytes_sent.load(), holds_deferred_);
   heal_retry_ms_ = kHealRetryFirstMs;
   return 0;
 }

@@ -28,6 +28,8 @@ struct PeerState {
   int64_t phase_began_ms = 0;
   bool is_full = false;              // it needs the heal because its disk had no room for an update
   bool is_promotable = false;        // it answers, and has a whole copy, which may be outdated
+  bool is_provisional = false;       // a heal has deferred data, and no other one has ended since
+  bool is_recalled = false;          // so it streams no more before that
   Position join_checkpoint{};        // that it must complete before it joins
   std::optional<Refusal> refusal{};  // by its last greeting
   uint64_t streams = 0;              // that have begun
@@ -50,6 +52,8 @@ class Peer {
   void wake() { thread_.notify(); }
   // Drops the connection, and makes a new one.
   void reconnect() { opener_.cut(); }
+  // Has a provisional replica leave for its second heal.
+  void recall();
   Transit transit() { return opener_.transit(); }
   // The heal of a slow replica does not slow the writers down.
   void set_slow(bool is_slow) { is_slow_ = is_slow; }
@@ -63,6 +67,9 @@ class Peer {
   int64_t stream(const OpenLink& opened, ResendBuffer::Cursor cursor);
   void detach();
   bool may_heal_out_of_turn(Position position) const;
+  bool gives_way_to_provisional() const;
+  bool may_defer(const OpenLink& opened) const;
+  void release_deferred();
   int64_t try_heal(const Id& voter);
   void enter(PeerState::Phase phase);
   int64_t next_redial_ms();
@@ -74,6 +81,7 @@ class Peer {
   LinkOpener opener_;
   std::atomic<bool> has_stopped_{false}, is_slow_{false};
   int64_t redial_ms_ = kRedialFirstMs, heal_retry_ms_ = kHealRetryFirstMs;  // the thread's
+  bool holds_deferred_ = false;                                             // likewise
   std::shared_ptr<Link> attached_;                                          // likewise; what the commit tracker has
 
   mutable Mutex<LockLevel::kLeaf> mutex_;

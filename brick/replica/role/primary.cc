@@ -10,6 +10,18 @@
 
 namespace voldfs::replica {
 
+namespace {
+
+std::unique_ptr<NameSuspects> name_suspects_of(const Term& term) {
+  auto dirty = term.context.copy.journal().dirty_at_power_cut();
+  if (!dirty || !term.follows_blackout || term.context.owed_scrub_at_start) return std::make_unique<NameSuspects>();
+  // A forced promotion may have lost any change.
+  if (term.first_view.voters.size() == 1) return std::make_unique<NameSuspects>();
+  return std::make_unique<NameSuspects>(std::move(*dirty), InodeKey{term.first_view.term, 0});
+}
+
+}  // namespace
+
 Primary::Primary(Context& context, const View& elected)
     : context_(context),
       first_position_{elected.term, context.copy.journal().state().position.index + 1},
@@ -22,7 +34,7 @@ Primary::Primary(Context& context, const View& elected)
       damage_(
           term_, membership_, verifier_, [this](const Id& reader) { retire_abruptly("it has met damage", reader); },
           std::bind_front(&Primary::adopt_entries, this)),
-      disk_(context.copy.tree(), term_.sequencer, damage_) {}
+      disk_(context.copy.tree(), term_.sequencer, damage_, &term_.deferred, name_suspects_of(term_)) {}
 
 Repairer::Hooks Primary::repair_hooks() {
   // Mounts and backups go by the ctime.
@@ -139,7 +151,8 @@ void Primary::with_server(const std::function<void(server::BrickServer&)>& use) 
 }
 
 std::optional<Primary::StreamPosition> Primary::position_to_read(const InodeKey& inode) {
-  if (!term_.is_sound() || context_.copy.quarantine().mark_of(inode) != Mark::kNone) return std::nullopt;
+  if (!term_.is_sound() || context_.copy.quarantine().mark_of(inode) != Mark::kNone || term_.deferred.has(inode))
+    return std::nullopt;
   const Position position = term_.sequencer.settled_position();
   return StreamPosition{position.term, position.index};
 }
@@ -168,8 +181,10 @@ void Primary::checkpoint_periodically() {
     if (!term_.sequencer.is_checkpoint_due() || context_.copy.is_checkpointing()) continue;
     const std::vector<MemberState> members = membership_.members();
     Position released = members.empty() ? Position{} : context_.copy.checkpointed();
-    for (const MemberState& member : members)
-      released = std::min(released, member.is_in_sync ? member.follower.report.checkpointed : Position{});
+    for (const MemberState& member : members) {
+      const bool needs_logs = !member.is_in_sync || member.peer.is_provisional;
+      released = std::min(released, needs_logs ? Position{} : member.follower.report.checkpointed);
+    }
     term_.sequencer.checkpoint(released);
   }
 }

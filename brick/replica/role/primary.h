@@ -58,10 +58,7 @@ class Primary final : public server::ReplicaSet {
   // Does nothing while there is no server.
   void with_server(const std::function<void(server::BrickServer&)>& use) const;
 
-  bool await_commit() override {
-    term_.replies.fetch_add(1, std::memory_order_relaxed);
-    return term_.commits.await_commit(term_.sequencer.settled_position().index);
-  }
+  bool await_commit() override { return term_.commits.await_commit(term_.sequencer.settled_position().index); }
   bool is_serving() const override { return term_.commits.is_serving(); }
   std::optional<StreamPosition> position_to_read(const InodeKey& inode) override;
   void note_small_request() override { term_.commits.gate().note_small_request(); }

@@ -23,6 +23,8 @@ struct ReplicaOptions {
   uint32_t election_timeout_ms = kElectionTimeoutMsDefault;
   // Called whenever this replica has become the primary. May be empty.
   std::function<std::unique_ptr<Companion>(server::BrickServer&)> start_companion{};
+  // Off where replicas share a device, as in tests.
+  bool meters_disk = false;
 };
 
 }  // namespace voldfs::replica

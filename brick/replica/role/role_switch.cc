@@ -33,7 +33,7 @@ TreeState RoleSwitch::candidacy() const {
   const bool stands_back = boottime_ms() < stands_back_until_ms_.load() || context_.is_volume_stopping();
   const auto leading = primary();
   const bool has_failed = leading && leading->has_failed();  // until its term has ended, and the journal knows
-  TreeState state = context_.copy.journal().state();
+  TreeState state = context_.copy.journal().lasting_state();
   if (has_failed || is_stopping_.load() || stands_back || !context_.disk.is_ok())
     state.condition = Condition::kUnusable;
   return state;
@@ -57,10 +57,7 @@ bool RoleSwitch::serves() const {
 void RoleSwitch::set_primary(std::shared_ptr<Primary> primary) {
   const MutexLock lock(mutex_);
   if (primary_) last_verification_ = primary_->verifier().state();
-  if (std::exchange(last_verification_.is_running, false)) {
-    last_verification_.finished_at = std::time(nullptr);
-    last_verification_.error = "The primary changed before it began: start it again.";
-  }
+  last_verification_.is_running = false;  // the next primary goes on with it
   primary_ = std::move(primary);
   if (primary_ && is_stopping_.load()) primary_->withhold_replies();
 }
@@ -79,6 +76,7 @@ void RoleSwitch::run(Gateway& gateway) {
     if (voter.led->term == last_term) continue;
     last_term = voter.led->term;
     secondary_.suspend();
+    context_.copy.journal().end_provisional();
     // If a last sync has failed meanwhile, the view lacks the new boot id that says so.
     const Condition condition = context_.copy.journal().state().condition;
     if (condition == Condition::kUnusable || condition < voter.elected_as) context_.voter.resign({});

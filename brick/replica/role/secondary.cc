@@ -36,6 +36,8 @@ void Secondary::serve(LinkKind kind, Link& link) {
 void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) {
   LocalCopy& copy = context_.copy;
   CHECK(opening.term <= context_.voter.promised() && follower_.stream_number() == 0);  // FENCE: one writer at a time
+  if (kind != LinkKind::kStream || opening.term != copy.journal().state().position.term)
+    copy.journal().end_provisional();
   if (kind == LinkKind::kStream) {
     const Follower::Refused* refused = follower_.refused();
     if (refused != nullptr && refused->term != opening.term) refused = nullptr;  // this primary may not have the update
@@ -64,7 +66,7 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
     else context_.copy.concede(*items, kOutvotedReason);
   }
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
-  if (const auto verified = be_verified(context_.copy.examined(), link); !verified)
+  if (const auto verified = be_verified(context_.copy.examined(), link, context_.directory->pacer()); !verified)
     spdlog::info("verification_failed reason=\"{}\"", verified.error());
 }
 
@@ -102,13 +104,11 @@ Greeting::Answer Secondary::admit(const Opening& opening, Link* writer) {
 Result<void> Secondary::greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused) {
   const TreeState state = context_.copy.journal().state();
   const bool is_full = answer == Greeting::Answer::kAccepted && follower_.take_is_full();
-  const Greeting greeting{state.position,
-                          answer,
-                          state.condition,
-                          is_full,
-                          refused != nullptr,
-                          refused != nullptr && refused->is_confirmed,
-                          {}};
+  const bool may_defer = (link.features() & kLinkProvisional) != 0 && !context_.copy.journal().has_failed_sync() &&
+                         !context_.voter.state().was_rolled_back && !state.is_touched;
+  const Greeting greeting{
+      state.position, answer, state.condition, is_full, refused != nullptr, refused != nullptr && refused->is_confirmed,
+      may_defer,      {}};
   if (refused == nullptr) return link.send(kStreamGreeting, {struct_bytes(greeting)});
   return link.send(kStreamGreeting, {struct_bytes(greeting), struct_bytes(refused->conflict.obstacle)});
 }
@@ -137,6 +137,7 @@ void Secondary::wake() {
 
 Result<size_t> Secondary::read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
   if (!context_.disk.is_ok()) return fail(EIO);
+  const Pacer::Request of_client(context_.directory->pacer());
   const auto size = read_copy(context_.copy, follower_, version, offset, into);
   read_bytes_ += size.value_or(0);
   return size;

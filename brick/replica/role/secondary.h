@@ -11,7 +11,7 @@ namespace voldfs::replica {
 // at a time may change the tree, and a newer one displaces an older one. Any thread.
 class Secondary {
  public:
-  explicit Secondary(Context& context) : context_(context), follower_(context.copy) {}
+  explicit Secondary(Context& context) : context_(context), follower_(context.copy, context.directory->pacer()) {}
 
   // Until the link ends.
   void serve(LinkKind kind, Link& link);

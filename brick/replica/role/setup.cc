@@ -14,7 +14,7 @@
 #include "brick/base/text/json_input.h"
 #include "brick/client/ask_replicas.h"
 #include "brick/replica/role/open_writers.h"
-#include "brick/replica/role/verifier.h"
+#include "brick/replica/verify/sweep_schedule.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/service_record.h"
@@ -113,7 +113,7 @@ Result<void> make_replica(store::BrickDirectory& directory, const ReplicaEntry& 
   if (!entry.is_witness) {
     if (auto made = Tree::create(directory.root(), directory.dot()); !made) return made;
     if (auto made = Journal::create(folder.get(), is_first); !made) return made;
-    if (auto made = Verifier::note_verified(folder.get()); !made) return made;
+    if (auto made = SweepSchedule::create(folder.get()); !made) return made;
   }
   // With the host's boot id, the sessions of a plain brick go on.
   if (auto made = Voter::create(folder.get(), identity.replica, is_first, store::boot_of(directory.root(), boot));

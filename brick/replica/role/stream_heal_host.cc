@@ -2,6 +2,7 @@
 
 #include <algorithm>
 
+#include "brick/base/check.h"
 #include "brick/replica/stream/limits.h"
 
 namespace voldfs::replica {
@@ -9,9 +10,30 @@ namespace voldfs::replica {
 // A position names one tree only while the primary's copy is exact.
 std::optional<Position> StreamHealHost::freeze() {
   const Position position = term_.sequencer.freeze();
+  is_frozen_ = true;
   if (!term_.commits.is_closed() && term_.is_sound()) return position;
   thaw();
   return std::nullopt;
+}
+
+void StreamHealHost::thaw() {
+  term_.sequencer.thaw();
+  is_frozen_ = false;
+}
+
+// In this order, each request either comes after the ranges, or is seen here.
+bool StreamHealHost::defer(const DeferredRanges::Files& files) {
+  CHECK(term_.follows_blackout && term_.first_view.is_in_sync(targets_.front()));  // NEW_BOOT, WAS_IN_SYNC
+  term_.deferred.hold(files);
+  has_deferred_ = !term_.commits.may_have_served();  // NOT_SERVED
+  if (!has_deferred_) term_.deferred.release();
+  return has_deferred_;
+}
+
+void StreamHealHost::pace() {
+  if (job_ == nullptr || is_frozen_.load()) return;
+  job_->set_progress(progress_->done());
+  static_cast<void>(job_->pace([this] { return !term_.commits.is_closed(); }));  // then its link fails
 }
 
 void StreamHealHost::follow(Position position) {
@@ -25,8 +47,13 @@ void StreamHealHost::slow_writers(uint32_t level) {
 }
 
 bool StreamHealHost::await_applied() {
-  const auto is_awaited = [this](const Id& target) { return term_.commits.follower(target).is_awaited; };
-  return term_.commits.drain(term_.context.patience.silence_ms) && std::ranges::all_of(targets_, is_awaited);
+  return term_.commits.drain(term_.context.patience.silence_ms) && are_all_awaited();
+}
+
+bool StreamHealHost::catch_up() { return term_.commits.await_synced(settled_position().index) && are_all_awaited(); }
+
+bool StreamHealHost::are_all_awaited() const {
+  return std::ranges::all_of(targets_, [this](const Id& target) { return term_.commits.follower(target).is_awaited; });
 }
 
 }  // namespace voldfs::replica

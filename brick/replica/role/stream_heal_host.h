@@ -2,7 +2,9 @@
 
 #include <vector>
 
+#include "brick/base/disk/pacer.h"
 #include "brick/replica/heal/heal_host.h"
+#include "brick/replica/heal/heal_source.h"
 #include "brick/replica/role/term.h"
 
 namespace voldfs::replica {
@@ -16,18 +18,32 @@ class StreamHealHost final : public HealHost {
 
   Position settled_position() override { return term_.sequencer.settled_position(); }
   std::optional<Position> freeze() override;
-  void thaw() override { term_.sequencer.thaw(); }
+  void thaw() override;
   void follow(Position position) override;
+  bool defer(const DeferredRanges::Files& files) override;
+  void pace() override;
   void slow_writers(uint32_t level) override;
   bool await_applied() override;
+  bool catch_up() override;
   bool give_way(const Item& damaged) override { return term_.give_way(damaged); }
   Result<bool> vouch(int fd, const InodeKey& key) override { return term_.vouch(fd, key, targets_.front()); }
 
+  // Makes pace() rest as the heal's job has to.
+  void pace_with(Pacer::Job& job, const HealProgress& progress) { job_ = &job, progress_ = &progress; }
+  // True: the caller has to release the term's deferred ranges.
+  bool has_deferred() const { return has_deferred_; }
+
  private:
+  bool are_all_awaited() const;
+
   Term& term_;
   const std::vector<Id> targets_;
   const std::atomic<bool>* const is_slow_;
+  Pacer::Job* job_ = nullptr;
+  const HealProgress* progress_ = nullptr;
   int64_t slowdown_us_ = 0;
+  bool has_deferred_ = false;
+  std::atomic<bool> is_frozen_{false};
 };
 
 }  // namespace voldfs::replica

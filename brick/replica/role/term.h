@@ -5,6 +5,7 @@
 #include "brick/base/mutex.h"
 #include "brick/replica/role/context.h"
 #include "brick/replica/stream/sequencer.h"
+#include "brick/replica/tree/deferred_ranges.h"
 
 namespace voldfs::replica {
 
@@ -31,8 +32,12 @@ struct Term {
 
   Context& context;
   const View first_view;
+  // No replica had kept its cache, so the view has a new boot id, and only what was synced is promised.
+  const bool follows_blackout =
+      context.copy.journal().state().condition == Condition::kLostCache && !context.copy.journal().has_failed_sync();
   CommitTracker commits;
   Sequencer sequencer;
+  DeferredRanges deferred;
   const GiveWay give_way;
   const Vouch vouch;
   // A heal makes a copy unusable until it ends. So of those that could be promoted, one is healed at a time, unless
@@ -40,7 +45,6 @@ struct Term {
   Mutex<LockLevel::kHealTurn> healing;
   std::atomic<bool> owes_comparison{false};  // from a touched or suspected inode until the verifier is idle
   std::atomic<uint64_t> attempts{0};         // Opening::attempt
-  std::atomic<uint64_t> replies{0};          // to clients
   std::atomic<uint64_t> client_bytes{0};     // over TCP, since the membership last looked
 };
 

@@ -1,21 +1,19 @@
 #include "brick/replica/role/verifier.h"
 
 #include <spdlog/spdlog.h>
-#include <sys/stat.h>
+#include <sys/statvfs.h>
 
 #include <algorithm>
 #include <ctime>
 
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/role/stream_heal_host.h"
+#include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/new_entries.h"
 #include "brick/store/disk/credentials.h"
-#include "brick/store/disk/small_file.h"
 
 namespace voldfs::replica {
 namespace {
-
-constexpr const char* kVerifiedFile = "verified";
 
 // Such an inode is judged together with its data, which a sweep has not read.
 bool is_marked_already(const Difference& difference) {
@@ -32,27 +30,61 @@ VerificationState::Finding finding_of(const Judged& judged, const std::vector<Id
   return finding;
 }
 
+// With the primary's.
+uint64_t copies_among(const auto& lineup) {
+  return 1 + std::ranges::count(lineup, Health::kCurrent, [](const auto& each) { return std::get<Health>(each); });
+}
+
+double share_of(uint64_t part, uint64_t whole) {
+  return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1));
+}
+
 }  // namespace
 
 Verifier::Verifier(Term& term, Membership& membership, Repairer::Hooks hooks)
-    : term_(term), membership_(membership), opener_(term), repairer_(term, membership, opener_, std::move(hooks)) {
+    : term_(term),
+      membership_(membership),
+      schedule_(term.context.copy.examined().sweeps),
+      opener_(term),
+      repairer_(term, membership, opener_, std::move(hooks)) {
+  take_passes();
   thread_.start("verify", [this] { run(); });
 }
 
-Result<void> Verifier::note_verified(int folder) { return store::write_small_file(folder, kVerifiedFile, "", 0600); }
-
-int64_t Verifier::verified_at(int folder) {
-  struct stat last {};
-  return ::fstatat(folder, kVerifiedFile, &last, 0) == 0 ? last.st_mtime : 0;
-}
-
 bool Verifier::request(const Id& source) {
+  const store::RootScope root;
+  const uint64_t copies = copies_among(lineup());
+  {
+    const MutexLock lock(mutex_);
+    if (std::exchange(state_.is_running, true)) return false;
+    is_idle_ = false;
+  }
+  Passes passes = schedule_.passes();
+  passes.verification = {.number = passes.verification.number + 1,
+                         .next = {store::kRootKey},
+                         .limit = term_.context.copy.tree().next_key(),
+                         .began_at = std::time(nullptr),
+                         .copies = copies,
+                         .source = source};
+  schedule_.merge(passes);
   const MutexLock lock(mutex_);
-  if (std::exchange(state_.is_running, true)) return false;
-  source_ = source;
-  is_idle_ = false;
+  is_requested_ = true;
   thread_.notify();
   return true;
+}
+
+// An earlier primary may have begun a verification, or ended the one that this replica knew of.
+void Verifier::take_passes() {
+  const Pass pass = schedule_.passes().verification;
+  if (pass.is_running() == (progress_ != nullptr)) return;
+  if (!pass.is_running()) return end_verification("");
+  progress_ = std::make_shared<VerifyProgress>();
+  progress_->inodes = pass.inodes, progress_->bytes = pass.bytes;
+  verification_job_.emplace(term_.context.directory->pacer(), JobKind::kVerification);
+  const MutexLock lock(mutex_);
+  state_.is_running = true;
+  state_.progress = progress_;
+  state_.findings.clear();
 }
 
 VerificationState Verifier::state() const {
@@ -105,7 +137,9 @@ void Verifier::stop() {
 Verifier::Lineup Verifier::lineup() const {
   Lineup all;
   for (const MemberState& member : membership_.members()) {
-    if (member.can_succeed()) all.emplace_back(member.peer.voter, Health::kCurrent, member.peer.streams);
+    // A provisional copy may differ without being damaged.
+    if (member.can_succeed() && !member.peer.is_provisional)
+      all.emplace_back(member.peer.voter, Health::kCurrent, member.peer.streams);
     else if (member.health != Health::kFailed) all.emplace_back(member.peer.voter, Health::kPending, 0);
   }
   return all;
@@ -113,28 +147,53 @@ Verifier::Lineup Verifier::lineup() const {
 
 bool Verifier::is_due() const {
   if (std::ranges::none_of(membership_.members(), &MemberState::can_succeed)) return false;
-  return std::time(nullptr) - verified_at(term_.context.copy.tree().folder()) >= kVerifyEverySeconds;
+  return std::time(nullptr) - schedule_.verified_at() >= kVerifyEverySeconds;
 }
 
+// It waits a while for a replica that has left, so that a reboot leaves no part of its copy out.
+bool Verifier::may_verify() const {
+  const Pass pass = schedule_.passes().verification;
+  const uint64_t copies = copies_among(convened_);
+  return progress_ && copies > 1 &&
+         (copies >= pass.copies || boottime_ms() - convened_ms_ >= term_.context.patience.stable_ms());
+}
+
+bool Verifier::is_interrupted() const {
+  if (term_.commits.is_closed() || lineup() != convened_) return true;
+  const MutexLock lock(mutex_);
+  return !suspects_.empty() || is_requested_;
+}
+
+// A verification that was just asked for goes first. Afterwards it runs whenever nothing else is to be done.
 void Verifier::run() {
   const store::RootScope root;
   int64_t hour_ms = boottime_ms() + kVerifyLookMs, tend_ms = 0, retry_ms = kSweepRetryFirstMs;
   bool with_marked = true;
   while (thread_.wait(tend_ms <= boottime_ms() ? 0 : kRoleTickMs) && !term_.commits.is_closed()) {
-    const bool is_hour = boottime_ms() >= hour_ms;
-    if (is_hour) hour_ms = boottime_ms() + kVerifyLookMs, awaits_repair_ = false;
-    if (const Lineup now = lineup(); std::exchange(convened_, now) != now)
+    if (boottime_ms() >= hour_ms) {
+      hour_ms = boottime_ms() + kVerifyLookMs, awaits_repair_ = false;
+      if (is_due()) request({});
+    }
+    if (const Lineup now = lineup(); std::exchange(convened_, now) != now) {
       tend_ms = 0, with_marked = true, awaits_repair_ = false, sweep_limit_ = {};
-    if (state().is_running || (is_hour && is_due())) {
-      verify_all();
+      convened_ms_ = boottime_ms(), verification_failures_ = 0;
+    }
+    MutexLock lock(mutex_);
+    const bool is_requested = std::exchange(is_requested_, false);
+    if (std::exchange(is_sweep_requested_, false) || !suspects_.empty()) tend_ms = 0, is_idle_ = false;
+    lock.unlock();
+    take_passes();
+    if ((is_requested || (tend_ms > boottime_ms() && !awaits_repair_)) && may_verify()) {
+      sweep_job_.reset();
+      verify_slice();
       tend_ms = 0, with_marked = true;
       continue;
     }
-    if (const MutexLock lock(mutex_); std::exchange(is_sweep_requested_, false) || !suspects_.empty())
-      tend_ms = 0, is_idle_ = false;
     if (awaits_repair_) tend_ms = hour_ms;
-    if (tend_ms > boottime_ms()) continue;
-
+    if (tend_ms > boottime_ms()) {
+      sweep_job_.reset();
+      continue;
+    }
     const auto has_more = tend(with_marked);
     with_marked = !has_more;
     if (has_more) {
@@ -144,9 +203,10 @@ void Verifier::run() {
       spdlog::info("sweep_postponed reason=\"{}\"", has_more.error());
       tend_ms = boottime_ms() + std::exchange(retry_ms, std::min(2 * retry_ms, kVerifyLookMs));
     }
-    const MutexLock lock(mutex_);
+    take_passes();
+    lock.lock();
     if (!has_more) suspects_.clear(), sound_.clear();
-    if (has_more || retry_ms > kSweepFailingMs) state_.sweep_error = has_more ? skipped_ : has_more.error();
+    if (has_more || retry_ms > kSweepFailingMs) state_.sweep_error = has_more ? sweep_skipped_ : has_more.error();
     is_idle_ = has_more && !*has_more;
     if (is_idle_ && !is_sweep_requested_ && suspects_.empty()) term_.owes_comparison = false;
     tended_ = convened_;
@@ -164,40 +224,67 @@ Explained<std::unique_ptr<Panel>> Verifier::convene() {
   return std::move(*panel);
 }
 
-void Verifier::verify_all() {
-  const auto progress = std::make_shared<VerifyProgress>();
+void Verifier::verify_slice() {
+  const auto verified = convene().and_then([this](const std::unique_ptr<Panel>& panel) {
+    return verify_slice(*panel).map_error([&](Error error) { return panel->explain_failure(error); });
+  });
+  verification_failures_ = verified ? 0 : verification_failures_ + 1;
+  if (verified || term_.commits.is_closed() || !progress_) return;
+  spdlog::info("verification_postponed reason=\"{}\"", verified.error());
+  if (verification_failures_ < kVerifyTriesMax) {
+    thread_.wait(kSweepRetryFirstMs << verification_failures_);
+    return;
+  }
+  spdlog::warn("verification_failed reason=\"{}\"", verified.error());
+  Passes passes = schedule_.passes();
+  passes.verification.next = {};
+  schedule_.merge(passes);
+  end_verification(verified.error());
+}
+
+Result<void> Verifier::verify_slice(Panel& panel) {
+  if (const auto shared = panel.survey().and_then([&](const auto&) { return panel.share(schedule_.passes()); });
+      !shared)
+    return fail(shared.error());
+  const Pass pass = schedule_.passes().verification;
+  if (!pass.is_running()) return {};
+  struct statvfs disk {};
+  if (::fstatvfs(term_.context.copy.tree().root(), &disk) != 0) return fail_errno();
+  VerifyProgress& progress = *progress_;
+  progress.inodes = pass.inodes, progress.bytes = pass.bytes;
+  const auto done_at = [&](const InodeKey&) {
+    return share_of(progress.bytes + progress.inodes * kBytesPerInode, (disk.f_blocks - disk.f_bfree) * disk.f_frsize);
+  };
+  Found found{pass.source};
+  auto walked =
+      walk(panel,
+           {*verification_job_, Depth::kAll, pass.next, pass.limit, &Passes::verification, kVerifySliceMs, {}, done_at},
+           progress, found);
+  if (verification_skipped_.empty()) verification_skipped_ = found.skipped;
   MutexLock lock(mutex_);
-  state_.is_running = true;
-  state_.progress = progress;
-  const Id source = std::exchange(source_, {});
+  for (const Judged& each : found.judged)
+    if (state_.findings.size() < kListedInodesMax) state_.findings.push_back(finding_of(each, panel.voters()));
+  const size_t differences = state_.findings.size();
   lock.unlock();
+  if (walked) walked = repair(panel, found);
+  if (schedule_.passes().verification.is_running()) return walked;
+  spdlog::info("verification_ended inodes={} bytes={} differences={}", progress.inodes.load(), progress.bytes.load(),
+               differences);
+  sweep_skipped_.clear();
+  end_verification(walked ? verification_skipped_ : panel.explain_failure(walked.error()));
+  return walked;
+}
 
-  auto findings = find_all(source, *progress);
-  if (!findings) spdlog::warn("verification_failed reason=\"{}\"", findings.error());
-  else if (const auto noted = note_verified(term_.context.copy.tree().folder()); !noted)
-    spdlog::warn("verification_not_noted error={}", noted.error().code);
-
-  lock.lock();
+void Verifier::end_verification(const std::string& error) {
+  verification_job_.reset();
+  const MutexLock lock(mutex_);
   state_.is_running = is_idle_ = false;
   sound_.clear();
   state_.finished_at = std::time(nullptr);
-  state_.error = findings ? std::exchange(skipped_, {}) : findings.error();
-  if (findings) state_.findings = std::move(*findings);
-}
-
-Explained<std::vector<VerificationState::Finding>> Verifier::find_all(const Id& source, VerifyProgress& progress) {
-  const auto convened = convene();
-  if (!convened) return explain(convened.error());
-  if (!*convened) return explain("No other replica is in sync: try again when one is healed.");
-  Panel& panel = **convened;
-  const auto judged =
-      panel.survey().and_then([&](const Panel::Survey&) { return compare(panel, {}, {}, progress, source); });
-  if (!judged) return explain(panel.explain_failure(judged.error()));
-  spdlog::info("verification_ended inodes={} bytes={} differences={}", progress.inodes.load(), progress.bytes.load(),
-               judged->size());
-  std::vector<VerificationState::Finding> findings;
-  for (const Judged& each : *judged) findings.push_back(finding_of(each, panel.voters()));
-  return findings;
+  state_.error = error;
+  verification_skipped_.clear();
+  verification_failures_ = 0;
+  progress_.reset();
 }
 
 Explained<bool> Verifier::tend(bool with_marked) {
@@ -213,78 +300,116 @@ Explained<bool> Verifier::tend(bool with_marked) {
 
 Result<bool> Verifier::tend(Panel& panel, bool with_marked) {
   const auto survey = panel.survey();
-  if (!survey) return fail(survey.error());
+  const auto keys_owed = survey ? panel.share(schedule_.passes()) : fail(survey.error());
+  if (!keys_owed) return fail(keys_owed.error());
   MutexLock lock(mutex_);
   sound_ = survey->sound;
   std::set<InodeKey> keys = suspects_;
   lock.unlock();
   if (with_marked || !keys.empty()) keys.insert(survey->marked.begin(), survey->marked.end());
   if (keys.empty() && survey->due.from == kEndOfKeys) {
-    if (!std::exchange(sweep_limit_, {}).is_none()) spdlog::info("sweep_ended");
-    return false;
+    if (!std::exchange(sweep_limit_, {}).is_none()) spdlog::info("sweep_ended"), sweep_job_.reset();
+    if (schedule_.passes().verification.is_running() || !schedule_.is_daily_due()) return false;
+    return sweep_daily(panel).map([] { return true; });
   }
-  VerifyProgress progress;
-  const auto judged =
-      keys.empty() ? sweep(panel, survey->due) : compare(panel, {.keys = keys}, survey->marked, progress);
+  const auto done = keys.empty() ? sweep(panel, survey->due, *keys_owed) : compare_keys(panel, keys, survey->marked);
   lock.lock();
   std::erase_if(suspects_, [&](const InodeKey& key) { return keys.contains(key); });
   sound_.clear();
-  return judged.map([](const auto&) { return true; });
+  return done.map([] { return true; });
 }
 
-Result<std::vector<Judged>> Verifier::sweep(Panel& panel, const SweepSchedule::Due& due) {
-  if (sweep_limit_.is_none() || due.from == store::kRootKey) sweep_limit_ = term_.context.copy.tree().next_key();
-  const int64_t began_ms = boottime_ms();
-  const auto pace = [this, began_ms, resumed_ms = began_ms, replies = term_.replies.load()]() mutable {
-    const bool have_clients_worked = std::exchange(replies, term_.replies.load()) != term_.replies.load();
-    if (have_clients_worked) thread_.wait(std::min(kSweepRestFactor * (boottime_ms() - resumed_ms), kSweepRestMaxMs));
-    resumed_ms = boottime_ms();
-    const bool has_same_lineup = lineup() == convened_;
-    const MutexLock lock(mutex_);
-    if (!has_same_lineup || !suspects_.empty() || state_.is_running) return VerifyScope::Pace::kEndNow;
-    return resumed_ms - began_ms < kSweepSliceMs ? VerifyScope::Pace::kGoOn : VerifyScope::Pace::kEndAfterInode;
-  };
+Result<void> Verifier::sweep(Panel& panel, const SweepSchedule::Due& due, uint64_t keys_owed) {
+  Tree& tree = term_.context.copy.tree();
+  if (sweep_limit_.is_none()) sweep_skipped_.clear();
+  if (sweep_limit_.is_none() || due.from == store::kRootKey) sweep_limit_ = tree.next_key();
+  if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
+  const double done = 1 - share_of(keys_owed, tree.count_keys(store::kRootKey, kEndOfKeys).value_or(0));
   VerifyProgress progress;
-  return compare(panel, {.depth = due.depth, .from = due.from, .limit = sweep_limit_, .skips_busy = true, .pace = pace},
-                 {}, progress);
+  Found found;
+  const auto done_at = [done](const InodeKey&) { return done; };
+  return walk(panel, {*sweep_job_, due.depth, {due.from}, sweep_limit_, nullptr, kSweepSliceMs, {}, done_at}, progress,
+              found)
+      .and_then([&] { return repair(panel, found); });
 }
 
-Result<std::vector<Judged>> Verifier::compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked,
-                                              VerifyProgress& progress, const Id& source) {
+Result<void> Verifier::sweep_daily(Panel& panel) {
+  Tree& tree = term_.context.copy.tree();
+  Passes passes = schedule_.passes();
+  if (!passes.daily.is_running()) {
+    passes.daily = {passes.daily.number + 1, {store::kRootKey}, tree.next_key(), std::time(nullptr)};
+    sweep_skipped_.clear();
+  }
+  const Pass pass = schedule_.merge(passes).daily;
+  if (!sweep_job_) sweep_job_.emplace(term_.context.directory->pacer(), JobKind::kSweep);
+  const auto keys_before = [&](const InodeKey& key) { return tree.count_keys(store::kRootKey, key).value_or(0); };
+  const double done = share_of(keys_before(pass.next.key), keys_before(pass.limit));
+  VerifyProgress progress;
+  Found found;
+  const auto done_at = [done](const InodeKey&) { return done; };
+  return walk(panel,
+              {*sweep_job_, Depth::kUndigested, pass.next, pass.limit, &Passes::daily, kSweepSliceMs, {}, done_at},
+              progress, found)
+      .and_then([&] { return repair(panel, found); });
+}
+
+Result<void> Verifier::compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked) {
+  VerifyProgress progress;
+  Found found;
+  for (InodeKey from = store::kRootKey; from != kEndOfKeys;) {
+    const auto end = compare(panel, {.from = from, .keys = keys}, marked, progress, found);
+    if (!end) return fail(end.error());
+    from = *end;
+  }
+  return repair(panel, found);
+}
+
+Result<void> Verifier::walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& progress, Found& found) {
+  const bool is_sweep = plan.depth != Depth::kAll;
+  plan.is_interrupted = [this] { return is_interrupted(); };
+  WalkSlice slice(panel, schedule_, progress, std::move(plan));
+  do {
+    auto done = compare(panel, slice.scope(), {}, progress, found).and_then([&](const InodeKey& end) {
+      return slice.advance(end);
+    });
+    if (is_sweep && sweep_skipped_.empty()) sweep_skipped_ = found.skipped;
+    if (!done) return done;
+  } while (!slice.is_over());
+  return {};
+}
+
+Result<InodeKey> Verifier::compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked,
+                                   VerifyProgress& progress, Found& found) {
+  Tree& tree = term_.context.copy.tree();
   StreamHealHost host(term_, {panel.voters().begin() + 1, panel.voters().end()});
   scope.has_all_copies = panel.voters().size() == membership_.members().size() + 1;
-  std::vector<Judged> kept;  // the others have their marks, and are compared again after the next repair
-  std::vector<InodeKey> grown;
-  if (scope.keys.empty() && scope.from == store::kRootKey) skipped_.clear();
-  do {
-    auto comparison = verify(term_.context.copy.tree(), panel, host, progress, scope);
-    if (!comparison) return fail(comparison.error());
-    if (const auto& skipped = comparison->skipped; skipped && skipped_.empty())
-      skipped_ = fmt::format("It has left out {}: {}.", path_of(term_.context.copy.tree(), skipped->first),
-                             std::generic_category().message(skipped->second.code));
-    if ((!comparison->differences.empty() || !marked.empty()) && has_convened_one_left()) return fail(ECANCELED);
-    if (scope.depth != Depth::kAll) std::erase_if(comparison->differences, is_marked_already);
-    std::erase_if(comparison->differences, [&](const Difference& difference) {
-      if (!has_only_new_entries(term_.context.copy.tree(), difference)) return false;
-      if (grown.size() < kListedInodesMax) grown.push_back(difference.inode);
-      return true;
-    });
-    const InodeKey from = std::exchange(scope.from, comparison->end);
-    // No mark is closed while the copy that makes a tie may be away.
-    const std::set compared(marked.lower_bound(from), marked.lower_bound(scope.has_all_copies ? scope.from : from));
-    auto judged = repairer_.mark(panel, std::move(comparison->differences), compared, source);
-    if (!judged) return judged;
-    for (Judged& each : *judged) {
-      if (kept.size() < (finding_of(each, panel.voters()).is_repaired ? kListedInodesMax : kDifferencesMax))
-        kept.push_back(std::move(each));
-    }
-    if (const auto noted = scope.keys.empty() ? panel.note_swept(scope.depth, from, scope.from) : Result<void>();
-        !noted)
-      return fail(noted.error());
-  } while (!scope.pace && scope.from != kEndOfKeys);
-  return repairer_.step(panel, kept, grown).map([&](bool has_stepped) {
+  auto comparison = verify(tree, panel, host, progress, scope);
+  if (!comparison) return fail(comparison.error());
+  if (const auto& skipped = comparison->skipped; skipped && found.skipped.empty())
+    found.skipped = fmt::format("It has left out {}: {}.", path_of(tree, skipped->first),
+                                std::generic_category().message(skipped->second.code));
+  if ((!comparison->differences.empty() || !marked.empty()) && has_convened_one_left()) return fail(ECANCELED);
+  if (scope.depth != Depth::kAll) std::erase_if(comparison->differences, is_marked_already);
+  std::erase_if(comparison->differences, [&](const Difference& difference) {
+    if (!has_only_new_entries(tree, difference)) return false;
+    if (found.grown.size() < kListedInodesMax) found.grown.push_back(difference.inode);
+    return true;
+  });
+  // No mark is closed while the copy that makes a tie may be away.
+  const std::set compared(marked.lower_bound(scope.from),
+                          marked.lower_bound(scope.has_all_copies ? comparison->end : scope.from));
+  auto judged = repairer_.mark(panel, std::move(comparison->differences), compared, found.source);
+  if (!judged) return fail(judged.error());
+  for (Judged& each : *judged) {
+    if (found.judged.size() < (finding_of(each, panel.voters()).is_repaired ? kListedInodesMax : kDifferencesMax))
+      found.judged.push_back(std::move(each));
+  }
+  return comparison->end;
+}
+
+Result<void> Verifier::repair(Panel& panel, const Found& found) {
+  return repairer_.step(panel, found.judged, found.grown).map([this](bool has_stepped) {
     awaits_repair_ = has_stepped;
-    return std::move(kept);
   });
 }
 

@@ -10,6 +10,7 @@
 #include "brick/replica/role/repairer.h"
 #include "brick/replica/verify/verify.h"
 #include "brick/replica/role/membership.h"
+#include "brick/replica/role/walk_slice.h"
 
 namespace voldfs::replica {
 
@@ -37,10 +38,6 @@ class Verifier {
   Verifier(const Verifier&) = delete;
   Verifier& operator=(const Verifier&) = delete;
 
-  // Notes in `.voldfs/replica` that the next one is due in a month.
-  static Result<void> note_verified(int folder);
-  static int64_t verified_at(int folder);  // seconds since 1970; 0: not known
-
   // `source`: the replica whose copy wins where there is no majority; may be none. False: one is running.
   bool request(const Id& source);
   VerificationState state() const;
@@ -61,34 +58,56 @@ class Verifier {
   // The secondaries that answer. Those in sync are kCurrent, with PeerState::streams, and the others kPending.
   using Lineup = std::vector<std::tuple<Id, Health, uint64_t>>;
 
+  // What the comparisons of one slice have found.
+  struct Found {
+    Id source{};                    // as for judge()
+    std::vector<Judged> judged{};   // any further ones have their marks, and are compared again after the next repair
+    std::vector<InodeKey> grown{};  // directories with new entries
+    std::string skipped{};          // a sentence on an inode that was left out
+  };
+
   void run();
   Lineup lineup() const;
   bool is_due() const;
+  bool may_verify() const;
+  bool is_interrupted() const;
+  void take_passes();
   bool has_convened_one_left() const;
   Explained<std::unique_ptr<Panel>> convene();
 
-  void verify_all();
-  Explained<std::vector<VerificationState::Finding>> find_all(const Id& source, VerifyProgress& progress);
+  void verify_slice();
+  Result<void> verify_slice(Panel& panel);
+  void end_verification(const std::string& error);
   // These return whether there is more to do at once.
   Explained<bool> tend(bool with_marked);
   Result<bool> tend(Panel& panel, bool with_marked);
-  Result<std::vector<Judged>> sweep(Panel& panel, const SweepSchedule::Due& due);
-  Result<std::vector<Judged>> compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked,
-                                      VerifyProgress& progress, const Id& source = {});
+  Result<void> sweep(Panel& panel, const SweepSchedule::Due& due, uint64_t keys_owed);
+  Result<void> sweep_daily(Panel& panel);
+  Result<void> compare_keys(Panel& panel, const std::set<InodeKey>& keys, const std::set<InodeKey>& marked);
+  Result<void> walk(Panel& panel, WalkSlice::Plan plan, VerifyProgress& progress, Found& found);
+  // Has the copies that differ marked, and returns how far it has come.
+  Result<InodeKey> compare(Panel& panel, VerifyScope scope, const std::set<InodeKey>& marked, VerifyProgress& progress,
+                           Found& found);
+  Result<void> repair(Panel& panel, const Found& found);
 
   Term& term_;
   Membership& membership_;
+  SweepSchedule& schedule_;
   LinkOpener opener_;
   Repairer repairer_;
   // Of the thread.
   Lineup convened_;
+  int64_t convened_ms_ = boottime_ms();  // since when
+  std::optional<Pacer::Job> sweep_job_, verification_job_;
+  unsigned verification_failures_ = 0;
+  std::shared_ptr<VerifyProgress> progress_;  // of the verification; null: none is under way
   InodeKey sweep_limit_;  // later inodes are younger than the processes of `convened_`; none: no sweep is under way
-  std::atomic<bool> awaits_repair_ = false;  // any thread reads it
-  std::string skipped_;                      // a sentence on an inode that the running comparison has left out
+  std::atomic<bool> awaits_repair_ = false;           // any thread reads it
+  std::string sweep_skipped_, verification_skipped_;  // as in Found
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
   VerificationState state_ GUARDED_BY(mutex_);
-  Id source_ GUARDED_BY(mutex_);
+  bool is_requested_ GUARDED_BY(mutex_) = false;    // a verification, which has not had its first slice
   std::set<InodeKey> suspects_ GUARDED_BY(mutex_);  // at most kListedInodesMax
   std::vector<Id> sound_ GUARDED_BY(mutex_);
   Lineup tended_ GUARDED_BY(mutex_);  // for which sound_ and is_idle_ hold

@@ -108,6 +108,11 @@ bool CommitTracker::is_serving() const {
   return !is_closed_ && in_sync_ >= minimum_ && there + 1 >= minimum_ && has_lease_();
 }
 
+bool CommitTracker::may_have_served() const {
+  const MutexLock lock(mutex_);
+  return may_have_served_;
+}
+
 std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
   const MutexLock lock(mutex_);
   std::optional<server::ReplicaSet::Room> least;
@@ -141,6 +146,7 @@ void CommitTracker::set_awaited(const View& stored, std::span<const Id> joining)
   for (const Id& voter : stored.in_sync)
     if (voter != stored.primary) entry(voter).is_awaited = true;
   minimum_ = stored.min_in_sync;
+  may_have_served_ |= minimum_ < 2;
   in_sync_ = stored.in_sync.size();
   tell_gate();
   changed_.notify_all();
@@ -161,6 +167,7 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
   const auto cursor = buffer_.find(position);
   if (!cursor) return std::nullopt;
   Entry& follower = entry(link.peer());
+  may_have_served_ = true;
   follower.link = &link;
   follower.is_streaming = true;
   follower.kept_after = position.index;

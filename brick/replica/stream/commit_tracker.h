@@ -51,6 +51,8 @@ class CommitTracker {
 
   StreamGate& gate() { return gate_; }
   bool is_serving() const;
+  // False: no request has run in this term, and none will before a secondary has attached.
+  bool may_have_served() const;
   std::optional<server::ReplicaSet::Room> least_room() const;
   // Ends all waits. No reply leaves any more.
   void close();
@@ -95,7 +97,7 @@ class CommitTracker {
   size_t reserved_bytes_ GUARDED_BY(mutex_) = 0;
   size_t minimum_ GUARDED_BY(mutex_) = 1;  // min-in-sync
   size_t in_sync_ GUARDED_BY(mutex_) = 0;  // in the stored view
-  bool is_closed_ GUARDED_BY(mutex_) = false;
+  bool is_closed_ GUARDED_BY(mutex_) = false, may_have_served_ GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace voldfs::replica

@@ -26,7 +26,8 @@ InodeKey changed_file(const RecordView& record) {
 
 }  // namespace
 
-Follower::Follower(LocalCopy& copy) : copy_(copy), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
+Follower::Follower(LocalCopy& copy, Pacer& pacer)
+    : copy_(copy), pacer_(pacer), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
 
 Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& is_current) {
   term_ = term;
@@ -88,13 +89,12 @@ Result<void> Follower::apply(UpdateApplier& applier, const RecordView& record) {
     case RecordKind::kTerm:
       await_syncs();  // the new primary may replay a reply that has waited for one
       break;
-    case RecordKind::kCover:
-      start_sync(position.index, [this, wanted = std::move(*items)] { return copy_.journal().cover(wanted); });
-      break;
+    case RecordKind::kCover: start_cover(position.index, std::move(*items)); break;
     case RecordKind::kSync: {
       const auto sync = whole_struct<SyncRecord>(record.body);
       if (!sync || sync->scope < SyncScope::kData || sync->scope > SyncScope::kFileSystem) return fail(EPROTO);
-      start_sync(position.index, [this, sync] { return sync_inode(copy_.tree(), sync->inode, sync->scope); });
+      start_sync(position.index, begin_sync(position.index),
+                 [this, sync] { return sync_inode(copy_.tree(), sync->inode, sync->scope); });
       break;
     }
     case RecordKind::kCheckpoint: {
@@ -112,6 +112,7 @@ Result<void> Follower::apply(UpdateApplier& applier, const RecordView& record) {
 Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& record, std::span<const Item> items) {
   const auto ctimes = decode_ctimes(record.ctimes);
   if (!ctimes) return fail(ctimes.error());
+  const Pacer::Request of_client(pacer_);
   Journal& journal = copy_.journal();
   const Result<void> covered = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
   const auto applied = covered.and_then([&] { return applier.apply(record.body, *ctimes); });
@@ -162,21 +163,42 @@ void Follower::concede() {
   refused_.reset();
 }
 
-void Follower::start_sync(uint64_t index, std::function<Result<void>()> sync) {
-  {
-    const MutexLock lock(mutex_);
-    syncing_.insert(index);
-  }
-  syncs_.run({}, [this, index, sync = std::move(sync)] {
+void Follower::start_cover(uint64_t index, std::vector<Item> items) {
+  constexpr uint16_t kPrefetchLane = 1;  // so that it waits for no fsync
+  const std::shared_ptr<void> unfinished = begin_sync(index);
+  if (!copy_.journal().has_records(items))
+    start_sync(index, unfinished, [this, items] { return copy_.journal().cover(items); });
+  syncs_.run_in_lane(kPrefetchLane, [this, items = std::move(items), unfinished] {
+    const store::RootScope root;
+    copy_.prefetcher().start(items, unfinished);
+  });
+}
+
+std::shared_ptr<void> Follower::begin_sync(uint64_t index) {
+  const MutexLock lock(mutex_);
+  syncing_.insert(index);
+  return {nullptr, [this, index](void*) {
+            const MutexLock ending(mutex_);
+            syncing_.erase(syncing_.find(index));
+            if (link_ != nullptr) link_->wake();
+            synced_.notify_all();
+          }};
+}
+
+void Follower::start_sync(uint64_t index, std::shared_ptr<void> unfinished, std::function<Result<void>()> sync) {
+  syncs_.run({}, [this, index, held = std::move(unfinished), sync = std::move(sync)] {
     const store::RootScope root;
     if (const auto synced = sync(); !synced) {
       spdlog::warn("sync_failed index={} error={}", index, synced.error().code);
       copy_.journal().invalidate(Condition::kLostCache, {});
     }
-    const MutexLock lock(mutex_);
-    syncing_.erase(index);
-    if (link_ != nullptr) link_->wake();
   });
+}
+
+void Follower::await_syncs() {
+  syncs_.await_idle();
+  MutexLock lock(mutex_);
+  synced_.wait(lock, [this]() REQUIRES(mutex_) { return syncing_.empty(); });
 }
 
 Result<void> Follower::report(Link& link) {

@@ -2,10 +2,12 @@
 
 #include <atomic>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <set>
 #include <vector>
 
+#include "brick/base/disk/pacer.h"
 #include "brick/base/mutex.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/local_copy.h"
@@ -19,7 +21,8 @@ namespace voldfs::replica {
 // follow() is for one thread at a time, the rest for any.
 class Follower {
  public:
-  explicit Follower(LocalCopy& copy);
+  // `pacer` hears of the updates, which are the work of clients.
+  Follower(LocalCopy& copy, Pacer& pacer);
   ~Follower() { await_syncs(), copy_.await_checkpoints(); }
   Follower(const Follower&) = delete;
   Follower& operator=(const Follower&) = delete;
@@ -29,7 +32,7 @@ class Follower {
   Error follow(Link& link, uint64_t term, const std::function<bool()>& is_current);
   // Differs for each call of follow(). 0: none is running.
   uint64_t stream_number() const { return stream_number_.load(); }
-  void await_syncs() { syncs_.await_idle(); }
+  void await_syncs();
   // Asks the primary to remove this replica.
   void announce_stop();
   bool is_stopping() const { return is_stopping_.load(); }
@@ -56,12 +59,16 @@ class Follower {
   Result<void> apply_update(UpdateApplier& applier, const RecordView& record, std::span<const Item> items);
   bool is_withheld(const RecordView& record) const;
   bool is_confirmed(const RecordView& record) const;
-  void start_sync(uint64_t index, std::function<Result<void>()> sync);
+  void start_cover(uint64_t index, std::vector<Item> items);
+  // The report shows the record as unfinished for as long as the result lives.
+  std::shared_ptr<void> begin_sync(uint64_t index);
+  void start_sync(uint64_t index, std::shared_ptr<void> unfinished, std::function<Result<void>()> sync);
   Result<void> report(Link& link);
   void set_link(Link* link);
   void wake();
 
   LocalCopy& copy_;
+  Pacer& pacer_;
   const Id file_system_;
   std::atomic<bool> is_stopping_{false}, is_full_{false};
   std::atomic<uint64_t> stream_number_{0};
@@ -74,8 +81,9 @@ class Follower {
   std::optional<Refused> refused_;
 
   Mutex<LockLevel::kLeaf> mutex_;
+  ConditionVariable synced_;
   Link* link_ GUARDED_BY(mutex_) = nullptr;
-  std::set<uint64_t> syncing_ GUARDED_BY(mutex_);  // indexes of records
+  std::multiset<uint64_t> syncing_ GUARDED_BY(mutex_);  // indexes of records
   TaskPool syncs_{kSyncThreadsMax, "sync"};
 };
 

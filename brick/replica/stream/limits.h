@@ -19,7 +19,12 @@ inline constexpr size_t kEagerBytes = size_t{64} << 10;  // so much data is sent
 inline constexpr int64_t kReportEveryMs = 250;           // a secondary reports at least this often
 inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end closes the link
 inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
-inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary; further syncs queue
+inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary, and as many prefetch; further ones queue
+
+// The RecentItems.
+inline constexpr int64_t kRecentMs = 30'000;
+inline constexpr size_t kRecentItemsMax = 16'384;
+inline constexpr uint64_t kRecentStretchBytes = uint64_t{16} << 20;
 
 // The StreamGate. It limits large writes for kGateHoldUs after a small request has met them.
 inline constexpr int64_t kGateHoldUs = 1'000'000;

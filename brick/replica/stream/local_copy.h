@@ -13,6 +13,7 @@
 #include "brick/replica/log/journal.h"
 #include "brick/replica/stream/record.h"
 #include "brick/replica/stream/resend_buffer.h"
+#include "brick/replica/tree/prefetcher.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/verify/examiner.h"
 
@@ -29,7 +30,8 @@ class LocalCopy {
   Tree& tree() { return *tree_; }
   Journal& journal() { return *journal_; }
   Quarantine& quarantine() { return *quarantine_; }
-  ExaminedCopy examined() { return {*tree_, *quarantine_, sweeps_}; }
+  ExaminedCopy examined() { return {*tree_, *quarantine_, sweeps_, journal_->changes()}; }
+  Prefetcher& prefetcher() { return prefetcher_; }
   ResendBuffer& buffer() { return buffer_; }
   bool is_exact() const { return journal_->state().condition == Condition::kExact; }
 
@@ -52,7 +54,8 @@ class LocalCopy {
   const std::unique_ptr<Journal> journal_;
   const std::unique_ptr<Quarantine> quarantine_;
   ResendBuffer buffer_;
-  SweepSchedule sweeps_;
+  SweepSchedule sweeps_{tree_->folder()};
+  Prefetcher prefetcher_{*tree_};
 
   mutable Mutex<LockLevel::kLeaf> mutex_;
   Position checkpointed_ GUARDED_BY(mutex_);

@@ -35,7 +35,8 @@ struct Greeting {
   uint8_t is_full;       // 1: an update has failed for lack of room
   uint8_t has_refused;   // 1: it refuses the next record of this term, and an InodeKey follows: the conflict's obstacle
   uint8_t is_confirmed;  // 1: a stored digest vouches for the size of the file whose update it refuses
-  uint8_t reserved[3];
+  uint8_t may_defer;     // 1: its disk has all that it has synced, so a heal may be provisional
+  uint8_t reserved[2];
 };
 static_assert(sizeof(Greeting) == 24);
 

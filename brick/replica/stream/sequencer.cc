@@ -43,22 +43,33 @@ Result<UpdateSink::Ticket> Sequencer::begin(std::span<const Item> items, size_t 
   if (items.empty()) return changes_.enter();
   await_room(data_bytes);
   Journal& journal = copy_.journal();
-  for (;;) {
+  for (bool is_prefetch_due = is_cold(items);; is_prefetch_due = false) {
     // Inside the barrier, so that no checkpoint discards the records between this look and the change.
     const Ticket ticket = changes_.enter();
-    if (journal.is_covered(items)) {
+    if (!is_prefetch_due && journal.is_covered(items)) {
       const MutexLock lock(mutex_);
       if (data_bytes != 0) reserved_bytes_.emplace(ticket, data_bytes);
       return ticket;
     }
     changes_.leave(ticket);
     const std::vector<Item> wider = journal.widen(items);
-    if (const auto covered = sync_everywhere(RecordKind::kCover, wider, {}, [&] { return journal.cover(wider); });
-        !covered) {
+    const auto prepare = [&] {
+      if (const store::RootScope root; is_prefetch_due) copy_.prefetcher().read(items);
+      return journal.cover(wider);
+    };
+    if (const auto covered = sync_everywhere(RecordKind::kCover, wider, {}, prepare); !covered) {
       commits_.release_room(data_bytes);
       return fail(covered.error());
     }
+    for (const Item& item : is_prefetch_due ? items : std::span<const Item>()) recent_.note(item);
   }
+}
+
+// The primary cannot see the caches of the secondaries, which no lookup and no read warms.
+bool Sequencer::is_cold(std::span<const Item> items) const {
+  return is_prefetching_.load() && std::ranges::any_of(items, [this](const Item& item) {
+           return !copy_.journal().is_new(item.inode) && !recent_.has(item);
+         });
 }
 
 void Sequencer::await_room(size_t data_bytes) {

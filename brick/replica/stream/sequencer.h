@@ -9,6 +9,7 @@
 #include "brick/replica/stream/changed_inodes.h"
 #include "brick/replica/stream/commit_tracker.h"
 #include "brick/replica/stream/local_copy.h"
+#include "brick/replica/stream/recent_items.h"
 #include "brick/replica/tree/update_sink.h"
 
 namespace voldfs::replica {
@@ -44,6 +45,8 @@ class Sequencer final : public UpdateSink {
   // Each change waits for the sum of all that was added.
   void add_slowdown(int64_t microseconds) { slowdown_us_ += microseconds; }
 
+  // Whether all replicas read what a change needs before it begins, which may cost it a round trip.
+  void set_prefetching(bool is_on) { is_prefetching_ = is_on; }
   // Ends the stream here, as a kill would. Later changes are only logged, and the copy needs a heal if there are any.
   void cut();
   bool has_failed() const { return has_failed_.load(); }
@@ -59,6 +62,7 @@ class Sequencer final : public UpdateSink {
                std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {});
   Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
                                const std::function<Result<void>()>& local);
+  bool is_cold(std::span<const Item> items) const;
   void await_room(size_t data_bytes);
   void note_failure(Error error, Condition at_best, std::span<const Item> items);
 
@@ -67,7 +71,8 @@ class Sequencer final : public UpdateSink {
   const std::function<void()> failed_;
   Barrier changes_, syncs_;
   std::atomic<int64_t> slowdown_us_{0};
-  std::atomic<bool> is_cut_{false}, has_failed_{false};
+  std::atomic<bool> is_cut_{false}, has_failed_{false}, is_prefetching_{false};
+  RecentItems recent_;
 
   mutable Mutex<LockLevel::kLog> mutex_;
   Position last_ GUARDED_BY(mutex_);

@@ -17,6 +17,14 @@ inline constexpr unsigned kHandleTriesMax = 10'000;  // to open an inode, 1 ms a
 inline constexpr size_t kRecordedWriteMax = size_t{1} << 20;  // a larger write is short
 inline constexpr size_t kUpdateDataMax = size_t{256} << 10;   // a larger write becomes several updates
 
+inline constexpr size_t kPrefetchedPagesMax = 127;  // under way at once; the others queue
+inline constexpr uint64_t kPrefetchedPageBytes = 4096;
+
+// A read of deferred bytes sends whole blocks of this size, so that few pieces remain.
+inline constexpr uint64_t kReconciledBlockBytes = uint64_t{64} << 10;
+inline constexpr size_t kDeferredPiecesMax = 262'144;
+inline constexpr size_t kNameSuspectsMax = 65'536;  // ranges of keys; then they are widened
+
 // Write-back of a file starts once it has kWriteBackFileBytes of new data. When all files together reach one of the
 // next two limits, it starts for those with kWriteBackBytesMin, and the smaller ones are left to the kernel.
 inline constexpr uint64_t kWriteBackFileBytes = uint64_t{8} << 20;

@@ -122,6 +122,8 @@ Result<void> record_link(Recorder& recorder, int fd, int dir, const char* path) 
   std::vector<Item> items{place->item()};
   // The key of a file made with O_TMPFILE may be older than the last checkpoint, so it does not show that all is new.
   if (before->links == 0) items.push_back({Item::Kind::kData, *key});
+  else if (recorder.tree.key_at(recorder.tree.dot(), "open") != place->dir.key)
+    items.push_back({Item::Kind::kAttributes, *key});  // for NameSuspects
   RecordedChange change(recorder, std::move(items), {place->dir, {fd, *key}});
   if (auto begun = change.begin(*key); !begun) return begun;
   const auto state = describe_if_unlinked(fd);
@@ -140,6 +142,7 @@ Result<void> record_unlink(Recorder& recorder, int dir, const char* path, int fl
     RecordedChange change(recorder, {place->item()}, {place->dir, victim->inode()});
     if (auto begun = change.begin(victim->key); !begun) return begun;
     if (!is_current(recorder, *place, *victim)) continue;
+    recorder.name_suspects->note_leaving(place->dir.key, victim->key);
     if (::unlinkat(place->dir.fd, place->name, flags) != 0) return change.failed(Error::from_errno());
     return change.record({.op = TreeUpdate::Op::kUnlink, .argument = static_cast<uint32_t>(flags), .name = place->name},
                          {place->dir, victim->inode()});
@@ -167,6 +170,8 @@ Result<void> record_rename(Recorder& recorder, int from_dir, const char* from_pa
     RecordedChange change(recorder, std::move(items), {from->dir, to->dir, source->inode(), target->inode()});
     if (auto begun = change.begin_rename(source->inode(), target->key); !begun) return begun;
     if (!is_current(recorder, *from, *source) || !is_current(recorder, *to, *target)) continue;
+    recorder.name_suspects->note_leaving(from->dir.key, source->key);
+    recorder.name_suspects->note_leaving(to->dir.key, target->key);
     if (::renameat2(from->dir.fd, from->name, to->dir.fd, to->name, flags) != 0)
       return change.failed(Error::from_errno());
     return change.record({.op = TreeUpdate::Op::kRename, .argument = flags, .name = from->name, .new_name = to->name},

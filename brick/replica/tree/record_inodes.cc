@@ -4,6 +4,10 @@
 
 #include <algorithm>
 
+#include "brick/base/disk/sparse_file.h"
+#include "brick/replica/tree/extents.h"
+#include "brick/replica/util/checksummed_file.h"
+#include "brick/store/disk/credentials.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
 
@@ -69,7 +73,73 @@ Result<void> record_partial_zeroing(RecordedChange& change, const KeyedInode& fi
   return {};
 }
 
+// The gap at `begin`, or one update's worth of data. That is read now, because all replies wait for a change.
+Result<Extent> fetch_extent(int fd, uint64_t begin, uint64_t end) {
+  const auto data = next_data(fd, begin);
+  if (!data) return fail(data.error());
+  if (*data != begin) return Extent{Extent::Kind::kHole, begin, std::min(end, *data)};
+  // SEEK_HOLE might go through all extents of the file.
+  end = std::min(end, begin + kUpdateDataMax);
+  uint64_t limit = (begin / kPrefetchedPageBytes + 1) * kPrefetchedPageBytes;
+  while (limit < end && next_data(fd, limit) == limit) limit += kPrefetchedPageBytes;
+  std::vector<std::byte> bytes(std::min(end, limit) - begin);
+  return pread_fully(fd, bytes, begin).map([&](size_t) {
+    return Extent{Extent::Kind::kData, begin, begin + bytes.size()};
+  });
+}
+
+// Returns how far it has come. The file may have changed since the extent was found.
+Result<uint64_t> resend_extent(Recorder& recorder, const KeyedInode& file, const Extent& found) {
+  const bool is_data = found.kind == Extent::Kind::kData;
+  const uint64_t begin = found.begin;
+  uint64_t end = found.end;
+  RecordedChange change(recorder, {data_item(file.key, begin, end)}, {file});
+  if (const auto begun = change.begin(file.key, is_data ? end - begin : 0); !begun) return fail(begun.error());
+  const auto stat = read_stat(file.fd);
+  if (!stat) return fail(stat.error());
+  if (stat->links == 0 || begin >= stat->size) return end;
+  end = std::min(end, stat->size);
+  if (is_data) {
+    std::vector<std::byte> data(end - begin);
+    if (const auto size = pread_fully(file.fd, data, begin); size != data.size())
+      return fail(size ? Error(EIO) : size.error());
+    return record_pieces(change, file, data, begin, stat->size).map([&] { return end; });
+  }
+  const auto extent = ExtentReader(file.fd).at(begin, end);
+  if (!extent) return fail(extent.error());
+  if (extent->kind == Extent::Kind::kData) return begin;  // it has just been written
+  const uint32_t mode = extent->kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : FALLOC_FL_ZERO_RANGE;
+  const TreeUpdate update{.op = TreeUpdate::Op::kAllocate,
+                          .argument = mode | FALLOC_FL_KEEP_SIZE,
+                          .offset = begin,
+                          .size = extent->end - begin};
+  return change.record(update, {file}).map([&] { return extent->end; });
+}
+
 }  // namespace
+
+Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& inode, uint64_t begin, uint64_t end) {
+  if (begin >= end) return {};
+  begin -= begin % kReconciledBlockBytes;
+  end = std::max(end, ((end - 1) | (kReconciledBlockBytes - 1)) + 1);
+  auto range = recorder.deferred->first_within(inode.key, begin, end);
+  if (!range) return {};
+  const store::RootScope root;
+  const auto reader = open_entry(inode.fd, "");
+  if (!reader) return fail(reader.error());
+  const KeyedInode file{reader->get(), inode.key};
+  if (auto vouched = recorder.vouch(file, Doubt::kUnconfirmed); !vouched) return vouched;
+  for (; range; range = recorder.deferred->first_within(file.key, begin, end)) {
+    begin = range->first;
+    const auto sent = fetch_extent(file.fd, begin, range->second).and_then([&](const Extent& extent) {
+      return resend_extent(recorder, file, extent);
+    });
+    if (!sent) return recorder.report_read(sent.error(), data_item(file.key, begin, begin + kReconciledBlockBytes));
+    recorder.deferred->strike_off(file.key, begin, *sent);
+    begin = *sent;
+  }
+  return {};
+}
 
 Result<void> record_attributes(Recorder& recorder, int fd, TreeUpdate update, const std::function<int()>& call) {
   const auto key = recorder.ensure_key(fd);

@@ -17,4 +17,7 @@ Result<void> record_truncate(Recorder& recorder, int fd, off_t size, const std::
 Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byte> data, off_t offset, bool appends);
 Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size);
 
+// Sends those of these bytes that are deferred to the secondaries, as if a client had written what is there.
+Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& file, uint64_t begin, uint64_t end);
+
 }  // namespace voldfs::replica

@@ -2,13 +2,16 @@
 
 #include <array>
 #include <initializer_list>
+#include <memory>
 #include <optional>
 #include <vector>
 
 #include "brick/base/mutex.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/damage_sink.h"
+#include "brick/replica/tree/deferred_ranges.h"
 #include "brick/replica/tree/limits.h"
+#include "brick/replica/tree/name_suspects.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_sink.h"
@@ -27,7 +30,9 @@ struct Recorder {
   Tree& tree;
   UpdateSink& sink;
   DamageSink& damage;
-  const Timestamp began;  // by this host's clock
+  const Timestamp began;           // by this host's clock
+  DeferredRanges* const deferred;  // may be null
+  const std::unique_ptr<NameSuspects> name_suspects;
   std::array<Mutex<LockLevel::kFile>, kFileLockStripes> file_locks{};
   Mutex<LockLevel::kNamespace> namespace_lock{};
 

@@ -1,10 +1,12 @@
 #include "brick/replica/tree/recording_disk.h"
 
 #include <fcntl.h>
+#include <linux/fs.h>
 #include <sys/uio.h>
 
 #include <algorithm>
 #include <cstdlib>
+#include <string_view>
 
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/record_entries.h"
@@ -81,8 +83,9 @@ int sync_everywhere(Recorder& recorder, int fd, SyncScope scope, const std::func
 
 }  // namespace
 
-RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage)
-    : recorder_(new Recorder{tree, sink, damage, time_of_day()}) {}
+RecordingDisk::RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage, DeferredRanges* deferred,
+                             std::unique_ptr<NameSuspects> name_suspects)
+    : recorder_(new Recorder{tree, sink, damage, time_of_day(), deferred, std::move(name_suspects)}) {}
 RecordingDisk::~RecordingDisk() = default;
 
 // O_TMPFILE needs no update: the secondaries learn of the file when it is linked.
@@ -153,6 +156,10 @@ int RecordingDisk::utimensat(int at, const char* path, const timespec* times) {
 }
 
 int RecordingDisk::setxattrat(int at, const char* path, const char* name, std::span<const std::byte> value, int flags) {
+  if (std::string_view(name) == "security.capability") {  // which a later reconciliation would take away
+    const auto reconciled = with_inode_at(at, path, [this](int fd) { return reconcile(fd, 0, Item::kToEnd); });
+    if (!reconciled) return with_errno(reconciled.error());
+  }
   return change_attributes_at(*recorder_, at, path, {.op = TreeUpdate::Op::kSetXattr, .name = name, .data = value},
                               [&](int inode) { return Disk::setxattrat(inode, "", name, value, flags); });
 }
@@ -163,6 +170,9 @@ int RecordingDisk::removexattrat(int at, const char* path, const char* name) {
 }
 
 int RecordingDisk::set_flags(int fd, int flags) {
+  if (flags & (FS_IMMUTABLE_FL | FS_APPEND_FL)) {  // which would refuse a later reconciliation
+    if (const auto reconciled = reconcile(fd, 0, Item::kToEnd); !reconciled) return with_errno(reconciled.error());
+  }
   return change_attributes_at(*recorder_, fd, "",
                               {.op = TreeUpdate::Op::kSetFlags, .argument = static_cast<uint32_t>(flags)},
                               [&](int inode) { return Disk::set_flags(inode, flags); });
@@ -173,10 +183,12 @@ ssize_t RecordingDisk::pread(int fd, std::span<std::byte> out, off_t offset) {
   if (key && !recorder_->damage.admits(*key)) return with_errno(Error(EIO));
   if (const auto vouched = recorder_->vouch({fd, key.value_or(InodeKey())}, Doubt::kUnconfirmed); !vouched)
     return with_errno(vouched.error());
+  const auto begin = static_cast<uint64_t>(offset);
+  if (const auto reconciled = reconcile(fd, begin, begin + out.size()); !reconciled)
+    return with_errno(reconciled.error());
   const ssize_t size = Disk::pread(fd, out, offset);
   if (size >= 0) return size;
   const Error error = Error::from_errno();
-  const auto begin = static_cast<uint64_t>(offset);
   if (!key) return with_errno(recorder_->report(error, {}).value());
   return with_errno(recorder_->report_read(error, {Item::Kind::kData, *key, {}, begin, begin + out.size()}).value());
 }
@@ -290,7 +302,21 @@ Result<void> RecordingDisk::adopt_entries(const InodeKey& dir) {
 Result<void> RecordingDisk::check_copies(int fd, uint64_t begin, uint64_t end) {
   const auto key = recorder_->tree.key_of(fd);
   if (!key) return key.error().code == ENODATA ? Result<void>() : fail(key.error());  // no other replica has it
-  return recorder_->damage.check_copies({Item::Kind::kData, *key, {}, begin, end});
+  return reconcile(fd, begin, end).and_then([&] {
+    return recorder_->damage.check_copies({Item::Kind::kData, *key, {}, begin, end});
+  });
+}
+
+Result<void> RecordingDisk::reconcile(int fd, uint64_t begin, uint64_t end) {
+  if (recorder_->deferred == nullptr || !recorder_->deferred->is_held()) return {};
+  const auto key = recorder_->tree.key_of(fd);
+  if (!key) return key.error().code == ENODATA ? Result<void>() : fail(key.error());
+  return record_reconciliation(*recorder_, {fd, *key}, begin, end);
+}
+
+bool RecordingDisk::may_have_lost_name(int at, const char* path) {
+  const auto key = recorder_->tree.key_at(at, path);
+  return !key || recorder_->name_suspects->contains(*key);
 }
 
 bool RecordingDisk::is_replicated() const { return true; }

@@ -3,12 +3,14 @@
 #include <memory>
 
 #include "brick/replica/tree/damage_sink.h"
+#include "brick/replica/tree/name_suspects.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/store/disk/disk.h"
 
 namespace voldfs::replica {
 
+class DeferredRanges;
 struct Recorder;
 
 // The disk of a primary. It makes each change with the calling thread's credentials, and hands the outcome to a sink
@@ -16,7 +18,9 @@ struct Recorder;
 class RecordingDisk final : public store::Disk {
  public:
   // All outlive this object. A change that needs a new key fails unless the tree has begun a term.
-  RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage = DamageSink::none());
+  RecordingDisk(Tree& tree, UpdateSink& sink, DamageSink& damage = DamageSink::none(),
+                DeferredRanges* deferred = nullptr,
+                std::unique_ptr<NameSuspects> name_suspects = std::make_unique<NameSuspects>());
   ~RecordingDisk() override;
 
   int openat(int dir, const char* path, int flags, mode_t mode) override;
@@ -51,6 +55,9 @@ class RecordingDisk final : public store::Disk {
   timespec reported_ctime(int at, const char* path, const timespec& own) override;
   Result<void> vouch(int at, const char* path, const timespec* ctime) override;
   Result<void> check_copies(int fd, uint64_t begin, uint64_t end) override;
+  Result<void> reconcile(int fd, uint64_t begin, uint64_t end) override;
+  bool may_have_lost_name(int at, const char* path) override;
+
   bool is_replicated() const override;
   Result<InodeKey> key_at(int at, const char* path) override;
   Result<unique_fd> open_by_key(const InodeKey& key, mode_t type, int flags) override;

@@ -6,6 +6,7 @@
 
 #include <algorithm>
 #include <ctime>
+#include <optional>
 #include <set>
 
 #include "brick/base/disk/disk_health.h"
@@ -13,6 +14,8 @@
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/digest_table.h"
+#include "brick/replica/util/encoding.h"
+#include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/low_io_priority.h"
 #include "brick/store/disk/small_file.h"
 
@@ -42,12 +45,18 @@ Result<std::optional<struct stat>> stat_by_key(const Tree& tree, const InodeKey&
 
 Timestamp ctime_in(const struct stat& status) { return {status.st_ctim.tv_sec, status.st_ctim.tv_nsec}; }
 
-Result<void> serve_panel(Examiner examiner, HealChannel& channel) {
+Result<void> serve_panel(Examiner examiner, HealChannel& channel, Pacer& pacer) {
+  std::optional<Pacer::Job> job;
+  const auto rest = [&] {
+    if (!job) job.emplace(pacer, JobKind::kVerification);
+    static_cast<void>(job->pace({}));  // nothing ends its rest
+  };
   for (;;) {
     const auto request = channel.receive();
     if (!request) return fail(request.error());
     if (request->type == HealMessage::kFinish) return channel.send(HealMessage::kReply, {});
-    const auto reply = examiner.answer(request->type, request->payload);
+    if (job) job->resume();
+    const auto reply = examiner.answer(request->type, request->payload, rest);
     if (!reply)
       return reply.error().code == EPROTO ? channel.reject_message() : channel.abort("read the brick", reply.error());
     if (auto sent = channel.send(HealMessage::kReply, reply->bytes()); !sent) return sent;
@@ -56,11 +65,16 @@ Result<void> serve_panel(Examiner examiner, HealChannel& channel) {
 
 }  // namespace
 
-Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byte> payload) {
+Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byte> payload,
+                                      const std::function<void()>& rest) {
   VarintReader request(payload);
   const auto nothing = [] { return VarintWriter(); };
   switch (type) {
-    case HealMessage::kProbes: return probe(payload);
+    case HealMessage::kProbes: return probe(payload, {});
+    case HealMessage::kPacedProbes: return probe(payload, {.rest = rest});
+    case HealMessage::kNames: return list_names(payload, {});
+    case HealMessage::kPacedNames: return list_names(payload, rest);
+    case HealMessage::kPasses: return merge_passes(request);
     case HealMessage::kSurvey: return survey();
     case HealMessage::kWeigh: return weigh(request);
     case HealMessage::kConfirm: return confirm(request).map(nothing);
@@ -77,10 +91,10 @@ Result<VarintWriter> Examiner::answer(HealMessage type, std::span<const std::byt
   }
 }
 
-Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload) {
+Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload, const ProbeHooks& hooks) {
   const auto probes = decode_probes(payload);
   if (!probes) return fail(EPROTO);
-  const auto readings = read_probes(copy_.tree, copy_.quarantine, *probes);
+  const auto readings = read_probes(copy_.tree, copy_.quarantine, *probes, hooks);
   if (!readings) return fail(readings.error());
   VarintWriter reply;
   for (const Reading& reading : *readings) {
@@ -94,6 +108,28 @@ Result<VarintWriter> Examiner::probe(std::span<const std::byte> payload) {
     }
   }
   return reply;
+}
+
+Result<VarintWriter> Examiner::list_names(std::span<const std::byte> payload, const std::function<void()>& rest) {
+  VarintWriter entries;
+  const auto add = [&](const EntryDigest& entry) {
+    entries.number(entry.name).number(entry.digest).number(entry.weight);
+  };
+  return probe(payload, {rest, add}).map([&](VarintWriter reply) { return std::move(reply.append(entries)); });
+}
+
+Result<VarintWriter> Examiner::merge_passes(VarintReader& request) {
+  Passes passes;
+  std::span<const std::byte> bytes = request.blob();
+  if (!encoding::take(bytes, passes) || !request.is_complete()) return fail(EPROTO);
+  passes = copy_.sweeps.merge(passes);
+  uint64_t owed = 0;
+  for (const auto& [first, limit] : copy_.sweeps.owed()) {
+    const auto count = copy_.tree.count_keys(first, limit);
+    if (!count) return fail(count.error());
+    owed += *count;
+  }
+  return VarintWriter().blob(std::as_bytes(std::span(&passes, 1))).number(owed);
 }
 
 VarintWriter Examiner::survey() {
@@ -192,10 +228,10 @@ Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool
   });
 }
 
-Explained<void> be_verified(const ExaminedCopy& copy, Link& link) {
+Explained<void> be_verified(const ExaminedCopy& copy, Link& link, Pacer& pacer) {
   const LowIoPriority priority;
   HealChannel channel(link, HealOptions().silence_ms);
-  return serve_panel({copy, link.features()}, channel) ? Explained<void>() : explain(channel.failure());
+  return serve_panel({copy, link.features()}, channel, pacer) ? Explained<void>() : explain(channel.failure());
 }
 
 }  // namespace voldfs::replica

@@ -1,5 +1,8 @@
 #pragma once
 
+#include <functional>
+
+#include "brick/base/disk/pacer.h"
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/quarantine.h"
 #include "brick/replica/net/link.h"
@@ -8,11 +11,14 @@
 
 namespace voldfs::replica {
 
+class ChangeLog;
+
 // The parts of a replica that a comparison reaches.
 struct ExaminedCopy {
   Tree& tree;
   Quarantine& quarantine;
   SweepSchedule& sweeps;
+  ChangeLog& changes;
 };
 
 // Answers the requests of a Panel for one replica, also for the primary itself. One thread.
@@ -20,11 +26,13 @@ class Examiner {
  public:
   Examiner(const ExaminedCopy& copy, uint64_t link_features) : copy_(copy), link_features_(link_features) {}
 
-  // EPROTO: the request is malformed.
-  Result<VarintWriter> answer(HealMessage type, std::span<const std::byte> payload);
+  // `rest` is called between the reads of a paced request, and may be empty. EPROTO: the request is malformed.
+  Result<VarintWriter> answer(HealMessage type, std::span<const std::byte> payload, const std::function<void()>& rest);
 
  private:
-  Result<VarintWriter> probe(std::span<const std::byte> payload);
+  Result<VarintWriter> probe(std::span<const std::byte> payload, const ProbeHooks& hooks);
+  Result<VarintWriter> list_names(std::span<const std::byte> payload, const std::function<void()>& rest);
+  Result<VarintWriter> merge_passes(VarintReader& request);
   VarintWriter survey();
   Result<VarintWriter> weigh(VarintReader& request);
   Result<void> confirm(VarintReader& request);
@@ -40,6 +48,6 @@ class Examiner {
 Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool with_content);
 
 // At a secondary: serves a kVerify link until the primary finishes.
-Explained<void> be_verified(const ExaminedCopy& copy, Link& link);
+Explained<void> be_verified(const ExaminedCopy& copy, Link& link, Pacer& pacer);
 
 }  // namespace voldfs::replica

@@ -4,11 +4,16 @@
 #include <system_error>
 
 #include "brick/replica/heal/heal_options.h"
+#include "brick/replica/util/encoding.h"
 
 namespace voldfs::replica {
 
 Panel::Panel(const ExaminedCopy& own, const Id& self, std::vector<std::shared_ptr<Link>> links)
-    : own_(own, kLinkFeatures), links_(std::move(links)), voters_{self} {
+    : own_(own, kLinkFeatures),
+      own_sweeps_(own.sweeps),
+      own_changes_(own.changes),
+      links_(std::move(links)),
+      voters_{self} {
   for (const auto& link : links_) {
     voters_.push_back(link->peer());
     channels_.emplace_back(*link, HealOptions().silence_ms);
@@ -35,16 +40,31 @@ std::string Panel::explain_failure(Error error) const {
   return "The verification cannot go on: " + std::generic_category().message(error.code) + ".";
 }
 
+// Nothing: it is not asked.
+std::optional<HealMessage> Panel::as_known_to(size_t replica, HealMessage type) const {
+  if (type == HealMessage::kProbes) return type;
+  if (type == HealMessage::kPacedProbes) return knows(replica, kLinkPasses) ? type : HealMessage::kProbes;
+  const uint64_t feature = type >= HealMessage::kPasses  ? kLinkPasses
+                           : type == HealMessage::kVouch ? kLinkDoubts
+                                                         : kLinkDisputes;
+  return knows(replica, feature) ? std::optional(type) : std::nullopt;
+}
+
+// A walk that is to end finishes its request without rests.
+void Panel::rest() {
+  if (pacing_.job != nullptr && !pacing_.job->pace(pacing_.goes_on)) pacing_ = {};
+}
+
 Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Take& take, size_t first, size_t limit) {
   std::vector<size_t> asked;
   for (size_t replica = first; replica < std::min(limit, voters_.size()); ++replica) {
-    if (type != HealMessage::kProbes && !knows(replica, type == HealMessage::kVouch ? kLinkDoubts : kLinkDisputes))
-      continue;
-    if (auto sent = replica == 0 ? Result<void>() : channels_[replica - 1].send(type, request.bytes()); !sent)
+    const std::optional<HealMessage> known = as_known_to(replica, type);
+    if (!known) continue;
+    if (auto sent = replica == 0 ? Result<void>() : channels_[replica - 1].send(*known, request.bytes()); !sent)
       return sent;
     asked.push_back(replica);
   }
-  const auto own = first == 0 ? own_.answer(type, request.bytes()) : VarintWriter();
+  const auto own = first == 0 ? own_.answer(type, request.bytes(), [this] { rest(); }) : VarintWriter();
   if (!own) return fail(own.error());
   for (const size_t replica : asked) {
     const auto reply = replica == 0 ? own->bytes() : channels_[replica - 1].receive_reply();
@@ -53,26 +73,53 @@ Result<void> Panel::ask(HealMessage type, const VarintWriter& request, const Tak
     if (take) take(replica, reader);
     if (!reader.is_complete()) return fail(EPROTO);
   }
+  // The wait for the secondaries includes their own rests.
+  if (pacing_.job != nullptr && has_passes()) pacing_.job->resume();
   return {};
+}
+
+Reading Panel::take_reading(size_t replica, VarintReader& reply) const {
+  Reading reading{reply.number(), knows(replica, kLinkDisputes) ? reply.number() : 0};
+  if (knows(replica, kLinkDoubts)) {
+    if (const uint64_t digest = reply.number(); do_all_know(kLinkDoubts)) reading.digest = digest;
+    reading.core = reply.number();
+    reading.doubt = static_cast<Doubt>(reply.number(static_cast<uint64_t>(Doubt::kAll)));
+    reading.error = static_cast<int>(reply.number(INT32_MAX));
+  }
+  if (!has_disputes()) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
+  return reading;
 }
 
 Result<std::vector<std::vector<Reading>>> Panel::read(std::span<const Probe> probes, size_t first) {
   std::vector<std::vector<Reading>> all(probes.size());
-  const bool has_weights = has_disputes(), do_all_know_doubts = do_all_know(kLinkDoubts);
   const auto take = [&](size_t replica, VarintReader& reply) {
-    for (std::vector<Reading>& readings : all) {
-      Reading reading{reply.number(), knows(replica, kLinkDisputes) ? reply.number() : 0};
-      if (knows(replica, kLinkDoubts)) {
-        if (const uint64_t digest = reply.number(); do_all_know_doubts) reading.digest = digest;
-        reading.core = reply.number();
-        reading.doubt = static_cast<Doubt>(reply.number(static_cast<uint64_t>(Doubt::kAll)));
-        reading.error = static_cast<int>(reply.number(INT32_MAX));
-      }
-      if (!has_weights) reading.weight = reading.digest == Reading::kAbsent ? 1 : 0;
-      readings.push_back(reading);
-    }
+    for (std::vector<Reading>& readings : all) readings.push_back(take_reading(replica, reply));
   };
-  return ask(HealMessage::kProbes, encode_probes(probes), take, first).map([&] { return std::move(all); });
+  const HealMessage type = pacing_.job != nullptr ? HealMessage::kPacedProbes : HealMessage::kProbes;
+  return ask(type, encode_probes(probes), take, first).map([&] { return std::move(all); });
+}
+
+Result<std::vector<Panel::Listing>> Panel::read_names(const Probe& probe) {
+  std::vector<Listing> all;
+  const auto take = [&](size_t replica, VarintReader& reply) {
+    Listing& listing = all.emplace_back(Listing{take_reading(replica, reply), {}});
+    while (reply.has_more()) listing.entries.push_back({reply.number(), reply.number(), reply.number(2)});
+  };
+  const HealMessage type = pacing_.job != nullptr ? HealMessage::kPacedNames : HealMessage::kNames;
+  return ask(type, encode_probes({&probe, 1}), take).map([&] { return std::move(all); });
+}
+
+Result<uint64_t> Panel::share(const Passes& passes) {
+  uint64_t owed = 0;
+  const auto take = [&](size_t, VarintReader& reply) {
+    std::span<const std::byte> bytes = reply.blob();
+    if (Passes theirs; encoding::take(bytes, theirs)) own_sweeps_.merge(theirs);
+    else reply.reject();
+    owed = std::max(owed, reply.number());
+  };
+  return ask(HealMessage::kPasses, VarintWriter().blob(std::as_bytes(std::span(&passes, 1))), take).map([&] {
+    return owed;
+  });
 }
 
 Result<Panel::Survey> Panel::survey() {

@@ -3,7 +3,9 @@
 #include <deque>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <set>
+#include <utility>
 
 #include "brick/replica/verify/examiner.h"
 
@@ -23,6 +25,16 @@ class Panel {
     uint64_t attributes = 0, content = 0;
   };
 
+  struct Listing {
+    Reading reading;
+    std::vector<EntryDigest> entries;
+  };
+  // How the readings of a walk rest. Each secondary does so by its own pacer.
+  struct Pacing {
+    Pacer::Job* job = nullptr;  // null: nobody rests
+    std::function<bool()> goes_on{};
+  };
+
   Panel(const ExaminedCopy& own, const Id& self, std::vector<std::shared_ptr<Link>> links);
   ~Panel();
   Panel(const Panel&) = delete;
@@ -30,12 +42,23 @@ class Panel {
 
   const std::vector<Id>& voters() const { return voters_; }
   bool has_disputes() const { return do_all_know(kLinkDisputes); }
+  bool has_passes() const { return do_all_know(kLinkPasses); }
+  ChangeLog& own_changes() const { return own_changes_; }
+  // Returns the former.
+  Pacing set_pacing(Pacing pacing) { return std::exchange(pacing_, std::move(pacing)); }
+  // For what the primary reads besides the probes.
+  void rest();
   // A sentence for the error of any call.
   std::string explain_failure(Error error) const;
 
   // For each probe, the readings of the replicas from the number `first` on.
   Result<std::vector<std::vector<Reading>>> read(std::span<const Probe> probes, size_t first = 0);
+  // For one probe of entries. REQUIRES: has_passes()
+  Result<std::vector<Listing>> read_names(const Probe& probe);
   Result<Survey> survey();
+  // Has all store the later of their passes and these, and the primary the latest of all. Returns about how many
+  // inodes the longest sweep has left.
+  Result<uint64_t> share(const Passes& passes);
   // Fills in the evidence.
   Result<void> weigh(std::span<Difference> differences);
   // All copies have matched since survey().
@@ -51,10 +74,15 @@ class Panel {
 
   bool do_all_know(uint64_t link_feature) const;
   bool knows(size_t replica, uint64_t link_feature) const;
+  std::optional<HealMessage> as_known_to(size_t replica, HealMessage type) const;
+  Reading take_reading(size_t replica, VarintReader& reply) const;
   Result<void> ask(HealMessage type, const VarintWriter& request, const Take& take = {}, size_t first = 0,
                    size_t limit = SIZE_MAX);
 
   Examiner own_;
+  SweepSchedule& own_sweeps_;
+  ChangeLog& own_changes_;
+  Pacing pacing_;
   const std::vector<std::shared_ptr<Link>> links_;
   std::vector<Id> voters_;
   std::deque<HealChannel> channels_;

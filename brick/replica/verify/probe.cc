@@ -30,18 +30,19 @@ uint64_t digest_attributes(const InodeKey& key, InodeState state) {
 }
 
 // A sum, because each disk lists in its own order.
-Result<Reading> digest_entries(Tree& tree, const Quarantine& quarantine, int dir, const Probe& probe) {
+Result<Reading> digest_entries(Tree& tree, const Quarantine& quarantine, int dir, const Probe& probe,
+                               const ProbeHooks& hooks) {
   Reading sum;
   VarintWriter writer;
   const auto listed = each_tree_name(dir, probe.inode, {probe.begin, probe.end}, [&](const char* name) {
     return identify_entry(tree, dir, name, MissingKey::kLeave).map([&](const InodeIdentity& inode) {
       writer.clear();
       PatchStep{.kind = PatchStep::Kind::kEntry, .name = name, .inode = inode}.encode(writer);
-      const uint64_t hash = XXH3_64bits(writer.bytes().data(), writer.size());
-      sum.digest += hash;
-      if (inode.key.is_none()) return;
-      sum.core += hash;
-      sum.weight += quarantine.mark_of(inode.key) == Mark::kWithheld ? 1 : 2;
+      EntryDigest entry{hash_entry_name(name), XXH3_64bits(writer.bytes().data(), writer.size())};
+      if (!inode.key.is_none()) entry.weight = quarantine.mark_of(inode.key) == Mark::kWithheld ? 1 : 2;
+      entry.add_to(sum);
+      if (hooks.on_entry) hooks.on_entry(entry);
+      if (hooks.rest) hooks.rest();
     });
   });
   return listed.map([&] { return sum; });
@@ -65,7 +66,7 @@ Result<size_t> read_from_disk(int file, std::span<std::byte> buffer, size_t size
   });
 }
 
-Result<uint64_t> digest_data(int file, const Probe& probe, std::span<std::byte> buffer) {
+Result<uint64_t> digest_data(int file, const Probe& probe, std::span<std::byte> buffer, const ProbeHooks& hooks) {
   uint64_t sum = 0;
   for (uint64_t offset = probe.begin; offset < probe.end; offset += buffer.size()) {
     const auto data = next_data(file, offset);
@@ -77,16 +78,18 @@ Result<uint64_t> digest_data(int file, const Probe& probe, std::span<std::byte> 
     if (*size == 0) break;
     const bool is_zero = buffer[0] == std::byte{0} && std::memcmp(buffer.data(), buffer.data() + 1, *size - 1) == 0;
     if (!is_zero) sum += XXH3_64bits_withSeed(buffer.data(), *size, offset);
+    if (hooks.rest) hooks.rest();
   }
   return sum;
 }
 
 Result<Reading> digest_inode(Tree& tree, const Quarantine& quarantine, const Probe& probe, LinkedInode& inode,
-                             std::span<std::byte> buffer) {
+                             std::span<std::byte> buffer, const ProbeHooks& hooks) {
   const uint32_t mode = inode.state.stat.mode;
-  if (probe.kind == Item::Kind::kEntry && S_ISDIR(mode)) return digest_entries(tree, quarantine, inode.fd.get(), probe);
+  if (probe.kind == Item::Kind::kEntry && S_ISDIR(mode))
+    return digest_entries(tree, quarantine, inode.fd.get(), probe, hooks);
   if (probe.kind == Item::Kind::kData && S_ISREG(mode))
-    return digest_data(inode.fd.get(), probe, buffer).map([](uint64_t digest) { return Reading{digest}; });
+    return digest_data(inode.fd.get(), probe, buffer, hooks).map([](uint64_t digest) { return Reading{digest}; });
   Reading reading{.former_digest = digest_attributes(probe.inode, inode.state)};
   inode.state = probe.inode == store::kDotKey ? InodeState{} : without_host_xattrs(std::move(inode.state));
   reading.digest = digest_attributes(probe.inode, inode.state);
@@ -95,8 +98,8 @@ Result<Reading> digest_inode(Tree& tree, const Quarantine& quarantine, const Pro
   return reading;
 }
 
-Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Probe& probe,
-                             std::span<std::byte> buffer) {
+Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Probe& probe, std::span<std::byte> buffer,
+                             const ProbeHooks& hooks) {
   auto inode = open_linked(tree, probe.inode);
   if (!inode) return fail(inode.error());
   if (quarantine.mark_of(probe.inode) == Mark::kWithheld) return fail(EIO);
@@ -105,7 +108,7 @@ Result<Reading> digest_probe(Tree& tree, const Quarantine& quarantine, const Pro
   const Doubt doubt = begins ? tree.ctimes().begin_comparison(inode->fd.get(), probe.inode)
                              : tree.ctimes().doubt_of(inode->fd.get(), probe.inode);
   if (begins && doubt != Doubt::kNone) inode = open_linked(tree, probe.inode);
-  auto reading = inode ? digest_inode(tree, quarantine, probe, *inode, buffer) : fail(inode.error());
+  auto reading = inode ? digest_inode(tree, quarantine, probe, *inode, buffer, hooks) : fail(inode.error());
   if (reading) reading->doubt = doubt;
   return reading;
 }
@@ -138,11 +141,13 @@ Result<std::vector<Probe>> decode_probes(std::span<const std::byte> payload) {
   return probes;
 }
 
-Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes) {
+Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes,
+                                         const ProbeHooks& hooks) {
   const auto buffer = std::make_unique_for_overwrite<ProbeBuffer>();
   std::vector<Reading> readings;
   for (const Probe& probe : probes) {
-    const auto found = digest_probe(tree, quarantine, probe, buffer->bytes);
+    if (hooks.rest) hooks.rest();
+    const auto found = digest_probe(tree, quarantine, probe, buffer->bytes, hooks);
     if (found) {
       readings.push_back({std::max(found->digest, Reading::kEmpty), found->weight,
                           std::max(found->core, Reading::kEmpty), found->doubt, found->former_digest});

@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <span>
 #include <vector>
 
@@ -45,7 +46,22 @@ struct Reading {
   uint64_t summand() const { return digest == kEmpty ? 0 : digest; }
 };
 
+// One entry of a directory.
+struct EntryDigest {
+  uint64_t name = 0;  // its hash
+  uint64_t digest = 0, weight = 0;
+
+  void add_to(Reading& sum) const { sum.digest += digest, sum.core += weight != 0 ? digest : 0, sum.weight += weight; }
+};
+
+// Either may be empty.
+struct ProbeHooks {
+  std::function<void()> rest{};  // between two reads of the disk
+  std::function<void(const EntryDigest&)> on_entry{};
+};
+
 // Reads data past the page cache. Fails only if the whole disk has failed, or memory or descriptors are short.
-Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes);
+Result<std::vector<Reading>> read_probes(Tree& tree, const Quarantine& quarantine, std::span<const Probe> probes,
+                                         const ProbeHooks& hooks = {});
 
 }  // namespace voldfs::replica

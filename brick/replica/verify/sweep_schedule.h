@@ -1,13 +1,16 @@
 #pragma once
 
 #include <atomic>
+#include <compare>
+#include <cstdint>
 #include <ctime>
 #include <utility>
 
-#include "brick/base/clock.h"
+#include "brick/base/id.h"
 #include "brick/base/mutex.h"
+#include "brick/base/result.h"
 #include "brick/replica/log/region.h"
-#include "brick/replica/verify/limits.h"
+#include "brick/replica/util/range_set.h"
 
 namespace voldfs::replica {
 
@@ -18,8 +21,40 @@ enum class Depth : uint8_t {
   kAll = 2,
 };
 
-// Which sweep a replica needs: one of metadata after its start, because anything may have happened to its disk while it
-// was down, and a deeper one each day. It outlasts the terms, so the next primary resumes. Any thread.
+// All before this byte of this inode has been compared.
+struct WalkCursor {
+  InodeKey key = kEndOfKeys;
+  uint64_t offset = 0;
+
+  auto operator<=>(const WalkCursor&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
+};
+
+// One walk through the whole tree that reads data. All replicas store it, so that any primary can go on with it.
+struct Pass {
+  uint64_t number = 0;  // counts the passes of its depth
+  WalkCursor next{};
+  InodeKey limit{};                    // later inodes are younger than the pass
+  int64_t began_at = 0, ended_at = 0;  // seconds since 1970; it has no end if it was given up
+  uint64_t inodes = 0, bytes = 0;
+  uint64_t copies = 0;  // that take part
+  Id source{};          // the replica whose copy wins where there is no majority; may be none
+
+  bool is_running() const { return next.key != kEndOfKeys; }
+  bool is_before(const Pass& other) const { return std::pair(number, next) < std::pair(other.number, other.next); }
+  bool operator==(const Pass&) const = default;
+};
+
+struct Passes {
+  Pass daily, verification;
+
+  void merge(const Passes& other);
+  bool operator==(const Passes&) const = default;
+};
+static_assert(sizeof(Passes) == 208);
+
+// Which comparisons a replica needs, and how far they have come. After its start it needs a sweep of all metadata,
+// because anything may have happened to its disk while it was down. That goes once around the keys from where the last
+// sweep was, so a restart takes no walk back. It outlasts the terms and, in the file `passes`, the process. Any thread.
 class SweepSchedule {
  public:
   struct Due {
@@ -27,37 +62,41 @@ class SweepSchedule {
     InodeKey from = kEndOfKeys;  // kEndOfKeys: none is due
   };
 
-  Due due() {
-    const MutexLock lock(mutex_);
-    if (due_.from == kEndOfKeys && std::exchange(is_requested_, false)) due_ = {Depth::kMetadata, store::kRootKey};
-    if (due_.from == kEndOfKeys && boottime_ms() - deep_ms_ >= kSweepEveryMs)
-      due_ = {Depth::kUndigested, store::kRootKey};
-    return due_;
-  }
+  // For a new replica, which counts as just verified.
+  static Result<void> create(int folder);
+  // `folder`, which is `.voldfs/replica`, is borrowed. A file that is lost or damaged costs only the cursors.
+  explicit SweepSchedule(int folder);
+
+  Due due();
   // One of metadata is to begin after this call. It waits for the one that is under way.
-  void request() {
-    const MutexLock lock(mutex_);
-    is_requested_ = true;
-  }
-
+  void request();
   // The inodes in [from, limit) have been compared.
-  void advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
-    const MutexLock lock(mutex_);
-    if (depth > Depth::kMetadata) deep_ms_ = boottime_ms();
-    if (depth < due_.depth || from > due_.from) return;
-    due_.from = std::max(due_.from, limit);
-    if (limit == kEndOfKeys) swept_at_ = std::time(nullptr);
-  }
+  void advance(Depth depth, const InodeKey& from, const InodeKey& limit);
+  // What is left of the sweep.
+  RangeSet<InodeKey> owed() const;
 
-  // When the last sweep ended, or else when the process began. Seconds since 1970.
+  Passes passes() const;
+  // Keeps the later of each, and returns the result.
+  Passes merge(const Passes& passes);
+  // It follows the last one after a day, or after four times as long as that has taken.
+  bool is_daily_due() const;
+
+  // Seconds since 1970. When the last sweep ended, or else when the process began.
   int64_t swept_at() const { return swept_at_.load(); }
+  // When the last verification ended. 0: not known.
+  int64_t verified_at() const;
 
  private:
-  std::atomic<int64_t> swept_at_ = std::time(nullptr);
-  Mutex<LockLevel::kLeaf> mutex_;
-  Due due_ GUARDED_BY(mutex_){Depth::kMetadata, store::kRootKey};
-  bool is_requested_ GUARDED_BY(mutex_) = false;
-  int64_t deep_ms_ GUARDED_BY(mutex_) = boottime_ms();
+  void save() REQUIRES(mutex_);
+
+  const int folder_;
+  const int64_t opened_at_ = std::time(nullptr);
+  std::atomic<int64_t> swept_at_ = opened_at_;
+  mutable Mutex<LockLevel::kLeaf> mutex_;  // held across writes into the page cache
+  RangeSet<InodeKey> owed_ GUARDED_BY(mutex_);
+  InodeKey cursor_ GUARDED_BY(mutex_) = store::kRootKey;  // of the set's sweeps
+  Passes passes_ GUARDED_BY(mutex_);
+  bool is_requested_ GUARDED_BY(mutex_) = false, is_saved_ GUARDED_BY(mutex_) = true;
 };
 
 }  // namespace voldfs::replica

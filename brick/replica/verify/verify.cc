@@ -15,7 +15,9 @@
 #include "brick/replica/heal/tree_reading.h"
 #include "brick/replica/log/limits.h"
 #include "brick/replica/tree/digest_table.h"
+#include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/low_io_priority.h"
+#include "brick/replica/verify/name_comparison.h"
 
 namespace voldfs::replica {
 namespace {
@@ -131,15 +133,19 @@ class TreeVerifier {
   Result<void> add_inode(const InodeKey& key, Depth depth) {
     const auto inode = tree_.open_inode(key, O_RDONLY | O_NOATIME);
     if (!inode) return add({Item::Kind::kAttributes, key}, 0);
-    ++progress_.inodes;
+    const uint64_t first = key == scope_.from && depth == scope_.depth ? scope_.from_offset : 0;
+    if (first == 0) ++progress_.inodes;
+    panel_.rest();
     struct stat status {};
     if (::fstat(inode->get(), &status) != 0) return fail_errno();
     const bool is_whole = depth == Depth::kAll || (depth == Depth::kUndigested && needs_digest(key, status));
-    if (is_whole && scope_.has_all_copies) matching_[key] = {key};
+    if (first != 0) unproven_.insert(key);
+    else if (is_whole && scope_.has_all_copies) matching_[key] = {key};
     if (auto added = add({Item::Kind::kAttributes, key}, 0); !added) return added;
 
     const auto size = static_cast<uint64_t>(status.st_size);
-    if (S_ISREG(status.st_mode) && is_whole) return add_data(key, inode->get(), std::min(size, scope_.end));
+    if (S_ISREG(status.st_mode) && is_whole)
+      return add_data(key, inode->get(), std::max(first, scope_.begin), std::min(size, scope_.end));
     // An entry costs about as much as this many times its size in data.
     constexpr uint64_t kEntryWeight = 16;
     const uint64_t parts = S_ISDIR(status.st_mode) ? 1 + size * kEntryWeight / kProbeBatchBytes : 0;
@@ -154,8 +160,8 @@ class TreeVerifier {
            !tree_.digests().get(key).holds_at({status.st_ctim.tv_sec, status.st_ctim.tv_nsec});
   }
 
-  Result<void> add_data(const InodeKey& key, int file, uint64_t size) {
-    for (uint64_t begin = scope_.begin; begin < size && pace_ != Pace::kEndNow;) {
+  Result<void> add_data(const InodeKey& key, int file, uint64_t begin, uint64_t size) {
+    while (begin < size && pace_ != Pace::kEndNow) {
       // A hole of any length goes with the data after it. An error shows again in the digest.
       const uint64_t data = std::min(size, next_data(file, begin).value_or(begin));
       const uint64_t end = std::min(size, data / kHealChunkBytes * kHealChunkBytes + kProbeBytes);
@@ -171,8 +177,15 @@ class TreeVerifier {
     batch_bytes_ += bytes;
     if (batch_.size() < kProbesMax && batch_bytes_ < kProbeBatchBytes) return {};
     return check_batch(probe.inode).map([&] {
-      if (scope_.pace) pace_ = std::max(pace_, scope_.pace());
+      if (scope_.pace) pace_ = std::max(pace_, scope_.pace(cursor_after(probe)));
     });
+  }
+
+  // What differs or is touched is dealt with only at the end.
+  WalkCursor cursor_after(const Probe& last) const {
+    WalkCursor cursor{last.inode, last.kind == Item::Kind::kData ? last.end : 0};
+    if (!found_.empty()) cursor = std::min(cursor, WalkCursor{found_.begin()->first});
+    return touched_.empty() ? cursor : std::min(cursor, WalkCursor{*touched_.begin()});
   }
 
   // `unfinished` may get further probes.
@@ -187,16 +200,37 @@ class TreeVerifier {
     return panel_.confirm(matched);
   }
 
-  // The replicas are at different positions, so a mismatch counts only if it stays while updates are frozen. A second
-  // look beforehand spares most freezes. A bad sector is not read again, which may take many seconds.
+  // The replicas are at different positions, so a mismatch may be a change in flight. A bad sector is not read again,
+  // which may take many seconds.
   Result<void> recheck(const std::vector<Mismatch>& first) {
-    std::vector<Probe> probes;
+    std::vector<Probe> probes, listings;
     std::set<uint64_t> own_digests;
     for (const Mismatch& mismatch : first) {
       own_digests.insert(mismatch.readings.front().digest);
-      if (may_be_in_flight(mismatch) && find_alike(mismatch) == nullptr) probes.push_back(mismatch.probe);
-      else keep(mismatch);
+      const bool has_names = mismatch.probe.kind == Item::Kind::kEntry && panel_.has_passes() &&
+                             std::ranges::count(mismatch.readings, Reading::kAbsent, &Reading::digest) == 0;
+      if (!may_be_in_flight(mismatch) || find_alike(mismatch) != nullptr) keep(mismatch);
+      else (has_names ? listings : probes).push_back(mismatch.probe);
     }
+    auto done = recheck_frozen(std::move(probes), own_digests);
+    for (const Probe& probe : listings)
+      if (done) done = recheck_names(probe);
+    return done;
+  }
+
+  // A directory that has just been removed, or that the change log cannot tell of, is looked at as anything else.
+  Result<void> recheck_names(const Probe& probe) {
+    auto readings = read_quiet_names(panel_, host_, probe);
+    if (!readings && readings.error().code != ERANGE && readings.error().code != EBADMSG) return fail(readings.error());
+    const auto is_unclear = [](const Reading& each) { return each.digest == Reading::kAbsent || each.error != 0; };
+    if (!readings || std::ranges::any_of(*readings, is_unclear)) return recheck_frozen({probe}, {});
+    if (!are_all_equal(*readings)) keep({probe, std::move(*readings)});
+    return {};
+  }
+
+  // A mismatch counts if it stays while updates are frozen. A second look beforehand spares most freezes.
+  // `own_digests`: the primary's at the first look.
+  Result<void> recheck_frozen(std::vector<Probe> probes, const std::set<uint64_t>& own_digests) {
     const auto second = compare(std::exchange(probes, {}));
     if (!second) return fail(second.error());
     for (const Mismatch& mismatch : *second) {
@@ -206,9 +240,12 @@ class TreeVerifier {
     }
     if (probes.empty()) return {};
     for (int tries = 0; tries < kRecheckTriesMax; ++tries) {
+      if (!host_.catch_up()) return fail(ECANCELED);
       const TimedFreeze freeze(host_, kRecheckFreezeMs);
       if (!freeze.position() || !host_.await_applied()) return fail(ECANCELED);
+      Panel::Pacing pacing = panel_.set_pacing({});
       const auto last = compare(probes);
+      panel_.set_pacing(std::move(pacing));
       if (!last) return fail(last.error());
       if (!freeze.holds() && !last->empty()) continue;
       for (const Mismatch& mismatch : *last) keep(mismatch);
@@ -286,7 +323,7 @@ class TreeVerifier {
   std::map<InodeKey, Panel::Digests> matching_;  // the batch's inodes that are read whole, and have matched so far
   std::map<InodeKey, std::vector<Mismatch>> found_;
   std::set<InodeKey> touched_;   // on any replica
-  std::set<InodeKey> unproven_;  // those of them that were skipped in part
+  std::set<InodeKey> unproven_;  // not all of them was read
   std::optional<std::pair<InodeKey, Error>> skipped_;
   Pace pace_ = Pace::kGoOn;
 };

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "brick/replica/heal/heal_host.h"
+#include "brick/replica/verify/limits.h"
 #include "brick/replica/verify/panel.h"
 
 namespace voldfs::replica {
@@ -17,6 +18,7 @@ struct VerifyProgress {
 struct VerifyScope {
   Depth depth = Depth::kAll;
   InodeKey from = store::kRootKey, limit = kEndOfKeys;
+  uint64_t from_offset = 0;                // in the file `from`, whose start has matched earlier
   std::set<InodeKey> keys{};               // empty: those of the primary's index
   uint64_t begin = 0, end = Item::kToEnd;  // of the data; all of it with has_all_copies
   // What changes at the primary between two looks is left to the checks of its updates, and holds up no client.
@@ -27,8 +29,8 @@ struct VerifyScope {
   // that is touched anywhere is then compared entirely, whatever the depth.
   bool has_all_copies = false;
   enum class Pace : uint8_t { kGoOn, kEndAfterInode, kEndNow };
-  // Is called between two requests, and may wait. May be empty.
-  std::function<Pace()> pace{};
+  // Is called between two requests, with the place before which nothing is left to do. May be empty.
+  std::function<Pace(const WalkCursor&)> pace{};
 };
 
 struct Comparison {

@@ -4,6 +4,7 @@
 #include <optional>
 
 #include "brick/base/id.h"
+#include "brick/replica/view/disk_load.h"
 #include "brick/replica/view/position.h"
 #include "brick/replica/view/view.h"
 
@@ -73,6 +74,7 @@ struct Heartbeat {
   int64_t asked_ms = 0;
   // Until when the sender supports the lease of stored.promised_to, on that primary's clock. 0: it does not.
   int64_t lease_end_ms = 0;
+  DiskLoad load{};
 
   friend bool operator==(const Heartbeat&, const Heartbeat&) = default;
 };

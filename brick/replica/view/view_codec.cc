@@ -34,7 +34,7 @@ struct HeartbeatBytes {
   Claim claim;
   Condition condition;
   uint8_t rank, wants_lease, can_store, is_eligible;
-  uint16_t reserved;
+  uint8_t load, reserved;
 };
 static_assert(sizeof(HeartbeatBytes) == 72);
 
@@ -93,9 +93,10 @@ Result<VoteRecord> decode_record(std::span<const std::byte> bytes) {
 std::vector<std::byte> encode_heartbeat(const Heartbeat& heartbeat) {
   const Report& report = heartbeat.report;
   std::vector<std::byte> bytes;
-  put(bytes, HeartbeatBytes{static_cast<uint64_t>(heartbeat.asked_ms), static_cast<uint64_t>(heartbeat.lease_end_ms),
-                            heartbeat.position, report.bound_to, report.successor, report.claim, report.condition,
-                            report.rank, report.wants_lease, report.can_store, report.is_eligible, 0});
+  put(bytes,
+      HeartbeatBytes{static_cast<uint64_t>(heartbeat.asked_ms), static_cast<uint64_t>(heartbeat.lease_end_ms),
+                     heartbeat.position, report.bound_to, report.successor, report.claim, report.condition, report.rank,
+                     report.wants_lease, report.can_store, report.is_eligible, heartbeat.load.encode(), 0});
   put_record(bytes, report.stored);
   return bytes;
 }
@@ -127,7 +128,8 @@ Result<Heartbeat> decode_heartbeat(std::span<const std::byte> bytes) {
                               .successor = fixed.successor},
                    .position = fixed.position,
                    .asked_ms = static_cast<int64_t>(fixed.asked_ms),
-                   .lease_end_ms = static_cast<int64_t>(fixed.lease_end_ms)};
+                   .lease_end_ms = static_cast<int64_t>(fixed.lease_end_ms),
+                   .load = DiskLoad::decode(fixed.load)};
 }
 
 }  // namespace voldfs::replica::views

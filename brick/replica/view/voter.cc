@@ -82,6 +82,12 @@ class Voter::Impl {
 
   void serve(Link& link) { links_.serve(link); }
 
+  DiskLoad disk_load_of(const Id& voter) const {
+    const MutexLock lock(mutex_);
+    const views::Heartbeat* const reply = machine_.replies().find(voter);
+    return reply != nullptr ? reply->load : DiskLoad{};
+  }
+
   VoterState state() const {
     const MutexLock lock(mutex_);
     return state_;
@@ -130,8 +136,11 @@ class Voter::Impl {
   views::VoteLinks::Handlers link_handlers() {
     views::VoteLinks::Handlers handlers;
     handlers.heartbeat = [this](int64_t asked_ms) {
+      const DiskLoad load = options_.disk_load ? options_.disk_load() : DiskLoad{};
       const MutexLock lock(mutex_);
-      return machine_.heartbeat(asked_ms);
+      views::Heartbeat heartbeat = machine_.heartbeat(asked_ms);
+      heartbeat.load = load;
+      return heartbeat;
     };
     handlers.on_request = [this](const Id& from, const views::Heartbeat& request) {
       step([&](int64_t now_ms) REQUIRES(mutex_) { machine_.on_request(from, request, now_ms); });
@@ -327,6 +336,7 @@ void Voter::stop() { impl_->stop(); }
 void Voter::set_replicas(std::vector<Id> ids_in_map) { impl_->set_replicas(std::move(ids_in_map)); }
 void Voter::serve(Link& link) { impl_->serve(link); }
 VoterState Voter::state() const { return impl_->state(); }
+DiskLoad Voter::disk_load_of(const Id& voter) const { return impl_->disk_load_of(voter); }
 uint64_t Voter::promised() const { return impl_->promised(); }
 bool Voter::has_lease(uint64_t term) const { return impl_->has_lease(term); }
 bool Voter::propose(const View& next) { return impl_->propose(next); }

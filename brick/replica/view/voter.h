@@ -9,6 +9,7 @@
 #include "brick/base/id.h"
 #include "brick/base/result.h"
 #include "brick/replica/net/link.h"
+#include "brick/replica/view/disk_load.h"
 #include "brick/replica/view/position.h"
 #include "brick/replica/view/view.h"
 
@@ -28,6 +29,7 @@ struct VoterOptions {
   std::function<void()> changed;
   // No crash takes the tree behind this position. Must not block. May be empty.
   std::function<Position()> durable_position{};
+  std::function<DiskLoad()> disk_load{};  // likewise
 };
 
 struct VoterState {
@@ -69,6 +71,8 @@ class Voter {
   void serve(Link& link);
 
   VoterState state() const;
+  // Of another replica, by its last heartbeat.
+  DiskLoad disk_load_of(const Id& voter) const;
   // The highest term in the view file, so no restart lowers it. It rises before the promise leaves. Lock-free.
   uint64_t promised() const;
   // Whether we are the primary of `term`, and no other can have been elected. Lock-free.

@@ -158,8 +158,9 @@ Result<uint64_t> seek_data(const Object& file, uint32_t whence, uint64_t offset)
   if (offset > LLONG_MAX) return fail(ENXIO);
   // Moves the descriptor's position, which nothing here uses.
   const off_t found = ::lseek(file.fd(), static_cast<off_t>(offset), static_cast<int>(whence));
-  if (found < 0) return fail_errno();
-  return static_cast<uint64_t>(found);
+  const Result<uint64_t> result = found < 0 ? fail_errno() : Result<uint64_t>(static_cast<uint64_t>(found));
+  if (whence == SEEK_HOLE || (!result && result.error().code != ENXIO)) return result;
+  return disk().reconcile(file.fd(), offset, result.value_or(UINT64_MAX)).and_then([&] { return result; });
 }
 
 Result<Written> copy_range(Store& store, const Object& from, uint64_t offset_from, const Object& to, uint64_t offset_to,

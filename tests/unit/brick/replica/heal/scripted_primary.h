@@ -50,7 +50,8 @@ struct HealOutcome {
 // One term of a primary, without a network. Its followers apply each update at once.
 class ScriptedPrimary : public UpdateSink, public HealHost {
  public:
-  ScriptedPrimary(JournaledTree& self, uint64_t term) : self_(self), position_{term, 1}, disk_(self.tree(), *this) {
+  ScriptedPrimary(JournaledTree& self, uint64_t term)
+      : self_(self), position_{term, 1}, disk_(self.tree(), *this, DamageSink::none(), &deferred) {
     self.tree().begin_term(term);
     EXPECT_EQ(errno_of(self.journal().begin_term(position_)), 0);
   }
@@ -143,12 +144,14 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
 
   Position settled_position() override {
     const Position position = freeze().value_or(Position());
+    --freezes;
     thaw();
     return position;
   }
   std::optional<Position> freeze() override {
     std::unique_lock lock(mutex_);
     EXPECT_FALSE(is_frozen_.exchange(true));
+    ++freezes;
     changed_.wait(lock, [&] { return under_way_ == 0; });
     return position_;
   }
@@ -165,13 +168,21 @@ class ScriptedPrimary : public UpdateSink, public HealHost {
   }
   void slow_writers(uint32_t level) override { slow_level_ = level; }
   bool await_applied() override { return true; }
+  bool catch_up() override { return settled_position() != Position(); }
+  void pace() override {}
+  bool defer(const DeferredRanges::Files& files) override {
+    if (!has_served) deferred.hold(files);
+    return !has_served;
+  }
   bool give_way(const Item&) override { return has_successor; }
   Result<bool> vouch(int, const InodeKey&) override { return !is_alone; }
   bool is_alone = false;  // otherwise its touched copies have matched those of a third replica
 
   std::function<void(JournaledTree&, std::span<const Item>)> on_change;
   uint64_t link_features = kLinkFeatures;
-  bool has_successor = false;
+  bool has_successor = false, has_served = false;
+  DeferredRanges deferred;
+  std::atomic<int> freezes = 0;  // that last longer than it takes to learn a position
 
  private:
   JournaledTree& self_;

@@ -62,7 +62,7 @@ TEST_F(JournalTest, FailedSync_CountsAsALostCacheAndVoidsLaterCheckpoints) {
 TEST_F(JournalTest, HealedReplica_IsUnusableOnTheDiskUntilACheckpoint) {
   for (const bool with_checkpoint : {false, true}) {
     ASSERT_TRUE(journal().begin_heal());
-    journal().end_heal({1, 9});
+    journal().end_heal({1, 9}, false);
     EXPECT_EQ(state(), "exact 1.9");
     EXPECT_TRUE(!with_checkpoint || journal().complete_checkpoint(begin_checkpoint(10)));
     replica.restart();
@@ -92,7 +92,7 @@ TEST_F(JournalTest, ForeignRemoval_CountsAsATouchAfterAKill_UntilAHeal) {
   replica.restart();
   EXPECT_TRUE(journal().state().is_touched);
   ASSERT_TRUE(journal().begin_heal());
-  journal().end_heal({2, 9});
+  journal().end_heal({2, 9}, false);
   EXPECT_FALSE(journal().state().is_touched);
 }
 

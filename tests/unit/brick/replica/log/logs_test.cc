@@ -141,7 +141,7 @@ class DirtyLogTest : public testing::Test {
 TEST_F(DirtyLogTest, CommonWorkloads_NeedFewSyncs) {
   int creating = 0, walking = 0, rewriting = 0, streaming = 0;
   for (uint64_t i = 1; i <= 1000; ++i) creating += change({Item::Kind::kEntry, {2, i}, "name"});
-  for (uint64_t i = 1; i <= 1'000'000; i += 100) walking += change({Item::Kind::kAttributes, {1, i}});
+  for (uint64_t i = 1; i <= 1'000'000; ++i) walking += change({Item::Kind::kAttributes, {1, i}});
   for (uint64_t i = 1; i <= 10'000; ++i) rewriting += change(data(i, 0, 4096));
   for (uint64_t i = 0; i < 4096; ++i) streaming += change(data(7, i << 20, 1 << 20));
   EXPECT_EQ(creating, 0);
@@ -150,15 +150,45 @@ TEST_F(DirtyLogTest, CommonWorkloads_NeedFewSyncs) {
   EXPECT_EQ(streaming, 21);
 }
 
+TEST_F(DirtyLogTest, RandomWritesToAnImage_NeedFewSyncs_WhateverItsSize) {
+  std::mt19937_64 random(test::begin_with_seed());
+  for (const uint64_t gib : {5U, 50U, 500U, 5'000U}) {
+    const auto syncs_of = [&](int writes) {
+      int syncs = 0;
+      while (writes-- > 0) syncs += change(data(gib, (random() % (gib << 18)) << 12, 4096));
+      return syncs;
+    };
+    EXPECT_LE(syncs_of(2'000), 150) << gib;
+    int later = 0;
+    for (int epoch = 0; epoch < 10; ++epoch) checkpoint(), later += syncs_of(1'000);
+    EXPECT_LE(later, 1'000) << gib;
+    checkpoint(), checkpoint();
+  }
+}
+
+TEST_F(DirtyLogTest, ScatteredAndBusyDirectories_StandForFewInodes_WhateverTheSizeOfTheTree) {
+  std::mt19937_64 random(test::begin_with_seed());
+  for (const uint64_t keys : {100'000U, 1'000'000U}) {
+    for (int i = 0; i < 200; ++i) {
+      change({Item::Kind::kEntry, {1, 1 + random() % keys}, "name"});
+      for (int again = 0; again < 500; ++again) change({Item::Kind::kEntry, {1, 5}, "name"});
+    }
+    uint64_t dirty = 0;
+    for (const Region& region : log->regions()) dirty += region.limit.serial - region.inode.serial;
+    EXPECT_LT(dirty, 800U) << keys;
+    checkpoint(), checkpoint();
+  }
+}
+
 TEST_F(DirtyLogTest, OneBusyInode_KeepsOnlyItsOwnRecord) {
-  for (uint64_t i = 1; i <= 100'000; i += 100) change({Item::Kind::kAttributes, {1, i}});
+  for (uint64_t i = 1; i <= 100'000; ++i) change({Item::Kind::kAttributes, {1, i}});
   int syncs = 0;
   for (int i = 0; i < 10; ++i) {
     checkpoint();
     syncs += change({Item::Kind::kAttributes, {1, 51'200}});
   }
   EXPECT_LE(syncs, 2);
-  EXPECT_EQ(open()->regions(), (std::vector<Region>{{Region::Kind::kMetadata, {1, 51'200}, {1, 51'456}}}));
+  EXPECT_EQ(open()->regions(), (std::vector<Region>{{Region::Kind::kMetadata, {1, 51'200}, {1, 51'201}}}));
 }
 
 TEST_F(DirtyLogTest, ConcurrentChangesUntilItOverflows_AreAllOnTheDisk) {
@@ -175,7 +205,7 @@ TEST_F(DirtyLogTest, ConcurrentChangesUntilItOverflows_AreAllOnTheDisk) {
     { const std::jthread one(change_half, 0), other(change_half, 1); }
     checkpoint();
     const std::vector<Region> stored = open()->regions();
-    EXPECT_EQ(stored.back().kind == Region::Kind::kWhole, count > slots);
+    EXPECT_EQ(std::ranges::count(stored, Region::Kind::kWhole, &Region::kind) != 0, count > slots);
     for (size_t i = 0; i < count; i += count / 100) ASSERT_TRUE(holds(stored, items[i])) << i;
     checkpoint();
     EXPECT_TRUE(open()->regions().empty());

@@ -91,6 +91,24 @@ TEST_F(PaceTest, Primary_IsSlowByASync_ButNotByOneLongChange) {
   EXPECT_EQ(verdict_within(5, [&](int64_t) { sync_wait_ms_ += 100; }), "primary disk");
 }
 
+TEST_F(PaceTest, EqualDisksWithALongBacklog_DropNobody_AlsoIfOneEndsFarLater) {
+  const DiskLoad busy{.works = true, .is_saturated = true};
+  EXPECT_EQ(verdict_within(500,
+                           [&](int64_t tick) {
+                             a_.pace.sample_disk(tick < 4'200 ? busy : DiskLoad{});
+                             b_.pace.sample_disk(tick > 80 && tick < 3'000 ? busy : DiskLoad{});
+                             sync(a_, tick, 10'000, 4'200);
+                           }),
+            "");
+}
+
+TEST_F(PaceTest, DiskThatWorksAlone_IsSlow_UnlessItServesReads) {
+  a_.pace.sample_disk({.works = true, .reads = true, .is_saturated = true});
+  EXPECT_EQ(verdict_within(600, [&](int64_t tick) { sync(a_, tick, 20, 20); }), "");
+  a_.pace.sample_disk({.works = true, .is_saturated = true});
+  EXPECT_EQ(verdict_within(25, [&](int64_t tick) { sync(a_, tick, 20, 20); }), "a disk");
+}
+
 TEST(ChangedInodesTest, Count_IsOfInodesAndNotOfChanges) {
   ChangedInodes changed;
   uint64_t index = 0;

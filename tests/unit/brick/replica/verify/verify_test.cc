@@ -4,6 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "brick/replica/tree/item_codec.h"
+#include "brick/replica/verify/name_comparison.h"
 #include "tests/lib/seed.h"
 #include "tests/unit/brick/replica/heal/scripted_primary.h"
 #include "tests/unit/brick/replica/net/link_pair.h"
@@ -23,15 +24,23 @@ class Verification : public HealFixture {
   }
   ~Verification() override { primary.reset(); }
 
+  void with_panel(const std::function<void(Panel&)>& use) {
+    LinkPair one = make_link_pair().value(), other = make_link_pair().value();
+    const std::jthread first([&] { EXPECT_TRUE(be_verified(examined(target), *one.second, pacer)); });
+    const std::jthread second([&] { EXPECT_TRUE(be_verified(examined(third), *other.second, pacer)); });
+    Panel panel(examined(source), {}, {std::move(one.first), std::move(other.first)});
+    use(panel);
+  }
+
   // A line for each difference.
   std::string run(const VerifyScope& scope = {}) {
-    LinkPair one = make_link_pair().value(), other = make_link_pair().value();
-    const std::jthread first([&] { EXPECT_TRUE(be_verified(examined(target), *one.second)); });
-    const std::jthread second([&] { EXPECT_TRUE(be_verified(examined(third), *other.second)); });
-    Panel panel(examined(source), {}, {std::move(one.first), std::move(other.first)});
-    const auto found =
-        panel.survey().and_then([&](auto) { return verify(source.tree(), panel, *primary, progress, scope); });
-    if (!found) return panel.explain_failure(found.error());
+    Result<Comparison> found;
+    std::string failure;
+    with_panel([&](Panel& panel) {
+      found = panel.survey().and_then([&](auto) { return verify(source.tree(), panel, *primary, progress, scope); });
+      if (!found) failure = panel.explain_failure(found.error());
+    });
+    if (!found) return failure;
     std::string lines;
     for (const Difference& difference : found->differences) {
       const std::vector<Reading>& readings = difference.mismatches.back().readings;
@@ -45,7 +54,9 @@ class Verification : public HealFixture {
     }
     return lines;
   }
-  ExaminedCopy examined(const JournaledTree& replica) { return {replica.tree(), replica.quarantine(), sweeps}; }
+  ExaminedCopy examined(const JournaledTree& replica) {
+    return {replica.tree(), replica.quarantine(), sweeps, replica.journal().changes()};
+  }
   Standing standing(const JournaledTree& replica, const char* path = "dir/file") {
     return standing_of(examined(replica), replica.tree().key_at(replica.root(), path).value(), true).value();
   }
@@ -65,7 +76,8 @@ class Verification : public HealFixture {
 
   JournaledTree third;
   VerifyProgress progress;
-  SweepSchedule sweeps;
+  Pacer pacer;
+  SweepSchedule sweeps{source.tree().folder()};
   std::vector<std::byte> suspects;  // as they are sent to the replica
 };
 
@@ -126,6 +138,78 @@ TEST_F(Verification, UncleanStart_DropsTheDigestsOfDirtyInodes) {
   primary->drop(target);
   target.restart();
   EXPECT_EQ(standing(target, "new"), Standing::kUnknown);
+}
+
+TEST_F(Verification, WrongEntryInABusyDirectory_IsFoundWithoutAFreeze) {
+  write_files("dir/", 2'000, 0);
+  const InodeKey dir = source.tree().key_at(source.root(), "dir").value();
+  const std::jthread writer([&](const std::stop_token& stop) {
+    for (int i = 0; !stop.stop_requested(); ++i)
+      write("dir/new", 0), rename("dir/new", "dir/" + std::to_string(i % 99));
+  });
+  const auto differ = [&] {
+    bool result = false;
+    with_panel([&](Panel& panel) {
+      const auto readings = read_quiet_names(panel, *primary, {Item::Kind::kEntry, dir, 0, 1}).value();
+      EXPECT_EQ(readings[0].digest, readings[2].digest);
+      result = readings[0].digest != readings[1].digest;
+    });
+    return result;
+  };
+  const int freezes = primary->freezes;
+  for (int i = 0; i < 5; ++i) EXPECT_FALSE(differ());
+  std::filesystem::remove(target.path("dir/1000"));
+  EXPECT_TRUE(differ());
+  EXPECT_EQ(primary->freezes, freezes);
+}
+
+TEST_F(Verification, InterruptedInsideAFile_GoesOnThere_AndStoresNoDigestOfAPart) {
+  write("large", 64 * kMiB);
+  WalkCursor cursor;
+  const auto pace = [&](const WalkCursor& at) {
+    cursor = at;
+    return at.offset > 24 * kMiB ? VerifyScope::Pace::kEndNow : VerifyScope::Pace::kGoOn;
+  };
+  EXPECT_EQ(run({.has_all_copies = true, .pace = pace}), "");
+  ASSERT_EQ(cursor.key, source.tree().key_at(source.root(), "large").value());
+  const VerifyScope rest{.from = cursor.key, .from_offset = cursor.offset, .has_all_copies = true};
+  progress.bytes = 0;
+  EXPECT_EQ(run(rest), "");
+  EXPECT_EQ(progress.bytes, 64 * kMiB - cursor.offset);
+  EXPECT_EQ(standing(target, "large"), Standing::kUnknown);
+  third.overwrite("large", static_cast<off_t>(cursor.offset), "?");
+  EXPECT_EQ(run(rest), "/large data { 0, 0, 2 }\n");
+}
+
+TEST_F(Verification, RestartDuringASweep_GoesOnceAroundFromItsCursor) {
+  const InodeKey middle{1, 500};
+  sweeps.advance(Depth::kMetadata, store::kRootKey, middle);
+  const Passes passes = sweeps.merge({.daily = {}, .verification = {.number = 1, .next = {{1, 7}, 99}}});
+  SweepSchedule restarted(source.tree().folder());
+  EXPECT_EQ(restarted.passes(), passes);
+  EXPECT_EQ(restarted.due().from, middle);
+  restarted.advance(Depth::kMetadata, middle, kEndOfKeys);
+  EXPECT_EQ(restarted.due().from, store::kRootKey);
+  restarted.advance(Depth::kMetadata, store::kRootKey, middle);
+  EXPECT_EQ(restarted.due().from, kEndOfKeys);
+
+  source.overwrite(".voldfs/replica/passes", 20, "damage");
+  EXPECT_EQ(SweepSchedule(source.tree().folder()).due().from, store::kRootKey);
+}
+
+TEST_F(Verification, DailySweep_IsDueAfterADay_OrFourTimesItsLength) {
+  constexpr int64_t kHour = 3'600;
+  uint64_t number = 0;
+  const auto is_due = [&](int64_t took_hours, int64_t hours_ago) {
+    const int64_t end = std::time(nullptr) - hours_ago * kHour;
+    sweeps.merge(
+        {.daily = {.number = ++number, .began_at = end - took_hours * kHour, .ended_at = end}, .verification = {}});
+    return sweeps.is_daily_due();
+  };
+  EXPECT_FALSE(is_due(1, 23));
+  EXPECT_TRUE(is_due(1, 25));
+  EXPECT_FALSE(is_due(20, 79));
+  EXPECT_TRUE(is_due(20, 81));
 }
 
 TEST_F(Verification, ChangesUnderWay_AreNoDifference) {

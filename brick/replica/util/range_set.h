@@ -4,6 +4,8 @@
 #include <cstddef>
 #include <iterator>
 #include <map>
+#include <optional>
+#include <utility>
 
 namespace voldfs::replica {
 
@@ -45,6 +47,14 @@ class RangeSet {
   bool contains(const T& value) const {
     const auto next = ranges_.upper_bound(value);
     return next != ranges_.begin() && value < std::prev(next)->second;
+  }
+
+  // The first part of the range that is in the set.
+  std::optional<std::pair<T, T>> first_within(const T& first, const T& limit) const {
+    auto next = ranges_.upper_bound(first);
+    if (next != ranges_.begin() && std::prev(next)->second > first) --next;
+    if (next == ranges_.end() || !(std::max(first, next->first) < limit)) return std::nullopt;
+    return std::pair(std::max(first, next->first), std::min(limit, next->second));
   }
 
   // The parts of the range that are not in the set.

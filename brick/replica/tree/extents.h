@@ -1,8 +1,6 @@
 #pragma once
 
-#include <cstddef>
 #include <cstdint>
-#include <span>
 
 #include "brick/base/result.h"
 
@@ -29,8 +27,5 @@ class ExtentReader {
   const int fd_;
   Extent data_;  // the last one found, because looking for its end may read all extents of the file
 };
-
-// Never 0, which stands for a block that the target does not have.
-uint64_t hash_heal_block(std::span<const std::byte> block);
 
 }  // namespace voldfs::replica

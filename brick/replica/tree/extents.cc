@@ -1,10 +1,9 @@
-#include "brick/replica/heal/extents.h"
+#include "brick/replica/tree/extents.h"
 
 #include <linux/fiemap.h>
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
-#include <xxhash.h>
 
 #include <algorithm>
 #include <array>
@@ -42,10 +41,6 @@ Result<Extent> ExtentReader::within_gap(uint64_t begin, uint64_t end) const {
   if (first.fe_logical > begin) return Extent{Extent::Kind::kHole, begin, std::min<uint64_t>(end, first.fe_logical)};
   const bool is_unwritten = (first.fe_flags & FIEMAP_EXTENT_UNWRITTEN) != 0;
   return Extent{is_unwritten ? Extent::Kind::kPreallocated : Extent::Kind::kHole, begin, std::min(end, first_end)};
-}
-
-uint64_t hash_heal_block(std::span<const std::byte> block) {
-  return std::max<uint64_t>(1, XXH3_64bits(block.data(), block.size()));
 }
 
 }  // namespace voldfs::replica

@@ -1,0 +1,51 @@
+#include "brick/replica/heal/deferral.h"
+
+#include <linux/fs.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "brick/replica/heal/limits.h"
+#include "brick/store/disk/xattr.h"
+
+namespace voldfs::replica {
+namespace {
+
+// A file without an id is the brick's own, and is not read through the recording disk. A read of deferred bytes writes
+// them on the secondaries, which a protected file refuses, and which takes a file's capabilities.
+bool may_be_deferred(const InodeState& file) {
+  return file.xattrs.contains(store::kXattrId) && !file.xattrs.contains("security.capability") &&
+         (file.flags & (FS_IMMUTABLE_FL | FS_APPEND_FL)) == 0;
+}
+
+}  // namespace
+
+void Deferral::insist(const Region& region) {
+  if (!is_on_) return;
+  const InodeKey limit = region.is_key_range() ? region.limit : key_after(region.inode);
+  if (insisted_.size() < kDeferredRangesMax) insisted_.add(region.inode, limit);
+  else insisted_.add_joined(region.inode, limit);
+}
+
+bool Deferral::take(const InodeWork& work, const LinkedInode& file) {
+  if (!is_on_ || ranges_ >= kDeferredRangesMax || insisted_.contains(work.key) || !may_be_deferred(file.state))
+    return false;
+  for (const auto& [begin, limit] : work.bytes) {
+    const uint64_t end = std::min(limit, file.state.stat.size);
+    if (begin >= end) break;
+    files_[work.key].add(begin, end);
+    ++ranges_;
+    bytes_ += end - begin;
+  }
+  return true;
+}
+
+bool Deferral::is_worth_it() const { return bytes_ + ranges_ * kBytesPerSeek > kUndeferredBytesMax; }
+
+void Deferral::give_up(WorkList& work) {
+  is_on_ = false;
+  for (const auto& [file, ranges] : std::exchange(files_, {}))
+    for (const auto& [begin, end] : ranges) work.add({Region::Kind::kData, file, {}, {}, begin, end});
+}
+
+}  // namespace voldfs::replica

@@ -1,0 +1,72 @@
+#include "brick/replica/role/disk_meter.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include <array>
+#include <sstream>
+#include <string>
+
+#include "brick/base/disk/mount_entry.h"
+#include "brick/replica/role/limits.h"
+
+namespace voldfs::replica {
+
+unique_fd DiskMeter::counters_of(int fd) {
+  const auto open = [](dev_t device) {
+    const std::string path = fmt::format("/sys/dev/block/{}:{}/stat", major(device), minor(device));
+    return unique_fd(::open(path.c_str(), O_RDONLY | O_CLOEXEC));
+  };
+  struct stat status {};
+  if (::fstat(fd, &status) != 0) return {};
+  if (unique_fd counters = open(status.st_dev)) return counters;
+  // btrfs has a device number of its own.
+  const auto mount = mount_entry_of(fd);
+  const bool has_device = mount && mount->device.starts_with("/dev/") && ::stat(mount->device.c_str(), &status) == 0 &&
+                          S_ISBLK(status.st_mode);
+  return has_device ? open(status.st_rdev) : unique_fd();
+}
+
+std::optional<DiskMeter::Sample> DiskMeter::read(int64_t now_ms) const {
+  std::array<char, 512> text{};
+  if (::pread(counters_.get(), text.data(), text.size() - 1, 0) <= 0) return std::nullopt;
+  std::istringstream line(text.data());
+  std::array<uint64_t, 10> fields{};
+  for (uint64_t& field : fields) line >> field;
+  if (!line) return std::nullopt;
+  return Sample{now_ms, fields[0], fields[3], fields[4], fields[2] + fields[6], fields[9]};
+}
+
+DiskLoad DiskMeter::load(int64_t now_ms) {
+  const MutexLock lock(mutex_);
+  if (!counters_ || (!samples_.empty() && now_ms - samples_.back().time_ms < kDiskSampleMs)) return load_;
+  const std::optional<Sample> now = read(now_ms);
+  if (!now) return load_ = {};
+  if (samples_.empty()) {
+    samples_.push_back(*now);
+    return load_;
+  }
+  const Sample last = samples_.back();
+  // The counters of times have 32 bits.
+  if (now->reads > last.reads &&
+      static_cast<uint32_t>(now->read_ms - last.read_ms) >= kSeekMs * (now->reads - last.reads))
+    sought_until_ms_ = now_ms + kSoughtLastsMs;
+  while (samples_.size() > 1 && now_ms - samples_[1].time_ms >= kDiskWindowMs) samples_.pop_front();
+  const Sample first = samples_.front();
+  samples_.push_back(*now);
+
+  const auto window_ms = static_cast<uint64_t>(now_ms - first.time_ms);
+  const auto per_second = [window_ms](uint64_t count) { return count * 1000 / window_ms; };
+  const uint64_t reads = now->reads - first.reads, writes = now->writes - first.writes;
+  const bool has_rate = per_second(reads + writes) >= kSoundRequestsPerSecond ||
+                        per_second(now->sectors - first.sectors) * 512 >= kSoundBytesPerSecond;
+  return load_ = {.works = has_rate && writes != 0,
+                  .reads = per_second(reads) >= kSoundRequestsPerSecond,
+                  .is_saturated = uint64_t{2} * static_cast<uint32_t>(now->busy_ms - first.busy_ms) >= window_ms,
+                  .has_sought = now_ms < sought_until_ms_};
+}
+
+}  // namespace voldfs::replica

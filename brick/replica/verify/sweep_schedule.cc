@@ -1,0 +1,130 @@
+#include "brick/replica/verify/sweep_schedule.h"
+
+#include <fcntl.h>
+#include <spdlog/spdlog.h>
+#include <sys/stat.h>
+
+#include <algorithm>
+#include <array>
+#include <vector>
+
+#include "brick/replica/util/checksummed_file.h"
+#include "brick/replica/util/encoding.h"
+#include "brick/replica/verify/limits.h"
+#include "brick/store/disk/small_file.h"
+
+namespace voldfs::replica {
+namespace {
+
+constexpr const char* kPassesFile = "passes";
+constexpr const char* kVerifiedFile = "verified";
+constexpr BlockAddress kPassesBlock{.size = 512};  // one sector, so that a power loss does not tear it
+
+Result<void> write_passes(int folder, const InodeKey& cursor, const Passes& passes) {
+  std::vector<std::byte> payload;
+  encoding::put(payload, cursor);
+  encoding::put(payload, passes);
+  return open_log_file(folder, kPassesFile).and_then([&](const unique_fd& file) {
+    return write_block(file.get(), kPassesBlock, payload);
+  });
+}
+
+Result<void> note_verified(int folder, int64_t ended_at) {
+  const std::array times{timespec{ended_at, 0}, timespec{ended_at, 0}};
+  return open_log_file(folder, kVerifiedFile).and_then([&](const unique_fd& file) {
+    return ::futimens(file.get(), times.data()) == 0 ? Result<void>() : fail_errno();
+  });
+}
+
+}  // namespace
+
+void Passes::merge(const Passes& other) {
+  if (daily.is_before(other.daily)) daily = other.daily;
+  if (verification.is_before(other.verification)) verification = other.verification;
+}
+
+Result<void> SweepSchedule::create(int folder) {
+  const int64_t now = std::time(nullptr);
+  return write_passes(folder, store::kRootKey, {.daily = {.began_at = now, .ended_at = now}, .verification = {}})
+      .and_then([&] { return store::write_small_file(folder, kVerifiedFile, "", 0600); });
+}
+
+SweepSchedule::SweepSchedule(int folder) : folder_(folder) {
+  owed_.add(store::kRootKey, kEndOfKeys);
+  passes_.daily.began_at = passes_.daily.ended_at = opened_at_;
+  const auto stored = open_log_file(folder, kPassesFile, O_RDONLY).and_then([](const unique_fd& file) {
+    return read_block(file.get(), kPassesBlock);
+  });
+  std::span<const std::byte> rest = stored ? *stored : std::span<const std::byte>();
+  const bool is_read = encoding::take(rest, cursor_) && encoding::take(rest, passes_);
+  if (!is_read && (stored || stored.error().code != ENOENT)) spdlog::warn("passes_unread");
+}
+
+SweepSchedule::Due SweepSchedule::due() {
+  const MutexLock lock(mutex_);
+  if (owed_.empty() && std::exchange(is_requested_, false)) {
+    owed_.add(store::kRootKey, kEndOfKeys);
+    cursor_ = store::kRootKey;
+  }
+  if (owed_.empty()) return {};
+  const auto ahead = owed_.first_within(cursor_, kEndOfKeys);
+  return {Depth::kMetadata, ahead ? ahead->first : owed_.begin()->first};
+}
+
+void SweepSchedule::request() {
+  const MutexLock lock(mutex_);
+  is_requested_ = true;
+}
+
+void SweepSchedule::advance(Depth depth, const InodeKey& from, const InodeKey& limit) {
+  const MutexLock lock(mutex_);
+  const bool has_owed = !owed_.empty();
+  owed_.remove(from, limit);
+  if (owed_.empty() && (has_owed || limit == kEndOfKeys)) swept_at_ = std::time(nullptr);
+  if (depth != Depth::kMetadata) return;
+  cursor_ = limit == kEndOfKeys ? store::kRootKey : limit;
+  save();
+}
+
+RangeSet<InodeKey> SweepSchedule::owed() const {
+  const MutexLock lock(mutex_);
+  return owed_;
+}
+
+Passes SweepSchedule::passes() const {
+  const MutexLock lock(mutex_);
+  return passes_;
+}
+
+Passes SweepSchedule::merge(const Passes& passes) {
+  const MutexLock lock(mutex_);
+  const Passes before = passes_;
+  passes_.merge(passes);
+  if (passes_ != before) save();
+  if (const Pass& verification = passes_.verification;
+      verification != before.verification && verification.ended_at != 0)
+    if (const auto noted = note_verified(folder_, verification.ended_at); !noted)
+      spdlog::warn("verification_not_noted error={}", noted.error().code);
+  return passes_;
+}
+
+bool SweepSchedule::is_daily_due() const {
+  const Passes last = passes();
+  const int64_t took = last.daily.ended_at - last.daily.began_at;
+  const int64_t pause = std::clamp(kDailyPauseFactor * took, kSweepEveryMs / 1000, kVerifyEverySeconds);
+  const int64_t since = std::time(nullptr) - std::max(last.daily.ended_at, last.verification.ended_at);
+  return last.daily.is_running() || since >= pause || since < -pause;  // a clock was far ahead
+}
+
+int64_t SweepSchedule::verified_at() const {
+  struct stat last {};
+  return ::fstatat(folder_, kVerifiedFile, &last, 0) == 0 ? last.st_mtime : 0;
+}
+
+void SweepSchedule::save() {
+  const auto saved = write_passes(folder_, cursor_, passes_);
+  if (std::exchange(is_saved_, saved.has_value()) && !saved)
+    spdlog::warn("passes_unwritten error={}", saved.error().code);
+}
+
+}  // namespace voldfs::replica

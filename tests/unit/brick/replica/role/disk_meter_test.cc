@@ -1,0 +1,62 @@
+#include "brick/replica/role/disk_meter.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <gtest/gtest.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+namespace voldfs::replica {
+namespace {
+
+class DiskMeterTest : public testing::Test {
+ protected:
+  struct Rates {
+    uint64_t reads = 0, ms_per_read = 0, writes = 0, kib_per_write = 4, busy_percent = 0;
+  };
+
+  DiskLoad run(int seconds, const Rates& rates) {
+    DiskLoad load;
+    for (int tick = 0; tick < 2 * seconds; ++tick) {
+      now_ms_ += 500, reads_ += rates.reads / 2, read_ms_ += rates.reads / 2 * rates.ms_per_read;
+      writes_ += rates.writes / 2, sectors_ += rates.writes * rates.kib_per_write, busy_ms_ += 5 * rates.busy_percent;
+      const std::string line =
+          fmt::format("{:8} 0 0 {:8} {:8} 0 {:12} 0 1 {:8} 0\n", reads_, read_ms_, writes_, sectors_, busy_ms_);
+      EXPECT_EQ(::pwrite(file_.get(), line.data(), line.size(), 0), std::ssize(line));
+      load = meter_.load(now_ms_);
+    }
+    return load;
+  }
+
+  const unique_fd file_{::memfd_create("stat", MFD_CLOEXEC)};
+  DiskMeter meter_{unique_fd(::fcntl(file_.get(), F_DUPFD_CLOEXEC, 0))};
+  int64_t now_ms_ = 1'000;
+  uint64_t reads_ = 0, read_ms_ = 0, writes_ = 0, sectors_ = 0, busy_ms_ = 0;
+};
+
+TEST_F(DiskMeterTest, SoundDisk_WorksBySeeksOrByBytes_AndAHungOrDyingOneDoesNot) {
+  EXPECT_EQ(run(2, {.writes = 150, .busy_percent = 100}), (DiskLoad{.works = true, .is_saturated = true}));
+  EXPECT_EQ(run(2, {.busy_percent = 100}), DiskLoad{.is_saturated = true});
+  EXPECT_TRUE(run(2, {.writes = 10, .kib_per_write = 1024}).works);
+  EXPECT_FALSE(run(2, {.writes = 4, .busy_percent = 100}).works);
+}
+
+TEST_F(DiskMeterTest, FrozenFileSystem_DoesNotWorkByItsReads) {
+  EXPECT_EQ(run(2, {.reads = 1'000}), DiskLoad{.reads = true});
+}
+
+TEST_F(DiskMeterTest, SlowRead_IsRememberedForAMinute) {
+  EXPECT_TRUE(run(1, {.reads = 2, .ms_per_read = 7}).has_sought);
+  EXPECT_TRUE(run(50, {}).has_sought);
+  EXPECT_FALSE(run(11, {.reads = 100}).has_sought);
+}
+
+TEST(DiskMeterWithoutDevice, Load_IsUnknown) {
+  const unique_fd proc(::open("/proc", O_RDONLY | O_CLOEXEC));
+  DiskMeter meter(DiskMeter::counters_of(proc.get()));
+  EXPECT_EQ(meter.load(1'000), DiskLoad{});
+  EXPECT_EQ(meter.load(5'000), DiskLoad{});
+}
+
+}  // namespace
+}  // namespace voldfs::replica
