@@ -11,7 +11,8 @@ import time
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from disks.drive import Drive  # noqa: E402
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "tools"))
+from benchmark.drive import Drive  # noqa: E402
 from harness import sandbox  # noqa: E402
 from harness.builds import Build  # noqa: E402
 from harness.checks import eventually, expect, run  # noqa: E402
@@ -37,8 +38,8 @@ class Site:
             run("truncate", "--size=320M", image)
             run(f"mkfs.{file_system}", "-q", image)
             if has_drive and disk == self.disks[0]:
-                self.drive = Drive(image)
-                self.drive.mount(disk)
+                self.drive = Drive(str(image), os.open(image, os.O_RDWR))
+                self.drive.mount(str(disk))
             else:
                 run("mount", "-o", "loop", image, disk)
         self.cluster = Cluster(work, build)
@@ -94,7 +95,7 @@ def bad_sectors(build, work):
     for error in (errno.ENODATA, errno.EILSEQ):
         site.first.ctl("volume", "reset-brick", "vol", site.first.brick_name, "start", statuses=DONE)
         eventually(lambda: run("umount", site.disks[0]))
-        site.drive.mount(site.disks[0])
+        site.drive.mount(str(site.disks[0]))
         site.drive.spoil(block, error)
         site.first.ctl("volume", "reset-brick", "vol", *[site.first.brick_name] * 2, "commit", statuses=DONE)
         eventually(lambda: site.expect_said("volume quarantine vol", "/dir\n.*needs-fsck", (0, 3)))

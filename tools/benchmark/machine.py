@@ -10,6 +10,8 @@ import socket
 import struct
 import subprocess
 import time
+from collections.abc import Callable
+from typing import Any
 
 WAIT_S = 60  # for a daemon to answer
 IMAGE_GIB = 8  # of a file system, sparse
@@ -23,7 +25,7 @@ class Failed(Exception):
     """Said to the user as it is."""
 
 
-def run(*command, **options):
+def run(*command: str, **options: Any) -> str:
     options = {"stdin": subprocess.DEVNULL, "text": True, "capture_output": True, **options}
     done = subprocess.run(command, check=False, **options)
     if done.returncode != 0:
@@ -36,7 +38,7 @@ def start(*command, log):
         return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file)
 
 
-def wait_for(what, condition):
+def wait_for(what: str, condition: Callable[[], bool]) -> None:
     deadline = time.monotonic() + WAIT_S
     while not condition():
         if time.monotonic() > deadline:
@@ -52,13 +54,13 @@ def answers(host, port):
         return False
 
 
-def attach_loop(image_fd):
+def attach_loop(image_fd: int, sector_bytes: int = 4096) -> tuple[int, str]:
     """(descriptor, path) of a loop device over the file, which goes with its last user. Direct I/O below: what O_DIRECT
     and cold reads cost is the disk's time and not that of another page cache."""
     loop_ctl_get_free, loop_configure = 0x4C82, 0x4C0A
     autoclear, direct_io = 4, 16
     info = struct.pack("<QQQQQIIII64s64s32s2Q", 0, 0, 0, 0, 0, 0, 0, 0, autoclear | direct_io, b"voldfs bench", b"", b"", 0, 0)
-    config = struct.pack("<II", image_fd, 4096) + info + bytes(64)
+    config = struct.pack("<II", image_fd, sector_bytes) + info + bytes(64)
     reason = None
     with open("/dev/loop-control", "rb") as control:
         for _ in range(LOOP_TRIES):
@@ -111,7 +113,7 @@ def sync():
     run("sync", "--file-system", *disks, "/")
 
 
-def settle(seconds):
+def settle(seconds: float) -> bool:
     """Waits, at most so long, until what was written before is on the disk and the machine has nothing to do; whether it came to that."""
     sync()
     deadline = time.monotonic() + seconds
@@ -136,7 +138,7 @@ def drop_caches():
         file.write("3")
 
 
-def unmount(directory):
+def unmount(directory: str) -> None:
     """Tries until nobody is inside: a closed file's last reply may still be on its way."""
     wait_for(f"unmounting {directory}", lambda: subprocess.run(["umount", directory], check=False, capture_output=True).returncode == 0)
 
