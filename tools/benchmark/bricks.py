@@ -24,7 +24,7 @@ def write_map(map_file: str, document: dict[str, Any]) -> None:
 
 def make_bricks(run: Callable[..., object], programs: str, map_file: str, *arguments: str,
                 encryption: str | None = None) -> list[Brick]:
-    """Writes the map, and prepares the directories. `arguments` are those of `voldctl map create`."""
+    """Writes the map, and prepares or adopts the directories. `arguments` are those of `voldctl map create`."""
     run(f"{programs}/voldctl", "map", "create", f"--out={map_file}", *arguments)
     document: dict[str, Any] = json.loads(Path(map_file).read_text())
     if encryption:
@@ -33,7 +33,7 @@ def make_bricks(run: Callable[..., object], programs: str, map_file: str, *argum
     bricks = []
     for whole in document["bricks"]:
         for number, each in enumerate(whole.get("replicas", [whole])):
-            os.mkdir(each["path"])
+            os.makedirs(each["path"], exist_ok=True)
             flags = [f"--path={each['path']}", f"--map={map_file}"]
             first = ["--first-replica"] if "replicas" in whole and number == 0 else []
             run(f"{programs}/voldctl", "brick", "init", *flags, *first)
