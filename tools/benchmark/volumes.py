@@ -69,6 +69,10 @@ class Volume(ABC):
         with self.host_of(brick):
             self.machine.start(*self.wrapper, *command, log=f"{self.prefix}-server{brick}.log")
 
+    def boot(self, brick: int) -> None:
+        """Starts what the host of a replica starts when it boots."""
+        self.restart(brick)
+
     def leader(self) -> int:
         """The replica whose silence costs most."""
         return 0
@@ -214,13 +218,17 @@ class Gluster(Volume):
     def command(self, verb: str, *arguments: str) -> str:
         return self.cli("volume", verb, self.name, *arguments)
 
+    def boot(self, brick: int) -> None:
+        shutil.rmtree(self.state(brick) / "run", ignore_errors=True)  # glusterd would trust its old process ids
+        script = ""
+        for name, directory in {"lib": "/var/lib/glusterd", "log": "/var/log/glusterfs", "run": "/run"}.items():
+            (self.state(brick) / name).mkdir(parents=True, exist_ok=True)
+            script += f"mount --bind {self.state(brick)}/{name} {directory}; "
+        self.start_server(brick, "unshare", "--mount", "sh", "-ec", script + "exec glusterd --no-daemon")
+
     def start_pool(self) -> None:
         for brick in range(len(self.paths)):
-            script = ""
-            for name, directory in {"lib": "/var/lib/glusterd", "log": "/var/log/glusterfs", "run": "/run"}.items():
-                (self.state(brick) / name).mkdir(parents=True)
-                script += f"mount --bind {self.state(brick)}/{name} {directory}; "
-            self.start_server(brick, "unshare", "--mount", "sh", "-ec", script + "exec glusterd --no-daemon")
+            self.boot(brick)
         for address in self.addresses[1:]:
             self.cli("peer", "probe", address)
 
