@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
-"""Tests tools/bench --replica and --converged: goals, and short runs. usage: check_bench_replica.py BUILD"""
+"""Tests tools/bench --replica, --converged, --slow-disk and --scale: goals, and short runs.
+usage: check_bench_replica.py BUILD"""
 
 import json
 import subprocess
@@ -13,6 +14,8 @@ BUILD = sys.argv.pop(1)
 sys.dont_write_bytecode = True
 sys.path.insert(0, str(TOOLS))
 from benchmark.replica import rounds  # noqa: E402
+from benchmark.scale import table as scale_table  # noqa: E402
+from benchmark.slow_disk import table as slow_disk_table  # noqa: E402
 
 
 def verdicts(row: str, **values: list[float]) -> list[bool | None]:
@@ -57,6 +60,52 @@ class ReplicaTest(unittest.TestCase):
         for rows in seats.values():
             self.assertLess(rows["write-stream"]["cells"]["voldfs"], 120)
             self.assertGreater(rows["read-stream"]["cells"]["voldfs CPU"], 0)
+
+
+class SlowDiskTest(unittest.TestCase):
+    def test_a_shorter_return_is_an_advantage(self) -> None:
+        cells, goals = slow_disk_table.line("blackout", {"voldfs": [5, 5, 21], "glusterfs": [10]})
+        self.assertEqual((cells["advantage"], goals), (2, {"under 20": False}))
+        self.assertEqual(slow_disk_table.line("create-cold", {"voldfs": [5], "glusterfs": [10]}).cells["advantage"], .5)
+
+    def test_bad_options_are_refused(self) -> None:
+        for words in ("--converged", "--replica=3", "--row=tar-x", "--seat=all", "--quota", "--mgmt", "--scale"):
+            self.assertEqual(bench("--slow-disk", words).returncode, 2, words)
+
+    def test_syncs_wait_for_the_arm_and_the_set_returns(self) -> None:
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--slow-disk", "--quick", "--settle=0", "--targets=voldfs", "--row=*-fsync", "--row=blackout",
+                         f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            rows = json.load(output)["slow_disk"]
+        self.assertLess(rows["write-4k-image-fsync"]["cells"]["voldfs"], 150)
+        self.assertGreater(rows["blackout"]["cells"]["voldfs"], 0)
+
+
+class ScaleTest(unittest.TestCase):
+    def test_nothing_may_grow_faster_than_the_files(self) -> None:
+        def verdicts(values: dict[int, float], is_memory: bool = False) -> list[bool | None]:
+            return list(scale_table.line(values, [100, 1000], is_memory).goals.values())
+
+        self.assertEqual(verdicts({100: 2, 1000: 20}), [True])
+        self.assertEqual(verdicts({100: 2, 1000: 21}), [False])
+        self.assertEqual(verdicts({100: 2}), [None])
+        self.assertEqual(verdicts({100: 50, 1000: 200}, is_memory=True), [True, False])
+
+    def test_bad_options_are_refused(self) -> None:
+        for words in ("--scale=0", "--scale=many", "--scale=100,", "--scale --quick", "--scale --targets=glusterfs"):
+            self.assertEqual(bench(*words.split()).returncode, 2, words)
+
+    def test_each_size_goes_through_each_phase(self) -> None:
+        if not Path(BUILD, "bin/voldmgmt").exists():
+            self.skipTest("the build has no management plane")
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--scale=100,1000", "--settle=0", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            rows = json.load(output)["scale"]
+        self.assertEqual(len(rows), 11)
+        for label, row in rows.items():
+            self.assertGreater(min(row["cells"]["100"], row["cells"]["1,000"]), 0, label)
 
 
 if __name__ == "__main__":

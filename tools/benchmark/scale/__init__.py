@@ -1,0 +1,1 @@
+"""One replica set with many files, through its faults: tools/bench --scale."""

@@ -1,0 +1,1 @@
+"""Three replicas on models of spinning disks: tools/bench --slow-disk."""
