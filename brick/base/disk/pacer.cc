@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <cmath>
 #include <thread>
 #include <utility>
 
@@ -51,7 +52,9 @@ bool Pacer::Job::pace(const std::function<bool()>& goes_on) {
   if (rest_factor_ != 0 && pacer_.has_to_yield(kind_, now_us)) {
     // A heal does not queue behind the others.
     int64_t& account_us = kind_ == JobKind::kHeal ? own_due_us_ : pacer_.shared_due_us_;
-    account_us = std::max(account_us, resumed_us_) + worked_us + std::min(worked_us * rest_factor_, kRestMaxUs);
+    // Other jobs have moved the account on during a long step, so the step itself is bounded too.
+    account_us = std::max(account_us + std::min(worked_us, kRestMaxUs), now_us);
+    account_us += std::min(worked_us * rest_factor_, kRestMaxUs);
     const int64_t until_us = account_us - kDebtUs;
     while (is_going && now_us < until_us && pacer_.has_to_yield(kind_, now_us)) {
       lock.unlock();
@@ -71,7 +74,7 @@ void Pacer::Job::resume() { resumed_us_ = pacer_.clock_.now_us(); }
 void Pacer::Job::set_progress(double done) {
   const int64_t now_us = pacer_.clock_.now_us();
   const MutexLock lock(pacer_.mutex_);
-  done_ = std::clamp(done, 0.0, 1.0);
+  done_ = std::isnan(done) ? 0 : std::clamp(done, 0.0, 1.0);
   if (!first_done_ || done_ < *first_done_) first_done_ = done_, first_done_us_ = now_us;
 }
 
