@@ -21,15 +21,22 @@ namespace {
 
 constexpr int64_t kQuotaTickMs = 250, kQuotaSaveMs = 1'000;
 constexpr int64_t kRecountPeriod_s = int64_t{30} * 24 * 3600;
-constexpr int64_t kRecountRestFactor = 4;    // the pause after a recount, in multiples of its duration
-constexpr int64_t kRecountRetryMs = 60'000;  // after one that has met errors; doubled while they stay
+constexpr int64_t kQuotaAwaitedMs = 3'000;   // voldctl waits 2 s for the count of a new quota
+constexpr int64_t kRecountRetryMs = 60'000;  // after a recount that has met errors; doubled while they stay
 constexpr int64_t kRecountRetryMaxMs = int64_t{24} * 3'600'000;
+
+bool has_figure(const std::vector<wire::QuotaRow>& figures, const Quota& quota) {
+  return std::ranges::binary_search(figures, quota.number, {}, &wire::QuotaRow::number);
+}
+
+// Ids are random, so this is the share of the directories that come before it.
+double share_of_ids_below(const Id& id) { return (id.bytes[0] * 65536.0 + id.bytes[1] * 256.0 + id.bytes[2]) / 0x1p24; }
 
 // Whether a quota without a figure has labels already, from a primary that had a newer map. Its scan would change no
 // label, and so count nothing.
 bool has_uncounted_labels(Store& store, const QuotaTable& table, const std::vector<wire::QuotaRow>& figures) {
   return std::ranges::any_of(table.limits, [&](const Quota& quota) {
-    if (std::ranges::binary_search(figures, quota.number, {}, &wire::QuotaRow::number)) return false;
+    if (has_figure(figures, quota)) return false;
     const auto dir = store.directories().find_in_tree(quota.directory);
     return dir && read_quota_label((*dir)->fd()) == quota.number;
   });
@@ -39,6 +46,7 @@ bool has_uncounted_labels(Store& store, const QuotaTable& table, const std::vect
 
 QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()), disk_(disk()), file_(store.dot()) {
   take_table();
+  awaited_until_ms_ = 0;  // a start is no command
   if (!ledger_.is_on()) return;
   const auto saved = file_.read();
   if (saved) {
@@ -59,7 +67,11 @@ void QuotaCounter::take_table() {
   // A restored map may bring back a quota whose labels are outdated.
   const uint64_t generation = map.quotas->generation + IdHash{}(map.incarnation);
   if (generation != generation_) ledger_.request_recount();
-  const bool is_late = ledger_.is_on() && has_uncounted_labels(store_, *map.quotas, ledger_.rows());
+  const std::vector<wire::QuotaRow> figures = ledger_.rows();
+  const auto is_new = [&](const Quota& quota) { return !has_figure(figures, quota); };
+  if (generation != generation_ || std::ranges::any_of(map.quotas->limits, is_new))
+    awaited_until_ms_ = boottime_ms() + kQuotaAwaitedMs;
+  const bool is_late = ledger_.is_on() && has_uncounted_labels(store_, *map.quotas, figures);
   ledger_.set_table(*map.quotas, map.version);
   if (is_late) ledger_.request_recount();  // only now, so that all of the recount knows the quota
   generation_ = generation;
@@ -88,7 +100,7 @@ void QuotaCounter::run() {
   while (thread_.wait(ledger_.is_on() ? std::optional(kQuotaTickMs) : std::nullopt)) {
     if (!ledger_.is_on()) continue;
     if (is_time_to_recount()) recount();
-    run_queued_scans();
+    label_trees();
     save_if_due();
   }
 }
@@ -107,51 +119,62 @@ void QuotaCounter::recount() {
   const int64_t begun_ms = boottime_ms();
   counted_generation_ = generation_;
   ledger_.begin_recount();
-  ledger_.requests().drain(thread_.stop_token());  // they may have begun while quotas were off
+  Count count{{store_.directory().pacer(), JobKind::kQuotaCount}};
+  drain_requests(count);  // they may have begun while quotas were off
   for (Id after; goes_on();) {
     const auto ids = store_.directories().list(after, SIZE_MAX);
     if (!ids) ledger_.note_failure(ids.error(), ".voldfs/index");
     if (!ids || ids->empty()) break;
     for (const Id& id : *ids) {
-      run_queued_scans();
-      if (goes_on()) scan_directory(id);
+      count.job.set_progress(share_of_ids_below(id));
+      run_queued_scans(count);
+      if (goes_on()) scan_directory(count, id);
     }
     after = ids->back();
   }
-  ledger_.requests().drain(thread_.stop_token());
-  scan_parked();
-  scan_entries(store_.open_dir(),
+  drain_requests(count);
+  scan_parked(count);
+  scan_entries(count, store_.open_dir(),
                [this](const std::string& name) { const CountedInode met(&ledger_, store_.open_dir(), name.c_str()); });
-  ledger_.requests().drain(thread_.stop_token());
+  drain_requests(count);
   if (!goes_on() || counted_generation_ != generation_) return;
   const uint32_t failures = ledger_.end_recount();
   const int64_t took_ms = boottime_ms() - begun_ms;
   counted_at_s_ = ::time(nullptr);
   retry_ms_ = failures == 0 ? 0 : std::clamp(2 * retry_ms_, kRecountRetryMs, kRecountRetryMaxMs);
-  recount_from_ms_ = boottime_ms() + kRecountRestFactor * took_ms + retry_ms_;
+  recount_from_ms_ = boottime_ms() + retry_ms_;
   spdlog::info("quotas_counted ms={} failures={}", took_ms, failures);
 }
 
-void QuotaCounter::run_queued_scans() {
+// Nobody knows the size of a tree before it is counted, so the progress assumes that it has all names.
+void QuotaCounter::label_trees() {
+  if (ledger_.is_exact()) return;  // no scan is queued
+  Count count{{store_.directory().pacer(), JobKind::kQuotaCount}};
+  count.names_expected = static_cast<double>(ledger_.rows().front().usage.at_least_zero().objects() + 1);
+  run_queued_scans(count);
+}
+
+void QuotaCounter::run_queued_scans(Count& count) {
   while (const auto scan = goes_on() ? ledger_.take_scan() : std::nullopt) {
     // The first scan of a quota labels its directory, which queues the scan of the entries.
     if (scan->is_first) label_directory(store_, scan->directory);
-    else scan_directory(scan->directory);
+    else scan_directory(count, scan->directory);
     if (ledger_.is_last_scan(*scan)) {
-      ledger_.requests().drain(thread_.stop_token());  // a rename may still have to label what it has moved
-      scan_parked();
+      drain_requests(count);  // a rename may still have to label what it has moved
+      scan_parked(count);
     }
     if (!goes_on()) ledger_.request_recount();
     ledger_.end_scan(*scan);
   }
 }
 
-void QuotaCounter::scan_directory(const Id& id) {
+void QuotaCounter::scan_directory(Count& count, const Id& id) {
+  pace(count);
   label_directory(store_, id);
   const auto dir = store_.directories().find_in_tree(id);
   if (!dir && dir.error().is_errno()) ledger_.note_failure(dir.error(), id.hex());
   if (!dir) return;
-  scan_entries((*dir)->fd(), [&](const std::string& name) {
+  scan_entries(count, (*dir)->fd(), [&](const std::string& name) {
     if ((*dir)->is_own_name(name)) return;
     const auto lock = store_.name_locks().name(id, name);
     label_entry(store_, **dir, name);
@@ -159,9 +182,9 @@ void QuotaCounter::scan_directory(const Id& id) {
 }
 
 // A parked directory is not among its parent's entries.
-void QuotaCounter::scan_parked() {
+void QuotaCounter::scan_parked(Count& count) {
   const int parked = store_.parked();
-  scan_entries(parked, [&](const std::string& name) {
+  scan_entries(count, parked, [&](const std::string& name) {
     const auto id = get_id_at(parked, name.c_str());
     if (id && store_.directories().find(*id)) return label_directory(store_, *id);
     const auto lock = store_.name_locks().object(id.value_or(Id{}));
@@ -170,14 +193,30 @@ void QuotaCounter::scan_parked() {
   });
 }
 
-void QuotaCounter::scan_entries(int dir, const std::function<void(const std::string&)>& visit) {
+void QuotaCounter::scan_entries(Count& count, int dir, const std::function<void(const std::string&)>& visit) {
   const auto read = each_entry(dir, ".", [&](const dirent& entry) {
     visit(entry.d_name);
     ledger_.note_scanned();
+    if (count.names_expected > 0) count.job.set_progress(++count.names_met / count.names_expected);
     save_if_due();
+    pace(count);
     return goes_on();
   });
   if (!read && read.error().code != ENOENT) ledger_.note_failure(read.error(), get_id(dir).value_or(Id{}).hex());
+}
+
+void QuotaCounter::pace(Count& count) {
+  if (boottime_ms() < awaited_until_ms_) return count.job.resume();
+  const auto may_rest = [this] {
+    save_if_due();
+    return goes_on() && boottime_ms() >= awaited_until_ms_;
+  };
+  static_cast<void>(count.job.pace(may_rest));  // the walk asks goes_on() itself
+}
+
+void QuotaCounter::drain_requests(Count& count) {
+  ledger_.requests().drain(thread_.stop_token());
+  count.job.resume();
 }
 
 void QuotaCounter::save_if_due() {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "brick/base/background_thread.h"
+#include "brick/base/disk/pacer.h"
 #include "brick/store/disk/quota_file.h"
 #include "brick/store/tables/quota_ledger.h"
 
@@ -10,7 +11,7 @@ class Disk;
 class Store;
 
 // Makes the store's QuotaLedger follow the map. Its thread labels the trees of new quotas, recounts, and saves the
-// figures. That thread starts when quotas are first on.
+// figures, at the pace of the brick's Pacer. That thread starts when quotas are first on.
 class QuotaCounter {
  public:
   // Loads the saved figures, so make it before the first change. It keeps the calling thread's disk.
@@ -22,22 +23,32 @@ class QuotaCounter {
   void stop(bool is_orderly);
 
  private:
+  // Lives while the thread walks.
+  struct Count {
+    Pacer::Job job;
+    double names_met = 0, names_expected = 0;  // unless it is a recount
+  };
+
   void take_table();  // REQUIRES: mutex_
   void run();
   bool goes_on() const;
   bool is_time_to_recount() const;
   void recount();
-  void run_queued_scans();
-  void scan_directory(const Id& id);
-  void scan_parked();
-  void scan_entries(int dir, const std::function<void(const std::string&)>& visit);
+  void label_trees();
+  void run_queued_scans(Count& count);
+  void scan_directory(Count& count, const Id& id);
+  void scan_parked(Count& count);
+  void scan_entries(Count& count, int dir, const std::function<void(const std::string&)>& visit);
+  void pace(Count& count);  // REQUIRES: no lock is held
+  void drain_requests(Count& count);
   void save_if_due();
   void save(bool is_exact);
 
   Store& store_;
   QuotaLedger& ledger_;
   Disk& disk_;
-  std::atomic<uint64_t> generation_ = 0;  // of the map's table and its incarnation
+  std::atomic<uint64_t> generation_ = 0;       // of the map's table and its incarnation
+  std::atomic<int64_t> awaited_until_ms_ = 0;  // a command may wait for the count until then
 
   std::mutex mutex_;  // guards the next two
   uint64_t maps_taken_ = 0;
