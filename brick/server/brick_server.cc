@@ -197,6 +197,7 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
   if (!store) return explain(store.error());
   auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
   const BrickServerOptions& own = impl->options;
+  impl->store->directories().unreadable().set_pacer(impl->store->directory().pacer());
   auto started = impl->load();
   // After the slots' recovery, which changes directories outside of any request.
   if (started && own.watches_damage) started = impl->watch_damage();
@@ -307,6 +308,7 @@ void BrickServer::scrub_unfinished(std::vector<Id> unnamed) {
 }
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps_taken(); }
+Pacer& BrickServer::pacer() { return impl_->store->directory().pacer(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 

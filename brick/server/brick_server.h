@@ -17,6 +17,10 @@
 #include "brick/wire/message.h"
 #include "brick/wire/quota_peers.h"
 
+namespace voldfs {
+class Pacer;
+}
+
 namespace voldfs::store {
 class Disk;
 }
@@ -117,6 +121,7 @@ class BrickServer {
   uint64_t map_version() const;
   uint64_t maps_taken() const;  // as BrickDirectory's
   Keyring keyring() const;
+  Pacer& pacer();
 
   std::string status() const;  // JSON, as kStatus answers
   std::string prometheus() const;

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <condition_variable>
 #include <cstdint>
 #include <mutex>
@@ -9,12 +10,19 @@
 #include <thread>
 #include <vector>
 
+namespace voldfs {
+class Pacer;
+}
+
 namespace voldfs::store {
 
 // What a brick has failed to read since its start. Any thread.
 class UnreadablePaths {
  public:
   explicit UnreadablePaths(int root) : root_(root) {}  // borrowed
+
+  // Has the walks paced and shown. It must outlive this object. Call before the first request.
+  void set_pacer(Pacer& pacer) { pacer_ = &pacer; }
 
   // Of `name` in the directory `at`, or of `at` itself if the name is empty.
   void note(int at, std::string_view name);
@@ -23,7 +31,7 @@ class UnreadablePaths {
 
   // open_by_handle_at(2) answers ESTALE for a directory that is gone, and for one that it cannot read (fs/fhandle.c).
   // Only the latter still has a name, so this walks all directories, unless it has just done so. False: one cannot be
-  // read, or the walk needs more than kWalkWaitMs and goes on in the background.
+  // read, or the walk needs more than kWalkWaitMs and goes on in the background. It never rests while a call waits.
   bool are_directories_readable();
 
  private:
@@ -31,9 +39,16 @@ class UnreadablePaths {
   static constexpr int64_t kWalkWaitMs = 5'000;
   static constexpr int64_t kVerdictMinMs = 1'000, kVerdictWalks = 10;  // a verdict lasts as long as so many walks
 
-  bool walk(const std::stop_token& stop);
+  struct Verdict {
+    bool is_readable = true;
+    int64_t worked_us = 0;  // without the rests
+  };
+
+  Verdict walk(const std::stop_token& stop);
 
   const int root_;
+  Pacer* pacer_ = nullptr;
+  std::atomic<uint32_t> waiting_calls_ = 0;
   mutable std::mutex mutex_;  // a leaf
   std::condition_variable walked_;
   std::set<std::string> paths_;  // guarded by mutex_, as all below
