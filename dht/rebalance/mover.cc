@@ -76,7 +76,7 @@ bool Mover::work(const std::string& map_json) {
     return false;
   }
   Components& components = (*volume)->components();
-  Rebalancer rebalancer(components, brick_.ordinal, stop_);
+  Rebalancer rebalancer(components, brick_.ordinal, brick_.pacer, stop_);
   for (std::chrono::milliseconds pause = kFirstPause; !stop_;) {
     const uint64_t version = brick_.map_version();
     if (version != components.topology.map()->version && !components.topology.fetch_map(brick_.ordinal)) return false;

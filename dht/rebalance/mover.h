@@ -9,6 +9,7 @@
 #include <thread>
 #include <vector>
 
+#include "brick/base/disk/pacer.h"
 #include "brick/client/brick_client.h"
 #include "dht/map/volume_map.h"
 #include "dht/node/location.h"
@@ -26,6 +27,7 @@ class Mover {
     std::function<uint64_t()> map_version;
     std::function<std::string()> map;  // the newest that the brick has met
     std::vector<uint8_t> secret;
+    Pacer& pacer;  // outlives the mover
   };
 
   Mover(Brick brick, client::ClientOptions client);

@@ -105,6 +105,15 @@ Result<bool> Rebalancer::work(Progress::Waiting& waiting) {
   return is_leaving ? depart(run, waiting) : true;
 }
 
+// Less urgent jobs yield to this one, so it ends before the mover waits for its next pass.
+Result<bool> Rebalancer::work_as_job(Progress::Waiting& waiting) {
+  Pacer::Job job(pacer_, JobKind::kRebalance);
+  run_->set_job(&job);
+  const Result<bool> is_complete = work(waiting);
+  run_->set_job(nullptr);
+  return is_complete;
+}
+
 Rebalancer::Next Rebalancer::pass() {
   if (const auto ready = coordinator_.recover().and_then([&] { return begin_run(); }); !ready) {
     spdlog::debug("mover_waits brick={} error={}", coordinator_.culprit(), ready.error().code);
@@ -123,9 +132,8 @@ Rebalancer::Next Rebalancer::pass() {
     const auto moved_before = std::pair(progress.files, progress.directories);
     has_progressed_ = false;
     Progress::Waiting waiting;
-    run_->resume();
     const auto is_complete =
-        run_->task.running ? run_->report(TaskRun::Store::kNo).and_then([&] { return work(waiting); }) : false;
+        run_->task.running ? run_->report(TaskRun::Store::kNo).and_then([&] { return work_as_job(waiting); }) : false;
     if (!is_complete && is_complete.error().code != ECANCELED) waiting.add({}, run_->explain(is_complete.error()));
     has_progressed_ |= moved_before != std::pair(progress.files, progress.directories) || run_->is_outdated();
     progress.waiting = std::move(waiting);

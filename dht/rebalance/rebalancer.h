@@ -13,8 +13,8 @@ namespace voldfs::dht {
 class Rebalancer {
  public:
   // REQUIRES: the volume's map has a task. `stop` ends a pass early.
-  Rebalancer(Components& volume, SubvolumeId own, const std::atomic<bool>& stop)
-      : volume_(volume), stop_(stop), coordinator_(volume.topology, volume.rpc, own, stop) {}
+  Rebalancer(Components& volume, SubvolumeId own, Pacer& pacer, const std::atomic<bool>& stop)
+      : volume_(volume), pacer_(pacer), stop_(stop), coordinator_(volume.topology, volume.rpc, own, stop) {}
 
   enum class Next : uint8_t {
     kNothing,  // until the map changes
@@ -27,11 +27,13 @@ class Rebalancer {
 
  private:
   Result<void> begin_run();
+  Result<bool> work_as_job(Progress::Waiting& waiting);
   Result<bool> work(Progress::Waiting& waiting);
   void search_links_again();
   Result<bool> pass_over_files(Progress::Waiting& waiting);
 
   Components& volume_;
+  Pacer& pacer_;
   const std::atomic<bool>& stop_;
   Coordinator coordinator_;
 

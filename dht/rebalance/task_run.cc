@@ -2,8 +2,8 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <system_error>
-#include <thread>
 #include <spdlog/spdlog.h>
 
 #include "brick/base/config/volume_options.h"
@@ -14,8 +14,6 @@ namespace voldfs::dht {
 namespace {
 
 constexpr std::chrono::milliseconds kReportEvery{500}, kStoreEvery{10'000};
-constexpr std::chrono::milliseconds kShortestWork{10};  // that is followed by a rest
-constexpr std::chrono::milliseconds kRestSlice{50};     // a new throttle takes effect within it
 
 }  // namespace
 
@@ -40,24 +38,35 @@ bool TaskRun::is_outdated() const {
   return now->task != map->task || now->newest_layout().epoch() != layout.epoch() || now->root_home != map->root_home;
 }
 
-// The mover works 10, 50 or 100 percent of the time.
+// While it has to yield, the mover works 10, 50 or 100 percent of the time.
 int TaskRun::rests_per_work() const {
   const ThrottleChoice throttle = kThrottleOption.in(ns.topology.map()->options);
   return throttle == ThrottleChoice::kLazy ? 9 : throttle == ThrottleChoice::kAggressive ? 0 : 1;
+}
+
+// Files and bytes both take time, so the one that lags counts. With nothing to move, it is the walk's place among the
+// directories, whose ids are random.
+double TaskRun::share_done() const {
+  if (progress.files_due == 0) return (progress.cursor.bytes[0] * 256.0 + progress.cursor.bytes[1]) / 65536;
+  const auto share = [](uint64_t done, uint64_t due) {
+    return done >= due ? 1 : static_cast<double>(done) / static_cast<double>(due);
+  };
+  return std::min(share(progress.files, progress.files_due), share(progress.bytes, progress.bytes_due));
 }
 
 Result<void> TaskRun::checkpoint() {
   const Clock::time_point begin = Clock::now();
   if (begin - reported_ >= kReportEvery)
     if (auto told = report(begin - stored_ >= kStoreEvery ? Store::kYes : Store::kNo); !told) return told;
-  const Clock::duration worked = begin - worked_since_;
-  while (!stop_ && !is_outdated()) {
-    if (worked < kShortestWork) return {};
-    const Clock::duration left = begin + worked * rests_per_work() - Clock::now();
-    if (left <= Clock::duration::zero()) return resume(), Result<void>();
-    std::this_thread::sleep_for(std::min<Clock::duration>(left, kRestSlice));
+  const auto goes_on = [this] { return !stop_ && !is_outdated(); };
+  if (job_ != nullptr) {
+    const int rests = rests_per_work();
+    job_->set_rest_factor(rests);
+    job_->set_progress(share_done());
+    // A new throttle ends the rest too, but not the run.
+    static_cast<void>(job_->pace([&] { return goes_on() && rests_per_work() == rests; }));
   }
-  return fail(ECANCELED);
+  return goes_on() ? Result<void>() : fail(ECANCELED);
 }
 
 Result<void> TaskRun::load_progress() {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "brick/base/disk/pacer.h"
 #include "dht/components.h"
 #include "dht/rebalance/coordinator.h"
 #include "dht/rebalance/progress.h"
@@ -31,11 +32,11 @@ class TaskRun {
   // The map has another task or layout by now.
   bool is_outdated() const;
 
-  // Call often, but never while anything is held or paused. Reports, and rests as long as the throttle says. ECANCELED:
-  // the run is to end.
+  // Call often, but never while anything is held or paused. Reports, and rests as the pacer and the throttle say.
+  // ECANCELED: the run is to end.
   Result<void> checkpoint();
-  // Call after a wait, which is not work to rest from.
-  void resume() { worked_since_ = Clock::now(); }
+  // Borrows the job of a pass. Null: the pass has ended.
+  void set_job(Pacer::Job* job) { job_ = job; }
 
   Result<void> load_progress();
   enum class Store : uint8_t { kNo, kYes };
@@ -50,10 +51,12 @@ class TaskRun {
   using Clock = std::chrono::steady_clock;
 
   int rests_per_work() const;
+  double share_done() const;
   Result<std::string> path_of(Id dir);
 
   const std::atomic<bool>& stop_;
-  Clock::time_point worked_since_ = Clock::now(), counted_until_ = worked_since_, reported_{}, stored_ = worked_since_;
+  Pacer::Job* job_ = nullptr;
+  Clock::time_point counted_until_ = Clock::now(), reported_{}, stored_ = counted_until_;
   std::pair<Id, std::string> last_path_;
 };
 

@@ -127,7 +127,7 @@ SteppedMover::SteppedMover(Cluster& cluster, uint16_t ordinal)
     : cluster_(cluster),
       ordinal_(ordinal),
       volume_(cluster.mount_for_mover()),
-      rebalancer_(volume_->components(), ordinal, stop_) {}
+      rebalancer_(volume_->components(), ordinal, pacer_, stop_) {}
 
 dht::Rebalancer::Next SteppedMover::pass() {
   if (volume_->map()->version != cluster_.map().version && !components().topology.fetch_map(ordinal_))

@@ -37,6 +37,7 @@ class SteppedMover {
   const uint16_t ordinal_;
   const std::atomic<bool> stop_ = false;
   const std::unique_ptr<dht::Volume> volume_;
+  Pacer pacer_;  // not the brick's, which a test may restart
   dht::Rebalancer rebalancer_;
 };
 

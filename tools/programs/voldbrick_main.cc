@@ -194,7 +194,8 @@ voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {
           .generation = server.identity().generation,
           .map_version = [&server] { return server.map_version(); },
           .map = [&server] { return server.map(); },
-          .secret = server.keyring().current};
+          .secret = server.keyring().current,
+          .pacer = server.pacer()};
 }
 
 voldfs::dht::UsageExchange::Brick counted_on(voldfs::server::BrickServer& server) {

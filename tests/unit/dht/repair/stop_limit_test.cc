@@ -39,7 +39,8 @@ class StopLimitTest : public testing::Test {
 };
 
 TEST_F(StopLimitTest, Mover_InARequestThatHangs_Ends) {
-  const Mover::Brick brick{1, 0, [] { return 1; }, [this] { return map_.to_json(); }, FakeReplica::secret()};
+  Pacer pacer;
+  const Mover::Brick brick{1, 0, [] { return 1; }, [this] { return map_.to_json(); }, FakeReplica::secret(), pacer};
   expect_end_before_the_set_is_down(std::make_unique<Mover>(brick, client::ClientOptions{}));
 }
 
