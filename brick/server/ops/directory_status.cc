@@ -3,6 +3,9 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include <algorithm>
+#include <map>
+
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/mount_entry.h"
 #include "brick/base/host.h"
@@ -43,6 +46,23 @@ status::Brick directory_status(store::BrickDirectory& directory, AccessControl& 
       out.file_system = {{mount->type, mount->device, mount->options, space.f_bsize}};
   }
   return out;
+}
+
+void expose_jobs(Exposition& text, const std::vector<Pacer::Progress>& jobs) {
+  std::map<JobKind, Pacer::Progress> kinds;
+  for (const Pacer::Progress& job : jobs) {
+    Pacer::Progress& slowest = kinds.try_emplace(job.kind, job).first->second;
+    slowest.done = std::min(slowest.done, job.done);
+    if (slowest.seconds_left && job.seconds_left)
+      slowest.seconds_left = std::max(slowest.seconds_left, job.seconds_left);
+    else slowest.seconds_left.reset();
+  }
+  for (const auto& [kind, job] : kinds) {
+    const std::string labels = label("job_kind", to_string(kind));  // Prometheus sets `job` itself
+    text.add("job_done_ratio", "How far a job that walks the brick has come, from 0 to 1.", job.done, labels);
+    if (job.seconds_left)
+      text.add("job_seconds_left", "Estimate of the time until it ends.", *job.seconds_left, labels);
+  }
 }
 
 }  // namespace voldfs::server

@@ -139,6 +139,7 @@ std::string prometheus_document(ServerState& server) {
   text.add("locks", "File locks held.", server.locks.count());
   text.add("uptime_seconds", "Since the brick's process started.", server.store.directory().uptime_s());
   text.add("map_version", "Version of the volume's map that it has.", server.store.map_version());
+  expose_jobs(text, server.store.directory().pacer().jobs());
   const DiskHealth health = disk_health(server.store.dot());
   text.add("disk_read_only", "Whether its file system is read-only.", health == DiskHealth::kReadOnly);
   text.add("disk_failed", "Whether its file system is shut down or answers with I/O errors.",
