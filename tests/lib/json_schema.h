@@ -24,7 +24,7 @@ inline std::string check_schema(const nlohmann::json& value, const nlohmann::jso
   const std::string type = schema.value("type", "");
   const bool fits = type.empty() || (type == "object" && value.is_object()) || (type == "array" && value.is_array()) ||
                     (type == "string" && value.is_string()) || (type == "integer" && value.is_number_integer()) ||
-                    (type == "boolean" && value.is_boolean());
+                    (type == "boolean" && value.is_boolean()) || (type == "number" && value.is_number());
   if (!fits) return at + ": is no " + type + ": " + value.dump();
   if (schema.contains("enum") && std::find(schema["enum"].begin(), schema["enum"].end(), value) == schema["enum"].end())
     return at + ": is none of the enum: " + value.dump();

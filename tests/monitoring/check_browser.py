@@ -54,6 +54,13 @@ def shared_disk_counts_once(_cluster, page):
     expect("the space", space, {"total_bytes": 40, "free_bytes": 4})
 
 
+def job_shows_its_progress(_cluster, page):
+    job = {"volume": "vol", "kind": "scrub", "brick": "a:/b", "progress": "42%, 0:01:00 left", "done": 0.425}
+    text = page.evaluate("import(arguments[0]).then((m) => m.jobEntry(arguments[1]).textContent)",
+                         page.url + "cards.js", job)
+    expect("the entry", text, "vol: scruba:/b42%42%, 0:01:00 left")
+
+
 def names_stay_text(cluster, page):
     cluster.change("volume", "set", "vol", "user.note", MARKUP)
     page.await_text("#bricks", MARKUP)
@@ -127,6 +134,7 @@ main(Page,
      task_shows_its_progress,
      theme_follows_the_system_and_the_button,
      shared_disk_counts_once,
+     job_shows_its_progress,
      names_stay_text,
      hundred_bricks_fit_and_can_be_searched,
      killed_node_comes_first,

@@ -89,6 +89,8 @@ def check(build, work):
         shown = first.ask("status")
         expect("the status", (shown["ok"], shown["attention"], [node["state"] for node in shown["nodes"]]),
                (True, [], ["up"] * 3))
+        expect("the jobs of the bricks",
+               [type(brick["jobs"]) for brick in first.ask("volume", "status", "vol")["bricks"].values()], [list] * 3)
         expect("the volume", [shown["volumes"][0][key] for key in ("name", "health", "clients", "total_bytes")],
                ["vol", "healthy", 1, disk.f_blocks * disk.f_frsize])
 

@@ -74,7 +74,7 @@ Json overview_of_task(const std::string& volume, const mgmt::TaskStatus& status)
 Json overview_of(const Reading& reading) {
   Json overview = {
       {"about", reading.about()}, {"note", reading.note()}, {"nodes", status::written(summarize_nodes(reading))}};
-  for (const char* list : {"volumes", "bricks", "clients", "tasks"}) overview[list] = Json::array();
+  for (const char* list : {"volumes", "bricks", "clients", "tasks", "jobs"}) overview[list] = Json::array();
   const status::Bricks& answers = reading.status->bricks;
   const Json& volumes = reading.state.at("volumes");
   for (const auto& [name, volume] : volumes.items()) {
@@ -91,6 +91,8 @@ Json overview_of(const Reading& reading) {
     }
     for (auto& [id, client] : clients) overview["clients"].push_back(std::move(client));
     if (const auto task = task_of(volume, answers)) overview["tasks"].push_back(overview_of_task(name, *task));
+    if (!is_started) continue;
+    for (const RunningWork& job : running_jobs(name, volume, answers)) overview["jobs"].push_back(status::written(job));
   }
   return overview;
 }

@@ -24,7 +24,7 @@ std::string data_role_text(const mgmt::SetStatus& set, const Id& id, const statu
     return is_in_sync ? "away" : "out of sync";
   if (!peer.slow.word.empty())
     return (is_in_sync ? "in sync, slow " : "out of sync, slow ") + mgmt::printable(peer.slow.word);
-  if (is_in_sync) return "in sync";
+  if (is_in_sync) return peer.provisional ? "in sync, being compared after a blackout" : "in sync";
   if (!peer.reachable) return "out of sync";
   if (!peer.heal->error.empty()) return "heal failing: " + mgmt::printable(peer.heal->error);
   if (peer.state == status::PeerState::kHealing)

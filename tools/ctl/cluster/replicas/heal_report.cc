@@ -33,6 +33,7 @@ HealReplica replica_heal_entry(const mgmt::SetStatus& set, const Json& replica, 
                     replica.value("leaving", false)};
   if (own.answers()) entry.condition = own.condition, entry.position = own.position;
   if (set.primary.answers()) entry.items_pending = set.primary.peer(id).items_pending;
+  entry.provisional = entry.state != CopyState::kAway && set.primary.peer(id).provisional;
   entry.heal.held = set.primary.peer(id).heal.held;
   entry.quarantine.held = own.quarantine.held;
   return entry;
@@ -76,7 +77,8 @@ std::string heal_progress_text(const HealReplica& replica) {
   const status::Heal& heal = *replica.heal;
   if (!replica.heal.has_value()) return "-";
   if (const std::string error = printable(heal.error); !error.empty()) return "failed: " + error;
-  const std::string when = replica.state == CopyState::kHealing ? fmt::format("round {}", heal.round) : "last";
+  const std::string when =
+      replica.state == CopyState::kHealing || replica.provisional ? fmt::format("round {}", heal.round) : "last";
   return fmt::format("{}{}: {} items, {} sent in {} s", when, heal.full ? " (full)" : "", heal.items_done,
                      bytes_text(heal.bytes_sent), static_cast<uint64_t>(heal.seconds));
 }
@@ -103,6 +105,11 @@ std::string verification_text(const HealSet& set) {
                                  differences.empty() ? "no differences" : "these differ:");
   for (const status::Difference& difference : differences) text += difference_text(difference, set);
   return text;
+}
+
+std::string provisional_text(const HealSet& set) {
+  if (std::ranges::none_of(set.replicas, &HealReplica::provisional)) return "";
+  return "Provisional: after a blackout it has all that was synced or read. A heal compares the rest.\n";
 }
 
 std::string damage_text(const HealSet& set) {
@@ -138,14 +145,15 @@ std::string heal_info_text(const std::vector<HealSet>& sets) {
   for (const HealSet& set : sets) {
     Table table({"Brick", "Online", "State", "Pending", "Heal"});
     for (const HealReplica& replica : set.replicas) {
-      table.add({replica.brick, replica.online ? "Y" : "N", replica.state.word + (replica.leaving ? ", leaving" : ""),
-                 pending_cell(replica), heal_progress_text(replica)});
+      const std::string state =
+          replica.state.word + (replica.provisional ? ", provisional" : "") + (replica.leaving ? ", leaving" : "");
+      table.add({replica.brick, replica.online ? "Y" : "N", state, pending_cell(replica), heal_progress_text(replica)});
     }
     const std::string copies = set.primary->empty()
                                    ? "no primary answers"
                                    : fmt::format("{} copies in sync, {} needed", in_sync_text(set), *set.min_in_sync);
     text += fmt::format("{}Set {}: {}; {}\n{}{}", text.empty() ? "" : "\n", set.ordinal, set.state.word, copies,
-                        table.text(), verification_text(set) + damage_text(set));
+                        table.text(), provisional_text(set) + verification_text(set) + damage_text(set));
   }
   return text;
 }

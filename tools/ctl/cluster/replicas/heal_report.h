@@ -14,12 +14,13 @@ struct HealReplica {
   std::string brick;
   OpenEnum<CopyState> state;
   bool online = false, leaving = false;
+  bool provisional = false;  // as status::Peer's
   status::Nullable<OpenEnum<status::Condition>> condition{};
   status::Nullable<status::Position> position{};
   status::Nullable<uint64_t> items_pending{};
   status::Nullable<status::Heal> heal{};
   status::Nullable<status::Quarantine> quarantine{};
-  VOLDFS_FIELDS(id, brick, state, online, leaving, condition, position, items_pending, heal, quarantine);
+  VOLDFS_FIELDS(id, brick, state, online, leaving, provisional, condition, position, items_pending, heal, quarantine);
 };
 
 struct HealSet {

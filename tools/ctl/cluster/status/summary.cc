@@ -8,7 +8,6 @@
 
 #include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/replicas/heal_report.h"
-#include "tools/ctl/cluster/tasks/task_text.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
@@ -66,26 +65,6 @@ void add_volume_summary(const std::string& name, const Json& volume, const statu
                                "voldctl volume status " + name});
 }
 
-void add_running_work(const std::string& name, const Json& volume, const status::Bricks& bricks,
-                      ClusterSummary& cluster) {
-  if (const auto task = task_of(volume, bricks); task && task->state() == mgmt::TaskState::kInProgress)
-    cluster.work.push_back({name, task->to_json().at("kind"), "", task_progress_text(*task)});
-  for (const HealSet& set : heal_report(volume.at("map"), bricks)) {
-    for (const HealReplica& replica : set.replicas) {
-      if (replica.state != CopyState::kHealing && replica.state != CopyState::kCatchingUp) continue;
-      cluster.work.push_back({name, "heal", replica.brick,
-                              fmt::format("{} items done, about {} left, {} sent", replica.heal->items_done,
-                                          *replica.items_pending, bytes_text(replica.heal->bytes_sent))});
-    }
-    if (const status::Verification& check = *set.verification; check.running)
-      cluster.work.push_back({name, "verification", *set.primary,
-                              fmt::format("{} inodes and {} compared", check.inodes, bytes_text(check.bytes))});
-  }
-  for (const Json& instance : instances_in(volume.at("map"))) {
-    if (*live_in(bricks, instance).unclean) cluster.work.push_back({name, "scrub", host_and_path(instance), "pending"});
-  }
-}
-
 }  // namespace
 
 Health health_of(const Json& volume, const status::Bricks& bricks) {
@@ -134,7 +113,9 @@ ClusterSummary summarize(const Reading& reading, const std::vector<Concern>& fin
   const Json& volumes = reading.state.at("volumes");
   for (const auto& [name, volume] : volumes.items()) {
     add_volume_summary(name, volume, reading.status->bricks, cluster);
-    if (volume.value("started", false)) add_running_work(name, volume, reading.status->bricks, cluster);
+    if (!volume.value("started", false)) continue;
+    if (auto task = running_task(name, volume, reading.status->bricks)) cluster.work.push_back(std::move(*task));
+    for (RunningWork& job : running_jobs(name, volume, reading.status->bricks)) cluster.work.push_back(std::move(job));
   }
   cluster.attention.insert(cluster.attention.end(), findings.begin(), findings.end());
   if (cluster.attention.empty() && !reading.complete())

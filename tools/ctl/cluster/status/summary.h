@@ -5,6 +5,7 @@
 
 #include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/cluster/status/examination.h"
+#include "tools/ctl/cluster/status/running_work.h"
 
 // The cluster at a glance: what `voldctl status` shows. voldctl(8) describes the fields. Pure.
 namespace voldfs::ctl {
@@ -24,11 +25,6 @@ struct VolumeSummary {
   uint64_t bricks = 0, bricks_up = 0, clients = 0;
   status::Nullable<uint64_t> total_bytes{}, free_bytes{};  // none unless a copy of every brick answers
   VOLDFS_FIELDS(name, type, health, bricks, bricks_up, clients, total_bytes, free_bytes);
-};
-
-struct RunningWork {
-  std::string volume, kind, brick, progress;
-  VOLDFS_FIELDS(volume, kind, brick, progress);
 };
 
 struct ClusterSummary {

@@ -14,11 +14,6 @@ using mgmt::TaskState;
 
 constexpr size_t kBarWidth = 24;
 
-std::string duration_text(uint64_t seconds) {
-  const auto two_digits = [](uint64_t number) { return (number < 10 ? ":0" : ":") + std::to_string(number); };
-  return std::to_string(seconds / 3600) + two_digits(seconds / 60 % 60) + two_digits(seconds % 60);
-}
-
 std::string state_word(const dht::Task& task, TaskState state) {
   const bool is_plain = task.kind != dht::TaskKind::kFixLayout || state == TaskState::kDown;
   return std::string(is_plain ? "" : "fix-layout ") + to_string(state);
@@ -47,6 +42,11 @@ std::string waiting_text(const MoverStatus& mover) {
 }
 
 }  // namespace
+
+std::string duration_text(uint64_t seconds) {
+  const auto two_digits = [](uint64_t number) { return (number < 10 ? ":0" : ":") + std::to_string(number); };
+  return std::to_string(seconds / 3600) + two_digits(seconds / 60 % 60) + two_digits(seconds % 60);
+}
 
 std::optional<mgmt::TaskStatus> task_of(const Json& volume, const status::Bricks& bricks) {
   if (!volume.at("map").contains("task")) return std::nullopt;
@@ -79,16 +79,20 @@ std::string task_summary_text(const mgmt::TaskStatus& status) {
   return text + "Status               : " + state_word(status.task, status.state()) + "\n";
 }
 
-// The bar shows bytes. It stays short of its end, because the rest is an estimate.
+double task_share_done(const mgmt::TaskStatus& status) {
+  if (status.is_complete()) return 1;
+  const auto bytes = static_cast<double>(status.sum(&MoverStatus::bytes));
+  const auto left = static_cast<double>(status.sum(&MoverStatus::bytes_left));
+  return std::min(bytes / std::max(bytes + left, 1.0), 0.99);
+}
+
 std::string task_progress_text(const mgmt::TaskStatus& status) {
   const uint64_t files = status.sum(&MoverStatus::files), directories = status.sum(&MoverStatus::directories);
-  const uint64_t bytes = status.sum(&MoverStatus::bytes), left = status.sum(&MoverStatus::bytes_left);
+  const uint64_t bytes = status.sum(&MoverStatus::bytes);
   const uint64_t waiting = status.sum(&MoverStatus::waiting_count);
   const auto down = std::ranges::count(status.movers, TaskState::kDown, &MoverStatus::state);
   const bool layouts_done = std::ranges::count(status.movers, false, &MoverStatus::layouts_done) == down;
-  const double share =
-      static_cast<double>(bytes) / std::max(static_cast<double>(bytes) + static_cast<double>(left), 1.0);
-  const size_t percent = status.is_complete() ? 100 : std::min<size_t>(static_cast<size_t>(100 * share), 99);
+  const auto percent = static_cast<size_t>(100 * task_share_done(status));
   const size_t filled = kBarWidth * percent / 100;
   std::string text =
       "[" + std::string(filled, '#') + std::string(kBarWidth - filled, '.') + "] " + std::to_string(percent) + "% ";

@@ -1,4 +1,4 @@
-// The summary's tiles, and the entries for nodes, tasks, findings and events.
+// The summary's tiles, and the entries for nodes, tasks, jobs, findings and events.
 import {badge, bar, element} from './dom.js';
 import {bytes, compareNames, counted, percent, seconds} from './format.js';
 import {NEARLY_FULL, brickHealth, isMissing, isOnline, spaceOf, spaceUsed} from './health.js';
@@ -87,6 +87,12 @@ export function taskEntry(task) {
       task.bricks_down > 0 && `no figures from ${counted(task.bricks_down, 'brick')}`,
       isDone && task.running && task.kind === 'remove-brick' && !task.auto_commit && 'waits for its commit'));
 }
+
+/** @param {Job} job */
+export const jobEntry = ({volume, kind, brick, progress, done}) => element('li',
+  element('div.row', element('strong', `${volume}: ${kind}`), element('span.name.muted', brick)),
+  bar(done, 'accent'),
+  details(progress));
 
 /** @param {Finding} finding */
 export const findingEntry = ({severity, node, what, mend}) =>

@@ -1,5 +1,5 @@
 // Fetches status.json again and again, and shows it.
-import {eventEntry, findingEntry, nodeCards, summaryTiles, taskEntry} from './cards.js';
+import {eventEntry, findingEntry, jobEntry, nodeCards, summaryTiles, taskEntry} from './cards.js';
 import {badge, byId, element, patch} from './dom.js';
 import {ago, bytesPerSecond, microseconds, perSecond} from './format.js';
 import {clusterHealth} from './health.js';
@@ -77,8 +77,10 @@ function showOverview(whole, activity) {
   };
   patch(byId('summary'), summaryTiles(overview));
   patch(byId('nodes'), nodeCards(overview));
-  const tasks = whole.tasks.filter(isChosen).sort((a, b) => Number(b.running) - Number(a.running));
-  showList('tasks', tasks.map(taskEntry), '', 'No rebalance or removal has been started.');
+  const tasks = whole.tasks.filter(isChosen);
+  const entries = [...tasks.filter((task) => task.running).map(taskEntry), ...whole.jobs.filter(isChosen).map(jobEntry),
+    ...tasks.filter((task) => !task.running).map(taskEntry)];
+  showList('tasks', entries, '', 'No job is running, and no task has been started.');
   const rates = activity.value && ageOf(activity) <= STALE_MS ? activity.value : {bricks: [], clients: []};
   showInventory(overview, rates, brickFilter.value);
 }

@@ -20,6 +20,7 @@ interface Overview {
   bricks: Brick[];
   clients: Client[];
   tasks: Task[];
+  jobs: Job[];
 }
 
 interface Peer { name: string; address: string; role: string; state: 'up' | 'down' | 'unknown' }
@@ -51,6 +52,9 @@ interface Task {
   files: number; bytes: number; bytes_left: number; seconds_left: number | null;
   waiting: number; failures: number; bricks_down: number;
 }
+
+/** `progress` is a text that has the other figures too. */
+interface Job { volume: string; kind: string; brick: string; progress: string; done: Figure; seconds_left: Figure }
 
 /** A number that may not be known. */
 type Figure = number | null | undefined;

@@ -28,6 +28,7 @@ class ReportedSet {
   }
 
   Json& status(size_t index) { return bricks_[ids_[index]]["replica"]; }
+  Json& brick(size_t index) { return bricks_[ids_[index]]; }
   Json& peer(size_t index) { return status(0)["peers"][index - 1]; }
   void kill(size_t index) { bricks_[ids_[index]] = {{"online", false}}; }
   std::string needs(const std::string& node) const { return why_node_is_needed(brick_, bricks_, node); }
@@ -86,6 +87,42 @@ TEST(ClusterStatus, RunningWork_ShowsItsProgress_AndOnlyAHealNeedsAttention) {
   set.peer(1).update({{"state", "healing"}, {"items_pending", 7}, {"heal", {{"items_done", 30}}}});
   EXPECT_THAT(set.screen(), HasSubstr("vol: heal on b:/b: 30 items done, about 7 left"));
   EXPECT_THAT(set.screen(), HasSubstr("warning  Volume vol is degraded."));
+}
+
+TEST(ClusterStatus, Jobs_AreListedOnce_WithTheirTimeLeft) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.status(0)["verification"] = {{"running", true}, {"inodes", 5}, {"bytes", 2048}};
+  set.brick(0)["unclean"] = true;
+  EXPECT_THAT(set.screen(), HasSubstr("  vol: scrub on a:/b: pending\n"));
+  set.brick(0)["jobs"] = Json::parse(R"([{"kind": "scrub", "done": 0.425, "seconds_left": 3725},
+      {"kind": "rebalance", "done": 0.5}, {"kind": "verification", "done": 1, "seconds_left": 2},
+      {"kind": "of-a-newer-release", "done": -7, "seconds_left": null}])");
+  EXPECT_THAT(set.screen(), HasSubstr("Running:\n"
+                                      "  vol: verification on a:/b: 5 inodes and 2.0KB compared; 99%, 0:00:02 left\n"
+                                      "  vol: scrub on a:/b: 42%, 1:02:05 left\n"
+                                      "  vol: of-a-newer-release on a:/b: 0%\n\n"));
+}
+
+TEST(ClusterStatus, TwoHeals_EachGetsItsOwnJob) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.peer(1).update({{"state", "healing"}, {"items_pending", 1}, {"heal", {{"items_done", 3}, {"items_left", 1}}}});
+  set.peer(2).update({{"provisional", true}, {"heal", {{"items_done", 1}, {"items_left", 3}}}});
+  set.brick(0)["jobs"] = Json::parse(R"([{"kind": "heal", "done": 0.25}, {"kind": "heal", "done": 0.75}])");
+  EXPECT_THAT(
+      set.screen(),
+      HasSubstr("Running:\n  vol: heal on b:/b: 3 items done, about 1 left, 0Bytes sent; 75%\n"
+                "  vol: heal on c:/b: comparing after a blackout, 1 items done, about 3 left, 0Bytes sent; 25%\n\n"));
+}
+
+TEST(HealReport, ProvisionalReplica_IsInSync_AndExplained) {
+  ReportedSet set({"a", "b", "c"}, 2);
+  set.status(0)["settled"] = false;
+  set.peer(1)["provisional"] = true;
+  EXPECT_EQ(set.role(1), "in sync, being compared after a blackout");
+  const std::string text = heal_info_text(set.report());
+  EXPECT_THAT(text, HasSubstr("degraded; 3 of 3 copies in sync"));
+  EXPECT_THAT(text, HasSubstr("in-sync, provisional"));
+  EXPECT_THAT(text, HasSubstr("A heal compares the rest."));
 }
 
 TEST(HealReport, RunningHeal_ShowsItsProgressOrItsError) {
