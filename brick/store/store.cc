@@ -72,6 +72,7 @@ struct Store::Impl {
   ServiceRecord record;
   std::atomic<bool> unclean = false;
   std::atomic<bool> owes_scrub = false;  // though it is not unclean; the record has it still
+  std::atomic<bool> is_settled = false;  // scrub_settled() was called, and the scrub has not ended
   bool serving = false;                  // the record says so
   bool owes_start_note = false;          // a full btrfs has refused it; age() tries again
   unsigned ages = 0;                     // calls of age()
@@ -92,6 +93,7 @@ struct Store::Impl {
   std::unique_ptr<NameBarriers> barriers;
 
   std::optional<Room> least_room() const { return primary ? primary->least_room() : std::nullopt; }
+  bool is_needless(const Id& file, bool is_new) const;
   Explained<void> open();
   Explained<void> open_folders();
   Explained<void> start_serving();
@@ -236,6 +238,7 @@ Explained<void> Store::Impl::start_serving() {
   open_files =
       std::make_unique<OpenFiles>(open_dir.get(), in_grace || unclean,
                                   options.opens_max != 0 ? options.opens_max : descriptors_max() / 4 * 3, &quotas);
+  open_files->free_during_grace([this](const Id& file, bool is_new) { return is_needless(file, is_new); });
   replaced_files = std::make_unique<ReplacedFiles>(open_dir.get(), *open_files);
   // A clean plain brick has just synced its record.
   barriers = std::make_unique<NameBarriers>(*directory, txn.get(), !primary && !unclean && syncs_all_names(root));
@@ -243,6 +246,15 @@ Explained<void> Store::Impl::start_serving() {
     return explain(directory->complaint("cannot read .voldfs/open", loaded.error()));
   }
   return {};
+}
+
+// Of a file without a name or an open: whether the scrub can do without it. Another brick can lead to it only if this
+// one has lost a link or a rename of it.
+bool Store::Impl::is_needless(const Id& file, bool is_new) const {
+  if (in_grace || !is_settled || directories->is_damaged()) return false;
+  if (is_new || directory->is_only_brick()) return true;
+  const RootScope scope;
+  return !disk().may_have_lost_name(open_dir.get(), file.hex().c_str());
 }
 
 Store::Store(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
@@ -299,6 +311,7 @@ void Store::set_clean(bool is_whole) {
   if (!written) return spdlog::warn("state_unwritten path={} error={}", impl_->options.path, written.error().code);
   impl_->quotas.request_recount();
   impl_->owes_scrub = !is_whole;
+  impl_->is_settled = false;
   impl_->unclean = false;
   impl_->directories->count_changed_since(std::nullopt);
   if (is_whole) impl_->open_files->spare({});
@@ -306,6 +319,10 @@ void Store::set_clean(bool is_whole) {
 }
 void Store::set_unclean() {
   if (!impl_->unclean.exchange(true)) impl_->open_files->begin_grace();
+}
+void Store::scrub_settled() {
+  impl_->is_settled = true;
+  remove_unclaimed();
 }
 void Store::scrub_unfinished(std::vector<Id> unnamed) {
   impl_->open_files->spare(std::move(unnamed));
@@ -331,6 +348,7 @@ void Store::end_grace() { impl_->in_grace = false; }
 void Store::remove_unclaimed() {
   // While a scrub is owed, a name of a brick that is away may still lead to what was removed here before.
   if (!impl_->in_grace && !impl_->unclean) impl_->open_files->end_grace(!impl_->owes_scrub);
+  else if (!impl_->in_grace && impl_->is_settled) impl_->open_files->remove_unused();
 }
 
 Result<struct statvfs> Store::space() const {

@@ -71,6 +71,7 @@ Result<wire::EntryBody> complete_file(Store& store, unique_fd fd, const wire::Cr
   if (!entry) return entry;
   auto open = store.open_files().insert(maker.session, body.id, std::move(fd), static_cast<int>(body.flags));
   if (!open) return fail(open.error());
+  store.open_files().note_new(body.id);
   entry->open = (*open)->number;
   return entry;
 }

@@ -254,15 +254,33 @@ void OpenFiles::release(const Id& id) {
   remove_if_unused(id);
 }
 
+void OpenFiles::note_new(const Id& id) {
+  if (!grace_) return;
+  ObjectShard& objects = shard(id);
+  std::lock_guard lock(objects.mutex);
+  if (objects.made_in_grace.size() == kNewFilesMax) objects.made_in_grace.clear();
+  objects.made_in_grace.insert(id);
+}
+
+bool OpenFiles::is_needless_in_grace(const Id& id) const {
+  ObjectShard& objects = shard(id);
+  std::unique_lock lock(objects.mutex);
+  const bool is_new = objects.made_in_grace.contains(id);
+  lock.unlock();
+  return is_needless_ && is_needless_(id, is_new);
+}
+
 void OpenFiles::remove_if_unused(const Id& id) {
+  if (grace_ && !is_needless_in_grace(id)) return;
   ObjectShard& objects = shard(id);
   {
     std::lock_guard lock(objects.mutex);
     auto at = objects.objects.find(id);
     if (at == objects.objects.end()) return;
     Object& object = at->second;
-    if (object.opens > 0 || !object.nameless || object.removing || grace_) return;
+    if (object.opens > 0 || !object.nameless || object.removing) return;
     object.removing = true;
+    objects.made_in_grace.erase(id);
   }
   // Frees the file's blocks, which takes long for a large one: outside the lock.
   if (const auto removed = unlink_kept(quotas_, open_dir_, id); !removed) {
@@ -339,7 +357,14 @@ Result<void> OpenFiles::named(const Id& id) {
 
 void OpenFiles::end_grace(bool remove) {
   grace_ = false;
-  if (!remove) return;
+  for (ObjectShard& objects : objects_) {
+    std::lock_guard lock(objects.mutex);
+    objects.made_in_grace = std::unordered_set<Id>();
+  }
+  if (remove) remove_unused();
+}
+
+void OpenFiles::remove_unused() {
   std::vector<Id> nameless;
   for (ObjectShard& objects : objects_) {
     std::lock_guard lock(objects.mutex);

@@ -3,9 +3,11 @@
 #include <array>
 #include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <unordered_map>
+#include <unordered_set>
 #include <vector>
 
 #include "brick/base/id.h"
@@ -97,6 +99,12 @@ class OpenFiles {
   // Removes the nameless files that nobody reclaimed. Not `remove`: they stay until it is called again.
   void end_grace(bool remove = true);
   void begin_grace() { grace_ = true; }
+  // Has a nameless file that nobody uses removed in spite of the grace, if `is_needless` agrees. That is called without
+  // the mutexes of this class. `is_new`: the file was made during this grace. Call before load().
+  using IsNeedless = std::function<bool(const Id& file, bool is_new)>;
+  void free_during_grace(IsNeedless is_needless) { is_needless_ = std::move(is_needless); }
+  void note_new(const Id& id);  // for each file that is made
+  void remove_unused();         // when `is_needless` may have changed its mind
   // These files count as open, too, instead of those of the last call. By one thread.
   void spare(std::vector<Id> files);
   Result<void> hold(const Id& id);  // one more open
@@ -134,6 +142,7 @@ class OpenFiles {
     bool removing = false;  // open/ID is being unlinked: nobody may open it any more
   };
   static constexpr size_t kShards = 64;
+  static constexpr size_t kNewFilesMax = 4096;  // of a shard; then they count as old
   struct NumberShard {
     mutable std::mutex mutex;
     std::unordered_map<Key, std::shared_ptr<OpenFile>, KeyHash> files;  // guarded by mutex
@@ -141,6 +150,7 @@ class OpenFiles {
   struct ObjectShard {
     mutable std::mutex mutex;
     std::unordered_map<Id, Object> objects;  // guarded by mutex
+    std::unordered_set<Id> made_in_grace;    // guarded by mutex
   };
 
   NumberShard& shard(const Key& key) const;
@@ -150,12 +160,14 @@ class OpenFiles {
   void end_use(const OpenFile& file);  // and releases the file
   void set_nameless(const Id& id, bool nameless);
   void remove_if_unused(const Id& id);
+  bool is_needless_in_grace(const Id& id) const;
   void count(uint64_t session, int opens, int descriptors);
 
   const int open_dir_;
   QuotaLedger* const quotas_;
   const uint64_t opens_max_;
   std::atomic<bool> grace_;
+  IsNeedless is_needless_;
   std::vector<Id> spared_;  // spare()'s alone
   std::atomic<uint32_t> next_number_;
   std::atomic<uint64_t> nameless_ = 0;           // so that is_nameless() is free while there are none

@@ -89,6 +89,9 @@ class Store {
   // A scrub begins; has ended. Not `is_whole`: a brick was away, and the scrub has to be repeated.
   void set_unclean();
   void set_clean(bool is_whole);
+  // The transactions from before the scrub have ended on all bricks. From then on a removed file is freed at once,
+  // unless it may have lost a second name.
+  void scrub_settled();
   // The scrub has visited everything but could not write some of it (full or read-only disk), and will be repeated.
   // Until then removed files are deleted as usual, except `unnamed`, which may still get their names back.
   void scrub_unfinished(std::vector<Id> unnamed);
