@@ -21,6 +21,7 @@
 #include "brick/server/ops/ops_session.h"
 #include "brick/server/ops/slot_recovery.h"
 #include "brick/server/state/grace_period.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/reserve.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/ops/quota_counter.h"
@@ -30,6 +31,7 @@
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/replaced_files.h"
+#include "brick/store/tables/walk_cursors.h"
 
 namespace voldfs::server {
 
@@ -293,6 +295,10 @@ void BrickServer::scrub_begins() {
   if (watch) watch->scrub_begins();
   if (watch && watch->is_damaged()) recall_all_grants();  // mounts may still show what is gone
 }
+void BrickServer::scrub_settled() {
+  const store::DiskScope scope(impl_->state.disk);
+  impl_->store->scrub_settled();
+}
 void BrickServer::recall_all_grants() {
   for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
 }
@@ -305,6 +311,17 @@ void BrickServer::scrubbed(bool is_whole) {
 void BrickServer::scrub_unfinished(std::vector<Id> unnamed) {
   const store::DiskScope scope(impl_->state.disk);
   impl_->store->scrub_unfinished(std::move(unnamed));
+}
+wire::ScrubMailbox& BrickServer::scrub_mailbox() { return impl_->state.scrub_mailbox; }
+Pacer& BrickServer::pacer() { return impl_->store->directory().pacer(); }
+std::optional<wire::WalkCursor> BrickServer::load_cursor(wire::StoredWalk walk) const {
+  const store::DiskScope scope(impl_->state.disk);
+  return store::load_cursor(*impl_->store, walk);
+}
+void BrickServer::save_cursor(wire::StoredWalk walk, const std::optional<wire::WalkCursor>& cursor) {
+  const store::DiskScope scope(impl_->state.disk);
+  const auto saved = store::save_cursor(*impl_->store, walk, cursor);
+  if (!saved) spdlog::info("cursor_unwritten error={}", saved.error().code);
 }
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps_taken(); }

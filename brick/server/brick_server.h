@@ -16,6 +16,11 @@
 #include "brick/store/tables/store.h"
 #include "brick/wire/message.h"
 #include "brick/wire/quota_peers.h"
+#include "brick/wire/scrub_mailbox.h"
+
+namespace voldfs {
+class Pacer;
+}
 
 namespace voldfs {
 class Pacer;
@@ -113,9 +118,15 @@ class BrickServer {
   // that another scrub begins when it is back.
   void scrubbed(bool is_whole = true);
   void scrub_begins();
+  void scrub_settled();  // as Store's
   // Asks all mounts to drop what they cache, after a change that no request has made. It does not wait.
   void recall_all_grants();
   void scrub_unfinished(std::vector<Id> unnamed);  // as Store's
+  wire::ScrubMailbox& scrub_mailbox();
+  Pacer& pacer();
+  // As in walk_cursors.h. A cursor that cannot be written is logged.
+  std::optional<wire::WalkCursor> load_cursor(wire::StoredWalk walk) const;
+  void save_cursor(wire::StoredWalk walk, const std::optional<wire::WalkCursor>& cursor);
 
   std::string map() const;
   uint64_t map_version() const;

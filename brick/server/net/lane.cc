@@ -148,6 +148,7 @@ void Lane::serve_requests(Stream& stream) {
     const int64_t begin_us = monotonic_us();
     const bool is_of_mount = session_ && !wire::caches_nothing(session_->client());
     if (is_of_mount) timer.start(begin_us);
+    if (is_of_mount) server_.scrub_mailbox.note_mount(begin_us);
     if (!server_.is_serving() && !server_.await_commit()) return;
     std::optional<Pacer::Request> paced;
     if (is_of_mount) paced.emplace(server_.store.directory().pacer());

@@ -42,7 +42,7 @@ Handler handler_of(Op op) {
     case Op::kVacated: return op_vacated;
     case Op::kReplacedGet: return op_replaced_get;
     case Op::kReplacedFree: return op_replaced_free;
-    case Op::kScrub: return nullptr;
+    case Op::kScrub: return op_scrub;
     case Op::kGetattr: return op_getattr;
     case Op::kSetattr: return op_setattr;
     case Op::kReadlink: return op_readlink;

@@ -26,6 +26,8 @@ HandlerFunction op_txn_prepare, op_txn_commit, op_txn_abort, op_txn_status, op_t
     op_txn_leave, op_txn_list, op_volume_lock, op_txn_decide, op_txn_refuse;
 // ops_barrier.cc
 HandlerFunction op_sync_names, op_vacated, op_replaced_get, op_replaced_free;
+// ops_scrub.cc
+HandlerFunction op_scrub;
 // ops_mover.cc
 HandlerFunction op_mover;
 // ops_quota.cc

@@ -23,6 +23,7 @@
 #include "brick/store/tables/store.h"
 #include "brick/server/state/mover_state.h"
 #include "brick/server/state/write_grants.h"
+#include "brick/wire/scrub_mailbox.h"
 
 namespace voldfs::server {
 
@@ -79,6 +80,7 @@ struct ServerState {
   std::condition_variable grace_ended{};
 
   MoverState movers{};
+  wire::ScrubMailbox scrub_mailbox{};
   WriteGrants writes{};
   ReadGrants reads{leases};
   RangeLocks changed_ranges{};  // from a request's intent until its slot has the reply
