@@ -52,7 +52,7 @@ class NameMend {
     return done.map([] { return Searched::kLedTo; });
   }
   bool is_led_to(const Part& part) const { return found_ != nullptr && part.body.object.id == found_->object.id; }
-  bool may_place(uint16_t brick) const { return options_.follows_stubs && options_.scrubbed == brick; }
+  bool may_place(uint16_t brick) const { return options_.follows_stubs && options_.scrubbed->all.contains(brick); }
 
   std::vector<uint16_t> bricks_to_ask() const;
   bool is_claim(const Part& part) const;
@@ -232,7 +232,7 @@ Result<Searched> NameMend::mend_file_stub() const {
   if (!file || (file->attr.size == 0 && file->attr.nlink != 0))
     if (auto restored = restore_replaced(); restored != Searched::kNothing) return restored;
   if (!file) {
-    const bool is_kept = !options_.follows_stubs || (options_.keeps_lost_names && found_->brick == options_.scrubbed);
+    const bool is_kept = !options_.follows_stubs || options_.scrubbed->damaged.contains(found_->brick);
     return is_kept ? Searched::kNothing : changed(drop_stub("it leads to nothing"));
   }
   // A link changes the ctime, by which the file's other names may still have to be decided. Its handle serves
@@ -306,7 +306,7 @@ Result<void> NameMend::drop_stub(std::string_view why) const {
 
 Result<Searched> mend_name(const Namespace& ns, const NodePtr& dir, std::string_view name, const Resolved* found,
                            bool is_unclean, const MendOptions& options, const Caller& caller) {
-  const bool is_scrub = options.scrubbed != 0;
+  const bool is_scrub = options.scrubbed != nullptr;
   const bool is_in_doubt =
       is_unclean || (found != nullptr ? ns.topology.is_unclean(found->brick) : ns.topology.is_any_unclean());
   if (!is_scrub && !is_in_doubt) return Searched::kNothing;

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <set>
+
 #include "dht/names/namespace.h"
 
 namespace voldfs::dht {
@@ -11,13 +13,18 @@ enum class StandIn : uint8_t { kWillNotDo, kWillDo };
 // The request for what a name's authority has under the name, marks and all.
 wire::Request ask_name(const wire::DirRef& dir, std::string_view name);
 
+// The ordinals of the bricks for which a scrub runs.
+struct ScrubbedBricks {
+  std::set<uint16_t> all;
+  std::set<uint16_t> damaged;  // the stubs of their lost files stay
+};
+
 // What a scrub mends beyond a lookup (name_mend.h).
 struct MendOptions {
-  uint16_t scrubbed = 0;          // the brick whose scrub this is; 0: a lookup
-  bool follows_stubs = false;     // its objects get the places that stubs say, and stubs that lead to nothing go
-  bool keeps_lost_names = false;  // except those of its own files
-  bool may_drop_stubs = true;     // otherwise EAGAIN
-  bool names_homes = false;       // a directory gets back a name that a clean authority has removed
+  const ScrubbedBricks* scrubbed = nullptr;  // null: a lookup
+  bool follows_stubs = false;  // their objects get the places that stubs say, and stubs that lead to nothing go
+  bool may_drop_stubs = true;  // otherwise EAGAIN
+  bool names_homes = false;    // a directory gets back a name that a clean authority has removed
 };
 
 // Asks the name's authority: one round trip if no transaction is in the way. ENOENT: the name does not exist.

@@ -2,13 +2,12 @@
 
 #include <algorithm>
 #include <chrono>
-#include <thread>
+#include <utility>
 
 #include <spdlog/spdlog.h>
 
 #include "dht/names/adoption.h"
 #include "dht/names/brick_sync.h"
-#include "dht/route/pager.h"
 #include "dht/util/by_id.h"
 #include "dht/util/dirent_view.h"
 #include "dht/names/object_path.h"
@@ -21,9 +20,6 @@ namespace {
 
 constexpr size_t kOrphansMax = 4096;      // found at a time; the rest another time
 constexpr int64_t kNewMax_s = 24 * 3600;  // an older directory is not what a client that has just died was making
-constexpr auto kPause = std::chrono::milliseconds(2);  // after each page, at least: others work here
-constexpr auto kStopCheck = std::chrono::milliseconds(50);
-constexpr int kRestsForOrphans = 9;  // a tenth of the disk's time, which may be hours where nothing is in memory
 
 }  // namespace
 
@@ -36,20 +32,6 @@ Housework::Housework(const Namespace& ns, uint16_t own, const std::atomic<bool>&
 bool Housework::is_new(const wire::EntryBody& dir) {
   using namespace std::chrono;
   return duration_cast<seconds>(system_clock::now().time_since_epoch()).count() - dir.attr.btime <= kNewMax_s;
-}
-
-Result<void> Housework::pause() {
-  const std::chrono::steady_clock::duration worked = std::chrono::steady_clock::now() - resumed_;
-  return rest(std::max<std::chrono::steady_clock::duration>(kPause, rests_ * worked));
-}
-
-Result<void> Housework::rest(std::chrono::steady_clock::duration duration) {
-  using Clock = std::chrono::steady_clock;
-  const Clock::time_point end = Clock::now() + duration;
-  while (!stop_ && Clock::now() < end)
-    std::this_thread::sleep_for(std::min<Clock::duration>(end - Clock::now(), kStopCheck));
-  resumed_ = Clock::now();
-  return stop_ ? fail(EINTR) : Result<void>{};
 }
 
 Housework::Attendance Housework::attendance() {
@@ -83,77 +65,34 @@ Result<void> Housework::refresh_root() {
   return ns_.rpc.call(own_, refresh, caller_).map([](const wire::Reply&) {});
 }
 
-// --- Going through what a brick has -------------------------------------------------------------------------
-
-namespace {
-
-// A directory that is damaged keeps nobody from all others.
-bool passes_over(const Error& error, uint16_t ordinal, const Id& dir) {
-  if (is_unreadable(error))
-    spdlog::warn("directory_unreadable brick={} dir={} error={}", ordinal, dir.hex(), error.code);
-  return is_unreadable(error);
-}
-
-}  // namespace
-
-Result<void> Housework::each_directory(uint16_t ordinal, const VisitDirectory& visit) {
-  for (Pager<Id> pager(ns_.rpc, ordinal, caller_, {}); !pager.is_last();) {
-    if (auto go = pause(); !go) return go;
-    if (!pager.next()) return pager.status();
-    for (const Id& id : pager.page()) {
-      const wire::DirBody body{by_id(id)};
-      auto reply = ns_.rpc.call(ordinal, wire::Request(wire::Op::kDirGet, body), caller_);
-      if (!reply && (is_gone(reply.error()) || passes_over(reply.error(), ordinal, id))) continue;
-      if (!reply) return fail(reply.error());
-      auto entry = reply->body<wire::EntryBody>();
-      if (!entry) return fail(entry.error());
-      if (entry->dir.home == 0) continue;
-      NodePtr dir = ns_.nodes.get(id, wire::ObjectType::kDirectory);
-      dir->update_record(entry->dir);
-      dir->set_location({dir->record().home, {}});
-      if (auto visited = visit(dir, *entry); !visited) return visited;
-    }
+Result<void> Housework::walk(const Id& after, BrickWalk::Visitor visitor,
+                             const std::function<bool(const Id&)>& goes_on) {
+  for (BrickWalk walk(ns_, own_, caller_, after, std::move(visitor)); !walk.is_done();) {
+    if (auto done = walk.step(); !done) return done;
+    if (!goes_on(walk.position())) return fail(EINTR);
   }
   return {};
-}
-
-Result<void> Housework::each_entry(uint16_t ordinal, const NodePtr& dir, const VisitEntry& visit) {
-  Pager<DirentView> pager(ns_.rpc, ordinal, caller_, by_id(dir->id()));
-  while (!pager.is_last()) {
-    if (auto go = pause(); !go) return go;
-    if (!pager.next()) break;
-    for (const DirentView& entry : pager.page())
-      if (auto visited = visit(dir, entry.header, entry.name); !visited) return visited;
-  }
-  const auto listed = pager.status();
-  return listed || passes_over(listed.error(), ordinal, dir->id()) ? Result<void>() : listed;
-}
-
-Result<void> Housework::each_name(uint16_t ordinal, const VisitEntry& visit) {
-  return each_directory(ordinal,
-                        [&](const NodePtr& dir, const wire::EntryBody&) { return each_entry(ordinal, dir, visit); });
 }
 
 // --- Transactions -------------------------------------------------------------------------------------------
 
 Result<void> Housework::settle() {
-  return settle_at(ns_, own_, caller_).and_then([this](size_t) {
-    return free_replaced_files(ns_, own_, caller_);
-  });
+  return settle_at(ns_, own_, caller_).and_then([this](size_t) { return free_replaced_files(ns_, own_, caller_); });
 }
 
 // --- Orphans ------------------------------------------------------------------------------------------------
 
-Result<void> Housework::complete_backup(const NodePtr& dir, const wire::EntryBody& home) {
+Result<void> complete_backup(const Namespace& ns, const NodePtr& dir, const wire::EntryBody& home,
+                             const Caller& caller) {
   const uint16_t backup = home.dir.backup;
   if (backup == 0 || backup == home.dir.home) return {};
   const wire::DirBody body{by_id(dir->id())};
-  const auto answer = ns_.rpc.call(backup, wire::Request(wire::Op::kDirGet, body), caller_);
+  const auto answer = ns.rpc.call(backup, wire::Request(wire::Op::kDirGet, body), caller);
   const auto copy = answer ? answer->body<wire::EntryBody>() : fail(answer.error());
   const bool is_good = copy && copy->dir.change >= home.dir.change;
   if (!copy && copy.error().code == EHOSTDOWN) return fail(copy.error());  // once more when it is there
   if (is_good || (!copy && copy.error().code != wire::kDirAbsent)) return {};
-  const auto made = ns_.directories.make_backup(dir, caller_);
+  const auto made = ns.directories.make_backup(dir, caller);
   spdlog::info("backup_copy_made dir={} brick={} error={}", dir->id().hex(), backup, made ? 0 : made.error().code);
   const bool is_cut = !made && (made.error().code == EINTR || made.error().code == EHOSTDOWN);
   return is_cut ? made : Result<void>{};
@@ -185,32 +124,34 @@ Result<bool> Housework::is_orphan(const Orphan& orphan) {
   return found.error().code == ENOENT ? Result<bool>(true) : fail(found.error());
 }
 
-Result<std::vector<Housework::Orphan>> Housework::find_orphans() {
+Result<std::vector<Housework::Orphan>> Housework::find_orphans(const Id& after, const AfterStep& after_step) {
   std::vector<Orphan> orphans;
-  rests_ = kRestsForOrphans;
-  resumed_ = std::chrono::steady_clock::now();
-  auto looked = each_directory(own_, [&](const NodePtr& dir, const wire::EntryBody& here) -> Result<void> {
-    const auto suspect = [&](const Orphan& orphan) -> Result<void> {
-      auto is = is_orphan(orphan);
-      if (!is && is.error().code == EINTR) return fail(is.error());
-      if (is && *is && orphans.size() < kOrphansMax) orphans.push_back(orphan);
-      return {};
-    };
+  const auto suspect = [&](const Orphan& orphan) -> Result<void> {
+    auto is = is_orphan(orphan);
+    if (!is && is.error().code == EINTR) return fail(is.error());
+    if (is && *is && orphans.size() < kOrphansMax) orphans.push_back(orphan);
+    return {};
+  };
+  BrickWalk::Visitor visitor;
+  visitor.directory = [&](const NodePtr& dir, const wire::EntryBody& here) -> Result<void> {
+    if (dir->id() == kRootId) return {};
     const bool is_home = here.dir.role & wire::kRoleHome;
-    if (dir->id() != kRootId)
-      if (auto done = is_home ? complete_backup(dir, here) : suspect({dir->id(), {}, dir->id()}); !done) return done;
-    return each_entry(
-        own_, dir, [&](const NodePtr&, const wire::DirentHeader& entry, std::string_view name) -> Result<void> {
-          if (entry.leaving &&
-              ns_.topology.hashed(dir, name) == own_) {  // by a transaction that may be recorded nowhere
-            const auto settled = resolve(ns_, dir, name, caller_);
-            return settled || settled.error().code != EINTR ? Result<void>{} : fail(EINTR);
-          }
-          const bool may_be = dir->record().epoch != 0 && entry.kind == wire::EntryKind::kObject && !entry.leaving &&
-                              entry.type != wire::ObjectType::kDirectory && !entry.id.is_none();
-          if (!may_be || ns_.topology.hashed(dir, name) == own_) return {};
-          return suspect({dir->id(), std::string(name), entry.id});
-        });
+    return is_home ? complete_backup(ns_, dir, here, caller_) : suspect({dir->id(), {}, dir->id()});
+  };
+  visitor.entry = [&](const NodePtr& dir, const DirentView& view) -> Result<void> {
+    const wire::DirentHeader& entry = view.header;
+    const bool is_authority = ns_.topology.hashed(dir, view.name) == own_;
+    if (entry.leaving && is_authority) {  // by a transaction that may be recorded nowhere
+      const auto settled = resolve(ns_, dir, view.name, caller_);
+      return settled || settled.error().code != EINTR ? Result<void>{} : fail(EINTR);
+    }
+    const bool may_be = dir->record().epoch != 0 && entry.kind == wire::EntryKind::kObject && !entry.leaving &&
+                        entry.type != wire::ObjectType::kDirectory && !entry.id.is_none();
+    if (!may_be || is_authority) return {};
+    return suspect({dir->id(), std::string(view.name), entry.id});
+  };
+  const auto looked = walk(after, std::move(visitor), [&](const Id& position) {
+    return !after_step || after_step({position, !orphans.empty()});
   });
   if (!looked) return fail(looked.error());
   return orphans;
@@ -254,10 +195,10 @@ bool Housework::park_file(const Orphan& orphan) {
   return done.has_value();
 }
 
-Result<size_t> Housework::park_orphans(const std::vector<Orphan>& orphans) {
+Result<size_t> Housework::park_orphans(const std::vector<Orphan>& orphans, const std::function<bool()>& goes_on) {
   size_t parked = 0;
   for (const Orphan& orphan : orphans) {
-    if (auto go = pause(); !go) return fail(go.error());
+    if (stop_ || (goes_on && !goes_on())) return fail(EINTR);
     if (orphan.name.empty() ? remove_copy(orphan) : park_file(orphan)) ++parked;
   }
   return parked;
@@ -265,9 +206,10 @@ Result<size_t> Housework::park_orphans(const std::vector<Orphan>& orphans) {
 
 // --- Adoption -----------------------------------------------------------------------------------------------
 
-Result<bool> Housework::adopt() {
+Result<bool> Housework::adopt(const AfterStep& after_step) {
   bool done = true;
-  auto looked = each_directory(own_, [&](const NodePtr& dir, const wire::EntryBody& entry) -> Result<void> {
+  BrickWalk::Visitor visitor;
+  visitor.directory = [&](const NodePtr& dir, const wire::EntryBody& entry) -> Result<void> {
     const wire::DirRecord& here = entry.dir;
     if (here.epoch != 0) return {};
     Result<void> step;
@@ -280,7 +222,9 @@ Result<bool> Housework::adopt() {
       done = false;
     }
     return {};
-  });
+  };
+  const auto looked =
+      walk({}, std::move(visitor), [&](const Id& position) { return !after_step || after_step({position}); });
   if (!looked) return fail(looked.error());
   return done;
 }

@@ -51,8 +51,10 @@ void Maintenance::run() {
   ::setpriority(PRIO_PROCESS, static_cast<id_t>(::gettid()), kNiceness);
   owes_root_ = was_added(brick_.map(), brick_.ordinal);
   root_owner_.heed(brick_.map());
+  orphans_.load();
   if (owes_root_ || root_owner_.is_due()) look();
   while (thread_.wait(options_.look_ms)) look();
+  scrub_.leave();
   leave();
   stop_limit_.note_ended();
 }
@@ -61,22 +63,24 @@ void Maintenance::look() {
   const Clock::time_point now = Clock::now();
   const Chores chores = brick_.chores();
   root_owner_.heed(brick_.map());
-  const bool may_have_orphans = chores.clients_died != deaths_seen_ && now >= find_at_;
-  const bool something = chores.unclean || owes_scrub_ || chores.adopted || is_adopting_ || chores.overdue ||
-                         may_have_orphans || !orphans_.empty() || owes_root_ || root_owner_.is_due();
+  orphans_.note_deaths(chores.clients_died);
+  const bool something = scrub_.is_owed(chores) || chores.adopted || is_adopting_ || chores.overdue ||
+                         orphans_.is_due() || owes_root_ || root_owner_.is_due();
   if (!something) {
     if (volume_ && now - idle_since_ >= std::chrono::milliseconds(options_.leave_ms)) leave();
     return;
   }
   idle_since_ = now;
-  if (now < not_before_) return;
+  // A scrub has its own rests. A brick that came late would need another one.
+  const bool is_resting = now < not_before_;
+  if (is_resting && !scrub_.wants_look(chores)) return;
   if (auto mounted = mount(); !mounted) {
+    if (is_resting) return;
     spdlog::info("maintenance_waits reason=\"{}\"", mounted.error());
     not_before_ = Clock::now() + std::chrono::milliseconds(options_.again_ms);
     return;
   }
-  Housework housework(volume_->components().names, brick_.ordinal, stop_);
-  if (auto done = work(housework, chores); !done) {
+  if (auto done = work(chores, is_resting); !done && !is_resting) {
     if (!stop_) spdlog::info("maintenance_unfinished error={}", done.error().code);
     not_before_ = Clock::now() + std::chrono::milliseconds(options_.again_ms);
   }
@@ -107,7 +111,8 @@ void Maintenance::leave() {
   mounted_ = false;
 }
 
-Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
+Result<void> Maintenance::work(const Chores& chores, bool is_resting) {
+  Housework housework(volume_->components().names, brick_.ordinal, stop_);
   Result<void> result;
   const auto note = [&result](const auto& done) {
     if (!done && result) result = fail(done.error());
@@ -119,65 +124,28 @@ Result<void> Maintenance::work(Housework& housework, const Chores& chores) {
   }
   if (root_owner_.is_due()) note(root_owner_.apply(*volume_));
   const Housework::Attendance attendance = housework.attendance();
-  const bool is_complete = attendance == Housework::Attendance::kAll;
-  if (chores.overdue) note(housework.settle());
-  bool is_scrubbed = !chores.unclean;
-  // Not begun in vain: users wait for its end.
-  const bool can_scrub = chores.unclean ? attendance != Housework::Attendance::kIncomplete : owes_scrub_ && is_complete;
-  if (can_scrub && Clock::now() >= scrub_at_) {
-    if (chores.damaged) housework.keep_names_of_lost_files();
-    const auto scrubbed = scrub(housework);
-    is_scrubbed = scrubbed.has_value();
-    note(scrubbed);
-  }
-  if ((chores.adopted || is_adopting_) && is_complete && !stop_) {
-    auto adopted = housework.adopt();
-    note(adopted);
-    if (adopted && !*adopted) note(Result<void>(fail(EAGAIN)));
-    // The brick reports "adopting" until a walk has succeeded. One more walk takes what was met during that one.
-    const bool is_done = adopted && *adopted;
-    if (is_done && chores.adopted) brick_.adopted_done();
-    is_adopting_ = !is_done || chores.adopted;
-  }
+  if (chores.overdue && !is_resting) note(housework.settle());
+  const bool owed_scrub = scrub_.is_owed(chores);
+  scrub_.look(volume_->components().names, chores, attendance);
+  if (is_resting || scrub_.is_under_way() || attendance != Housework::Attendance::kAll) return result;
+  if ((chores.adopted || is_adopting_) && !stop_) note(adopt(housework, chores));
   // What has no name before the scrub may have one behind it.
-  if (is_complete && is_scrubbed && !stop_) note(look_for_orphans(housework, chores.clients_died));
+  if (!owed_scrub && !stop_) note(orphans_.work(housework));
   return result;
 }
 
-Result<void> Maintenance::scrub(Housework& housework) {
-  const Clock::time_point begin = Clock::now();
-  brick_.scrub_begins();
-  std::optional<std::vector<Id>> unnamed;
-  auto scrubbed = housework.scrub(&unnamed);
-  if (!scrubbed && unnamed) brick_.scrub_unfinished(std::move(*unnamed));
-  // A disk may be full or read-only for days.
-  const int code = scrubbed ? 0 : scrubbed.error().code;
-  if (code == ENOSPC || code == EDQUOT || code == EROFS) scrub_at_ = Clock::now() + (Clock::now() - begin);
-  if (!scrubbed) return fail(scrubbed.error());
-  owes_scrub_ = !*scrubbed;
-  spdlog::info("scrubbed brick={} whole={}", brick_.ordinal, *scrubbed);
-  brick_.scrubbed(*scrubbed);
-  return {};
-}
-
-// Twice, so far apart that whoever had a hand in what was found first has ended his work or is dead.
-Result<void> Maintenance::look_for_orphans(Housework& housework, uint64_t clients_died) {
-  if (!orphans_.empty()) {
-    if (Clock::now() < park_at_) return {};
-    auto parked = housework.park_orphans(orphans_);
-    if (!parked) return fail(parked.error());
-    orphans_.clear();
-  }
-  if (clients_died == deaths_seen_ || Clock::now() < find_at_) return {};
-  const Clock::time_point begin = Clock::now();
-  auto found = housework.find_orphans();
-  if (!found) return fail(found.error());
-  deaths_seen_ = clients_died;
-  orphans_ = std::move(*found);
-  const Clock::time_point end = Clock::now();
-  park_at_ = end + std::chrono::milliseconds(2 * options_.settle_after_ms);
-  find_at_ = end + std::max<Clock::duration>(end - begin, std::chrono::milliseconds(options_.orphans_ms));
-  return {};
+Result<void> Maintenance::adopt(Housework& housework, const Chores& chores) {
+  Pacer::Job job(*brick_.pacer, JobKind::kAdoption);
+  const auto adopted = housework.adopt([&](const Housework::Step& step) {
+    job.set_progress(share_before(step.position));
+    return job.pace([this] { return !stop_; });
+  });
+  // The brick reports "adopting" until a walk has succeeded. One more walk takes what was met during that one.
+  const bool is_done = adopted && *adopted;
+  if (is_done && chores.adopted) brick_.adopted_done();
+  is_adopting_ = !is_done || chores.adopted;
+  if (!adopted) return fail(adopted.error());
+  return is_done ? Result<void>() : fail(EAGAIN);
 }
 
 }  // namespace voldfs::dht

@@ -1,15 +1,15 @@
 #pragma once
 
 #include <atomic>
-#include <functional>
+#include <chrono>
 #include <memory>
-#include <optional>
-#include <string>
-#include <vector>
 
 #include "brick/base/background_thread.h"
 #include "dht/repair/housework.h"
+#include "dht/repair/maintained_brick.h"
+#include "dht/repair/orphan_duty.h"
 #include "dht/repair/root_owner.h"
+#include "dht/repair/scrub_duty.h"
 #include "dht/repair/stop_limit.h"
 #include "dht/volume.h"
 
@@ -22,31 +22,9 @@ namespace voldfs::dht {
 // Made and stopped by one thread.
 class Maintenance {
  public:
-  // What there is to do, as the brick tells it.
-  struct Chores {
-    bool unclean = false, adopted = false, overdue = false;
-    uint64_t clients_died = 0;
-    bool damaged = false;
-  };
-  struct Brick {
-    uint16_t ordinal = 0;
-    std::function<Chores()> chores;
-    std::function<std::string()> map;  // the newest that the brick has met
-    std::vector<uint8_t> secret;
-    std::function<void()> adopted_done;  // called after a walk that has succeeded; one more follows
-    std::function<void()> scrub_begins;
-    std::function<void(bool is_whole)> scrubbed;  // what Housework::scrub() has returned
-    std::function<void(std::vector<Id> unnamed)> scrub_unfinished;
-  };
-  struct Options {
-    uint32_t look_ms = 2'000;           // between two looks
-    uint32_t settle_after_ms = 10'000;  // a transaction that is older has a dead driver
-    uint32_t again_ms = 30'000;         // until what has failed is tried again
-    uint32_t orphans_ms = 10'000;       // between two looks for orphans, at least; and as long as one takes
-    uint32_t leave_ms = 60'000;         // with nothing to do for so long, the volume is unmounted
-    uint32_t away_after_ms = 300'000;   // a brick that is down for so long is not waited for
-    client::ClientOptions client;
-  };
+  using Chores = dht::Chores;
+  using Brick = MaintainedBrick;
+  using Options = MaintenanceOptions;
 
   Maintenance(Brick brick, Options options);
   ~Maintenance() { stop(); }
@@ -66,9 +44,8 @@ class Maintenance {
   void look();
   Explained<void> mount();
   void leave();
-  Result<void> work(Housework& housework, const Chores& chores);
-  Result<void> scrub(Housework& housework);
-  Result<void> look_for_orphans(Housework& housework, uint64_t clients_died);
+  Result<void> work(const Chores& chores, bool is_resting);
+  Result<void> adopt(Housework& housework, const Chores& chores);
 
   const Brick brick_;
   const Options options_;
@@ -79,14 +56,11 @@ class Maintenance {
   // The thread's own.
   std::unique_ptr<Volume> volume_;
   RootOwner root_owner_{brick_.ordinal};
+  ScrubDuty scrub_{brick_, options_, stop_};
+  OrphanDuty orphans_{brick_, options_, stop_};
   Clock::time_point idle_since_{}, not_before_{};
-  Clock::time_point scrub_at_{};            // not before: after a failed one, users have the disks as long
-  bool owes_scrub_ = false;                 // for the bricks that were away
-  bool is_adopting_ = false;                // adoption is not complete
-  bool owes_root_ = false;                  // the brick was added, and its root is to become like the volume's
-  uint64_t deaths_seen_ = 0;                // clients whose orphans were looked for
-  std::vector<Housework::Orphan> orphans_;  // found, to be looked at again
-  Clock::time_point park_at_{}, find_at_{};
+  bool is_adopting_ = false;  // adoption is not complete
+  bool owes_root_ = false;    // the brick was added, and its root is to become like the volume's
   BackgroundThread thread_;
 };
 

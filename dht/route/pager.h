@@ -13,8 +13,9 @@ template <class Item>
 class Pager {
  public:
   // `flags`: wire::kReaddir*.
-  Pager(Rpc& rpc, SubvolumeId brick, const Caller& caller, const wire::DirRef& start, uint32_t flags = 0)
-      : rpc_(rpc), brick_(brick), caller_(caller), next_{start, 0, kPageBytes, flags | wire::kReaddirKeepAtime} {}
+  Pager(Rpc& rpc, SubvolumeId brick, const Caller& caller, const wire::DirRef& start, uint32_t flags = 0,
+        uint32_t page_bytes = kPageBytes)
+      : rpc_(rpc), brick_(brick), caller_(caller), next_{start, 0, page_bytes, flags | wire::kReaddirKeepAtime} {}
 
   // False after the last page, or an error. Then ask status().
   bool next() { return !is_last_ && status_ && (status_ = fetch()); }

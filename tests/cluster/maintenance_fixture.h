@@ -11,6 +11,7 @@
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/scrubs.h"
 
 namespace voldfs::test {
 
@@ -78,26 +79,15 @@ class MaintenanceFault : public testing::Test {
 };
 
 inline dht::Maintenance::Brick looked_after(Cluster& cluster, uint16_t ordinal) {
-  dht::Maintenance::Brick brick;
-  brick.ordinal = ordinal;
-  brick.chores = [&cluster, ordinal] {
-    const auto chores = cluster.brick(ordinal).chores(0);
-    return dht::Maintenance::Chores{chores.unclean, chores.adopted, chores.overdue, chores.clients_died};
-  };
+  dht::Maintenance::Brick brick = dht::maintained_brick(cluster.brick(ordinal), 0);
   brick.map = [&cluster] { return cluster.map().to_json(); };  // with the ports that the bricks have
-  brick.secret = cluster.secret();
-  brick.adopted_done = [&cluster, ordinal] { cluster.brick(ordinal).adopted_done(); };
-  brick.scrub_begins = [&cluster, ordinal] { cluster.brick(ordinal).scrub_begins(); };
-  brick.scrubbed = [&cluster, ordinal](bool is_whole) { cluster.brick(ordinal).scrubbed(is_whole); };
-  brick.scrub_unfinished = [&cluster, ordinal](std::vector<Id> unnamed) {
-    cluster.brick(ordinal).scrub_unfinished(std::move(unnamed));
-  };
   return brick;
 }
 
 inline dht::Maintenance::Options quick_options() {
   dht::Maintenance::Options options;
   options.look_ms = 20, options.settle_after_ms = 50, options.again_ms = 50, options.leave_ms = 100;
+  options.cursor_ms = 0, options.gather_ms = 100;
   options.client.use_unix_sockets = false;
   return options;
 }

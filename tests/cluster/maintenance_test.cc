@@ -135,7 +135,7 @@ TEST_F(MaintenanceFault, Scrub_StubLostWithThePower_IsMadeAgain) {
   EXPECT_EQ(code(volume->lookup(volume->root(), "missing", kRoot)), ENOENT);
   EXPECT_FALSE(is_stub(2, unmet));
   ASSERT_TRUE(cluster_.brick(2).chores(0).unclean);
-  auto scrubbed = housework(*volume, 2).scrub();
+  auto scrubbed = scrub_bricks(*volume, {2});
   ASSERT_EQ(code(scrubbed), 0);
   EXPECT_TRUE(*scrubbed);
   EXPECT_TRUE(is_stub(2, unmet));
@@ -162,7 +162,7 @@ TEST_F(MaintenanceFault, Scrub_StubOfALostFile_IsRemoved) {
   auto volume = cluster_.mount();
   const auto found = volume->lookup(volume->root(), name, kRoot);
   EXPECT_TRUE(found && found->lost);  // never "no such file" before somebody has looked
-  ASSERT_EQ(code(housework(*volume, 2).scrub()), 0);
+  ASSERT_EQ(code(scrub_bricks(*volume, {2})), 0);
   EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), ENOENT);
   EXPECT_FALSE(exists(2, name));
 }
@@ -180,7 +180,7 @@ TEST_F(MaintenanceFault, Scrub_DirectoryStubLost_IsMadeAgain) {
   fs::remove(cluster_.brick_path(2) / at2);
   cluster_.reboot_host(2);
   auto volume = cluster_.mount();
-  ASSERT_EQ(code(housework(*volume, 2).scrub()), 0);
+  ASSERT_EQ(code(scrub_bricks(*volume, {2})), 0);
   cluster_.brick(2).scrubbed();
   auto found = volume->lookup(volume->root(), at2, kRoot);
   ASSERT_EQ(code(found), 0);
@@ -195,9 +195,9 @@ TEST_F(MaintenanceFault, Scrub_BrickDown_IsNotDone) {
   cluster_.kill(1);
   auto volume = cluster_.mount(client::OnBrickDown::kError, 0);
   EXPECT_EQ(code(volume->lookup(volume->root(), name, kRoot)), EIO);  // the brick that is down may have it
-  EXPECT_NE(code(housework(*volume, 2).scrub()), 0);
+  EXPECT_NE(code(scrub_bricks(*volume, {2})), 0);
   cluster_.restart(1);
-  ASSERT_TRUE(wait_until(10'000, [&] { return code(housework(*volume, 2).scrub()) == 0; }));
+  ASSERT_TRUE(wait_until(10'000, [&] { return code(scrub_bricks(*volume, {2})) == 0; }));
   EXPECT_TRUE(is_stub(2, name));
 }
 

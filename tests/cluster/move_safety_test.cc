@@ -12,6 +12,7 @@
 #include "dht/repair/housework.h"
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/scrubs.h"
 
 // The ways in which a task could lose a file, or a part of one.
 namespace voldfs::test {
@@ -115,7 +116,7 @@ TEST_F(MoveSafety, HomeIsLostAfterARebalance_ItComesBackWithTheNewLayout) {
   dht::Housework housework(scrubber->components().names, 1, stop);
   ASSERT_EQ(code(housework.refresh_root()), 0);
   cluster.brick(1).scrub_begins();
-  ASSERT_TRUE(eventually([&] { return housework.scrub() == true; }));
+  ASSERT_TRUE(eventually([&] { return scrub_bricks(*scrubber, {1}) == true; }));
   cluster.brick(1).scrubbed(true);
   const Snapshot after = snapshot_of(*cluster.mount());
   const std::string paths[] = {"./" + in_root, "./" + top + "/" + in_dir};

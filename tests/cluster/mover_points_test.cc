@@ -10,6 +10,7 @@
 #include "dht/repair/housework.h"
 #include "tests/cluster/moving_volume.h"
 #include "tests/lib/eventually.h"
+#include "tests/lib/scrubs.h"
 #include "tests/lib/seed.h"
 
 // The root's home leaves a small volume, which takes flips, moves and handovers. Something dies before one of the
@@ -81,15 +82,13 @@ class InterruptedRemoval : public MovingVolume {
 
   // The scrub waits for what movers hold, so they run beside it.
   void scrub_where_needed() {
-    const std::atomic<bool> stop = false;
     std::atomic<bool> is_scrubbed = false;
     SteppedMovers movers(cluster);
     const std::jthread moving([&] { EXPECT_TRUE(eventually([&] { return movers.pass() || is_scrubbed; })); });
     const auto scrubber = cluster.mount();
     for (uint16_t brick = 1; brick <= cluster.count(); ++brick) {
       if (!cluster.brick(brick).chores(0).unclean) continue;
-      EXPECT_TRUE(
-          eventually([&] { return dht::Housework(scrubber->components().names, brick, stop).scrub() == true; }));
+      EXPECT_TRUE(eventually([&] { return scrub_bricks(*scrubber, {brick}) == true; }));
       cluster.brick(brick).scrubbed();
     }
     is_scrubbed = true;

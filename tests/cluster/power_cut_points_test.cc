@@ -12,6 +12,7 @@
 #include "tests/cluster/name_promise.h"
 #include "tests/cluster/name_script.h"
 #include "tests/lib/movers.h"
+#include "tests/lib/scrubs.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/steps.h"
 
@@ -224,11 +225,16 @@ class PowerCutTrial {
       for (uint16_t brick = 1; brick <= kCutBricks; ++brick)
         EXPECT_EQ(code(dht::Housework(parts.names, brick, stop).settle()), 0);
     }
-    for (const uint16_t brick : order) {
-      story_ += fmt::format("\nscrub {}", brick);
+    for (size_t next = 0; next < order.size();) {
+      std::vector<uint16_t> group;
+      story_ += "\nscrub";
+      do {
+        story_ += fmt::format(" {}", order[next]);
+        group.push_back(order[next++]);
+      } while (next < order.size() && choices_.once_in(2));
       EXPECT_EQ(idle(), 0) << story_;
-      EXPECT_EQ(code(dht::Housework(parts.names, brick, stop).scrub()), 0) << story_;
-      cluster_.brick(brick).scrubbed();
+      EXPECT_EQ(code(scrub_bricks(*mount_->volume, group)), 0) << story_;
+      for (const uint16_t brick : group) cluster_.brick(brick).scrubbed();
     }
     for (uint16_t brick = 1; brick <= kCutBricks; ++brick)
       EXPECT_EQ(code(dht::Housework(parts.names, brick, stop).settle()), 0);

@@ -21,6 +21,7 @@
 #include "tests/lib/check.h"
 #include "tests/lib/cluster.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/scrubs.h"
 
 // One host loses its power, and its brick the last that it has done; the other bricks keep theirs. What the journal of
 // the brick's file system would have lost is taken back by hand.
@@ -116,9 +117,8 @@ class PowerLossFault : public testing::Test {
     volume_ = cluster_.mount();
   }
   Result<bool> try_to_scrub(uint16_t ordinal, std::optional<std::vector<Id>>* unnamed = nullptr) {
-    const std::atomic<bool> stop = false;
     volume_->components().settle_after_ms = 0;  // whoever was at work is dead
-    return dht::Housework(volume_->components().names, ordinal, stop).scrub(unnamed);
+    return scrub_bricks(*volume_, {ordinal}, unnamed);
   }
   void scrub(uint16_t ordinal) {
     const auto scrubbed = try_to_scrub(ordinal);

@@ -173,20 +173,7 @@ class BrickSecrets final : public voldfs::client::SecretSource {
 
 voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server) {
   constexpr uint32_t kOverdueMs = 10'000;
-  voldfs::dht::Maintenance::Brick brick;
-  brick.ordinal = server.identity().ordinal;
-  brick.chores = [&server] {
-    const auto chores = server.chores(kOverdueMs);
-    return voldfs::dht::Maintenance::Chores{chores.unclean, chores.adopted, chores.overdue, chores.clients_died,
-                                            chores.damaged};
-  };
-  brick.map = [&server] { return server.map(); };
-  brick.secret = server.keyring().current;
-  brick.adopted_done = [&server] { server.adopted_done(); };
-  brick.scrub_begins = [&server] { server.scrub_begins(); };
-  brick.scrubbed = [&server](bool is_whole) { server.scrubbed(is_whole); };
-  brick.scrub_unfinished = [&server](std::vector<voldfs::Id> unnamed) { server.scrub_unfinished(std::move(unnamed)); };
-  return brick;
+  return voldfs::dht::maintained_brick(server, kOverdueMs);
 }
 
 voldfs::dht::Mover::Brick moved_from(voldfs::server::BrickServer& server) {

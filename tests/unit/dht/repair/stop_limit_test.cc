@@ -48,6 +48,7 @@ TEST_F(StopLimitTest, Maintenance_InARequestThatHangs_Ends) {
   Maintenance::Brick brick;
   brick.ordinal = 1;
   brick.chores = [] { return Maintenance::Chores{}; };
+  brick.load_cursor = [](wire::StoredWalk) { return std::nullopt; };
   brick.map = [this] { return map_.to_json(); };
   brick.secret = FakeReplica::secret();
   expect_end_before_the_set_is_down(std::make_unique<Maintenance>(brick, Maintenance::Options{}));
