@@ -12,7 +12,7 @@ namespace voldfs::wire {
 struct WalkCursor {
   uint64_t pass = 0;
   Id after;  // the directories up to this one are done; none: the pass begins
-  auto operator<=>(const WalkCursor&) const = default;
+  auto operator<=>(const WalkCursor&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 static_assert(sizeof(WalkCursor) == 24);
 

@@ -1,5 +1,6 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <spdlog/spdlog.h>
 
 #include <map>
 #include <nlohmann/json.hpp>
@@ -32,11 +33,10 @@ class SharedScrubFault : public MaintenanceFault {
     for (size_t replica = 0; replica < set.size(); ++replica) set.crash_host(replica);
     cluster_.restart(brick);
   }
-  void look_after(dht::Maintenance::Brick brick) {
+  void look_after(const dht::Maintenance::Brick& brick) {
     dht::Maintenance::Options options = quick_options();
     options.gather_ms = kScrubDeadlineMs;
-    const uint16_t ordinal = brick.ordinal;
-    maintenances_.try_emplace(ordinal, std::move(brick), options);
+    maintenances_.try_emplace(brick.ordinal, brick, options);
   }
   void look_after(uint16_t brick) { look_after(looked_after(cluster_, brick)); }
   bool is_clean(uint16_t brick) { return !cluster_.brick(brick).chores(0).unclean; }
