@@ -325,7 +325,6 @@ void BrickServer::save_cursor(wire::StoredWalk walk, const std::optional<wire::W
 }
 uint64_t BrickServer::map_version() const { return impl_->store->map_version(); }
 uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps_taken(); }
-Pacer& BrickServer::pacer() { return impl_->store->directory().pacer(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
 

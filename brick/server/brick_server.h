@@ -132,7 +132,6 @@ class BrickServer {
   uint64_t map_version() const;
   uint64_t maps_taken() const;  // as BrickDirectory's
   Keyring keyring() const;
-  Pacer& pacer();
 
   std::string status() const;  // JSON, as kStatus answers
   std::string prometheus() const;

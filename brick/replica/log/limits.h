@@ -27,7 +27,7 @@ inline constexpr uint64_t kDirtyKeysPerChange = 8;
 inline constexpr uint8_t kDirtyChangesCountedMax = 32;
 // Separate ranges of one file with records of one width. The next record is wider. It is chosen again in the next epoch
 // if so many of its narrowest cells were written to.
-inline constexpr size_t kDirtyRangesMax = 32;
+inline constexpr size_t kDirtyRangesMax = 16;
 inline constexpr uint64_t kDirtyCellsToRenew = 8;
 inline constexpr size_t kDirtySightings = 4096;  // cells whose changes are counted; one displaces another
 // Records made ahead of a sequential writer.

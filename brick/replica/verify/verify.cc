@@ -181,11 +181,12 @@ class TreeVerifier {
     });
   }
 
-  // What differs or is touched is dealt with only at the end.
+  // What differs is dealt with only at the end, and so is the data of what a sweep finds touched.
   WalkCursor cursor_after(const Probe& last) const {
     WalkCursor cursor{last.inode, last.kind == Item::Kind::kData ? last.end : 0};
     if (!found_.empty()) cursor = std::min(cursor, WalkCursor{found_.begin()->first});
-    return touched_.empty() ? cursor : std::min(cursor, WalkCursor{*touched_.begin()});
+    if (touched_.empty() || scope_.depth == Depth::kAll) return cursor;
+    return std::min(cursor, WalkCursor{*touched_.begin()});
   }
 
   // `unfinished` may get further probes.

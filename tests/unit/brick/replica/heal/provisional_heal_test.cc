@@ -88,7 +88,7 @@ TEST_F(HealProvisional, CreatesAllOverATree_CostTheSameInOneThatIsTenTimesAsLarg
   std::vector<uint64_t> costs;
   for (const int directories : {150, 1'500}) {
     const std::string top = std::to_string(directories) + "/";
-    mkdir(top);
+    mkdir(std::to_string(directories));
     for (int i = 0; i < directories; ++i) {
       mkdir(top + std::to_string(i));
       write_files(top + std::to_string(i) + "/", 8, 0);

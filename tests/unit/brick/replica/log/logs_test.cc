@@ -145,7 +145,7 @@ TEST_F(DirtyLogTest, CommonWorkloads_NeedFewSyncs) {
   for (uint64_t i = 1; i <= 10'000; ++i) rewriting += change(data(i, 0, 4096));
   for (uint64_t i = 0; i < 4096; ++i) streaming += change(data(7, i << 20, 1 << 20));
   EXPECT_EQ(creating, 0);
-  EXPECT_EQ(walking, 64);
+  EXPECT_EQ(walking, 67);
   EXPECT_EQ(rewriting, 157);
   EXPECT_EQ(streaming, 21);
 }
