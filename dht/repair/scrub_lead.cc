@@ -53,7 +53,10 @@ Result<void> ScrubLead::run() {
   const wire::WalkCursor from = earliest_cursor(wishes_);
   spdlog::info("scrub_begins bricks={} percent_done={:.0f}", scrub_.members().size(), 100 * Scrub::share_done(from));
   const auto ran = scrub_.run(from, [this](Scrub::Event event) { return observe(event); });
-  if (ran) send_news(true);
+  if (ran) {
+    listeners_ = send_news(false);
+    send_news(true);
+  }
   return regroups_ ? Result<void>() : ran;
 }
 
@@ -102,7 +105,9 @@ wire::Request ScrubLead::news_for(uint16_t ordinal, bool has_ended) const {
   }
   news.flags |= wire::kScrubEnded | (scrub_.is_whole() ? wire::kScrubWhole : 0);
   news.error = member.mended ? 0 : member.mended.error().code;
-  if (member.unnamed.size() > Scrub::kUnnamedMax) return wire::Request(wire::Op::kScrub, news);
+  // A set may have failed over to an older release, which closes the connection at an unknown request with a payload.
+  if (member.unnamed.size() > Scrub::kUnnamedMax || (!member.unnamed.empty() && !listeners_.contains(ordinal)))
+    return wire::Request(wire::Op::kScrub, news);
   news.flags |= wire::kScrubUnnamed;
   return wire::Request(wire::Op::kScrub, news, {}, {}, std::as_bytes(std::span(member.unnamed)));
 }

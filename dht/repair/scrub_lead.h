@@ -42,6 +42,7 @@ class ScrubLead {
 
   const Setting setting_;
   const ScrubWishes wishes_;  // at the start
+  ScrubWishes listeners_;     // just before the last news
   Scrub scrub_;
   int64_t news_at_ms_ = 0;
   // The scrub uses all disks, so it yields to the mounts of any brick. This stands for them at the own pacer.

@@ -2,7 +2,8 @@
  * copy is in a cache and on a disk. Contents are numbered in the order of their writes. Views are taken for granted.
  *
  * Checked: a read returns the last content that was acknowledged or read. After a new boot id it may also return any
- * that was written since the last sync. Copies in sync are equal, unless one is provisional. */
+ * that was written since the last sync, unless it has read another since then.
+ * Copies in sync are equal, unless one is provisional. */
 
 #define RULE_NEW_BOOT 1    /* The primary was elected after it had lost its cache. */
 #define RULE_WAS_IN_SYNC 2 /* The target is in sync in the term's first view. */
@@ -10,6 +11,7 @@
 #define RULE_RECONCILE 4   /* A read first sends its bytes to all copies in sync. */
 #define RULE_ONE_TERM 5    /* In any later term, a provisional copy is not exact. */
 #define RULE_OLD_HISTORY 6 /* The next heal from or to it compares what was deferred. */
+#define RULE_SYNC_SENT 7   /* What a read has sent is synced before the read returns. */
 #define rule(name) (without != name)
 
 #define NOBODY 3
@@ -26,6 +28,7 @@ byte in_sync = 7, following = 7;    /* in the view; and of those, who has the pr
 byte first_view, lost_cache;
 byte provisional;                   /* whose copy may differ although it has the position */
 bool has_new_boot, has_served = true, is_deferred;
+bool is_synced;                     /* since the last write and the last new boot id */
 byte written;
 byte readable = 1, durable = 1;     /* a bit for each content that a read may return; the same after a new boot id */
 byte r;
@@ -39,6 +42,10 @@ hidden byte i;
 
 inline send() {
   for (i : 0 .. 2) { cache[i] = (has(following, i) -> cache[primary] : cache[i]) }
+}
+
+inline sync() {
+  for (i : 0 .. 2) { disk[i] = (has(in_sync, i) -> cache[i] : disk[i]) }
 }
 
 /* A replica joins after a checkpoint. */
@@ -57,7 +64,7 @@ inline lose_power(one) {
 inline elect() {
   elections--;
   has_new_boot = has(lost_cache, r);
-  readable = (has_new_boot -> durable : readable);
+  readable = (has_new_boot -> durable : readable); is_synced = is_synced && !has_new_boot;
   following = following & ~(rule(RULE_ONE_TERM) -> provisional : 0);
   following = (has(following, r) -> following : only(r));
   lost_cache = lost_cache & ~only(r);
@@ -97,19 +104,20 @@ end:
   :: d_step { faults -> faults--; lose_power(0); lose_power(1); lose_power(2); printf("a blackout\n") }
   :: d_step { SERVES && changes ->
        changes--; written++; cache[primary] = written; send();
-       readable = only(written); durable = durable | readable; printf("writes %d\n", written) }
+       readable = only(written); durable = durable | readable; is_synced = false; printf("writes %d\n", written) }
   :: d_step { SERVES ->
-       for (i : 0 .. 2) { disk[i] = (has(in_sync, i) -> cache[i] : disk[i]) };
-       durable = readable; printf("syncs\n") }
+       sync(); durable = readable; is_synced = true; printf("syncs\n") }
   :: d_step { SERVES ->
        if
-       :: is_deferred && rule(RULE_RECONCILE) -> send()
+       :: is_deferred && rule(RULE_RECONCILE) ->
+            send();
+            for (i : 0 .. 2) { disk[i] = (rule(RULE_SYNC_SENT) && has(in_sync, i) && i != primary -> cache[i] : disk[i]) }
        :: else
        fi;
        printf("reads %d\n", cache[primary]);
        assert(has(readable, cache[primary]));
        assert(is_deferred || (equal(0) && equal(1) && equal(2)));
        assert(!(witness && is_deferred && written));
-       readable = only(cache[primary]); is_deferred = false }
+       readable = only(cache[primary]); durable = (is_synced -> readable : durable); is_deferred = false }
   od
 }

@@ -62,7 +62,7 @@ PLANS = {
         # The change log dies with the mover, and each brick's own hold hides what it has yet to apply.
         unneeded="FORGET_CLAIMS APPLY_ALL_FIRST"),
     "blackout": Plan(
-        quick={Bounds(2, 3, 2): "NEW_BOOT WAS_IN_SYNC NOT_SERVED RECONCILE ONE_TERM OLD_HISTORY"},
+        quick={Bounds(2, 3, 2): "NEW_BOOT WAS_IN_SYNC NOT_SERVED RECONCILE ONE_TERM OLD_HISTORY SYNC_SENT"},
         slow=[Bounds(4, 6, 4)]),
     "reads": Plan(
         quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE"},

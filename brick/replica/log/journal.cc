@@ -111,7 +111,8 @@ Result<void> Journal::recover() {
     if (auto repaired = repair_index(tree_, uncertain); !repaired) return repaired;
     if (auto accepted = accept_ctimes(tree_, uncertain); !accepted) return accepted;
   }
-  if (header.boot != host_boot_ && header.condition > Condition::kLostCache) {
+  // Releases up to 0.3.0 store no `watched_from`, and their links make no file dirty.
+  if (header.boot != host_boot_ && header.condition > Condition::kLostCache && header.watched_from) {
     lock.lock();
     RangeSet<InodeKey>& keys = dirty_at_power_cut_.emplace();
     for (const Region& region : uncertain)

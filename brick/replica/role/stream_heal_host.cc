@@ -24,6 +24,7 @@ void StreamHealHost::thaw() {
 // In this order, each request either comes after the ranges, or is seen here.
 bool StreamHealHost::defer(const DeferredRanges::Files& files) {
   CHECK(term_.follows_blackout && term_.first_view.is_in_sync(targets_.front()));  // NEW_BOOT, WAS_IN_SYNC
+  if (term_.commits.may_have_served()) return false;  // or ranges that are struck off would return
   term_.deferred.hold(files);
   has_deferred_ = !term_.commits.may_have_served();  // NOT_SERVED
   if (!has_deferred_) term_.deferred.release();
@@ -50,7 +51,17 @@ bool StreamHealHost::await_applied() {
   return term_.commits.drain(term_.context.patience.silence_ms) && are_all_awaited();
 }
 
-bool StreamHealHost::catch_up() { return term_.commits.await_synced(settled_position().index) && are_all_awaited(); }
+// A slow disk may take long. But a target without a stream may be waiting for the very heal that compares.
+bool StreamHealHost::catch_up() {
+  const uint64_t index = settled_position().index;
+  for (const Id& target : targets_) {
+    for (FollowerState follower; (follower = term_.commits.follower(target)).report.applied < index;) {
+      if (term_.commits.is_closed() || !follower.is_streaming || !follower.is_awaited) return false;
+      term_.commits.drain(kRoleTickMs);
+    }
+  }
+  return are_all_awaited();
+}
 
 bool StreamHealHost::are_all_awaited() const {
   return std::ranges::all_of(targets_, [this](const Id& target) { return term_.commits.follower(target).is_awaited; });

@@ -24,6 +24,14 @@ InodeKey changed_file(const RecordView& record) {
   return update && S_ISREG(update->inodes[0].stat.mode) ? update->inodes[0].key : InodeKey{};
 }
 
+// A primary of release 0.3.0 or earlier names only the entry of a link. NameSuspects needs the file too.
+std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, std::span<const Item> items) {
+  const bool is_link = !record.body.empty() && record.body[0] == static_cast<std::byte>(TreeUpdate::Op::kLink);
+  const auto update = is_link && items.size() == 1 ? decode_update(record.body) : fail(ENOENT);
+  if (!update || tree.key_at(tree.dot(), "open") == update->inodes[0].key) return {};
+  return {items[0], {Item::Kind::kAttributes, update->inodes[1].key}};
+}
+
 }  // namespace
 
 Follower::Follower(LocalCopy& copy, Pacer& pacer)
@@ -114,7 +122,9 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   if (!ctimes) return fail(ctimes.error());
   const Pacer::Request of_client(pacer_);
   Journal& journal = copy_.journal();
-  const Result<void> covered = journal.is_covered(items) ? Result<void>() : journal.cover(journal.widen(items));
+  const std::vector<Item> more = with_linked_file(copy_.tree(), record, items);
+  const std::span<const Item> dirtied = more.empty() ? items : more;
+  const Result<void> covered = journal.is_covered(dirtied) ? Result<void>() : journal.cover(journal.widen(dirtied));
   const auto applied = covered.and_then([&] { return applier.apply(record.body, *ctimes); });
   const int error = applied ? 0 : applied.error().code;
   is_full_ = error == ENOSPC || error == EDQUOT;

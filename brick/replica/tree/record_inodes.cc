@@ -97,7 +97,8 @@ Result<uint64_t> resend_extent(Recorder& recorder, const KeyedInode& file, const
   if (const auto begun = change.begin(file.key, is_data ? end - begin : 0); !begun) return fail(begun.error());
   const auto stat = read_stat(file.fd);
   if (!stat) return fail(stat.error());
-  if (stat->links == 0 || begin >= stat->size) return end;
+  // Whoever has reconciled it meanwhile may also have protected it.
+  if (stat->links == 0 || begin >= stat->size || !recorder.deferred->first_within(file.key, begin, end)) return end;
   end = std::min(end, stat->size);
   if (is_data) {
     std::vector<std::byte> data(end - begin);
@@ -129,16 +130,18 @@ Result<void> record_reconciliation(Recorder& recorder, const KeyedInode& inode, 
   if (!reader) return fail(reader.error());
   const KeyedInode file{reader->get(), inode.key};
   if (auto vouched = recorder.vouch(file, Doubt::kUnconfirmed); !vouched) return vouched;
-  for (; range; range = recorder.deferred->first_within(file.key, begin, end)) {
-    begin = range->first;
-    const auto sent = fetch_extent(file.fd, begin, range->second).and_then([&](const Extent& extent) {
+  while (range) {
+    const uint64_t next = range->first;
+    const auto sent = fetch_extent(file.fd, next, range->second).and_then([&](const Extent& extent) {
       return resend_extent(recorder, file, extent);
     });
-    if (!sent) return recorder.report_read(sent.error(), data_item(file.key, begin, begin + kReconciledBlockBytes));
-    recorder.deferred->strike_off(file.key, begin, *sent);
-    begin = *sent;
+    if (!sent) return recorder.report_read(sent.error(), data_item(file.key, next, next + kReconciledBlockBytes));
+    range = *sent < end ? recorder.deferred->first_within(file.key, *sent, end) : std::nullopt;
   }
-  return {};
+  // An fsync may have returned since the blackout, and then what is read must outlast the next one. This disk has it.
+  return recorder.sink.sync(file.key, SyncScope::kData, [] { return Result<void>(); }).map([&] {
+    recorder.deferred->strike_off(file.key, begin, end);
+  });
 }
 
 Result<void> record_attributes(Recorder& recorder, int fd, TreeUpdate update, const std::function<int()>& call) {

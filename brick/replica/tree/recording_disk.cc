@@ -315,6 +315,9 @@ Result<void> RecordingDisk::reconcile(int fd, uint64_t begin, uint64_t end) {
 }
 
 bool RecordingDisk::may_have_lost_name(int at, const char* path) {
+  // With a second link it is about to be replaced, and the suspects have not seen which directory it leaves.
+  struct stat status {};
+  if (::fstatat(at, path, &status, AT_SYMLINK_NOFOLLOW) != 0 || status.st_nlink != 1) return true;
   const auto key = recorder_->tree.key_at(at, path);
   return !key || recorder_->name_suspects->contains(*key);
 }

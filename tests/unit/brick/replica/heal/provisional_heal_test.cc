@@ -123,6 +123,8 @@ TEST_F(HealProvisional, RemovedFiles_MayHaveLostANameOnlyIfTheyOrTheirDirectoryW
   EXPECT_FALSE(is_kept("busy/younger"));
   EXPECT_TRUE(is_kept("quiet/20"));
   EXPECT_TRUE(is_kept("busy/20"));
+  ASSERT_EQ(knowing.linkat(source.root(), "busy/21", source.root(), "bin/replaced", 0), 0);
+  EXPECT_TRUE(knowing.may_have_lost_name(source.root(), "bin/replaced"));
   EXPECT_TRUE(disk().may_have_lost_name(source.root(), "quiet/30"));
 }
 
