@@ -296,7 +296,8 @@ def cold_writes(build, work):
         cold, warm = write_all(image, offsets), write_all(image, offsets)
         print(f"{pages} pages: {cold} prefetches, and {warm} in the second pass", flush=True)
         expect_at_least(f"prefetches of each replica for {pages} cold pages", min(cold), 1)
-        expect("prefetches for the same pages again", warm, [0] * len(warm))
+        # The primary's table of recent items forgets one that collides with another.
+        expect_at_most("prefetches for the same pages again", max(warm), pages // 2)
     volume.finish()
 
 

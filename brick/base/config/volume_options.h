@@ -119,7 +119,8 @@ inline constexpr VolumeOption<uint32_t> kMinInSyncOption{
 enum class ThrottleChoice { kLazy, kNormal, kAggressive };
 inline constexpr VolumeOption<ThrottleChoice> kThrottleOption{
     {"cluster.rebal-throttle", OptionRange::one_of("lazy|normal|aggressive"), "normal",
-     "How much of its time a busy brick spends on a rebalance or a removal: 10, 50 or 100 percent.", OptionFormat::kGrowth}};
+     "How much of its time a busy brick spends on a rebalance or a removal: 10, 50 or 100 percent.",
+     OptionFormat::kGrowth}};
 inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", OptionRange{OptionType::kBool}, "off",
                                                      "Whether the bricks refuse every change with EROFS."}};
 inline constexpr VolumeOption<bool> kWriteBehindOption{

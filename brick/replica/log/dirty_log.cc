@@ -100,7 +100,7 @@ bool DirtyLog::use_all(std::span<const Item> items, bool are_changed) {
     for (auto [cell, last] = DirtyCells::of(item); cell.index <= last; ++cell.index) {
       Record* const record = use(cell);
       if (record == nullptr || !record->is_synced) return false;
-      if (are_changed) count_change(cell, *record);
+      if (are_changed) count_change(cell, item.name, *record);
     }
   }
   return true;
@@ -227,10 +227,12 @@ uint8_t DirtyLog::level_for_inodes(const DirtyCell& cell) const {
   std::array<uint64_t, DirtyCell::kLevelMax + 1> changes{};
   for (const auto& [other, record] : records_beside(cell))
     if (const uint8_t level = cell.level_in_common(other); level < changes.size()) changes[level] += record.changes;
+  constexpr uint64_t kNoChance = 4;  // fewer changes may be neighbours by chance
   uint8_t widest = 0;
   for (uint8_t level = 1; level <= DirtyCell::kLevelMax; ++level) {
     changes[level] += changes[level - 1];
-    if (changes[level] * kDirtyKeysPerChange >= uint64_t{1} << (DirtyCell::kFanOutBits * level)) widest = level;
+    const uint64_t keys = uint64_t{1} << (DirtyCell::kFanOutBits * level);
+    if (changes[level] >= std::max(kNoChance, keys / kDirtyKeysPerChange)) widest = level;
   }
   return widest;
 }
@@ -249,13 +251,15 @@ uint8_t DirtyLog::level_for_data(const DirtyCell& cell) const {
   return level;
 }
 
-// One busy directory or block must not pass for a job that goes through many.
-void DirtyLog::count_change(const DirtyCell& cell, Record& record) {
+// One busy directory or block must not pass for a job that goes through many. Nor must the steps of one operation.
+void DirtyLog::count_change(const DirtyCell& cell, std::string_view name, Record& record) {
   const std::array words{static_cast<uint64_t>(cell.kind), cell.inode.term, cell.inode.serial, cell.index, epoch_};
   const uint64_t tag = XXH3_64bits(words.data(), sizeof words);
   Sighting& seen = sightings_[tag % sightings_.size()];
-  if (seen.tag != tag) seen = {tag, 0};
-  if (seen.changes == (cell.kind == DirtyCell::Kind::kInodes ? kDirtyChangesCountedMax : 1)) return;
+  if (seen.tag != tag) seen = {.tag = tag};
+  const uint32_t hash = name.empty() ? seen.name : XXH32(name.data(), name.size(), 0) | 1U;
+  const uint32_t last = std::exchange(seen.name, hash);
+  if (seen.changes != 0 && (last == 0 || last == hash || seen.changes == kDirtyChangesCountedMax)) return;
   ++seen.changes;
   ++record.changes;
 }

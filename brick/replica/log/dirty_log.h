@@ -5,6 +5,7 @@
 #include <memory>
 #include <ranges>
 #include <span>
+#include <string_view>
 #include <vector>
 
 #include "brick/base/mutex.h"
@@ -44,7 +45,8 @@ class DirtyLog {
     uint64_t changes = 0;  // in that epoch, as count_change() counts them
   };
   struct Sighting {
-    uint64_t tag = 0;  // of a narrowest cell and an epoch
+    uint64_t tag = 0;   // of a narrowest cell and an epoch
+    uint32_t name = 0;  // a hash of the last one that was counted
     uint8_t changes = 0;
   };
 
@@ -53,7 +55,7 @@ class DirtyLog {
   Result<void> flush(bool with_sync) REQUIRES(write_mutex_);
   bool use_all(std::span<const Item> items, bool are_changed);
   Record* use(const DirtyCell& cell) REQUIRES(mutex_);
-  void count_change(const DirtyCell& cell, Record& record) REQUIRES(mutex_);
+  void count_change(const DirtyCell& cell, std::string_view name, Record& record) REQUIRES(mutex_);
   DirtyCell choose(const DirtyCell& cell) const REQUIRES(mutex_);
   uint8_t level_for_inodes(const DirtyCell& cell) const REQUIRES(mutex_);
   uint8_t level_for_data(const DirtyCell& cell) const REQUIRES(mutex_);

@@ -145,7 +145,7 @@ TEST_F(DirtyLogTest, CommonWorkloads_NeedFewSyncs) {
   for (uint64_t i = 1; i <= 10'000; ++i) rewriting += change(data(i, 0, 4096));
   for (uint64_t i = 0; i < 4096; ++i) streaming += change(data(7, i << 20, 1 << 20));
   EXPECT_EQ(creating, 0);
-  EXPECT_EQ(walking, 67);
+  EXPECT_EQ(walking, 99);
   EXPECT_EQ(rewriting, 157);
   EXPECT_EQ(streaming, 21);
 }
@@ -168,10 +168,12 @@ TEST_F(DirtyLogTest, RandomWritesToAnImage_NeedFewSyncs_WhateverItsSize) {
 
 TEST_F(DirtyLogTest, ScatteredAndBusyDirectories_StandForFewInodes_WhateverTheSizeOfTheTree) {
   std::mt19937_64 random(test::begin_with_seed());
-  for (const uint64_t keys : {100'000U, 1'000'000U}) {
+  for (const uint64_t keys : {10'000U, 100'000U, 1'000'000U}) {
     for (int i = 0; i < 200; ++i) {
-      change({Item::Kind::kEntry, {1, 1 + random() % keys}, "name"});
-      for (int again = 0; again < 500; ++again) change({Item::Kind::kEntry, {1, 5}, "name"});
+      const InodeKey dir{1, 1 + random() % keys};
+      for (int step = 0; step < 2; ++step)
+        change({Item::Kind::kAttributes, dir}), change({Item::Kind::kEntry, dir, "a"});
+      for (int again = 0; again < 500; ++again) change({Item::Kind::kEntry, {1, 5}, std::to_string(again)});
     }
     uint64_t dirty = 0;
     for (const Region& region : log->regions()) dirty += region.limit.serial - region.inode.serial;
