@@ -225,8 +225,10 @@ DirtyCell DirtyLog::choose(const DirtyCell& cell) const {
 // the changes, and never the size of the tree.
 uint8_t DirtyLog::level_for_inodes(const DirtyCell& cell) const {
   std::array<uint64_t, DirtyCell::kLevelMax + 1> changes{};
-  for (const auto& [other, record] : records_beside(cell))
+  for (auto [each, end] = records_beside(cell); each != end; ++each) {
+    const auto& [other, record] = *each;
     if (const uint8_t level = cell.level_in_common(other); level < changes.size()) changes[level] += record.changes;
+  }
   constexpr uint64_t kNoChance = 4;  // fewer changes may be neighbours by chance
   uint8_t widest = 0;
   for (uint8_t level = 1; level <= DirtyCell::kLevelMax; ++level) {
@@ -241,7 +243,8 @@ uint8_t DirtyLog::level_for_inodes(const DirtyCell& cell) const {
 uint8_t DirtyLog::level_for_data(const DirtyCell& cell) const {
   std::array<size_t, DirtyCell::kLevelMax + 1> ranges{};
   DirtyCell before;
-  for (const auto& [other, record] : records_beside(cell)) {
+  for (auto [each, end] = records_beside(cell); each != end; ++each) {
+    const auto& [other, record] = *each;
     if (record.changes >= kDirtyCellsToRenew && cell.level_in_common(other) == other.level) return other.level;
     ++before.index;
     if (std::exchange(before, other) != other) ++ranges[other.level];

@@ -3,9 +3,9 @@
 #include <cstdint>
 #include <map>
 #include <memory>
-#include <ranges>
 #include <span>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "brick/base/mutex.h"
@@ -61,8 +61,8 @@ class DirtyLog {
   uint8_t level_for_data(const DirtyCell& cell) const REQUIRES(mutex_);
   // Those of the cell's kind and inode.
   auto records_beside(const DirtyCell& cell) const REQUIRES(mutex_) {
-    return std::ranges::subrange(records_.lower_bound({cell.kind, cell.inode}),
-                                 records_.upper_bound({cell.kind, cell.inode, UINT8_MAX}));
+    return std::pair(records_.lower_bound({cell.kind, cell.inode}),
+                     records_.upper_bound({cell.kind, cell.inode, UINT8_MAX}));
   }
   Record& insert(const DirtyCell& cell) REQUIRES(mutex_);
 
