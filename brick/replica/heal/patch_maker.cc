@@ -195,6 +195,7 @@ Result<void> PatchMaker::send_differences(const PatchPipeline::Comparison& compa
   if (!file) return pass_unopened(key, file.error());
   for (uint64_t begin = comparison.begin; begin < comparison.end; begin += kHealBlockBytes) {
     const Item range{Item::Kind::kData, key, {}, begin, std::min(comparison.end, begin + kHealBlockBytes)};
+    pipeline_.pace();
     const auto block = read(file->fd.get(), begin, range.end);
     const uint64_t theirs = comparison.hashes[(begin - comparison.begin) / kHealBlockBytes];
     if (block && theirs != 0 && theirs == hash_heal_block(*block)) continue;

@@ -45,6 +45,8 @@ class PatchPipeline {
   // What the target has answered so far.
   bool has_answers() const { return !compared_.empty() || !nameless_.empty(); }
   std::optional<Comparison> take_comparison();
+  // For reads that add no step.
+  void pace() { pace_(); }
   std::vector<InodeKey> take_nameless() { return std::exchange(nameless_, {}); }
 
   // Of all steps so far, in inodes, entries and blocks.

@@ -109,10 +109,9 @@ int64_t Peer::attempt() {
   return may_heal ? try_heal(voter) : next_redial_ms();
 }
 
-// This heal would take the disks from the replica that is about to let the set serve.
+// This heal would take the disks from the set's start, and from the sessions that all mounts then open at once.
 bool Peer::gives_way_to_provisional() const {
-  return term_.deferred.is_held() && !term_.commits.is_serving() &&
-         boottime_ms() - state().phase_began_ms < term_.context.patience.stall_ms();
+  return term_.deferred.is_held() && boottime_ms() - state().phase_began_ms < term_.context.patience.stall_ms();
 }
 
 // The rules are those of tests/models/blackout.pml. Only a set that can spare a replica could heal it a second time.
