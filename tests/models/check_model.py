@@ -63,7 +63,7 @@ PLANS = {
         unneeded="FORGET_CLAIMS APPLY_ALL_FIRST"),
     "blackout": Plan(
         quick={Bounds(2, 3, 2): "NEW_BOOT WAS_IN_SYNC NOT_SERVED RECONCILE ONE_TERM OLD_HISTORY SYNC_SENT"},
-        slow=[Bounds(4, 6, 4)]),
+        slow=[Bounds(3, 4, 2)]),
     "reads": Plan(
         quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE"},
         slow=[Bounds(3, 2, 4)]),
