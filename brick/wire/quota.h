@@ -10,7 +10,8 @@ namespace voldfs::wire {
 // The messages of Op::kQuota (docs/design/quotas.md).
 
 inline constexpr uint64_t kQuotaBlock = 4096;
-inline constexpr size_t kQuotaPlacesMax = 2048;  // in one request
+inline constexpr size_t kQuotaPlacesMax = 2048;   // in one request
+inline constexpr size_t kQuotaRenamesMax = 8192;  // that a brick remembers
 
 // Sums wrap around, so a difference is a QuotaUsage too.
 struct QuotaUsage {
@@ -43,12 +44,14 @@ static_assert(sizeof(QuotaUsage) == 24);
 inline constexpr QuotaUsage kQuotaDirectory{0, 0, 1};
 
 enum class QuotaQuery : uint16_t {
-  kUsage = 1,   // `id` and `since`: of the last report -> QuotaReport; data: QuotaRow each
-  kHeard = 2,   // `ordinal` -> data: QuotaRow each, as that brick last reported them
-  kOwner = 3,   // `id` of a directory -> QuotaOwner
-  kSpace = 4,   // `id` of a directory -> QuotaSpace
-  kChild = 5,   // `id` of a directory; name -> QuotaChild
-  kPlaces = 6,  // data: ids of directories -> data: a QuotaPlace and its name, for each
+  kUsage = 1,    // `id` and `since`: of the last report -> QuotaReport; data: QuotaRow each
+  kHeard = 2,    // `ordinal` -> data: QuotaRow each, as that brick last reported them
+  kOwner = 3,    // `id` of a directory -> QuotaOwner; data: the numbers of all quotas that it lies in
+  kSpace = 4,    // `id` of a directory -> QuotaSpace
+  kChild = 5,    // `id` of a directory; name -> QuotaChild
+  kPlaces = 6,   // data: ids of directories -> data: a QuotaPlace and its name, for each
+  kCharge = 7,   // data: the ObjectRef of a file -> QuotaUsage; data: the numbers of the quotas that it counts for
+  kRenames = 8,  // `id` and `since`: of the last answer -> QuotaRenames; data: QuotaRename each, the oldest first
 };
 
 struct QuotaBody {
@@ -62,7 +65,7 @@ static_assert(sizeof(QuotaBody) == 32);
 
 struct QuotaRow {
   uint32_t number = 0;
-  uint32_t counting = 0;  // 1: directories of this quota are still to be labelled
+  uint32_t counting = 0;  // 1: directories that enter or leave this quota are still to be labelled
   QuotaUsage usage{};
 };
 static_assert(sizeof(QuotaRow) == 32);
@@ -83,12 +86,25 @@ struct QuotaOwner {
 };
 static_assert(sizeof(QuotaOwner) == 16);
 
-// Of all bricks together. A limit of 0 is none. What is available also respects the root's quota.
+// Of all bricks together. A limit of 0 is none. What is available also respects the quotas around it.
 struct QuotaSpace {
   uint64_t blocks = 0, blocks_used = 0, blocks_available = UINT64_MAX;
   uint64_t objects = 0, objects_used = 0, objects_available = UINT64_MAX;
 };
 static_assert(sizeof(QuotaSpace) == 48);
+
+struct QuotaRenames {
+  Id stream{};
+  uint64_t sequence = 0;
+  uint32_t has_gap = 0;  // 1: some that were not told are forgotten
+  uint32_t reserved = 0;
+};
+static_assert(sizeof(QuotaRenames) == 32);
+
+struct QuotaRename {
+  Id directory{}, parent{};
+};
+static_assert(sizeof(QuotaRename) == 32);
 
 struct QuotaChild {
   Id id{};

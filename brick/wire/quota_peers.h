@@ -3,6 +3,7 @@
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/wire/message.h"
 #include "brick/wire/quota.h"
 
 namespace voldfs::wire {
@@ -23,7 +24,7 @@ class QuotaPeers {
   virtual std::vector<QuotaRow> last_rows(uint16_t ordinal) const = 0;
   // Asks all others now. Waits a short time, and not at all for those that were silent before.
   virtual void refresh() = 0;
-  virtual Result<QuotaOwner> owner_at(uint16_t ordinal, const Id& directory) = 0;
+  virtual Result<Reply> ask(uint16_t ordinal, const QuotaBody& body, std::span<const std::byte> data) = 0;
 };
 
 }  // namespace voldfs::wire

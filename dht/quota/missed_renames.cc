@@ -75,7 +75,24 @@ Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, StrayCopies& 
   return result;
 }
 
+Result<void> mend_in_batches(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids,
+                             const std::stop_token& stop) {
+  Result<void> result;
+  for (size_t first = 0; first < ids.size(); first += kRecordsAskedMax) {
+    if (stop.stop_requested()) return fail(ECANCELED);
+    const auto batch = ids.subspan(first, std::min(ids.size() - first, kRecordsAskedMax));
+    if (auto mended = mend_copies(ns, ordinal, strays, batch); !mended) result = mended;
+  }
+  return result;
+}
+
 }  // namespace
+
+Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids,
+                                 const std::stop_token& stop) {
+  strays.before = std::exchange(strays.now, {});
+  return mend_in_batches(ns, ordinal, strays, ids, stop);
+}
 
 Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays,
                                  const std::stop_token& stop) {
@@ -83,11 +100,8 @@ Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, Stray
   Result<void> result;
   Pager<Id> pager(ns.rpc, ordinal, {}, {});
   while (pager.next()) {
-    for (size_t first = 0; first < pager.page().size(); first += kRecordsAskedMax) {
-      if (stop.stop_requested()) return fail(ECANCELED);
-      const auto ids = pager.page().subspan(first, std::min(pager.page().size() - first, kRecordsAskedMax));
-      if (auto mended = mend_copies(ns, ordinal, strays, {ids.begin(), ids.end()}); !mended) result = mended;
-    }
+    if (auto mended = mend_in_batches(ns, ordinal, strays, pager.page(), stop); !mended) result = mended;
+    if (stop.stop_requested()) return fail(ECANCELED);
   }
   return pager.status() ? result : pager.status();
 }

@@ -17,5 +17,8 @@ struct StrayCopies {
 // last call too. It does what it can, and returns the last error. EAGAIN: call it again.
 Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays,
                                  const std::stop_token& stop);
+// The same for these directories alone.
+Result<void> mend_missed_renames(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids,
+                                 const std::stop_token& stop);
 
 }  // namespace voldfs::dht

@@ -5,6 +5,7 @@
 #include "brick/base/clock.h"
 #include "dht/components.h"
 #include "dht/quota/missed_renames.h"
+#include "dht/quota/rename_watch.h"
 #include "dht/volume.h"
 
 namespace voldfs::dht {
@@ -46,27 +47,33 @@ void QuotaAgent::poll() {
 }
 
 void QuotaAgent::watch_paths() {
+  RenameWatch watch(*exchange_);
   std::pair<uint64_t, uint32_t> mended_for;  // the table's generation and its newest quota
-  for (int64_t pause_ms = 0, retry_ms = 0; mender_.wait(pause_ms);) {
-    pause_ms = kUsagePollMs;
+  for (int64_t pause_ms = 0, retry_ms = 0, rest_until_ms = 0; mender_.wait(pause_ms); pause_ms = kUsagePollMs) {
     const auto map = exchange_->follow_map();
     if (!map || map->quotas.limits.empty()) continue;
     const std::pair wanted(map->quotas.generation, map->quotas.limits.back().number);
-    if (wanted == mended_for || wanted.second == kWholeVolume) continue;
+    if (wanted.second == kWholeVolume) continue;
+    if (map->quotas.nests && !watch.poll()) mended_for = {};
+    const std::vector<Id> missed = watch.missed();
     const int64_t begun_ms = boottime_ms();
-    if (const auto mended = mend_paths(*map)) {
-      mended_for = wanted;
+    const bool is_whole = wanted != mended_for && begun_ms >= rest_until_ms;
+    if (!is_whole && (missed.empty() || (retry_ms != 0 && begun_ms < rest_until_ms))) continue;
+    if (const auto mended = mend_paths(*map, is_whole ? std::nullopt : std::optional(std::span(missed)))) {
+      if (is_whole) mended_for = wanted;
+      watch.forget(missed);
       retry_ms = 0;
     } else {
       if (retry_ms == 0) spdlog::info("quota_paths_unchecked reason=\"{}\"", mended.error());
       retry_ms = std::min(retry_ms + kUsagePollMs, kMenderRetryMaxMs);
     }
-    pause_ms = retry_ms + kMenderRestFactor * (boottime_ms() - begun_ms);
+    const int64_t ended_ms = boottime_ms();
+    rest_until_ms = std::max(rest_until_ms, ended_ms + retry_ms + kMenderRestFactor * (ended_ms - begun_ms));
   }
   stop_limit_.note_ended();
 }
 
-Explained<void> QuotaAgent::mend_paths(const VolumeMap& map) {
+Explained<void> QuotaAgent::mend_paths(const VolumeMap& map, std::optional<std::span<const Id>> ids) {
   VolumeOptions options;
   options.client = options_;
   options.client.cancel = stop_limit_.token_for(map);
@@ -74,8 +81,10 @@ Explained<void> QuotaAgent::mend_paths(const VolumeMap& map) {
   options.client.on_brick_down = client::OnBrickDown::kError;
   const auto volume = Volume::open(map, options_.secret, std::move(options), kMenderMountMs);
   if (!volume) return explain(volume.error());
-  return mend_missed_renames((*volume)->components().names, ordinal_, strays_, mender_.stop_token())
-      .map_error([](Error error) { return std::generic_category().message(error.code); });
+  const Namespace& names = (*volume)->components().names;
+  const auto mended = ids ? mend_missed_renames(names, ordinal_, strays_, *ids, mender_.stop_token())
+                          : mend_missed_renames(names, ordinal_, strays_, mender_.stop_token());
+  return mended.map_error([](Error error) { return std::generic_category().message(error.code); });
 }
 
 }  // namespace voldfs::dht

@@ -8,7 +8,8 @@
 namespace voldfs::dht {
 
 // Does for one brick's quotas what takes a client of the volume (docs/design/quotas.md). It keeps the other bricks'
-// figures fresh, and looks for missed renames at its start and after each new quota. Made and stopped by one thread.
+// figures fresh, and mends missed renames: those that it is told of, and all at its start and after each new quota.
+// Made and stopped by one thread.
 class QuotaAgent {
  public:
   static constexpr uint32_t kPatienceMs = 500;
@@ -24,7 +25,8 @@ class QuotaAgent {
  private:
   void poll();
   void watch_paths();
-  Explained<void> mend_paths(const VolumeMap& map);
+  // No `ids`: of all directories.
+  Explained<void> mend_paths(const VolumeMap& map, std::optional<std::span<const Id>> ids);
 
   const uint16_t ordinal_;
   const client::ClientOptions options_;

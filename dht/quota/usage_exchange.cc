@@ -56,6 +56,7 @@ void UsageExchange::set_peers(const VolumeMap* map) {
   options.volume = map->volume;
   options.cancel = stop_.get_token();
   for (const BrickEntry& entry : map->bricks) {
+    if (entry.ordinal == brick_.ordinal) own_link_ = std::make_shared<client::QueryLink>(address_of(entry), options);
     if (entry.ordinal == brick_.ordinal || entry.state == BrickState::kGone) continue;
     ++bricks_;
     Peer& peer = peers_[entry.ordinal];
@@ -142,14 +143,23 @@ std::vector<wire::QuotaRow> UsageExchange::last_rows(uint16_t ordinal) const {
   return rows;
 }
 
-Result<wire::QuotaOwner> UsageExchange::owner_at(uint16_t ordinal, const Id& directory) {
+std::vector<uint16_t> UsageExchange::answering() const {
+  std::vector<uint16_t> ordinals;
+  const std::lock_guard lock(mutex_);
+  for (const auto& [ordinal, peer] : peers_)
+    if (peer.link && !peer.is_silent) ordinals.push_back(ordinal);
+  return ordinals;
+}
+
+Result<wire::Reply> UsageExchange::ask(uint16_t ordinal, const wire::QuotaBody& body, std::span<const std::byte> data) {
   if (!follow_map()) return fail(ENOTCONN);
   std::unique_lock lock(mutex_);
-  const auto link = peers_.contains(ordinal) ? peers_.at(ordinal).link : nullptr;
+  std::shared_ptr<client::QueryLink> link = ordinal == brick_.ordinal ? own_link_ : nullptr;
+  const bool may_wait = body.query != wire::QuotaQuery::kCharge;  // names do not wait for the brick of their file
+  if (const auto peer = peers_.find(ordinal); peer != peers_.end() && (may_wait || !peer->second.is_silent))
+    link = peer->second.link;
   lock.unlock();
-  if (!link) return fail(ENOTCONN);
-  return link->ask(wire::Request(wire::Op::kQuota, wire::QuotaBody{.query = wire::QuotaQuery::kOwner, .id = directory}))
-      .and_then([](const wire::Reply& reply) { return reply.body<wire::QuotaOwner>(); });
+  return link ? link->ask(wire::Request(wire::Op::kQuota, body, {}, {}, data)) : fail(ENOTCONN);
 }
 
 }  // namespace voldfs::dht

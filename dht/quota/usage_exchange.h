@@ -29,8 +29,11 @@ class UsageExchange final : public wire::QuotaPeers {
   Figure figure(uint32_t number) const override;
   std::vector<wire::QuotaRow> last_rows(uint16_t ordinal) const override;
   void refresh() override;
-  Result<wire::QuotaOwner> owner_at(uint16_t ordinal, const Id& directory) override;
+  Result<wire::Reply> ask(uint16_t ordinal, const wire::QuotaBody& body, std::span<const std::byte> data) override;
 
+  uint16_t own_ordinal() const { return brick_.ordinal; }
+  // The other bricks that have answered the last time.
+  std::vector<uint16_t> answering() const;
   // The brick's newest map. Null: quotas are off.
   std::shared_ptr<const VolumeMap> follow_map();
   // Ends the threads, and all use of `brick`. The figures stay.
@@ -64,6 +67,7 @@ class UsageExchange final : public wire::QuotaPeers {
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable is_asked_, is_answered_;
   std::map<uint16_t, Peer> peers_;  // only grows
+  std::shared_ptr<client::QueryLink> own_link_;
   std::unordered_map<uint32_t, wire::QuotaUsage> sums_;
   uint64_t asked_ = 0, rounds_ = 0;
   size_t bricks_ = 1;

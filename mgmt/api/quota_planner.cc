@@ -1,5 +1,6 @@
 #include "brick/base/text/user_text.h"
 #include "mgmt/api/proposal.h"
+#include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/quota_paths.h"
 #include "mgmt/util/refusals.h"
 
@@ -16,8 +17,9 @@ Explained<void> check_not_nested(QuotaBricks& bricks, const std::string& path, c
     if (quota.directory != kRootId) others.push_back(quota.directory);
   if (directory == kRootId || std::ranges::count(others, directory) != 0) return {};
   const auto refuse = [&](const char* relation, const std::string& other) {
-    return explain(fmt::format("{} {} the quota of {}. Quotas do not nest, except in one on \"/\".",
-                               quote_for_message(path), relation, quote_for_message(other)));
+    return explain(fmt::format("{} {} the quota of {}. This volume's quotas nest only after: {}",
+                               quote_for_message(path), relation, quote_for_message(other),
+                               quota_upgrade_command(bricks.map().name)));
   };
   if (const auto above = std::ranges::find_first_of(way, others); above != way.end())
     return refuse("lies in", locate_directories(bricks, {*above}).at(*above).path);
@@ -44,7 +46,38 @@ Explained<void> consult_bricks(const Volume& volume, ChangeQuota& command) {
   const auto way = resolve_quota_path(bricks, path);
   if (!way) return explain(way.error());
   command.directory = way->back();
-  return sets ? check_not_nested(bricks, path, *way) : Explained<void>();
+  return sets && !volume.map.quotas.nests ? check_not_nested(bricks, path, *way) : Explained<void>();
+}
+
+// A brick of 0.3.0 has no version in its status.
+Explained<void> check_all_know_nesting(Proposal& proposal) {
+  const dht::VolumeMap& map = proposal.volume->map;
+  if (auto known = proposal.check_peers_know(kFormatOfNesting); !known) return known;
+  if (!map.started) return explain("Volume " + map.name + " is not started.");
+  proposal.ask_volume();
+  for (const BrickInstance& brick : instances_of(map)) {
+    const status::Brick& live = proposal.live.of(brick.id);
+    if (live.online && live.version.has_value()) continue;
+    return explain(fmt::format("Nothing was changed: brick {} {}", name_of(brick),
+                               live.online ? "runs an older voldbrick. Update voldfs there, and restart the brick."
+                                           : "does not answer, and may run an older voldbrick. Bring it back first."));
+  }
+  return {};
+}
+
+// `enable` also works beside servers of 0.3.0, and then leaves the volume with their rules.
+Explained<void> choose_quota_rules(Proposal& proposal, ChangeQuota& command) {
+  const QuotaTable& table = proposal.volume->map.quotas;
+  const bool upgrades = command.action == QuotaAction::kUpgrade;
+  if (!upgrades && (command.action != QuotaAction::kEnable || table.enabled)) return {};
+  const auto known = table.nests ? Explained<void>() : check_all_know_nesting(proposal);
+  if (known) command.nests = true;
+  if (known || upgrades) return known;
+  proposal.notes.push_back(
+      "A server runs an older release, or does not answer. So these quotas do not nest, and count holes. "
+      "When all servers are updated: " +
+      quota_upgrade_command(command.volume));
+  return {};
 }
 
 }  // namespace
@@ -53,11 +86,13 @@ Explained<void> consult_bricks(const Volume& volume, ChangeQuota& command) {
 Explained<Json> ChangeQuota::propose(Proposal& proposal) {
   const Request& request = proposal.request;
   ChangeQuota command{proposal.change(), *request.action, request.path, request.limit, request.percent};
-  const bool enables = command.action == QuotaAction::kEnable;  // only that may lock older programs out
+  const bool enables = command.action == QuotaAction::kEnable;
   if (!enables && !proposal.volume->map.quotas.enabled) return explain(quotas_are_off(command.volume));
   if (auto known = proposal.check_peers_know(kFormatOfQuotas); !known) return explain(known.error());
   if (auto asked = consult_bricks(*proposal.volume, command); !asked) return explain(asked.error());
-  if (enables && proposal.runs_older_programs())
+  if (auto chosen = choose_quota_rules(proposal, command); !chosen) return explain(chosen.error());
+  // Only these two may lock older programs out.
+  if ((enables || command.action == QuotaAction::kUpgrade) && proposal.runs_older_programs())
     proposal.notes.emplace_back("From now on, an older voldbrick cannot serve this volume.");
   return proposal.commit_within_limits(proposal.entry(command));
 }

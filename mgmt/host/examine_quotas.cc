@@ -19,6 +19,8 @@ std::string quotas_at_level(const QuotaSurvey& survey, QuotaLevel level) {
 
 }  // namespace
 
+std::string quota_upgrade_command(const std::string& volume) { return "voldctl volume quota " + volume + " upgrade"; }
+
 Json examine_quotas(const dht::VolumeMap& map, const QuotaSurvey& survey, const status::Bricks& bricks) {
   Json findings = Json::array();
   const auto warn = [&](const char* what, const std::string& where, const std::string& mend) {
@@ -34,6 +36,9 @@ Json examine_quotas(const dht::VolumeMap& map, const QuotaSurvey& survey, const 
        "The brick's log names them as quota_not_counted. It tries again by itself; a full disk needs room first.");
   warn("may not be enforced, because of an older map on", joined(survey.with_older_map),
        "A brick gets the map from the voldmgmt of its node. Start that, if it is down.");
+  warn("have the rules of release 0.3.0:",
+       map.quotas.nests ? "" : "they do not nest, they count holes, and mv(1) copies directories across their borders",
+       "When all servers are updated: " + quota_upgrade_command(map.name));
   std::vector<std::string> pinning;
   for (const dht::BrickEntry& brick : map.bricks)
     if (*bricks.of(brick.id).pinned_files != 0) pinning.push_back(name_of(brick));

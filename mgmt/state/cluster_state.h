@@ -131,7 +131,8 @@ inline constexpr uint32_t kFormatOfGrowth = 3;   // changes of bricks and weight
 inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, rotation of secrets
 inline constexpr uint32_t kFormatOfReplicas = 5;  // replicated volumes
 inline constexpr uint32_t kFormatOfQuotas = 6;    // volume-quota
-inline constexpr uint32_t kCommandsFormat = kFormatOfQuotas;
+inline constexpr uint32_t kFormatOfNesting = 7;   // quotas that nest
+inline constexpr uint32_t kCommandsFormat = kFormatOfNesting;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

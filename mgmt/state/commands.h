@@ -23,7 +23,7 @@ struct Proposal;
 using Planner = Explained<Json>(Proposal&);
 
 VOLDFS_ENUM(QuotaAction, kEnable, kDisable, kRecount, kDefaultSoftLimit, kLimitUsage, kLimitObjects, kRemove,
-            kRemoveObjects, kForget);
+            kRemoveObjects, kForget, kUpgrade);
 
 // What a user tells a Planner, as openapi.json describes it. Bricks are HOST:/PATH.
 struct Request {
@@ -226,7 +226,8 @@ struct ChangeQuota : VolumeChange {
   Maybe<uint64_t> limit{}, percent{};
   Maybe<Id> directory{};
   Maybe<std::vector<Id>> directories{};  // for kForget: they have been removed
-  VOLDFS_COMMAND_AFTER(VolumeChange, action, path, limit, percent, directory, directories);
+  Maybe<bool> nests{};                   // for kEnable and kUpgrade
+  VOLDFS_COMMAND_AFTER(VolumeChange, action, path, limit, percent, directory, directories, nests);
   Explained<void> check_limits(const ClusterState& after) const;
   static Planner propose;
 };

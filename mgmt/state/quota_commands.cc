@@ -49,10 +49,15 @@ Explained<void> edit_quotas(dht::VolumeMap& map, const ChangeQuota& command) {
   const uint64_t version = map.version + 1;
   const OpenEnum<QuotaAction>& action = command.action;
   if (action == QuotaAction::kEnable || action == QuotaAction::kDisable) {
-    if (table.enabled != (action == QuotaAction::kEnable)) table = {!table.enabled, version};
+    if (table.enabled != (action == QuotaAction::kEnable))
+      table = {.enabled = !table.enabled, .generation = version, .nests = table.nests || command.nests.value_or(false)};
     return {};
   }
   if (!table.enabled) return explain(quotas_are_off(map.name));
+  if (action == QuotaAction::kUpgrade && command.nests.value_or(false)) {
+    if (!std::exchange(table.nests, true)) table.generation = version;
+    return {};
+  }
   if (action == QuotaAction::kLimitUsage) return set_quota_limit(table, version, &Quota::bytes, command);
   if (action == QuotaAction::kLimitObjects) return set_quota_limit(table, version, &Quota::objects, command);
   if (action == QuotaAction::kRemove) return remove_quota_limit(table, &Quota::bytes, command);
@@ -73,7 +78,7 @@ Explained<void> edit_quotas(dht::VolumeMap& map, const ChangeQuota& command) {
 }  // namespace
 
 Explained<Json> ChangeQuota::apply(ClusterState& state) const {
-  auto target = volume_to_change(state, *this, kFormatOfQuotas);
+  auto target = volume_to_change(state, *this, nests.value_or(false) ? kFormatOfNesting : kFormatOfQuotas);
   if (!target) return explain(target.error());
   if (auto edited = edit_quotas(target->map, *this); !edited) return explain(edited.error());
   const bool already = target->map.quotas == state.volume(target->map.name)->map.quotas;

@@ -21,7 +21,7 @@ class Quotas : public testing::Test, protected MovingVolume {
  protected:
   static constexpr uint64_t kPlenty = uint64_t{1} << 40;
 
-  Quotas() : MovingVolume(3) {
+  explicit Quotas(bool nests = true) : MovingVolume(3), nests_(nests) {
     options_.volume = cluster.map().volume;
     options_.secret = cluster.secret();
     options_.connect_timeout_ms = 30'000;
@@ -45,13 +45,14 @@ class Quotas : public testing::Test, protected MovingVolume {
   }
 
   void recount() {
-    cluster.change_map([](dht::VolumeMap& map) { map.quotas.enabled = true, ++map.quotas.generation; });
+    cluster.change_map(
+        [this](dht::VolumeMap& map) { map.quotas.enabled = true, map.quotas.nests = nests_, ++map.quotas.generation; });
     await_count();
   }
-  // The limit is of `top_`, whose quota is the newest.
-  void limit(uint64_t bytes, uint64_t objects = 0) {
+  // The limit is of `top_` by default. The figures below are those of the newest quota.
+  void limit(uint64_t bytes, uint64_t objects = 0, const dht::NodePtr& dir = nullptr) {
     cluster.change_map([&](dht::VolumeMap& map) {
-      map.quotas.limits.push_back({++number_, top_->id(), {bytes}, {objects}});
+      map.quotas.limits.push_back({++number_, (dir ? dir : top_)->id(), {bytes}, {objects}});
     });
     await_count();
   }
@@ -94,7 +95,29 @@ class Quotas : public testing::Test, protected MovingVolume {
   client::ClientOptions options_;
   std::map<uint16_t, dht::QuotaAgent> agents_;
   uint32_t number_ = 0, names_ = 0;
+  bool nests_;
 };
+
+class QuotasOfRelease030 : public Quotas {
+ protected:
+  QuotasOfRelease030() : Quotas(false) {}
+};
+
+TEST_F(QuotasOfRelease030, FilesCross_ButDirectoriesDoNot_AndHolesCount_UntilTheyNest) {
+  limit(kPlenty);
+  const dht::NodePtr outside = mount->directory(mount->root, "outside");
+  const auto image = volume().create(outside, "image", 0600, O_RDWR, kRoot).value();
+  write(image.file, (8 << 20) - 1, "x");
+  volume().release(image.file, kRoot);
+  EXPECT_EQ(code(volume().rename(outside, "image", top_, "image", 0, kRoot)), 0);
+  EXPECT_EQ(code(volume().rename(mount->root, "outside", top_, "in", 0, kRoot)), EXDEV);
+  expect_blocks(2048);
+  EXPECT_EQ(nlohmann::json::parse(std::ifstream(cluster.brick_path(1) / ".voldfs/brick.json")).at("incompat"), 4);
+  nests_ = true;
+  recount();
+  EXPECT_EQ(code(volume().rename(mount->root, "outside", top_, "in", 0, kRoot)), 0);
+  expect_blocks(256 + 1);
+}
 
 TEST_F(Quotas, BricksThatFillOneAfterAnother_OvershootByLessThanASixteenth) {
   limit(320 * wire::kQuotaBlock);
@@ -207,6 +230,56 @@ TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
   expect_blocks(3);
 }
 
+TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
+  limit(kPlenty);
+  server::Faults& faults = cluster.brick(3).faults();
+  for (const char* prefix : {"first", "second"}) {  // the agent's first pass over all directories may mend one
+    const std::string name = cluster.name_at(1, mount->root, prefix);
+    const dht::NodePtr moved = mount->directory(mount->root, name),
+                       below = mount->directory(moved, cluster.name_at(1, moved));
+    make_empty(below, cluster.name_at(3, below));
+    const uint64_t before = used_blocks().value();
+    faults.dial(wire::Op::kDirUpdate).error = EIO;
+    ASSERT_EQ(code(volume().rename(mount->root, name, top_, cluster.name_at(1, top_, prefix), 0, kRoot)), 0);
+    expect_blocks(before + 2);
+    faults.dial(wire::Op::kDirUpdate).error = 0;
+    expect_blocks(before + 3);
+  }
+}
+
+TEST_F(Quotas, InnerQuota_CountsForTheOuter_AfterAnOrderlyStop_AndWhenItIsRemovedMeanwhile) {
+  const dht::NodePtr inner = mount->directory(top_, cluster.name_at(1, top_));
+  limit(kPlenty, 0, inner);
+  limit(kPlenty);
+  make_empty(inner, cluster.name_at(2, inner));
+  end(2, &Cluster::stop);
+  revive(2);
+  make_empty(inner, cluster.name_at(2, inner, "more"));
+  EXPECT_EQ(used_blocks(), 3U);
+  end(2, &Cluster::stop);
+  cluster.change_map([](dht::VolumeMap& map) { map.quotas.limits.erase(map.quotas.limits.begin()); });
+  revive(2);
+  expect_blocks(3);
+  EXPECT_EQ(code(volume().unlink(inner, cluster.name_at(2, inner), kRoot)), 0);
+  expect_blocks(2);
+}
+
+// As 0.3.0 has left such files.
+TEST_F(Quotas, FileWithNamesOnlyElsewhere_LeavesAtARecount) {
+  limit(kPlenty);
+  const dht::NodePtr outside = mount->directory(mount->root, cluster.name_at(1, mount->root, "outside"));
+  const std::string name = cluster.name_at(1, top_);
+  const dht::NodePtr file = volume().mknod(top_, name, S_IFREG, 0, kRoot).value().node;
+  for (const char* prefix : {"a", "b"})
+    ASSERT_EQ(code(volume().link(file, outside, cluster.name_at(1, outside, prefix), kRoot)), 0);
+  const auto path = cluster.brick_path(1) / top_->name().name / name;
+  ASSERT_EQ(::removexattr(path.c_str(), store::kXattrQuotaNames), 0);
+  ASSERT_EQ(code(volume().unlink(top_, name, kRoot)), 0);
+  expect_blocks(1);
+  recount();
+  expect_blocks(0);
+}
+
 TEST_F(Quotas, ParkedDirectories_BelowEachOther_AreCounted) {
   constexpr int kDepth = 8;
   dht::NodePtr dir = top_;
@@ -255,7 +328,8 @@ TEST_F(Quotas, TemporaryFile_CountsOnce) {
   const auto made = volume().tmpfile(top_, 0600, O_RDWR, kRoot).value();
   write(made.file, 5000, "x");
   expect_blocks(2);
-  EXPECT_EQ(code(volume().link(made.entry.node, mount->root, "outside", kRoot)), EXDEV);
+  EXPECT_EQ(code(volume().link(made.entry.node, mount->root, "outside", kRoot)), 0);
+  expect_blocks(0);
   EXPECT_EQ(code(volume().link(made.entry.node, top_, "inside", kRoot)), 0);
   volume().release(made.file, kRoot);
   volume().tell_releases();
@@ -264,13 +338,16 @@ TEST_F(Quotas, TemporaryFile_CountsOnce) {
 
 TEST_F(Quotas, MapThatAnOlderMountHasStripped_IsRefused) {
   dht::VolumeMap stripped = cluster.map();
-  stripped.quotas = {};
   ++stripped.version;
-  const std::string text = stripped.to_json();
-  EXPECT_EQ(code(client::ask(dht::address_of(stripped.bricks[0]), options_, wire::Op::kMapPut,
-                             std::as_bytes(std::span(text)))),
-            ESTALE);
-  EXPECT_EQ(nlohmann::json::parse(std::ifstream(cluster.brick_path(1) / ".voldfs/brick.json")).at("incompat"), 4);
+  stripped.quotas.nests = false;
+  for (const QuotaTable& known : std::array{stripped.quotas, QuotaTable()}) {
+    stripped.quotas = known;
+    const std::string text = stripped.to_json();
+    EXPECT_EQ(code(client::ask(dht::address_of(stripped.bricks[0]), options_, wire::Op::kMapPut,
+                               std::as_bytes(std::span(text)))),
+              ESTALE);
+  }
+  EXPECT_EQ(nlohmann::json::parse(std::ifstream(cluster.brick_path(1) / ".voldfs/brick.json")).at("incompat"), 12);
 }
 
 TEST_F(Quotas, AmongTenThousand_OneIsEnforced_AndOnlyItsChangeIsExchanged) {

@@ -80,9 +80,7 @@ def wrong_commands_change_nothing(site: Site) -> None:
     before = site.node.volumes()
     for path, cause in [("/none", "does not exist"), ("/.voldfs", "does not exist"), ("/early/file", "not a directory"),
                         ("/users/lovelace/symlink", "not a directory"), ("users", "does not begin"),
-                        ("/users/..", "contains"), ("/" + "x" * 300, "too long"), ("id:1", "not the id"),
-                        ("/users/lovelace/d0", 'lies in the quota of "/users/lovelace"'),
-                        ("/users", 'contains the quota of "/users/lovelace"')]:
+                        ("/users/..", "contains"), ("/" + "x" * 300, "too long"), ("id:1", "not the id")]:
         expect_refusal(site, cause, "limit-usage", path, "1GB")
     expect_refusal(site, "comma", "limit-usage", "/early", "1,5GB")
     expect_refusal(site, "no such limit", "remove-objects", "/early")
@@ -95,7 +93,7 @@ def full_quota_refuses_only_growth(site: Site) -> None:
     file = os.open(top / "file", os.O_RDWR | os.O_CREAT)
     os.write(file, bytes(MIB))
     site.enforce("limit-usage", "/full", "512KB")
-    for call, *arguments in [(os.write, file, b"x"), (os.ftruncate, file, MIB + 1), (os.mkdir, top / "new"),
+    for call, *arguments in [(os.write, file, b"x"), (os.mkdir, top / "new"),
                              (os.posix_fallocate, file, MIB, 1), (os.copy_file_range, file, file, 1, 0, MIB),
                              (os.symlink, "x", top / "new"), (os.mkfifo, top / "new"), (Path.touch, top / "new")]:
         def is_refused() -> None:  # on a busy machine another brick may hear late of the file
@@ -117,12 +115,14 @@ def full_quota_refuses_only_growth(site: Site) -> None:
 
 
 def gathered_writes_are_never_lost_silently(site: Site) -> None:
-    def write_far_away() -> None:
-        with open(top / "sparse", "wb", buffering=0) as file:
-            os.pwrite(file.fileno(), b"x", 2048 * MIB)
+    def write_after_the_room_has_gone() -> None:
+        with open(top / "gathered", "wb", buffering=0) as file:
+            site.enforce("limit-usage", "/roomy", "4KB")
+            file.write(bytes(2 * BLOCK))
 
     top = site.limited("roomy", "1GB")
-    expect("write or close", error_of(write_far_away), "EDQUOT")
+    expect("write or close", error_of(write_after_the_room_has_gone), "EDQUOT")
+    site.enforce("limit-usage", "/roomy", "1GB")
     site.expect_exact("roomy")
 
 
@@ -148,27 +148,135 @@ def objects_are_limited(site: Site) -> None:
     (top / "more").touch()
 
 
-def expect_borders(inside: Path, outside: Path) -> None:
+def expect_crossings(site: Site, root: Path, name: str) -> None:
+    """The quota of `name` has room for 1 MB, and is empty."""
+    inside, outside = root / name, root / f"{name}-outside"
     for number in range(NAMES):
-        for here, there in ((inside, outside), (outside, inside)):
-            source = here / f"d{number}/file"
-            source.parent.mkdir(parents=True)
-            source.touch()
-            expect("rename", error_of(source.rename, there / f"n{number}"), "EXDEV")
-            expect("rename of a directory", error_of(source.parent.rename, there / f"n{number}"), "EXDEV")
-            expect("link", error_of(os.link, source, there / f"n{number}"), "EXDEV")
-            source.rename(here / f"moved{number}")
+        small, large, there = outside / f"d{number}/small", outside / f"large{number}", inside / f"n{number}"
+        small.parent.mkdir(parents=True)
+        small.write_bytes(bytes(2 * BLOCK))
+        large.write_bytes(bytes(MIB + 1))
+        expect("what does not fit", [error_of(call, large, there) for call in (os.rename, os.link)], ["EDQUOT"] * 2)
+        large.unlink()
+        os.link(small, there)  # as sftp renames
+        small.unlink()
+        there.rename(small)
+        small.parent.rename(there)
+        if number % 2:
+            (there / "small").rename(outside / f"small{number}")
+        if number % 4 == 2:
+            there.rename(small.parent)
+    site.expect_exact(name)
 
 
-def borders_make_mv_copy(site: Site) -> None:
-    top, outside = site.limited("inside", "1GB"), site.root / "outside"
-    outside.mkdir()
-    expect_borders(top, outside)
-    run("mv", outside, top)
+def names_cross_borders(site: Site) -> None:
+    top, outside = site.limited("inside", "1MB"), site.root / "inside-outside"
+    expect_crossings(site, site.root, "inside")
+    (outside / "d2/large").write_bytes(bytes(2 * MIB))
+    (outside / "d2").rename(top / "tree")
     site.expect_exact("inside")
-    site.enforce("remove", "/inside")
-    (top / "outside").rename(outside)
-    site.limited("inside", "1GB")
+    for number in range(NAMES):
+        def is_refused() -> None:  # another brick may hear late of the tree
+            error = error_of((outside / "d6").rename, top / f"more{number}")
+            error_of((top / f"more{number}").rename, outside / "d6")
+            expect("a directory into a full quota", error, "EDQUOT")
+
+        eventually(is_refused)
+    for number in range(NAMES):
+        (top / "tree/small").rename(top / f"within{number}")
+        (top / f"within{number}").rename(top / "tree/small")
+    (top / "tree").rename(outside / "d2")
+    site.expect_exact("inside")
+
+
+def file_with_several_names_counts_once(site: Site) -> None:
+    def expect_files(*counts: int) -> None:
+        eventually(lambda: expect("files", [site.usage(name)[1] - 1 for name in ("one", "two")], list(counts)))
+
+    one, two, backup = site.limited("one", "1GB"), site.limited("two", "1GB"), site.root / "backup"
+    backup.mkdir()
+    for number in range(NAMES):
+        (one / f"f{number}").write_bytes(b"x")
+        for other in (one / f"again{number}", backup / f"a{number}", backup / f"b{number}", two / f"f{number}"):
+            other.hardlink_to(one / f"f{number}")
+    expect_files(NAMES, 0)
+    run("rm", *one.glob("f*"))
+    expect_files(NAMES, 0)
+    run("rm", *one.glob("again*"))
+    expect_files(0, NAMES)
+    run("rm", *two.glob("f*"))
+    expect_files(0, 0)
+    site.enforce("limit-usage", "/two", "1MB")
+    for name in ("first", "second"):
+        (one / name).touch()
+        (two / name).hardlink_to(one / name)
+    (one / "first").write_bytes(bytes(2 * MIB))
+    (one / "first").unlink()
+    eventually(lambda: expect("filling the next", error_of((one / "second").write_bytes, bytes(2 * MIB)), "EDQUOT"))
+
+
+def quotas_nest(site: Site) -> None:
+    def expect_all_exact(*names: str) -> None:
+        for name in names:
+            site.expect_exact(name)
+
+    ada, lab = site.limited("physics/lab/ada", "1MB"), site.root / "physics/lab"
+    site.limited("physics", "2MB")
+    (ada / "directory").mkdir()
+    (ada / "spare").write_bytes(bytes(50 * BLOCK))
+    fill(ada, "own", 25 * BLOCK)
+    expect("room beside the inner quota", fill(lab, "shared", 25 * BLOCK) >= 8, True)
+    (ada / "spare").rename(lab / "spare")
+    fill(lab, "rest", BLOCK)
+    site.limited("physics/lab", "1GB")
+    expect("df", (os.statvfs(lab).f_blocks * BLOCK, os.statvfs(lab).f_bavail < 25), (1024 * MIB, True))
+    for number in range(NAMES):
+        (ada / "own0").rename(lab / f"out{number}")  # enters no quota
+        (lab / f"out{number}").rename(ada / "own0")
+        (ada / "directory").rename(lab / f"out{number}")
+        (lab / f"out{number}").rename(ada / "directory")
+    expect_all_exact("physics", "physics/lab", "physics/lab/ada")
+    site.enforce("remove", "/physics/lab")
+    expect_all_exact("physics", "physics/lab/ada")
+    ctime = (ada / "own1").stat().st_ctime_ns
+    lab.rename(site.limited("chemistry", "1GB") / "lab")
+    expect_all_exact("physics", "chemistry", "chemistry/lab/ada")
+    expect("the ctime in a moved quota", (site.root / "chemistry/lab/ada/own1").stat().st_ctime_ns, ctime)
+    site.change("stop")
+    site.change("start")
+    eventually(lambda: expect("a write", error_of((site.root / "chemistry/lab/ada/own1").write_bytes, b"x"), "ok"))
+    expect_all_exact("physics", "chemistry", "chemistry/lab/ada")
+
+
+def holes_do_not_count(site: Site) -> None:
+    def write_until_refused(step: int, grows_first: bool) -> int:
+        for offset in range(0, 64 * MIB, step):
+            if grows_first:
+                os.ftruncate(file, offset + step)
+            if (error := error_of(os.pwrite, file, b"x" * step, offset)) != "ok":
+                break
+        expect("the error at the limit", error, "EDQUOT")
+        site.expect_exact("thin")
+        return offset
+
+    top = site.limited("thin", "8MB")
+    file = os.open(top / "image", os.O_RDWR | os.O_CREAT)
+    os.ftruncate(file, 1 << 40)
+    site.expect_exact("thin")
+    expect("allocating it", error_of(os.posix_fallocate, file, 0, 9 * MIB), "EDQUOT")
+    expect("what fits", 7 * MIB <= write_until_refused(16 * BLOCK, False) <= 8 * MIB, True)
+    os.pwrite(file, b"y" * MIB, MIB)
+    run("fallocate", "--punch-hole", "--offset=0", "--length=5M", top / "image")
+    site.expect_exact("thin")
+    os.pwrite(file, b"z" * MIB, 2 << 40)
+    site.expect_exact("thin")
+    os.ftruncate(file, 0)
+    expect("what fits in small steps", write_until_refused(16 * BLOCK, True), 8 * MIB)
+    os.setxattr(file, "user.slack", bytes(3000))  # a block that hides a hole from st_blocks
+    for grows_by, skips in ((BLOCK, 0), (MIB - 2 * BLOCK, MIB)):
+        os.ftruncate(file, 8 * MIB + grows_by)
+        expect("beyond the limit", error_of(os.pwrite, file, bytes(BLOCK), 8 * MIB + skips), "EDQUOT")
+    os.close(file)
 
 
 def root_quota_holds_the_others(site: Site) -> None:
@@ -202,8 +310,7 @@ def soft_limit_shows_everywhere(site: Site) -> None:
 def older_programs_are_held(site: Site, old: Build, name: str) -> None:
     site.limited(name, "1MB")
     root = site.mount(name, transport="auto", build=old)
-    (root / f"{name}-outside").mkdir()
-    expect_borders(root / name, root / f"{name}-outside")
+    expect_crossings(site, root, name)
     fill(root / name, "file", 100_000)
     site.expect_exact(name)
 
@@ -226,7 +333,6 @@ def everything_works_without_management(site: Site) -> None:
 def disabling_ends_all_limits(site: Site) -> None:
     site.quota("disable")
     eventually(lambda: expect("a write", error_of((site.root / "alone/large").write_bytes, bytes(2 * MIB)), "ok"))
-    eventually(lambda: expect("a rename", error_of((site.root / "alone/file0").rename, site.root / "file0"), "ok"))
     eventually(lambda: site.quota("enable"))
     expect("limits", site.quota("list")["quotas"], [])
     site.limited("alone", "1GB")
@@ -241,7 +347,8 @@ def main(work: Path) -> None:
     site = Site(work, Build.at("new", options.build), [work / f"b{each}" for each in range(count)], options.replica)
     for step in (files_that_were_open_before_are_counted, existing_tree_is_counted_and_followed,
                  wrong_commands_change_nothing, full_quota_refuses_only_growth, gathered_writes_are_never_lost_silently,
-                 writers_overshoot_no_more_than_promised, objects_are_limited, borders_make_mv_copy,
+                 writers_overshoot_no_more_than_promised, objects_are_limited, names_cross_borders,
+                 file_with_several_names_counts_once, quotas_nest, holes_do_not_count,
                  root_quota_holds_the_others, soft_limit_shows_everywhere, everything_works_without_management):
         print(step.__name__)
         step(site)

@@ -15,6 +15,7 @@ from harness.checks import WAIT_S, Failed, eventually, expect, run
 from harness.cluster import DONE, Node
 
 BLOCK, MIB = 4096, 1 << 20
+SLACK = 8 * BLOCK  # of st_blocks, for attributes and extent trees. It moves only a sparse file, by one MiB
 
 
 def error_of(call: Callable[..., object], *arguments: object) -> str:
@@ -26,14 +27,36 @@ def error_of(call: Callable[..., object], *arguments: object) -> str:
     return "ok"
 
 
-def walked_usage(top: Path, open_files: Iterable[int] = ()) -> tuple[int, int]:
-    """Returns the bytes and the objects."""
+def counted_bytes(file: os.stat_result, slack: int = 0) -> int:
+    """`slack`: the bytes on the disk may have been so many more when the brick looked."""
+    if stat.S_ISDIR(file.st_mode):
+        return BLOCK
+    holes = max(0, file.st_size - max(0, file.st_blocks * 512 + slack)) // MIB * MIB
+    return max(1, -(-(file.st_size - holes) // BLOCK)) * BLOCK
+
+
+def walk(top: Path, open_files: Iterable[int] = ()) -> list[os.stat_result]:
+    """Returns a file once for each name."""
     try:
-        found = [*map(os.fstat, open_files), *(path.lstat() for path in top.rglob("*"))]
+        return [*map(os.fstat, open_files), *(path.lstat() for path in top.rglob("*"))]
     except OSError as error:
         raise Failed(f"the walk of {top}: {error}") from error
-    sizes = {each.st_ino: 0 if stat.S_ISDIR(each.st_mode) else each.st_size for each in found}
-    return sum(max(1, -(-size // BLOCK)) for size in sizes.values()) * BLOCK, len(sizes) + 1
+
+
+def sum_of(files: Iterable[os.stat_result], slack: int = 0) -> tuple[int, int]:
+    """Returns the bytes, and the objects with the quota's own directory."""
+    sizes = {each.st_ino: counted_bytes(each, slack) for each in files}
+    return sum(sizes.values()), len(sizes) + 1
+
+
+def expect_between(what: str, used: tuple[int, int], least: list[os.stat_result], most: list[os.stat_result],
+                   slack: int = SLACK) -> None:
+    low, high = sum_of(least, -slack), sum_of(most, slack)
+    expect(f"{what}: {low} <= {used} <= {high}", all(low[i] <= used[i] <= high[i] for i in (0, 1)), True)
+
+
+def walked_usage(top: Path, open_files: Iterable[int] = ()) -> tuple[int, int]:
+    return sum_of(walk(top, open_files))
 
 
 class Site:
@@ -84,8 +107,11 @@ class Site:
         return quota["bytes"]["used"], quota["objects"]["used"]
 
     def expect_exact(self, name: str, open_files: Iterable[int] = (), within_s: float = WAIT_S) -> None:
-        eventually(lambda: expect(f"usage of /{name}", self.usage(name), walked_usage(self.root / name, open_files)),
-                   within_s)
+        def is_exact() -> None:
+            found = walk(self.root / name, open_files)
+            expect_between(f"usage of /{name}", self.usage(name), found, found)
+
+        eventually(is_exact, within_s)
 
 
 def pid_of(brick: Path) -> int:

@@ -185,6 +185,7 @@ def check(build, archive, scratch):
     expect("the changed tree", look(mount)["tree"], changed["tree"])
     if stored["kind"] == "quotas-quarantine":
         quotas.expect_enforced(cluster, mount.path)
+        quotas.upgrade(cluster, mount.path)
         expect_quarantine(cluster, mount, stored["quarantine"], scratch)
     mount.unmount()
     if cluster.is_one_set:

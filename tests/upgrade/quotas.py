@@ -1,4 +1,4 @@
-"""A quota that a release has set must keep its figures, and be enforced."""
+"""A quota that a release has set must keep its figures and be enforced, also after its upgrade."""
 
 from pathlib import Path
 
@@ -17,9 +17,13 @@ def set_up(cluster: Cluster, mount: Path) -> None:
     expect_figures(cluster)
 
 
+def listed(cluster: Cluster) -> list[dict]:
+    return cluster.first.ask("volume", "quota", VOLUME, "list")["quotas"]
+
+
 def expect_figures(cluster: Cluster) -> None:
     def exact() -> None:
-        (quota,) = cluster.first.ask("volume", "quota", VOLUME, "list")["quotas"]
+        quota = listed(cluster)[0]
         expect("the quota's usage and limits",
                [(quota[of]["used"], quota[of]["hard_limit"]) for of in ("bytes", "objects")],
                [(FILES * FILE_BYTES, LIMIT_BYTES), (FILES + 1, LIMIT_OBJECTS)])
@@ -38,3 +42,32 @@ def expect_enforced(cluster: Cluster, mount: Path) -> None:
         raise Failed(f"a write beyond the quota: {outcome}")
     (mount / "limited/large").unlink()
     expect_figures(cluster)
+
+
+def upgrade_commands(cluster: Cluster) -> list[list[str]]:
+    mends = [each["mend"] for each in cluster.first.ask("doctor", statuses=(0, 1))["findings"]]
+    return [mend.partition("voldctl ")[2].split() for mend in mends if mend.endswith(" upgrade")]
+
+
+def expect_no_upgrade(cluster: Cluster) -> None:
+    """While a server is old."""
+    error = cluster.first.ask("volume", "quota", VOLUME, "upgrade", statuses=(1,))["error"]
+    expect(f"the cause in {error!r}", "older" in error, True)
+
+
+def upgrade(cluster: Cluster, mount: Path) -> None:
+    inner = mount / "limited/inner"
+    inner.mkdir()
+    nest = ("volume", "quota", VOLUME, "limit-usage", "/limited/inner", "64KB")
+    eventually(lambda: expect("the remedy", "upgrade" in cluster.first.ask(*nest, statuses=(1,))["error"], True))
+    eventually(lambda: expect("doctor's remedies", len(upgrade_commands(cluster)), 1))
+    eventually(lambda: cluster.first.ctl(*upgrade_commands(cluster)[0], statuses=DONE))
+    expect("doctor's remedies", upgrade_commands(cluster), [])
+    eventually(lambda: cluster.first.ctl(*nest))
+    (mount / "limited/0").rename(inner / "0")
+    run("truncate", "--size=1T", inner / "thin")
+    eventually(lambda: expect("the files", [each["files"] for each in listed(cluster)], [FILES + 1, 2]))
+    (inner / "thin").unlink()
+    (inner / "0").rename(mount / "limited/0")
+    inner.rmdir()
+    expect_enforced(cluster, mount)

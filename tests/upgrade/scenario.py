@@ -316,11 +316,16 @@ class ReplicatedScenario(Scenario):
             with self.step("the old programs set a quota"):
                 quotas.set_up(self.cluster, self.mounts[0].path)
         self.update_servers()
+        if self.has_quotas:
+            with self.step("doctor's command makes the quota nest, under old mounts"):
+                quotas.upgrade(self.cluster, self.mounts[0].path)
         self.workload.checkpoint(last=True)
         self.update_mounts()
         self.finish()
 
     def before_brick_update(self, node: Node) -> None:
+        if self.has_quotas and node is self.cluster.nodes[-1]:
+            eventually(lambda: quotas.expect_no_upgrade(self.cluster))
         eventually(lambda: self.cluster.first.ctl("volume", "ok-to-stop", node.address))
 
     def check_stage(self, updated: int) -> None:

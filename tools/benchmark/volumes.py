@@ -170,7 +170,7 @@ class Voldfs(Volume):
         document = json.loads(Path(self.map_file).read_text())
         version = document["version"] + 1
         limited = os.getxattr(self.paths[0] + directory, "trusted.voldfs.id").hex()
-        quotas = {"enabled": True, "generation": version, "soft_percent": 80,
+        quotas = {"enabled": True, "generation": version, "soft_percent": 80, "nests": True,
                   "limits": [f"{version} {limited} {limit_bytes} 0 0 0"]}
         write_map(self.map_file, document | {"version": version, "quotas": quotas})
 

@@ -26,14 +26,12 @@ std::string bash_word(std::string_view text) {
 std::string exact_size_text(uint64_t size) {
   constexpr std::array kUnits{"B", "KB", "MB", "GB", "TB", "PB"};
   size_t unit = 0;
-  for (; size % 1024 == 0 && unit + 1 < kUnits.size(); ++unit) size /= 1024;
+  for (; size != 0 && size % 1024 == 0 && unit + 1 < kUnits.size(); ++unit) size /= 1024;
   return std::to_string(size) + kUnits.at(unit);
 }
 
 // Empty: nothing is in the way.
 std::string obstacle_to_quota(const std::string& path, uint64_t limit, const std::set<std::string>& kept) {
-  for (size_t end = path.find('/', 1); end != std::string::npos; end = path.find('/', end + 1))
-    if (kept.contains(path.substr(0, end))) return "it lies in the quota of " + bash_word(path.substr(0, end));
   if (!is_utf8(path)) return "its path is not UTF-8";
   if (limit == 0 || limit > kQuotaLimitMax) return "its limit is out of range";
   return kept.size() < kQuotasMax || kept.contains(path) ? ""

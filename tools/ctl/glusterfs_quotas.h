@@ -5,7 +5,7 @@
 namespace voldfs::ctl {
 
 // The commands that set GlusterFS's limits again once the brick is adopted, and the limits that voldfs cannot have.
-// Of nested quotas the outer one is kept, so that nothing becomes unlimited. Empty if there are none.
+// Empty if there are none.
 std::string restoring_commands(const std::string& brick, std::vector<GlusterfsQuota> quotas);
 
 }  // namespace voldfs::ctl

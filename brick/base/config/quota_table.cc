@@ -36,6 +36,7 @@ Explained<QuotaTable> QuotaTable::of_map(const nlohmann::json& map) try {
   const auto found = map.find("quotas");
   if (found == map.end()) return QuotaTable{};
   QuotaTable table{found->at("enabled"), found->at("generation"), found->at("soft_percent")};
+  table.nests = found->value("nests", false);
   const nlohmann::json& rows = found->at("limits");
   if (table.generation == 0 || table.soft_percent == 0 || table.soft_percent > 100 || rows.size() > kQuotasMax)
     return explain("a value of \"quotas\" is out of range");
@@ -57,8 +58,10 @@ nlohmann::json QuotaTable::to_json() const {
   for (const Quota& quota : limits)
     rows.push_back(fmt::format("{} {} {} {} {} {}", quota.number, quota.directory.hex(), quota.bytes.hard,
                                quota.bytes.soft_percent, quota.objects.hard, quota.objects.soft_percent));
-  return {
+  nlohmann::json table{
       {"enabled", enabled}, {"generation", generation}, {"soft_percent", soft_percent}, {"limits", std::move(rows)}};
+  if (nests) table["nests"] = true;
+  return table;
 }
 
 }  // namespace voldfs

@@ -36,6 +36,8 @@ struct QuotaTable {
   uint64_t generation = 0;  // bricks count anew when it changes; 0: quotas have never been on
   uint32_t soft_percent = 80;
   std::vector<Quota> limits{};  // by number
+  // Quotas nest, directories cross their borders, and holes do not count. It stays on, and 0.3.0 does not know it.
+  bool nests = false;
 
   // Takes the whole map, which need not have the key.
   static Explained<QuotaTable> of_map(const nlohmann::json& map);

@@ -15,6 +15,8 @@ inline constexpr char kXattrBrick[] = "trusted.voldfs.brick";
 inline constexpr char kXattrCtime[] = "trusted.voldfs.ctime";
 inline constexpr char kXattrKey[] = "trusted.voldfs.k";
 inline constexpr char kXattrQuota[] = "trusted.voldfs.q";
+inline constexpr char kXattrQuotaNames[] = "trusted.voldfs.qn";
+inline constexpr char kXattrHoles[] = "trusted.voldfs.qh";
 inline constexpr char kXattrProbe[] = "trusted.voldfs.probe";
 
 // Whether the attribute is voldfs's own, which no client sees or changes.

@@ -190,9 +190,11 @@ Result<void> op_fallocate(Call& call) {
   const bool allocates = (body->mode & ~uint32_t{FALLOC_FL_KEEP_SIZE | FALLOC_FL_ZERO_RANGE}) == 0;
   if (auto room = allocates ? check_room_for(call, *file, body->offset, body->length) : Result<void>(); !room)
     return room;
-  store::CountedInode counted(&call.store.quotas(), file->fd());
-  if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
-  if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
+  {
+    store::CountedInode counted(&call.store.quotas(), file->fd());
+    if (auto room = admit_allocation(call.store, counted, *body); !room) return room;
+    if (auto done = store::allocate(*file, body->mode, body->offset, body->length, caller); !done) return done;
+  }
   auto entry = store::entry_of(call.store, *file);
   if (!entry) return fail(entry.error());
   call.reply.set_body(*entry);

@@ -7,7 +7,7 @@
 #include "brick/server/ops/changed_directories.h"
 #include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/ops_object.h"
-#include "brick/server/ops/quota_rules.h"
+#include "brick/server/ops/quota_border.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
@@ -154,7 +154,10 @@ Result<void> op_rename(Call& call) {
   if (!from) return fail(from.error());
   auto to = enter(call, body->to);
   if (!to) return fail(to.error());
-  if (auto same = check_quota_border(call.store, {body->from.id, {}}, body->to.id); !same) return same;
+  QuotaBorder there(call.store), back(call.store);
+  if (auto fits = there.admit_rename(**from, call.request.name, **to); !fits) return fits;
+  if (body->flags & RENAME_EXCHANGE)
+    if (auto fits = back.admit_rename(**to, call.request.name2, **from); !fits) return fits;
   wire::EntryBody met{};
   const store::CallerScope scope(credentials_for_name(call));
   auto reply =
@@ -171,9 +174,10 @@ Result<void> op_link(Call& call) {
   if (!body) return fail(body.error());
   auto dir = enter(call, body->dir);
   if (!dir) return fail(dir.error());
+  QuotaBorder border(call.store);
+  if (auto fits = border.admit_link(*body); !fits) return fits;
   wire::EntryBody met{};
   const store::CallerScope scope(credentials_for_name(call));
-  if (auto same = check_quota_border(call.store, *body); !same) return same;
   auto entry = store::link_object(call.store, *dir, std::string(call.request.name), *body,
                                   note_change(call, body->dir.id, {}, 0), met);
   if (!entry) return refuse(call, entry.error(), met);

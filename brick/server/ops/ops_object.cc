@@ -94,9 +94,13 @@ Result<void> op_setattr(Call& call) {
   if (!object) return fail(object.error());
   const auto caller = store::Credentials::of(call.request.header);
   const bool resizes = object->is_file() && (body->valid & wire::kSetSize);
-  store::CountedInode counted(resizes ? &call.store.quotas() : nullptr, object->fd());
-  if (auto room = counted.admit_size(body->attr.size); !room) return room;
-  return answer_changed(call, *object, store::set_attr(call.store, *object, *body, caller));
+  const auto set_counted = [&] {
+    store::CountedInode counted(resizes ? &call.store.quotas() : nullptr, object->fd());
+    return counted.admit_size(body->attr.size).and_then([&] {
+      return store::set_attr(call.store, *object, *body, caller);
+    });
+  };
+  return answer_changed(call, *object, set_counted());
 }
 
 Result<void> op_readlink(Call& call) {

@@ -1,10 +1,13 @@
 #include "brick/server/ops/ops_quota.h"
 
+#include <fcntl.h>
+
 #include "brick/server/ops/operations.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/entry_marks.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/names_entry.h"
+#include "brick/store/entry/object.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/tables/name_lock.h"
@@ -64,6 +67,28 @@ Result<void> tell_quota_places(store::Store& store, std::span<const std::byte> a
   return {};
 }
 
+void tell_quotas_of(const store::QuotaLedger& ledger, uint32_t label, wire::ReplyBuilder& reply) {
+  const std::vector<uint32_t> numbers = ledger.quotas_of(label);
+  wire::append_bytes(reply.data, std::as_bytes(std::span(numbers)));
+}
+
+Result<void> tell_quota_charge(store::Store& store, std::span<const std::byte> asked, wire::ReplyBuilder& reply) {
+  const auto ref = wire::take_value<wire::ObjectRef>(asked);
+  if (!ref || !asked.empty()) return fail(EPROTO);
+  const auto file = store::find_object(store, 0, *ref, 0, O_RDONLY);
+  const auto charge = file ? store::read_file_charge(store.quotas(), file->fd()) : fail(file.error());
+  if (!charge) return fail(charge.error());
+  reply.set_body(charge->usage);
+  tell_quotas_of(store.quotas(), charge->label, reply);
+  return {};
+}
+
+void tell_quota_renames(store::Store& store, const wire::QuotaBody& asked, wire::ReplyBuilder& reply) {
+  std::vector<wire::QuotaRename> renames;
+  reply.set_body(store.quotas().renames().tell(asked.id, asked.since, renames));
+  wire::append_bytes(reply.data, std::as_bytes(std::span(renames)));
+}
+
 }  // namespace
 
 Result<void> answer_quota(store::Store& store, const wire::RequestView& request, wire::ReplyBuilder& reply) {
@@ -85,6 +110,7 @@ Result<void> answer_quota(store::Store& store, const wire::RequestView& request,
     case wire::QuotaQuery::kOwner:
       return store::quota_of_directory(store, body->id).map([&](uint32_t number) {
         reply.set_body(wire::QuotaOwner{map_version == ledger.map_version() ? map_version : 0, number});
+        tell_quotas_of(ledger, number, reply);
       });
     case wire::QuotaQuery::kSpace:
       if (peers) peers->refresh();
@@ -96,6 +122,8 @@ Result<void> answer_quota(store::Store& store, const wire::RequestView& request,
         reply.set_body(child);
       });
     case wire::QuotaQuery::kPlaces: return tell_quota_places(store, request.data, reply);
+    case wire::QuotaQuery::kCharge: return tell_quota_charge(store, request.data, reply);
+    case wire::QuotaQuery::kRenames: tell_quota_renames(store, *body, reply); return {};
   }
   return fail(EINVAL);
 }

@@ -2,7 +2,7 @@
 
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_name.h"
-#include "brick/server/ops/quota_rules.h"
+#include "brick/server/ops/quota_border.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
@@ -28,8 +28,8 @@ Result<void> answer(Call& call, const Result<store::TxnValue>& txn, wire::TxnSta
 }
 
 // A request that is sent again may have been decided before the quota was set.
-Result<void> check_border_of(Call& call, const wire::TxnRecord& txn) {
-  const auto same = check_quota_border(call.store, txn.from, txn.to.dir);
+Result<void> check_border_of(Call& call, QuotaBorder& border, const wire::TxnRecord& txn) {
+  const auto same = border.admit_rename(txn);
   return same || store::txn_status(call.store, txn.txn) ? Result<void>() : same;
 }
 
@@ -58,7 +58,8 @@ void append_entry(std::vector<std::byte>& list, const store::TxnValue& txn) {
 Result<void> op_txn_prepare(Call& call) {
   auto record = call.request.as<wire::TxnRecord>();
   if (!record) return fail(record.error());
-  if (auto same = check_border_of(call, *record); !same) return same;
+  QuotaBorder border(call.store);
+  if (auto same = check_border_of(call, border, *record); !same) return same;
   const store::TxnValue txn{*record, std::string(call.request.name), std::string(call.request.name2)};
   // A link or a new file takes its place before the commit.
   wire::EntryBody met{};
@@ -70,7 +71,8 @@ Result<void> op_txn_prepare(Call& call) {
 Result<void> op_txn_decide(Call& call) {
   auto record = call.request.as<wire::TxnRecord>();
   if (!record) return fail(record.error());
-  if (auto same = check_border_of(call, *record); !same) return same;
+  QuotaBorder border(call.store);
+  if (auto same = check_border_of(call, border, *record); !same) return same;
   const store::TxnValue txn{*record, std::string(call.request.name), std::string(call.request.name2)};
   wire::EntryBody met{};
   auto decided = store::decide_txn(call.store, txn, note_change(call, {}, {}, 0), met);

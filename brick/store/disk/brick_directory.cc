@@ -216,9 +216,11 @@ Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
   Identity raised = identity_;
   raised.has_moves |= next.moves.are_on;
   raised.has_quotas |= next.quotas->enabled;
-  if (raised.has_moves == identity_.has_moves && raised.has_quotas == identity_.has_quotas) return {};
+  raised.has_nested_quotas |= next.quotas->nests;
+  const auto features = [](Identity& of) { return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas); };
+  if (features(raised) == features(identity_)) return {};
   const auto written = write_identity(dot_.get(), raised);
-  if (written) identity_.has_moves = raised.has_moves, identity_.has_quotas = raised.has_quotas;
+  if (written) features(identity_) = features(raised);
   return written;
 }
 

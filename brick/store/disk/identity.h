@@ -17,7 +17,8 @@ struct Identity {
   bool has_moves = false;   // bit 1 of `incompat`
   Id replica{};             // its voter id (brick/base/config/replica_entry.h); none: the brick is not replicated
   bool is_witness = false;
-  bool has_quotas = false;  // bit 4 of `incompat`
+  bool has_quotas = false;         // bit 4 of `incompat`
+  bool has_nested_quotas = false;  // bit 8
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

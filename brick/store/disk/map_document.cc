@@ -119,9 +119,10 @@ Explained<MapDocument> MapDocument::parse(std::string_view text) {
 
 MapOrder MapDocument::order_of(const MapDocument& found) const {
   const MapOrder order = compare_maps(age(), found.age());
-  const bool has = quotas->was_ever_enabled(), gets = found.quotas->was_ever_enabled();
-  if (order == MapOrder::kSame && !has && gets) return MapOrder::kNewer;
-  if (order == MapOrder::kNewer && has && !gets && incarnation == found.incarnation) return MapOrder::kOlder;
+  const std::pair has(quotas->was_ever_enabled(), quotas->nests);
+  const std::pair gets(found.quotas->was_ever_enabled(), found.quotas->nests);
+  if (order == MapOrder::kSame && has < gets) return MapOrder::kNewer;
+  if (order == MapOrder::kNewer && gets < has && incarnation == found.incarnation) return MapOrder::kOlder;
   return order;
 }
 

@@ -52,7 +52,8 @@ struct MapDocument {
   std::shared_ptr<const QuotaTable> quotas = std::make_shared<QuotaTable>();
 
   static Explained<MapDocument> parse(std::string_view text);
-  // As compare_maps(). But an older mount passes a map on without its quotas, and the whole one is newer than that.
+  // As compare_maps(). But an older mount passes a map on without its quotas, or without their key "nests". The whole
+  // one is newer than that.
   MapOrder order_of(const MapDocument& found) const;
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
   // Whether `later` has the bricks, replicas and layout that this map has gained since the volume was created. A map

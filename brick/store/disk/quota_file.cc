@@ -15,13 +15,17 @@ constexpr size_t kQuotaFilePage = 4096;
 struct QuotaFileHead {
   uint64_t generation;
   int64_t counted_at_s;
-  uint64_t seal;  // 0: not exact
-  uint64_t reserved;
+  uint64_t seal;    // 0: not exact
+  uint64_t nested;  // the number of NestedQuotas, which follow the rows
 };
 static_assert(sizeof(QuotaFileHead) == sizeof(wire::QuotaRow), "no row spans two sectors");
 
-uint64_t quota_seal(const std::vector<wire::QuotaRow>& rows) {
-  return XXH3_64bits(rows.data(), std::span(rows).size_bytes()) | 1U;
+struct NestedQuota {
+  uint32_t inner, outer;
+};
+
+uint64_t quota_seal(std::span<const std::byte> after_head) {
+  return XXH3_64bits(after_head.data(), after_head.size()) | 1U;
 }
 
 }  // namespace
@@ -32,17 +36,23 @@ Result<QuotaFile::Content> QuotaFile::read() {
   image_ = std::move(*text);
   std::span<const std::byte> rest = std::as_bytes(std::span(image_));
   const auto head = wire::take_value<QuotaFileHead>(rest).value_or(QuotaFileHead{});
-  Content content{head.generation, head.counted_at_s};
+  Content content{head.generation, head.counted_at_s, head.seal == quota_seal(rest)};
+  auto nested = rest.last(std::min(head.nested, rest.size() / sizeof(NestedQuota)) * sizeof(NestedQuota));
+  rest = rest.first(rest.size() - nested.size());
   while (const auto row = wire::take_value<wire::QuotaRow>(rest)) content.rows.push_back(*row);
-  content.is_exact = head.seal == quota_seal(content.rows);
+  while (const auto each = wire::take_value<NestedQuota>(nested)) content.outers[each->inner] = each->outer;
+  content.is_exact &= rest.empty() && content.outers.size() == head.nested;
   return content;
 }
 
 Result<void> QuotaFile::write(const Content& content) {
-  const QuotaFileHead head{content.generation, content.counted_at_s, content.is_exact ? quota_seal(content.rows) : 0,
-                           0};
+  std::vector<std::byte> body;
+  wire::append_bytes(body, std::as_bytes(std::span(content.rows)));
+  for (const auto& [inner, outer] : content.outers) wire::append_bytes(body, wire::bytes_of(NestedQuota{inner, outer}));
+  const QuotaFileHead head{content.generation, content.counted_at_s, content.is_exact ? quota_seal(body) : 0,
+                           content.outers.size()};
   std::string image(reinterpret_cast<const char*>(&head), sizeof head);
-  image.append(reinterpret_cast<const char*>(content.rows.data()), std::span(content.rows).size_bytes());
+  image.append(reinterpret_cast<const char*>(body.data()), body.size());
   if (image == image_) return {};
   const auto written = write_changes(image);
   image_ = written ? std::move(image) : "";

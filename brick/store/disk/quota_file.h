@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <string>
 #include <vector>
 
@@ -18,6 +19,7 @@ class QuotaFile {
     int64_t counted_at_s = 0;  // the end of the last recount
     bool is_exact = false;     // it was written at an orderly stop, and is whole
     std::vector<wire::QuotaRow> rows{};
+    std::map<uint32_t, uint32_t> outers{};  // the quota that each nested one lies in
   };
 
   explicit QuotaFile(int dot) : dot_(dot) {}

@@ -120,6 +120,7 @@ Result<Written> write_file(Store& store, const Object& file, std::span<const std
     return fail(room.error());
   if (how.append) note.begin(offset);
   const Result<size_t> size = write_as(caller, file, data, offset, how);
+  counted.end();
   if (!size) return fail(size.error());
   auto attr = attr_of(store, file);
   if (!attr) return fail(attr.error());
@@ -186,6 +187,7 @@ Result<Written> copy_range(Store& store, const Object& from, uint64_t offset_fro
       done += static_cast<uint64_t>(copied);
     }
   }
+  counted.end();
   auto attr = attr_of(store, to);
   if (!attr) return fail(attr.error());
   return Written{offset_to, static_cast<uint32_t>(done), *attr};

@@ -36,23 +36,32 @@ Result<void> inherit_label(Store& store, const Directory& dir, const Id& parent_
   if (!parent && !is_not_here(parent.error())) return fail(parent.error());
   CountedInode inode(&ledger, dir.fd());
   if (!inode || inode.status().st_nlink == 0) return {};
-  Result<uint32_t> label = ledger.number_of(dir.id());
-  if (*label == kWholeVolume && !dir.is_root()) label = parent ? label_within(ledger, **parent) : inode.label();
-  if (!label) return fail(label.error());
-  if (*label == inode.label()) return {};
+  const uint32_t own = ledger.number_of(dir.id()), former = inode.label();
+  const auto around = parent ? label_within(ledger, **parent) : former;
+  if (!around) return fail(around.error());
+  if (own != kWholeVolume && parent) ledger.nest(own, *around);
+  const uint32_t label = own != kWholeVolume || dir.is_root() ? own : *around;
+  if (label == former) return {};
   if (!is_new) keep_ctime(dir.fd());
-  if (auto set = inode.set_label(*label); !set) return set;
-  if (!is_new && may_have_children(store, dir)) ledger.queue_scan({dir.id(), *label});
+  if (auto set = inode.set_label(label); !set) return set;
+  if (!is_new && may_have_children(store, dir)) ledger.queue_scan({dir.id(), label, former});
   return {};
 }
 
-// EISDIR.
-Result<void> label_file(QuotaLedger& ledger, const Directory& dir, const std::string& name) {
-  CountedInode inode(&ledger, dir.fd(), name.c_str());
-  if (!inode) return {};
-  if (S_ISDIR(inode.status().st_mode)) return fail(EISDIR);
-  if (inode.status().st_nlink > 1 && inode.label() != kWholeVolume && inode.label() != kUncounted) return {};
-  return label_within(ledger, dir).and_then([&](uint32_t label) { return inode.set_label(label); });
+// `relabel` gets what is no directory, and the label of `dir`.
+void label_name(Store& store, const Directory& dir, const std::string& name, const auto& relabel) {
+  QuotaLedger& ledger = store.quotas();
+  const auto label_file = [&]() -> Result<void> {
+    CountedInode inode(&ledger, dir.fd(), name.c_str());
+    if (!inode) return {};
+    if (S_ISDIR(inode.status().st_mode)) return fail(EISDIR);
+    return label_within(ledger, dir).and_then([&](uint32_t quota) { return relabel(inode, quota); });
+  };
+  auto done = label_file();
+  if (!done && done.error().code == EISDIR)
+    done = get_id_at(dir.fd(), name.c_str()).map([&](const Id& id) { label_directory(store, id); });
+  // A directory without an id is labelled when it is adopted.
+  if (!done && done.error().code != ENODATA && done.error().code != ENOENT) ledger.note_failure(done.error(), name);
 }
 
 }  // namespace
@@ -71,13 +80,23 @@ Result<void> NewInode::identify(int at, const char* name, const Id& id) {
   return label_within(ledger_, dir_).and_then([&](uint32_t label) { return inode.set_label(label); });
 }
 
-void label_entry(Store& store, const Directory& dir, const std::string& name) {
-  auto done = label_file(store.quotas(), dir, name);
-  if (!done && done.error().code == EISDIR)
-    done = get_id_at(dir.fd(), name.c_str()).map([&](const Id& id) { label_directory(store, id); });
-  // A directory without an id is labelled when it is adopted.
-  if (!done && done.error().code != ENODATA && done.error().code != ENOENT)
-    store.quotas().note_failure(done.error(), name);
+void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaLedger::Scan* scan) {
+  label_name(store, dir, name,
+             [&](CountedInode& file, uint32_t quota) { return relabel_met(store.quotas(), file, quota, scan); });
+}
+
+void label_link(Store& store, const Directory& dir, const std::string& name) {
+  label_name(store, dir, name, [&](CountedInode& file, uint32_t quota) {
+    return relabel_for(store.quotas(), file, {std::nullopt, quota});
+  });
+}
+
+void label_renamed(Store& store, const Directory* from, const Directory& dir, const std::string& name) {
+  label_name(store, dir, name, [&](CountedInode& file, uint32_t quota) {
+    const bool matters = from != nullptr && file.status().st_nlink > 1;
+    const auto former = matters ? label_within(store.quotas(), *from) : kUncounted;
+    return former.and_then([&](uint32_t left) { return relabel_for(store.quotas(), file, {left, quota}); });
+  });
 }
 
 void label_directory(Store& store, const Id& id, bool is_new) {

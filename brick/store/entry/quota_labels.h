@@ -2,16 +2,16 @@
 
 #include <string>
 
-#include "brick/store/tables/counted_inode.h"
 #include "brick/store/tables/directories.h"
+#include "brick/store/tables/linked_labels.h"
 
 namespace voldfs::store {
 
 class Store;
 
-// Keeps one rule: an inode has the label of its directory, unless a quota is set on the inode itself. These functions
-// do nothing while quotas are off. Those without a result follow a change that cannot be undone, and leave their
-// failures to a recount.
+// Keeps one rule: an inode has the label of its directory, unless a quota is set on the inode itself. A file with
+// several names has that of one of their directories. These functions do nothing while quotas are off. Those without
+// a result follow a change that cannot be undone, and leave their failures to a recount.
 
 // A new inode in `dir`, from before it is made until it is counted. One thread.
 class NewInode {
@@ -28,8 +28,11 @@ class NewInode {
   QuotaLedger::Reservation room_;
 };
 
-// Call when something has got this name, still under the name's lock. A file with several names stays in its quota.
-void label_entry(Store& store, const Directory& dir, const std::string& name);
+// Call one of these three under the name's lock. The first is for what a walk, an adoption or a mover brings.
+void label_entry(Store& store, const Directory& dir, const std::string& name, const QuotaLedger::Scan* scan = nullptr);
+void label_link(Store& store, const Directory& dir, const std::string& name);
+// `from`: the directory of the former name; null: it was parked.
+void label_renamed(Store& store, const Directory* from, const Directory& dir, const std::string& name);
 
 // Call when a directory has come to the brick, or has another parent. If its label changes, its entries are scanned.
 // `is_new`: nobody has seen it yet.

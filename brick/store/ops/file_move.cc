@@ -183,7 +183,7 @@ Result<wire::EntryBody> move_file(Store& store, const wire::SettleBody& body, co
     if (auto moved = move_into_place(store, body.object.id, *source, *to, new_name, there); !moved)
       return fail(moved.error());
   }
-  label_entry(store, **to, new_name);
+  label_renamed(store, source->dir.get(), **to, new_name);
   store.barriers().file_placed(body.object.id);
   if (source->dir) store.barriers().file_left({from->id(), old_name}, (*to)->id());
   const auto unmarked = source->was_name ? remove_xattr_at((*to)->fd(), new_name.c_str(), kXattrLeaving)

@@ -221,7 +221,7 @@ Result<wire::EntryBody> link_object(Store& store, const DirectoryPtr& dir, const
   if (store.open_files().is_nameless(body.object.id)) {
     if (auto named = store.open_files().named(body.object.id); !named) return fail(named.error());
   }
-  label_entry(store, *dir, name);
+  label_link(store, *dir, name);
   auto entry = describe(store, object->fd(), body.object.id);
   if (entry) note.done_with(*entry);
   return entry;

@@ -193,8 +193,8 @@ Result<wire::RenameReply> carry_out(Rename& rename, const ChangeNote& note) {
   if (rename.exchange()) {
     if (auto done = finish_rename(store, rename.from, rename.target, Id{}); !done) return fail(done.error());
   }
-  label_entry(store, *rename.to, rename.new_name);
-  if (rename.exchange()) label_entry(store, *rename.from, rename.old_name);
+  label_renamed(store, rename.from.get(), *rename.to, rename.new_name);
+  if (rename.exchange()) label_renamed(store, rename.to.get(), *rename.from, rename.old_name);
   if (auto counted = count(rename); !counted) return fail(counted.error());
   wire::RenameReply reply{rename.moved, rename.target};
   // Their records have changed.

@@ -10,6 +10,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/entry_marks.h"
+#include "brick/store/disk/holes.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/tables/name_lock.h"
@@ -23,6 +24,7 @@ constexpr int64_t kQuotaTickMs = 250, kQuotaSaveMs = 1'000;
 constexpr int64_t kRecountPeriod_s = int64_t{30} * 24 * 3600;
 constexpr int64_t kQuotaAwaitedMs = 3'000;   // voldctl waits 2 s for the count of a new quota
 constexpr int64_t kRecountRetryMs = 60'000;  // after a recount that has met errors; doubled while they stay
+constexpr int64_t kAuditRestFactor = 20;     // before a recount that users have caused, in durations of the last
 constexpr int64_t kRecountRetryMaxMs = int64_t{24} * 3'600'000;
 
 bool has_figure(const std::vector<wire::QuotaRow>& figures, const Quota& quota) {
@@ -50,8 +52,9 @@ QuotaCounter::QuotaCounter(Store& store) : store_(store), ledger_(store.quotas()
   if (!ledger_.is_on()) return;
   const auto saved = file_.read();
   if (saved) {
-    ledger_.restore(saved->rows, saved->is_exact && saved->generation == generation_ && !store.owes_scrub() &&
-                                     !has_uncounted_labels(store, *store.map_document().quotas, saved->rows));
+    ledger_.restore(saved->rows, saved->outers,
+                    saved->is_exact && saved->generation == generation_ && !store.owes_scrub() &&
+                        !has_uncounted_labels(store, *store.map_document().quotas, saved->rows));
     counted_generation_ = saved->generation;
     counted_at_s_ = saved->counted_at_s;
   } else {
@@ -64,15 +67,16 @@ void QuotaCounter::take_table() {
   const uint64_t taken = store_.directory().maps_taken();
   if (std::exchange(maps_taken_, taken) == taken) return;
   const MapDocument map = store_.map_document();
-  // A restored map may bring back a quota whose labels are outdated.
-  const uint64_t generation = map.quotas->generation + IdHash{}(map.incarnation);
+  // A restored map may bring back a quota whose labels are outdated. One that an older mount has passed on lacks
+  // `nests`.
+  const uint64_t generation = map.quotas->generation + IdHash{}(map.incarnation) + (map.quotas->nests ? 1ULL << 63 : 0);
   if (generation != generation_) ledger_.request_recount();
   const std::vector<wire::QuotaRow> figures = ledger_.rows();
   const auto is_new = [&](const Quota& quota) { return !has_figure(figures, quota); };
   if (generation != generation_ || std::ranges::any_of(map.quotas->limits, is_new))
     awaited_until_ms_ = boottime_ms() + kQuotaAwaitedMs;
   const bool is_late = ledger_.is_on() && has_uncounted_labels(store_, *map.quotas, figures);
-  ledger_.set_table(*map.quotas, map.version);
+  ledger_.set_table(*map.quotas, map.version, has_prompt_block_counts(store_.root()));
   if (is_late) ledger_.request_recount();  // only now, so that all of the recount knows the quota
   generation_ = generation;
   thread_.notify();
@@ -110,7 +114,8 @@ bool QuotaCounter::goes_on() const { return ledger_.is_on() && !thread_.stop_tok
 bool QuotaCounter::is_time_to_recount() const {
   if (generation_ != counted_generation_) return true;
   const bool is_due = ledger_.is_recount_due() || ::time(nullptr) - kRecountPeriod_s > counted_at_s_;
-  return is_due && boottime_ms() >= recount_from_ms_;
+  const bool is_wanted = ledger_.audit().is_requested() && boottime_ms() >= audit_from_ms_;
+  return (is_due || is_wanted) && boottime_ms() >= recount_from_ms_;
 }
 
 // A request counts what it moves within the tree or into it. Otherwise files move only from the tree to parked/, and
@@ -121,17 +126,11 @@ void QuotaCounter::recount() {
   ledger_.begin_recount();
   Count count{{store_.directory().pacer(), JobKind::kQuotaCount}};
   drain_requests(count);  // they may have begun while quotas were off
-  for (Id after; goes_on();) {
-    const auto ids = store_.directories().list(after, SIZE_MAX);
-    if (!ids) ledger_.note_failure(ids.error(), ".voldfs/index");
-    if (!ids || ids->empty()) break;
-    for (const Id& id : *ids) {
-      count.job.set_progress(share_of_ids_below(id));
-      run_queued_scans(count);
-      if (goes_on()) scan_directory(count, id);
-    }
-    after = ids->back();
-  }
+  ledger_.audit().begin();
+  scan_all_directories(count);
+  drain_requests(count);
+  if (ledger_.audit().conclude()) scan_all_directories(count);
+  ledger_.audit().end();
   drain_requests(count);
   scan_parked(count);
   scan_entries(count, store_.open_dir(),
@@ -143,7 +142,23 @@ void QuotaCounter::recount() {
   counted_at_s_ = ::time(nullptr);
   retry_ms_ = failures == 0 ? 0 : std::clamp(2 * retry_ms_, kRecountRetryMs, kRecountRetryMaxMs);
   recount_from_ms_ = boottime_ms() + retry_ms_;
+  audit_from_ms_ = boottime_ms() + kAuditRestFactor * took_ms;
   spdlog::info("quotas_counted ms={} failures={}", took_ms, failures);
+}
+
+void QuotaCounter::scan_all_directories(Count& count) {
+  for (Id after; goes_on();) {
+    const auto ids = store_.directories().list(after, SIZE_MAX);
+    if (!ids) ledger_.note_failure(ids.error(), ".voldfs/index");
+    if (!ids || ids->empty()) break;
+    for (const Id& id : *ids) {
+      count.job.set_progress(share_of_ids_below(id));
+      label_directory(store_, id);
+      run_queued_scans(count);  // first, because only they know the former label
+      if (goes_on()) scan_directory(count, id, nullptr);
+    }
+    after = ids->back();
+  }
 }
 
 // Nobody knows the size of a tree before it is counted, so the progress assumes that it has all names.
@@ -157,8 +172,8 @@ void QuotaCounter::label_trees() {
 void QuotaCounter::run_queued_scans(Count& count) {
   while (const auto scan = goes_on() ? ledger_.take_scan() : std::nullopt) {
     // The first scan of a quota labels its directory, which queues the scan of the entries.
-    if (scan->is_first) label_directory(store_, scan->directory);
-    else scan_directory(count, scan->directory);
+    label_directory(store_, scan->directory);
+    if (!scan->is_first) scan_directory(count, scan->directory, &*scan);
     if (ledger_.is_last_scan(*scan)) {
       drain_requests(count);  // a rename may still have to label what it has moved
       scan_parked(count);
@@ -168,16 +183,15 @@ void QuotaCounter::run_queued_scans(Count& count) {
   }
 }
 
-void QuotaCounter::scan_directory(Count& count, const Id& id) {
+void QuotaCounter::scan_directory(Count& count, const Id& id, const QuotaLedger::Scan* scan) {
   pace(count);
-  label_directory(store_, id);
   const auto dir = store_.directories().find_in_tree(id);
   if (!dir && dir.error().is_errno()) ledger_.note_failure(dir.error(), id.hex());
   if (!dir) return;
   scan_entries(count, (*dir)->fd(), [&](const std::string& name) {
     if ((*dir)->is_own_name(name)) return;
     const auto lock = store_.name_locks().name(id, name);
-    label_entry(store_, **dir, name);
+    label_entry(store_, **dir, name, scan);
   });
 }
 
@@ -225,7 +239,9 @@ void QuotaCounter::save_if_due() {
 
 void QuotaCounter::save(bool is_exact) {
   const RootScope root;
-  const auto saved = file_.write({counted_generation_, counted_at_s_, is_exact, ledger_.rows()});
+  QuotaFile::Content content{counted_generation_, counted_at_s_, is_exact};
+  content.rows = ledger_.rows(&content.outers);
+  const auto saved = file_.write(content);
   if (std::exchange(is_saved_, saved.has_value()) && !saved)
     spdlog::warn("quotas_unsaved error={}", saved.error().code);
   save_at_ms_ = boottime_ms() + kQuotaSaveMs;

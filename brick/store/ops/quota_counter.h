@@ -34,9 +34,10 @@ class QuotaCounter {
   bool goes_on() const;
   bool is_time_to_recount() const;
   void recount();
+  void scan_all_directories(Count& count);
   void label_trees();
   void run_queued_scans(Count& count);
-  void scan_directory(Count& count, const Id& id);
+  void scan_directory(Count& count, const Id& id, const QuotaLedger::Scan* scan);
   void scan_parked(Count& count);
   void scan_entries(Count& count, int dir, const std::function<void(const std::string&)>& visit);
   void pace(Count& count);  // REQUIRES: no lock is held
@@ -57,7 +58,7 @@ class QuotaCounter {
   // The thread's own.
   QuotaFile file_;
   uint64_t counted_generation_ = 0;
-  int64_t counted_at_s_ = 0, recount_from_ms_ = 0, retry_ms_ = 0, save_at_ms_ = 0;
+  int64_t counted_at_s_ = 0, recount_from_ms_ = 0, audit_from_ms_ = 0, retry_ms_ = 0, save_at_ms_ = 0;
   bool is_saved_ = true;
   BackgroundThread thread_;
 };

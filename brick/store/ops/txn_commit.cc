@@ -18,7 +18,7 @@
 #include "brick/store/ops/directory_remove.h"
 #include "brick/store/ops/names_create.h"
 #include "brick/store/ops/names_remove.h"
-#include "brick/store/tables/counted_inode.h"
+#include "brick/store/tables/linked_labels.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/open_files.h"

@@ -86,6 +86,8 @@ Result<wire::DirRecord> Directory::update(const std::function<Result<void>(wire:
   else if (changed.role & wire::kRoleHome) keep_ctime(fd_.get());
   const CountedInode counted(changed.subdirectories != record_.subdirectories ? quotas_ : nullptr, fd_.get());
   if (auto set = set_xattr(fd_.get(), kXattrDir, value); !set) return fail(set.error());
+  if (changed.parent != record_.parent && (changed.role & wire::kRoleHome) && quotas_ != nullptr && quotas_->is_on())
+    quotas_->renames().note({changed.id, changed.parent});
   record_ = changed;
   return record_;
 }

@@ -13,7 +13,7 @@
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/magic_link.h"
-#include "brick/store/tables/counted_inode.h"
+#include "brick/store/tables/linked_labels.h"
 #include "brick/wire/open_flags.h"
 #include "brick/wire/status.h"
 

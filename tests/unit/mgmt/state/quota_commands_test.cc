@@ -29,6 +29,25 @@ TEST_F(QuotaCommandsTest, Enable_LocksOlderNodesOut_AndNothingElseDoes) {
                  "older");
 }
 
+TEST_F(QuotaCommandsTest, Upgrade_KeepsTheLimits_RecountsOnce_AndOutlastsDisable) {
+  expect_ok(change("enable"));
+  expect_ok(change("limit-usage", limit(1)));
+  const QuotaTable before = table();
+  EXPECT_EQ(state_.volume("vol")->map.to_json().find("nests"), std::string::npos);
+  EXPECT_EQ(state_.commands_format, kFormatOfQuotas);
+  expect_ok(change("upgrade", {{"nests", true}}));
+  const QuotaTable after = table();
+  EXPECT_TRUE(after.nests);
+  EXPECT_EQ(after.limits, before.limits);
+  EXPECT_GT(after.generation, before.generation);
+  EXPECT_EQ(state_.commands_format, kFormatOfNesting);
+  expect_ok(change("upgrade", {{"nests", true}}));
+  EXPECT_EQ(ClusterState::restore(state_.snapshot()).value().volume("vol")->map.quotas, after);
+  expect_ok(change("disable"));
+  expect_ok(change("enable"));
+  EXPECT_TRUE(table().nests);
+}
+
 TEST_F(QuotaCommandsTest, QuotaThatIsSetAgain_GetsAnotherNumber) {
   expect_ok(change("enable"));
   expect_ok(change("limit-usage", limit(1)));

@@ -40,8 +40,9 @@ TEST(Amounts, CountAndPercent_AreWholeAndInRange) {
   for (const char* text : {"0", "10k", "1,000", "-1"}) EXPECT_FALSE(parse_count(text)) << text;
 }
 
-TEST(GlusterfsQuotas, Commands_KeepTheOuterOfNestedLimits_AndQuotePaths) {
+TEST(GlusterfsQuotas, Commands_KeepNestedLimits_AndQuotePaths) {
   EXPECT_EQ(restoring_commands("/b", {{"/b/home/ada", 4096},
+                                      {"/b/none", 0},
                                       {"/b/home", 3U << 29, false, 70},
                                       {"/b", 500, true, UINT64_MAX},
                                       {"/b/it's $(x)\n", 1000}}),
@@ -49,9 +50,10 @@ TEST(GlusterfsQuotas, Commands_KeepTheOuterOfNestedLimits_AndQuotePaths) {
             "  voldctl volume quota VOLUME enable\n"
             "  voldctl volume quota VOLUME limit-objects / 500\n"
             "  voldctl volume quota VOLUME limit-usage /home 1536MB 70%\n"
+            "  voldctl volume quota VOLUME limit-usage /home/ada 4KB\n"
             "  voldctl volume quota VOLUME limit-usage $'/it\\x27s $(x)\\x0a' 1000B\n"
             "These limits cannot be set:\n"
-            "  limit-usage /home/ada 4KB: it lies in the quota of /home\n");
+            "  limit-usage /none 0B: its limit is out of range\n");
 }
 
 }  // namespace

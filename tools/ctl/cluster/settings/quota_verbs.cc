@@ -87,7 +87,8 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
   if (line.has("disable") && !confirm(place, "This removes all limits of the volume. Do you want to continue?"))
     return declined("volume quota");
   // Scripts that were written for GlusterFS expect no question.
-  if (line.has("enable") && ::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kQuotaLockOut))
+  const bool locks_out = line.has("enable") || line.has("upgrade");
+  if (locks_out && ::isatty(STDIN_FILENO) != 0 && runs_older_programs(place) && !confirm(place, kQuotaLockOut))
     return declined("volume quota");
   auto report = changed("quota", name, change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(*fields)));
   if (!report) return report;
@@ -103,13 +104,14 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
 std::vector<Verb> quota_verbs() {
   return {{.name = "quota",
            .summary = "Limit the size of directories",
-           .forms = {"NAME enable|disable|recount", "NAME limit-usage PATH SIZE [PERCENT]",
+           .forms = {"NAME enable|disable|recount|upgrade", "NAME limit-usage PATH SIZE [PERCENT]",
                      "NAME limit-objects PATH NUMBER [PERCENT]", "NAME remove|remove-objects PATH",
                      "NAME list|list-objects [PATH...]", "NAME default-soft-limit PERCENT"},
            .example = "vol limit-usage /home/ada 10GB",
            .run = manage_quotas,
            .note = "PATH begins at the root of the volume, and PERCENT is the soft limit.",
-           .details = "After `enable`, servers need release 0.3.0 or later.\n",
+           .details = "After `enable`, servers need release 0.4.0 or later; 0.3.0 if one of them runs that.\n"
+                      "`upgrade` makes quotas of 0.3.0 nest and leave holes out. Servers then need 0.4.0.\n",
            .tolerated = {"NAME limit-usage PATH SIZE PERCENT PERCENT"}}};
 }
 
