@@ -12,6 +12,7 @@ namespace voldfs::wire {
 inline constexpr uint64_t kQuotaBlock = 4096;
 inline constexpr size_t kQuotaPlacesMax = 2048;   // in one request
 inline constexpr size_t kQuotaRenamesMax = 8192;  // that a brick remembers
+inline constexpr size_t kQuotaStraysMax = 1024;   // QuotaRenames in one request
 
 // Sums wrap around, so a difference is a QuotaUsage too.
 struct QuotaUsage {
@@ -52,6 +53,9 @@ enum class QuotaQuery : uint16_t {
   kPlaces = 6,   // data: ids of directories -> data: a QuotaPlace and its name, for each
   kCharge = 7,   // data: the ObjectRef of a file -> QuotaUsage; data: the numbers of the quotas that it counts for
   kRenames = 8,  // `id` and `since`: of the last answer -> QuotaRenames; data: QuotaRename each, the oldest first
+  // data: QuotaRename each, or none for the parked directories -> data: the ids of those whose copy has another parent,
+  // or one that the brick lacks
+  kStrays = 9,
 };
 
 struct QuotaBody {

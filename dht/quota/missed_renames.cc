@@ -43,8 +43,10 @@ Result<void> mend_if_moved(const Namespace& ns, SubvolumeId ordinal, StrayCopies
   if (home && !strays.before.contains(*strays.now.emplace(copy.id, home->change).first)) return fail(EAGAIN);
   const auto mended = home ? mend_path_locked(ns, *dir, ordinal) : fail(home.error());
   if (mended) spdlog::info("missed_rename_mended brick={} dir={}", ordinal, copy.id.hex());
-  if (mended || is_gone(mended.error())) return {};
-  return mended.error().code == ENOENT || mended.error().code == ENOLINK ? Result<void>() : mended;
+  const bool is_lost =
+      !mended && (is_gone(mended.error()) || mended.error().code == ENOENT || mended.error().code == ENOLINK);
+  if (is_lost) strays.lost.insert(copy.id);
+  return is_lost ? Result<void>() : mended;
 }
 
 Result<void> mend_copies(const Namespace& ns, SubvolumeId ordinal, StrayCopies& strays, std::span<const Id> ids) {

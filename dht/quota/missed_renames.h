@@ -10,6 +10,7 @@ namespace voldfs::dht {
 // Copies that differ from their homes, each with home's counter. One that differs only once may be amid its rename.
 struct StrayCopies {
   std::set<std::pair<Id, uint64_t>> before, now;
+  std::set<Id> lost;  // no path led to them
 };
 
 // A brick that was away during the rename of a directory keeps its copy below the former parent, where it would count

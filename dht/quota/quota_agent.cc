@@ -15,6 +15,7 @@ constexpr int64_t kUsagePollMs = 1'000;
 constexpr uint32_t kMenderMountMs = 3'000;
 constexpr int64_t kMenderRestFactor = 4;  // the pause after a pass, in multiples of its duration
 constexpr int64_t kMenderRetryMaxMs = 60'000;
+constexpr int64_t kLostRetryMs = 30'000;  // for a directory without a path, which may be amid a rename
 
 }  // namespace
 
@@ -49,17 +50,20 @@ void QuotaAgent::poll() {
 void QuotaAgent::watch_paths() {
   RenameWatch watch(*exchange_);
   std::pair<uint64_t, uint32_t> mended_for;  // the table's generation and its newest quota
-  for (int64_t pause_ms = 0, retry_ms = 0, rest_until_ms = 0; mender_.wait(pause_ms); pause_ms = kUsagePollMs) {
+  int64_t retry_ms = 0, rest_until_ms = 0, lost_until_ms = 0;
+  for (int64_t pause_ms = 0; mender_.wait(pause_ms); pause_ms = kUsagePollMs) {
     const auto map = exchange_->follow_map();
     if (!map || map->quotas.limits.empty()) continue;
     const std::pair wanted(map->quotas.generation, map->quotas.limits.back().number);
     if (wanted.second == kWholeVolume) continue;
     if (map->quotas.nests && !watch.poll()) mended_for = {};
-    const std::vector<Id> missed = watch.missed();
     const int64_t begun_ms = boottime_ms();
+    std::vector<Id> missed = watch.strays();
+    if (begun_ms >= lost_until_ms) strays_.lost.clear(), lost_until_ms = begun_ms + kLostRetryMs;
+    std::erase_if(missed, [this](const Id& id) { return strays_.lost.contains(id); });
     const bool is_whole = wanted != mended_for && begun_ms >= rest_until_ms;
     if (!is_whole && (missed.empty() || (retry_ms != 0 && begun_ms < rest_until_ms))) continue;
-    if (const auto mended = mend_paths(*map, is_whole ? std::nullopt : std::optional(std::span(missed)))) {
+    if (const auto mended = mend_paths(*map, is_whole ? std::nullopt : std::optional<std::span<const Id>>(missed))) {
       if (is_whole) mended_for = wanted;
       watch.forget(missed);
       retry_ms = 0;

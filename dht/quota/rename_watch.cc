@@ -5,23 +5,33 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr size_t kDoubtedRenamesMax = 4 * wire::kQuotaRenamesMax;
+constexpr size_t kToldParentsMax = 4 * wire::kQuotaRenamesMax;
+constexpr uint64_t kPollsPerParkedLook = 4;
 
 }  // namespace
 
 bool RenameWatch::poll() {
   bool is_whole = true;
   for (const uint16_t ordinal : exchange_.answering()) is_whole &= hear(ordinal);
-  std::vector<Id> ids;
-  for (const auto& [id, doubt] : doubts_) ids.push_back(id);
-  for (auto first = ids.begin(); first != ids.end();) {
-    const auto end = first + std::min<ptrdiff_t>(ids.end() - first, wire::kQuotaPlacesMax);
-    compare({first, end});
-    first = end;
+  if (told_parents_.size() > kToldParentsMax) told_parents_.clear(), is_whole = false;
+  std::vector<wire::QuotaRename> told;
+  for (const auto& [directory, parent] : told_parents_) told.push_back({directory, parent});
+  std::set<Id> found;
+  for (std::span<const wire::QuotaRename> rest = told; !rest.empty();) {
+    const auto page = rest.first(std::min(rest.size(), wire::kQuotaStraysMax));
+    rest = rest.subspan(page.size());
+    const auto ids = ask_for_strays(page);
+    if (!ids) break;  // the next poll asks again
+    found.insert(ids->begin(), ids->end());
+    for (const wire::QuotaRename& each : page)
+      if (!found.contains(each.directory)) told_parents_.erase(each.directory);
   }
-  if (doubts_.size() <= kDoubtedRenamesMax) return is_whole;
-  doubts_.clear();
-  return false;
+  if (!suspects_.empty() || polls_++ % kPollsPerParkedLook == 0)
+    for (const Id& id : ask_for_strays({}).value_or(std::vector<Id>())) found.insert(id);
+  strays_.clear();
+  std::ranges::set_intersection(found, suspects_, std::back_inserter(strays_));
+  suspects_ = std::move(found);
+  return is_whole;
 }
 
 // A brick that does not answer tells the same renames later.
@@ -32,37 +42,21 @@ bool RenameWatch::hear(uint16_t ordinal) {
   const auto told = reply ? reply->body<wire::QuotaRenames>() : fail(reply.error());
   const auto renames = told ? wire::parse_array<wire::QuotaRename>(reply->owned_data) : fail(told.error());
   if (!renames) return true;
-  for (const wire::QuotaRename& rename : *renames) doubts_[rename.directory] = {rename.parent};
+  for (const wire::QuotaRename& rename : *renames) told_parents_[rename.directory] = rename.parent;
   last = *told;
   return told->has_gap == 0;
 }
 
-// Without an answer the doubts stay.
-void RenameWatch::compare(const std::vector<Id>& ids) {
-  const auto reply =
-      exchange_.ask(exchange_.own_ordinal(), {.query = wire::QuotaQuery::kPlaces}, std::as_bytes(std::span(ids)));
-  if (!reply) return;
-  std::span<const std::byte> rest = reply->owned_data;
-  for (const Id& id : ids) {
-    const auto own = wire::take_value<wire::QuotaPlace>(rest);
-    if (!own || own->name_size > rest.size()) return;
-    rest = rest.subspan(own->name_size);
-    Doubt& doubt = doubts_.at(id);
-    const bool differs = own->presence == wire::QuotaPresence::kCopy && own->parent != doubt.parent;
-    if (differs || own->presence == wire::QuotaPresence::kUnreadable) ++doubt.polls;
-    else doubts_.erase(id);
-  }
-}
-
-std::vector<Id> RenameWatch::missed() const {
-  std::vector<Id> ids;
-  for (const auto& [id, doubt] : doubts_)
-    if (doubt.polls > 1) ids.push_back(id);
-  return ids;
+Result<std::vector<Id>> RenameWatch::ask_for_strays(std::span<const wire::QuotaRename> renames) {
+  return exchange_.ask(exchange_.own_ordinal(), {.query = wire::QuotaQuery::kStrays}, std::as_bytes(renames))
+      .and_then([](const wire::Reply& reply) { return wire::parse_array<Id>(reply.owned_data); });
 }
 
 void RenameWatch::forget(const std::vector<Id>& mended) {
-  for (const Id& id : mended) doubts_.erase(id);
+  for (const Id& id : mended) {
+    told_parents_.erase(id);
+    suspects_.erase(id);
+  }
 }
 
 }  // namespace voldfs::dht

@@ -247,6 +247,36 @@ TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
   }
 }
 
+TEST_F(Quotas, DirectoryThatAFailedRemovalHasParked_FollowsItsParentIntoTheTree) {
+  limit(kPlenty);
+  for (const char* prefix : {"first", "second"}) {  // as above
+    const std::string name = cluster.name_at(1, mount->root, prefix);
+    const dht::NodePtr moved = mount->directory(mount->root, name),
+                       below = mount->directory(moved, cluster.name_at(1, moved));
+    make_empty(below, cluster.name_at(3, below));
+    const uint64_t before = used_blocks().value();
+    const auto way = cluster.brick_path(3) / name;
+    std::filesystem::rename(way / below->name().name, cluster.brick_path(3) / ".voldfs/parked" / below->id().hex());
+    ASSERT_EQ(code(volume().rename(mount->root, name, top_, cluster.name_at(1, top_, prefix), 0, kRoot)), 0);
+    expect_blocks(before + 3);
+  }
+}
+
+// Without a tally, as 0.3.0 has left it. The recount cannot tell how many names lie outside.
+TEST_F(Quotas, FileWhoseNamesARecountHasFound_LeavesWithItsLastNameInside) {
+  limit(kPlenty);
+  const dht::NodePtr outside = mount->directory(mount->root, cluster.name_at(1, mount->root, "outside"));
+  const std::string name = cluster.name_at(1, top_);
+  const dht::NodePtr file = volume().mknod(top_, name, S_IFREG, 0, kRoot).value().node;
+  for (const char* prefix : {"a", "b", "c"})
+    ASSERT_EQ(code(volume().link(file, outside, cluster.name_at(1, outside, prefix), kRoot)), 0);
+  const auto path = cluster.brick_path(1) / top_->name().name / name;
+  ASSERT_EQ(::removexattr(path.c_str(), store::kXattrQuotaNames), 0);
+  recount();
+  ASSERT_EQ(code(volume().unlink(top_, name, kRoot)), 0);
+  expect_blocks(0);
+}
+
 TEST_F(Quotas, InnerQuota_CountsForTheOuter_AfterAnOrderlyStop_AndWhenItIsRemovedMeanwhile) {
   const dht::NodePtr inner = mount->directory(top_, cluster.name_at(1, top_));
   limit(kPlenty, 0, inner);
@@ -262,22 +292,6 @@ TEST_F(Quotas, InnerQuota_CountsForTheOuter_AfterAnOrderlyStop_AndWhenItIsRemove
   expect_blocks(3);
   EXPECT_EQ(code(volume().unlink(inner, cluster.name_at(2, inner), kRoot)), 0);
   expect_blocks(2);
-}
-
-// As 0.3.0 has left such files.
-TEST_F(Quotas, FileWithNamesOnlyElsewhere_LeavesAtARecount) {
-  limit(kPlenty);
-  const dht::NodePtr outside = mount->directory(mount->root, cluster.name_at(1, mount->root, "outside"));
-  const std::string name = cluster.name_at(1, top_);
-  const dht::NodePtr file = volume().mknod(top_, name, S_IFREG, 0, kRoot).value().node;
-  for (const char* prefix : {"a", "b"})
-    ASSERT_EQ(code(volume().link(file, outside, cluster.name_at(1, outside, prefix), kRoot)), 0);
-  const auto path = cluster.brick_path(1) / top_->name().name / name;
-  ASSERT_EQ(::removexattr(path.c_str(), store::kXattrQuotaNames), 0);
-  ASSERT_EQ(code(volume().unlink(top_, name, kRoot)), 0);
-  expect_blocks(1);
-  recount();
-  expect_blocks(0);
 }
 
 TEST_F(Quotas, ParkedDirectories_BelowEachOther_AreCounted) {

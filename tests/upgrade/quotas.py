@@ -8,10 +8,14 @@ from harness.cluster import DONE, VOLUME, Cluster
 FILES, FILE_BYTES, LIMIT_BYTES, LIMIT_OBJECTS = 5, 8192, 1 << 20, 100
 
 
-def set_up(cluster: Cluster, mount: Path) -> None:
-    (mount / "limited").mkdir()
+def set_limits(cluster: Cluster) -> None:
     for words in ("enable", f"limit-usage /limited {LIMIT_BYTES}", f"limit-objects /limited {LIMIT_OBJECTS}"):
         cluster.first.ctl("volume", "quota", VOLUME, *words.split(), statuses=DONE)
+
+
+def set_up(cluster: Cluster, mount: Path) -> None:
+    (mount / "limited").mkdir()
+    set_limits(cluster)
     for number in range(FILES):
         (mount / f"limited/{number}").write_bytes(b"q" * FILE_BYTES)
     expect_figures(cluster)
@@ -49,10 +53,17 @@ def upgrade_commands(cluster: Cluster) -> list[list[str]]:
     return [mend.partition("voldctl ")[2].split() for mend in mends if mend.endswith(" upgrade")]
 
 
-def expect_no_upgrade(cluster: Cluster) -> None:
-    """While a server is old."""
-    error = cluster.first.ask("volume", "quota", VOLUME, "upgrade", statuses=(1,))["error"]
-    expect(f"the cause in {error!r}", "older" in error, True)
+def expect_old_rules_to_stay(cluster: Cluster) -> None:
+    """While a brick is old."""
+    def is_refused() -> None:
+        error = cluster.first.ask("volume", "quota", VOLUME, "upgrade", statuses=(1,))["error"]
+        expect(f"the cause in {error!r}", "runs an older voldbrick" in error, True)
+
+    eventually(is_refused)
+    cluster.first.ctl("volume", "quota", VOLUME, "disable", statuses=DONE)
+    set_limits(cluster)
+    expect_figures(cluster)
+    eventually(lambda: expect("doctor's remedies", len(upgrade_commands(cluster)), 1))
 
 
 def upgrade(cluster: Cluster, mount: Path) -> None:

@@ -325,7 +325,8 @@ class ReplicatedScenario(Scenario):
 
     def before_brick_update(self, node: Node) -> None:
         if self.has_quotas and node is self.cluster.nodes[-1]:
-            eventually(lambda: quotas.expect_no_upgrade(self.cluster))
+            with self.step("beside an old brick, quotas do not upgrade, and `enable` gives the old rules"):
+                quotas.expect_old_rules_to_stay(self.cluster)
         eventually(lambda: self.cluster.first.ctl("volume", "ok-to-stop", node.address))
 
     def check_stage(self, updated: int) -> None:

@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include "brick/base/disk/listing.h"
 #include "brick/server/ops/operations.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/entry_marks.h"
@@ -89,6 +90,29 @@ void tell_quota_renames(store::Store& store, const wire::QuotaBody& asked, wire:
   wire::append_bytes(reply.data, std::as_bytes(std::span(renames)));
 }
 
+// What cannot be read is left to the mender, which meets the error. No `parent`: any.
+bool is_stray_directory(store::Store& store, const Id& id, const Id& parent) {
+  const auto dir = store.directories().find_in_tree(id);
+  if (!dir) return dir.error().is_errno();
+  const wire::DirRecord record = (*dir)->record();
+  return (!parent.is_none() && parent != record.parent) || !store.directories().find_in_tree(record.parent);
+}
+
+Result<void> tell_quota_strays(store::Store& store, std::span<const std::byte> asked, wire::ReplyBuilder& reply) {
+  const auto renames = wire::parse_array<wire::QuotaRename>(asked);
+  if (!renames || renames->size() > wire::kQuotaStraysMax) return fail(EPROTO);
+  const auto tell_if_stray = [&](const Id& id, const Id& parent) {
+    if (is_stray_directory(store, id, parent)) wire::append_bytes(reply.data, wire::bytes_of(id));
+  };
+  for (const wire::QuotaRename& each : *renames) tell_if_stray(each.directory, each.parent);
+  if (!renames->empty()) return {};
+  return each_entry(store.parked(), ".", [&](const dirent& entry) {
+    if (entry.d_type != DT_DIR && entry.d_type != DT_UNKNOWN) return true;
+    if (const auto id = store::get_id_at(store.parked(), entry.d_name)) tell_if_stray(*id, {});
+    return reply.data.size() + sizeof(Id) <= wire::kDataMax;
+  });
+}
+
 }  // namespace
 
 Result<void> answer_quota(store::Store& store, const wire::RequestView& request, wire::ReplyBuilder& reply) {
@@ -124,6 +148,7 @@ Result<void> answer_quota(store::Store& store, const wire::RequestView& request,
     case wire::QuotaQuery::kPlaces: return tell_quota_places(store, request.data, reply);
     case wire::QuotaQuery::kCharge: return tell_quota_charge(store, request.data, reply);
     case wire::QuotaQuery::kRenames: tell_quota_renames(store, *body, reply); return {};
+    case wire::QuotaQuery::kStrays: return tell_quota_strays(store, request.data, reply);
   }
   return fail(EINVAL);
 }

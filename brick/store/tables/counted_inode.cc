@@ -75,7 +75,7 @@ uint64_t holes_filled_by(HoleRule rule, int fd, const struct stat& file, uint64_
 Result<uint32_t> read_quota_label(int fd) { return read_quota_number<uint32_t>(fd, kXattrQuota); }
 
 Result<std::vector<NameTally::Share>> read_name_shares(int fd) {
-  std::array<NameTally::Share, NameTally::kOthersMax> shares{};
+  std::array<NameTally::Share, NameTally::kOthersMax + 1> shares{};
   const auto size = get_xattr(fd, kXattrQuotaNames, std::as_writable_bytes(std::span(shares)));
   if (!size && size.error().code != ENODATA && size.error().code != ERANGE) return fail(size.error());
   return std::vector(shares.begin(), shares.begin() + size.value_or(0) / sizeof(NameTally::Share));

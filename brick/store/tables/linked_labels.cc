@@ -44,16 +44,16 @@ Result<void> relabel_for(QuotaLedger& ledger, CountedInode& file, const NameChan
   const auto names = static_cast<uint32_t>(file.status().st_nlink);
   if (names <= 1) return change.to ? file.set_label(*change.to) : Result<void>();
   ledger.audit().note(file.status().st_ino, true);
-  // During a scan nobody knows under which quota the name is tallied. Nor does anybody for a parked name.
-  const auto is_unsure = [&](std::optional<uint32_t> quota) {
-    return quota && (*quota == kUncounted || ledger.is_labelling(*quota));
-  };
+  // During a scan nobody knows under which quota the name is tallied.
+  const bool meets_scan =
+      (change.from && ledger.is_labelling(*change.from)) || (change.to && ledger.is_labelling(*change.to));
   return edit_tally(ledger, file, change.from ? names : names - 1, [&](NameTally& tally) {
     const bool was_mixed = tally.is_mixed();
     if (change.from && change.to) tally.move(*change.from, *change.to);
     else if (change.from) tally.remove(*change.from);
     else if (change.to) tally.add(*change.to);
-    if ((was_mixed || tally.is_mixed()) && (is_unsure(change.from) || is_unsure(change.to))) ledger.audit().request();
+    if (meets_scan && (was_mixed || tally.is_mixed())) tally.doubt();
+    if (tally.is_unsure() && (meets_scan || change.from)) ledger.audit().request();
   });
 }
 
@@ -63,12 +63,13 @@ Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota
   const uint64_t inode = file.status().st_ino;
   const auto done = edit_tally(ledger, file, names, [&](NameTally& tally) {
     if (names == 1 || ledger.audit().refutes(inode)) tally = NameTally(quota, names, {});
-    else if (scan != nullptr && tally.has(scan->former)) tally.move(scan->former, quota);
+    else if (scan != nullptr && (tally.has(scan->former) || !tally.has(quota))) tally.move(scan->former, quota);
     else tally.meet(quota);
+    if (names == 1 || scan == nullptr) return;
+    if (scan->number != quota) tally.doubt();  // a second scan will move the name again
+    if (tally.is_unsure()) ledger.audit().request();
   });
-  if (names == 1) return done;
-  ledger.audit().note(inode, file.label() == quota);
-  if (scan != nullptr && scan->number != quota) ledger.audit().request();  // a second scan will move the name again
+  if (names > 1) ledger.audit().note(inode, file.label() == quota);
   return done;
 }
 
