@@ -28,7 +28,7 @@ def run(*command: str | Path, statuses: tuple[int, ...] = (0,), timeout_s: float
     return done.stdout
 
 
-def eventually(check: Callable[[], object], within_s: float = WAIT_S) -> None:
+def eventually(check: Callable[[], object], within_s: float = WAIT_S, poll_s: float = POLL_S) -> None:
     """Calls `check` until it does not raise Failed. With `within_s` 0 it is called once."""
     deadline = time.monotonic() + within_s
     while True:
@@ -39,7 +39,7 @@ def eventually(check: Callable[[], object], within_s: float = WAIT_S) -> None:
         except Failed:
             if last_try:
                 raise
-        time.sleep(POLL_S)
+        time.sleep(poll_s)
 
 
 def expect(what: str, found: object, wanted: object) -> None:
