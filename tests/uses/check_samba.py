@@ -1,0 +1,97 @@
+"""docs/uses/samba.md"""
+
+import pages
+import sites
+from harness.checks import expect
+from sites import expect_lines
+from workload import Workload, say
+
+PAGE = "uses/samba.md"
+PUBLIC_ADDRESS = "10.0.0.100"
+SMB_CLIENT = "python3 /opt/uses/smb_client.py"
+TYPES_THE_PASSWORD = 'smbpasswd() { printf "secret\\nsecret\\n" | command smbpasswd -s "$@"; }\n'
+
+ADDS_OTHER_SHARES = """cat >>/etc/samba/smb.conf <<END
+[fileid]
+    copy = share
+    vfs objects = fileid
+[bare]
+    copy = share
+    vfs objects =
+END
+"""
+
+
+def smbclient(host, commands):
+    return f"smbclient //{host}/share --user=ada%secret --command='{commands}'"
+
+
+def alone(site):
+    gateway, user = site.client, site.servers[0]
+    gateway.run(TYPES_THE_PASSWORD + pages.script(PAGE, "One gateway"))
+    user.run("mkdir /mnt/share/Team; chown 2000 /mnt/share/Team")
+    user.run("voldctl volume quota vol enable; voldctl volume quota vol limit-usage /share/Team 1GB")
+    site.make_primary(site.servers[1])
+    writer = Workload(user.command(f"{SMB_CLIENT} write client/share lines"))
+    writer.survives("the primary's server loses power", site.primary().cut_power)
+    expect_lines(user, "/mnt/share/lines", writer.finish())
+
+    user.run("echo text >doc; " + smbclient("client", "put doc team/Report.txt; get TEAM/report.TXT copy"))
+    expect("a file that is read by another letter case", user.run("cat copy; ls /mnt/share/Team"), "text\nReport.txt\n")
+    user.run(smbclient("client", "del Team/Report.txt"))
+    expect("the recycle bin", user.run("cat /mnt/share/.recycle/Team/Report.txt"), "text\n")
+
+
+def await_ctdb(site):
+    for server in site.running_servers():
+        server.until("ctdb nodestatus && ctdb status | grep 'Recovery mode:NORMAL'", sites.COMMAND_S)
+
+
+def leader(site):
+    return site.servers[int(site.running_servers()[0].run("ctdb leader"))]
+
+
+def second_open(site, first, second, share):
+    return site.client.run(f"{SMB_CLIENT} exclude {first.name}/{share} {second.name}/{share} file").strip()
+
+
+def ctdb(site):
+    *files, start = pages.blocks(PAGE, "Several gateways with CTDB")
+    for server in site.servers:
+        server.run("".join(block.script for block in files) + ADDS_OTHER_SHARES + start.script)
+    await_ctdb(site)
+    site.servers[0].run(TYPES_THE_PASSWORD + pages.script(PAGE, "On one of them"))
+    site.sync()
+    expect("a second gateway's open of a file in use, by share",
+           {share: second_open(site, *site.servers[:2], share) for share in ("share", "fileid", "bare")},
+           {"share": "refused", "fileid": "refused", "bare": "admitted"})
+
+    # The worst case: one server has the cluster lock, the clients' address and the primary.
+    victim = leader(site)
+    site.make_primary(victim)
+    others = [server for server in site.servers if server is not victim]
+    for server in others:
+        server.run("ctdb disable")
+    victim.until(f"ip address | grep -F {PUBLIC_ADDRESS}/")
+    for server in others:
+        server.run("ctdb enable")
+    await_ctdb(site)
+    victim.run(f"ip address | grep -F {PUBLIC_ADDRESS}/")
+    expect("the leader, which holds the cluster lock", leader(site).name, victim.name)
+
+    moved = Workload(site.client.command(f"{SMB_CLIENT} rewrite {PUBLIC_ADDRESS}/share moved"))
+    stayed = Workload(site.client.command(f"{SMB_CLIENT} write {others[0].name}/share stayed"))
+    moved.survives("the gateway with the cluster lock and the primary loses power", victim.cut_power)
+    stayed.await_steps()
+    say(f"a client of another gateway paused for {stayed.pause_s:.1f} s")
+    expect_lines(others[1], "/mnt/share/moved", moved.finish())
+    expect_lines(others[1], "/mnt/share/stayed", stayed.finish())
+    await_ctdb(site)
+    expect("a second gateway's open, after the failover", second_open(site, *others, "share"), "refused")
+
+    site.power_on(victim)
+    await_ctdb(site)
+    site.client.run(smbclient(victim.name, "get moved") + "; cmp moved /mnt/share/moved")
+
+
+sites.main(alone, ctdb)
