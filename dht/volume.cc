@@ -32,9 +32,22 @@ auto in_order(Components& parts, const Node& node, const Caller& caller, const a
   return parts.writes.bypass(node, caller, change);
 }
 
-// The same through an open, which changes nothing more once it has lost writes.
+// The same through an open, which changes nothing more once its write-back has failed.
 auto in_order(Components& parts, const OpenFile& file, const Caller& caller, const auto& change) {
   return in_order(parts, *file.node(), caller, [&] { return file.check_written_back().and_then(change); });
+}
+
+// Waits for all that is gathered of the open's file.
+Result<void> write_back_all(Components& parts, const OpenFile& file, const Caller& caller) {
+  return parts.writes.flush(*file.node(), caller).and_then([&] { return file.check_written_back(); });
+}
+
+Result<void> sync_all(Components& parts, const OpenFilePtr& file, bool data_only, const Caller& caller) {
+  if (const auto synced = parts.writes.send_with_sync(file, data_only))
+    return synced->and_then([&] { return file->take_loss(); }).and_then([&] {
+      return make_name_durable(parts.names, file->node(), file->brick(), caller);
+    });
+  return write_back_all(parts, *file, caller).and_then([&] { return sync_file(parts.names, file, data_only, caller); });
 }
 
 }  // namespace
@@ -222,7 +235,7 @@ Result<void> Volume::flush(const OpenFilePtr& file, const Caller& caller) {
 }
 
 Result<void> Volume::write_back(const OpenFilePtr& file, const Caller& caller) {
-  return parts_->writes.flush(*file->node(), caller).and_then([&] { return file->check_written_back(); });
+  return write_back_all(*parts_, *file, caller).and_then([&] { return file->refused_writes().report_to_unlock(); });
 }
 
 bool Volume::end_write_behind(int64_t wait_ms) { return parts_->writes.drain_all(wait_ms); }
@@ -241,10 +254,9 @@ Result<wire::WriteReply> Volume::write(const OpenFilePtr& file, uint64_t offset,
   return parts_->writes.write(file, offset, data, io_flags, caller);
 }
 
+// What has found room is made durable, also if other writes have not.
 Result<void> Volume::fsync(const OpenFilePtr& file, bool data_only, const Caller& caller) {
-  if (const auto synced = parts_->writes.send_with_sync(file, data_only))
-    return synced->and_then([&] { return file->take_loss(); }).and_then([&] { return fsync_names(file, caller); });
-  return write_back(file, caller).and_then([&] { return sync_file(parts_->names, file, data_only, caller); });
+  return sync_all(*parts_, file, data_only, caller).and_then([&] { return file->refused_writes().report_to_sync(); });
 }
 
 Result<void> Volume::fsync_names(const OpenFilePtr& file, const Caller& caller) {

@@ -62,14 +62,21 @@ void OpenFile::close() {
 
 Result<void> OpenFile::take_loss() {
   const uint32_t losses = durability_->losses();
-  if (losses_heard_.exchange(losses) != losses) return fail(EIO);
+  if (losses_heard_.exchange(losses) != losses) return fail(durability_->last_loss());
   return {};
 }
 
 bool OpenFile::note_failed_write_back(Error error) {
   if (int none = 0; !write_back_error_.compare_exchange_strong(none, error.code)) return false;
-  durability_->note_loss();
+  durability_->note_loss(error);
   return true;
+}
+
+bool OpenFile::note_refused_write_back(Error error, uint64_t offset, uint32_t thread) {
+  const uint32_t losses = durability_->note_loss(error);
+  uint32_t before = losses - 1;
+  losses_heard_.compare_exchange_strong(before, losses);  // take_loss() would report it a second time
+  return refused_writes_.note(error, offset, thread);
 }
 
 Result<void> OpenFile::check_written_back() const {

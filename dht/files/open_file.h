@@ -8,6 +8,7 @@
 
 #include "brick/base/unique_fd.h"
 #include "dht/files/file_types.h"
+#include "dht/files/refused_writes.h"
 #include "dht/node/durability.h"
 #include "dht/node/node.h"
 #include "dht/route/rpc.h"
@@ -45,7 +46,7 @@ class OpenFile {
   // copy of it before the release.
   unique_fd take_descriptor() { return std::move(descriptor_); }
   Durability& durability() { return *durability_; }
-  // EIO if writes to the file have been lost since this open, or since the last call.
+  // Fails if writes to the file have been lost since this open, or since the last call.
   Result<void> take_loss();
 
   // Call when it is reused for a new open(2), which has not missed anything: forgets lost writes and locks, and the
@@ -58,9 +59,12 @@ class OpenFile {
   bool sync_failed() const { return sync_failed_; }
 
   // What was gathered through this open is lost. Each later write, fsync and close of it fails, and the file's other
-  // opens hear EIO once. False: that was known.
+  // opens hear of it once. False: that was known.
   bool note_failed_write_back(Error error);
   Result<void> check_written_back() const;
+  // Some of it is lost for lack of room, and the open goes on working. As RefusedWrites::note().
+  bool note_refused_write_back(Error error, uint64_t offset, uint32_t thread);
+  RefusedWrites& refused_writes() { return refused_writes_; }
   // After reopen(). kGrantLost: the brick refuses it.
   Result<void> reclaim_write_grant();
 
@@ -117,6 +121,7 @@ class OpenFile {
   std::atomic<bool> sync_failed_ = false;
   std::atomic<bool> lock_lost_ = false;
   std::atomic<int> write_back_error_ = 0;
+  RefusedWrites refused_writes_;
   std::atomic<uint32_t> losses_heard_;
   std::shared_ptr<Durability> durability_;  // until the end
 };

@@ -6,6 +6,8 @@
 #include <bit>
 #include <utility>
 
+#include "brick/wire/quota.h"
+
 namespace voldfs::dht {
 
 void copy_attributes(const wire::Attr& from, uint32_t valid, wire::Attr& to) {
@@ -21,8 +23,8 @@ WriteBatch::WriteBatch(std::vector<std::byte> storage) : data_(std::move(storage
   body_.attr.uid = body_.attr.gid = UINT32_MAX;  // chown(2)'s "leave it"
 }
 
-bool WriteBatch::takes(uint64_t offset, size_t size) const {
-  return body_.valid == 0 && data_.size() + size <= wire::kDataMax &&
+bool WriteBatch::takes(uint64_t offset, size_t size, bool appends) const {
+  return body_.valid == 0 && data_.size() + size <= wire::kDataMax && (extents_ == 0 || appends == has_appends_) &&
          (extents_ < wire::kWriteBackExtentsMax || continues_last(offset));
 }
 
@@ -48,6 +50,22 @@ bool WriteBatch::must_follow(const WriteBatch& earlier) const {
     for (size_t other = 0; other < earlier.extents_; ++other)
       if (body_.offsets[own] < earlier.end_of(other) && earlier.body_.offsets[other] < end_of(own)) return true;
   return false;
+}
+
+std::vector<WriteBatch> WriteBatch::pieces() const {
+  std::vector<WriteBatch> pieces;
+  std::span<const std::byte> rest = data_;
+  for (size_t extent = 0; extent < extents_; ++extent) {
+    for (uint64_t at = body_.offsets[extent]; at < end_of(extent);) {
+      const uint64_t left = end_of(extent) - at;
+      const size_t size = has_appends_ ? left : std::min(left, wire::kQuotaBlock - at % wire::kQuotaBlock);
+      pieces.emplace_back().add(at, rest.first(size), has_appends_);
+      rest = rest.subspan(size);
+      at += size;
+    }
+  }
+  if (body_.valid != 0) pieces.emplace_back().set_attributes(body_.attr, body_.valid);
+  return pieces;
 }
 
 wire::Request WriteBatch::request(const wire::ObjectRef& object, uint32_t open) const {

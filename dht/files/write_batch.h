@@ -18,7 +18,11 @@ class WriteBatch {
   explicit WriteBatch(std::vector<std::byte> storage = {});
 
   // Whether the write fits behind what is here. A write is never split, so that a crash does not tear an append.
-  bool takes(uint64_t offset, size_t size) const;
+  // A batch has only appends, or none.
+  bool takes(uint64_t offset, size_t size, bool appends) const;
+  bool has_appends() const { return has_appends_; }
+  // Of the first write; UINT64_MAX: there is none.
+  uint64_t first_offset() const { return extents_ != 0 ? body_.offsets[0] : UINT64_MAX; }
   bool is_empty() const { return data_.empty() && body_.valid == 0; }
   bool is_full() const { return data_.size() == wire::kDataMax; }
   size_t capacity() const { return data_.capacity(); }  // bytes
@@ -29,6 +33,9 @@ class WriteBatch {
 
   // Whether it must not be sent before the brick has answered the earlier one.
   bool must_follow(const WriteBatch& earlier) const;
+  // Batches that do the same in this order, and of which each may find room without the others: one for each block of
+  // the file that is written, or one for all appends; then one for the attributes.
+  std::vector<WriteBatch> pieces() const;
   // Borrows the data.
   wire::Request request(const wire::ObjectRef& object, uint32_t open) const;
   std::vector<std::byte> take_storage() { return std::move(data_); }

@@ -71,12 +71,17 @@ void WriteBehind::created(const Created& made, uint64_t since) {
 Result<wire::WriteReply> WriteBehind::write(const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                             uint32_t io_flags, const Caller& caller) {
   constexpr uint32_t kThrough = wire::kIoSync | wire::kIoDataSync | wire::kIoDirect;
-  if ((io_flags & kThrough) || file->sync_failed() || file->lock_lost() || !is_on()) io_flags &= ~wire::kIoGather;
+  const bool is_of_mapping = io_flags == 0;  // nobody would repeat that write after an error
+  const bool may_fail = file->sync_failed() || file->lock_lost() || file->refused_writes().is_due_to_write();
+  if ((io_flags & kThrough) || may_fail || !is_on()) io_flags &= ~wire::kIoGather;
   const BufferPtr buffer = io_flags & wire::kIoGather ? find(file->node()->id()) : nullptr;
   if (buffer && buffer->file() == file)
     if (const auto gathered = buffer->write(offset, data, io_flags & wire::kIoAppend, caller)) return *gathered;
   return bypass(*file->node(), caller, [&]() -> Result<wire::WriteReply> {
     if (const auto intact = file->check_written_back(); !intact) return fail(intact.error());
+    const auto place = io_flags & wire::kIoAppend ? std::nullopt : std::optional(offset);
+    const auto fitted = is_of_mapping ? Result<void>() : file->refused_writes().report_to_write(place);
+    if (!fitted) return fail(fitted.error());
     const uint64_t since = now();
     Grant grant;
     auto written = write_file(context_.rpc, file, offset, data, io_flags, caller, grant);
@@ -108,6 +113,7 @@ Result<void> WriteBehind::flush(const Node& dir, std::string_view name, const Ca
     if (has.parent.get() != &dir || has.name != name) continue;
     if (auto flushed = buffer->flush(caller); !flushed) return flushed;
     if (auto intact = buffer->file()->check_written_back(); !intact) return intact;
+    if (auto fitted = buffer->file()->refused_writes().check(); !fitted) return fitted;
   }
   return {};
 }
@@ -127,9 +133,8 @@ bool WriteBehind::may_lack_writes(const Node& node, uint64_t since) const {
 // It may be the last close, and after that nobody would hear of an error. So the buffer ends.
 Result<void> WriteBehind::close(const OpenFilePtr& file, const Caller& caller) {
   const BufferPtr buffer = find(file->node()->id());
-  return finish(buffer && buffer->file() == file ? buffer : nullptr, caller).and_then([&] {
-    return file->check_written_back();
-  });
+  if (auto sent = finish(buffer && buffer->file() == file ? buffer : nullptr, caller); !sent) return sent;
+  return file->check_written_back().and_then([&] { return file->refused_writes().report_to_close(caller.pid); });
 }
 
 void WriteBehind::release(const OpenFilePtr& file, std::function<void()> done) {

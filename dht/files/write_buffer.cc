@@ -90,7 +90,7 @@ std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std:
   if (appends) offset = attr_.size;
   // A write may take set-id bits away, which depends on who writes.
   if (!may_gather() || offset > kGatheredEndMax || (attr_.mode & (S_ISUID | S_ISGID))) return std::nullopt;
-  if (!queue_.empty() && !queue_.back().batch.takes(offset, data.size())) seal();
+  if (!queue_.empty() && !queue_.back().batch.takes(offset, data.size(), appends)) seal();
   Queued* const open = open_batch();
   if (open == nullptr) return std::nullopt;
   if (!charge(open->batch.capacity_with(data.size()) - open->batch.capacity())) {
@@ -98,6 +98,7 @@ std::optional<Result<wire::WriteReply>> WriteBuffer::write(uint64_t offset, std:
     return std::nullopt;
   }
   open->batch.add(offset, data, appends);
+  open->thread = caller.pid;
   attr_.size = std::max(attr_.size, offset + data.size());
   if (open->batch.is_full()) seal();
   send_in_background();
@@ -146,6 +147,8 @@ void WriteBuffer::send_in_background() {
 
 Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, uint16_t hints) {
   if (is_lost_) return fail(EIO);
+  // Its offset counts what is lost, so it would leave a hole in a log.
+  if (const int refusal = refusal_; refusal != 0 && batch.has_appends()) return fail(refusal);
   Caller writer;
   writer.uid = file_->opener().uid, writer.gid = file_->opener().gid;
   writer.only_if_up = only_if_up;
@@ -159,19 +162,43 @@ Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, 
   return call_file(context_.rpc, file_, true, make, writer);
 }
 
+// For a batch that has found no room as a whole. An error is of another kind.
+Result<void> WriteBuffer::send_what_fits(const Queued& queued, bool only_if_up) {
+  stop_gathering();
+  std::optional<Error> refusal;
+  uint64_t lost_from = UINT64_MAX;
+  for (const WriteBatch& piece : queued.batch.pieces()) {
+    const auto reply = call(piece, only_if_up, 0);
+    if (reply) continue;
+    if (!is_lack_of_room(reply.error())) return fail(reply.error());
+    refusal = reply.error();
+    lost_from = std::min(lost_from, piece.first_offset());
+  }
+  if (!refusal) return {};
+  refusal_ = refusal->code;
+  announce_loss(*refusal, file_->note_refused_write_back(*refusal, lost_from, queued.thread));
+  return {};
+}
+
 void WriteBuffer::report_loss(Error error) {
   is_lost_ = true;
-  const bool is_of_disk = error.code == ENOSPC || error.code == EDQUOT || error.code == EFBIG || error.code == EROFS;
-  if (!file_->note_failed_write_back(is_of_disk ? error : Error(EIO))) return;
-  spdlog::warn("gathered_writes_lost file={} brick={} error={}", file_->node()->id().hex(), grant_.brick, error.code);
+  const bool is_of_disk = error.code == EFBIG || error.code == EROFS;
+  if (file_->note_failed_write_back(is_of_disk ? error : Error(EIO))) announce_loss(error, true);
+}
+
+void WriteBuffer::announce_loss(Error error, bool is_news) {
+  if (is_news)
+    spdlog::warn("gathered_writes_lost file={} brick={} error={}", file_->node()->id().hex(), grant_.brick, error.code);
   context_.coherence.writes_lost(file_->node(), grant_.brick);
 }
 
 // No other thread changes a batch that is sent.
 std::optional<wire::Reply> WriteBuffer::send(Queue::iterator queued, bool only_if_up, uint16_t hints) {
   auto reply = call(queued->batch, only_if_up, hints);
-  const bool is_put_off = only_if_up && !reply && reply.error().code == EHOSTDOWN;
-  if (!reply && !is_put_off) report_loss(reply.error());
+  Result<void> sent;
+  if (!reply) sent = is_lack_of_room(reply.error()) ? send_what_fits(*queued, only_if_up) : fail(reply.error());
+  const bool is_put_off = only_if_up && !sent && sent.error().code == EHOSTDOWN;
+  if (!sent && !is_put_off) report_loss(sent.error());
   context_.written(file_->node()->id());
 
   Lock lock(mutex_);

@@ -68,6 +68,7 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
     uint64_t number = 0;
     int64_t begun_ms = 0;
     Stage stage = Stage::kOpen;
+    uint32_t thread = 0;  // the application's that has written last
   };
   using Queue = std::list<Queued>;
   using Lock = std::unique_lock<std::mutex>;
@@ -83,16 +84,19 @@ class WriteBuffer : public std::enable_shared_from_this<WriteBuffer> {
   void drop_spares();
   Result<void> await(Lock& lock, const Caller& caller, const std::function<bool()>& is_done);
 
-  // `hints`: wire::kRequestHints. No reply: the batch is lost, or waits for its brick.
+  // `hints`: wire::kRequestHints. No reply: the batch is lost, has gone in pieces, or waits for its brick.
   std::optional<wire::Reply> send(Queue::iterator queued, bool only_if_up, uint16_t hints = 0);
   Result<wire::Reply> call(const WriteBatch& batch, bool only_if_up, uint16_t hints);
+  Result<void> send_what_fits(const Queued& queued, bool only_if_up);
   void report_loss(Error error);
+  void announce_loss(Error error, bool is_news);
 
   WriteContext& context_;
   const OpenFilePtr file_;
   const Grant grant_;
   const bool is_new_;
   std::atomic<bool> is_lost_ = false;  // nothing is sent any more
+  std::atomic<int> refusal_ = 0;       // ENOSPC or EDQUOT, once a write is lost by that
 
   mutable std::mutex mutex_;  // guards all below
   std::condition_variable progress_;

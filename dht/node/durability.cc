@@ -5,6 +5,7 @@ namespace voldfs::dht {
 void Durability::check(uint64_t verifier) {
   if (!unsynced_ || verifier == 0 || verifier == verifier_) return;
   losses_++;
+  last_loss_ = EIO;
   unsynced_ = false;
 }
 
@@ -42,9 +43,15 @@ void Durability::end_sync(uint64_t begun, uint64_t verifier) {
   if (writes_ == begun) unsynced_ = false;
 }
 
-void Durability::note_loss() {
+uint32_t Durability::note_loss(Error error) {
   std::lock_guard lock(mutex_);
-  losses_++;
+  last_loss_ = error.code;
+  return ++losses_;
+}
+
+Error Durability::last_loss() const {
+  std::lock_guard lock(mutex_);
+  return Error(last_loss_);
 }
 
 uint32_t Durability::losses() const {

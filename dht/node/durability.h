@@ -3,6 +3,8 @@
 #include <cstdint>
 #include <mutex>
 
+#include "brick/base/result.h"
+
 namespace voldfs::dht {
 
 // Whether what was written to a file is still going to reach the disk. One for a file and a mount, held by its
@@ -21,7 +23,9 @@ class Durability {
   // Around an fsync: what begin_sync() returned goes to end_sync() when the brick answered success.
   uint64_t begin_sync() const;
   void end_sync(uint64_t begun, uint64_t verifier);
-  void note_loss();  // of writes that have never reached the brick
+  // Of writes that have never reached the brick. Returns losses() with it.
+  uint32_t note_loss(Error error);
+  Error last_loss() const;
   uint32_t losses() const;
   bool is_clean() const;  // all is synced, and nothing was ever lost
 
@@ -34,6 +38,7 @@ class Durability {
   uint16_t brick_ = 0;     // guarded by mutex_
   bool unsynced_ = false;  // guarded by mutex_
   uint32_t losses_ = 0;    // guarded by mutex_
+  int last_loss_ = EIO;    // guarded by mutex_
 };
 
 }  // namespace voldfs::dht

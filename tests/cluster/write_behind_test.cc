@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 
 #include <atomic>
+#include <cstring>
 #include <fstream>
 #include <future>
 #include <map>
@@ -31,6 +32,11 @@ class WriteBackTap {
       if (op != wire::Op::kWriteBack) return {};
       ++state->batches;
       state->is_held.wait(true);
+      wire::WriteBackBody body{};
+      std::memcpy(&body, request.body().data(), sizeof body);
+      for (size_t extent = 0; extent < wire::kWriteBackExtentsMax; ++extent)
+        if (body.offsets[extent] + body.sizes[extent] > state->full_from && body.offsets[extent] < state->full_to)
+          return fail(EDQUOT);
       return {};
     };
   }
@@ -41,6 +47,8 @@ class WriteBackTap {
     state_->is_held = false;
     state_->is_held.notify_all();
   }
+  // Batches that touch these bytes find no room.
+  void refuse(uint64_t from, uint64_t to) const { state_->full_from = from, state_->full_to = to; }
   int batches() const { return state_->batches; }
   int through() const { return state_->through; }
   int syncs() const { return state_->syncs; }
@@ -49,6 +57,7 @@ class WriteBackTap {
   struct State {
     std::atomic<bool> is_held = false;
     std::atomic<int> batches = 0, through = 0, syncs = 0;
+    std::atomic<uint64_t> full_from = 0, full_to = 0;
   };
   const std::shared_ptr<State> state_ = std::make_shared<State>();
 };
@@ -337,14 +346,97 @@ TEST_F(WriteBehind, ReleaseWithoutAFlush_KeepsTheOpenUntilTheDataIsThere) {
 TEST_F(WriteBehind, FailedBatch_IsReportedByEveryLaterCall_AndOnceByOtherOpens) {
   const auto second = writer_->open(file_->node(), O_RDWR, kRoot).value();
   hold_back("gathered");
-  cluster_.fail_operation(1, wire::Op::kWriteBack, ENOSPC);
+  cluster_.fail_operation(1, wire::Op::kWriteBack, EIO);
   tap_.release();
-  EXPECT_EQ(code(writer_->flush(file_)), ENOSPC);
-  EXPECT_EQ(code(writer_->fsync(file_, false, kRoot)), ENOSPC);
-  EXPECT_EQ(code(writer_->write_back(file_, kRoot)), ENOSPC);
-  EXPECT_EQ(write(0, "more"), ENOSPC);
+  EXPECT_EQ(code(writer_->flush(file_)), EIO);
+  EXPECT_EQ(code(writer_->fsync(file_, false, kRoot)), EIO);
+  EXPECT_EQ(code(writer_->write_back(file_, kRoot)), EIO);
+  EXPECT_EQ(write(0, "more"), EIO);
   EXPECT_EQ(code(writer_->fsync(second, false, kRoot)), EIO);
   EXPECT_EQ(code(writer_->fsync(second, false, kRoot)), 0);
+}
+
+// The file has one block, and there is no room for more.
+class WriteBehindWithoutRoom : public WriteBehind {
+ protected:
+  static constexpr uint64_t kBlock = 4096;
+  static constexpr uint32_t kWriter = 100, kChild = 101;
+
+  void SetUp() override {
+    ASSERT_EQ(write(0, std::string(kBlock, 'a')), 0);
+    ASSERT_EQ(code(writer_->flush(file_)), 0);
+    tap_.refuse(kBlock, UINT64_MAX);
+    hold_back("a");
+  }
+  static dht::Caller thread(uint32_t id) {
+    dht::Caller caller;
+    caller.pid = id;
+    return caller;
+  }
+  int write_as_writer(uint64_t offset, const std::string& data) {
+    return code(writer_->write(file_, offset, std::as_bytes(std::span(data)), wire::kIoGather, thread(kWriter)));
+  }
+  // Lets the batches go, without a call that reports anything. Afterwards there is room.
+  void send_batches() {
+    tap_.release();
+    ASSERT_EQ(code(writer_->getattr(file_->node(), nullptr, kRoot)), 0);
+    tap_.refuse(0, 0);
+  }
+
+  const dht::OpenFilePtr second_ = writer_->open(file_->node(), O_RDWR, kRoot).value();
+};
+
+TEST_F(WriteBehindWithoutRoom, Overwrites_InTheSameBatchOrLater_Arrive) {
+  ASSERT_EQ(write(10 * kBlock, "lost"), 0);
+  ASSERT_EQ(write(0, "b"), 0);
+  ASSERT_EQ(write(kBlock - 1, "c"), 0);
+  ASSERT_EQ(write(kBlock, std::string(wire::kDataMax / 2, 'x')), 0);  // continues that extent
+  ASSERT_EQ(write(kBlock, std::string(wire::kDataMax, 'x')), 0);      // a batch of its own
+  ASSERT_EQ(write(1, "d"), 0);
+  send_batches();
+  EXPECT_EQ(write(2, "e"), 0);
+  EXPECT_EQ(code(writer_->fsync(file_, false, kRoot)), EDQUOT);
+  EXPECT_EQ(on_disk(), "bde" + std::string(kBlock - 4, 'a') + "c");
+  EXPECT_EQ(write(kBlock, "more"), 0);
+  EXPECT_EQ(code(writer_->fsync(file_, false, kRoot)), 0);
+  EXPECT_EQ(code(writer_->flush(file_)), 0);
+  EXPECT_EQ(on_disk().substr(kBlock), "more");
+}
+
+TEST_F(WriteBehindWithoutRoom, WriteThatIsRepeatedAfterTheError_Works_AndOtherCallsStillReportOnce) {
+  ASSERT_EQ(write(kBlock, "lost"), 0);
+  send_batches();
+  EXPECT_EQ(write(2 * kBlock, "next"), EDQUOT);
+  EXPECT_EQ(write(2 * kBlock, "next"), 0);
+  for (const int expected : {EDQUOT, 0}) EXPECT_EQ(code(writer_->write_back(file_, kRoot)), expected);
+  for (const int expected : {EDQUOT, 0}) EXPECT_EQ(code(writer_->flush(file_)), expected);
+  for (const int expected : {EDQUOT, 0}) EXPECT_EQ(code(writer_->fsync(file_, false, kRoot)), expected);
+  for (const int expected : {EDQUOT, 0}) EXPECT_EQ(code(writer_->fsync(second_, false, kRoot)), expected);
+  EXPECT_EQ(on_disk().substr(2 * kBlock), "next");
+}
+
+TEST_F(WriteBehindWithoutRoom, CloseByAChild_HidesNothingFromTheWriter) {
+  ASSERT_EQ(write_as_writer(kBlock, "lost"), 0);
+  send_batches();
+  for (const uint32_t id : {kChild, kChild, kWriter}) EXPECT_EQ(code(writer_->flush(file_, thread(id))), EDQUOT);
+  EXPECT_EQ(write_as_writer(kBlock, "next"), 0);
+  EXPECT_EQ(code(writer_->flush(file_, thread(kWriter))), 0);
+}
+
+TEST_F(WriteBehindWithoutRoom, AppendsBehindALostOne_LeaveNoHole) {
+  tap_.refuse(kBlock, kBlock + 1);  // the second append would find room
+  for (const char letter : {'x', 'y'}) ASSERT_EQ(write(0, std::string(wire::kDataMax, letter), wire::kIoAppend), 0);
+  send_batches();
+  EXPECT_EQ(write(0, "next", wire::kIoAppend), EDQUOT);
+  EXPECT_EQ(write(0, "next", wire::kIoAppend), 0);
+  EXPECT_EQ(code(writer_->flush(file_)), EDQUOT);
+  EXPECT_EQ(on_disk(), std::string(kBlock, 'a') + "next");
+}
+
+TEST_F(WriteBehindWithoutRoom, Rename_FailsWhileNobodyHasHeard) {
+  ASSERT_EQ(write(kBlock, "lost"), 0);
+  const dht::NodePtr root = writer_->root();
+  EXPECT_EQ(behind_batch([&] { return code(writer_->rename(root, "file", root, "new", 0, kRoot)); }), EDQUOT);
 }
 
 TEST_F(WriteBehind, TwoHoldersThatWantEachOthersFile_BothGetIt) {
