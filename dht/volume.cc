@@ -231,7 +231,7 @@ void Volume::drop_locks_of_open(const OpenFilePtr& file, const Caller& caller) {
 
 Result<void> Volume::flush(const OpenFilePtr& file, const Caller& caller) {
   parts_->contents.drop(*file);
-  return parts_->writes.close(file, caller).and_then([&] { return file->take_loss(); });
+  return parts_->writes.close(file, caller).and_then([&] { return file->take_own_loss(); });
 }
 
 Result<void> Volume::write_back(const OpenFilePtr& file, const Caller& caller) {

@@ -98,7 +98,7 @@ class Volume {
   void release(const OpenFilePtr& file, const Caller& caller);
   void tell_releases();  // now; otherwise bricks hear of them a little late
   void drop_locks_of_open(const OpenFilePtr& file, const Caller& caller);  // a part of release()
-  // At each close(2): waits for what the open has gathered. Fails if writes through this mount are known to be lost.
+  // At each close(2): waits for what the open has gathered. Fails if what it has written may be lost.
   Result<void> flush(const OpenFilePtr& file, const Caller& caller = {});
   // Before an unlock: waits for all that is gathered of the file, and reports the open's losses.
   Result<void> write_back(const OpenFilePtr& file, const Caller& caller);

@@ -50,7 +50,7 @@ Result<wire::Reply> call_file(Rpc& rpc, const OpenFilePtr& file, bool wrote, con
     auto reply = call_open(rpc, *file, make, caller, data_into, refusal);
     if (reply) {
       // A late reply of the brick that the file has left says nothing: the move has synced it.
-      if (reply->asked_brick == file->brick()) file->durability().note(reply->header.verifier, wrote);
+      if (reply->asked_brick == file->brick()) file->note_reply(reply->header.verifier, wrote);
       return reply;
     }
     if (reply.error().code == wire::kGrace) {

@@ -36,7 +36,7 @@ OpenFile::OpenFile(OpenFileTable& table, Rpc& rpc, const NodePtr& node, uint16_t
       }()),
       attr_at_open_(entry.attr),
       grant_at_open_(grant),
-      losses_heard_(node->state().durability()->losses()),
+      losses_heard_(node->state().durability()->losses_reported()),
       durability_(node->state().durability()) {
   durability_->note_brick(brick, rpc.last_verifier(durability_->brick()));
   // The reads of a small file come from the ContentCache, and then from the kernel's pages.
@@ -60,10 +60,21 @@ void OpenFile::close() {
   if (!closed_.exchange(true)) table_.remove(*this);
 }
 
+void OpenFile::note_reply(uint64_t verifier, bool wrote) {
+  const uint32_t losses = durability_->note(verifier, wrote);
+  for (uint32_t first = losses_at_first_write_; wrote && losses < first;)
+    if (losses_at_first_write_.compare_exchange_weak(first, losses)) break;
+}
+
 Result<void> OpenFile::take_loss() {
   const uint32_t losses = durability_->losses();
-  if (losses_heard_.exchange(losses) != losses) return fail(durability_->last_loss());
-  return {};
+  if (losses_heard_.exchange(losses) == losses) return {};
+  durability_->note_reported(losses);
+  return fail(durability_->last_loss());
+}
+
+Result<void> OpenFile::take_own_loss() {
+  return durability_->losses() > losses_at_first_write_ ? take_loss() : Result<void>();
 }
 
 bool OpenFile::note_failed_write_back(Error error) {
@@ -94,7 +105,7 @@ Result<void> OpenFile::reclaim_write_grant() {
 }
 
 void OpenFile::renew() {
-  losses_heard_.store(durability_->losses());
+  losses_heard_.store(durability_->losses_reported());
   sync_failed_ = false;
   lock_lost_ = false;
 }

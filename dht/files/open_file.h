@@ -46,11 +46,16 @@ class OpenFile {
   // copy of it before the release.
   unique_fd take_descriptor() { return std::move(descriptor_); }
   Durability& durability() { return *durability_; }
-  // Fails if writes to the file have been lost since this open, or since the last call.
+  // Call for each reply to a request through this open.
+  void note_reply(uint64_t verifier, bool wrote);
+  // For an fsync. Fails if writes to the file have been lost since the last call, or since this open, or before it
+  // without anybody having been told.
   Result<void> take_loss();
+  // For a close, which speaks only for what was written through this open: a reader's never fails.
+  Result<void> take_own_loss();
 
-  // Call when it is reused for a new open(2), which has not missed anything: forgets lost writes and locks, and the
-  // failed fsync.
+  // Call when it is reused for a new open(2), which has not missed anything: forgets lost locks, reported
+  // losses of writes, and the failed fsync.
   void renew();
 
   // An fsync has failed: what was written may be lost, and no later fsync may claim that it is safe. Each returns EIO
@@ -123,6 +128,8 @@ class OpenFile {
   std::atomic<int> write_back_error_ = 0;
   RefusedWrites refused_writes_;
   std::atomic<uint32_t> losses_heard_;
+  static constexpr uint32_t kNeverWritten = UINT32_MAX;
+  std::atomic<uint32_t> losses_at_first_write_ = kNeverWritten;
   std::shared_ptr<Durability> durability_;  // until the end
 };
 

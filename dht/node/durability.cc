@@ -1,5 +1,7 @@
 #include "dht/node/durability.h"
 
+#include <algorithm>
+
 namespace voldfs::dht {
 
 void Durability::check(uint64_t verifier) {
@@ -9,13 +11,14 @@ void Durability::check(uint64_t verifier) {
   unsynced_ = false;
 }
 
-void Durability::note(uint64_t verifier, bool wrote) {
+uint32_t Durability::note(uint64_t verifier, bool wrote) {
   std::lock_guard lock(mutex_);
   check(verifier);
-  if (!wrote) return;
+  if (!wrote) return losses_;
   writes_++;
   unsynced_ = true;
   verifier_ = verifier;
+  return losses_;
 }
 
 void Durability::note_brick(uint16_t brick, uint64_t former_verifier) {
@@ -46,6 +49,7 @@ void Durability::end_sync(uint64_t begun, uint64_t verifier) {
 uint32_t Durability::note_loss(Error error) {
   std::lock_guard lock(mutex_);
   last_loss_ = error.code;
+  ++reported_;
   return ++losses_;
 }
 
@@ -59,9 +63,19 @@ uint32_t Durability::losses() const {
   return losses_;
 }
 
+uint32_t Durability::losses_reported() const {
+  std::lock_guard lock(mutex_);
+  return reported_;
+}
+
+void Durability::note_reported(uint32_t losses) {
+  std::lock_guard lock(mutex_);
+  reported_ = std::max(reported_, losses);
+}
+
 bool Durability::is_clean() const {
   std::lock_guard lock(mutex_);
-  return !unsynced_ && losses_ == 0;
+  return !unsynced_ && losses_ == reported_;
 }
 
 }  // namespace voldfs::dht

@@ -187,6 +187,28 @@ TEST_F(DurabilityFault, HostReboot_Close_TellsOfTheLoss) {
   EXPECT_EQ(code(volume_->flush(file)), 0);
 }
 
+TEST_F(DurabilityFault, HostReboot_CloseOfWhoHasNotWrittenBefore_Succeeds_AndAnFsyncStillTells) {
+  auto written = make_file(root_, cluster_.name_at(1, root_));
+  const dht::NodePtr node = written->node();
+  ASSERT_EQ(write(written, "data"), 0);
+  ASSERT_EQ(code(volume_->flush(written)), 0);
+  volume_->release(std::exchange(written, nullptr), kRoot);
+  const auto open = [&](uint32_t flags) { return volume_->open(node, flags, kRoot).value(); };
+  const auto early_reader = open(O_RDONLY);
+  cluster_.reboot_host(1);
+  std::vector<std::byte> into(4);
+  for (const auto& reader : {early_reader, open(O_RDONLY), open(O_RDWR)}) {
+    EXPECT_EQ(code(volume_->read(reader, 0, into, kRoot)), 0);
+    EXPECT_EQ(code(volume_->flush(reader)), 0);
+    volume_->release(reader, kRoot);
+  }
+  const auto late_writer = open(O_RDWR);
+  EXPECT_EQ(write(late_writer, "more"), 0);
+  EXPECT_EQ(code(volume_->flush(late_writer)), 0);
+  EXPECT_EQ(code(volume_->fsync(open(O_RDONLY), false, kRoot)), EIO);
+  EXPECT_EQ(code(volume_->fsync(open(O_RDONLY), false, kRoot)), 0);
+}
+
 TEST_F(DurabilityFault, HostReboot_SyncedWrites_AreNoLoss) {
   auto file = make_file(root_, cluster_.name_at(1, root_));
   ASSERT_EQ(write(file, "safe"), 0);
