@@ -11,6 +11,7 @@
 #include "dht/files/quota_space.h"
 #include "dht/listing/dir_stream.h"
 #include "dht/names/name_ops.h"
+#include "dht/names/retrace.h"
 
 namespace voldfs::dht {
 namespace {
@@ -145,6 +146,14 @@ Result<void> Volume::rename(const NodePtr& from, std::string_view name, const No
 
 Result<Entry> Volume::link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller) {
   return in_order(*parts_, *node, caller, [&] { return make_link(parts_->names, node, dir, name, caller); });
+}
+
+Result<NodePtr> Volume::retrace(const Trace& trace, const Caller& caller) {
+  return dht::retrace(parts_->names, trace, caller);
+}
+
+Result<NodePtr> Volume::parent_of(const NodePtr& dir, const Caller& caller) {
+  return current_parent(parts_->names, dir, caller);
 }
 
 Result<Entry> Volume::getattr(const NodePtr& node, const OpenFilePtr& file, const Caller& caller) {

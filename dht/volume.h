@@ -13,6 +13,7 @@
 #include "dht/files/file_types.h"
 #include "dht/lease/grants.h"
 #include "dht/listing/listing.h"
+#include "dht/node/trace.h"
 #include "dht/subvolume/volume_options.h"
 
 // A volume as one tree: the operations of a file system over bricks. Volume is a facade, which forwards each call to
@@ -71,6 +72,9 @@ class Volume {
                       uint32_t flags, const Caller& caller, const Id& expected = {}, const Id& expected_target = {},
                       Renamed* renamed = nullptr);
   Result<Entry> link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller);
+  // For file handles, as retrace() and current_parent() in names/retrace.h.
+  Result<NodePtr> retrace(const Trace& trace, const Caller& caller);
+  Result<NodePtr> parent_of(const NodePtr& dir, const Caller& caller);
 
   // Objects (files/). `file` may be null.
   Result<Entry> getattr(const NodePtr& node, const OpenFilePtr& file, const Caller& caller);

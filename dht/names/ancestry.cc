@@ -42,19 +42,6 @@ Result<void> check_name_of(const Namespace& ns, const NodePtr& dir, const Node::
   return fail(EBUSY);
 }
 
-// Where home lies. Without a name: outside of the tree.
-Result<Node::Name> place_of_home(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
-  const auto told = ns.directories.follow_home(dir->record().home, dir->id(),
-                                               wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
-  if (!told) return fail(is_gone(told.error()) ? ESTALE : told.error().code);
-  const auto home = told->body<wire::EntryBody>();
-  if (!home) return fail(home.error());
-  dir->update_record(home->dir);
-  auto parent = ns.directories.find(home->dir.parent, caller);
-  if (!parent) return fail(parent.error().code == ENOENT ? ESTALE : parent.error().code);
-  return Node::Name{std::move(*parent), told->name};
-}
-
 // The commit of an exchange takes a directory out of the tree, until it is brought to its new name. False: of none.
 Result<bool> settle_exchange_of(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
   const uint16_t home = dir->record().home;  // which was the name's authority, and has the record
@@ -92,6 +79,18 @@ Result<NodePtr> parent_of(const Namespace& ns, const NodePtr& dir, const Caller&
 }
 
 }  // namespace
+
+Result<Node::Name> place_of_home(const Namespace& ns, const NodePtr& dir, const Caller& caller) {
+  const auto told = ns.directories.follow_home(dir->record().home, dir->id(),
+                                               wire::Request(wire::Op::kDirExport, by_id(dir->id())), caller);
+  if (!told) return fail(is_gone(told.error()) ? ESTALE : told.error().code);
+  const auto home = told->body<wire::EntryBody>();
+  if (!home) return fail(home.error());
+  dir->update_record(home->dir);
+  auto parent = ns.directories.find(home->dir.parent, caller);
+  if (!parent) return fail(parent.error().code == ENOENT ? ESTALE : parent.error().code);
+  return Node::Name{std::move(*parent), told->name};
+}
 
 TreeLock::~TreeLock() {
   // A lock that cannot be given back ends with its lease.

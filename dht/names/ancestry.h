@@ -27,6 +27,9 @@ class TreeLock {
   int64_t asked_ms_ = 0;  // boottime_ms(): the brick's lease goes on while this host sleeps
 };
 
+// Where the directory's home lies. Without a name: outside of the tree. ESTALE: it has been removed.
+Result<Node::Name> place_of_home(const Namespace& ns, const NodePtr& dir, const Caller& caller);
+
 // EINVAL: `dir` is `moved` itself or lies below it. Walks up through the names as their authorities have them, and on
 // the way ends the renames that other clients have left half done. REQUIRES: TreeLock. ESTALE: `dir` has moved since
 // this mount looked it up.

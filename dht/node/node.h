@@ -139,13 +139,19 @@ class NodeTable {
   NodePtr find(const Id& id);                        // null: not known
   // By hash_of() its id, for who keeps very many of them. Of two nodes with one hash either may be found.
   static constexpr int kHashBits = 48;
-  static size_t hash_of(const Id& id) { return IdHash{}(id) >> (64 - kHashBits); }
+  static size_t hash_of(const Id& id) { return hash_of(inode_number(id)); }
+  static size_t hash_of(uint64_t number) { return number >> (64 - kHashBits); }
   struct ByHash {
     size_t hash;
     bool operator==(const Id& id) const { return hash == hash_of(id); }
   };
   NodePtr find(ByHash id);
-  // References that the volume's user has handed out by the node's address. The table holds a counted node. count()
+  struct ByNumber {
+    uint64_t number;
+    bool operator==(const Id& id) const { return number == inode_number(id); }
+  };
+  NodePtr find(ByNumber id);
+  // References that the volume's user has handed out by the node's number. The table holds a counted node. count()
   // returns whether the node had none until now.
   bool count(const NodePtr& node, uint64_t n);
   void forget(Node* node, uint64_t n);
@@ -169,12 +175,14 @@ class NodeTable {
     size_t operator()(const Id& id) const noexcept { return hash_of(id); }
     size_t operator()(const NodePtr& node) const noexcept { return hash_of(node->id()); }
     size_t operator()(ByHash id) const noexcept { return id.hash; }
+    size_t operator()(ByNumber id) const noexcept { return hash_of(id.number); }
   };
   struct Equal {
     using is_transparent = void;
     static const Id& key(const Id& id) { return id; }
     static const Id& key(const NodePtr& node) { return node->id(); }
     static ByHash key(ByHash id) { return id; }
+    static ByNumber key(ByNumber id) { return id; }
     bool operator()(const auto& one, const auto& other) const { return key(one) == key(other); }
   };
   // Most nodes are counted, and an entry of `counted` takes half the memory of one that could be either.

@@ -32,6 +32,7 @@ NodePtr NodeTable::get(const Id& id, wire::ObjectType type) {
 
 NodePtr NodeTable::find(const Id& id) { return find_by(hash_of(id), id); }
 NodePtr NodeTable::find(ByHash id) { return find_by(id.hash, id); }
+NodePtr NodeTable::find(ByNumber id) { return find_by(hash_of(id.number), id); }
 
 template <class Key>
 NodePtr NodeTable::find_by(size_t hash, const Key& key) {
@@ -44,11 +45,12 @@ bool NodeTable::count(const NodePtr& node, uint64_t n) {
   if (n == 0) return false;
   Shard& shard = this->shard(node->id());
   std::lock_guard lock(shard.mutex);
-  const bool is_new = node->references_ == 0;
-  if (is_new) counted_.fetch_add(1);
-  node->references_ += n;
-  if (shard.counted.insert(node).second) shard.others.erase(node->id());
-  return is_new;
+  const auto [held, is_new] = shard.counted.insert(node);
+  (*held)->references_ += n;
+  if (!is_new) return false;
+  counted_.fetch_add(1);
+  shard.others.erase(node->id());
+  return true;
 }
 
 void NodeTable::forget(Node* node, uint64_t n) {

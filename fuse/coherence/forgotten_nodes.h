@@ -5,18 +5,16 @@
 #include <mutex>
 
 #include "dht/node/node.h"
+#include "fuse/coherence/handle_table.h"
 
 namespace voldfs::fuse {
 
-// The nodes that the kernel has forgotten last. For a process or an NFS server that has a file handle
-// (name_to_handle_at(2), knfsd), the kernel may ask for them again, by the number that they had. Any thread; mutex_ is
-// a leaf lock.
+// The nodes that the kernel has forgotten last. It forgets at once what it may not cache, and the next lookup is then
+// answered from what the node knows. Any thread; mutex_ is a leaf lock.
 class ForgottenNodes {
  public:
-  void note(dht::NodeTable& nodes, dht::NodePtr node);
-  // The node that has this number, whether the kernel still knows it or not; null: it is gone, and the handle is stale.
-  // Looks at all of them.
-  dht::NodePtr find(dht::NodeTable& nodes, uint64_t number);
+  // The oldest node leaves its trace in `handles`.
+  void note(dht::NodeTable& nodes, HandleTable& handles, dht::NodePtr node);
 
  private:
   static constexpr size_t kMax = 8'192;

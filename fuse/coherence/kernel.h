@@ -37,9 +37,9 @@ class Kernel {
   virtual Result<void> prune(std::span<const uint64_t> nodes) const = 0;
 };
 
-// The kernel knows a node by its address, and the mount's root as 1.
+// The kernel knows a node by its inode number, so that a file handle outlasts the node, and the mount's root as 1.
 inline uint64_t node_number(const dht::Node* root, const dht::Node& node) {
-  return &node == root ? 1 : reinterpret_cast<uint64_t>(&node);
+  return &node == root ? 1 : dht::inode_number(node.id());
 }
 
 // The kernel of one mount, addressed by nodes. The Kernel outlives all copies.

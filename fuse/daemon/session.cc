@@ -155,6 +155,7 @@ Explained<void> Session::serve_caches() {
       std::make_unique<DirectIoPages>(link, *mount_.caches, mount_.mappable_opens, mount_.direct_io_is_coherent);
   mount_.kept_opens = std::make_unique<KeptOpens>(volume);
   mount_.node_limit = std::make_unique<NodeLimit>(link, volume, mount_.behaviour);
+  if (mount_.behaviour.is_exported) mount_.handles.keep_all();
   volume.listen(*mount_.kept_opens);
   volume.listen(*mount_.coherence);
   volume.connect_eagerly();  // a name cannot be moved with its validity to a brick without a session

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 
+#include "brick/base/check.h"
 #include "brick/base/task_pool.h"
 #include "dht/volume.h"
 #include "fuse/coherence/page_cache.h"
@@ -26,6 +27,7 @@
 #include "fuse/coherence/node_limit.h"
 #include "fuse/coherence/notifier.h"
 #include "fuse/open/second_looks.h"
+#include "fuse/protocol/limits.h"
 
 namespace voldfs::fuse {
 
@@ -58,12 +60,20 @@ struct Mount {
   SecondLooks second_looks;  // before `later`, which works for it to the end
   TaskPool later;
   ForgottenNodes forgotten_nodes;
+  HandleTable handles{kTracesMax};
   KnownDirectories known_directories;
   StubCopies stub_copies;
   RequestCounts requests;
   MountMetrics metrics;               // changes all the time
   std::unique_ptr<Ino32Table> ino32;  // null without enable-ino32
 
+  // REQUIRES: the kernel has looked the node up, and has not forgotten it.
+  dht::NodePtr node(uint64_t number) const {
+    if (number == FUSE_ROOT_ID) return root;
+    dht::NodePtr found = volume->nodes().find(dht::NodeTable::ByNumber{number});
+    CHECK(found != nullptr);
+    return found;
+  }
   // The inode number that programs see for a number of the volume.
   uint64_t shown_inode(uint64_t inode) const { return ino32 ? ino32->number_of(inode) : inode; }
 };

@@ -1,5 +1,6 @@
 #include "brick/wire/statx.h"
 #include "dht/files/open_file.h"
+#include "fuse/ops/file_handles.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
 #include "fuse/open/pinned_attr.h"
@@ -50,7 +51,7 @@ wire::Attr wire_attr(const struct stat& in) {
 Result<dht::Entry> attributes(const Mount& mount, const dht::NodePtr& node, const dht::OpenFilePtr& file,
                               const dht::Caller& caller) {
   if (auto known = stat_pinned(*mount.volume, mount.backings.get(), node)) return std::move(*known);
-  return mount.volume->getattr(node, file, caller);
+  return file ? mount.volume->getattr(node, file, caller) : getattr_without_path(*mount.volume, node, caller);
 }
 
 // What a chown(2) does to set-id bits (fs/attr.c, setattr_should_drop_sgid) where FUSE says nothing of it and the brick
@@ -132,8 +133,7 @@ Result<void> readlink(Request& request, fuse_ino_t ino) {
 
 Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const protocol::StatxIn& in,
                          const std::atomic<bool>& interrupted) {
-  dht::NodePtr node = mount.root;
-  if (header.nodeid != FUSE_ROOT_ID) node = reinterpret_cast<dht::Node*>(header.nodeid)->shared_from_this();
+  const dht::NodePtr node = mount.node(header.nodeid);
   dht::OpenFilePtr file;
   if ((in.getattr_flags & protocol::kGetattrHandle) && !node->is_directory())
     file = reinterpret_cast<FileHandle*>(in.handle)->file;

@@ -9,6 +9,7 @@
 
 #include "fuse/coherence/kernel_inode.h"
 #include "fuse/protocol/limits.h"
+#include "fuse/ops/file_handles.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
 
@@ -22,18 +23,6 @@ uint64_t wire_device(dev_t device) { return uint64_t{major(device)} << 32 | mino
 Result<void> reply_made(Request& request, const Result<dht::Entry>& made) {
   if (!made) return fail(made.error());
   return request.sync_names().and_then([&] { return request.reply_entry(*made, request.made_name()); });
-}
-
-// By a file handle (open_by_handle_at(2), knfsd): "." of a number that the kernel knows no more, ".." of a directory
-// that it does.
-Result<void> lookup_by_handle(Request& request, fuse_ino_t number, bool is_above) {
-  dht::NodePtr node = is_above ? request.node(number)->name().parent
-                               : request.mount().forgotten_nodes.find(request.volume().nodes(), number);
-  if (!node) return fail(ESTALE);
-  const auto found = request.volume().getattr(node, nullptr, request.caller());
-  if (!found) return fail(found.error());
-  if (found->attr.nlink == 0) return fail(ESTALE);
-  return request.reply_entry(*found, {});
 }
 
 // `change` gets the id of what the caller may take the name from, and is repeated if the name leads elsewhere by then.
@@ -97,14 +86,15 @@ void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
   dht::NodePtr node = request.node(ino);
   dht::NodeTable& nodes = request.volume().nodes();
   nodes.forget(node.get(), count);
-  request.mount().forgotten_nodes.note(nodes, std::move(node));
+  request.mount().forgotten_nodes.note(nodes, request.mount().handles, std::move(node));
 }
 
 }  // namespace
 
 Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   const std::string_view wanted = name;
-  if (wanted == "." || wanted == "..") return lookup_by_handle(request, parent, wanted == "..");
+  if (wanted == ".") return lookup_by_number(request, parent);
+  if (wanted == "..") return lookup_parent(request, parent);
   const dht::NodePtr dir = request.node(parent);
   request.mount().coherence->names.await_former(request.caller().pid);
   dht::Grant missing;

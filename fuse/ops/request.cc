@@ -37,10 +37,7 @@ fuse_req_t Request::park(uint64_t ticket, bool& interrupted) {
   return std::exchange(request_, nullptr);
 }
 
-dht::NodePtr Request::node(fuse_ino_t number) const {
-  if (number == FUSE_ROOT_ID) return mount_.root;
-  return reinterpret_cast<dht::Node*>(number)->shared_from_this();
-}
+dht::NodePtr Request::node(fuse_ino_t number) const { return mount_.node(number); }
 
 dht::NodePtr Request::node_to_change(fuse_ino_t number, std::string_view name) {
   dht::NodePtr node = this->node(number);
@@ -101,7 +98,7 @@ const void* Request::raw_argument() const { return raw + 1; }
 
 namespace {
 
-// Tells apart who had a number one after the other, in file handles. The kernel keeps 32 bits, and wants 0 of the root.
+// Further bits of the id, for file handles. The kernel keeps 32 bits, and wants 0 of the root.
 uint32_t generation(const Id& id) {
   uint32_t out;
   std::memcpy(&out, id.bytes.data(), sizeof out);

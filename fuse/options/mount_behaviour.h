@@ -21,6 +21,7 @@ struct MountBehaviour {
   bool sync_data = false, sync_names = false;
   // How many nodes the kernel is to have, about; 0: as many as it likes. None: what costs nobody anything (NodeLimit).
   std::optional<uint32_t> nodes_max;
+  bool is_exported = false;  // all file handles are kept from the start (HandleTable)
 
   // The kernel may keep a name, or that it is missing, without asking each time.
   bool keeps_names() const { return entry_timeout_s != 0.0 || negative_timeout_s != 0.0; }

@@ -138,6 +138,11 @@ const Option kOptions[] = {
      [](MountOptions& o, const std::string& v) {
        return number<uint32_t>(v, 0, UINT32_MAX, o.behaviour.nodes_max.emplace());
      }},
+    {"export", true,
+     [](MountOptions& o, const std::string& v) -> std::string {
+       o.behaviour.is_exported = ascii_lower(v) == "on";
+       return o.behaviour.is_exported || ascii_lower(v) == "auto" ? "" : "wants auto or on";
+     }},
     {"transport", true, [](MountOptions& o, const std::string& v) { return transport(v, o.unix_sockets); }},
     {"direct-io-mode", true, [](MountOptions& o, const std::string& v) { return direct_io(v, o.behaviour.direct_io); }},
     {"log-file", true, [](MountOptions& o, const std::string& v) { return o.log_file = v, std::string(); }},

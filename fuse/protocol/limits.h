@@ -56,6 +56,11 @@ inline constexpr size_t kIno32FilesMax = 3'000'000;
 // With enable-ino32: offsets of an open directory that outlast a rewind (short_offsets.h).
 inline constexpr size_t kShortOffsetsKept = 65'536;
 
+// Traces of forgotten nodes in a mount that is not known to be exported (handle_table.h), of some 140 bytes each.
+inline constexpr size_t kTracesMax = 1'048'576;
+// Names of a directory among which the file of a handle is looked for, after another mount's rename and a move.
+inline constexpr size_t kNamesSearchedMax = 16'384;
+
 // Copies of link stubs that the mount remembers (stub_copies.h).
 inline constexpr size_t kStubCopiesMax = 65'536;
 

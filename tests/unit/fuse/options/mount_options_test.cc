@@ -47,6 +47,15 @@ TEST(MountOptions, OfGlusterfsAndOfAnyFileSystem_AreTaken) {
   EXPECT_EQ(options.behaviour.nodes_max, 0u);
 }
 
+TEST(MountOptions, Export_IsOnOrAuto) {
+  MountOptions options;
+  ASSERT_TRUE(parse_mount_options("export=on", false, options));
+  EXPECT_TRUE(options.behaviour.is_exported);
+  ASSERT_TRUE(parse_mount_options("export=auto", false, options));
+  EXPECT_FALSE(options.behaviour.is_exported);
+  EXPECT_THAT(refused("export=off"), HasSubstr("auto or on"));
+}
+
 TEST(MountOptions, LastOneOfTwo_Counts) {
   MountOptions options;
   ASSERT_TRUE(parse_mount_options("ro,rw,noallow_other", false, options));
