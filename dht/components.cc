@@ -32,6 +32,7 @@ Components::Components(VolumeMap map, const VolumeOptions& options)
   coherence.listen(cache);
   coherence.listen(look_ahead);
   coherence.listen(writes);
+  coherence.listen(spellings);
   topology.start(std::move(map), [this](SubvolumeId ordinal) {
     client::Notifications notifications;
     coherence.subscribe(ordinal, notifications);

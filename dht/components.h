@@ -9,6 +9,7 @@
 #include "dht/files/open_file_table.h"
 #include "dht/files/write_behind.h"
 #include "dht/listing/list_ahead.h"
+#include "dht/listing/spellings.h"
 #include "dht/names/namespace.h"
 
 namespace voldfs::dht {
@@ -48,6 +49,7 @@ struct Components {
   ListAhead list_ahead{names};
   // Bytes of the pages that open directories keep for their next read. A stream may outlive the volume.
   const std::shared_ptr<std::atomic<size_t>> kept_page_bytes = std::make_shared<std::atomic<size_t>>(0);
+  Spellings spellings{names, kept_page_bytes};
 };
 
 // Connects to the bricks until one returns the root directory, for `wait_ms` at most.

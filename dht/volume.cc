@@ -38,6 +38,14 @@ auto in_order(Components& parts, const OpenFile& file, const Caller& caller, con
   return in_order(parts, *file.node(), caller, [&] { return file.check_written_back().and_then(change); });
 }
 
+// Runs an operation that may make the name.
+auto naming(Components& parts, const Node& dir, std::string_view name, const auto& make) {
+  parts.spellings.note(dir, name);
+  auto made = make();
+  parts.spellings.note(dir, name);
+  return made;
+}
+
 // Waits for all that is gathered of the open's file.
 Result<void> write_back_all(Components& parts, const OpenFile& file, const Caller& caller) {
   return parts.writes.flush(*file.node(), caller).and_then([&] { return file.check_written_back(); });
@@ -99,11 +107,17 @@ Result<Entry> Volume::lookup(const NodePtr& dir, std::string_view name, const Ca
   return dht::lookup(parts_->names, dir, name, caller, missing);
 }
 
+Result<std::optional<std::string>> Volume::find_in_any_case(const NodePtr& dir, std::string_view name,
+                                                            const Caller& caller) {
+  return parts_->spellings.find(dir, name, caller);
+}
+
 Result<Created> Volume::create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
                                const Caller& caller) {
   if ((flags & wire::kOpenGather) && !parts_->writes.is_on()) flags &= ~wire::kOpenGather;
   const uint64_t since = parts_->writes.now();
-  auto made = create_file(parts_->names, parts_->opens, dir, name, mode, flags, caller);
+  auto made = naming(*parts_, *dir, name,
+                     [&] { return create_file(parts_->names, parts_->opens, dir, name, mode, flags, caller); });
   if (made) parts_->writes.created(*made, since);
   return made;
 }
@@ -114,16 +128,16 @@ Result<Created> Volume::tmpfile(const NodePtr& dir, uint32_t mode, uint32_t flag
 
 Result<Entry> Volume::mknod(const NodePtr& dir, std::string_view name, uint32_t mode, uint64_t rdev,
                             const Caller& caller) {
-  return make_node(parts_->names, dir, name, mode, rdev, caller);
+  return naming(*parts_, *dir, name, [&] { return make_node(parts_->names, dir, name, mode, rdev, caller); });
 }
 
 Result<Entry> Volume::symlink(const NodePtr& dir, std::string_view name, std::string_view target,
                               const Caller& caller) {
-  return make_symlink(parts_->names, dir, name, target, caller);
+  return naming(*parts_, *dir, name, [&] { return make_symlink(parts_->names, dir, name, target, caller); });
 }
 
 Result<Entry> Volume::mkdir(const NodePtr& dir, std::string_view name, uint32_t mode, const Caller& caller) {
-  return make_directory(parts_->names, dir, name, mode, caller);
+  return naming(*parts_, *dir, name, [&] { return make_directory(parts_->names, dir, name, mode, caller); });
 }
 
 Result<void> Volume::unlink(const NodePtr& dir, std::string_view name, const Caller& caller, const Id& expected) {
@@ -141,11 +155,15 @@ Result<void> Volume::rename(const NodePtr& from, std::string_view name, const No
   if (auto flushed = parts_->writes.flush(*from, name, caller); !flushed) return flushed;
   if (flags & RENAME_EXCHANGE)
     if (auto flushed = parts_->writes.flush(*to, to_name, caller); !flushed) return flushed;
-  return rename_entry(parts_->names, from, name, to, to_name, flags, caller, expected, expected_target, renamed);
+  return naming(*parts_, *to, to_name, [&] {
+    return rename_entry(parts_->names, from, name, to, to_name, flags, caller, expected, expected_target, renamed);
+  });
 }
 
 Result<Entry> Volume::link(const NodePtr& node, const NodePtr& dir, std::string_view name, const Caller& caller) {
-  return in_order(*parts_, *node, caller, [&] { return make_link(parts_->names, node, dir, name, caller); });
+  return naming(*parts_, *dir, name, [&] {
+    return in_order(*parts_, *node, caller, [&] { return make_link(parts_->names, node, dir, name, caller); });
+  });
 }
 
 Result<NodePtr> Volume::retrace(const Trace& trace, const Caller& caller) {

@@ -57,6 +57,8 @@ class Volume {
   // `missing`, if not null, gets the permission to cache that the name is missing (ENOENT), by the directory's id.
   // Only the name's authority gives it, because no other brick would recall the name.
   Result<Entry> lookup(const NodePtr& dir, std::string_view name, const Caller& caller, Grant* missing = nullptr);
+  // As Spellings::find(). The caller checks that the directory may be listed.
+  Result<std::optional<std::string>> find_in_any_case(const NodePtr& dir, std::string_view name, const Caller& caller);
   // A new file alone, as with O_EXCL: who may open one that is there is for the caller to check.
   Result<Created> create(const NodePtr& dir, std::string_view name, uint32_t mode, uint32_t flags,
                          const Caller& caller);

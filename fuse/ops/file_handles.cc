@@ -51,7 +51,8 @@ Result<void> lookup_by_number(Request& request, fuse_ino_t number) {
   Mount& mount = request.mount();
   mount.handles.keep_all();  // it is exported, whatever its options say
   // In this order, because a node leaves its trace before it ends.
-  dht::NodePtr node = number == FUSE_ROOT_ID ? mount.root : request.volume().nodes().find(dht::NodeTable::ByNumber{number});
+  dht::NodePtr node =
+      number == FUSE_ROOT_ID ? mount.root : request.volume().nodes().find(dht::NodeTable::ByNumber{number});
   if (node && node->location().brick != 0) return reply_found_by_handle(request, node);
   const auto trace = mount.handles.find(number);
   if (!trace) return fail(ESTALE);

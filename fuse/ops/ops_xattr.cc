@@ -14,6 +14,19 @@ Result<void> reply_value(Request& request, const Result<std::vector<std::byte>>&
   return request.reply_data(*value);
 }
 
+// How Samba's module glusterfs_fuse asks a directory for a name in any letter case. It takes the value for a C string,
+// and ENODATA for "no such name". The kernel has checked that the caller may read the directory (fs/xattr.c,
+// xattr_permission).
+constexpr std::string_view kRealFilename = "glusterfs.get_real_filename:";
+
+Result<std::vector<std::byte>> real_filename(Request& request, const dht::NodePtr& dir, std::string_view name) {
+  const auto found = request.volume().find_in_any_case(dir, name, request.caller());
+  if (!found) return fail(found.error());
+  if (!*found) return fail(ENODATA);
+  const auto bytes = std::as_bytes(std::span((*found)->c_str(), (*found)->size() + 1));
+  return std::vector<std::byte>(bytes.begin(), bytes.end());
+}
+
 }  // namespace
 
 Result<void> setxattr(Request& request, fuse_ino_t ino, const char* name, const char* value, size_t size, int flags) {
@@ -34,7 +47,10 @@ Result<void> getxattr(Request& request, fuse_ino_t ino, const char* name, size_t
     const auto bytes = std::as_bytes(std::span(status));
     return reply_value(request, std::vector<std::byte>(bytes.begin(), bytes.end()), size);
   }
-  const auto value = request.mount().coherence->read_xattr(request.volume(), request.node(ino), name, request.caller());
+  const dht::NodePtr node = request.node(ino);
+  if (const std::string_view asked = name; node->is_directory() && asked.starts_with(kRealFilename))
+    return reply_value(request, real_filename(request, node, asked.substr(kRealFilename.size())), size);
+  const auto value = request.mount().coherence->read_xattr(request.volume(), node, name, request.caller());
   return reply_value(request, value, size);
 }
 
