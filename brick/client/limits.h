@@ -35,6 +35,9 @@ inline constexpr int64_t kRouteLookupMs = 5'000;   // at least, between two look
 // Replica sets.
 inline constexpr int64_t kSilenceMs = 1'000;   // of a primary, before the other replicas are asked for the view
 inline constexpr int64_t kSetDownMs = 10'000;  // without a primary, before a set counts as down
+// A search that lasts so long has met a broken path, if others name the primary. That one yields no sooner than 4 s.
+inline constexpr int64_t kBrokenPathMs = 3'500;
+inline constexpr int64_t kRevisitMs = 2'000;  // between two attempts to reach that replica again
 // Between two questions to a replica: this fraction of the time that the search has taken, within the bounds.
 inline constexpr int64_t kViewPollDivisor = 30, kViewPollFirstMs = 20, kViewPollLastMs = 1'000;
 inline constexpr int64_t kPrimaryWaitMs = 250;  // of one attempt to connect, for the search

@@ -108,7 +108,7 @@ void Locator::watch(const std::stop_token& stop) {
     for (auto& [id, heard] : heard_) heard.error = Error(ETIMEDOUT);
     const BrickAddress set = address_;
     const uint64_t number = search_;
-    warns_at_ms_ = boottime_ms() + kSetDownMs / 2;
+    warns_at_ms_ = boottime_ms() + kBrokenPathMs;
     lock.unlock();
     search(set, number, stop);
   }
@@ -125,8 +125,26 @@ void Locator::search(const BrickAddress& set, uint64_t number, const std::stop_t
   else changed_.wait_for(lock, stop, std::chrono::milliseconds(kViewPollLastMs), is_over);
 }
 
+// A primary that has yielded for this client's sake waits for a question, which shows it that the path is mended.
+void Locator::revisit(const std::stop_token& stop) {
+  ::pthread_setname_np(::pthread_self(), "replica_revisit");
+  std::unique_lock lock(mutex_);
+  while (changed_.wait(lock, stop, [this] { return !missed_.empty(); }) && !stop.stop_requested()) {
+    changed_.wait_for(lock, stop, std::chrono::milliseconds(kRevisitMs), [] { return false; });
+    const BrickAddress set = address_;
+    const std::set<Id> missed = std::exchange(missed_, {});
+    for (size_t index = 0; index < set.replicas.size(); ++index) {
+      if (!missed.contains(set.replicas[index].id)) continue;
+      lock.unlock();
+      const auto answer = ask_endpoint(set.of_replica(index), options_, wire::Request(wire::Op::kViewGet), stop);
+      lock.lock();
+      if (!answer) missed_.insert(set.replicas[index].id);
+    }
+  }
+}
+
 // Once in a search. The others would have elected another primary by now if they did not reach it either.
-void Locator::log_broken_path() {
+void Locator::note_broken_path() {
   if (boottime_ms() < warns_at_ms_) return;
   for (size_t index = 0; index < address_.replicas.size(); ++index) {
     const Id& replica = address_.replicas[index].id;
@@ -140,6 +158,10 @@ void Locator::log_broken_path() {
         "primary_unreachable ordinal={} at={} error={} reason=\"other replicas answer, and name it as their primary\"",
         address_.ordinal, endpoint_text(primary.host, primary.port), heard_[replica].error.code);
     warns_at_ms_ = INT64_MAX;
+    missed_.insert(replica);
+    if (!revisit_.joinable())
+      revisit_ = start_background_thread([this](const std::stop_token& stop) { revisit(stop); });
+    changed_.notify_all();
   }
 }
 
@@ -158,7 +180,7 @@ void Locator::note(size_t index, const Result<ViewPoller::Answer>& answer) {
     is_deposed_ = true;
     is_confirmed_ = false;
   }
-  if (answer->view.serves == 0 || heard.term != term_) return log_broken_path();
+  if (answer->view.serves == 0 || heard.term != term_) return note_broken_path();
   endpoint_ = address_.of_replica(index);
   if (std::exchange(is_deposed_, false)) {
     spdlog::info("primary_found ordinal={} at={} term={}", address_.ordinal,

@@ -4,6 +4,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <set>
 #include <stop_token>
 #include <thread>
 
@@ -47,11 +48,12 @@ class Locator {
 
   void watch(const std::stop_token& stop);
   void search(const BrickAddress& set, uint64_t number, const std::stop_token& stop);
+  void revisit(const std::stop_token& stop);
   // REQUIRES, these four: mutex_ is held.
   void start_watch();
   void note(size_t index, const Result<ViewPoller::Answer>& answer);
   Error why_not_found() const;
-  void log_broken_path();
+  void note_broken_path();
 
   const ClientOptions& options_;
   mutable std::mutex mutex_;  // guards all below
@@ -67,6 +69,8 @@ class Locator {
   int64_t trusted_until_ms_ = INT64_MAX;
   int64_t warns_at_ms_ = 0;  // of a primary that only others reach
   uint64_t search_ = 0;      // a search ends when this changes
+  std::set<Id> missed_;      // the replicas that were such primaries, and have not answered since
+  std::jthread revisit_;     // asks those
   std::jthread watch_;       // last: it uses the others
 };
 

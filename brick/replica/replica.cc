@@ -76,6 +76,7 @@ class Replica::Impl {
   HandOverBudget hand_overs_;
   std::atomic<int64_t> unavailable_until_ms_{0};
   PrimarySearches searches_;
+  MountReach reach_{searches_, patience_};
   unique_fd folder_;
   std::unique_ptr<LocalCopy> copy_;  // a witness lacks it, and context_ and roles_
   std::optional<DiskWatch> disk_;
@@ -119,13 +120,15 @@ Explained<void> Replica::Impl::open() {
       .changed = [this] { wake_roles(); },
       .durable_position = [this] { return durable_position(); },
       .disk_load = [this] { return disk_meter_.load(boottime_ms()); },
+      .searches = [this] { return reach_.report(); },
+      .on_searches = std::bind_front(&MountReach::take_report, &reach_),
   });
   if (!voter) return explain(voter.error());
   voter_ = std::move(*voter);
   restore_guard_->watch([this] { return progress(); });
   if (copy_) {
-    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, dial, patience_,
-                             [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
+    context_.emplace(Context{directory_, access_, *copy_, *voter_, *disk_, disk_meter_, hand_overs_, reach_, dial,
+                             patience_, [this] { role_wakeup_.notify(); }, unavailable_until_ms_, owed_scrub});
     roles_ = std::make_unique<RoleSwitch>(*context_, options_, role_wakeup_);
     has_roles_ = true;
   }

@@ -123,6 +123,7 @@ status::Replica describe_replica(const ReplicaParts& parts, Primary* primary) {
   const ReplicaEntry* const own = goal.find(replica.id);
   for (const std::string& host : parts.searches.lasting())
     replica.searching_hosts.push_back(host.empty() && own != nullptr ? own->host : host);
+  replica.misses_mounts = parts.searches.misses_mounts();
   if (view) replica.view = describe_view(*view, goal);
   if (parts.copy != nullptr) {
     replica.quarantine = describe_quarantine(parts.copy->quarantine().summary());

@@ -268,6 +268,16 @@ size_t BrickServer::sessions() const { return impl_->sessions.all().size(); }
 void BrickServer::take_connection(Incoming incoming) { impl_->admit(std::move(incoming)); }
 void BrickServer::count_refused_connection() { impl_->metrics.connections_refused.fetch_add(1); }
 
+std::map<Id, std::string> BrickServer::heard_mounts(int64_t within_ms) const {
+  std::map<Id, std::string> mounts;
+  for (const auto& session : impl_->sessions.all()) {
+    const auto connection = session->control_connection();
+    if (connection && !wire::caches_nothing(session->client()) && boottime_ms() - session->touched_ms() < within_ms)
+      mounts.emplace(session->client(), connection->address);
+  }
+  return mounts;
+}
+
 Result<void> BrickServer::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
   const store::DiskScope scope(impl_->state.disk);
   return impl_->state.is_serving() ? answer_quota(*impl_->store, request, reply) : fail(wire::kNotPrimary);

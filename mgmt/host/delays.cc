@@ -59,6 +59,10 @@ Json examine_delays(const ClusterState& state, const status::Bricks& bricks) {
         if (const auto delay = std::ranges::find(delays, brick.id, &Delay::instance); delay != delays.end())
           findings.push_back(
               finding(delay->holds_up_clients ? "error" : "warning", "bricks", subject + delay->what, delay->mend));
+        if (bricks.of(brick.id).replica->misses_mounts)
+          findings.push_back(finding(
+              "warning", "ports", subject + "has given up the primary's role, because mounts cannot reach it.",
+              fmt::format("Check its link to the clients' network, and open its port {} to them.", brick.port)));
         if (brick.id != set.primary.id || hosts.empty()) continue;
         findings.push_back(finding("error", "ports",
                                    printable(fmt::format("{}is the primary, and mounts on {} cannot reach it.", subject,

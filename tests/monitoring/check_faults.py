@@ -212,9 +212,14 @@ def slow_replica_that_the_set_needs(site):
 
 def client_that_reaches_only_secondaries(site):
     cure = drop(f"ip saddr {CLIENT} ip daddr {site.primary.address} tcp dport 24200")
-    await_match(f"{site.primary.brick_name} .*mounts on {CLIENT} cannot reach it", site.doctor)
-    await_match(r"set_cut_off_hosts\{.*\} 1", site.metrics)
+    await_match(f"{site.primary.brick_name} .*has given up the primary's role", site.doctor)
     await_match(f"primary_unreachable .*{site.primary.address}", Path(f"{site.mount.path}.log").read_text)
+    sh(cure)
+    # One host does not bring the role back.
+    others = f"{site.secondary.address}, {site.observer.address}"
+    cure = drop(f"ip saddr {CLIENT} ip daddr {{ {others} }} tcp dport 24200")
+    await_match(f"mounts on {CLIENT} cannot reach it", site.doctor)
+    await_match(r"set_cut_off_hosts\{.*\} 1", site.metrics)
     sh(cure)
     await_value("doctor's findings", site.doctor, "")
 

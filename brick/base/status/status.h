@@ -123,8 +123,9 @@ struct Replica {
   std::vector<std::string> searching_hosts{};  // whose mounts keep asking for the primary
   bool erased = false;                         // another program has removed or replaced files of its .voldfs
   Optional<int64_t> verified_at{}, swept_at{};
+  bool misses_mounts = false;  // it has handed over because mounts did not reach it, and none of them has since
   VOLDFS_FIELDS(id, role, condition, serves, superseded, rolled_back, elections_won, position, view, quarantine,
-                verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at);
+                verification, settled, swept, peers, searching_hosts, erased, verified_at, swept_at, misses_mounts);
 
   bool answers() const { return !id.is_none(); }
   bool is_primary() const { return role == Role::kPrimary; }

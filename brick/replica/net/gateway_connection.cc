@@ -21,6 +21,11 @@ Result<void> set_reply_text(wire::ReplyBuilder& reply, std::string_view text) {
   return {};
 }
 
+bool may_mount(const server::AccessPolicy& policy, const Id& client, server::ConnectionInfo info) {
+  info.role = server::ConnectionInfo::Role::kMount;
+  return !wire::caches_nothing(client) && policy.admit(info);
+}
+
 }  // namespace
 
 void GatewayConnection::serve() {
@@ -49,7 +54,7 @@ void GatewayConnection::serve_authenticated(server::Authenticated& client) {
   }
   server::RequestChannel channel(socket(), client.tls.get());
   if (!channel.answer(client.request, outcome, reply, gateway_deadline(server::kHandshakeMs)) || !outcome) return;
-  if (kind == wire::ConnectionKind::kAsk) return answer_queries(channel, client.info);
+  if (kind == wire::ConnectionKind::kAsk) return answer_queries(channel, client.hello.client, client.info);
   if (const auto served = serve_link(client); !served) {
     server::log_refusal(peer_, client, served.error());
     count_refusal();
@@ -71,14 +76,17 @@ void GatewayConnection::count_refusal() {
   if (context_.server != nullptr) context_.server->count_refused_connection();
 }
 
-void GatewayConnection::answer_queries(server::RequestChannel& channel, const server::ConnectionInfo& info) {
+void GatewayConnection::answer_queries(server::RequestChannel& channel, const Id& client,
+                                       const server::ConnectionInfo& info) {
   std::optional<PrimarySearches::Entry> search;
   ReadService reads(context_.handlers.read, peer_, info);
   while (const auto request = channel.receive(wire::kDataMax, gateway_deadline(server::kFrameMs))) {
     const auto policy = context_.access.policy();
     if (!policy->keeps(info)) return;
-    if (request->op() == wire::Op::kViewGet && !search && context_.handlers.searches != nullptr)
-      search.emplace(*context_.handlers.searches, info.address);
+    if (request->op() == wire::Op::kViewGet && context_.handlers.searches != nullptr) {
+      if (search) search->note_question();
+      else search.emplace(*context_.handlers.searches, client, info.address, may_mount(*policy, client, info));
+    }
     wire::ReplyBuilder reply;
     const auto outcome = request->op() == wire::Op::kRead ? reads.answer(*request, *policy, reply)
                                                           : answer_query(*request, policy->may_put_map(info), reply);

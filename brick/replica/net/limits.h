@@ -14,4 +14,8 @@ inline constexpr size_t kGatewayLinksMax = 256;     // the same for links
 inline constexpr size_t kGatewayThreadsMax = 4096;  // also of those that are closed but hang; beyond: none is accepted
 inline constexpr int64_t kMapRelayMs = 500;         // between two attempts to pass a map on to a replica
 
+// A mount sends a heartbeat each second, or asks as often while it searches. Silent for so long, it does neither.
+inline constexpr int64_t kMountSilenceMs = 2'500;
+inline constexpr int64_t kLastingSearchMs = 5'000;  // then it shows in the status
+
 }  // namespace voldfs::replica

@@ -21,9 +21,10 @@ inline constexpr uint64_t kLinkProbes = 4;    // a stream carries kStreamProbe
 inline constexpr uint64_t kLinkDoubts = 8;    // comparisons and heals tell which copies another program has touched
 inline constexpr uint64_t kLinkProvisional = 16;  // a heal after a blackout may leave data to a later one
 inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep cursors, and compare single names
+inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells which mounts search for the primary
 // Those that this program knows.
 inline constexpr uint64_t kLinkFeatures =
-    kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional | kLinkPasses;
+    kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional | kLinkPasses | kLinkSearches;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

@@ -3,49 +3,59 @@
 #include <list>
 #include <set>
 #include <string>
+#include <vector>
 
-#include "brick/base/clock.h"
+#include "brick/base/id.h"
 #include "brick/base/mutex.h"
 
 namespace voldfs::replica {
 
+// A mount that asks for the primary, as replicas tell each other of it.
+struct Searcher {
+  Id client;
+  uint64_t host = 0;  // a hash of its address; 0: the unix socket
+};
+static_assert(sizeof(Searcher) == 24);
+
 // The clients that keep asking this replica who the primary is. They do that only while they have none. Any thread.
 class PrimarySearches {
-  using List = std::list<std::pair<std::string, int64_t>>;  // addresses, and since when
+  struct Search {
+    Searcher searcher;
+    std::string address;
+    bool may_mount;
+    int64_t since_ms, asked_ms;
+  };
 
  public:
-  // One connection's search, for as long as it lives.
+  // One connection's search, for as long as it lives and asks.
   class Entry {
    public:
-    Entry(PrimarySearches& all, const std::string& address) : all_(all) {
-      const MutexLock lock(all_.mutex_);
-      at_ = all_.list_.emplace(all_.list_.end(), address, boottime_ms());
-    }
-    ~Entry() {
-      const MutexLock lock(all_.mutex_);
-      all_.list_.erase(at_);
-    }
+    // `may_mount`: the client is a mount, and a primary would admit it.
+    Entry(PrimarySearches& all, const Id& client, const std::string& address, bool may_mount);
+    ~Entry();
     Entry(const Entry&) = delete;
     Entry& operator=(const Entry&) = delete;
 
+    void note_question();
+
    private:
     PrimarySearches& all_;
-    List::iterator at_;
+    std::list<Search>::iterator at_;
   };
 
   // The addresses of those that have searched for longer than a failover takes. The unix socket's is empty.
-  std::set<std::string> lasting() const {
-    constexpr int64_t kLastingMs = 5'000;
-    std::set<std::string> addresses;
-    const MutexLock lock(mutex_);
-    for (const auto& [address, since_ms] : list_)
-      if (boottime_ms() - since_ms >= kLastingMs) addresses.insert(address);
-    return addresses;
-  }
+  std::set<std::string> lasting() const;
+  // All that may mount, however short their search.
+  std::vector<Searcher> mounts() const;
+
+  // These mounts do not reach this replica. It misses them until one of them, or of their hosts, asks.
+  void miss(std::vector<Searcher> mounts);
+  bool misses_mounts() const;
 
  private:
   mutable Mutex<LockLevel::kLeaf> mutex_;
-  List list_ GUARDED_BY(mutex_);
+  std::list<Search> list_ GUARDED_BY(mutex_);
+  std::vector<Searcher> missed_ GUARDED_BY(mutex_);
 };
 
 }  // namespace voldfs::replica

@@ -8,6 +8,7 @@
 #include "brick/replica/role/disk_meter.h"
 #include "brick/replica/role/hand_over_budget.h"
 #include "brick/replica/role/limits.h"
+#include "brick/replica/role/mount_reach.h"
 #include "brick/replica/role/view_plan.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/view/voter.h"
@@ -25,6 +26,7 @@ struct Context {
   const DiskWatch& disk;
   DiskMeter& disk_meter;
   HandOverBudget& hand_overs;
+  MountReach& reach;
   const Dialer dial;
   const Patience patience;
   const std::function<void()> review_role;     // has the replica look whether its role should end; does not wait

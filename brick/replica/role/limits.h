@@ -19,6 +19,10 @@ struct Patience {
   // Far behind the others for so long, a replica is slow. A shorter time would take a busy machine for that.
   int64_t slow_ms() const { return std::max<int64_t>(silence_ms, kElectionTimeoutMsDefault) * 8 / 5; }
   int64_t slow_hand_overs_ms() const { return 12 * stable_ms(); }  // for kSlowHandOversMax
+  // For so long mounts must reach another replica and not the primary, before it yields. As slow_ms(), it is not less
+  // on a fast set, because a mount needs up to 3 s to notice that a path is back.
+  int64_t cut_off_ms() const { return slow_ms(); }
+  int64_t yield_mark_ms() const { return 12 * stable_ms(); }  // that a replica tells the others of its yielding
   // In sync for so long, a replica is forgiven its removals, and the preferred one gets the primary's role back.
   int64_t stable_ms() const { return 120 * silence_ms; }
   // A replica that was removed too often follows the stream for stall_ms() before it joins, doubled up to this.

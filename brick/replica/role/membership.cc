@@ -229,15 +229,17 @@ Id Membership::best_successor() const {
 }
 
 Id Membership::successor_among(const SetGoal& goal) const {
-  Id second_best;
+  Id yielded, second_best;
   for (const Member& member : members_) {
     const MemberState state = assess(member);
     if (!state.can_succeed()) continue;
-    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.peer.is_provisional)
-      return state.peer.voter;
+    if (goal.stays(state.peer.voter) && state.slowness == Slowness::kNone && !state.peer.is_provisional) {
+      if (!term_.context.reach.has_yielded(state.peer.voter)) return state.peer.voter;
+      if (yielded.is_none()) yielded = state.peer.voter;
+    }
     if (second_best.is_none() || !state.peer.is_provisional) second_best = state.peer.voter;
   }
-  return second_best;
+  return yielded.is_none() ? second_best : yielded;
 }
 
 void Membership::follow_map(const SetGoal& goal) {

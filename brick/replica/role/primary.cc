@@ -6,6 +6,7 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/replica/heal/inode_path.h"
+#include "brick/replica/net/limits.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
@@ -64,6 +65,7 @@ Explained<server::BrickServer*> Primary::start(server::BrickServerOptions option
   if (const auto begun = term_.sequencer.begin_term(term()); !begun)
     return explain(context_.directory->complaint("cannot write its journal", begun.error()));
   membership_.start();
+  context_.reach.begin_term();
   const View& view = term_.first_view;
   options.primary = {context_.directory, &context_.access, &disk_, this, view.boot, view.owes_scrub, elected_ms};
   auto server = server::BrickServer::start(std::move(options));
@@ -100,6 +102,30 @@ void Primary::stop() {
   if (demands_heal_) context_.copy.journal().demand_heal({});
 }
 
+std::optional<MountReach::Successor> Primary::better_reached() const {
+  if (!context_.reach.is_any_searching_elsewhere() || !is_serving()) return std::nullopt;
+  const SetGoal goal = goal_of(*context_.directory);
+  std::vector<Id> candidates;
+  for (const MemberState& member : membership_.members())
+    if (member.can_succeed() && goal.stays(member.peer.voter)) candidates.push_back(member.peer.voter);
+  std::map<Id, std::string> heard;
+  with_server([&](const server::BrickServer& server) { heard = server.heard_mounts(kMountSilenceMs); });
+  return context_.reach.better_reached(candidates, heard, context_.access.policy()->servers);
+}
+
+void Primary::yield_if_cut_off() {
+  auto successor = better_reached();
+  const int64_t now_ms = boottime_ms();
+  // After a pause of this process, it is not known what the mounts have done meanwhile.
+  if (now_ms - std::exchange(cut_off_seen_ms_, successor ? now_ms : 0) > kMountSilenceMs) cut_off_since_ms_ = now_ms;
+  if (!successor || now_ms - cut_off_since_ms_ < context_.patience.cut_off_ms()) return;
+  spdlog::warn("primary_cut_off term={} hosts={} reason=\"their mounts reach another replica, but not this one\"",
+               term(), successor->hosts);
+  const Retirement retirement{"its mounts do not reach it", successor->voter};
+  context_.reach.yield_to(std::move(*successor));
+  request_retirement(retirement);
+}
+
 std::optional<Retirement> Primary::due_retirement() const {
   const VoterState voter = context_.voter.state();
   if (!term_.lasts_in(voter)) return Retirement{"deposed"};
@@ -125,7 +151,7 @@ std::optional<Retirement> Primary::due_retirement() const {
   for (const MemberState& member : members) {
     const bool is_preferred = member.peer.voter == successor && member.peer.replica == goal.replicas.front().id;
     if (is_preferred && !member.was_slow && member.in_sync_for_ms >= patience.stable_ms() &&
-        verifier_.has_found_sound(successor))
+        verifier_.has_found_sound(successor) && !context_.reach.has_yielded(successor))
       return Retirement{"another is preferred", successor};
   }
   return std::nullopt;

@@ -43,6 +43,9 @@ class Primary final : public server::ReplicaSet {
   // Afterwards nothing changes the tree.
   void stop();
 
+  // Requests the retirement if another replica has been better reached by the mounts for a while. Call it every
+  // kRoleTickMs, on the thread of start().
+  void yield_if_cut_off();
   // Nothing: the term should go on.
   std::optional<Retirement> due_retirement() const;
   // The first request wins.
@@ -67,9 +70,11 @@ class Primary final : public server::ReplicaSet {
   void check_disk(bool is_corrupt, std::string_view name) override;
   void met_unreadable(int dir, std::string_view name) override;
   void count_transfer(size_t bytes) override { term_.client_bytes.fetch_add(bytes, std::memory_order_relaxed); }
+  bool is_searching(const Id& client) const override { return context_.reach.is_searching(client); }
   void scrubbed() override { membership_.note_scrubbed(); }
 
  private:
+  std::optional<MountReach::Successor> better_reached() const;
   void disk_failed();
   // Cuts the stream before a request can note its error in its slot.
   void retire_abruptly(const char* reason, const Id& successor);
@@ -86,7 +91,8 @@ class Primary final : public server::ReplicaSet {
   RecordingDisk disk_;
   BackgroundThread checkpoint_thread_;
   bool has_stopped_ = false;
-  std::atomic<bool> demands_heal_{false};  // once the term has ended
+  int64_t cut_off_since_ms_ = 0, cut_off_seen_ms_ = 0;  // the first and the last of an unbroken row of such looks
+  std::atomic<bool> demands_heal_{false};               // once the term has ended
 
   mutable Mutex<LockLevel::kLeaf> retirement_mutex_;
   std::optional<Retirement> requested_ GUARDED_BY(retirement_mutex_);

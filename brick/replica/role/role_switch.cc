@@ -127,6 +127,7 @@ void RoleSwitch::lead(Gateway& gateway, const VoterState& elected) {
 Retirement RoleSwitch::await_retirement(Primary& primary) {
   for (;; wakeup_.wait(kRoleTickMs)) {
     if (is_killed_.load()) return {"killed", {}, true};
+    primary.yield_if_cut_off();
     if (const auto due = primary.due_retirement()) return *due;
     if (is_stopping_.load()) return {"it stops", primary.best_successor()};
   }

@@ -15,6 +15,7 @@ namespace voldfs::replica::views {
 inline constexpr uint16_t kRequestType = 1;
 inline constexpr uint16_t kReplyType = 2;
 inline constexpr uint16_t kWatermarksType = 3;  // in both directions
+inline constexpr uint16_t kSearchesType = 4;    // behind a reply, with kLinkSearches
 
 std::vector<std::byte> encode_record(const VoteRecord& record);
 Result<VoteRecord> decode_record(std::span<const std::byte> bytes);

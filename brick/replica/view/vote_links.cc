@@ -103,6 +103,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
   Watermarks sent;
   bool owes_reply = false;
   bool has_warned = false;
+  int64_t searches_due_ms = 0;
   int64_t deadline_ms = boottime_ms() + timing_.election_timeout_ms;
   while (true) {
     const bool is_due = take_due(channel) || owes_reply;
@@ -113,6 +114,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
       }
       const std::vector<std::byte> bytes = encode_heartbeat(handlers_.heartbeat(*asked_ms));
       if (!link.send(is_outgoing ? kRequestType : kReplyType, {bytes})) return;
+      if (!is_outgoing && !send_searches(link, searches_due_ms)) return;
       owes_reply = false;
     }
     const Result<Message> message = link.receive(std::max<int64_t>(deadline_ms - boottime_ms(), 0));
@@ -126,6 +128,7 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
       if (!marks) return spdlog::warn("watermarks_malformed replica={}", link.peer().hex());
       handlers_.on_watermarks(link.peer(), *marks);
     }
+    if (message->type == kSearchesType && handlers_.on_searches) handlers_.on_searches(link.peer(), message->payload);
     if (message->type != (is_outgoing ? kReplyType : kRequestType)) continue;  // of a later version
     const Result<Heartbeat> heartbeat = decode_heartbeat(message->payload);
     if (!heartbeat) {
@@ -138,6 +141,14 @@ void VoteLinks::exchange(Channel& channel, Link& link) {
       owes_reply = true;
     }
   }
+}
+
+// With the periodic replies, but not with each of the many that an election causes.
+bool VoteLinks::send_searches(Link& link, int64_t& due_ms) const {
+  if (!handlers_.searches || (link.features() & kLinkSearches) == 0 || boottime_ms() < due_ms) return true;
+  due_ms = boottime_ms() + timing_.heartbeat_ms() / 2;
+  const std::vector<std::byte> bytes = handlers_.searches();
+  return link.send(kSearchesType, {bytes}).has_value();
 }
 
 bool VoteLinks::take_due(Channel& channel) {

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <list>
+#include <span>
 #include <thread>
 #include <vector>
 
@@ -24,6 +25,9 @@ class VoteLinks {
     std::function<void(const Id&from, const Heartbeat&)> on_request, on_reply;
     std::function<Watermarks(const Id& to)> watermarks;
     std::function<void(const Id& from, const Watermarks&)> on_watermarks;
+    // As in VoterOptions.
+    std::function<std::vector<std::byte>()> searches;
+    std::function<void(const Id& from, std::span<const std::byte>)> on_searches;
   };
 
   VoteLinks(Dialer dial, Timing timing, Handlers handlers);
@@ -51,6 +55,7 @@ class VoteLinks {
 
   void keep_dialing(Channel& channel);
   void exchange(Channel& channel, Link& link);
+  bool send_searches(Link& link, int64_t& due_ms) const;  // false: the link has failed
   bool take_due(Channel& channel);
   void close(Channel& channel) REQUIRES(mutex_);
 

@@ -158,6 +158,8 @@ class Voter::Impl {
       watermarks_.raise(from, marks.sender);
       take_own_watermark(marks.receiver);
     };
+    handlers.searches = options_.searches;
+    handlers.on_searches = options_.on_searches;
     return handlers;
   }
 

@@ -4,6 +4,7 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "brick/base/id.h"
@@ -30,6 +31,9 @@ struct VoterOptions {
   // No crash takes the tree behind this position. Must not block. May be empty.
   std::function<Position()> durable_position{};
   std::function<DiskLoad()> disk_load{};  // likewise
+  // A report that travels with the heartbeats and has no part in the protocol (role/mount_reach.h). Likewise.
+  std::function<std::vector<std::byte>()> searches{};
+  std::function<void(const Id& from, std::span<const std::byte>)> on_searches{};
 };
 
 struct VoterState {

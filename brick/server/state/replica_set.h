@@ -3,6 +3,7 @@
 #include <optional>
 #include <string_view>
 
+#include "brick/base/id.h"
 #include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/room.h"
 
@@ -45,6 +46,8 @@ class ReplicaSet {
   virtual void met_unreadable(int dir, std::string_view name) = 0;
   // A request over TCP and its reply have carried so much data.
   virtual void count_transfer(size_t bytes) = 0;
+  // Whether the mount is asking a replica of the set for the primary, and so is alive.
+  virtual bool is_searching(const Id& client) const = 0;
   // The scrub that the view has asked for is complete.
   virtual void scrubbed() = 0;
 };

@@ -38,6 +38,7 @@ class Session {
   // has not ended has done so before the thread that ends it looks at lease_end().
   void touch() { lease_end_.store(boottime_ms() + lease_ms_); }
   int64_t lease_end() const { return lease_end_.load(); }
+  int64_t touched_ms() const { return lease_end() - lease_ms_; }
   void save_lease() { file_->set_lease_end(lease_end()); }
   // Whether the client has wire::kFeatureNameRecall. Without it, grants hold as long as the session's lease.
   bool recalls_names() const { return recalls_names_.load(); }

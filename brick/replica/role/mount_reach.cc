@@ -1,0 +1,114 @@
+#include "brick/replica/role/mount_reach.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "brick/base/clock.h"
+#include "brick/replica/util/encoding.h"
+
+namespace voldfs::replica {
+namespace {
+
+constexpr uint64_t kReportHasYielded = 1;
+
+// Mounts on the servers use the replicas' own network, so they follow the role wherever it goes.
+size_t hosts_at_stake(const std::map<Id, std::string>& heard, std::span<const AddressList> servers) {
+  std::set<std::string> hosts;
+  for (const auto& mount : heard) {
+    const auto has_it = [&](const AddressList& server) { return server.contains(mount.second); };
+    if (!mount.second.empty() && std::ranges::none_of(servers, has_it)) hosts.insert(mount.second);
+  }
+  return hosts.size();
+}
+
+}  // namespace
+
+std::vector<std::byte> MountReach::report() const {
+  bool has_yielded = own_.misses_mounts();
+  {
+    const MutexLock lock(mutex_);
+    has_yielded |= has_yielded_within(patience_.yield_mark_ms());
+  }
+  std::vector<std::byte> bytes;
+  encoding::put(bytes, has_yielded ? kReportHasYielded : uint64_t{0});
+  for (const Searcher& searcher : own_.mounts()) encoding::put(bytes, searcher);
+  return bytes;
+}
+
+void MountReach::take_report(const Id& from, std::span<const std::byte> bytes) {
+  uint64_t flags = 0;
+  if (!encoding::take(bytes, flags) || bytes.size() % sizeof(Searcher) != 0) return;
+  Heard heard{boottime_ms(), (flags & kReportHasYielded) != 0};
+  for (Searcher searcher; encoding::take(bytes, searcher);) heard.searchers.push_back(searcher);
+  const MutexLock lock(mutex_);
+  std::erase_if(reports_, [this](const auto& each) REQUIRES(mutex_) { return fresh_report(each.first) == nullptr; });
+  reports_[from] = std::move(heard);
+}
+
+const MountReach::Heard* MountReach::fresh_report(const Id& voter) const {
+  const auto found = reports_.find(voter);
+  const bool is_fresh = found != reports_.end() && boottime_ms() - found->second.at_ms < patience_.silence_ms;
+  return is_fresh ? &found->second : nullptr;
+}
+
+bool MountReach::has_yielded_within(int64_t period_ms) const {
+  return yielded_ms_ && boottime_ms() - *yielded_ms_ < period_ms;
+}
+
+bool MountReach::is_searching(const Id& client) const {
+  if (std::ranges::count(own_.mounts(), client, &Searcher::client) != 0) return true;
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(reports_, [&](const auto& each) REQUIRES(mutex_) {
+    return fresh_report(each.first) && std::ranges::count(each.second.searchers, client, &Searcher::client) != 0;
+  });
+}
+
+bool MountReach::is_any_searching_elsewhere() const {
+  const MutexLock lock(mutex_);
+  return std::ranges::any_of(reports_, [](const auto& each) { return !each.second.searchers.empty(); });
+}
+
+bool MountReach::has_yielded(const Id& voter) const {
+  const MutexLock lock(mutex_);
+  const Heard* const heard = fresh_report(voter);
+  return heard != nullptr && heard->has_yielded;
+}
+
+std::optional<MountReach::Successor> MountReach::better_reached(std::span<const Id> candidates,
+                                                                const std::map<Id, std::string>& heard,
+                                                                std::span<const AddressList> servers) const {
+  std::set<Id> asking_here;  // whatever they lack, it is not a path to this replica
+  for (const Searcher& searcher : own_.mounts()) asking_here.insert(searcher.client);
+  const size_t served = hosts_at_stake(heard, servers);
+  std::optional<Successor> best;
+  bool has_best_yielded = false;
+  const MutexLock lock(mutex_);
+  for (const Id& voter : candidates) {
+    const Heard* const report = fresh_report(voter);
+    if (report == nullptr) continue;
+    Successor successor{voter, {}};
+    std::set<uint64_t> hosts;
+    for (const Searcher& searcher : report->searchers) {
+      if (asking_here.contains(searcher.client) || heard.contains(searcher.client)) continue;
+      successor.mounts.push_back(searcher);
+      hosts.insert(searcher.host);
+    }
+    successor.hosts = hosts.size();
+    if (successor.hosts <= served) continue;
+    // One host never brings the role back to where it has left, and several do so slowly.
+    if (report->has_yielded && (successor.hosts == 1 || has_yielded_within(patience_.stable_ms()))) continue;
+    if (best && std::pair(successor.hosts, !report->has_yielded) <= std::pair(best->hosts, !has_best_yielded)) continue;
+    best = std::move(successor);
+    has_best_yielded = report->has_yielded;
+  }
+  return best;
+}
+
+void MountReach::yield_to(Successor successor) {
+  own_.miss(std::move(successor.mounts));
+  const MutexLock lock(mutex_);
+  yielded_ms_ = boottime_ms();
+}
+
+}  // namespace voldfs::replica
