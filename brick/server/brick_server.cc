@@ -9,6 +9,7 @@
 #include <list>
 #include <thread>
 
+#include "brick/base/config/lock_timeout.h"
 #include "brick/base/disk/disk_watch.h"
 #include "brick/base/host.h"
 #include "brick/base/status/metrics_server.h"
@@ -154,6 +155,8 @@ struct BrickServer::Impl : LeaseTeller {
   void housekeep();
   void end_sessions_of_older_mounts();
   void wake_housekeeping();
+  void heed_lock_timeout();
+  bool has_lock_timeout(const Session& session, int64_t length_ms) const;
   void advance_timers();
   void hold_timers();
   void close_lanes(const std::function<void(Lane&)>& how);
@@ -187,6 +190,7 @@ struct BrickServer::Impl : LeaseTeller {
   std::unique_ptr<GracePeriod> grace;   // housekeeping's
   uint64_t map_version_heeded = 0;      // housekeeping's
   int64_t next_tombstone_sweep_ms = 0;  // housekeeping's
+  std::optional<Sessions::LockTimeout> lock_timeout;  // housekeeping's
   std::thread accept_thread, housekeeping_thread;
   std::unique_ptr<MetricsServer> metrics_server;
   std::unique_ptr<DiskWatch> disk_monitor;
@@ -485,8 +489,25 @@ void BrickServer::Impl::end_sessions_of_older_mounts() {
   }
 }
 
+void BrickServer::Impl::heed_lock_timeout() {
+  lock_timeout.reset();
+  const auto seconds = lock_timeout_s(store->map_options());
+  if (!seconds) return;
+  const int64_t length_ms = int64_t{*seconds} * 1000;
+  lock_timeout = {length_ms, [this, length_ms](const Session& each) { return has_lock_timeout(each, length_ms); }};
+}
+
+// Without wire::kFeatureNameRecall a client's heartbeats are rare, and its grants last for the whole lease. A restored
+// session may be of such a client, but not at a primary.
+bool BrickServer::Impl::has_lock_timeout(const Session& session, int64_t length_ms) const {
+  if (!(session.to_reclaim() ? sessions.had_locks(session.client()) : locks.has_any(session.id()))) return false;
+  if (length_ms >= options.lease_ms) return true;
+  if (state.set != nullptr) return !state.set->is_searching(session.client());
+  return session.recalls_names() && !session.to_reclaim();
+}
+
 void BrickServer::Impl::advance_timers() {
-  metrics.sessions_expired.fetch_add(sessions.expire());
+  metrics.sessions_expired.fetch_add(sessions.expire(lock_timeout));
   if (store->has_moves()) end_sessions_of_older_mounts();
   grace->advance();
   if (boottime_ms() >= next_tombstone_sweep_ms) {
@@ -512,6 +533,7 @@ void BrickServer::Impl::housekeep() {
   if (const uint64_t version = store->map_version(); version != map_version_heeded) {
     if (map_version_heeded != 0) state.spread_map();  // also when the map file was replaced under us
     map_version_heeded = version;
+    heed_lock_timeout();
     if (options.heed_options && !options.primary) options.heed_options(store->map_options());
   }
   payloads.trim();

@@ -9,6 +9,8 @@ add_test(NAME gluster.reference COMMAND ${here}/check_transcript.py ${CMAKE_BINA
 add_test(NAME gluster.replicated-reference
   COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/replicated.txt --glusterfs)
 add_test(NAME gluster.replica-verbs COMMAND ${here}/check_replica_verbs.py ${CMAKE_BINARY_DIR})
+add_test(NAME gluster.cut-off COMMAND ${here}/check_cut_off.py ${CMAKE_BINARY_DIR})
+set_tests_properties(gluster.cut-off PROPERTIES LABELS gluster.slow TIMEOUT 1800)
 add_test(NAME gluster.ansible COMMAND ${here}/check_ansible.py ${CMAKE_BINARY_DIR})
 set_tests_properties(gluster.transcript gluster.replicated gluster.quota gluster.differences PROPERTIES LABELS gluster TIMEOUT 300)
 set_tests_properties(gluster.reference gluster.replicated-reference gluster.quota-reference gluster.ansible gluster.replica-verbs

@@ -126,6 +126,10 @@ inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", Optio
 inline constexpr VolumeOption<bool> kWriteBehindOption{
     {"performance.write-behind", OptionRange{OptionType::kBool}, "on",
      "Whether a mount may gather its writes to a file that no other mount uses."}};
+// Read it by lock_timeout_s(), which knows GlusterFS's names too.
+inline constexpr VolumeOption<uint32_t> kLockTimeoutOption{
+    {"server.lock-timeout", OptionRange{OptionType::kSeconds, 5, 600}, "20",
+     "How long a mount that is dead, frozen or cut off keeps its file locks."}};
 inline constexpr VolumeOption<uint32_t> kOwnerGidOption{
     {"storage.owner-gid", kOwnerRange, "-1", "The group of the volume's root directory; -1 leaves it as it is."}};
 inline constexpr VolumeOption<uint32_t> kOwnerUidOption{
@@ -143,8 +147,9 @@ inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
 
 // Sorted by key.
 inline constexpr OptionInfo kVolumeOptions[] = {
-    kAllowOption,          kRejectOption,      kBrickLogLevelOption, kMinFreeOption,    kBrickDownTimeoutOption,
-    kClientLogLevelOption, kOnBrickDownOption, kMinInSyncOption,     kThrottleOption,   kReadOnlyOption,
-    kWriteBehindOption,    kOwnerGidOption,    kOwnerUidOption,      kEncryptionOption, kDirCopiesOption};
+    kAllowOption,          kRejectOption,      kBrickLogLevelOption, kMinFreeOption,  kBrickDownTimeoutOption,
+    kClientLogLevelOption, kOnBrickDownOption, kMinInSyncOption,     kThrottleOption, kReadOnlyOption,
+    kWriteBehindOption,    kLockTimeoutOption, kOwnerGidOption,      kOwnerUidOption, kEncryptionOption,
+    kDirCopiesOption};
 
 }  // namespace voldfs

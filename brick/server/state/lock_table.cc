@@ -227,6 +227,11 @@ size_t LockTable::count() const {
   return sum;
 }
 
+bool LockTable::has_any(uint64_t session) const {
+  std::lock_guard lock(mutex_);
+  return counts_.contains(session);
+}
+
 int LockTable::room_of(uint64_t session) const {
   const auto counted = counts_.find(session);
   return static_cast<int>(kLocksPerSessionMax) - (counted == counts_.end() ? 0 : counted->second);

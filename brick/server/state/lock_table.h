@@ -45,6 +45,7 @@ class LockTable {
   std::vector<wire::LockOwner> waits_of(const wire::LockOwner& owner) const;
 
   size_t count() const;  // held and waited for
+  bool has_any(uint64_t session) const;  // likewise
 
  private:
   struct OwnerHash {

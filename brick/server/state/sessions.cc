@@ -86,14 +86,14 @@ Result<void> Sessions::load(store::Store& store, IntentRecovery recover_intent) 
   if (!names) return names.error().code == ENOENT ? Result<void>{} : fail(names.error());
   for (const std::string& name : *names) {
     if (name.starts_with('.')) continue;
+    auto file = SlotFile::open(dot_, boot_, name);
     if (const auto header = SlotFile::header_of(dot_, name)) {
       // With the host's memory it may be lost that there are some.
       const bool is_known = header->boot == boot_ || !store.unclean();
       const uint64_t id = header->boot == boot_ ? header->session : 0;
-      if (!header->lockless || !is_known) lock_holders_[header->client] = id;
+      if (!header->lockless || !is_known) lock_holders_[header->client] = file ? id : 0;
       if (header->write_grants && is_known) writers_[header->client] = id;
     }
-    auto file = SlotFile::open(dot_, boot_, name);
     if (!file && (file.error().code == ESTALE || file.error().code == EPROTO)) {
       spdlog::info("session_dropped session={} reason={}", name,
                    file.error().code == ESTALE ? "earlier_boot" : "cut_or_damaged");
@@ -216,11 +216,12 @@ int64_t Sessions::believes_until(uint64_t id) const {
   return found == lately_ended_.end() || found->second.said_bye ? 0 : found->second.lease_end;
 }
 
-size_t Sessions::expire() {
+size_t Sessions::expire(const std::optional<LockTimeout>& lock_timeout) {
   const int64_t now = boottime_ms();
+  const int64_t shortest_ms = std::min<int64_t>(lease_ms_, lock_timeout ? lock_timeout->length_ms : INT64_MAX);
   // A brick that was stopped itself (SIGSTOP, the host's suspend) has not heard yet what its clients have said since.
-  // Half a lease: whoever speaks in time had more than that left.
-  const bool was_stopped = now - looked_ms_.exchange(now) > lease_ms_ / 2;
+  // Half of the time: whoever speaks in time had more than that left.
+  const bool was_stopped = now - looked_ms_.exchange(now) > shortest_ms / 2;
   {
     std::lock_guard lock(mutex_);
     std::erase_if(lately_ended_, [now](const auto& ended) { return ended.second.lease_end < now; });
@@ -229,11 +230,15 @@ size_t Sessions::expire() {
   for (const auto& session : all()) {
     if (was_stopped) session->touch();
     if (session->stalls.load() != 0) session->renew();
-    if (session->lease_end() > now) {
+    const bool has_lock_timeout =
+        lock_timeout && now - session->touched_ms() >= shortest_ms && lock_timeout->applies(*session);
+    const int64_t silent_ms = now - session->touched_ms();
+    if (silent_ms < (has_lock_timeout ? lock_timeout->length_ms : lease_ms_)) {
       session->save_lease();
       continue;
     }
-    spdlog::warn("session_expired session={} client={}", session->id(), session->client().hex());
+    spdlog::warn("session_expired session={} client={} silent_ms={}", session->id(), session->client().hex(),
+                 silent_ms);
     end(session);
     ++ended;
   }
@@ -255,8 +260,12 @@ bool Sessions::awaits_writer(const Id& but) const {
   return std::ranges::any_of(writers_, [&](const auto& each) { return each.first != but && is_absent(each.second); });
 }
 
+// Not one whose session has ended since, for its locks have ended with that.
 bool Sessions::awaits_lock_holder() const {
-  return std::ranges::any_of(lock_holders_, [&](const auto& each) { return is_absent(each.second); });
+  return std::ranges::any_of(lock_holders_, [&](const auto& each) {
+    const auto session = find(each.second);
+    return each.second == 0 || (session && session->to_reclaim());
+  });
 }
 
 bool Sessions::has_writer_of_earlier_boot() const {

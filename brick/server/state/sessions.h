@@ -3,6 +3,7 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <set>
 #include <string>
 #include <unordered_map>
@@ -18,6 +19,12 @@ class Sessions {
  public:
   // Drops what the brick holds for a session: opens, locks. May be called twice for one.
   using CleanUp = std::function<void(uint64_t session)>;
+
+  // Takes the place of the lease for the sessions to which it applies.
+  struct LockTimeout {
+    int64_t length_ms = 0;
+    std::function<bool(const Session&)> applies;  // called without the mutex
+  };
 
   // `dot`: descriptor of `.voldfs`, outlives this. `boot`: the host's.
   Sessions(int dot, const Id& boot, uint32_t lease_ms, CleanUp clean_up);
@@ -48,9 +55,9 @@ class Sessions {
   // lock.
   void clean_up(uint64_t session) { clean_up_(session); }
 
-  // Ends the sessions whose lease is over, and writes the others' leases down. Returns how many ended. To be called
-  // several times a lease: when it was not, all leases begin anew.
-  size_t expire();
+  // Ends the sessions that have been silent for too long, and writes the others' leases down. Returns how many ended.
+  // To be called several times within the shorter of the two times: when it was not, all leases begin anew.
+  size_t expire(const std::optional<LockTimeout>& lock_timeout = std::nullopt);
   // Whether the client may have had locks when the brick's earlier life ended, so that it may reclaim them. Locks of a
   // session that had ended by then may have been given to another client since.
   bool had_locks(const Id& client) const { return lock_holders_.contains(client); }
@@ -85,7 +92,7 @@ class Sessions {
   std::atomic<uint64_t> died_{0};
   std::atomic<int64_t> looked_ms_{boottime_ms()};  // expire()
   std::vector<std::string> of_earlier_boot_;       // load() alone sets it
-  std::unordered_map<Id, uint64_t> lock_holders_;  // as writers_
+  std::unordered_map<Id, uint64_t> lock_holders_;  // as writers_; 0 also for a damaged one
   std::unordered_map<Id, uint64_t> writers_;       // load() alone sets it; their sessions, 0 for one of an earlier boot
   mutable std::mutex mutex_;
   std::unordered_map<uint64_t, std::shared_ptr<Session>> sessions_;  // guarded by mutex_

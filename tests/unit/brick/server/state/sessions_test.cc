@@ -80,6 +80,18 @@ TEST(BrickServerSession, NobodyLooked_ForMoreThanALease_NoneEnds) {
   EXPECT_TRUE(eventually([&] { return sessions.expire() == 1; }));  // silent while it is looked at
 }
 
+TEST(BrickServerSession, LockTimeout_EndsOnlyTheSessionsToWhichItApplies) {
+  const store::ScratchDirectory scratch;
+  Sessions sessions(scratch.fd(), Id::random(), 600'000, [](uint64_t) {});
+  const auto locking = *sessions.create(Id::random()), other = *sessions.create(Id::random());
+  const Sessions::LockTimeout timeout{200, [&](const Session& each) { return &each == locking.get(); }};
+  ASSERT_TRUE(eventually([&] { return boottime_ms() > locking->touched_ms() + timeout.length_ms; }));
+  EXPECT_EQ(0u, sessions.expire(timeout));  // nobody has looked meanwhile
+  EXPECT_TRUE(eventually([&] { return sessions.expire(timeout) == 1; }));
+  EXPECT_TRUE(locking->ended());
+  EXPECT_FALSE(other->ended());
+}
+
 // In a test, a killed brick's last operation runs to its end and is not answered: its client may send it once more
 // before the port is closed.
 TEST(BrickServerSession, Killed_RepetitionLeavesTheIntentToTheNextLife) {
