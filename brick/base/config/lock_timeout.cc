@@ -17,8 +17,11 @@ uint64_t stored_seconds(const OptionValues& options, const char* key, const char
   return parse_seconds(stored == options.end() ? otherwise : stored->second).value_or(0);
 }
 
-// 0: a part of it is 0, with which TCP would send no probes.
+// 0: no part of it is set, or one is 0, with which TCP would send no probes.
 uint64_t keepalive_seconds(const OptionValues& options) {
+  if (!options.contains(kKeepaliveTime.key) && !options.contains(kKeepaliveInterval.key) &&
+      !options.contains(kKeepaliveCount.key))
+    return 0;
   const auto value = [&](const KeepaliveOption& part) { return stored_seconds(options, part.key, part.default_value); };
   const uint64_t idle = value(kKeepaliveTime), probing = value(kKeepaliveInterval) * value(kKeepaliveCount);
   return idle == 0 || probing == 0 ? 0 : idle + probing;
