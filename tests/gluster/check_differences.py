@@ -6,6 +6,9 @@ from xml.etree import ElementTree
 
 import nodes
 
+# What exporters convert without looking at a brick's status.
+NUMBERS = "status port tcp pid sizeTotal sizeFree blockSize inodesTotal inodesFree clientCount".split()
+
 
 def xml(node, command, exit_code=0):
     result = node.run(command)
@@ -109,6 +112,10 @@ def check_without_daemons(node1, node2):
     node2.power_off()
     root = xml(node1, "gluster volume status all detail --xml 2>&1")
     assert texts(root, ".//node/status") == ["1", "0"] and texts(root, ".//sizeTotal")[1] == "0"
+    for kind in ("", "detail", "clients"):
+        dead = xml(node1, f"gluster volume status vol {kind} --xml").findall(".//node")[1]
+        numbers = [int(each.text) for each in dead.iter() if each.tag in NUMBERS]
+        assert len(numbers) == {"": 4, "detail": 9, "clients": 5}[kind] and set(numbers) == {0, -1}, numbers
     assert f"\n{'Brick node2:/srv/b':44}N/A       N/A        N       N/A  \n" in node1.output("gluster volume status")
 
     node1.output("rm /var/lib/voldfs/state.json /etc/voldfs/state.json")

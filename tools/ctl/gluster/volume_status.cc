@@ -67,10 +67,12 @@ std::string process_row(const LiveBrick& brick) {
                            brick.is_online() ? "Y" : "N", brick.count(brick.live.pid));
 }
 
+// GlusterFS omits the bricks of a dead node, so parsers expect a number for each port.
 XmlElement& append_process(XmlElement& volume, const LiveBrick& brick) {
+  const int port = brick.is_online() ? brick.view.port : 0;
   XmlElement& node = volume.open("node").add("hostname", brick.view.host).add("path", brick.view.path);
-  node.add("peerid", brick.view.peer_id).add("status", brick.is_online()).add("port", brick.port());
-  node.open("ports").add("tcp", brick.port()).add("rdma", kUnknown);
+  node.add("peerid", brick.view.peer_id).add("status", brick.is_online()).add("port", port);
+  node.open("ports").add("tcp", port).add("rdma", kUnknown);
   return node.add("pid", brick.is_online() ? brick.count(brick.live.pid) : "-1");
 }
 
@@ -99,6 +101,7 @@ void show_clients(const LiveBrick& brick, std::string& text, XmlElement& node) {
   text += fmt::format("{}Brick : {}\n", kShortRule, brick.view.name());
   if (!brick.is_online()) {
     text += "Brick is offline\n";
+    node.open("clientsStatus").add("clientCount", 0);
     return;
   }
   const std::vector<status::Client>& clients = *brick.live.clients;
