@@ -2,9 +2,11 @@
 
 #include <algorithm>
 
+#include "brick/base/config/lock_timeout.h"
 #include "brick/base/text/user_text.h"
 #include "mgmt/api/proposal.h"
 #include "mgmt/host/access_status.h"
+#include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
 #include "mgmt/state/option_input.h"
 #include "mgmt/util/refusals.h"
@@ -55,6 +57,26 @@ void note_access_changes(const OptionValues& before, const OptionValues& after, 
     notes.emplace_back("Encryption is required now, which locks out programs that cannot encrypt.");
 }
 
+// Several options make the lock timeout, so it may not be what the user expects.
+void note_lock_timeout(const OptionValues& before, const OptionValues& after, const OptionKeys& keys,
+                       std::vector<std::string>& notes) {
+  const std::string own = kLockTimeoutOption.key, seconds = *value_in_effect(after, own);
+  const auto is_part = [&](const std::string& key) {
+    return key == own || key == kTcpUserTimeoutKey || key.starts_with("server.keepalive-");
+  };
+  const bool is_plain = std::ranges::count(keys, own) != 0 && option_value(after, own) == seconds;
+  if (!is_plain && (std::ranges::any_of(keys, is_part) || seconds != value_in_effect(before, own)))
+    notes.push_back(fmt::format("A silent mount keeps its locks for {} s ({}).", seconds, own));
+}
+
+// voldctl changes the quotas first, and the option only remembers how the limit was written.
+Explained<void> check_soft_limit(const Volume& volume, const OptionValues& changes) {
+  const auto limit = changes.find(kSoftLimitKey);
+  const QuotaTable& quotas = volume.map.quotas;
+  if (limit == changes.end() || !quotas.enabled || parse_soft_limit(limit->second) == quotas.soft_percent) return {};
+  return explain(fmt::format("Use `voldctl volume quota {} default-soft-limit`.", volume.map.name));
+}
+
 // Commits the oldest form of command that can carry `changes`. Fails if a peer does not know that form, or if a running
 // brick would ignore a new access rule or owner.
 template <class Oldest, class Newer>
@@ -75,6 +97,7 @@ Explained<Json> propose_options(Proposal& proposal, const auto& changes, const O
     if (!after) return explain(after.error());
     if (auto heeded = check_bricks_heed(proposal, (*after)->map.options); !heeded) return explain(heeded.error());
     note_access_changes(volume->map.options, (*after)->map.options, keys, proposal.notes);
+    note_lock_timeout(volume->map.options, (*after)->map.options, keys, proposal.notes);
   }
   return proposal.commit_within_limits(entry);
 }
@@ -85,6 +108,10 @@ Explained<Json> VolumeSet::propose(Proposal& proposal) {
   auto settings = resolve_options(proposal.request.options.value_or({}));
   if (!settings) return explain(settings.error());
   proposal.notes = std::move(settings->notes);
+  if (const VolumePtr target = proposal.state->volume(proposal.request.volume.value_or(""))) {
+    if (auto checked = check_soft_limit(*target, settings->values); !checked) return explain(checked.error());
+    keep_twins_in_step(settings->values, target->map.options);
+  }
   OptionKeys keys;
   for (const auto& [key, value] : settings->values) keys.push_back(key);
   return propose_options<VolumeSet, OptionsSet>(proposal, settings->values, keys);
@@ -101,6 +128,7 @@ Explained<Json> VolumeReset::propose(Proposal& proposal) {
     if (!resolved) return explain(resolved.error());
     key = std::move(*resolved);
   }
+  if (target) add_twins(named, target->map.options);
   return propose_options<VolumeReset, OptionsReset>(proposal, named, named);
 }
 

@@ -3,9 +3,11 @@
 #include <fnmatch.h>
 
 #include <algorithm>
+#include <charconv>
 #include <sstream>
 #include <string>
 
+#include "brick/base/config/lock_timeout.h"
 #include "brick/base/text/edit_distance.h"
 #include "mgmt/state/cluster_state.h"
 #include "mgmt/state/option_aliases.h"
@@ -23,6 +25,8 @@ constexpr ForeignOptions kForeign[] = {
      "mount to the others by NFS, with root_squash."},
     {"server.manage-gids", "off", "The client's kernel checks permissions. Give users their groups on the clients."},
     {"features.quota-deem-statfs", kAnyValue, "df always shows the limit of a quota."},
+    {"features.soft-timeout features.hard-timeout features.timeout features.quota-timeout features.alert-time",
+     kAnyValue, "Bricks exchange their usage, and report a soft limit, at their own pace."},
     {"features.quota* features.inode-quota features.limit-usage features.*soft-limit", "off",
      "Use `voldctl volume quota`."},
     {"features.worm* features.*retention*", "off", "Use features.read-only, or chattr +i on single files."},
@@ -63,6 +67,20 @@ constexpr ForeignOptions kForeign[] = {
      kAnyValue, ""},
 };
 
+constexpr uint32_t kConnectionTimeMax = 86'400;
+
+constexpr CheckedOption kChecked[] = {
+    {"features.alert-time", CheckedOption::Type::kTime, 604'800, "86400", false},
+    {kSoftLimitKey, CheckedOption::Type::kPercent, 100, "80%", true},
+    {"features.hard-timeout", CheckedOption::Type::kTime, 60, "5", false},
+    {"features.quota-deem-statfs", CheckedOption::Type::kSwitch, 1, "off", false},
+    {"features.soft-timeout", CheckedOption::Type::kTime, 1'800, "60", false},
+    {kKeepaliveCount.key, CheckedOption::Type::kCount, kConnectionTimeMax, kKeepaliveCount.default_value, true},
+    {kKeepaliveInterval.key, CheckedOption::Type::kTime, kConnectionTimeMax, kKeepaliveInterval.default_value, true},
+    {kKeepaliveTime.key, CheckedOption::Type::kTime, kConnectionTimeMax, kKeepaliveTime.default_value, true},
+    {kTcpUserTimeoutKey, CheckedOption::Type::kTime, kConnectionTimeMax, kLockTimeoutOption.default_value, true},
+};
+
 bool matches_any(const char* patterns, const std::string& key) {
   std::istringstream words(patterns);
   for (std::string pattern; words >> pattern;) {
@@ -83,9 +101,27 @@ std::span<const ForeignOptions> foreign_options() { return kForeign; }
 
 const ForeignOptions* find_foreign_option(std::string_view key) {
   if (!valid_name(key) || known_option(key) || resembles_own_key(key)) return nullptr;
+  if (const CheckedOption* checked = find_checked_option(key); checked && checked->has_effect) return nullptr;
   const auto* found = std::ranges::find_if(
       kForeign, [&](const ForeignOptions& each) { return matches_any(each.patterns, std::string(key)); });
   return found == std::end(kForeign) ? nullptr : found;
+}
+
+std::span<const CheckedOption> checked_options() { return kChecked; }
+
+const CheckedOption* find_checked_option(std::string_view key) {
+  const auto* found = std::ranges::find(kChecked, key, &CheckedOption::key);
+  return found == std::end(kChecked) ? nullptr : found;
+}
+
+std::optional<uint32_t> parse_soft_limit(std::string_view text) {
+  if (text.starts_with('+')) text.remove_prefix(1);
+  if (text.ends_with('%')) text.remove_suffix(1);
+  double percent = 0;
+  const auto [end, error] = std::from_chars(text.begin(), text.end(), percent, std::chars_format::fixed);
+  const bool is_in_range = percent >= 0 && percent <= 100;  // which NaN is not
+  if (error != std::errc() || end != text.end() || !is_in_range) return std::nullopt;
+  return std::max(static_cast<uint32_t>(percent), 1U);
 }
 
 }  // namespace voldfs::mgmt

@@ -2,7 +2,9 @@
 
 #include <algorithm>
 
+#include "brick/base/config/lock_timeout.h"
 #include "brick/base/text/user_text.h"
+#include "mgmt/state/foreign_options.h"
 
 namespace voldfs::mgmt {
 
@@ -104,7 +106,10 @@ void drop_stale_aliases(OptionValues& options) {
 }
 
 std::optional<std::string> value_in_effect(const OptionValues& options, const std::string& key) {
+  if (key == kLockTimeoutOption.key || key == kTcpUserTimeoutKey)
+    return std::to_string(lock_timeout_s(options).value_or(kLockTimeoutOption.in({})));
   if (options.contains(key) || find_option(key)) return option_value(options, key);
+  if (const CheckedOption* checked = find_checked_option(key)) return checked->default_value;
   const OptionAlias* alias = find_alias(key);
   if (!alias) return std::nullopt;
   return alias->describe(option_value(options, alias->option));

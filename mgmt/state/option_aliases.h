@@ -32,7 +32,7 @@ void erase_option(OptionValues& options, const std::string& key);
 // Removes the aliases that no longer describe their options.
 void drop_stale_aliases(OptionValues& options);
 
-// The stored value, or the default of an option or an alias. Nothing: the key has neither.
+// The stored value, or the default, or what follows from other options. Nothing: the key has none of these.
 std::optional<std::string> value_in_effect(const OptionValues& options, const std::string& key);
 
 }  // namespace voldfs::mgmt

@@ -20,4 +20,10 @@ struct OptionSettings {
 // Fails if a key or a value is refused, or if two of them contradict each other.
 Explained<OptionSettings> resolve_options(const OptionValues& typed);
 
+// server.lock-timeout and server.tcp-user-timeout are *twins*: one option under two names. They are no OptionAlias,
+// because older peers would apply the entry differently. So a command that names one also names the other, if that is
+// stored.
+void keep_twins_in_step(OptionValues& changes, const OptionValues& stored);
+void add_twins(std::vector<std::string>& reset, const OptionValues& stored);
+
 }  // namespace voldfs::mgmt

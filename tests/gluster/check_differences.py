@@ -64,6 +64,43 @@ def check_options(node):
     assert "network.ping-timeout" in texts(xml(node, "gluster volume get vol all --xml"), ".//Option")
 
 
+def value_of(node, key):
+    return xml(node, f"gluster volume get vol {key} --xml").findtext(".//Value")
+
+
+def check_lock_timeout(node):
+    own, twin = "server.lock-timeout", "server.tcp-user-timeout"
+    for change, shown in [
+        ("set vol network.ping-timeout 42", "20"),
+        ("set vol ping-timeout 9s", "9"),
+        ("set vol server.keepalive-time 2 server.keepalive-interval 2 server.keepalive-count 3", "8"),
+        (f"set vol {twin} 1", "5"),
+        (f"set vol {own} 30", "30"),
+        (f"set vol {twin} 1m", "60"),
+        (f"reset vol {own}", "8"),
+        ("reset vol", "20"),
+    ]:
+        node.output(f"gluster volume {change}")
+        assert [value_of(node, key).split()[0] for key in (own, twin)] == [shown, shown], change
+    says(node, f"gluster volume set vol {own} 4", 1, "5 to 600")
+    says(node, "gluster volume set vol server.keepalive-time soon", 1, "not a valid value")
+
+
+def check_soft_limit(node):
+    """`volume get` shows the limit in force, whichever command has set it."""
+    node.output("gluster volume quota vol enable && gluster volume quota vol limit-usage / 8191PB")
+    for change, percent in [
+        ("voldctl volume set vol default-soft-limit 60", "60"),
+        ("voldctl volume quota vol default-soft-limit 50", "50"),
+        ("gluster volume quota vol default-soft-limit 0", "1"),
+        ("voldctl volume reset vol all", "80"),
+    ]:
+        node.output(change)
+        assert texts(xml(node, "gluster volume quota vol list --xml"), ".//soft_limit_percent") == [f"{percent}%"]
+        assert value_of(node, "features.default-soft-limit").split()[0].rstrip("%") == percent, change
+    node.output("gluster --mode=script volume quota vol disable")
+
+
 def check_names(node):
     """A node that holds a brick keeps its name."""
     says(node, "gluster peer probe 10.9.0.2", 0, "voldctl peer rename")
@@ -126,7 +163,8 @@ def main():
     with nodes.started(2, sys.argv[1]) as (node1, node2):
         node1.output("gluster peer probe node2 && gluster volume create vol node{1,2}:/srv/b force")
         node1.output("gluster volume start vol")
-        for check in (check_missing_features, check_odd_input, check_options, check_names, check_detail, check_voldctl):
+        for check in (check_missing_features, check_odd_input, check_options, check_lock_timeout, check_soft_limit,
+                      check_names, check_detail, check_voldctl):
             check(node1)
         check_without_daemons(node1, node2)
 

@@ -2,7 +2,10 @@
 
 #include <algorithm>
 
+#include "brick/base/config/lock_timeout.h"
+#include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
+#include "tools/ctl/cluster/settings/quota_options.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
 
@@ -14,9 +17,19 @@ using ShownOptions = std::map<std::string, std::string>;
 constexpr const char* kNoClusterOptions = "voldfs has no options of the whole cluster. Name a volume.";
 
 // GlusterFS prints the defaults of these options without " (DEFAULT)".
-constexpr std::string_view kUnmarkedDefaults[] = {
-    kAllowOption.key, "client.ssl",  "diagnostics.brick-log-level", "diagnostics.client-log-level",
-    "features.quota", "nfs.disable", kWriteBehindOption.key,        "server.ssl"};
+constexpr std::string_view kUnmarkedDefaults[] = {kAllowOption.key,
+                                                  "client.ssl",
+                                                  "diagnostics.brick-log-level",
+                                                  "diagnostics.client-log-level",
+                                                  "features.quota",
+                                                  "nfs.disable",
+                                                  kWriteBehindOption.key,
+                                                  "server.ssl",
+                                                  "features.inode-quota",
+                                                  "features.quota-deem-statfs",
+                                                  kKeepaliveTime.key,
+                                                  kKeepaliveInterval.key,
+                                                  kKeepaliveCount.key};
 
 std::string default_text(const std::string& key, const std::string& value) {
   if (key == kCountsOption || key == kLatencyOption) return "off";
@@ -45,15 +58,20 @@ Explained<ShownOptions> volume_options(Context& context, const std::string& name
   if (auto of_cluster = cluster_options(key); of_cluster && key != "all") return of_cluster;
   const auto result = context.run("volume", "get", {name, key});
   if (!result) return explain(result.error());
-  const auto stored = volume->at("map").value("options", OptionValues{});
+  const auto stored = options_with_quotas(volume->at("map"));
   auto options = result->at("options").get<ShownOptions>();
   if (key == "all") {
     for (const mgmt::OptionAlias& alias : mgmt::option_aliases())
-      options.emplace(alias.key, mgmt::value_in_effect(stored, alias.key).value_or(""));
+      options.emplace(alias.key, *mgmt::value_in_effect(stored, alias.key));
+    for (const mgmt::CheckedOption& checked : mgmt::checked_options())
+      options.emplace(checked.key, *mgmt::value_in_effect(stored, checked.key));
+    for (const char* each : {"features.quota", "features.inode-quota"})
+      options.emplace(each, mgmt::value_in_effect(stored, each).value_or("off"));
   }
   for (auto& [each, value] : options) {
     const mgmt::OptionAlias* const alias = mgmt::find_alias(each);
-    if (!stored.contains(alias ? alias->option : each)) value = default_text(each, value);
+    const bool is_derived = mgmt::value_in_effect({}, each).value_or(value) != value;
+    if (!stored.contains(alias ? alias->option : each) && !is_derived) value = default_text(each, value);
   }
   return options;
 }

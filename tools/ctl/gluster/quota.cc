@@ -1,8 +1,15 @@
 #include <spdlog/fmt/fmt.h>
 
+#include <algorithm>
+#include <charconv>
+
+#include "brick/base/config/quota_table.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/host/task_status.h"
+#include "mgmt/state/foreign_options.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/gluster/handlers.h"
+#include "tools/ctl/gluster/volume_view.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl::gluster {
@@ -83,14 +90,61 @@ Answer quota_listing(const Arguments& arguments, const Json& result) {
   return answer;
 }
 
+// A size or a count as GlusterFS reads it, whose units are bytes in any letter case. Nothing: it would refuse the text.
+std::optional<uint64_t> glusterfs_amount(std::string_view text, bool is_size) {
+  constexpr std::string_view kUnits[] = {"b", "kb", "mb", "gb", "tb", "pb"};
+  text = trim_blanks(text);
+  if (text.starts_with('+')) text.remove_prefix(1);
+  const std::string_view digits = text.substr(0, text.find_first_not_of(is_size ? "0123456789." : "0123456789"));
+  long double number = 0;
+  const auto [end, error] = std::from_chars(digits.begin(), digits.end(), number);
+  if (error != std::errc() || end != digits.end()) return std::nullopt;
+  if (digits != text) {
+    const auto* const unit = std::ranges::find(kUnits, ascii_lower(text.substr(digits.size())));
+    if (!is_size || unit == std::end(kUnits)) return std::nullopt;
+    number *= static_cast<long double>(uint64_t{1} << (10 * (unit - std::begin(kUnits))));
+  }
+  return number >= 1 && number <= INT64_MAX ? std::optional(static_cast<uint64_t>(number)) : std::nullopt;
+}
+
+// Writes the amounts that GlusterFS takes as voldctl does, which refuses those that may be mistakes. Others stay.
+Arguments with_plain_amounts(Context& context, Arguments words) {
+  const bool is_size = words[1] == "limit-usage", is_limit = is_size || words[1] == "limit-objects";
+  const size_t percent_at = is_limit ? 4 : words[1] == "default-soft-limit" ? 2 : SIZE_MAX;
+  if (percent_at < words.size()) {
+    const auto percent = mgmt::parse_soft_limit(words[percent_at]);
+    if (!percent) return words;  // it may be the unit of "10 GiB"
+    if (percent == 1U && words[percent_at] != "1" && words[percent_at] != "1%") context.note("The soft limit is 1%.");
+    words[percent_at] = std::to_string(*percent);
+  }
+  if (const auto amount = is_limit && words.size() > 3 ? glusterfs_amount(words[3], is_size) : std::nullopt) {
+    if (*amount > kQuotaLimitMax) context.note(fmt::format("The limit is {}, the most in voldfs.", kQuotaLimitMax));
+    words[3] = fmt::format("{}{}", std::min(*amount, kQuotaLimitMax), is_size ? "B" : "");
+  }
+  return words;
+}
+
+// These actions of GlusterFS set the option of their name.
+bool sets_option(const Arguments& arguments) {
+  const std::string& action = arguments[1];
+  return arguments.size() == 3 && (action == "alert-time" || action == "soft-timeout" || action == "hard-timeout" ||
+                                   (action == "default-soft-limit" && mgmt::parse_soft_limit(arguments[2])));
+}
+
+Explained<Json> set_quota_option(Context& context, const Arguments& arguments) {
+  auto volume = context.volume(arguments[0]);
+  if (!volume) return volume;
+  if (reconfigured_options(*volume)["features.quota"] != "on") return explain(mgmt::quotas_are_off(arguments[0]));
+  return context.run("volume", "set", {arguments[0], "features." + arguments[1], arguments[2]});
+}
+
 Explained<Answer> run_quota_verb(Context& context, const Arguments& arguments, const std::string& feature) {
   const std::string& action = arguments[1];
-  const bool is_tuning =
-      arguments.size() == 3 && (action == "alert-time" || action == "soft-timeout" || action == "hard-timeout");
-  const auto result = is_tuning ? context.volume(arguments[0]) : context.run("volume", "quota", arguments);
+  const Arguments plain = with_plain_amounts(context, arguments);
+  const auto result =
+      sets_option(arguments) ? set_quota_option(context, arguments) : context.run("volume", "quota", plain);
   if (context.is_misused) return context.misused();
   if (!result) return quota_failure(arguments, result.error());
-  if (is_tuning) context.note(action + " has no effect in voldfs.");
   if (action.starts_with("list")) return quota_listing(arguments, *result);
   if (action == "enable" && result->at("result").value("already", false))
     return quota_failure(arguments, feature + " is already enabled");

@@ -3,7 +3,7 @@
 #include "brick/base/id.h"
 #include "mgmt/state/option_aliases.h"
 #include "tools/ctl/cluster/client/instances.h"
-#include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/cluster/settings/quota_options.h"
 
 namespace voldfs::ctl::gluster {
 
@@ -22,15 +22,15 @@ std::vector<BrickView> brick_views(const Json& volume, const std::string& only) 
 }
 
 std::map<std::string, std::string> reconfigured_options(const Json& volume) {
-  Json stored = volume.at("map").value("options", Json::object());
+  OptionValues stored = options_with_quotas(volume.at("map"));
   for (const mgmt::OptionAlias& alias : mgmt::option_aliases()) {
     // The two aliases of the encryption each tell only a part of its value.
     if (stored.contains(alias.key) && alias.option != std::string_view(kEncryptionOption.key))
       stored.erase(alias.option);
   }
-  std::map<std::string, std::string> shown = quota_options(volume.at("map"));
-  for (const auto& [key, value] : stored.items())
-    shown.emplace(std::string(key.starts_with("brick") ? kOwnKeyPrefix : "") + key, value.get<std::string>());
+  std::map<std::string, std::string> shown;
+  for (const auto& [key, value] : stored)
+    shown.emplace(std::string(key.starts_with("brick") ? kOwnKeyPrefix : "") + key, value);
   return shown;
 }
 

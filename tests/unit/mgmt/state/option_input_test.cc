@@ -5,6 +5,7 @@
 #include <set>
 #include <sstream>
 
+#include "brick/base/config/lock_timeout.h"
 #include "brick/base/disk/file_system_trials.h"
 #include "mgmt/state/foreign_options.h"
 #include "mgmt/state/option_aliases.h"
@@ -103,11 +104,27 @@ TEST_F(OptionInputTest, BadInput_IsRefusedWithAWayOut) {
   EXPECT_THAT(stored_, testing::IsEmpty());
 }
 
+TEST(LockTimeout, NamesOfGlusterfs_TheShortestCounts_UnlessTheOptionIsSet) {
+  const std::pair<OptionValues, std::optional<uint32_t>> cases[] = {
+      {{}, std::nullopt},
+      {{{"network.ping-timeout", "86400"}, {"server.keepalive-time", "10"}}, std::nullopt},
+      {{{"server.tcp-user-timeout", "as stored by an older release"}, {"server.keepalive-count", "0"}}, std::nullopt},
+      {{{"network.ping-timeout", "1"}}, 5},
+      {{{"server.tcp-user-timeout", "1h"}}, 600},
+      {{{"server.tcp-user-timeout", "42"}}, 42},
+      {{{"server.tcp-user-timeout", "42"}, {"network.ping-timeout", "30"}}, 30},
+      {{{"server.keepalive-time", "3"}, {"server.keepalive-count", "2"}}, 7},
+      {{{"server.lock-timeout", "30"}, {"network.ping-timeout", "5"}}, 30}};
+  for (const auto& [options, seconds] : cases)
+    EXPECT_EQ(lock_timeout_s(options), seconds) << testing::PrintToString(options);
+}
+
 TEST_F(OptionInputTest, Manual_ListsEveryKey) {
   const std::string page = read_file(VOLDFS_SOURCE_DIR "/docs/options.md").value();
   std::stringstream keys;
   for (const OptionInfo& option : kVolumeOptions) keys << option.key << ' ';
   for (const OptionAlias& alias : option_aliases()) keys << alias.key << ' ';
+  for (const CheckedOption& checked : checked_options()) keys << checked.key << ' ';
   for (const ForeignOptions& foreign : foreign_options()) keys << foreign.patterns << ' ';
   for (std::string key; keys >> key;) EXPECT_NE(page.find('`' + key + '`'), std::string::npos) << key;
 }

@@ -13,7 +13,7 @@
 #include "mgmt/state/option_input.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/settings/enforcement.h"
-#include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/cluster/settings/quota_options.h"
 #include "tools/ctl/cluster/status/volume_text.h"
 
 namespace voldfs::ctl {
@@ -100,6 +100,10 @@ Explained<Report> set_options(const Place& place, const VerbLine& line) {
   if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
       !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
     return declined("volume set");
+  if (const OptionValues effect = effect_of(options); effect.contains(mgmt::kSoftLimitKey)) {
+    const auto applied = apply_soft_limit(place, name, effect.at(mgmt::kSoftLimitKey));
+    if (!applied) return changed("set", name, explain(applied.error()));
+  }
   auto report = changed("set", name, change_cluster(place, mgmt::VolumeSet{name, options}));
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
     await_access_options(place, name, *report);
@@ -110,10 +114,19 @@ Explained<Report> reset_options(const Place& place, const VerbLine& line) {
   const std::string name = line["NAME"];
   Arguments keys = line.all("KEY");
   if (keys.size() == 1 && ascii_lower(keys[0]) == "all") keys.clear();  // as an older voldmgmt takes it
-  const bool changes_access = keys.empty()
-                                  ? !mgmt::access_rules(stored_options(read_cluster(place, false, name), name)).empty()
-                                  : std::ranges::any_of(keys, concerns_access);
+  const OptionValues all = keys.empty() ? stored_options(read_cluster(place, false, name), name) : OptionValues();
+  const bool changes_access = !mgmt::access_rules(all).empty() || std::ranges::any_of(keys, concerns_access);
+  const auto is_soft_limit = [](const std::string& key) {
+    return mgmt::resolve_option_key(key).value_or("") == mgmt::kSoftLimitKey;
+  };
   auto report = changed("reset", name, change_cluster(place, mgmt::VolumeReset{name, keys}));
+  if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit))) {
+    const auto applied = apply_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey));
+    if (!applied) {
+      add_note(*report, "The default soft limit of the quotas is not reset. " + applied.error());
+      report->exit_code = kExitPartial;
+    }
+  }
   if (report && changes_access) await_access_options(place, name, *report);
   return report;
 }
@@ -125,18 +138,18 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
   const OptionValues stored = stored_options(reading, name);
   const auto volumes = take_one_volume(*reading, name);
   if (!volumes) return explain("volume get: " + volumes.error());
+  const OptionValues in_force = options_with_quotas(volumes->at(name).at("map"));
   OptionValues shown;
   if (line.has("all") || ascii_lower(key) == "all") {
     shown = stored;
-    for (const OptionInfo& option : kVolumeOptions) shown.emplace(option.key, option.default_value);
+    for (const OptionInfo& option : kVolumeOptions) shown.emplace(option.key, "");
+    for (auto& [each, value] : shown) value = *mgmt::value_in_effect(in_force, each);
   } else {
     const std::string resolved = mgmt::resolve_option_key(key).value_or(key);
     const mgmt::ForeignOptions* foreign = mgmt::find_foreign_option(resolved);
-    const auto value = mgmt::value_in_effect(stored, resolved);
+    const auto value = mgmt::value_in_effect(in_force, resolved);
     if (!value && !foreign) return explain("volume get: " + mgmt::no_option(key));
     shown[resolved] = value.value_or(foreign && foreign->true_value ? foreign->true_value : "");
-    if (const auto states = quota_options(volumes->at(name).at("map")); states.contains(resolved))
-      shown[resolved] = states.at(resolved);
   }
   std::string text = "Option                                   Value\n------                                   -----\n";
   for (const auto& [each, value] : shown) text += fmt::format("{:<40} {}\n", each, value);
@@ -148,7 +161,7 @@ Explained<Report> get_options(const Place& place, const VerbLine& line) {
 void note_options_without_effect(const Json& options, Report& report) {
   std::vector<std::string> keys;
   for (const auto& [key, value] : options.items()) {
-    const bool shows_quotas = key.ends_with("quota") && value == "on";  // quota_options()
+    const bool shows_quotas = (key.ends_with("quota") || key.ends_with("deem-statfs")) && value == "on";
     if (mgmt::find_foreign_option(key) && !shows_quotas) keys.push_back(key);
   }
   if (keys.empty()) return;
