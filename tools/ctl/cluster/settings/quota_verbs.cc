@@ -10,6 +10,7 @@
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/volume_change.h"
 #include "tools/ctl/cluster/settings/quota_list.h"
+#include "tools/ctl/cluster/settings/quota_options.h"
 #include "tools/ctl/progress.h"
 
 namespace voldfs::ctl {
@@ -92,6 +93,10 @@ Explained<Report> manage_quotas(const Place& place, const VerbLine& line) {
     return declined("volume quota");
   auto report = changed("quota", name, change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(*fields)));
   if (!report) return report;
+  if (const auto followed = follow_quota_action(place, name, line.keywords.at(0)); !followed) {
+    add_note(*report, "The volume's options may not have followed. Repeat the command. " + followed.error());
+    report->exit_code = kExitPartial;
+  }
   if (const auto asked = await_quota_change(place, name, *report); !asked) {
     add_note(*report, "It is not known whether the bricks have the change. " + asked.error());
     report->exit_code = kExitPartial;
