@@ -30,6 +30,19 @@ for script in postinst prerm postrm; do
 	sh -n "$source/tools/packaging/$script" || fail "$script"
 done
 
+# needrestart evaluates the file as Perl, after it has set its own lists. It matches units, and the programs of processes.
+# shellcheck disable=SC2016  # these are Perl's variables
+found=$(perl -e 'use strict; use warnings FATAL => "all";
+	my %nrconf = (override_rc => {qr(^dbus) => 0}, blacklist => [qr(^/usr/bin/sudo$)]);
+	my $file = shift;
+	eval do { local(@ARGV, $/) = $file; <> }; die $@ if $@;
+	my @spared = (@{$nrconf{blacklist}}, grep { !$nrconf{override_rc}{$_} } keys %{$nrconf{override_rc}});
+	print join " ", grep { my $name = $_; grep { $name =~ /$_/ } @spared } @ARGV' \
+	"$work/installed/etc/needrestart/conf.d/voldfs.conf" \
+	{dbus,voldbrick@1f,voldmgmt}.service /usr/bin/sudo /usr/sbin/{voldfs,voldfs.dpkg-new,voldbrick,voldmgmt} 2>&1)
+[[ $found == "dbus.service voldbrick@1f.service /usr/bin/sudo /usr/sbin/voldfs /usr/sbin/voldfs.dpkg-new" ]] ||
+	fail "needrestart would spare: $found"
+
 mkdir -p "$work/root/etc"
 printf 'root:x:0:0::/root:/bin/sh\n' >"$work/root/etc/passwd"
 printf 'root:x:0:\n' >"$work/root/etc/group"

@@ -10,6 +10,7 @@ if(TARGET voldmgmt)
   install(FILES tools/packaging/systemd/voldmgmt.conf DESTINATION /etc/voldfs)
 endif()
 install(FILES tools/packaging/logrotate DESTINATION /etc/logrotate.d RENAME voldfs)
+install(FILES tools/packaging/needrestart.conf DESTINATION /etc/needrestart/conf.d RENAME voldfs.conf)
 install(FILES README.md tools/packaging/copyright tools/packaging/changelog DESTINATION ${CMAKE_INSTALL_DOCDIR})
 # The manual, in the same place relative to README.md as in the source.
 install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR})

@@ -51,6 +51,9 @@ fi
 %dir /var/log/voldfs
 %config(noreplace) /etc/voldfs/voldmgmt.conf
 %config(noreplace) /etc/logrotate.d/voldfs
+%dir /etc/needrestart
+%dir /etc/needrestart/conf.d
+%config(noreplace) /etc/needrestart/conf.d/voldfs.conf
 /usr/sbin/*
 /usr/lib/systemd/*/*
 /usr/lib/sysusers.d/*
