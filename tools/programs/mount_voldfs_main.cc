@@ -1,24 +1,33 @@
 #include <getopt.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include <cerrno>
+#include <chrono>
 #include <climits>
+#include <csignal>
+#include <cstdlib>
 #include <cstring>
 #include <iostream>
 #include <string>
+#include <thread>
 #include <vector>
 
 // mount.voldfs SOURCE DIRECTORY [-sfnv] [-N NAMESPACE] [-o OPTIONS]: what mount(8) calls for `mount -t voldfs` and for
-// fstab. It becomes voldfs, which checks the options and returns when the mount works.
+// fstab. It runs voldfs, which checks the options and returns when the mount works.
 namespace {
 
 constexpr int kUsage = 1;
+// systemd gives an automount up for good at the sixth start within 10 s, and programs then write into the bare directory
+// (DefaultStartLimitBurst in systemd-system.conf(5)).
+constexpr std::chrono::seconds kFailureTimeMin{3};
 constexpr char kUsageText[] =
     "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnv] [-N NAMESPACE] "
     "[-o OPTIONS]\n";
 
-// voldfs from beside this program, as in a build directory, else from where it is installed.
-void become_voldfs(std::vector<char*>& arguments) {
+// voldfs from beside this program, as in a build directory, else from where it is installed. Returns only if
+// there is none, with the exit status.
+int become_voldfs(std::vector<char*>& arguments) {
   char self[PATH_MAX];
   if (const ssize_t size = ::readlink("/proc/self/exe", self, sizeof self - 1); size > 0) {
     std::string path(self, static_cast<size_t>(size));
@@ -28,6 +37,29 @@ void become_voldfs(std::vector<char*>& arguments) {
   for (const char* path : {"/usr/sbin/voldfs", "/usr/local/sbin/voldfs", "/sbin/voldfs"})
     ::execv(path, arguments.data());
   ::execvp("voldfs", arguments.data());
+  std::cerr << "mount.voldfs: cannot run voldfs: " << std::strerror(errno) << "\n";
+  return kUsage;
+}
+
+// systemd sets the variable for all that it starts. The options tell a line of fstab.
+bool may_be_automount(const std::string& options) {
+  const auto has = [list = ',' + options + ','](const char* option) { return list.find(option) != std::string::npos; };
+  return ::getenv("INVOCATION_ID") != nullptr || has(",_netdev,") || has(",x-systemd.automount,");
+}
+
+// Returns the exit status.
+int run_voldfs(std::vector<char*>& arguments) {
+  ::signal(SIGCHLD, SIG_DFL);  // if the caller ignores it, there is no status to wait for
+  const pid_t child = ::fork();
+  if (child == 0) ::_exit(become_voldfs(arguments));
+  int status = 0;
+  if (child < 0 || ::waitpid(child, &status, 0) != child) {
+    std::cerr << "mount.voldfs: cannot run voldfs: " << std::strerror(errno) << "\n";
+    return kUsage;
+  }
+  if (WIFEXITED(status)) return WEXITSTATUS(status);
+  std::cerr << "mount.voldfs: voldfs was ended by signal " << WTERMSIG(status) << "\n";
+  return kUsage;
 }
 
 }  // namespace
@@ -74,7 +106,9 @@ int main(int argc, char** argv) {
   std::vector<char*> arguments;
   for (std::string& word : words) arguments.push_back(word.data());
   arguments.push_back(nullptr);
-  become_voldfs(arguments);
-  std::cerr << "mount.voldfs: cannot run voldfs: " << std::strerror(errno) << "\n";
-  return kUsage;
+  if (fake || !may_be_automount(options)) return become_voldfs(arguments);
+  const auto earliest_failure = std::chrono::steady_clock::now() + kFailureTimeMin;
+  const int status = run_voldfs(arguments);
+  if (status != 0) std::this_thread::sleep_until(earliest_failure);
+  return status;
 }
