@@ -11,11 +11,15 @@
 #include <systemd/sd-daemon.h>
 #include <unistd.h>
 
+#include <chrono>
+#include <condition_variable>
 #include <cstdio>
 #include <cstdlib>
 #include <cstring>
+#include <mutex>
 #include <optional>
 #include <string>
+#include <thread>
 
 #include "brick/base/config/command_line.h"
 #include "brick/base/config/volume_options.h"
@@ -58,6 +62,7 @@ DEFINE_uint32(map_port, 0, "Also serve the volume map on this port, which bricks
 namespace {
 
 constexpr int kExitRefused = 1;
+constexpr std::chrono::seconds kStartWaitMax{2};  // for which the boot waits for a brick
 
 bool in_range(const char* flag, uint32_t value, uint32_t least, uint32_t most) {
   if (value >= least && value <= most) return true;
@@ -132,20 +137,45 @@ void wait_for_end(const sigset_t& signals) {
   }
 }
 
+// Tells systemd how far the start is. This host's mounts are ordered after its bricks, and its logins after the mounts.
+// So a brick that is slow, or whose disk hangs, counts as ready after kStartWaitMax. For the main thread.
+class StartReport {
+ public:
+  StartReport() {
+    if (!::getenv("NOTIFY_SOCKET")) return;
+    timer_ = std::jthread([](const std::stop_token& stop) {
+      std::mutex mutex;
+      std::unique_lock lock(mutex);
+      if (std::condition_variable_any().wait_for(lock, stop, kStartWaitMax, [&] { return stop.stop_requested(); }))
+        return;
+      ::sd_notify(0, "READY=1\nSTATUS=Does not serve yet: it checks its brick, or its disk does not answer.");
+    });
+  }
+
+  void ready(const std::string& status) {
+    timer_ = {};
+    ::sd_notifyf(0, "READY=1\nSTATUS=%s", status.c_str());
+  }
+
+ private:
+  std::jthread timer_;
+};
+
 // Under systemd a brick whose disk is not mounted waits for it, and says so once: to end and to be started again each
 // second would fill the journal for as long as the disk is away. It counts as ready meanwhile, or the boot would wait
 // with it. False: it was told to end.
-bool await_disk(const sigset_t& signals) {
+bool await_disk(const sigset_t& signals, StartReport& report) {
   const std::string mark = FLAGS_path + "/.voldfs";
   if (FLAGS_init || !::getenv("NOTIFY_SOCKET") || ::access(mark.c_str(), F_OK) == 0) return true;
   spdlog::error("brick_waits reason=\"{} has no .voldfs: is the brick's disk mounted?\"", FLAGS_path);
-  ::sd_notifyf(0, "READY=1\nSTATUS=Waits for the brick in %s: is its disk mounted?", FLAGS_path.c_str());
+  report.ready("Waits for the brick in " + FLAGS_path + ": is its disk mounted?");
   while (::access(mark.c_str(), F_OK) != 0) {
     const timespec period{1, 0};
     const int signal = ::sigtimedwait(&signals, nullptr, &period);
     if (signal == SIGTERM || signal == SIGINT) return false;
   }
   spdlog::info("brick_found path={}", FLAGS_path);
+  report.ready("Does not serve yet: it has found its disk.");
   return true;
 }
 
@@ -215,16 +245,16 @@ class InternalClients final : public voldfs::replica::Companion {
   std::optional<voldfs::dht::QuotaAgent> quotas_;
 };
 
-void announce(const std::string& address, uint16_t port) {
+void announce(const std::string& address, uint16_t port, StartReport& report) {
   std::printf("voldbrick: serving %s on %s:%u\n", FLAGS_path.c_str(), address.c_str(), port);
   std::fflush(stdout);
-  ::sd_notify(0, "READY=1\nSTATUS=Serves its brick.");
+  report.ready("Serves its brick.");
 }
 
-int serve_brick(const voldfs::server::BrickServerOptions& options, const sigset_t& ends) {
+int serve_brick(const voldfs::server::BrickServerOptions& options, const sigset_t& ends, StartReport& report) {
   const auto server = voldfs::server::BrickServer::start(options);
   if (!server) return refuse(server.error());
-  announce(options.listen_address, (*server)->port());
+  announce(options.listen_address, (*server)->port(), report);
   InternalClients clients(**server, options.listen_address);
   wait_for_end(ends);
   ::sd_notify(0, "STOPPING=1");
@@ -233,7 +263,7 @@ int serve_brick(const voldfs::server::BrickServerOptions& options, const sigset_
   return 0;
 }
 
-int serve_replica(const voldfs::server::BrickServerOptions& options, const sigset_t& ends) {
+int serve_replica(const voldfs::server::BrickServerOptions& options, const sigset_t& ends, StartReport& report) {
   const auto start_clients = [&options](voldfs::server::BrickServer& server) {
     return std::make_unique<InternalClients>(server, options.listen_address);
   };
@@ -241,7 +271,7 @@ int serve_replica(const voldfs::server::BrickServerOptions& options, const sigse
   const auto replica =
       voldfs::replica::Replica::start({options, FLAGS_first_replica, FLAGS_election_timeout_ms, start_clients, true});
   if (!replica) return refuse(replica.error());
-  announce(options.listen_address, (*replica)->port());
+  announce(options.listen_address, (*replica)->port(), report);
   wait_for_end(ends);
   ::sd_notify(0, "STOPPING=1");
   (*replica)->stop();
@@ -255,7 +285,6 @@ int main(int argc, char** argv) {
       "serves one brick of a voldfs volume.\n  voldbrick --path=DIR --map=FILE --listen=ADDRESS:PORT", &argc, &argv);
   if (argc > 1) return usage("Everything is given by flags.");
   if (FLAGS_path.empty()) return usage("--path is needed: the brick's directory.");
-  FLAGS_path = voldfs::absolute_path(FLAGS_path);
   const auto listen = voldfs::parse_endpoint(FLAGS_listen);
   if (!listen) return usage("--listen=ADDRESS:PORT is needed.");
   if (!is_address_literal(listen->host))
@@ -285,7 +314,9 @@ int main(int argc, char** argv) {
   ::pthread_sigmask(SIG_BLOCK, &ends, nullptr);
   ::signal(SIGPIPE, SIG_IGN);
 
-  if (!await_disk(ends)) return 0;
+  StartReport report;  // before anything touches the disk
+  FLAGS_path = voldfs::absolute_path(FLAGS_path);
+  if (!await_disk(ends, report)) return 0;
   voldfs::server::BrickServerOptions options;
   options.store.path = FLAGS_path;
   options.store.init = FLAGS_init;
@@ -308,5 +339,5 @@ int main(int argc, char** argv) {
   }
   const auto is_replica = voldfs::replica::prepare_directory(options.store);
   if (!is_replica) return refuse(is_replica.error());
-  return *is_replica ? serve_replica(options, ends) : serve_brick(options, ends);
+  return *is_replica ? serve_replica(options, ends, report) : serve_brick(options, ends, report);
 }
