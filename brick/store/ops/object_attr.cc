@@ -124,7 +124,10 @@ Result<std::string> read_link(const Object& object) {
 
 Result<size_t> get_user_xattr(const Object& object, const std::string& name, std::span<std::byte> value) {
   if (is_internal_xattr(name)) return fail(ENODATA);
-  return get_xattr(object.fd(), name.c_str(), value);
+  const auto size = get_xattr(object.fd(), name.c_str(), value);
+  // The mount's kernel reads the ACL to check a permission, and refuses the access at any other error (fs/fuse/acl.c).
+  const bool has_no_acls = !size && size.error().code == EOPNOTSUPP && name.starts_with("system.posix_acl_");
+  return has_no_acls ? fail(ENODATA) : size;
 }
 
 namespace {
