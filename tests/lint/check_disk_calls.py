@@ -12,11 +12,11 @@ from pathlib import Path
 # The calls that a file may make by itself, because they touch only what each replica keeps for itself.
 ALLOWED = {
     "server/net/listener.cc": "chmod mkdir unlink",  # the unix socket
-    "store/disk/boot.cc": "syncfs",
+    "store/disk/boot.cc": "sync_file_system",
     "store/disk/brick_directory.cc": "ftruncate openat pwrite",  # lock
     "store/disk/keyring_files.cc": "unlinkat",
     "store/disk/reserve.cc": "fallocate fsync ftruncate mkdirat mknodat openat unlinkat",
-    "store/disk/service_record.cc": "fsync ftruncate pwrite syncfs unlinkat utimensat",  # state, and on a plain brick
+    "store/disk/service_record.cc": "fsync ftruncate pwrite sync_file_system unlinkat utimensat",  # its own state
     "store/store_init.cc": "futimens mkdirat unlinkat utimensat",  # before the brick is a replica
     "store/tables/damage_watch.cc": "msync",  # changed
 }
@@ -25,7 +25,7 @@ IMPLEMENTATION = ("store/disk/disk.cc", "store/disk/disk.h")
 MUTATING = re.compile(
     r"pwrite(v2?)?|f?truncate|(posix_)?fallocate|copy_file_range|sendfile|splice|creat|rmdir|remove_all"
     r"|[fl]?ch(mod|own)(at)?|utimensat|futimens|[fl]?utimes?|[fl]?(set|remove)xattr|renameat2?"
-    r"|(mkdir|mknod|mkfifo|symlink|unlink)(at)?|linkat|f(data)?sync|syncfs|sync_file_range|msync"
+    r"|(mkdir|mknod|mkfifo|symlink|unlink)(at)?|linkat|f(data)?sync|syncfs|sync_file_(range|system)|msync"
 )
 # Functions of our own have these names too, so they count only with `::` in front.
 MUTATING_IF_GLOBAL = ("link", "remove", "rename", "write", "writev")

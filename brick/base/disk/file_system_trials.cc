@@ -16,6 +16,7 @@
 #include "brick/base/disk/listing.h"
 #include "brick/base/disk/mtime_guard.h"
 #include "brick/base/disk/xattr_names.h"
+#include "brick/base/disk/zfs.h"
 #include "brick/base/unique_fd.h"
 
 namespace voldfs {
@@ -70,10 +71,13 @@ Result<void> try_long_names(int dir, int /*file*/) {
   return call_result(::mknodat(dir, std::string(NAME_MAX, 'n').c_str(), S_IFREG | 0600U, 0));
 }
 
+// A ZFS that normalizes names, and so takes two spellings for one, refuses this one too.
+Result<void> try_any_bytes(int dir, int /*file*/) { return call_result(::mknodat(dir, "\xff", S_IFREG | 0600U, 0)); }
+
 Result<void> try_flock(int /*dir*/, int file) { return call_result(::flock(file, LOCK_EX | LOCK_NB)); }
 
 constexpr const char* kUseNewerZfs = "use ext4, xfs or btrfs; ZFS has it since OpenZFS 2.2";
-constexpr std::array<FileSystemRequirement, 10> kRequirements{{
+constexpr std::array<FileSystemRequirement, 11> kRequirements{{
     {try_xattrs, "keeps no extended attributes trusted.*", "use ext4, xfs or btrfs, and run as root", true},
     {try_making_handles, "has no file handles", kUseAnotherFileSystem, true},
     {try_records, "keeps no extended attribute of 512 bytes on a directory", kUseAnotherFileSystem, false},
@@ -83,6 +87,8 @@ constexpr std::array<FileSystemRequirement, 10> kRequirements{{
     {try_exchange, "cannot rename with RENAME_EXCHANGE", kUseNewerZfs, false},
     {try_letter_case, "does not tell upper case from lower case", "use a directory without case folding", false},
     {try_long_names, "takes no names of 255 bytes", kUseAnotherFileSystem, false},
+    {try_any_bytes, "takes only names in UTF-8",
+     "on ZFS, create a dataset with `-o utf8only=off -o normalization=none`", false},
     {try_flock, "has no flock(2)", kUseAnotherFileSystem, false},
 }};
 
@@ -106,6 +112,7 @@ std::optional<TrialFailure> run_trials(int dir, const std::string& scratch,
   const unique_fd file(::openat(own.get(), "file", O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600));
   if (!file) return TrialFailure{Error::from_errno(), {}};
   std::vector<FileSystemRequirement> all(kRequirements.begin(), kRequirements.end());
+  for (const FileSystemRequirement& requirement : kZfsRequirements) all.push_back(requirement);
   for (const FileSystemRequirement& requirement : more) all.push_back(requirement);
   std::stable_partition(all.begin(), all.end(), [](const auto& each) { return each.stops_existing_brick; });
   for (const FileSystemRequirement& requirement : all) {

@@ -10,6 +10,7 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/sparse_file.h"
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/user_text.h"
 #include "brick/replica/tree/extents.h"
@@ -101,7 +102,7 @@ void open_disputes(const Tree& tree, Quarantine& quarantine, std::span<const Ite
     entry.path = path_below(paths[i], entry.name);
     if (auto saved = quarantine.raise(entry); !saved) error = saved.error().code;
   }
-  if (error == 0 && ::syncfs(tree.dot()) != 0) error = errno;
+  if (error == 0 && sync_file_system(tree.dot()) != 0) error = errno;
   if (error != 0) spdlog::warn("dispute_unwritten error={}", error);
 }
 

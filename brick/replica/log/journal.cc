@@ -9,6 +9,7 @@
 #include <system_error>
 
 #include "brick/base/check.h"
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/replica/log/change_log.h"
 #include "brick/replica/log/dirty_log.h"
 #include "brick/replica/log/index_repair.h"
@@ -358,7 +359,7 @@ void Journal::become_exact(const Position& position, bool is_healed) {
   ++breaks_;
 }
 
-Result<void> Journal::sync_tree() { return ::syncfs(tree_.folder()) == 0 ? Result<void>() : fail_errno(); }
+Result<void> Journal::sync_tree() { return sync_file_system(tree_.folder()) == 0 ? Result<void>() : fail_errno(); }
 
 std::vector<Region> Journal::uncertain_regions() const {
   std::vector<Region> regions = dirty_->regions();

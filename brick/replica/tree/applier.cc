@@ -5,6 +5,7 @@
 #include <spdlog/spdlog.h>
 
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/replica/tree/descriptor_cache.h"
 #include "brick/replica/tree/secondary_reserve.h"
 #include "brick/replica/tree/system_call.h"
@@ -243,7 +244,7 @@ Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> 
 }
 
 Result<void> sync_inode(Tree& tree, InodeKey inode, SyncScope scope) {
-  if (scope == SyncScope::kFileSystem) return call_result(::syncfs(tree.root()));
+  if (scope == SyncScope::kFileSystem) return call_result(sync_file_system(tree.root()));
   const auto fd = tree.open_inode(inode, O_RDONLY);
   if (!fd) return fd.error().code == ESTALE ? Result<void>() : fail(fd.error());
   return call_result(scope == SyncScope::kData ? ::fdatasync(fd->get()) : ::fsync(fd->get()));

@@ -10,6 +10,7 @@
 #include <set>
 
 #include "brick/base/disk/disk_health.h"
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/replica/heal/heal_options.h"
 #include "brick/replica/heal/inode_path.h"
 #include "brick/replica/tree/ctime_table.h"
@@ -201,7 +202,7 @@ Result<void> Examiner::mark(VarintReader& request) {
   if (saved) saved = closed;
   if (!saved && !store::is_full(saved.error())) return saved;
   if (!saved) spdlog::warn("dispute_unwritten error={}", saved.error().code);
-  return ::syncfs(copy_.tree.dot()) == 0 ? Result<void>() : fail_errno();
+  return sync_file_system(copy_.tree.dot()) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<Standing> standing_of(const ExaminedCopy& copy, const InodeKey& key, bool with_content) {

@@ -15,6 +15,8 @@
 #include <string>
 #include <fstream>
 
+#include "brick/base/disk/sync_file_system.h"
+#include "brick/base/disk/zfs.h"
 #include "brick/store/disk/identity.h"
 #include "brick/store/disk/small_file.h"
 
@@ -53,6 +55,7 @@ std::string mount_text(int fd) {
   struct stat stat;
   if (const std::string path = sysfs_directory(fd); !path.empty() && ::stat(path.c_str(), &stat) == 0)
     return "sysfs/" + std::to_string(stat.st_ino);
+  if (const std::string stamp = zfs_mount_stamp(fd); !stamp.empty()) return "zfs/" + stamp;
   struct statx mount {};
   statx(fd, "", AT_EMPTY_PATH, STATX_MNT_ID | kStatxMountIdUnique, &mount);
   return "mount/" + std::to_string(mount.stx_mnt_id);
@@ -74,13 +77,15 @@ Id mounted_file_system_id(int fd) {
   struct stat file {};
   if (fstatfs(fd, &disk) == 0 && disk.f_type != BTRFS_SUPER_MAGIC && fstat(fd, &file) == 0)
     text += '/' + std::to_string(file.st_dev);
+  if (const std::string pool = zfs_pool_of(fd); !pool.empty()) text = boot_of_host().hex() + "/zfs/" + pool;
   const XXH128_hash_t hash = XXH3_128bits(text.data(), text.size());
   return Id::from_bytes(&hash);
 }
 
 bool syncs_all_names(int fd) {
-  struct statfs stat;
-  return fstatfs(fd, &stat) == 0 && stat.f_type != BTRFS_SUPER_MAGIC;
+  // The fsync of btrfs leaves out other files' names, and that of ZFS their attributes (zil_async_to_sync).
+  struct statfs disk;
+  return fstatfs(fd, &disk) == 0 && (disk.f_type == EXT4_SUPER_MAGIC || disk.f_type == XFS_SUPER_MAGIC);
 }
 
 bool is_on_btrfs(int fd) {
@@ -94,7 +99,7 @@ bool may_have_btrfs_quota(int fd) {
 }
 
 Result<void> sync_names(int fd) {
-  if (syncs_all_names(fd) || syncfs(fd) == 0) return {};
+  if (syncs_all_names(fd) || sync_file_system(fd) == 0) return {};
   return fail_errno();
 }
 

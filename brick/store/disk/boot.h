@@ -10,11 +10,11 @@ namespace voldfs::store {
 // `host`: the host's boot; none: what the kernel says.
 Id boot_of(int fd, Id host);
 
-// Identifies the file system among all that are mounted on any host. Its UUID alone does not: cloned disks share one.
+// Identifies the file system, or ZFS pool, among all that are mounted on any host. A UUID does not: clones share one.
 Id mounted_file_system_id(int fd);
 
 // Whether fsync(2) of anything on the file system makes all names and attributes durable that were there before, as a
-// journal does. That of btrfs makes those durable that the file needs.
+// journal does. Only ext4 and xfs are known to.
 bool syncs_all_names(int fd);
 // Makes them durable before whatever is synced next.
 Result<void> sync_names(int fd);

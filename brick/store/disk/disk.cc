@@ -13,6 +13,7 @@
 #include <utility>
 
 #include "brick/base/check.h"
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/xattrat.h"
 
@@ -126,7 +127,7 @@ void Disk::store_mapped(const InodeKey&, uint64_t, std::span<const std::byte>, c
 
 int Disk::fsync(int fd) { return ::fsync(fd); }
 int Disk::fdatasync(int fd) { return ::fdatasync(fd); }
-int Disk::syncfs(int fd) { return ::syncfs(fd); }
+int Disk::syncfs(int fd) { return sync_file_system(fd); }
 
 int Disk::sync_file_range(int fd, off_t offset, off_t size, unsigned flags) {
   return ::sync_file_range(fd, offset, size, flags);

@@ -8,6 +8,8 @@
 #include <array>
 #include <cstddef>
 
+#include "brick/base/disk/zfs.h"
+
 namespace voldfs::store {
 namespace {
 
@@ -36,6 +38,7 @@ void take_fuller(struct statvfs& disk, const Room& room, uint32_t min_free_perce
 
 // SEEK_HOLE is second best, because it takes preallocated blocks for a hole.
 bool is_allocated(int fd, uint64_t offset, uint64_t size) {
+  if (is_on_zfs(fd)) return false;  // it never writes in place
   if (offset > INT64_MAX || size > INT64_MAX - offset) return false;
   for (const uint64_t end = offset + size; offset < end;) {
     alignas(fiemap) std::array<std::byte, sizeof(fiemap) + sizeof(fiemap_extent)> buffer{};

@@ -8,6 +8,7 @@
 #include <optional>
 #include <sstream>
 
+#include "brick/base/disk/sync_file_system.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/disk/small_file.h"
@@ -91,7 +92,7 @@ ServiceRecord ServiceRecord::of_primary(int dot, const Id& host_boot, const Id& 
 // Unless `served` has the present verifier, clients hear of a loss, which is the safe side.
 Result<void> ServiceRecord::return_to_plain(int dot, bool is_clean) {
   const ServiceLine line = read_service_line(dot, kServedFile);
-  if (::syncfs(dot) != 0) return fail_errno();
+  if (sync_file_system(dot) != 0) return fail_errno();
   is_clean &= !line.is_unreadable;
   if (!line.boot.empty() || line.is_unreadable) {
     ServiceRecord record;
@@ -126,7 +127,7 @@ Result<void> ServiceRecord::note_stop() const {
   if (auto synced = sync_names(dot_); !synced) return synced;
   if (auto written = write("clean", boot_); !written) return written;
   // The data may take longer than whoever stops the brick waits.
-  if (::syncfs(dot_) != 0) return fail_errno();
+  if (sync_file_system(dot_) != 0) return fail_errno();
   return write("clean", kAllSynced);
 }
 

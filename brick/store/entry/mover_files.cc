@@ -54,8 +54,8 @@ Result<unique_fd> write_in_place(const Store& store, const char* name, std::span
   return fd;
 }
 
-Result<void> sync_newest(int fd) {
-  return (has_ordered_journal(fd) ? disk().fsync(fd) : disk().syncfs(fd)) == 0 ? Result<void>() : fail_errno();
+Result<void> sync_newest(const Store& store, int fd) {
+  return (has_ordered_journal(fd) ? disk().fsync(fd) : disk().syncfs(store.dot())) == 0 ? Result<void>() : fail_errno();
 }
 
 Result<HoldRecord> decode_holds(std::span<const std::byte> bytes) {
@@ -86,7 +86,7 @@ Result<void> write_holds(const Store& store, const HoldRecord& record) {
   const uint64_t checksum = XXH3_64bits(bytes.data() + sizeof checksum, bytes.size() - sizeof checksum);
   std::memcpy(bytes.data(), &checksum, sizeof checksum);
   const auto fd = write_in_place(store, holds_name(record.coordinator).c_str(), bytes, 0);
-  return fd ? sync_newest(fd->get()) : fail(fd.error());
+  return fd ? sync_newest(store, fd->get()) : fail(fd.error());
 }
 
 Result<std::vector<HoldRecord>> read_holds(const Store& store) { return read_holds(store.dot()); }
@@ -118,7 +118,7 @@ Result<void> sync_under_holds(const Store& store, uint16_t coordinator) {
   const RootScope scope;
   const unique_fd fd(::openat(store.dot(), path.c_str(), O_WRONLY | O_NOFOLLOW | O_CLOEXEC));
   if (!fd || disk().futimens(fd.get(), nullptr) != 0) return fail_errno();
-  return sync_newest(fd.get());
+  return sync_newest(store, fd.get());
 }
 
 Result<void> remove_holds(const Store& store, uint16_t coordinator) {
