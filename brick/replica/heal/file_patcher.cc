@@ -2,17 +2,45 @@
 
 #include <fcntl.h>
 #include <linux/fs.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <cstring>
 
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/sparse_file.h"
+#include "brick/base/disk/zfs.h"
 #include "brick/replica/heal/limits.h"
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/util/checksummed_file.h"
 
 namespace voldfs::replica {
+
+// ZFS reads a record, of up to 16 MiB, to change a part of it. So a rotten one at either end of the range goes first.
+template <class Change>
+Result<void> FilePatcher::change_past_rot(uint64_t begin, uint64_t end, Change change) {
+  const Result<void> changed = change();
+  if (changed || !is_disk_error(changed.error()) || !is_on_zfs(writable_.get())) return changed;
+  return drop_record_if_rotten(begin).and_then([&] { return drop_record_if_rotten(end - 1); }).and_then(change);
+}
+
+// It becomes a hole, and is asked for.
+Result<void> FilePatcher::drop_record_if_rotten(uint64_t offset) {
+  struct stat stat {};
+  if (::fstat(writable_.get(), &stat) != 0) return fail_errno();
+  const off_t begin = static_cast<off_t>(offset) / stat.st_blksize * stat.st_blksize, end = begin + stat.st_blksize;
+  const auto probed = pread_fully(file_.fd.get(), buffer_.first(1), begin);
+  if (probed || !is_disk_error(probed.error())) return probed.map([](size_t) {});
+  const uint64_t from = begin, to = std::min(end, stat.st_size);
+  if (auto kept = salvage_.before_clearing(key_, file_, from, to); !kept) return kept;
+  if (auto asked = recorder_.will_need({Item::Kind::kData, key_, {}, from, to}); !asked) return asked;
+  const int fd = writable_.get();
+  // A punch ends at the file's end, and so would read the last record.
+  if (end <= stat.st_size)
+    return call_result(::fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, begin, end - begin));
+  return ::ftruncate(fd, begin) == 0 ? call_result(::ftruncate(fd, stat.st_size)) : fail_errno();
+}
 
 Result<void> FilePatcher::resize(uint64_t size) {
   const uint64_t present = file_.state.stat.size;
@@ -22,7 +50,9 @@ Result<void> FilePatcher::resize(uint64_t size) {
   const auto truncate = [this](uint64_t to) {
     return call_result(::ftruncate(writable_.get(), static_cast<off_t>(to)));
   };
-  if (auto resized = truncate(size); resized || resized.error().code != EIO) return resized;
+  const auto resized =
+      change_past_rot(std::min(size, present), std::min(size, present) + 1, [&] { return truncate(size); });
+  if (resized || resized.error().code != EIO) return resized;
   // The kernel first reads the last page, and cannot. So that page goes, and is asked for.
   const uint64_t end = std::min(size, present), begin = end / kHealPageBytes * kHealPageBytes;
   return salvage_.before_clearing(key_, file_, begin, end)
@@ -41,7 +71,7 @@ Result<void> FilePatcher::write(uint64_t offset, std::span<const std::byte> data
   }
   if (auto kept = salvage_.before_write(key_, file_, offset, data, buffer_); !kept) return kept;
   if (auto prepared = prepare_change(offset, end); !prepared) return prepared;
-  auto written = pwrite_fully(writable_.get(), data, offset);
+  auto written = change_past_rot(offset, end, [&] { return pwrite_fully(writable_.get(), data, offset); });
   // To write the last part of a file, the kernel first reads its page, which may be the damaged one.
   if (!written && written.error().code == EIO && read_stat(writable_.get()).value_or(InodeStat{}).size == end)
     written = ::ftruncate(writable_.get(), static_cast<off_t>(offset)) == 0
@@ -60,12 +90,14 @@ Result<void> FilePatcher::clear(const Extent& wanted) {
     if (auto kept = salvage_.before_clearing(key_, file_, present->begin, present->end); !kept) return kept;
     if (auto prepared = prepare_change(present->begin, present->end); !prepared) return prepared;
     const auto allocate = [&](int mode) {
-      return ::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),
-                         static_cast<off_t>(present->end - present->begin)) == 0;
+      return call_result(::fallocate(writable_.get(), mode | FALLOC_FL_KEEP_SIZE, static_cast<off_t>(present->begin),
+                                     static_cast<off_t>(present->end - present->begin)));
     };
     // Blocks are zeroed in place, because a full disk would not give them back after a punch.
     const int preallocate = present->kind == Extent::Kind::kHole ? 0 : FALLOC_FL_ZERO_RANGE;
-    if (!allocate(wanted.kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : preallocate)) return fail_errno();
+    const int mode = wanted.kind == Extent::Kind::kHole ? FALLOC_FL_PUNCH_HOLE : preallocate;
+    if (auto cleared = change_past_rot(present->begin, present->end, [&] { return allocate(mode); }); !cleared)
+      return cleared;
   }
   return {};
 }

@@ -33,6 +33,9 @@ class FilePatcher {
  private:
   std::span<const std::byte> read(uint64_t begin, uint64_t end);
   Result<void> prepare_change(uint64_t begin, uint64_t end);
+  template <class Change>
+  Result<void> change_past_rot(uint64_t begin, uint64_t end, Change change);
+  Result<void> drop_record_if_rotten(uint64_t offset);
 
   Tree& tree_;
   HealRecorder& recorder_;
