@@ -30,8 +30,9 @@ Result<void> RefusedWrites::report_to_unlock() {
 
 Result<void> RefusedWrites::report_to_close(uint32_t thread) {
   const MutexLock lock(mutex_);
-  const bool has_writer_heard = !is_due_to_write() || (thread != 0 && thread == thread_);
-  return report(kClose, has_writer_heard ? kAll & ~kSync : 0);
+  const bool is_writer = thread == thread_ && (thread != 0 || !is_due_to_write());
+  // The next write still fails, because dup2(2) and exit(2) close without telling.
+  return report(kClose, is_writer ? kClose | kUnlock : 0);
 }
 
 Result<void> RefusedWrites::report_to_sync() {

@@ -419,8 +419,15 @@ TEST_F(WriteBehindWithoutRoom, CloseByAChild_HidesNothingFromTheWriter) {
   ASSERT_EQ(write_as_writer(kBlock, "lost"), 0);
   send_batches();
   for (const uint32_t id : {kChild, kChild, kWriter}) EXPECT_EQ(code(writer_->flush(file_, thread(id))), EDQUOT);
-  EXPECT_EQ(write_as_writer(kBlock, "next"), 0);
+  for (const int expected : {EDQUOT, 0}) EXPECT_EQ(write_as_writer(kBlock, "next"), expected);
   EXPECT_EQ(code(writer_->flush(file_, thread(kWriter))), 0);
+}
+
+TEST_F(WriteBehindWithoutRoom, CloseByAChild_AfterAWriteHasFailed_HidesNothingEither) {
+  ASSERT_EQ(write_as_writer(kBlock, "lost"), 0);
+  send_batches();
+  EXPECT_EQ(write_as_writer(2 * kBlock, "next"), EDQUOT);
+  for (const uint32_t id : {kChild, kWriter}) EXPECT_EQ(code(writer_->flush(file_, thread(id))), EDQUOT);
 }
 
 TEST_F(WriteBehindWithoutRoom, AppendsBehindALostOne_LeaveNoHole) {
