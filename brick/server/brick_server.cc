@@ -500,7 +500,9 @@ void BrickServer::Impl::heed_lock_timeout() {
 // Without wire::kFeatureNameRecall a client's heartbeats are rare, and its grants last for the whole lease. A restored
 // session may be of such a client, but not at a primary.
 bool BrickServer::Impl::has_lock_timeout(const Session& session, int64_t length_ms) const {
-  if (!(session.to_reclaim() ? sessions.had_locks(session.client()) : locks.has_any(session.id()))) return false;
+  // A restored session must not outlast the grace period, or it could claim a lock that another has had since.
+  const bool may_claim = state.holds_locks.load() && sessions.had_locks(session.client());
+  if (!(session.to_reclaim() ? may_claim : locks.has_any(session.id()))) return false;
   if (length_ms >= options.lease_ms) return true;
   if (state.set != nullptr) return !state.set->is_searching(session.client());
   return session.recalls_names() && !session.to_reclaim();
