@@ -11,6 +11,7 @@ namespace voldfs::replica {
 namespace {
 
 constexpr uint64_t kReportHasYielded = 1;
+constexpr int kYieldsInARowMax = 3;  // other hand-overs, as to a full replica, may bring the role back
 
 // Mounts on the servers use the replicas' own network, so they follow the role wherever it goes.
 size_t hosts_at_stake(const std::map<Id, std::string>& heard, std::span<const AddressList> servers) {
@@ -84,6 +85,7 @@ std::optional<MountReach::Successor> MountReach::better_reached(std::span<const 
   std::optional<Successor> best;
   bool has_best_yielded = false;
   const MutexLock lock(mutex_);
+  if (yields_in_a_row_ >= kYieldsInARowMax && has_yielded_within(patience_.stable_ms())) return std::nullopt;
   for (const Id& voter : candidates) {
     const Heard* const report = fresh_report(voter);
     if (report == nullptr) continue;
@@ -108,6 +110,7 @@ std::optional<MountReach::Successor> MountReach::better_reached(std::span<const 
 void MountReach::yield_to(Successor successor) {
   own_.miss(std::move(successor.mounts));
   const MutexLock lock(mutex_);
+  yields_in_a_row_ = has_yielded_within(patience_.stable_ms()) ? yields_in_a_row_ + 1 : 1;
   yielded_ms_ = boottime_ms();
 }
 

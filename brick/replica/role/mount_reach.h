@@ -59,6 +59,7 @@ class MountReach {
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::map<Id, Heard> reports_ GUARDED_BY(mutex_);  // by voter id
   std::optional<int64_t> yielded_ms_ GUARDED_BY(mutex_);
+  int yields_in_a_row_ GUARDED_BY(mutex_) = 0;  // each within stable_ms() of the one before
 };
 
 }  // namespace voldfs::replica

@@ -88,6 +88,13 @@ TEST_F(MountReachTest, HostsThatMissEveryPrimary_MoveTheRoleOnlySoOften) {
   EXPECT_EQ(follow(0), Id{});
 }
 
+TEST_F(MountReachTest, PrimaryThatGetsTheRoleBackForAnotherReason_YieldsOnlyThreeTimes) {
+  for (const Id& expected : {parts_[1].voter, parts_[1].voter, parts_[1].voter, Id{}}) {
+    cut_off(parts_[0], {{mount_, "10.1.0.1"}});
+    EXPECT_EQ(yield(parts_[0]), expected);
+  }
+}
+
 TEST_F(MountReachTest, Report_OfAWrongSize_IsSkipped) {
   parts_[1].ask(mount_, "10.1.0.1");
   const std::vector<std::byte> report = parts_[1].reach.report();
