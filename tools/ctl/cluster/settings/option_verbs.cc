@@ -86,6 +86,13 @@ void await_access_options(const Place& place, const std::string& name, Report& r
                                  writable));
 }
 
+void follow_soft_limit(const Place& place, const std::string& name, const std::string& percent, Report& report) {
+  const auto applied = apply_soft_limit(place, name, percent);
+  if (applied) return;
+  add_note(report, "The quotas still have their former soft limit. Give the command again. " + applied.error());
+  report.exit_code = kExitPartial;
+}
+
 }  // namespace
 
 Explained<Report> set_options(const Place& place, const VerbLine& line) {
@@ -100,11 +107,9 @@ Explained<Report> set_options(const Place& place, const VerbLine& line) {
   if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
       !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
     return declined("volume set");
-  if (const OptionValues effect = effect_of(options); effect.contains(mgmt::kSoftLimitKey)) {
-    const auto applied = apply_soft_limit(place, name, effect.at(mgmt::kSoftLimitKey));
-    if (!applied) return changed("set", name, explain(applied.error()));
-  }
   auto report = changed("set", name, change_cluster(place, mgmt::VolumeSet{name, options}));
+  if (const OptionValues effect = effect_of(options); report && effect.contains(mgmt::kSoftLimitKey))
+    follow_soft_limit(place, name, effect.at(mgmt::kSoftLimitKey), *report);
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
     await_access_options(place, name, *report);
   return report;
@@ -120,13 +125,8 @@ Explained<Report> reset_options(const Place& place, const VerbLine& line) {
     return mgmt::resolve_option_key(key).value_or("") == mgmt::kSoftLimitKey;
   };
   auto report = changed("reset", name, change_cluster(place, mgmt::VolumeReset{name, keys}));
-  if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit))) {
-    const auto applied = apply_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey));
-    if (!applied) {
-      add_note(*report, "The default soft limit of the quotas is not reset. " + applied.error());
-      report->exit_code = kExitPartial;
-    }
-  }
+  if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit)))
+    follow_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey), *report);
   if (report && changes_access) await_access_options(place, name, *report);
   return report;
 }
