@@ -1,14 +1,7 @@
 #include "brick/store/disk/room.h"
 
-#include <linux/fiemap.h>
-#include <linux/fs.h>
-#include <sys/ioctl.h>
-#include <unistd.h>
-
-#include <array>
-#include <cstddef>
-
 #include "brick/base/disk/zfs.h"
+#include "brick/store/disk/holes.h"
 
 namespace voldfs::store {
 namespace {
@@ -36,24 +29,9 @@ void take_fuller(struct statvfs& disk, const Room& room, uint32_t min_free_perce
   }
 }
 
-// SEEK_HOLE is second best, because it takes preallocated blocks for a hole.
+// ZFS never writes in place.
 bool is_allocated(int fd, uint64_t offset, uint64_t size) {
-  if (is_on_zfs(fd)) return false;  // it never writes in place
-  if (offset > INT64_MAX || size > INT64_MAX - offset) return false;
-  for (const uint64_t end = offset + size; offset < end;) {
-    alignas(fiemap) std::array<std::byte, sizeof(fiemap) + sizeof(fiemap_extent)> buffer{};
-    auto* const map = reinterpret_cast<fiemap*>(buffer.data());
-    map->fm_start = offset;
-    map->fm_length = end - offset;
-    map->fm_extent_count = 1;
-    if (::ioctl(fd, FS_IOC_FIEMAP, map) != 0)
-      return ::lseek(fd, static_cast<off_t>(offset), SEEK_HOLE) >= static_cast<off_t>(end);
-    const fiemap_extent& extent = map->fm_extents[0];
-    const uint64_t extent_end = extent.fe_logical + extent.fe_length;
-    if (map->fm_mapped_extents == 0 || extent.fe_logical > offset || extent_end <= offset) return false;
-    offset = extent_end;
-  }
-  return true;
+  return !is_on_zfs(fd) && unallocated_bytes(fd, offset, size) == 0;
 }
 
 }  // namespace voldfs::store
