@@ -314,6 +314,7 @@ TEST_F(BrickLifeFault, UnderSystemd_DiskIsNotMounted_IsSaidOnceAndWaitedFor) {
   const pid_t second = start();
   EXPECT_THAT(next_word(), HasSubstr("is its disk mounted?"));
   fs::rename(away, at);
+  EXPECT_THAT(next_word(), HasSubstr("has found its disk"));
   EXPECT_THAT(next_word(), HasSubstr("Serves"));
   EXPECT_EQ(pid(0), second);
   const std::string said = read_text(log);
