@@ -11,7 +11,9 @@
 #include <unistd.h>
 
 #include <cstdint>
+#include <cstdlib>
 #include <string>
+#include <string_view>
 
 #include "brick/base/unique_fd.h"
 #include "tests/lib/cluster.h"
@@ -19,7 +21,8 @@
 
 namespace voldfs::test {
 
-// Gives each brick a small ext4 file system of its own, and starts it. Failures are gtest's.
+// Gives each brick a small ext4 file system of its own, or a ZFS pool with VOLDFS_TEST_FILE_SYSTEM=zfs, and starts it.
+// Failures are gtest's.
 class LoopDisks {
  public:
   // REQUIRES: the cluster has Options::adopt, and outlives this.
@@ -27,9 +30,9 @@ class LoopDisks {
     EXPECT_EQ(::unshare(CLONE_NEWNS), 0);  // so that a killed test leaves no mount
     EXPECT_EQ(::mount(nullptr, "/", nullptr, MS_REC | MS_PRIVATE, nullptr), 0);
     for (uint16_t brick = 1; brick <= cluster.count(); ++brick)
-      run(brick,
-          "mount -t tmpfs tmpfs $d; truncate -s 64M $d/image; mkfs.ext4 -q -m 0 -b 4096 $d/image; "
-          "mount -o loop,commit=600 $d/image $d; rmdir $d/lost+found");
+      run(brick, is_zfs_ ? "mount -t tmpfs tmpfs $d; touch $d.img; zfs-disk make $d.img; zfs-disk mount $d.img $d 20"
+                         : "mount -t tmpfs tmpfs $d; truncate -s 64M $d/image; mkfs.ext4 -q -m 0 -b 4096 $d/image; "
+                           "mount -o loop,commit=600 $d/image $d; rmdir $d/lost+found");
     cluster.start_all();
   }
   ~LoopDisks() {
@@ -43,7 +46,7 @@ class LoopDisks {
 
   void sync(uint16_t brick) const { EXPECT_EQ(::syncfs(open_folder(brick).get()), 0); }
 
-  // The journal commits, as it would every few seconds. File data stays in memory.
+  // The journal commits, as it would every few seconds. File data stays in memory, and on ZFS attributes too.
   void commit(uint16_t brick) const {
     const unique_fd folder = open_folder(brick);
     EXPECT_EQ(::futimens(folder.get(), nullptr), 0);
@@ -51,6 +54,11 @@ class LoopDisks {
   }
   // The disk loses what was not synced, and the brick starts again.
   void cut_power(uint16_t brick) const {
+    if (is_zfs_) {
+      cluster_.kill(brick);
+      run(brick, "zfs-disk copy $d.img $d.cut; umount $d; mv $d.cut $d.img; zfs-disk mount $d.img $d 20");
+      return cluster_.restart(brick);
+    }
     constexpr unsigned long kShutdown = _IOR('X', 125, uint32_t);  // EXT4_IOC_SHUTDOWN
     uint32_t no_log_flush = 2;
     struct stat root {};
@@ -83,7 +91,13 @@ class LoopDisks {
     EXPECT_EQ(output.code, 0) << line << "\n" << output;
   }
 
+  static bool is_zfs_chosen() {
+    const char* const chosen = std::getenv("VOLDFS_TEST_FILE_SYSTEM");
+    return chosen != nullptr && std::string_view(chosen) == "zfs";
+  }
+
   Cluster& cluster_;
+  const bool is_zfs_ = is_zfs_chosen();
 };
 
 }  // namespace voldfs::test

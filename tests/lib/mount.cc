@@ -232,12 +232,14 @@ MountedVolume::Options with_file_system(MountedVolume::Options options) {
 }
 
 std::string mkfs_command(const MountedVolume::Options& options) {
+  if (options.file_system == "zfs") return "zfs-disk make ";
   if (options.file_system != "ext4") return "mkfs." + options.file_system + " -q -f >/dev/null ";
   return "mkfs.ext4 -q -F -b 4096 -m " + std::to_string(options.reserve_percent) + " ";
 }
 
 // A power cut of btrfs is a copy of its image, during which it must not commit by itself.
 std::string mount_command(const MountedVolume::Options& options) {
+  if (options.file_system == "zfs") return "zfs-disk mount ";
   return options.file_system == "btrfs" ? "mount -o loop,commit=3600 " : "mount -o loop ";
 }
 

@@ -4,6 +4,7 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cstdlib>
 #include <fstream>
 
 #include "brick/base/unique_fd.h"
@@ -17,7 +18,7 @@ namespace {
 // rot changes a byte in the middle of the file and one in its last page, and the file system does not hear of it.
 // toggle flips a bit of an inode, which its checksum tells, or flips it back.
 constexpr const char* kHarmFunctions = R"sh(
-inside() { mount -o loop $d.img $d; (cd $d; "$@"); umount $d; }
+inside() { $mount $d.img $d; (cd $d; "$@"); umount $d; }
 debug() { debugfs -w -R "$*" $d.img; }
 check() { e2fsck -fy $d.img || test $? = 1; }
 toggle() {
@@ -38,6 +39,9 @@ void DamagedVolume::TearDown() {
 }
 
 void DamagedVolume::start(Replicas replicas, const char* file_system, size_t bricks) {
+  // A run on ZFS selects the kinds of damage that any file system can have.
+  if (const char* chosen = std::getenv("VOLDFS_TEST_FILE_SYSTEM"); chosen && std::string_view(chosen) == "zfs")
+    file_system = chosen;
   // On several bricks, these would be directories of one name that no mount has made.
   const auto remove_lost_and_found = [bricks](size_t, const std::filesystem::path& disk) {
     if (bricks > 1) std::filesystem::remove(disk / "lost+found");
@@ -61,8 +65,9 @@ void DamagedVolume::fill() {
 }
 
 void DamagedVolume::on_image(const std::filesystem::path& disk, const std::string& script, int file) {
-  const Output output =
-      shell(fmt::format("set -e; d={}; f={}; {} umount $d; {}", disk.string(), path_of(file), kHarmFunctions, script));
+  const char* const mount = volume().file_system() == "zfs" ? "zfs-disk mount" : "mount -o loop";
+  const Output output = shell(fmt::format("set -e; d={}; f={}; mount='{}'; {} umount $d; {}", disk.string(),
+                                          path_of(file), mount, kHarmFunctions, script));
   ASSERT_EQ(output.code, 0) << script << "\n" << output;
   volume().mount_disk(disk);
 }

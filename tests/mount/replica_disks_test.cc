@@ -27,7 +27,7 @@ class ReplicaDisksFaultSlow : public testing::Test {
     }
     return false;
   }
-  bool has_reserve() { return site_.volume().file_system() != "btrfs"; }
+  bool has_reserve() { return site_.volume().file_system() == "ext4" || site_.volume().file_system() == "xfs"; }
   // Without a reserve the replicas start on full disks, but a heal may wait for room (docs/damage.md).
   void restore_full_site() {
     if (!has_reserve()) {

@@ -62,6 +62,7 @@ void ReplicatedSite::drop_packets(Outage outage, size_t victim) {
 void ReplicatedSite::shut_down_disk(size_t replica) {
   dead_disks_.insert(replica);
   if (volume_.file_system() == "btrfs") return run_at_disk(replica, "cp --sparse=always $d.img $d.cut");
+  if (volume_.file_system() == "zfs") return run_at_disk(replica, "zfs-disk copy $d.img $d.cut");
   constexpr unsigned long kShutdown = _IOR('X', 125, uint32_t);  // EXT4_IOC_SHUTDOWN
   uint32_t no_log_flush = 2;
   const unique_fd root(::open(set().path(replica).c_str(), O_RDONLY | O_CLOEXEC));
@@ -86,6 +87,7 @@ void ReplicatedSite::restore() {
 // The file system gives back what it had set aside for writes under way, so one attempt may leave room. btrfs takes all
 // of a request or nothing.
 void ReplicatedSite::fill_disk(size_t replica) {
+  if (volume_.file_system() == "zfs") return run_at_disk(replica, "zfs-disk fill $d.img $d/.voldfs/replica/filler");
   run_at_disk(replica, R"(f=$d/.voldfs/replica/filler; touch $f
       for attempt in $(seq 50); do
         sync -f $d
@@ -95,7 +97,10 @@ void ReplicatedSite::fill_disk(size_t replica) {
       exit 1)");
 }
 
-void ReplicatedSite::free_disk(size_t replica) { run_at_disk(replica, "rm $d/.voldfs/replica/filler; sync -f $d"); }
+void ReplicatedSite::free_disk(size_t replica) {
+  run_at_disk(replica, "rm $d/.voldfs/replica/filler; sync -f $d");
+  if (volume_.file_system() == "zfs") run_at_disk(replica, "zfs-disk commit $d.img");
+}
 
 void ReplicatedSite::run_at_disk(size_t replica, const char* script) {
   Output output;
