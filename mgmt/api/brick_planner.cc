@@ -14,6 +14,7 @@
 #include "mgmt/api/primary_order.h"
 #include "mgmt/host/brick_path.h"
 #include "mgmt/host/brick_room.h"
+#include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
 #include "mgmt/host/replica_directory.h"
@@ -73,6 +74,24 @@ Explained<void> take_answers(const ClusterState& state, const NodeAnswers& answe
     if (disks != answer.end() && disks->contains(brick.path)) brick.disk = text_in(*disks, brick.path.c_str());
   }
   return {};
+}
+
+// Passes on what the nodes advise about the new bricks.
+void note_advice(Proposal& proposal, const NodeAnswers& answers) {
+  for (const auto& [id, answer] : answers) {
+    if (!answer) continue;
+    for (const Json& advice : answer->value("advice", Json::array()))
+      proposal.notes.push_back("On " + proposal.state->peer(id)->name + ": " + advice.get<std::string>());
+  }
+}
+
+std::vector<std::string> advise_on_new_bricks(const std::vector<std::string>& paths) {
+  const FileSystemAdvice acls = advice_on_acls();
+  std::vector<std::string> advice;
+  for (const std::string& path : paths) {
+    if (lacks_acls(path)) advice.push_back("Brick " + path + ": its file system " + acls.lack + ". " + acls.remedy);
+  }
+  return advice;
 }
 
 // Those of a volume's bricks on this node, [{path, made}], whose disks are there and answer.
@@ -171,6 +190,7 @@ Explained<Json> propose_volume(Proposal& proposal, auto command) {
         " Only one GlusterFS brick of each set is cleaned and adopted. Name new, empty directories beside it, and keep the other GlusterFS bricks as they are until the heal has ended.");
   }
   if (auto fit = check_sets(proposal, **volume, proposal.force(), command); !fit) return explain(fit.error());
+  note_advice(proposal, answers);
   order_by_primaries(*proposal.state, command.volume, dht::ReplicaShape::of((*volume)->map), command.bricks);
   // An older release sends no weights. Then all bricks weigh the same.
   if (std::ranges::all_of(answers, [](const auto& each) { return each.second->contains("weights"); })) {
@@ -270,6 +290,7 @@ Explained<NodeAnswers> validate(Proposal& proposal, const Volume& after, bool fo
   if (placement) {
     if (const auto taken = take_answers(*proposal.state, answers, *placement); !taken) return explain(taken.error());
     if (const auto fit = check_sets(proposal, after, force, *placement); !fit) return explain(fit.error());
+    note_advice(proposal, answers);
   }
   for (const auto& [id, answer] : answers) {  // two layouts of one epoch would hide files
     if (answer && answer->value("epoch", 0U) > before.map.newest_layout().epoch())
@@ -336,6 +357,7 @@ Json validate_here(const Node& node, const Json& request) {
   beside.insert(beside.end(), data_paths.begin(), data_paths.end());
   return {{"ok", true},
           {"run_dir", node.options().run_dir},
+          {"advice", advise_on_new_bricks(data_paths)},
           {"busy", busy_ports(node, ports)},
           {"disks", std::move(disks)},
           {"epoch", epoch},

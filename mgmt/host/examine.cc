@@ -1,5 +1,6 @@
 #include "mgmt/host/examine.h"
 
+#include <fmt/format.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
@@ -15,6 +16,7 @@
 #include "brick/base/disk/xattr_names.h"
 #include "brick/base/text/json_input.h"
 #include "mgmt/host/brick_link.h"
+#include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/listened_ports.h"
 #include "mgmt/host/replica_directory.h"
@@ -224,11 +226,15 @@ bool Examination::examine_directory(const Volume& volume, const BrickInstance& b
           "enlarge its file system, or lower its weight (voldctl volume set-weight) and rebalance.");
   }
   if (brick.is_witness) return true;
+  std::vector<FileSystemAdvice> advice = advise_on_dataset(brick.path);
+  if (lacks_acls(brick.path)) advice.push_back(advice_on_acls());
+  for (const auto& [lack, remedy] : advice)
+    say("warning", "attributes", fmt::format("{}: its file system {}.", name, lack), remedy);
   char value[64];
   const int failed = ::getxattr(brick.path.c_str(), store::kXattrId, value, sizeof value) < 0 ? errno : 0;
   if (failed == ENOTSUP || failed == EOPNOTSUPP)
     say("error", "attributes", name + ": its file system has no extended attributes of the trusted kind.",
-        "Use ext4, xfs or btrfs; an overlay or network file system will not do.");
+        "Use ext4, xfs, btrfs or ZFS; an overlay or network file system will not do.");
   else if (failed == ENODATA && !may_see_trusted())
     say("warning", "attributes", name + ": the attributes of its root cannot be read without CAP_SYS_ADMIN.",
         "Run this as root; a unit of systemd that takes it away is to have it in CapabilityBoundingSet=.");

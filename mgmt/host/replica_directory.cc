@@ -19,8 +19,10 @@
 
 #include "brick/base/disk/former_use.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/disk/zfs.h"
 #include "brick/base/text/json_input.h"
 #include "brick/base/unique_fd.h"
+#include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/hung_disks.h"
 #include "mgmt/host/status_fields.h"
 #include "mgmt/util/files.h"
@@ -82,6 +84,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
   nlohmann::json facts = {{"file_system", "other"},
                           {"block_size", kind.f_bsize},
                           {"inode_size", 0},
+                          {"acls", !lacks_acls(nearest)},
                           {"disk", boot + " " + std::to_string(st.st_dev)},
                           {"holds_files", exists && holds_files(path)},
                           {"is_brick", ::access((path + "/.voldfs/brick.json").c_str(), F_OK) == 0},
@@ -96,6 +99,7 @@ nlohmann::json describe_directory(const std::string& path, const std::string& bo
     facts.update({{"file_system", "btrfs"},
                   {"node_size", btrfs.nodesize},
                   {"disk", boot + " " + Id::from_bytes(btrfs.fsid).uuid()}});
+  if (const std::string pool = zfs_pool_of(directory.get()); !pool.empty()) facts["disk"] = boot + " zfs " + pool;
   return facts;
 }
 

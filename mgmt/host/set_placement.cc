@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "mgmt/host/file_system_advice.h"
 #include "mgmt/host/status_fields.h"
 
 namespace voldfs::mgmt {
@@ -27,7 +28,7 @@ Explained<void> check_replica_directory(const PlacedReplica& replica) {
   if (replica.is_new && replica.directory.is_null())
     return explain("Brick " + name + ": its node or its disk does not answer.");
   if (has_known_data_disk(replica) && text_in(replica.directory, "file_system") == "other")
-    return explain("Brick " + name + ": a replica must be on ext4, xfs or btrfs.");
+    return explain("Brick " + name + ": a replica must be on ext4, xfs or btrfs. With ZFS, make one on a zvol.");
   if (replica.is_new && replica.instance.is_witness && member_of(replica.directory, "holds_files") == true)
     return explain("Brick " + name + ": it is not empty, and an arbiter stores no files.");
   return {};
@@ -42,6 +43,13 @@ Explained<void> check_data_pair(const PlacedReplica& one, const PlacedReplica& o
           fmt::format("The replicas of a set need equal file systems, or one could refuse what another has "
                       "accepted. {}, but {}.",
                       file_system_text(one), file_system_text(other)));
+  }
+  for (const auto& [with, without] : {std::pair(&one, &other), std::pair(&other, &one)}) {
+    // An older release does not say.
+    if (member_of(with->directory, "acls") == true && member_of(without->directory, "acls") == false &&
+        !without->instance.is_leaving_set)
+      return explain(fmt::format("The file system of {} has no POSIX ACLs, and would refuse those that {} accepts. {}",
+                                 name_of(without->instance), name_of(with->instance), advice_on_acls().remedy));
   }
   if (member_of(one.directory, "holds_files") == true && member_of(other.directory, "holds_files") == true)
     return explain(

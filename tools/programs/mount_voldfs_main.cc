@@ -18,8 +18,8 @@
 namespace {
 
 constexpr int kUsage = 1;
-// systemd gives an automount up for good at the sixth start within 10 s, and programs then write into the bare directory
-// (DefaultStartLimitBurst in systemd-system.conf(5)).
+// systemd gives an automount up for good at the sixth start within 10 s, and programs then write into the bare
+// directory (DefaultStartLimitBurst in systemd-system.conf(5)).
 constexpr std::chrono::seconds kFailureTimeMin{3};
 constexpr char kUsageText[] =
     "usage: mount.voldfs MAPFILE|SERVER[,SERVER..]:/VOLUME[/SUBDIRECTORY] DIRECTORY [-sfnv] [-N NAMESPACE] "

@@ -174,7 +174,7 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
     for (const BrickInstance& each : instances_of(brick_))
       set.push_back(
           {each, true, {{"file_system", "ext4"}, {"block_size", 4096}, {"inode_size", 256}, {"disk", each.node}}});
-    set.front().directory.update({{"holds_files", true}, {"bigtime", true}});
+    set.front().directory.update({{"holds_files", true}, {"bigtime", true}, {"acls", true}});
     set.back().directory.update(last);
     set.back().instance.is_witness = is_witness;
     const auto checked = check_set_placement(set, force);
@@ -188,6 +188,8 @@ TEST_F(ReplicaSetTest, Placement_NeedsEqualFileSystems_AndForceToShare) {
   EXPECT_EQ(verdict({{"bigtime", false}}, true), "ok");
   EXPECT_THAT(verdict({{"file_system", "xfs"}}, true), HasSubstr("equal file systems"));
   EXPECT_THAT(verdict({{"file_system", "other"}}, true), HasSubstr("ext4, xfs or btrfs"));
+  EXPECT_THAT(verdict({{"acls", false}}, true), HasSubstr("acltype=posix"));
+  EXPECT_EQ(verdict({{"acls", false}}, false, true), "ok");
   EXPECT_EQ(verdict({{"file_system", "other"}}, false, true), "ok");
   EXPECT_THAT(verdict({{"holds_files", true}}, true), HasSubstr("both hold files"));
   EXPECT_THAT(verdict({{"holds_files", true}}, true, true), HasSubstr("not empty"));
