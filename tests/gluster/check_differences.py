@@ -98,6 +98,8 @@ def check_soft_limit(node):
         node.output(change)
         assert texts(xml(node, "gluster volume quota vol list --xml"), ".//soft_limit_percent") == [f"{percent}%"]
         assert value_of(node, "features.default-soft-limit").split()[0].rstrip("%") == percent, change
+    says(node, "voldctl volume set vol default-soft-limit 40 server.lock-timeout 1", 1, "server.lock-timeout")
+    assert texts(xml(node, "gluster volume quota vol list --xml"), ".//soft_limit_percent") == ["80%"]
     node.output("gluster --mode=script volume quota vol disable")
 
 

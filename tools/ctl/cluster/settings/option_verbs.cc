@@ -86,11 +86,16 @@ void await_access_options(const Place& place, const std::string& name, Report& r
                                  writable));
 }
 
-void follow_soft_limit(const Place& place, const std::string& name, const std::string& percent, Report& report) {
-  const auto applied = apply_soft_limit(place, name, percent);
-  if (applied) return;
-  add_note(report, "The quotas still have their former soft limit. Give the command again. " + applied.error());
-  report.exit_code = kExitPartial;
+// voldmgmt takes the option of the soft limit only with the value that the quotas have.
+Explained<Json> set_with_soft_limit(const Place& place, const std::string& name, const OptionValues& options) {
+  const auto set = [&] { return change_cluster(place, mgmt::VolumeSet{name, options}); };
+  const OptionValues effect = effect_of(options);
+  if (!effect.contains(mgmt::kSoftLimitKey)) return set();
+  const auto former = apply_soft_limit(place, name, effect.at(mgmt::kSoftLimitKey));
+  if (!former) return explain(former.error());
+  auto result = set();
+  if (result || !*former || apply_soft_limit(place, name, std::to_string(**former))) return result;
+  return explain(result.error() + " The quotas have the new soft limit all the same.");
 }
 
 }  // namespace
@@ -107,9 +112,7 @@ Explained<Report> set_options(const Place& place, const VerbLine& line) {
   if (!place.script && ::isatty(STDIN_FILENO) != 0 && locks_out_older_nodes(place, name, options) &&
       !confirm(place, "After this change, an older voldmgmt cannot join this cluster. Do you want to continue?"))
     return declined("volume set");
-  auto report = changed("set", name, change_cluster(place, mgmt::VolumeSet{name, options}));
-  if (const OptionValues effect = effect_of(options); report && effect.contains(mgmt::kSoftLimitKey))
-    follow_soft_limit(place, name, effect.at(mgmt::kSoftLimitKey), *report);
+  auto report = changed("set", name, set_with_soft_limit(place, name, options));
   if (report && std::ranges::any_of(options, [](const auto& option) { return concerns_access(option.first); }))
     await_access_options(place, name, *report);
   return report;
@@ -125,8 +128,13 @@ Explained<Report> reset_options(const Place& place, const VerbLine& line) {
     return mgmt::resolve_option_key(key).value_or("") == mgmt::kSoftLimitKey;
   };
   auto report = changed("reset", name, change_cluster(place, mgmt::VolumeReset{name, keys}));
-  if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit)))
-    follow_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey), *report);
+  if (report && (all.contains(mgmt::kSoftLimitKey) || std::ranges::any_of(keys, is_soft_limit))) {
+    const auto applied = apply_soft_limit(place, name, *mgmt::value_in_effect({}, mgmt::kSoftLimitKey));
+    if (!applied) {
+      add_note(*report, "The default soft limit of the quotas is not reset. " + applied.error());
+      report->exit_code = kExitPartial;
+    }
+  }
   if (report && changes_access) await_access_options(place, name, *report);
   return report;
 }

@@ -41,14 +41,17 @@ OptionValues options_with_quotas(const Json& map) {
   return options;
 }
 
-Explained<void> apply_soft_limit(const Place& place, const std::string& name, const std::string& percent) {
+Explained<std::optional<uint32_t>> apply_soft_limit(const Place& place, const std::string& name,
+                                                    const std::string& percent) {
   const auto map = map_of_volume(place, name);
   if (!map) return explain(map.error());
   const auto present = soft_limit_in_force(*map), wanted = mgmt::parse_soft_limit(percent);
-  if (!present || !wanted || present == wanted) return {};
+  if (!present || !wanted || present == wanted) return std::nullopt;
   mgmt::Request fields{.action = OpenEnum(mgmt::QuotaAction::kDefaultSoftLimit)};
   fields.percent = *wanted;
-  return change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(fields)).map([](const Json&) {});
+  return change_volume(place, kRequestOp<mgmt::ChangeQuota>, name, std::move(fields)).map([&](const Json&) {
+    return present;
+  });
 }
 
 Explained<void> follow_quota_action(const Place& place, const std::string& name, const std::string& action) {
@@ -58,7 +61,7 @@ Explained<void> follow_quota_action(const Place& place, const std::string& name,
   const OptionValues stored = map->value("options", OptionValues());
   Arguments outdated;
   if (has_stale_soft_limit(*map, stored)) {
-    if (action == "enable") return apply_soft_limit(place, name, stored.at(mgmt::kSoftLimitKey));
+    if (action == "enable") return apply_soft_limit(place, name, stored.at(mgmt::kSoftLimitKey)).map([](auto) {});
     outdated.emplace_back(mgmt::kSoftLimitKey);
   }
   for (const auto& [key, value] : stored)

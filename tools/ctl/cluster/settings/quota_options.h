@@ -12,7 +12,9 @@ namespace voldfs::ctl {
 OptionValues options_with_quotas(const Json& map);
 
 // Gives the table of the volume this default soft limit. Does nothing while quotas are off.
-Explained<void> apply_soft_limit(const Place& place, const std::string& name, const std::string& percent);
+// Returns the former percentage, if it has changed.
+Explained<std::optional<uint32_t>> apply_soft_limit(const Place& place, const std::string& name,
+                                                    const std::string& percent);
 // Call after `volume quota NAME ACTION` has succeeded. As in GlusterFS, `disable` resets the options of quotas.
 Explained<void> follow_quota_action(const Place& place, const std::string& name, const std::string& action);
 
