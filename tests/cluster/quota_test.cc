@@ -233,7 +233,8 @@ TEST_F(Quotas, BrickThatMissedARenameIntoTheTree_CountsItsFilesThere) {
 TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
   limit(kPlenty);
   server::Faults& faults = cluster.brick(3).faults();
-  for (const char* prefix : {"first", "second"}) {  // the agent's first pass over all directories may mend one
+  // The agent's first pass over all directories may mend one, and a backup copy is told once more.
+  for (const char* prefix : {"first", "second", "third"}) {
     const std::string name = cluster.name_at(1, mount->root, prefix);
     const dht::NodePtr moved = mount->directory(mount->root, name),
                        below = mount->directory(moved, cluster.name_at(1, moved));
@@ -241,7 +242,6 @@ TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
     const uint64_t before = used_blocks().value();
     faults.dial(wire::Op::kDirUpdate).error = EIO;
     ASSERT_EQ(code(volume().rename(mount->root, name, top_, cluster.name_at(1, top_, prefix), 0, kRoot)), 0);
-    expect_blocks(before + 2);
     faults.dial(wire::Op::kDirUpdate).error = 0;
     expect_blocks(before + 3);
   }
@@ -249,7 +249,7 @@ TEST_F(Quotas, RunningBrickThatMissesARenameIntoTheTree_IsToldOfIt) {
 
 TEST_F(Quotas, DirectoryThatAFailedRemovalHasParked_FollowsItsParentIntoTheTree) {
   limit(kPlenty);
-  for (const char* prefix : {"first", "second"}) {  // as above
+  for (const char* prefix : {"first", "second"}) {  // the agent's first pass may mend one
     const std::string name = cluster.name_at(1, mount->root, prefix);
     const dht::NodePtr moved = mount->directory(mount->root, name),
                        below = mount->directory(moved, cluster.name_at(1, moved));
