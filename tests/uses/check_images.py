@@ -49,7 +49,7 @@ def listen(site):
 
 
 def expect_writes(host, count):
-    host.run(f"qemu-img check {IMAGE}")
+    host.run(f"qemu-img check {IMAGE}", statuses=(0, 3))  # 3: leaked clusters, as a killed QEMU leaves on any disk
     first = FIRST_OFFSET // STRIDE
     found = host.run(f"""qemu-img dd -O raw bs={STRIDE} skip={first} count={first + count} if={IMAGE} of=raw
         od -An -v -tu4 -w{STRIDE} raw | cut -c-11""")
