@@ -70,7 +70,7 @@ Explained<void> choose_quota_rules(Proposal& proposal, ChangeQuota& command) {
   const QuotaTable& table = proposal.volume->map.quotas;
   const bool upgrades = command.action == QuotaAction::kUpgrade;
   if (!upgrades && (command.action != QuotaAction::kEnable || table.enabled)) return {};
-  const auto known = table.nests ? Explained<void>() : check_all_know_nesting(proposal);
+  auto known = table.nests ? Explained<void>() : check_all_know_nesting(proposal);
   if (known) command.nests = true;
   if (known || upgrades) return known;
   proposal.notes.push_back(

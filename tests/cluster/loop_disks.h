@@ -92,6 +92,7 @@ class LoopDisks {
   }
 
   static bool is_zfs_chosen() {
+    // NOLINTNEXTLINE(concurrency-mt-unsafe): tests change the environment only before they start threads
     const char* const chosen = std::getenv("VOLDFS_TEST_FILE_SYSTEM");
     return chosen != nullptr && std::string_view(chosen) == "zfs";
   }

@@ -40,6 +40,7 @@ void DamagedVolume::TearDown() {
 
 void DamagedVolume::start(Replicas replicas, const char* file_system, size_t bricks) {
   // A run on ZFS selects the kinds of damage that any file system can have.
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): tests change the environment only before they start threads
   if (const char* chosen = std::getenv("VOLDFS_TEST_FILE_SYSTEM"); chosen && std::string_view(chosen) == "zfs")
     file_system = chosen;
   // On several bricks, these would be directories of one name that no mount has made.

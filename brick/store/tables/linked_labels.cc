@@ -29,12 +29,12 @@ Result<uint32_t> quota_of_names_in(const QuotaLedger& ledger, int dir) {
 }
 
 // Returns `result`, which is that of the call that was to remove the name.
-int after_name_removed(int result, QuotaLedger* ledger, CountedInode& file, int dir, const char* name) {
+int after_name_removed(int result, QuotaLedger& ledger, CountedInode& file, int dir, const char* name) {
   if (result != 0 || !file || file.status().st_nlink == 1 || S_ISDIR(file.status().st_mode)) return result;
-  const auto done = quota_of_names_in(*ledger, dir).and_then([&](uint32_t quota) {
-    return relabel_for(*ledger, file, {quota, std::nullopt});
+  const auto done = quota_of_names_in(ledger, dir).and_then([&](uint32_t quota) {
+    return relabel_for(ledger, file, {quota, std::nullopt});
   });
-  if (!done) ledger->note_failure(done.error(), name);
+  if (!done) ledger.note_failure(done.error(), name);
   return result;
 }
 
@@ -74,15 +74,15 @@ Result<void> relabel_met(QuotaLedger& ledger, CountedInode& file, uint32_t quota
 }
 
 int unlink_counted(QuotaLedger* ledger, int dir, const char* name) {
-  std::optional<RequestEpochs::Pass> pass;  // the end of a session removes files outside of any request
-  if (ledger != nullptr) pass.emplace(ledger->requests());
+  if (ledger == nullptr) return disk().unlinkat(dir, name, 0);
+  const RequestEpochs::Pass pass(ledger->requests());  // the end of a session removes files outside of any request
   CountedInode removed(ledger, dir, name);
-  return after_name_removed(disk().unlinkat(dir, name, 0), ledger, removed, dir, name);
+  return after_name_removed(disk().unlinkat(dir, name, 0), *ledger, removed, dir, name);
 }
 
 int rename_counted(QuotaLedger& ledger, int from_dir, const char* from, int to_dir, const char* to, unsigned flags) {
   CountedInode replaced(flags == 0 ? &ledger : nullptr, to_dir, to);
-  return after_name_removed(disk().renameat2(from_dir, from, to_dir, to, flags), &ledger, replaced, to_dir, to);
+  return after_name_removed(disk().renameat2(from_dir, from, to_dir, to, flags), ledger, replaced, to_dir, to);
 }
 
 }  // namespace voldfs::store
