@@ -49,7 +49,8 @@ class ReplicaTest(unittest.TestCase):
         self.assertGreater(rows["standstill"]["cells"]["voldfs"], 1)
 
     def test_converged_measures_each_seat_behind_a_gigabit_port(self) -> None:
-        for words in ("--seat=all", "--converged --replica=3", "--converged --row=tar-x"):
+        for words in ("--seat=all", "--converged --replica=3", "--converged --row=tar-x", "--rate=1gbit", "--sets=3",
+                      "--converged --rate=200", "--converged --rate=0mbit", "--converged --sets=0"):
             self.assertEqual(bench(*words.split()).returncode, 2, words)
         with tempfile.NamedTemporaryFile() as output:
             done = bench("--converged", "--quick", "--rounds=1", "--settle=0", "--targets=voldfs", "--row=*-stream",
@@ -60,6 +61,15 @@ class ReplicaTest(unittest.TestCase):
         for rows in seats.values():
             self.assertLess(rows["write-stream"]["cells"]["voldfs"], 120)
             self.assertGreater(rows["read-stream"]["cells"]["voldfs CPU"], 0)
+
+    def test_converged_limits_and_counts_the_ports_of_three_sets(self) -> None:
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--converged", "--quick", "--rounds=1", "--settle=0", "--targets=voldfs", "--rate=100mbit",
+                         "--sets=3", "--seat=primary", "--row=write-stream", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            results = json.load(output)
+        self.assertLess(results["converged"]["primary"]["write-stream"]["cells"]["voldfs"], 13)
+        self.assertGreaterEqual(sum(results["ports"]["primary"]["write-stream"]["voldfs"]), 2)
 
 
 class SlowDiskTest(unittest.TestCase):

@@ -11,8 +11,10 @@ from typing import Any, NamedTuple
 class Brick(NamedTuple):
     """Or a replica."""
 
+    id: str
     host: str
     port: int
+    path: str
     command: list[str]  # that serves it
 
 
@@ -38,5 +40,6 @@ def make_bricks(run: Callable[..., object], programs: str, map_file: str, *argum
             first = ["--first-replica"] if "replicas" in whole and number == 0 else []
             run(f"{programs}/voldctl", "brick", "init", *flags, *first)
             flags += [f"--listen={each['host']}:{each['port']}", f"--unix={each['unix']}"]
-            bricks.append(Brick(each["host"], each["port"], [f"{programs}/voldbrick", *flags]))
+            command = [f"{programs}/voldbrick", *flags]
+            bricks.append(Brick(each["id"], each["host"], each["port"], each["path"], command))
     return bricks

@@ -8,6 +8,9 @@ ROUNDS = 3
 # All volumes have their default options. The sizes are such that GlusterFS ends each row within minutes.
 PARTS = {
     "converged": ["--converged"],
+    "wire": ["--converged", "--rate=200mbit", "--row=write-stream*"],
+    "sets": ["--converged", "--rate=200mbit", "--row=write-stream*", "--sets=3", "--seat=all"],
+    "cpu": ["--converged", "--rate=10gbit", "--row=write-stream", "--seat=secondary"],
     "replica": ["--replica=3", "--encrypted", "--names=1000"],
     "quota": ["--replica=3", "--encrypted", "--quota", "--row=create", "--row=rename", "--row=write-1m"],
     "network": ["--rtt=0.5ms", "--targets=voldfs-tls,glusterfs"],

@@ -15,6 +15,8 @@ from typing import Any, ClassVar, Protocol
 
 from .bricks import make_bricks, write_map
 
+REPLICAS = 3
+
 
 class Machine(Protocol):
     """What is used of machine.py."""
@@ -44,7 +46,7 @@ class Daemon(Protocol):
 
 @dataclass
 class Volume(ABC):
-    """Distributed on this host. Or with `on`, one replica set, each of whose bricks has a host of its own."""
+    """Distributed on this host. Or with `on`, replica sets, each of which has one brick on each of three hosts."""
 
     machine: Machine
     name: str
@@ -126,9 +128,10 @@ class Voldfs(Volume):
             self.machine.wait_for(self.map_file, lambda: os.path.exists(self.map_file))
             return
         self.map_file = f"{self.prefix}.json"
-        shape = [f"--replica={len(bricks)}"] if self.on else []
+        shape = [f"--replica={REPLICAS}"] if self.on else []
         self.bricks = make_bricks(self.machine.run, self.programs, self.map_file, *shape, *self.map_flags, self.name,
                                   *bricks, encryption=self.encryption)
+        self.bricks.sort(key=lambda brick: self.paths.index(brick.path))  # the map has each set's primary first
         for number in range(len(bricks)):
             self.restart(number)
         self.machine.wait_for("the bricks", self.is_healed if self.on else self.answers)
@@ -145,7 +148,8 @@ class Voldfs(Volume):
         document = json.loads(Path(self.map_file).read_text())
         for brick in document["bricks"]:
             for each in (brick, *brick["replicas"]):
-                each["unix"] = f"{self.prefix}-{replica}.sock" if each["host"] == self.addresses[replica] else ""
+                is_here = each["host"] == self.addresses[replica]
+                each["unix"] = f"{self.prefix}-{self.paths.index(each['path'])}.sock" if is_here else ""
         write_map(copy := f"{self.prefix}-{replica}.json", document)
         shutil.copy(f"{self.map_file}.secret", f"{copy}.secret")
         return copy
@@ -180,18 +184,20 @@ class Voldfs(Volume):
     def metrics(self, brick: int) -> dict[str, str]:
         """Those named voldfs_replica_*, without that prefix. Empty: the replica does not answer."""
         with self.host_of(brick), suppress(ConnectionError), socket.socket(socket.AF_UNIX) as connection:
-            if name := re.search(r"@(voldfs/brick/\S+)", Path("/proc/thread-self/net/unix").read_text()):
+            sockets = Path("/proc/thread-self/net/unix").read_text()
+            if name := re.search(rf"@(voldfs/brick/{self.bricks[brick].id}/\S+)", sockets):
                 connection.connect("\0" + name[1])
                 connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n")
                 return dict(re.findall(r"^voldfs_replica_(\w+)\{.*\} (\S+)$", connection.makefile().read(), re.M))
         return {}
 
     def leader(self) -> int:
-        return max(range(len(self.paths)), key=lambda brick: self.metrics(brick).get("serving") == "1")
+        return max(range(REPLICAS), key=lambda brick: self.metrics(brick).get("serving") == "1")
 
     def is_healed(self) -> bool:
-        whole = {"serving": "1", "set_in_sync": str(len(self.paths)), "set_min_in_sync": "2"}
-        return any(whole.items() <= self.metrics(brick).items() for brick in range(len(self.paths)))
+        whole = {"serving": "1", "set_in_sync": str(REPLICAS), "set_min_in_sync": "2"}
+        primaries = sum(whole.items() <= self.metrics(brick).items() for brick in range(len(self.paths)))
+        return primaries * REPLICAS >= len(self.paths)
 
 
 @dataclass
@@ -227,15 +233,15 @@ class Gluster(Volume):
         self.start_server(brick, "unshare", "--mount", "sh", "-ec", script + "exec glusterd --no-daemon")
 
     def start_pool(self) -> None:
-        for brick in range(len(self.paths)):
+        for brick in range(REPLICAS):
             self.boot(brick)
-        for address in self.addresses[1:]:
+        for address in self.addresses[1:REPLICAS]:
             self.cli("peer", "probe", address)
 
     def create(self, bricks: list[str]) -> None:
         if self.on:
             self.start_pool()
-        self.command("create", *(["replica", str(len(bricks))] if self.on else []), *bricks, "force")
+        self.command("create", *(["replica", str(REPLICAS)] if self.on else []), *bricks, "force")
         for group in self.groups:
             self.command("set", "group", group)
         if self.encryption == "on":

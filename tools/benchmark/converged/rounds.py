@@ -11,7 +11,7 @@ from concurrent.futures import ProcessPoolExecutor
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from ..rebalance.files import WrongResult
+from ..rebalance.files import MIB, WrongResult
 from ..replica.target import Place, make
 from .rows import ROWS, Row, Sizes, Work
 from .site import Site
@@ -20,6 +20,7 @@ from .site import Site
 class Sample(NamedTuple):
     rate: float  # of all mounts together
     cpu_s: float  # of mounts and bricks, for one operation or MiB
+    sent_mib: list[float]  # likewise, by each port as in Site.sent_bytes()
 
 
 @dataclass
@@ -35,11 +36,12 @@ class Results:
 
 def run_at_once(site: Site, row: Row, works: list[Work]) -> Sample:
     with ProcessPoolExecutor(len(works), multiprocessing.get_context("fork")) as pool:
-        before = site.cpu_s()
+        sent_before, before = site.sent_bytes(), site.cpu_s()
         done = list(pool.map(row.run, works))
         cpu_s = sum(now - before.get(pid, 0) for pid, now in site.cpu_s().items())
     amount = sum(each.amount for each in done)
-    return Sample(amount / max(each.seconds for each in done), cpu_s / amount)
+    sent_mib = [(now - then) / MIB / amount for now, then in zip(site.sent_bytes(), sent_before)]
+    return Sample(amount / max(each.seconds for each in done), cpu_s / amount, sent_mib)
 
 
 def run_rows(site: Site, seat: str, wanted: list[str], sizes: Sizes) -> Iterator[tuple[str, Sample]]:
@@ -55,6 +57,7 @@ def run_rows(site: Site, seat: str, wanted: list[str], sizes: Sizes) -> Iterator
         if name in wanted:
             yield name, sample
     for work in works:
+        work.check_clone()
         shutil.rmtree(work.top)
 
 

@@ -21,12 +21,14 @@ PAGE = random.Random(0).randbytes(9000)
 BLOCK = random.Random(1).randbytes(MIB)
 WRITER_HEAD_START_S = 0.5
 WRITER_FILE_MIB = 256
+STREAMS = 4
 
 
 class Sizes(NamedTuple):
     seconds: float  # of a row that repeats a call
     file_mib: int
     pages: int
+    rate_mbit: int  # of a port
 
 
 class Done(NamedTuple):
@@ -60,13 +62,25 @@ class Work:
         for folder in range(FOLDERS):
             (top / str(folder)).mkdir(parents=True)
 
-    def write_stream(self) -> Done:
-        def write() -> None:
-            with open(self.top / "large", "xb", buffering=0) as file:
-                file.writelines([BLOCK] * self.sizes.file_mib)
-                os.fsync(file)
+    def write_large(self, name: str, mib: int) -> None:
+        with open(self.top / name, "xb", buffering=0) as file:
+            file.writelines([BLOCK] * mib)
+            os.fsync(file)
 
-        return timed(self.sizes.file_mib, write)
+    def write_stream(self) -> Done:
+        return timed(self.sizes.file_mib, lambda: self.write_large("large", self.sizes.file_mib))
+
+    def write_streams(self) -> Done:
+        done = repeat(STREAMS, lambda n: self.write_large(f"large{n}", self.sizes.file_mib // STREAMS), STREAMS)
+        return done._replace(amount=self.sizes.file_mib)
+
+    def clone(self) -> Done:
+        command = ["sh", "-c", "cp large clone && sync clone"]
+        return timed(self.sizes.file_mib, lambda: subprocess.run(command, cwd=self.top, check=True))
+
+    def check_clone(self) -> None:
+        if (clone := self.top / "clone").exists() and clone.read_bytes() != BLOCK * self.sizes.file_mib:
+            raise WrongResult("the copy differs from the large file")
 
     def read_stream(self) -> Done:
         def read() -> None:
@@ -83,14 +97,21 @@ class Work:
                                  "--direct=1", "--ioengine=libaio", "--randrepeat=0", "--time_based",
                                  f"--runtime={round(1000 * self.sizes.seconds)}ms", "--output-format=json", *options],
                                 check=True, stdout=subprocess.PIPE, text=True).stdout
-        job = json.loads(output[output.index("{"):])["jobs"][0][side]
-        return Done(job["total_ios"], job["runtime"] / 1000)
+        job = json.loads(output[output.index("{"):])["jobs"][0]
+        sides = job["read"], job["write"]
+        return Done(sum(each["total_ios"] for each in sides), max(each["runtime"] for each in sides) / 1000)
 
     def read_direct(self) -> Done:
         return self.fio("large", "read")
 
     def read_direct_x16(self) -> Done:
         return self.fio("large", "read", "--iodepth=16")
+
+    def mix_large(self) -> Done:
+        return self.fio("large", "rw", "--bs=1m", "--rwmixwrite=10", "--iodepth=4", "--end_fsync=1")
+
+    def mix_small(self) -> Done:
+        return self.fio("large", "rw", "--bs=16k", "--rwmixwrite=30", "--iodepth=16", "--end_fsync=1")
 
     def write_image(self) -> Done:
         return self.fio("image", "write", "--iodepth=16", "--fsync=64", "--size=8g", "--fallocate=truncate")
@@ -151,7 +172,7 @@ class Work:
 
 class Row(NamedTuple):
     run: Callable[[Work], Done]
-    ratio_min: float | None = None  # to GlusterFS, beside a secondary
+    ratio_min: float | None = None  # to GlusterFS, beside a secondary at 1 Gbit/s
     needs: tuple[str, ...] = ()  # earlier rows
     is_cold: bool = False  # on a new mount
     rest_s: float = 0  # before it
@@ -161,9 +182,13 @@ class Row(NamedTuple):
 
 ROWS = {
     "write-stream": Row(Work.write_stream, 0.95, is_bulk=True),
+    "write-stream-x4": Row(Work.write_streams, is_bulk=True),
+    "copy-large": Row(Work.clone, 4, ("write-stream",), is_cold=True, is_bulk=True),
     "read-stream": Row(Work.read_stream, 1.2, ("write-stream",), is_cold=True, is_bulk=True),
     "read-4k-direct": Row(Work.read_direct, 1.5, ("write-stream",)),
     "read-4k-direct-x16": Row(Work.read_direct_x16, 2, ("write-stream",)),
+    "busy-image-1m": Row(Work.mix_large, 1.2, ("write-stream",), is_bulk=True),
+    "busy-image-16k": Row(Work.mix_small, 1.2, ("write-stream",)),
     "write-4k-image-x16": Row(Work.write_image),
     "sqlite-commits": Row(Work.commit),
     "create-x16": Row(Work.create),
@@ -173,3 +198,6 @@ ROWS = {
     "small-read-beside-writer": Row(Work.read_beside_writer, 2, ("create-x16",), is_cold=True, is_alone=False),
     "create-beside-writer": Row(Work.create_beside_writer, 4, is_alone=False),
 }
+# Further goals, by Mbit/s, seat and row.
+RATIOS_MIN = {(200, "secondary", "write-stream"): 1.6, (200, "primary", "write-stream"): 1.6,
+              (10_000, "secondary", "write-stream"): 1.1}

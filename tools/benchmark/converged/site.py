@@ -1,6 +1,7 @@
-"""Servers with a name and a Gigabit port each, and a volume that is mounted on all of its servers."""
+"""Servers with a name and a port of limited rate each, and a volume that is mounted on all of its servers."""
 
 import os
+import re
 import socket
 import subprocess
 import time
@@ -13,16 +14,23 @@ from ..replica.switch import Switch
 from ..replica.target import ReplicaSet
 
 CLONE_NEWUTS = 0x04000000
-PORT = "rate 1gbit burst 256k latency 20ms"
+GIGABIT = 1000  # Mbit/s
 MTU = 30_000  # a quarter of a millisecond at that rate; smaller packets would make the switch the limit
 SEATS = {"secondary": "The mount beside a secondary", "primary": "The mount beside the primary",
          "all": "A mount on each server, in sum"}
 
 
+def rate(text: str) -> int:
+    """The Mbit/s of a rate such as 200mbit or 10gbit."""
+    if not (match := re.fullmatch(r"([1-9]\d{0,4})([mg])bit", text.lower())):
+        raise ValueError(text)
+    return int(match[1]) * (GIGABIT if match[2] == "g" else 1)
+
+
 class Servers(Switch):
     """GlusterFS recognizes its local brick by the host's name."""
 
-    def __init__(self, hosts: int, rtt_s: float) -> None:
+    def __init__(self, hosts: int, rtt_s: float, rate_mbit: int = GIGABIT) -> None:
         self._names: list[int] = []
         for host in range(hosts):
             if host:
@@ -32,7 +40,8 @@ class Servers(Switch):
         super().__init__(hosts, rtt_s)
         for host in range(1, hosts):
             with self.on(host):
-                for command in (f"ip link set {DEVICE} mtu {MTU}", f"tc qdisc add dev {DEVICE} root tbf {PORT}"):
+                for command in (f"ip link set {DEVICE} mtu {MTU}",
+                                f"tc qdisc add dev {DEVICE} root tbf rate {rate_mbit}mbit burst 256k latency 20ms"):
                     subprocess.run(command.split(), check=True)
 
     @contextmanager
@@ -70,6 +79,15 @@ class Site:
     def mount_again(self, host: int) -> None:
         self.volume.machine.unmount(str(self.directory(host)))
         self.mount(host)
+
+    def sent_bytes(self) -> list[int]:
+        """By each server's port so far: the primary's, that of the seat beside a secondary, and the third."""
+        primary, sent = self.volume.leader(), []
+        for host in sorted(self.volume.hosts, key=lambda host: host != primary):
+            with self.volume.place.switch.on(host):
+                counters = Path("/proc/thread-self/net/dev").read_text().partition(f"{DEVICE}:")[2]
+            sent.append(int(counters.split()[8]))
+        return sent
 
     def cpu_s(self) -> dict[int, float]:
         """Of each of the file system's processes so far, by its id."""

@@ -10,10 +10,9 @@ from typing import NamedTuple
 
 from ..network.target import DISK_GIB, PORT_BASE
 from ..rebalance.files import WrongResult
-from ..volumes import Gluster, Machine, Voldfs, Volume
+from ..volumes import REPLICAS, Gluster, Machine, Voldfs, Volume
 from .switch import Switch, address
 
-REPLICAS = 3
 NAMES = ("voldfs", "glusterfs")
 AGAINST = "against"  # voldfs, run by the programs of another build
 VOLUMES = (*NAMES, AGAINST)
@@ -34,6 +33,7 @@ class Place(NamedTuple):
     against_programs: str = ""
     encryption: str | None = "off"  # of voldfs; None: its default
     quota: bool = False
+    sets: int = 1  # on the same hosts and disks
 
 
 class ReplicaSet:
@@ -48,7 +48,7 @@ class ReplicaSet:
         self.volume: Volume = Gluster(place.machine, name, place.work) if name == "glusterfs" else Voldfs(
             place.machine, name, place.work, encryption=place.encryption, programs=place.programs,
             mount_options=place.mount_options, map_flags=["--unix-dir", "", f"--port-base={PORT_BASE}"])
-        self.volume.on = lambda replica: place.switch.on(self.hosts[replica])
+        self.volume.on = lambda replica: place.switch.on(self.hosts[replica % REPLICAS])
         if place.sync_delay_s:
             self.volume.wrapper = ("env", f"LD_PRELOAD={place.programs}/libslow_sync.so",
                                    f"BENCH_SYNC_DELAY_US={round(place.sync_delay_s * 1e6)}")
@@ -65,13 +65,14 @@ class ReplicaSet:
     def counters(self) -> dict[str, int]:
         return {}
 
-    def brick(self, host: int) -> str:
-        return f"{self.mount}-disk{host}/brick"
+    def brick(self, host: int, number: int = 0) -> str:
+        return f"{self.mount}-disk{host}/brick{number or ''}"
 
     def start(self) -> None:
         for host in self.hosts:
             self.machine.fresh_ext4(self.place.root_fd, os.path.dirname(self.brick(host)), DISK_GIB)
-        self.volume.serve([f"{address(host)}:{self.brick(host)}" for host in self.hosts])
+        self.volume.serve([f"{address(host)}:{self.brick(host, number)}"
+                           for number in range(self.place.sets) for host in self.hosts])
         os.mkdir(self.mount)
         self.attach()
         if self.place.quota:
@@ -91,7 +92,8 @@ class ReplicaSet:
         def reaches_all() -> bool:
             probe = Path(directory or self.mount, "probe")
             probe.touch()
-            found = all(Path(self.brick(host) + self.below, probe.name).exists() for host in self.hosts)
+            found = any(all(Path(self.brick(host, number) + self.below, probe.name).exists() for host in self.hosts)
+                        for number in range(self.place.sets))
             probe.unlink()
             return found
 
