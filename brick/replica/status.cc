@@ -69,7 +69,8 @@ std::vector<status::Peer> describe_peers(const ReplicaParts& parts, Primary& pri
                      .items_pending = has_data ? items_pending(member, *parts.copy, primary) : 0,
                      .heals = member.peer.heals,
                      .wait_ms = member.follower.is_awaited ? member.wait_ms : 0,
-                     .provisional = member.peer.is_provisional && member.is_in_sync});
+                     .provisional = member.peer.is_provisional && member.is_in_sync,
+                     .relayed = !member.follower.middle.is_none()});
     if (member.slowness != Slowness::kNone) peers.back().slow = member.slowness;
     if (member.peer.heal.progress) peers.back().heal = describe_heal(member.peer.heal);
   }

@@ -68,7 +68,8 @@ struct Peer {
   OpenEnum<Slowness> slow{};  // empty unless it is far slower than the others
   int64_t wait_ms = 0;        // for how long clients have been waiting for it
   bool provisional = false;   // it is in sync, but a heal has still to compare what a blackout has left
-  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms, provisional);
+  bool relayed = false;       // it gets the stream through the other secondary, as the tail of a chain
+  VOLDFS_FIELDS(id, state, reachable, lag_updates, items_pending, heals, heal, slow, wait_ms, provisional, relayed);
 };
 
 struct Difference {

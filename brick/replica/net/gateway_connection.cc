@@ -134,7 +134,7 @@ Result<void> GatewayConnection::check_opening(const LinkOpening& opening, const 
   const auto is_sender = [&](const ReplicaEntry& entry) { return is_same_replica(entry.id, authenticated); };
   const bool is_listed = std::ranges::any_of(context_.directory.replicas(), is_sender);
   if (!is_listed || opening.from != authenticated || is_same_replica(authenticated, self)) return fail(EPERM);
-  if (opening.kind < LinkKind::kVotes || opening.kind > LinkKind::kProbe) return fail(EPROTONOSUPPORT);
+  if (opening.kind < LinkKind::kVotes || opening.kind > LinkKind::kRelay) return fail(EPROTONOSUPPORT);
   return {};
 }
 

@@ -13,7 +13,7 @@
 namespace voldfs::replica {
 
 // What a link is for. Each kind numbers its own message types.
-enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4, kProbe = 5 };
+enum class LinkKind : uint8_t { kVotes = 1, kStream = 2, kHeal = 3, kVerify = 4, kProbe = 5, kRelay = 6 };
 
 inline constexpr uint64_t kLinkCtimes = 1;    // records and heals carry the primary's ctimes
 inline constexpr uint64_t kLinkDisputes = 2;  // a secondary may refuse an update, and a heal says what explains a loss
@@ -22,9 +22,10 @@ inline constexpr uint64_t kLinkDoubts = 8;    // comparisons and heals tell whic
 inline constexpr uint64_t kLinkProvisional = 16;  // a heal after a blackout may leave data to a later one
 inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep cursors, and compare single names
 inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells which mounts search for the primary
+inline constexpr uint64_t kLinkChain = 128;       // a secondary may be told to take the records from another one
 // Those that this program knows.
-inline constexpr uint64_t kLinkFeatures =
-    kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional | kLinkPasses | kLinkSearches;
+inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional |
+                                          kLinkPasses | kLinkSearches | kLinkChain;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

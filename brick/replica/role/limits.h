@@ -45,6 +45,16 @@ inline constexpr uint64_t kSoundRequestsPerSecond = 30, kSoundBytesPerSecond = 4
 inline constexpr uint64_t kSeekMs = 2;
 inline constexpr int64_t kSoughtLastsMs = 60'000;
 
+// The ChainPlanner. A chain begins when a link has had a backlog for kChainAfterMs, and ends when it was idle as long.
+inline constexpr uint64_t kChainBacklogBytes = uint64_t{256} << 10;
+inline constexpr int64_t kChainAfterMs = 200;
+inline constexpr uint64_t kChainBytesPerMsMin = 4'000;  // a slower stream stays direct, which shows who is slow
+// It is given up if the tail stands still, or if its rate within a window is less than this share of the direct one.
+inline constexpr int64_t kChainStallMs = 500, kChainWindowMs = 1'000;
+inline constexpr uint64_t kChainRatePercentMin = 110;
+inline constexpr int64_t kChainRestFirstMs = 1'000, kChainRestLastMs = 64'000;  // then, doubled up to the last
+inline constexpr int64_t kChainLifeMs = 20'000;                                 // then the direct rate is measured anew
+
 inline constexpr int64_t kMarkerLookMs = 500;
 inline constexpr int64_t kCheckpointLookMs = 500;
 inline constexpr int64_t kRoleChangeMs = 300;  // that an opening waits for this replica to become the term's secondary

@@ -104,7 +104,7 @@ bool Membership::has_promotable_member() const {
 }
 
 void Membership::run() {
-  int64_t looked_ms = boottime_ms(), acts_from_ms = 0;
+  int64_t looked_ms = boottime_ms(), acts_from_ms = 0, sampled_ms = 0;
   bool had_lease = false;
   for (int64_t pause_ms = 0; thread_.wait(pause_ms);) {
     const VoterState voter = term_.context.voter.state();
@@ -128,10 +128,13 @@ void Membership::run() {
     looked_ms = now_ms;
     const bool may_act = has_lease && now_ms >= acts_from_ms && !voter.is_proposing && !term_.commits.is_closed() &&
                          !term_.context.is_volume_stopping();
-    if (const Slowness own = may_act ? judge_paces() : Slowness::kNone;
+    const bool samples = now_ms - sampled_ms >= kRoleTickMs;
+    if (samples) sampled_ms = now_ms;
+    if (const Slowness own = may_act && samples ? judge_paces() : Slowness::kNone;
         own != Slowness::kNone && !successor_among(goal).is_none() &&
         term_.context.hand_overs.spend({}, kSlowHandOversMax, patience_.slow_hand_overs_ms()))
       return abdicate(own, goal);
+    if (samples) plan_chain(goal, may_act);
     pause_ms = may_act && step(goal) ? kJoinTickMs : kRoleTickMs;
   }
 }
@@ -166,8 +169,6 @@ void Membership::abdicate(Slowness cause, const SetGoal& goal) {
 
 Slowness Membership::judge_paces() {
   const int64_t now_ms = boottime_ms();
-  if (now_ms - judged_ms_ < kRoleTickMs) return Slowness::kNone;
-  judged_ms_ = now_ms;
   pace_.sample_primary(now_ms, term_.sequencer.change_wait_ms(), term_.sequencer.sync_wait_ms());
   std::vector<const Pace*> current;
   const uint64_t sent = term_.commits.flushed();
@@ -204,6 +205,28 @@ Slowness Membership::judge_paces() {
     return pace_.judge(current, patience_.slow_ms());
   probes_from_ms_ = now_ms + patience_.probation_max_ms();
   return Slowness::kLink;
+}
+
+// In a chain a slow middle makes the tail late too, and nobody sees the link between them. So the first evidence
+// against a replica ends it.
+void Membership::plan_chain(const SetGoal& goal, bool may_act) {
+  term_.uploads.decay();
+  std::vector<ChainPlanner::Secondary> fit;
+  for (const Member& member : members_) {
+    const MemberState state = assess(member);
+    const Pace& pace = member.pace;
+    if (state.can_succeed() && (state.follower.features & kLinkChain) && !pace.is_suspect()) {
+      fit.push_back({state.peer.voter, pace.transit(), pace.delivered_bytes(),
+                     term_.uploads.bytes_from(goal.find(member.replica)->host), pace.is_behind(),
+                     state.follower.progressed_ms});
+    }
+  }
+  if (may_act && members_.size() == 2 && fit.size() == 2) chain_.sample(boottime_ms(), {fit[0], fit[1]});
+  else chain_.stay_direct();
+  for (const Member& member : members_) {
+    const Id voter = member.peer.state().voter;
+    term_.commits.set_middle(voter, chain_.middle_for(voter));
+  }
 }
 
 // Decided here, because every other thread of the primary may hang with the disk.

@@ -9,6 +9,7 @@
 #include "brick/base/background_thread.h"
 #include "brick/base/mutex.h"
 #include "brick/replica/net/link_probe.h"
+#include "brick/replica/role/chain_planner.h"
 #include "brick/replica/role/pace.h"
 #include "brick/replica/role/peer.h"
 
@@ -99,6 +100,7 @@ class Membership {
   void abdicate(Slowness cause, const SetGoal& goal) REQUIRES(mutex_);
   Slowness judge_paces() REQUIRES(mutex_);      // returns the verdict on the primary
   bool lacks_minimum() const REQUIRES(mutex_);  // of replicas that are in sync and answer
+  void plan_chain(const SetGoal& goal, bool may_act) REQUIRES(mutex_);
   int64_t probation_ms(const Member& member) const REQUIRES(mutex_);
   Id successor_among(const SetGoal& goal) const REQUIRES(mutex_);
   void follow_map(const SetGoal& goal) REQUIRES(mutex_);
@@ -119,8 +121,8 @@ class Membership {
   std::vector<Id> reachable_ GUARDED_BY(mutex_);
   int64_t watching_since_ms_ GUARDED_BY(mutex_);
   Pace pace_ GUARDED_BY(mutex_);
-  int64_t disk_worked_ms_ GUARDED_BY(mutex_) = 0;  // as in Member
-  int64_t judged_ms_ GUARDED_BY(mutex_) = 0;
+  ChainPlanner chain_ GUARDED_BY(mutex_);
+  int64_t disk_worked_ms_ GUARDED_BY(mutex_) = 0;    // as in Member
   int64_t probes_from_ms_ GUARDED_BY(mutex_) = 0;    // they rest if the primary stays on a slow link
   uint32_t lowered_minimum_ GUARDED_BY(mutex_) = 0;  // 0: none was asked for
   Id full_member_ GUARDED_BY(mutex_);

@@ -34,6 +34,12 @@ class Pace {
   int64_t wait_ms() const { return std::max(queues_[kChanges].wait_ms, queues_[kSyncs].wait_ms); }
   bool is_late() const { return wait_ms() >= kLateMs || has_choked_link(); }
   bool has_choked_link() const { return choked_ms_ >= kLateMs; }
+  // Whether there is any evidence towards a verdict.
+  bool is_suspect() const { return queues_[kChanges].debt_ms > 0 || queues_[kSyncs].debt_ms > 0 || has_choked_link(); }
+  // Of a secondary. The first: it lacks a record that was sent before the last sample but one.
+  bool is_behind() const { return queues_[kChanges].wait_ms != 0; }
+  const Transit& transit() const { return transit_; }
+  uint64_t delivered_bytes() const { return delivered_bytes_; }
 
  private:
   static constexpr int64_t kLateMs = 500;  // shorter waits hold nobody up, however fast the others are

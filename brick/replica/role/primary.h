@@ -70,6 +70,7 @@ class Primary final : public server::ReplicaSet {
   void check_disk(bool is_corrupt, std::string_view name) override;
   void met_unreadable(int dir, std::string_view name) override;
   void count_transfer(size_t bytes) override { term_.client_bytes.fetch_add(bytes, std::memory_order_relaxed); }
+  void count_upload(const std::string& address, size_t bytes) override { term_.uploads.add(address, bytes); }
   bool is_searching(const Id& client) const override { return context_.reach.is_searching(client); }
   void scrubbed() override { membership_.note_scrubbed(); }
 

@@ -18,6 +18,7 @@ void Secondary::serve(LinkKind kind, Link& link) {
   auto rest = expect_message(link, kStreamOpening, context_.patience.stall_ms());
   if (!rest) return;
   const auto opening = take_struct<Opening>(*rest);
+  if (opening && kind == LinkKind::kRelay) return serve_relay(link, *opening, *rest);
   if (!opening || (kind != LinkKind::kVerify && !rest->empty()))
     return spdlog::warn("opening_refused replica={}", link.peer().uuid());
   if (kind == LinkKind::kVerify) return serve_verification(link, *opening, *rest);
@@ -45,7 +46,7 @@ void Secondary::serve_writer(LinkKind kind, Link& link, const Opening& opening) 
     const auto may_follow = [&] {
       return context_.voter.promised() == opening.term && !copy.tree().erasure().is_erased();
     };
-    const Error end = follower_.follow(link, opening.term, may_follow);
+    const Error end = follower_.follow(link, opening, may_follow);
     return spdlog::info("stream_ended primary={} error={}", link.peer().uuid(), end.code);
   }
   follower_.await_syncs();
@@ -68,6 +69,15 @@ void Secondary::serve_verification(Link& link, const Opening& opening, std::span
   if (!greet(link, answer) || !is_accepted || !suspects.empty()) return;
   if (const auto verified = be_verified(context_.copy.examined(), link, context_.directory->pacer()); !verified)
     spdlog::info("verification_failed reason=\"{}\"", verified.error());
+}
+
+// A position of the term names one history, so the buffer that has it continues the tail's.
+void Secondary::serve_relay(Link& link, const Opening& opening, std::span<const std::byte> rest) {
+  const auto position = whole_struct<Position>(rest);
+  if (!position) return spdlog::warn("opening_refused replica={}", link.peer().uuid());
+  const Error end =
+      position->term == opening.term && follows(opening) ? follower_.relay(link, *position) : Error(ESTALE);
+  spdlog::debug("relay_ended tail={} error={}", link.peer().uuid(), end.code);
 }
 
 bool Secondary::follows(const Opening& opening) const {

@@ -11,7 +11,8 @@ namespace voldfs::replica {
 // at a time may change the tree, and a newer one displaces an older one. Any thread.
 class Secondary {
  public:
-  explicit Secondary(Context& context) : context_(context), follower_(context.copy, context.directory->pacer()) {}
+  explicit Secondary(Context& context)
+      : context_(context), follower_(context.copy, context.directory->pacer(), context.dial) {}
 
   // Until the link ends.
   void serve(LinkKind kind, Link& link);
@@ -35,6 +36,7 @@ class Secondary {
   Result<void> greet(Link& link, Greeting::Answer answer, const Follower::Refused* refused = nullptr);
   void serve_writer(LinkKind kind, Link& link, const Opening& opening);
   void serve_verification(Link& link, const Opening& opening, std::span<const std::byte> suspects);
+  void serve_relay(Link& link, const Opening& opening, std::span<const std::byte> rest);
 
   Context& context_;
   Follower follower_;

@@ -4,6 +4,7 @@
 
 #include "brick/base/mutex.h"
 #include "brick/replica/role/context.h"
+#include "brick/replica/role/upload_meter.h"
 #include "brick/replica/stream/sequencer.h"
 #include "brick/replica/tree/deferred_ranges.h"
 
@@ -46,6 +47,7 @@ struct Term {
   std::atomic<bool> owes_comparison{false};  // from a touched or suspected inode until the verifier is idle
   std::atomic<uint64_t> attempts{0};         // Opening::attempt
   std::atomic<uint64_t> client_bytes{0};     // over TCP, since the membership last looked
+  UploadMeter uploads;
 };
 
 }  // namespace voldfs::replica

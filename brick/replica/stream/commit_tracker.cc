@@ -25,7 +25,7 @@ void CommitTracker::wake_senders() {
   const uint64_t last = buffer_.last().index;
   if (std::exchange(flushed_, last) == last) return;
   for (const auto& [voter, follower] : followers_)
-    if (follower.link != nullptr) follower.link->wake();
+    if (follower.link != nullptr && follower.middle.is_none()) follower.link->wake();
 }
 
 void CommitTracker::tell_gate() {
@@ -130,6 +130,7 @@ std::optional<server::ReplicaSet::Room> CommitTracker::least_room() const {
 void CommitTracker::close() {
   const MutexLock lock(mutex_);
   is_closed_ = true;
+  for (auto& [voter, follower] : followers_) follower.set_middle({});
   gate_.open_for_good();
   changed_.notify_all();
 }
@@ -169,6 +170,8 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
   Entry& follower = entry(link.peer());
   may_have_served_ = true;
   follower.link = &link;
+  follower.features = link.features();
+  follower.middle = {};
   follower.is_streaming = true;
   follower.kept_after = position.index;
   follower.report.is_stopping = 0;
@@ -179,6 +182,7 @@ void CommitTracker::detach(const Id& voter) {
   const MutexLock lock(mutex_);
   Entry& follower = entry(voter);
   follower.link = nullptr;
+  follower.middle = {};
   follower.is_streaming = false;
   changed_.notify_all();
 }
@@ -208,6 +212,18 @@ void CommitTracker::take_report(const Id& voter, Report report) {
 void CommitTracker::set_slow(const Id& voter, bool is_slow) {
   const MutexLock lock(mutex_);
   if (const auto found = followers_.find(voter); found != followers_.end()) found->second.is_slow = is_slow;
+}
+
+void CommitTracker::set_middle(const Id& voter, const Id& middle) {
+  const MutexLock lock(mutex_);
+  const auto found = followers_.find(voter);
+  if (found != followers_.end() && (found->second.features & kLinkChain) && !is_closed_)
+    found->second.set_middle(middle);
+}
+
+Id CommitTracker::middle_of(const Id& voter) const {
+  const MutexLock lock(mutex_);
+  return followers_.at(voter).middle;
 }
 
 uint64_t CommitTracker::flushed() const {

@@ -4,6 +4,7 @@
 #include <map>
 #include <optional>
 #include <span>
+#include <utility>
 
 #include "brick/base/mutex.h"
 #include "brick/replica/stream/messages.h"
@@ -17,6 +18,8 @@ namespace voldfs::replica {
 struct FollowerState {
   Report report;            // its last in this term
   uint64_t kept_after = 0;  // the resend buffer keeps the records after this index for it, as long as they fit
+  uint64_t features = 0;    // of its link
+  Id middle;                // the secondary that passes the records on to it; none: the primary sends them
   bool is_streaming = false;
   bool is_awaited = false;
   bool is_slow = false;        // no writer waits for it to catch up
@@ -68,6 +71,9 @@ class CommitTracker {
   void detach(const Id& voter);
   void take_report(const Id& voter, Report report);
   void set_slow(const Id& voter, bool is_slow);
+  // See FollowerState::middle. It holds until the stream ends or the tracker is closed.
+  void set_middle(const Id& voter, const Id& middle);
+  Id middle_of(const Id& voter) const;
   // A heal has brought it to `index`.
   void keep_after(const Id& voter, uint64_t index);
   // Frees the records that nobody needs again. Returns the last index of those.
@@ -78,6 +84,10 @@ class CommitTracker {
  private:
   struct Entry : FollowerState {
     Link* link = nullptr;  // while it streams
+
+    void set_middle(const Id& voter) {
+      if (link != nullptr && std::exchange(middle, voter) != voter) link->wake();
+    }
   };
 
   Entry& entry(const Id& voter) REQUIRES(mutex_);

@@ -34,11 +34,15 @@ std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, s
 
 }  // namespace
 
-Follower::Follower(LocalCopy& copy, Pacer& pacer)
-    : copy_(copy), pacer_(pacer), file_system_(store::mounted_file_system_id(copy.tree().root())) {}
+Follower::Follower(LocalCopy& copy, Pacer& pacer, Dialer dial)
+    : copy_(copy),
+      pacer_(pacer),
+      file_system_(store::mounted_file_system_id(copy.tree().root())),
+      to_tail_(copy.buffer()),
+      from_middle_(std::move(dial), [this] { wake(); }) {}
 
-Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& is_current) {
-  term_ = term;
+Error Follower::follow(Link& link, const Opening& opening, const std::function<bool()>& is_current) {
+  opening_ = opening;
   may_refuse_ = (link.features() & kLinkDisputes) != 0;
   refused_.reset();
   position_ = copy_.journal().state().position;
@@ -48,23 +52,53 @@ Error Follower::follow(Link& link, uint64_t term, const std::function<bool()>& i
   const Error end = serve(link, is_current);
   stream_number_ = 0;
   set_link(nullptr);
+  from_middle_.close();
   return end;
+}
+
+Error Follower::relay(Link& link, Position position) {
+  const uint64_t stream = stream_number();
+  return to_tail_.serve(link, position, [&] { return stream != 0 && stream_number() == stream; });
 }
 
 Error Follower::serve(Link& link, const std::function<bool()>& is_current) {
   UpdateApplier applier(copy_.tree());
   for (int64_t heard_ms = boottime_ms(); boottime_ms() - heard_ms < kStreamSilenceMs;) {
     const bool holds_up_writers = copy_.tree().unwritten_bytes() > kUnwrittenBytesMax;
+    const std::shared_ptr<Link> relay = from_middle_.link();
     if (const auto sent = report(link); !sent) return sent.error();
-    const auto message = link.receive(holds_up_writers ? kRecheckMs : kReportEveryMs);
+    // A tail waits for the middle, and looks at the primary's link in between.
+    const auto message = link.receive(relay ? 0 : holds_up_writers ? kRecheckMs : kReportEveryMs);
+    const auto relayed = relay && !message ? relay->receive(kRecheckMs) : fail(EAGAIN);
     if (!is_current()) return Error(ESTALE);
     if (!message && message.error().code != EAGAIN) return message.error();
-    if (!message || message->type == kStreamProbe) continue;
-    if (message->type != kStreamRecords) return Error(EPROTO);
-    if (const auto taken = take_records(link, applier, message->payload); !taken) return taken.error();
-    heard_ms = boottime_ms();
+    const auto taken = message ? take_message(link, applier, *message) : take_relayed(link, applier, relayed);
+    if (!taken) return taken.error();
+    if (message) heard_ms = boottime_ms();
   }
   return Error(ETIMEDOUT);
+}
+
+Result<void> Follower::take_message(Link& link, UpdateApplier& applier, const Message& message) {
+  switch (message.type) {
+    case kStreamProbe: return {};
+    case kStreamRecords: return take_records(link, applier, message.payload);
+    case kStreamMiddle:
+      return whole_struct<Id>(message.payload).map([this](const Id& middle) {
+        if (middle.is_none()) from_middle_.close();
+        else from_middle_.open(middle, opening_, position_);
+      });
+    default: return fail(EPROTO);
+  }
+}
+
+Result<void> Follower::take_relayed(Link& link, UpdateApplier& applier, const Result<Message>& message) {
+  if (message && message->type == kStreamRecords) return take_records(link, applier, message->payload);
+  if (const int error = message ? EPROTO : message.error().code; error != EAGAIN) {
+    spdlog::info("relay_failed error={}", error);
+    from_middle_.close();
+  }
+  return {};
 }
 
 Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::span<const std::byte> payload) {
@@ -75,12 +109,16 @@ Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::spa
     const auto record = take_record(payload);
     if (!record) return fail(record.error());
     const Position next = record->header.position;
+    if (next.term > opening_.term) return fail(EPROTO);
+    // After a chain the primary goes on from this replica's last report.
+    if (next.index <= position_.index && (link.features() & kLinkChain)) continue;
     const bool opens_term = record->header.kind == RecordKind::kTerm;
     if (next.index != position_.index + 1 || (opens_term ? next.term <= position_.term : next.term != position_.term))
       return fail(EPROTO);
     if (!copy_.is_exact()) return fail(EUCLEAN);
     if (auto applied = apply(applier, *record); !applied) return applied;
     copy_.buffer().append(next, {record->whole});
+    to_tail_.wake();
     position_ = next;
     if (!payload.empty() && boottime_ms() - reported_ms_ >= kReportEveryMs)
       if (auto sent = report(link); !sent) return sent;
@@ -140,7 +178,7 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   if (!applied) spdlog::warn("update_failed position={} error={}", position, error);
   if (applied) {
     spdlog::warn("update_refused position={}", position);
-    refused_ = {term_, position_, disputed_items(record), applied->value_or(Conflict{}), is_confirmed(record)};
+    refused_ = {opening_.term, position_, disputed_items(record), applied->value_or(Conflict{}), is_confirmed(record)};
     if (!may_refuse_) concede();
   } else if (error == ESTALE || error == ENOENT || error == EUCLEAN) {
     copy_.concede(disputed_items(record),
@@ -190,7 +228,7 @@ std::shared_ptr<void> Follower::begin_sync(uint64_t index) {
   return {nullptr, [this, index](void*) {
             const MutexLock ending(mutex_);
             syncing_.erase(syncing_.find(index));
-            if (link_ != nullptr) link_->wake();
+            wake_links();
             synced_.notify_all();
           }};
 }
@@ -243,7 +281,13 @@ void Follower::set_link(Link* link) {
 
 void Follower::wake() {
   const MutexLock lock(mutex_);
-  if (link_ != nullptr) link_->wake();
+  wake_links();
+}
+
+void Follower::wake_links() {
+  if (link_ == nullptr) return;
+  link_->wake();
+  if (const auto relay = from_middle_.link()) relay->wake();
 }
 
 }  // namespace voldfs::replica

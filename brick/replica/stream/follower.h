@@ -12,6 +12,7 @@
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/stream/local_copy.h"
 #include "brick/replica/stream/messages.h"
+#include "brick/replica/stream/relay.h"
 #include "brick/replica/tree/applier.h"
 
 namespace voldfs::replica {
@@ -22,14 +23,16 @@ namespace voldfs::replica {
 class Follower {
  public:
   // `pacer` hears of the updates, which are the work of clients.
-  Follower(LocalCopy& copy, Pacer& pacer);
+  Follower(LocalCopy& copy, Pacer& pacer, Dialer dial);
   ~Follower() { await_syncs(), copy_.await_checkpoints(); }
   Follower(const Follower&) = delete;
   Follower& operator=(const Follower&) = delete;
 
   // Serves a kStream link, and returns why it has ended. ESTALE: `is_current` says that the term is over. EUCLEAN: the
   // copy is not exact, or has refused an update.
-  Error follow(Link& link, uint64_t term, const std::function<bool()>& is_current);
+  Error follow(Link& link, const Opening& opening, const std::function<bool()>& is_current);
+  // Serves a kRelay link for as long as the present call of follow() lasts. Returns as RelaySender::serve().
+  Error relay(Link& link, Position position);
   // Differs for each call of follow(). 0: none is running.
   uint64_t stream_number() const { return stream_number_.load(); }
   void await_syncs();
@@ -54,6 +57,8 @@ class Follower {
 
  private:
   Error serve(Link& link, const std::function<bool()>& is_current);
+  Result<void> take_message(Link& link, UpdateApplier& applier, const Message& message);
+  Result<void> take_relayed(Link& link, UpdateApplier& applier, const Result<Message>& message);
   Result<void> take_records(Link& link, UpdateApplier& applier, std::span<const std::byte> payload);
   Result<void> apply(UpdateApplier& applier, const RecordView& record);
   Result<void> apply_update(UpdateApplier& applier, const RecordView& record, std::span<const Item> items);
@@ -66,6 +71,7 @@ class Follower {
   Result<void> report(Link& link);
   void set_link(Link* link);
   void wake();
+  void wake_links() REQUIRES(mutex_);
 
   LocalCopy& copy_;
   Pacer& pacer_;
@@ -76,14 +82,17 @@ class Follower {
   // Of the thread in follow().
   Position position_;
   int64_t reported_ms_ = 0;
-  uint64_t term_ = 0, streams_ = 0;
+  Opening opening_{};
+  uint64_t streams_ = 0;
   bool may_refuse_ = false;
   std::optional<Refused> refused_;
 
-  Mutex<LockLevel::kLeaf> mutex_;
+  Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable synced_;
   Link* link_ GUARDED_BY(mutex_) = nullptr;
   std::multiset<uint64_t> syncing_ GUARDED_BY(mutex_);  // indexes of records
+  RelaySender to_tail_;
+  RelayReceiver from_middle_;
   TaskPool syncs_{kSyncThreadsMax, "sync"};
 };
 

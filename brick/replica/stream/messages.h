@@ -10,13 +10,14 @@
 // What a primary and a secondary tell each other (docs/reference/replica-stream.md).
 namespace voldfs::replica {
 
-// The first two begin every link but those for votes.
+// The first two begin a primary's links, but those for votes and probes. A kRelay link has no greeting.
 enum StreamMessage : uint16_t {
-  kStreamOpening = 256,   // Opening; on a kVerify link, then items that are to be healed
+  kStreamOpening = 256,   // Opening; then on a kVerify link items that are to be healed, on a kRelay link a Position
   kStreamGreeting = 257,  // Greeting
   kStreamRecords = 258,   // u64: no replica needs the records up to this index again; then records
   kStreamReport = 259,    // ReportHead; then u64 each: the indexes of the syncs under way, ascending
   kStreamProbe = 260,     // bytes without meaning, which a path that drops large frames does not deliver
+  kStreamMiddle = 261,    // Id: the voter from which to take the next records; none: from the primary again
 };
 
 struct Opening {

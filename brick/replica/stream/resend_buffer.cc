@@ -56,14 +56,26 @@ void ResendBuffer::trim(uint64_t index) {
 }
 
 std::optional<ResendBuffer::Cursor> ResendBuffer::find(Position position) const {
+  const auto found = locate(position.index);
+  return found && found->first == position ? std::optional(found->second) : std::nullopt;
+}
+
+std::optional<ResendBuffer::Cursor> ResendBuffer::find_after(uint64_t index) const {
+  const auto found = locate(index);
+  return found ? std::optional(found->second) : std::nullopt;
+}
+
+std::optional<std::pair<Position, ResendBuffer::Cursor>> ResendBuffer::locate(uint64_t index) const {
   const MutexLock lock(mutex_);
   for (size_t number = chunks_.size(); number-- != 0;) {
     const Chunk& chunk = *chunks_[number];
-    if (chunk.before.index > position.index) continue;
-    if (chunk.before == position) return Cursor{dropped_ + number, 0};
+    if (chunk.before.index > index) continue;
+    if (chunk.before.index == index) return std::pair(chunk.before, Cursor{dropped_ + number, 0});
     std::span<const std::byte> rest(chunk.bytes, chunk.used);
-    while (const auto record = take_record(rest))
-      if (record->header.position == position) return Cursor{dropped_ + number, chunk.used - rest.size()};
+    while (const auto record = take_record(rest)) {
+      const Position position = record->header.position;
+      if (position.index == index) return std::pair(position, Cursor{dropped_ + number, chunk.used - rest.size()});
+    }
     break;
   }
   return std::nullopt;

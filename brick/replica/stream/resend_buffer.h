@@ -5,6 +5,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
 #include <vector>
 
 #include "brick/base/mutex.h"
@@ -41,6 +42,8 @@ class ResendBuffer {
 
   // Where a replica at `position` continues. Nothing: the position is too old, or of another history.
   std::optional<Cursor> find(Position position) const;
+  // The same for one that is known to have this history.
+  std::optional<Cursor> find_after(uint64_t index) const;
   // The next records, perhaps none, and advances the cursor. Nothing: they are gone.
   std::optional<Slice> read(Cursor& cursor) const;
 
@@ -50,6 +53,8 @@ class ResendBuffer {
   size_t bytes_after(uint64_t index) const;
 
  private:
+  // The position with this index, and the place behind it.
+  std::optional<std::pair<Position, Cursor>> locate(uint64_t index) const;
   void add_chunk(Position before) REQUIRES(mutex_);
   void drop_oldest() REQUIRES(mutex_);
 

@@ -21,8 +21,17 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
                   const std::function<void()>& news) {
   int64_t sent_ms = 0, probed_ms = 0, heard_ms = boottime_ms();
   ReportHead last;
+  Id middle;
   for (;;) {
-    const auto slice = buffer.read(cursor);
+    // Not before the first report, because the stream goes on from the last one.
+    if (const Id wanted = commits.middle_of(link.peer()); wanted != middle && last.applied != 0) {
+      middle = wanted;
+      if (const auto sent = link.send(kStreamMiddle, {struct_bytes(middle)}); !sent) return sent.error();
+      const auto reported = buffer.find_after(last.applied);
+      if (!reported) return Error(ENOBUFS);
+      cursor = *reported;
+    }
+    const auto slice = middle.is_none() ? buffer.read(cursor) : ResendBuffer::Slice{};
     if (!slice) return Error(ENOBUFS);
     if (!slice->bytes.empty() || boottime_ms() - sent_ms >= kReportEveryMs) {
       if (const auto sent = send_records(link, commits.trim(), slice->bytes); !sent) return sent.error();

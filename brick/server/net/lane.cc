@@ -145,6 +145,7 @@ void Lane::serve_requests(Stream& stream) {
     if (!borrow_payloads(operation)) break;
     if (header_.data_size != 0 && !receive_data(stream, data_)) break;
     if (!is_still_admitted()) return;  // the client's next handshake tells it the new terms, or the reason
+    if (server_.set && header_.data_size != 0) server_.set->count_upload(peer_.address, header_.data_size);
     const int64_t begin_us = monotonic_us();
     const bool is_of_mount = session_ && !wire::caches_nothing(session_->client());
     if (is_of_mount) timer.start(begin_us);

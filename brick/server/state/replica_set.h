@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "brick/base/id.h"
@@ -46,6 +47,8 @@ class ReplicaSet {
   virtual void met_unreadable(int dir, std::string_view name) = 0;
   // A request over TCP and its reply have carried so much data.
   virtual void count_transfer(size_t bytes) = 0;
+  // A request has arrived from that address with so much data.
+  virtual void count_upload(const std::string& address, size_t bytes) = 0;
   // Whether the mount is asking a replica of the set for the primary, and so is alive.
   virtual bool is_searching(const Id& client) const = 0;
   // The scrub that the view has asked for is complete.

@@ -37,6 +37,7 @@ class FakeReplicaSet : public server::ReplicaSet {
   void check_disk(bool, std::string_view) override {}
   void met_unreadable(int, std::string_view) override {}
   void count_transfer(size_t /*bytes*/) override {}
+  void count_upload(const std::string& /*address*/, size_t /*bytes*/) override {}
   bool is_searching(const Id&) const override { return false; }
   void scrubbed() override { ++scrubs; }
 
