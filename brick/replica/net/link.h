@@ -23,9 +23,10 @@ inline constexpr uint64_t kLinkProvisional = 16;  // a heal after a blackout may
 inline constexpr uint64_t kLinkPasses = 32;       // comparisons are paced, keep cursors, and compare single names
 inline constexpr uint64_t kLinkSearches = 64;     // a link for votes tells which mounts search for the primary
 inline constexpr uint64_t kLinkChain = 128;       // a secondary may be told to take the records from another one
+inline constexpr uint64_t kLinkCopies = 256;      // an update may name a range of another file instead of its data
 // Those that this program knows.
 inline constexpr uint64_t kLinkFeatures = kLinkCtimes | kLinkDisputes | kLinkProbes | kLinkDoubts | kLinkProvisional |
-                                          kLinkPasses | kLinkSearches | kLinkChain;
+                                          kLinkPasses | kLinkSearches | kLinkChain | kLinkCopies;
 
 inline constexpr size_t kMessageMax = size_t{2} << 20;  // bytes of payload
 

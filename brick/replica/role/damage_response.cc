@@ -71,6 +71,16 @@ Result<void> DamageResponse::check_copies(const Item& item) {
   return fail(EBUSY);
 }
 
+// In a tie, clients get the primary's copy. check_copies() has had that marked.
+Result<void> DamageResponse::met_difference(const Item& item) {
+  bool is_undecided = true;
+  wait_while([&] { return is_undecided = check_copies(item) == fail(EBUSY); },
+             boottime_ms() + term_.context.patience.disk_hang_ms());
+  if (!is_undecided) return {};
+  if (term_.commits.is_closed()) term_.sequencer.cut();  // as in suspect()
+  return fail(EIO);
+}
+
 Result<TouchResponse::Compared> DamageResponse::compare(const VerifyScope& scope) {
   auto panel = take_panel();
   if (!panel) return fail(EBUSY);

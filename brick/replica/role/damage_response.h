@@ -26,6 +26,7 @@ class DamageResponse final : public DamageSink {
     return touches_.vouch(fd, key, tolerated, {});
   }
   Result<void> check_copies(const Item& item) override;
+  Result<void> met_difference(const Item& item) override;
 
   // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
   void met_corruption(std::string_view name);

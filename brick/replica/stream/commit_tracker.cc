@@ -67,6 +67,22 @@ bool CommitTracker::await_synced(uint64_t index) {
   return !is_closed_;
 }
 
+bool CommitTracker::have_all_read(const RangeDigest& own) const {
+  const MutexLock lock(mutex_);
+  return all_awaited([&](const Entry& follower) {
+    const auto found = follower.digests.find(own.index);
+    return found != follower.digests.end() && found->second == own.digest;
+  });
+}
+
+bool CommitTracker::do_all_stream_with(uint64_t link_feature) const {
+  const MutexLock lock(mutex_);
+  return std::ranges::all_of(followers_, [&, first = buffer_.first().index](const auto& each) {
+    const Entry& follower = each.second;
+    return follower.is_streaming ? (follower.features & link_feature) != 0 : follower.kept_after < first;
+  });
+}
+
 void CommitTracker::reserve_room(size_t bytes) {
   MutexLock lock(mutex_);
   const auto holds_writers = [this, bytes](const auto& entry) REQUIRES(mutex_) {
@@ -207,6 +223,13 @@ void CommitTracker::take_report(const Id& voter, Report report) {
   const bool wakes = was_last || !has_advanced || was_congested || !before.syncing.empty() || is_closed_;
   lock.unlock();
   if (wakes) changed_.notify_all();
+}
+
+void CommitTracker::take_digest(const Id& voter, const RangeDigest& read) {
+  const MutexLock lock(mutex_);
+  auto& digests = entry(voter).digests;
+  digests[read.index] = read.digest;
+  if (digests.size() > kRangeDigestsMax) digests.erase(digests.begin());
 }
 
 void CommitTracker::set_slow(const Id& voter, bool is_slow) {

@@ -52,6 +52,11 @@ class CommitTracker {
   // stream.
   bool drain(int64_t timeout_ms);
 
+  // After await_synced(): whether each awaited secondary has sent this digest.
+  bool have_all_read(const RangeDigest& own) const;
+  // Whether each secondary that could continue from the buffer has a stream with this feature.
+  bool do_all_stream_with(uint64_t link_feature) const;
+
   StreamGate& gate() { return gate_; }
   bool is_serving() const;
   // False: no request has run in this term, and none will before a secondary has attached.
@@ -70,6 +75,7 @@ class CommitTracker {
   std::optional<ResendBuffer::Cursor> attach(Link& link, Position position);
   void detach(const Id& voter);
   void take_report(const Id& voter, Report report);
+  void take_digest(const Id& voter, const RangeDigest& read);
   void set_slow(const Id& voter, bool is_slow);
   // See FollowerState::middle. It holds until the stream ends or the tracker is closed.
   void set_middle(const Id& voter, const Id& middle);
@@ -83,7 +89,8 @@ class CommitTracker {
 
  private:
   struct Entry : FollowerState {
-    Link* link = nullptr;  // while it streams
+    Link* link = nullptr;                  // while it streams
+    std::map<uint64_t, uint64_t> digests;  // by index
 
     void set_middle(const Id& voter) {
       if (link != nullptr && std::exchange(middle, voter) != voter) link->wake();

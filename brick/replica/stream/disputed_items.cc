@@ -6,7 +6,11 @@
 namespace voldfs::replica {
 
 std::vector<Item> disputed_items(const RecordView& record) {
-  if (!record.items.empty()) return decode_items(record.items).value_or(std::vector<Item>());
+  if (!record.items.empty()) {
+    std::vector<Item> items = decode_items(record.items).value_or(std::vector<Item>());
+    if (const auto source = copied_range(record.body)) items.push_back(source->item());
+    return items;
+  }
   if (record.header.kind != RecordKind::kUpdate) return {};
   const auto update = decode_update(record.body);
   if (!update) return {};

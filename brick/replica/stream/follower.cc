@@ -1,5 +1,6 @@
 #include "brick/replica/stream/follower.h"
 
+#include <fcntl.h>
 #include <spdlog/spdlog.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -10,13 +11,17 @@
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/update_codec.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/store/disk/boot.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
 
 namespace {
+
+constexpr uint16_t kPrefetchLane = 1, kDigestLane = 2;  // so that neither waits for an fsync, or for the other
 
 // None: the update is not of one regular file.
 InodeKey changed_file(const RecordView& record) {
@@ -117,7 +122,7 @@ Result<void> Follower::take_records(Link& link, UpdateApplier& applier, std::spa
       return fail(EPROTO);
     if (!copy_.is_exact()) return fail(EUCLEAN);
     if (auto applied = apply(applier, *record); !applied) return applied;
-    copy_.buffer().append(next, {record->whole});
+    copy_.buffer().append(next, {record->whole}, copied_range(record->body).value_or(FileRange{}).size);
     to_tail_.wake();
     position_ = next;
     if (!payload.empty() && boottime_ms() - reported_ms_ >= kReportEveryMs)
@@ -135,7 +140,10 @@ Result<void> Follower::apply(UpdateApplier& applier, const RecordView& record) {
     case RecordKind::kTerm:
       await_syncs();  // the new primary may replay a reply that has waited for one
       break;
-    case RecordKind::kCover: start_cover(position.index, std::move(*items)); break;
+    case RecordKind::kCover:
+      if (record.body.empty()) start_cover(position.index, std::move(*items));
+      else if (auto started = start_digest(position.index, record.body); !started) return started;
+      break;
     case RecordKind::kSync: {
       const auto sync = whole_struct<SyncRecord>(record.body);
       if (!sync || sync->scope < SyncScope::kData || sync->scope > SyncScope::kFileSystem) return fail(EPROTO);
@@ -197,8 +205,10 @@ bool Follower::is_withheld(const RecordView& record) const {
   return copy_.quarantine().mark_of(changed_file(record)) == Mark::kWithheld;
 }
 
+// The digest of a copy's target says nothing of its source.
 bool Follower::is_confirmed(const RecordView& record) const {
-  return standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
+  return !copied_range(record.body) &&
+         standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
 }
 
 const Follower::Refused* Follower::refused() const {
@@ -212,7 +222,6 @@ void Follower::concede() {
 }
 
 void Follower::start_cover(uint64_t index, std::vector<Item> items) {
-  constexpr uint16_t kPrefetchLane = 1;  // so that it waits for no fsync
   const std::shared_ptr<void> unfinished = begin_sync(index);
   if (!copy_.journal().has_records(items))
     start_sync(index, unfinished, [this, items] { return copy_.journal().cover(items); });
@@ -220,6 +229,21 @@ void Follower::start_cover(uint64_t index, std::vector<Item> items) {
     const store::RootScope root;
     copy_.prefetcher().start(items, unfinished);
   });
+}
+
+// Without the digest the primary has the copies compared, which finds and tells the cause.
+Result<void> Follower::start_digest(uint64_t index, std::span<const std::byte> body) {
+  const auto range = whole_struct<FileRange>(body);
+  if (!range || !range->is_valid() || range->size > kComparedCopyMax) return fail(EPROTO);
+  if (copy_.quarantine().mark_of(range->file) == Mark::kWithheld) return {};
+  syncs_.run_in_lane(kDigestLane, [this, index, range = *range, stream = streams_, held = begin_sync(index)] {
+    const store::RootScope root;
+    const auto fd = copy_.tree().open_inode(range.file, O_RDONLY | O_NOATIME, S_IFREG);
+    const auto digest = fd ? digest_of_range(range, std::bind_front(pread_fully, fd->get())) : fail(fd.error());
+    const MutexLock lock(mutex_);
+    if (digest && stream == stream_number()) digests_.push_back({index, *digest});
+  });
+  return {};
 }
 
 std::shared_ptr<void> Follower::begin_sync(uint64_t index) {
@@ -259,10 +283,14 @@ Result<void> Follower::report(Link& link) {
   report.room = {disk.f_blocks * disk.f_frsize, disk.f_bavail * disk.f_frsize, disk.f_files, disk.f_favail,
                  file_system_};
   report.is_stopping = is_stopping_.load();
+  std::vector<RangeDigest> digests;
   {
     const MutexLock lock(mutex_);
     report.syncing.assign(syncing_.begin(), syncing_.end());
+    digests.swap(digests_);
   }
+  for (const RangeDigest& digest : digests)
+    if (auto sent = link.send(kStreamDigest, {struct_bytes(digest)}); !sent) return sent;
   // Afterwards, so that a sync that has failed is never reported as done.
   if (!copy_.is_exact()) return fail(EUCLEAN);
   reported_ms_ = boottime_ms();
@@ -277,6 +305,7 @@ void Follower::announce_stop() {
 void Follower::set_link(Link* link) {
   const MutexLock lock(mutex_);
   link_ = link;
+  digests_.clear();
 }
 
 void Follower::wake() {

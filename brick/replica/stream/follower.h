@@ -65,6 +65,7 @@ class Follower {
   bool is_withheld(const RecordView& record) const;
   bool is_confirmed(const RecordView& record) const;
   void start_cover(uint64_t index, std::vector<Item> items);
+  Result<void> start_digest(uint64_t index, std::span<const std::byte> body);
   // The report shows the record as unfinished for as long as the result lives.
   std::shared_ptr<void> begin_sync(uint64_t index);
   void start_sync(uint64_t index, std::shared_ptr<void> unfinished, std::function<Result<void>()> sync);
@@ -90,7 +91,8 @@ class Follower {
   Mutex<LockLevel::kAboveLeaf> mutex_;
   ConditionVariable synced_;
   Link* link_ GUARDED_BY(mutex_) = nullptr;
-  std::multiset<uint64_t> syncing_ GUARDED_BY(mutex_);  // indexes of records
+  std::multiset<uint64_t> syncing_ GUARDED_BY(mutex_);   // indexes of records
+  std::vector<RangeDigest> digests_ GUARDED_BY(mutex_);  // not sent yet
   RelaySender to_tail_;
   RelayReceiver from_middle_;
   TaskPool syncs_{kSyncThreadsMax, "sync"};

@@ -20,6 +20,7 @@ inline constexpr int64_t kReportEveryMs = 250;           // a secondary reports 
 inline constexpr int64_t kStreamSilenceMs = 30'000;      // then either end closes the link
 inline constexpr int64_t kRecheckMs = 20;                // of a wait for the local disk or for a lease
 inline constexpr size_t kSyncThreadsMax = 16;            // of a secondary, and as many prefetch; further ones queue
+inline constexpr size_t kRangeDigestsMax = 1024;  // of a secondary; the oldest goes, and its copy is sent as writes
 
 // The RecentItems.
 inline constexpr int64_t kRecentMs = 30'000;

@@ -18,6 +18,7 @@ enum StreamMessage : uint16_t {
   kStreamReport = 259,    // ReportHead; then u64 each: the indexes of the syncs under way, ascending
   kStreamProbe = 260,     // bytes without meaning, which a path that drops large frames does not deliver
   kStreamMiddle = 261,    // Id: the voter from which to take the next records; none: from the primary again
+  kStreamDigest = 262,    // RangeDigest
 };
 
 struct Opening {
@@ -40,6 +41,13 @@ struct Greeting {
   uint8_t reserved[2];
 };
 static_assert(sizeof(Greeting) == 24);
+
+// What a secondary has read for a kCover record with a FileRange. It comes before the report that completes the record.
+struct RangeDigest {
+  uint64_t index;  // of the record
+  uint64_t digest;
+};
+static_assert(sizeof(RangeDigest) == 16);
 
 struct ReportHead {
   uint64_t applied = 0;   // index

@@ -17,7 +17,7 @@ namespace voldfs::replica {
 enum class RecordKind : uint32_t {
   kTerm = 1,        // opens a term
   kUpdate = 2,      // items; body: an update; ctimes
-  kCover = 3,       // items that are about to change, which get dirty records and are prefetched
+  kCover = 3,       // items that are about to change, which get dirty records and are prefetched; or body: FileRange
   kSync = 4,        // body: SyncRecord
   kCheckpoint = 5,  // body: CheckpointRecord
 };

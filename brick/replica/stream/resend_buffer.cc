@@ -25,6 +25,7 @@ struct ResendBuffer::Chunk {
 
   std::byte* bytes;
   size_t used = 0;
+  size_t charged = 0;     // with what its records copy
   Position before, last;  // the first record follows `before`
 };
 
@@ -34,18 +35,20 @@ void ResendBuffer::reset(Position last) {
   add_chunk(last);
 }
 
-void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts) {
-  size_t size = 0;
+void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts,
+                          size_t copied_bytes) {
+  size_t size = copied_bytes;
   for (const auto& part : parts) size += part.size();
-  CHECK(size <= kChunkBytes);
+  CHECK(size - copied_bytes <= kChunkBytes);
   const MutexLock lock(mutex_);
   CHECK(position.index == chunks_.back()->last.index + 1);  // Prefix
-  if (chunks_.back()->used + size > kChunkBytes) add_chunk(chunks_.back()->last);
+  if (chunks_.back()->charged + size > kChunkBytes) add_chunk(chunks_.back()->last);
   Chunk& chunk = *chunks_.back();
   for (const auto& part : parts) {
     std::copy(part.begin(), part.end(), chunk.bytes + chunk.used);
     chunk.used += part.size();
   }
+  chunk.charged += size;
   chunk.last = position;
 }
 
@@ -113,7 +116,7 @@ void ResendBuffer::add_chunk(Position before) {
   if (spare_.empty()) spare_.push_back(std::make_shared<Chunk>());
   Chunk& chunk = *chunks_.emplace_back(std::move(spare_.back()));
   spare_.pop_back();
-  chunk.used = 0;
+  chunk.used = chunk.charged = 0;
   chunk.before = chunk.last = before;
 }
 

@@ -35,8 +35,9 @@ class ResendBuffer {
 
   // Forgets all records. The next one follows `last`.
   void reset(Position last);
-  // The parts make one record of at most kChunkBytes.
-  void append(Position position, std::initializer_list<std::span<const std::byte>> parts);
+  // The parts make one record of at most kChunkBytes. The bytes that it copies count against every
+  // bound, for they are as much work for a secondary.
+  void append(Position position, std::initializer_list<std::span<const std::byte>> parts, size_t copied_bytes = 0);
   // Frees records up to `index`, by whole chunks.
   void trim(uint64_t index);
 

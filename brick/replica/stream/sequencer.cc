@@ -10,6 +10,7 @@
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/limits.h"
 #include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/credentials.h"
 
 namespace voldfs::replica {
@@ -82,15 +83,26 @@ void Sequencer::await_room(size_t data_bytes) {
 
 void Sequencer::append(std::span<const Item> items, std::span<const std::byte> head, std::span<const std::byte> data,
                        std::span<const InodeCtime> ctimes) {
-  const Position position = add(RecordKind::kUpdate, items, head, data, ctimes);
-  if (data.size() < kEagerBytes) return;
-  commits_.gate().appended(position.index, data.size());
+  const size_t copied_bytes = copied_range(head).value_or(FileRange{}).size;
+  const Position position = add(RecordKind::kUpdate, items, head, data, ctimes, copied_bytes);
+  if (data.size() + copied_bytes < kEagerBytes) return;
+  commits_.gate().appended(position.index, data.size() + copied_bytes);
   commits_.flush();
 }
 
 size_t Sequencer::await_turn_to_copy(size_t bytes) {
   // Each piece queues anew, so it takes the turn of a small write.
   return commits_.gate().await_turn({monotonic_us(), kEagerBytes, /*is_divisible=*/true}, bytes);
+}
+
+Result<bool> Sequencer::read_everywhere(const FileRange& range, const RangeReader& read) {
+  const Ticket change = changes_.enter();
+  const Position position = add(RecordKind::kCover, {}, struct_bytes(range));
+  changes_.leave(change);
+  commits_.flush();
+  return digest_of_range(range, read).map([&](uint64_t own) {
+    return commits_.await_synced(position.index) && commits_.have_all_read({position.index, own});
+  });
 }
 
 void Sequencer::end(Ticket ticket) {
@@ -102,7 +114,7 @@ void Sequencer::end(Ticket ticket) {
 }
 
 Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-                        std::span<const std::byte> data, std::span<const InodeCtime> ctimes) {
+                        std::span<const std::byte> data, std::span<const InodeCtime> ctimes, size_t copied_bytes) {
   const MutexLock lock(mutex_);
   ++last_.index;
   const std::span<const Item> changed = kind == RecordKind::kUpdate ? items : std::span<const Item>();
@@ -111,7 +123,7 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   if (!items.empty()) {
     checkpoints_due_ = kCheckpointsToClean;
     changed_ms_ = boottime_ms();
-    dirty_bytes_ += data.size();
+    dirty_bytes_ += data.size() + copied_bytes;
   } else if (kind == RecordKind::kCheckpoint) {
     checkpointed_ms_ = boottime_ms();
     if (checkpoints_due_ != 0 && --checkpoints_due_ == 0) dirty_bytes_ = 0;
@@ -122,7 +134,7 @@ Position Sequencer::add(RecordKind kind, std::span<const Item> items, std::span<
   const RecordHeader header{last_, kind, static_cast<uint32_t>(encoded_items_.size()),
                             static_cast<uint32_t>(head.size() + data.size()),
                             static_cast<uint32_t>(ctimes.size_bytes())};
-  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data, std::as_bytes(ctimes)});
+  copy_.buffer().append(last_, {struct_bytes(header), encoded_items_, head, data, std::as_bytes(ctimes)}, copied_bytes);
   return last_;
 }
 

@@ -30,6 +30,8 @@ class Sequencer final : public UpdateSink {
               std::span<const InodeCtime> ctimes) override;
   void end(Ticket ticket) override;
   size_t await_turn_to_copy(size_t bytes) override;
+  bool takes_copies() const override { return commits_.do_all_stream_with(kLinkCopies); }
+  Result<bool> read_everywhere(const FileRange& range, const RangeReader& read) override;
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
 
@@ -59,7 +61,7 @@ class Sequencer final : public UpdateSink {
 
  private:
   Position add(RecordKind kind, std::span<const Item> items, std::span<const std::byte> head,
-               std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {});
+               std::span<const std::byte> data = {}, std::span<const InodeCtime> ctimes = {}, size_t copied_bytes = 0);
   Result<void> sync_everywhere(RecordKind kind, std::span<const Item> items, std::span<const std::byte> body,
                                const std::function<Result<void>()>& local);
   bool is_cold(std::span<const Item> items) const;

@@ -46,6 +46,12 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
     // All reports are taken before more is sent. Otherwise both ends could wait in a send.
     auto message = link.receive(slice->has_more ? 0 : kReportEveryMs);
     for (; message; message = link.receive(0)) {
+      if (message->type == kStreamDigest) {
+        const auto read = whole_struct<RangeDigest>(message->payload);
+        if (!read) return read.error();
+        commits.take_digest(link.peer(), *read);
+        continue;
+      }
       auto report = parse_report(*message);
       if (!report) return report.error();
       heard_ms = boottime_ms();

@@ -11,6 +11,7 @@
 #include "brick/replica/tree/system_call.h"
 #include "brick/replica/tree/update_codec.h"
 #include "brick/replica/tree/update_notes.h"
+#include "brick/replica/util/checksummed_file.h"
 #include "brick/replica/util/encoding.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/disk.h"
@@ -81,8 +82,20 @@ Result<void> repeat_call(Tree& tree, DescriptorCache& descriptors, const TreeUpd
       return call_result(
           disk.fallocate(*fd, argument, static_cast<off_t>(update.offset), static_cast<off_t>(update.size)));
     case kFailedCall: return while_unprotected(*fd, [&] { return apply_failed_call(*fd, update); });
+    case kCopy: break;  // it has become a write
   }
   return fail(EBADMSG);
+}
+
+// Turns a kCopy into the kWrite that it stands for, with its data in `buffer`. False: the source has other bytes here.
+Result<bool> read_source(DescriptorCache& descriptors, TreeUpdate& update, std::vector<std::byte>& buffer) {
+  const FileRange& range = update.source.range;
+  buffer.resize(range.size);
+  update.op = TreeUpdate::Op::kWrite;
+  update.data = buffer;
+  const auto size = descriptors.get(range.file).and_then([&](int fd) { return pread_fully(fd, buffer, range.offset); });
+  if (!size) return fail(size.error());
+  return *size == range.size && digest_of_piece(buffer) == update.source.digest;
 }
 
 // None: the name is free, or its inode has no key.
@@ -212,10 +225,12 @@ UpdateApplier::~UpdateApplier() = default;
 Result<std::optional<Conflict>> UpdateApplier::apply(std::span<const std::byte> update,
                                                      std::span<const InodeCtime> ctimes) {
   using enum TreeUpdate::Op;
-  const auto decoded = decode_update(update);
+  auto decoded = decode_update(update);
   if (!decoded) return fail(decoded.error());
   const store::RootScope root;
   if (is_set_stat(*decoded, TreeUpdate::kAdopts)) return fail(EREMOTE);
+  if (const auto is_same = decoded->op == kCopy ? read_source(*descriptors_, *decoded, copied_) : true; is_same != true)
+    return is_same.map([](bool) { return std::optional(Conflict{}); });
   if (auto conflict = find_conflict(tree_, *descriptors_, *decoded);
       !conflict || *conflict || is_set_stat(*decoded, TreeUpdate::kOnlyChecks))
     return conflict;

@@ -4,6 +4,7 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <vector>
 
 #include "brick/base/result.h"
 #include "brick/replica/tree/tree.h"
@@ -14,8 +15,8 @@ namespace voldfs::replica {
 class DescriptorCache;
 class SecondaryReserve;
 
-// An update does not fit this copy: its name is taken, its directory is not empty, or an inode has another size, owner
-// or mode. Either copy may be the damaged one.
+// An update does not fit this copy: its name is taken, its directory is not empty, an inode has another size, owner or
+// mode, or the source of a copy has other bytes. Either copy may be the damaged one.
 struct Conflict {
   InodeKey obstacle{};  // the inode that is in the way, if there is one
 };
@@ -38,6 +39,7 @@ class UpdateApplier {
   Tree& tree_;
   const std::unique_ptr<DescriptorCache> descriptors_;
   const std::unique_ptr<SecondaryReserve> reserve_;
+  std::vector<std::byte> copied_;
 };
 
 // Succeeds if the inode is gone. Any thread.

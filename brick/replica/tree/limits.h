@@ -17,6 +17,9 @@ inline constexpr unsigned kHandleTriesMax = 10'000;  // to open an inode, 1 ms a
 inline constexpr size_t kRecordedWriteMax = size_t{1} << 20;  // a larger write is short
 inline constexpr size_t kUpdateDataMax = size_t{256} << 10;   // a larger write becomes several updates
 
+// Of copy_file_range(2). Less is sent as a write, which saves a round trip. A larger copy is short.
+inline constexpr size_t kComparedCopyMin = size_t{128} << 10, kComparedCopyMax = size_t{16} << 20;
+
 inline constexpr size_t kPrefetchedPagesMax = 127;  // under way at once; the others queue
 inline constexpr uint64_t kPrefetchedPageBytes = 4096;
 

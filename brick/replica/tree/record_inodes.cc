@@ -193,6 +193,30 @@ Result<size_t> record_write(Recorder& recorder, int fd, std::span<const std::byt
   }
 }
 
+// Under the source's lock, its bytes are those that the secondaries have when they come to this update.
+Result<size_t> record_copy(Recorder& recorder, const KeyedInode& from, uint64_t from_offset, int to, uint64_t to_offset,
+                           std::span<std::byte> buffer) {
+  const auto key = recorder.ensure_key(to);
+  if (!key) return fail(key.error());
+  const KeyedInode target{to, *key};
+  RecordedChange change(recorder, {data_item(*key, to_offset, to_offset + buffer.size())}, {target});
+  if (const auto begun = change.begin(*key, buffer.size(), from.key); !begun) return fail(begun.error());
+  // Damage cannot be answered within a change, so an error of the source is left to the caller's read.
+  const auto source = read_stat(from.fd);
+  if (!source || source->links == 0 || !recorder.sink.takes_copies() ||
+      pread_fully(from.fd, buffer, from_offset) != buffer.size())
+    return 0;
+  const ssize_t size = ::pwrite(to, buffer.data(), buffer.size(), static_cast<off_t>(to_offset));
+  if (size < 0) return record_failure(change, target, Error::from_errno());
+  const auto written = buffer.first(static_cast<size_t>(size));
+  recorder.tree.note_written(*key, written.size());
+  const TreeUpdate update{.op = TreeUpdate::Op::kCopy,
+                          .offset = to_offset,
+                          .size = written.size(),
+                          .source = {{from.key, from_offset, written.size()}, digest_of_piece(written)}};
+  return change.record(update, {target}).map([&] { return written.size(); });
+}
+
 Result<void> record_allocate(Recorder& recorder, int fd, int mode, off_t offset, off_t size) {
   constexpr int kZeroing = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE;
   if (mode & ~(kZeroing | FALLOC_FL_KEEP_SIZE)) return fail(EOPNOTSUPP);

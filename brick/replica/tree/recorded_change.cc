@@ -49,7 +49,7 @@ RecordedChange::~RecordedChange() {
   if (ticket_) recorder_.sink.end(*ticket_);
 }
 
-Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
+Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes, const InodeKey& other) {
   for (const KeyedInode& inode : inodes_)
     if (auto vouched = recorder_.vouch(inode); !vouched) return vouched;
   const auto ticket = recorder_.sink.begin(items_, data_bytes);
@@ -58,7 +58,7 @@ Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
   const auto stripe_of = [](const InodeKey& key) {
     return key.is_none() ? kFileLockStripes : store::InodeKeyHash()(key) % kFileLockStripes;
   };
-  const auto [low, high] = std::minmax({stripe_of(file), stripe_of(moved_.key)});
+  const auto [low, high] = std::minmax({stripe_of(file), stripe_of(other)});
   if (low < kFileLockStripes) file_locks_[0] = std::unique_lock(recorder_.file_locks[low]);
   if (high < kFileLockStripes && high != low) file_locks_[1] = std::unique_lock(recorder_.file_locks[high]);
   if (std::ranges::any_of(items_, [](const Item& item) { return item.kind != Item::Kind::kData; }))
@@ -70,7 +70,7 @@ Result<void> RecordedChange::begin(const InodeKey& file, size_t data_bytes) {
 
 Result<void> RecordedChange::begin_rename(const KeyedInode& moved, const InodeKey& replaced) {
   moved_ = moved;
-  return begin(replaced);
+  return begin(replaced, 0, moved.key);
 }
 
 Result<void> RecordedChange::record(TreeUpdate update, std::initializer_list<KeyedInode> inodes) {

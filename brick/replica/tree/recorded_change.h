@@ -60,8 +60,8 @@ class RecordedChange {
   RecordedChange(const RecordedChange&) = delete;
   RecordedChange& operator=(const RecordedChange&) = delete;
 
-  // Vouches for the inodes. Locks `file` unless it is none, and the namespace if an item is not of data.
-  Result<void> begin(const InodeKey& file, size_t data_bytes = 0);
+  // Vouches for the inodes. Locks `file` and `other` unless they are none, and the namespace if an item is not of data.
+  Result<void> begin(const InodeKey& file, size_t data_bytes = 0, const InodeKey& other = {});
   // The same for a rename, which also locks the inode that it moves, and sends its ctime.
   Result<void> begin_rename(const KeyedInode& moved, const InodeKey& replaced);
 

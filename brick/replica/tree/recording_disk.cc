@@ -202,7 +202,6 @@ ssize_t RecordingDisk::pwrite(int fd, std::span<const std::byte> data, off_t off
   return synced == 0 ? static_cast<ssize_t>(*size) : -1;
 }
 
-// A read and a write, so that no update depends on a second file.
 ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off_t* to_offset, size_t size) {
   if (Disk::copy_file_range(from, from_offset, to, to_offset, 0) < 0) return -1;  // checks the arguments
   struct stat source {};
@@ -213,13 +212,45 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
   const bool overlaps =
       source.st_ino == target.st_ino && static_cast<size_t>(std::abs(*from_offset - *to_offset)) < size;
   if (overlaps) return with_errno(Error(EINVAL));
-  std::vector<std::byte> buffer(recorder_->sink.await_turn_to_copy(std::min(size, kUpdateDataMax)));
-  ssize_t copied = pread(from, buffer, *from_offset);
-  if (copied > 0) copied = pwrite(to, std::span(buffer).first(static_cast<size_t>(copied)), *to_offset, 0);
-  if (copied <= 0) return copied;
-  *from_offset += copied;
-  *to_offset += copied;
-  return copied;
+  size = std::min(size, kComparedCopyMax);
+  const auto shared = source.st_nlink != 0 ? compare_source(from, *from_offset, size) : InodeKey();
+  if (!shared) return with_errno(shared.error());
+  std::vector<std::byte> buffer(std::min(size, kUpdateDataMax));
+  size_t done = 0;
+  while (done < size) {
+    const size_t piece = recorder_->sink.await_turn_to_copy(std::min(size - done, buffer.size()));
+    const ssize_t copied = copy_piece({from, *shared}, *from_offset, to, *to_offset, std::span(buffer).first(piece));
+    if (copied < 0 && done == 0) return -1;
+    if (copied <= 0) break;  // the next call meets the error
+    *from_offset += copied, *to_offset += copied, done += static_cast<size_t>(copied);
+  }
+  return static_cast<ssize_t>(done);
+}
+
+Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t size) {
+  if (size < kComparedCopyMin || !recorder_->sink.takes_copies()) return InodeKey();
+  const auto key = recorder_->ensure_key(fd);
+  if (!key) return key;
+  const FileRange range{*key, offset, size};
+  const auto read = [&](std::span<std::byte> into, uint64_t at) -> Result<size_t> {
+    const ssize_t got = pread(fd, into, static_cast<off_t>(at));
+    if (got < 0) return fail_errno();
+    return static_cast<size_t>(got);
+  };
+  const auto is_shared =
+      reconcile(fd, offset, offset + size).and_then([&] { return recorder_->sink.read_everywhere(range, read); });
+  if (!is_shared) return fail(is_shared.error());
+  return *is_shared ? key : recorder_->damage.met_difference(range.item()).map([] { return InodeKey(); });
+}
+
+// Without the source's key it is a read and a write.
+ssize_t RecordingDisk::copy_piece(const KeyedInode& from, off_t from_offset, int to, off_t to_offset,
+                                  std::span<std::byte> buffer) {
+  const auto copied = from.key.is_none() ? 0 : record_copy(*recorder_, from, from_offset, to, to_offset, buffer);
+  if (!copied) return with_errno(copied.error());
+  if (*copied != 0) return static_cast<ssize_t>(*copied);
+  const ssize_t size = pread(from.fd, buffer, from_offset);
+  return size > 0 ? pwrite(to, buffer.first(static_cast<size_t>(size)), to_offset, 0) : size;
 }
 
 int RecordingDisk::ftruncate(int fd, off_t size) {

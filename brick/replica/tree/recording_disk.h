@@ -11,6 +11,7 @@
 namespace voldfs::replica {
 
 class DeferredRanges;
+struct KeyedInode;
 struct Recorder;
 
 // The disk of a primary. It makes each change with the calling thread's credentials, and hands the outcome to a sink
@@ -70,6 +71,10 @@ class RecordingDisk final : public store::Disk {
   Result<void> redate(const InodeKey& file);
 
  private:
+  // Before a copy. Returns the file's key if all replicas have these bytes in memory now, and otherwise none.
+  Result<InodeKey> compare_source(int fd, uint64_t offset, size_t size);
+  ssize_t copy_piece(const KeyedInode& from, off_t from_offset, int to, off_t to_offset, std::span<std::byte> buffer);
+
   const std::unique_ptr<Recorder> recorder_;
 };
 

@@ -8,6 +8,7 @@
 
 #include "brick/base/disk/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
+#include "brick/replica/tree/limits.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/replica/tree/update_sink.h"
 #include "brick/replica/util/encoding.h"
@@ -45,6 +46,7 @@ std::optional<UpdateShape> shape_of(TreeUpdate::Op op) {
     case kSetStat:
     case kFailedCall: return UpdateShape{1, 1, kNone, 1, false};
     case kSetOwner:
+    case kCopy:
     case kTruncate: return UpdateShape{1, 1, kNone, 0, false};
     case kSetFlags: return UpdateShape{1, 1, kNone, UINT32_MAX, false};
     case kSetXattr: return UpdateShape{1, 1, kXattr, 0, true};
@@ -75,6 +77,10 @@ bool is_well_formed(const TreeUpdate& update) {
   if (std::ranges::any_of(update.inodes, [](const PostImage& inode) { return inode.key.is_none(); })) return false;
   if ((update.argument & ~shape->argument_bits) != 0) return false;
   if (update.offset > INT64_MAX || update.size > INT64_MAX - update.offset) return false;
+  const FileRange& source = update.source.range;
+  if (update.op == TreeUpdate::Op::kCopy &&
+      (!source.is_valid() || source.size != update.size || source.size > kUpdateDataMax))
+    return false;
   return update.data.size() == (shape->has_data ? update.size : 0) && has_valid_names(update, shape->names);
 }
 
@@ -94,6 +100,7 @@ std::vector<std::byte> encode_update_head(const TreeUpdate& update) {
   for (const PostImage& inode : update.inodes) encoding::put(head, inode);
   encoding::put_text(head, update.name);
   encoding::put_text(head, update.new_name);
+  if (update.op == TreeUpdate::Op::kCopy) encoding::put(head, update.source);
   return head;
 }
 
@@ -108,9 +115,16 @@ Result<TreeUpdate> decode_update(std::span<const std::byte> bytes) {
       !encoding::take_text(bytes, header.new_name_size, update.new_name)) {
     return fail(EBADMSG);
   }
+  if (update.op == TreeUpdate::Op::kCopy && !encoding::take(bytes, update.source)) return fail(EBADMSG);
   update.data = bytes;
   if (!is_well_formed(update)) return fail(EBADMSG);
   return update;
+}
+
+std::optional<FileRange> copied_range(std::span<const std::byte> update) {
+  if (update.empty() || update.front() != static_cast<std::byte>(TreeUpdate::Op::kCopy)) return std::nullopt;
+  const auto decoded = decode_update(update);
+  return decoded ? std::optional(decoded->source.range) : std::nullopt;
 }
 
 }  // namespace voldfs::replica

@@ -2,11 +2,13 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
 
 #include "brick/base/result.h"
+#include "brick/replica/tree/copy_source.h"
 #include "brick/replica/tree/inode_state.h"
 #include "brick/replica/tree/item.h"
 
@@ -37,6 +39,7 @@ struct TreeUpdate {
     kAllocate = 13,
     kFailedCall = 14,
     kStore = 15,
+    kCopy = 16,
   };
 
   // The `offset` of a kSetStat. With 0 it sets the mode.
@@ -50,11 +53,14 @@ struct TreeUpdate {
   std::vector<PostImage> inodes{};
   std::string name{}, new_name{};
   std::span<const std::byte> data{};  // borrowed
+  CopySource source{};                // of a kCopy, which has no data
 };
 
 // All of the update but its data, which follows.
 std::vector<std::byte> encode_update_head(const TreeUpdate& update);
 // The result has the inodes and names that its operation needs. EBADMSG.
 Result<TreeUpdate> decode_update(std::span<const std::byte> bytes);
+// Nothing: it is no kCopy, or malformed.
+std::optional<FileRange> copied_range(std::span<const std::byte> update);
 
 }  // namespace voldfs::replica
