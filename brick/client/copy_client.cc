@@ -19,9 +19,11 @@ CopyClient::CopyClient(BrickAddress replica, ClientOptions options)
 
 bool CopyClient::is_resting() const { return boottime_ms() < rests_until_ms_; }
 
-Result<size_t> CopyClient::read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
+Result<size_t> CopyClient::read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into,
+                                uint32_t flags) {
   const bool may_begin = ++reads_ <= kReadsMax && !is_resting();
-  const auto size = may_begin ? exchange({version, offset, static_cast<uint32_t>(into.size()), {}}, into) : fail(EBUSY);
+  const auto size =
+      may_begin ? exchange({version, offset, static_cast<uint32_t>(into.size()), flags, {}}, into) : fail(EBUSY);
   --reads_;
   if (size || !may_begin || size.error().code == ESTALE) return size;
   if (const int64_t now_ms = boottime_ms(); rests_until_ms_.exchange(now_ms + kRestMs) <= now_ms)

@@ -21,7 +21,7 @@ class CopyClient {
   bool is_resting() const;
   // Up to wire::kDataMax bytes. ESTALE: the copy is not known to have `version`. EBUSY: all connections are in use, or
   // it rests.
-  Result<size_t> read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into);
+  Result<size_t> read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into, uint32_t flags = 0);
 
  private:
   static constexpr size_t kReadsMax = 32;     // at a time, each on a connection of its own

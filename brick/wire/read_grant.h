@@ -9,6 +9,9 @@ namespace voldfs::wire {
 
 // IoBody::flags of a kRead of no bytes: asks for a read grant. A reply that has one has a CopyVersion as its body.
 inline constexpr uint32_t kIoReadGrant = 64;
+// With it: the mount keeps track of its own kWrite and kWriteBack, so from now on they recall none of this session's
+// read grants. An older brick ignores it.
+inline constexpr uint32_t kIoTracksWrites = 128;
 
 // A read grant is kept and recalled under this id, because its end leaves the file's other grants valid.
 inline Id read_grant_id(Id file) {
@@ -28,12 +31,16 @@ struct CopyVersion {
 };
 static_assert(sizeof(CopyVersion) == 72);
 
+// CopyReadBody::flags: the reader writes other bytes of the file, so it may have grown, and its mtime says nothing.
+inline constexpr uint32_t kCopyReadBesideWrites = 1;
+
 // The body of a kRead at a secondary, without a session. ESTALE: the copy is not known to have this version.
 struct CopyReadBody {
   CopyVersion version;
   uint64_t offset;
   uint32_t size;  // at most kDataMax
-  uint32_t reserved[3];
+  uint32_t flags;
+  uint32_t reserved[2];
 };
 static_assert(sizeof(CopyReadBody) == 96);
 

@@ -28,7 +28,8 @@ LocalReads::LocalReads(Topology& topology, Rpc& rpc, const Grants& grants)
 std::optional<Result<size_t>> LocalReads::read(const OpenFilePtr& file, uint64_t offset, std::span<std::byte> into,
                                                const Caller& caller) {
   if (into.size() > wire::kDataMax || file->lock_lost() || file->is_closed()) return std::nullopt;
-  auto permit = find_permit(*file, into.size());
+  const OwnWrites::Range range{offset, offset + into.size()};
+  auto permit = find_permit(*file, range);
   if (!permit) return std::nullopt;
   if (!permit->copy) {
     auto asked = ask_for_permit(file, offset, caller);
@@ -36,9 +37,10 @@ std::optional<Result<size_t>> LocalReads::read(const OpenFilePtr& file, uint64_t
     permit = std::move(*asked);
     update(*file, {*permit});
   }
-  const auto size = holds(*permit) ? permit->copy->read(permit->version, offset, into) : fail(ESTALE);
-  // The file cannot have changed during the read only if the grant holds after it.
-  if (size && holds(*permit)) return size;
+  const uint32_t flags = file->own_writes().has_any() ? wire::kCopyReadBesideWrites : 0;
+  const auto size = holds(*permit) ? permit->copy->read(permit->version, offset, into, flags) : fail(ESTALE);
+  // The bytes cannot have changed during the read only if the grant holds, and covers them, after it.
+  if (size && holds(*permit)) return permit->covers(*file, range) ? std::optional(size) : std::nullopt;
   if (size != fail(EBUSY)) update(*file, {{}, 0, boottime_ms() + kGrantRestMs});
   return std::nullopt;
 }
@@ -48,11 +50,17 @@ bool LocalReads::holds(const Permit& permit) const {
          Grants::Delivery(grants_).seconds(wire::read_grant_id(permit.version.file), {&permit.grant, 1}) > 0;
 }
 
-std::optional<LocalReads::Permit> LocalReads::find_permit(const OpenFile& file, size_t read_bytes) {
+// A read past the end tells the size, which any write may have changed.
+bool LocalReads::Permit::covers(const OpenFile& file, const OwnWrites::Range& read) const {
+  return !file.own_writes().has_touched(read.end > version.size ? OwnWrites::Range{0, UINT64_MAX} : read, since);
+}
+
+std::optional<LocalReads::Permit> LocalReads::find_permit(const OpenFile& file, const OwnWrites::Range& read) {
+  if (file.own_writes().is_writing(read)) return std::nullopt;  // no permit would cover it
   const std::lock_guard lock(mutex_);
   Reader& reader = readers_[file.id()];
-  if (reader.permit.copy) return reader.permit;
-  const bool is_worth_it = ++reader.remote_reads >= kGrantWorthyReads || read_bytes >= kGrantWorthyBytes;
+  if (reader.permit.copy && reader.permit.covers(file, read)) return reader.permit;
+  const bool is_worth_it = ++reader.remote_reads >= kGrantWorthyReads || read.end - read.begin >= kGrantWorthyBytes;
   return is_worth_it && boottime_ms() >= reader.rests_until_ms ? std::optional(Permit{}) : std::nullopt;
 }
 
@@ -61,13 +69,15 @@ Result<LocalReads::Permit> LocalReads::ask_for_permit(const OpenFilePtr& file, u
   Copy copy = secondary_here(brick);
   if (!copy || copy->is_resting()) return Permit{};
   const auto make = [offset](const wire::ObjectRef& object, uint32_t open) {
-    return wire::Request(wire::Op::kRead, wire::IoBody{object, open, wire::kIoReadGrant, offset, 0, 0});
+    return wire::Request(wire::Op::kRead,
+                         wire::IoBody{object, open, wire::kIoReadGrant | wire::kIoTracksWrites, offset, 0, 0});
   };
+  const uint64_t since = file->own_writes().now();
   const auto reply = call_file(rpc_, file, false, make, file->while_locked(caller));
   if (!reply) return fail(reply.error());
   const auto version = reply->body<wire::CopyVersion>();
   if (!version || reply->asked_brick != brick) return Permit{};  // refused, or an older brick; or the file has moved
-  return Permit{grant_of(*reply), *version, std::move(copy)};
+  return Permit{grant_of(*reply), *version, std::move(copy), since};
 }
 
 // Null also if the primary is on this host.

@@ -19,7 +19,7 @@ class CopyClient;
 namespace voldfs::dht {
 
 // Reads files from the secondary on this host, under a read grant of the primary (docs/design/local-reads.md). Any
-// thread; mutex_ is a leaf.
+// thread; mutex_ comes before that of OwnWrites.
 class LocalReads {
  public:
   LocalReads(Topology& topology, Rpc& rpc, const Grants& grants);
@@ -39,7 +39,11 @@ class LocalReads {
   struct Permit {
     Grant grant;
     wire::CopyVersion version{};
-    Copy copy;  // null: there is no permit
+    Copy copy;           // null: there is no permit
+    uint64_t since = 0;  // OwnWrites::now()
+
+    // Whether none of this mount's writes can have changed what the read returns.
+    bool covers(const OpenFile& file, const OwnWrites::Range& read) const;
   };
   struct Reader {
     Permit permit;
@@ -48,8 +52,8 @@ class LocalReads {
   };
 
   Copy secondary_here(SubvolumeId brick);
-  // The open's permit. One without a copy: it is time to ask for one. Empty: it is not.
-  std::optional<Permit> find_permit(const OpenFile& file, size_t read_bytes);
+  // The open's permit for this read. One without a copy: it is time to ask for one. Empty: it is not.
+  std::optional<Permit> find_permit(const OpenFile& file, const OwnWrites::Range& read);
   Result<Permit> ask_for_permit(const OpenFilePtr& file, uint64_t offset, const Caller& caller);
   bool holds(const Permit& permit) const;
   void update(const OpenFile& file, Reader reader);

@@ -11,6 +11,7 @@
 #include "dht/files/refused_writes.h"
 #include "dht/node/durability.h"
 #include "dht/node/node.h"
+#include "dht/node/own_writes.h"
 #include "dht/route/rpc.h"
 
 namespace voldfs::dht {
@@ -46,6 +47,7 @@ class OpenFile {
   // copy of it before the release.
   unique_fd take_descriptor() { return std::move(descriptor_); }
   Durability& durability() { return *durability_; }
+  OwnWrites& own_writes() const { return *own_writes_; }
   // Call for each reply to a request through this open.
   void note_reply(uint64_t verifier, bool wrote);
   // For an fsync. Fails if writes to the file have been lost since the last call, or since this open, or before it
@@ -131,6 +133,7 @@ class OpenFile {
   static constexpr uint32_t kNeverWritten = UINT32_MAX;
   std::atomic<uint32_t> losses_at_first_write_ = kNeverWritten;
   std::shared_ptr<Durability> durability_;  // until the end
+  const std::shared_ptr<OwnWrites> own_writes_ = node_->state().own_writes();
 };
 
 }  // namespace voldfs::dht

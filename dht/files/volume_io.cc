@@ -35,6 +35,9 @@ Result<size_t> read_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std
 Result<wire::WriteReply> write_file(Rpc& rpc, const OpenFilePtr& file, uint64_t offset, std::span<const std::byte> data,
                                     uint32_t io_flags, const Caller& caller, Grant& write_grant) {
   if (file->sync_failed()) return fail(EIO);
+  // An append lands beyond the size of every read grant, where any write counts.
+  const OwnWrites::Range range{offset, offset + data.size()};
+  const OwnWrites::Write writing(file->own_writes(), {&range, 1});
   wire::WriteReply all{};
   all.offset = offset;
   do {

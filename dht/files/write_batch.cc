@@ -68,6 +68,12 @@ std::vector<WriteBatch> WriteBatch::pieces() const {
   return pieces;
 }
 
+std::vector<OwnWrites::Range> WriteBatch::ranges() const {
+  std::vector<OwnWrites::Range> ranges(extents_);
+  for (size_t extent = 0; extent < extents_; ++extent) ranges[extent] = {body_.offsets[extent], end_of(extent)};
+  return ranges;
+}
+
 wire::Request WriteBatch::request(const wire::ObjectRef& object, uint32_t open) const {
   wire::WriteBackBody body = body_;
   body.object = object, body.open = open;

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "brick/wire/message.h"
+#include "dht/node/own_writes.h"
 
 namespace voldfs::dht {
 
@@ -36,6 +37,7 @@ class WriteBatch {
   // Batches that do the same in this order, and of which each may find room without the others: one for each block of
   // the file that is written, or one for all appends; then one for the attributes.
   std::vector<WriteBatch> pieces() const;
+  std::vector<OwnWrites::Range> ranges() const;
   // Borrows the data.
   wire::Request request(const wire::ObjectRef& object, uint32_t open) const;
   std::vector<std::byte> take_storage() { return std::move(data_); }

@@ -159,6 +159,8 @@ Result<wire::Reply> WriteBuffer::call(const WriteBatch& batch, bool only_if_up, 
     request.header().flags |= hints;
     return request;
   };
+  const std::vector<OwnWrites::Range> ranges = batch.ranges();
+  const OwnWrites::Write writing(file_->own_writes(), ranges);
   return call_file(context_.rpc, file_, true, make, writer);
 }
 

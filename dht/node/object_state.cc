@@ -5,6 +5,7 @@
 
 #include "brick/base/clock.h"
 #include "dht/node/durability.h"
+#include "dht/node/own_writes.h"
 
 namespace voldfs::dht {
 
@@ -87,6 +88,13 @@ std::shared_ptr<Durability> ObjectState::durability() {
   return durability;
 }
 
+std::shared_ptr<OwnWrites> ObjectState::own_writes() {
+  const std::lock_guard lock(mutex_);
+  std::shared_ptr<OwnWrites> writes = in_use().own_writes.lock();
+  if (!writes) in_use().own_writes = writes = std::make_shared<OwnWrites>();
+  return writes;
+}
+
 bool ObjectState::is_open() const {
   const std::lock_guard lock(mutex_);
   return is_open_locked();
@@ -97,6 +105,7 @@ void ObjectState::end_open(std::shared_ptr<Durability> used) {
   const std::lock_guard lock(mutex_);
   if (!in_use_) return;
   in_use_->suspends_attr &= is_open_locked();
+  if (!is_open_locked()) in_use_->own_writes.reset();
   std::shared_ptr<Durability>& durability = in_use_->durability;
   if (durability && durability.use_count() == 1 && durability->is_clean()) durability.reset();
   if (!durability && in_use_->xattrs_changed.sequence == 0) in_use_.reset();

@@ -14,6 +14,7 @@
 namespace voldfs::dht {
 
 class Durability;
+class OwnWrites;
 
 // The cached attributes of one object, and whether this mount has it open. Of a directory
 // it holds only the extended attributes; the others are in BrickAttrs. Any thread; the mutex is a leaf.
@@ -49,6 +50,8 @@ class ObjectState {
 
   // Shared by all opens of the file through this mount. The file is open while somebody holds it.
   std::shared_ptr<Durability> durability();
+  // Shared likewise. REQUIRES: the caller holds durability()
+  std::shared_ptr<OwnWrites> own_writes();
   bool is_open() const;
   // An open has ended. `used`: what it had from durability(). Call it through Node::end_open().
   void end_open(std::shared_ptr<Durability> used);
@@ -60,6 +63,7 @@ class ObjectState {
   // Allocated on first use, because a mount knows very many files and has few of them open.
   struct InUse {
     std::shared_ptr<Durability> durability;
+    std::weak_ptr<OwnWrites> own_writes;
     Grant xattrs_changed, no_capability;
     bool suspends_attr = false;
   };

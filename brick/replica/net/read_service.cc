@@ -21,9 +21,7 @@ Result<void> ReadService::answer(const wire::RequestView& request, const server:
   cpu_.follow(body->size < server::kSpreadTransfer ? request.header.cpu : 0);
   if (buffer_.size() < body->size) buffer_.resize(body->size);
   reply.data_room = std::span(buffer_).first(body->size);
-  return read_(body->version, body->offset, reply.data_room).map([&](size_t size) {
-    reply.header.data_size = static_cast<uint32_t>(size);
-  });
+  return read_(*body, reply.data_room).map([&](size_t size) { reply.header.data_size = static_cast<uint32_t>(size); });
 }
 
 }  // namespace voldfs::replica

@@ -11,7 +11,7 @@
 namespace voldfs::replica {
 
 // As read_copy().
-using CopyReader = std::function<Result<size_t>(const wire::CopyVersion&, uint64_t offset, std::span<std::byte> into)>;
+using CopyReader = std::function<Result<size_t>(const wire::CopyReadBody& request, std::span<std::byte> into)>;
 
 // Answers the kRead requests of one connection without a session. That connection's thread only.
 class ReadService {

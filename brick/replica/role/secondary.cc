@@ -145,10 +145,10 @@ void Secondary::wake() {
   changed_.notify_all();
 }
 
-Result<size_t> Secondary::read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
+Result<size_t> Secondary::read(const wire::CopyReadBody& request, std::span<std::byte> into) {
   if (!context_.disk.is_ok()) return fail(EIO);
   const Pacer::Request of_client(context_.directory->pacer());
-  const auto size = read_copy(context_.copy, follower_, version, offset, into);
+  const auto size = read_copy(context_.copy, follower_, request, into);
   read_bytes_ += size.value_or(0);
   return size;
 }

@@ -27,7 +27,7 @@ class Secondary {
   bool has_link() const;
 
   // As read_copy(), for a mount on this host.
-  Result<size_t> read(const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into);
+  Result<size_t> read(const wire::CopyReadBody& request, std::span<std::byte> into);
   uint64_t read_bytes() const { return read_bytes_.load(); }
 
  private:

@@ -17,12 +17,16 @@ namespace voldfs::replica {
 namespace {
 
 // Size and mtime show what fsck has done to the copy. The id keeps a client out of the brick's own files.
-Result<size_t> read_if_alike(int fd, const wire::CopyVersion& version, uint64_t offset, std::span<std::byte> into) {
+Result<size_t> read_if_alike(int fd, const wire::CopyReadBody& request, std::span<std::byte> into) {
   struct stat stat {};
   if (::fstat(fd, &stat) != 0) return fail_errno();
-  if (static_cast<uint64_t>(stat.st_size) != version.size || stat.st_mtim.tv_sec != version.mtime ||
-      static_cast<uint32_t>(stat.st_mtim.tv_nsec) != version.mtime_ns || store::get_id(fd) != version.file)
-    return fail(ESTALE);
+  const wire::CopyVersion& version = request.version;
+  const uint64_t offset = request.offset, present = stat.st_size;
+  const bool is_alike = request.flags & wire::kCopyReadBesideWrites
+                            ? present >= version.size
+                            : present == version.size && stat.st_mtim.tv_sec == version.mtime &&
+                                  static_cast<uint32_t>(stat.st_mtim.tv_nsec) == version.mtime_ns;
+  if (!is_alike || store::get_id(fd) != version.file) return fail(ESTALE);
   const size_t size = std::min<uint64_t>(into.size(), version.size - std::min(offset, version.size));
   for (size_t done = 0; done < size;) {
     const ssize_t more = ::pread(fd, into.data() + done, size - done, static_cast<off_t>(offset + done));
@@ -40,8 +44,9 @@ void mark_unreadable_copy(LocalCopy& copy, const InodeKey& key) {
 
 }  // namespace
 
-Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyVersion& version, uint64_t offset,
+Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyReadBody& request,
                          std::span<std::byte> into) {
+  const wire::CopyVersion& version = request.version;
   const InodeKey key{version.key_term, version.key_serial};
   // A heal runs only between two streams, and so does a term as the primary.
   const uint64_t stream = follower.stream_number();
@@ -53,7 +58,7 @@ Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::
   };
   if (!has_version()) return fail(ESTALE);
   const auto fd = copy.tree().open_inode(key, O_RDONLY | O_NONBLOCK | O_NOATIME, S_IFREG);
-  const auto size = fd ? read_if_alike(fd->get(), version, offset, into) : fail(fd.error());
+  const auto size = fd ? read_if_alike(fd->get(), request, into) : fail(fd.error());
   if (!has_version()) return fail(ESTALE);
   if (fd && copy.tree().ctimes().doubt_of(fd->get(), key) != Doubt::kNone) {
     copy.examined().sweeps.request();

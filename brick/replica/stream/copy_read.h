@@ -8,8 +8,9 @@
 namespace voldfs::replica {
 
 // Reads a secondary's copy of a file for the holder of a read grant. The result is short only at the file's end.
-// ESTALE: the copy is not known to have `version`. A copy that the disk cannot read is marked as damaged. Any thread.
-Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyVersion& version, uint64_t offset,
+// ESTALE: the copy is not known to have that version. A copy that the disk cannot read is marked as damaged. Any
+// thread.
+Result<size_t> read_copy(LocalCopy& copy, const Follower& follower, const wire::CopyReadBody& request,
                          std::span<std::byte> into);
 
 }  // namespace voldfs::replica

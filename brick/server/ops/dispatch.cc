@@ -176,8 +176,10 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   std::optional<ReadGrants::Change> change;
   if (server.set != nullptr && bytes_changed_by(request, reply).size != 0) {
     const Id file = Footprint::of(request).files[0];
-    change.emplace(server.reads, file);
-    if (!server.reads.recall({&file, 1})) return wire::kGrace;
+    const bool is_write = operation.op == wire::Op::kWrite || operation.op == wire::Op::kWriteBack;
+    const uint64_t spared = is_write && session->tracks_writes() ? session->id() : ReadGrants::kNoSession;
+    change.emplace(server.reads, file, spared);
+    if (!server.reads.recall({&file, 1}, spared)) return wire::kGrace;
     if (session->ended()) return wire::kSessionGone;
   }
   WriteGate gate(server, *session, request);

@@ -10,11 +10,12 @@
 namespace voldfs::server {
 
 // After an error the client reads here, and meets it then.
-void offer_read_grant(ServerState& server, const Session& session, const wire::RequestView& request, uint64_t since,
+void offer_read_grant(ServerState& server, Session& session, const wire::RequestView& request, uint64_t since,
                       wire::ReplyBuilder& reply) {
   if (server.set == nullptr || request.op() != wire::Op::kRead) return;
   const auto body = request.as<wire::IoBody>();
   if (!body || !(body->flags & wire::kIoReadGrant) || body->size != 0) return;
+  if (body->flags & wire::kIoTracksWrites) session.set_tracks_writes();
   // The open keeps other sessions from getting a write grant.
   const auto file = server.store.open_files().find(session.id(), body->open);
   if (!file || file->id != body->object.id) return;

@@ -48,6 +48,8 @@ class Session {
   void set_follows_moves() { follows_moves_.store(true); }
   bool handles_barriers() const { return handles_barriers_.load(); }  // likewise, wire::kFeatureBarriers
   void set_handles_barriers() { handles_barriers_.store(true); }
+  bool tracks_writes() const { return tracks_writes_.load(); }  // wire::kIoTracksWrites
+  void set_tracks_writes() { tracks_writes_.store(true); }
   uint32_t grants_ms() const { return recalls_names() ? std::min(lease_ms_, wire::kGrantsMsMax) : lease_ms_; }
   // As touch(), and prolongs the grants too. For heartbeats and new control connections.
   void renew() {
@@ -137,7 +139,7 @@ class Session {
   std::atomic<int64_t> lease_end_;
   std::atomic<int64_t> grants_end_{boottime_ms()};
   std::atomic<bool> recalls_names_{false};
-  std::atomic<bool> follows_moves_{false}, handles_barriers_{false};
+  std::atomic<bool> follows_moves_{false}, handles_barriers_{false}, tracks_writes_{false};
   std::atomic<bool> ended_{false};
   std::atomic<bool> to_reclaim_;
   std::array<Slot, wire::kSlotsMax> slots_;
