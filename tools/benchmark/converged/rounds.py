@@ -54,10 +54,11 @@ def run_rows(site: Site, seat: str, wanted: list[str], sizes: Sizes) -> Iterator
         time.sleep(ROWS[name].rest_s)
         site.volume.machine.await_quiet()
         sample = run_at_once(site, ROWS[name], works)
+        for work in works:
+            work.remove_clone()
         if name in wanted:
             yield name, sample
     for work in works:
-        work.check_clone()
         shutil.rmtree(work.top)
 
 
