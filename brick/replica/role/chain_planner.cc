@@ -43,7 +43,6 @@ void ChainPlanner::sample_direct(int64_t now_ms, const Secondaries& secondaries)
 void ChainPlanner::sample_chain(int64_t now_ms, Chain& chain, const Secondary& middle, const Secondary& tail) {
   if (tail.is_behind || middle.delivered_bytes >= kChainBacklogBytes) chain.busy_ms = now_ms;
   if (now_ms - chain.busy_ms >= kChainAfterMs || now_ms - chain.began_ms >= kChainLifeMs) return stay_direct();
-  if (middle.uploaded_bytes > 4 * (tail.uploaded_bytes + kChainBacklogBytes)) return stay_direct();  // to change places
   if (tail.is_behind && now_ms - tail.progressed_ms >= kChainStallMs) return give_up(now_ms, tail.voter);
   const auto rate = rate_with({now_ms, middle.delivered_bytes}, kChainWindowMs);
   if (!rate) return;

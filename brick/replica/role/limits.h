@@ -53,7 +53,7 @@ inline constexpr uint64_t kChainBytesPerMsMin = 4'000;  // a slower stream stays
 inline constexpr int64_t kChainStallMs = 500, kChainWindowMs = 1'000;
 inline constexpr uint64_t kChainRatePercentMin = 110;
 inline constexpr int64_t kChainRestFirstMs = 1'000, kChainRestLastMs = 64'000;  // then, doubled up to the last
-inline constexpr int64_t kChainLifeMs = 20'000;                                 // then the direct rate is measured anew
+inline constexpr int64_t kChainLifeMs = 20'000;  // then the direct rate is measured, and the tail chosen, anew
 
 inline constexpr int64_t kMarkerLookMs = 500;
 inline constexpr int64_t kCheckpointLookMs = 500;

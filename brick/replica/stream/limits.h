@@ -6,9 +6,11 @@
 // The bounds of the stream. What happens at a bound stands beside it.
 namespace voldfs::replica {
 
-inline constexpr size_t kChunkBytes = size_t{1} << 20;     // of the resend buffer; one message carries one at most
+inline constexpr size_t kChunkBytes = size_t{1} << 20;     // of the resend buffer
 inline constexpr size_t kChunksMax = 64;                   // beyond: the oldest goes, and who needs it is healed
 inline constexpr size_t kSpareChunksMax = kChunksMax / 2;  // kept for reuse, because new pages slow a steady writer
+// A message ends with the record that reaches this size, because the middle of a chain waits for all of it.
+inline constexpr size_t kSliceBytes = size_t{256} << 10;
 
 // Beyond either, writers wait.
 inline constexpr size_t kBacklogMax = kChunksMax / 2 * kChunkBytes;  // that an awaited secondary has not applied

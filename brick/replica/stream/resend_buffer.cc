@@ -90,9 +90,11 @@ std::optional<ResendBuffer::Slice> ResendBuffer::read(Cursor& cursor) const {
   const bool is_last = cursor.chunk - dropped_ + 1 == chunks_.size();
   if (!is_last && cursor.offset == chunks_[cursor.chunk - dropped_]->used) cursor = {cursor.chunk + 1, 0};
   const std::shared_ptr<Chunk>& chunk = chunks_[cursor.chunk - dropped_];
-  Slice slice{{chunk->bytes + cursor.offset, chunk->used - cursor.offset}, chunk, chunk != chunks_.back()};
-  cursor.offset = chunk->used;
-  return slice;
+  const std::span<const std::byte> all(chunk->bytes + cursor.offset, chunk->used - cursor.offset);
+  auto rest = all.size() > kSliceBytes ? all : all.last(0);
+  while (!rest.empty() && all.size() - rest.size() < kSliceBytes) CHECK(take_record(rest));
+  cursor.offset = chunk->used - rest.size();
+  return Slice{all.first(all.size() - rest.size()), chunk, chunk != chunks_.back() || !rest.empty()};
 }
 
 Position ResendBuffer::first() const {

@@ -28,7 +28,7 @@ class ResendBuffer {
   struct Slice {
     std::span<const std::byte> bytes;
     std::shared_ptr<const Chunk> owner;
-    bool has_more = false;  // in a later chunk
+    bool has_more = false;
   };
 
   explicit ResendBuffer(Position last) { reset(last); }
