@@ -41,7 +41,8 @@ Result<void> BrickClient::Impl::fence_slots(const Standing& standing) {
   for (Slot* slot : pool.take_unsure()) {
     const auto settled = fence_slot(*slot, standing);
     slot->unsure = !settled;
-    if (!settled) all = settled;
+    if (settled) --unsure_slots;
+    else all = settled;
     pool.release(slot);
   }
   return all;
@@ -76,6 +77,7 @@ BrickAddress BrickClient::address() const { return impl_->locator.address(); }
 void BrickClient::move_to(BrickAddress address) { impl_->locator.move_to(std::move(address)); }
 bool BrickClient::is_up() const { return impl_->control.is_up(); }
 int64_t BrickClient::down_for_ms() const { return impl_->control.down_for_ms(); }
+bool BrickClient::has_unsure_requests() const { return impl_->unsure_slots.load() != 0; }
 void BrickClient::leave_unfinished() { impl_->control.leave_unfinished(); }
 uint64_t BrickClient::round_trips() const { return impl_->round_trips.load(std::memory_order_relaxed); }
 

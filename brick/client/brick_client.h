@@ -199,6 +199,7 @@ class BrickClient {
   void set_on_brick_down(OnBrickDown how, uint32_t down_timeout_ms);
 
   uint64_t round_trips() const;  // since the start, for metrics and tests
+  bool has_unsure_requests() const;  // that were given up, and may still be carried out
 
  private:
   friend class PendingCall;

@@ -23,6 +23,7 @@ struct BrickClient::Impl {
   std::atomic<OnBrickDown> on_brick_down;
   std::atomic<uint32_t> down_timeout_ms;
   std::atomic<uint64_t> round_trips{0};
+  std::atomic<uint32_t> unsure_slots{0};  // until they are fenced
   inline static std::atomic<unsigned> waiting = 0;        // for any brick
   inline static std::atomic<int64_t> next_told_full = 0;  // boottime_ms()
   ConnectionPool pool;

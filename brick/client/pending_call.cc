@@ -132,6 +132,7 @@ Result<void> PendingCall::State::end(Result<void> outcome) {
 
 void PendingCall::State::release_slot() {
   if (slot != nullptr) slot->unsure = maybe_done && !answered;
+  if (slot != nullptr && slot->unsure && slot != brick.pool.reserved()) ++brick.unsure_slots;
   if (slot != nullptr) brick.pool.release(std::exchange(slot, nullptr));
 }
 

@@ -12,10 +12,12 @@ namespace voldfs::dht {
 namespace {
 
 // A grant costs a round trip, and so does its recall. So an open asks for one only with a large read or after several
-// small ones, and not soon after it has lost one or got none.
+// small ones, and not soon after it has asked for one or lost one.
 constexpr size_t kGrantWorthyBytes = size_t{64} << 10;
 constexpr uint32_t kGrantWorthyReads = 4;
 constexpr int64_t kGrantRestMs = 100;
+
+constexpr OwnWrites::Range kWholeFile{0, UINT64_MAX};
 
 }  // namespace
 
@@ -35,13 +37,15 @@ std::optional<Result<size_t>> LocalReads::read(const OpenFilePtr& file, uint64_t
     auto asked = ask_for_permit(file, offset, caller);
     if (!asked) return fail(asked.error());
     permit = std::move(*asked);
-    update(*file, {*permit});
+    update(*file, *permit);
   }
-  const uint32_t flags = file->own_writes().has_any() ? wire::kCopyReadBesideWrites : 0;
+  const bool was_written = !permit->covers(*file, kWholeFile);
+  const uint32_t flags = was_written ? wire::kCopyReadBesideWrites : 0;
   const auto size = holds(*permit) ? permit->copy->read(permit->version, offset, into, flags) : fail(ESTALE);
   // The bytes cannot have changed during the read only if the grant holds, and covers them, after it.
   if (size && holds(*permit)) return permit->covers(*file, range) ? std::optional(size) : std::nullopt;
-  if (size != fail(EBUSY)) update(*file, {{}, 0, boottime_ms() + kGrantRestMs});
+  const bool has_met_first_write = !was_written && !permit->covers(*file, kWholeFile);  // which has moved the mtime
+  if (size != fail(EBUSY) && !has_met_first_write) update(*file, {});
   return std::nullopt;
 }
 
@@ -52,11 +56,10 @@ bool LocalReads::holds(const Permit& permit) const {
 
 // A read past the end tells the size, which any write may have changed.
 bool LocalReads::Permit::covers(const OpenFile& file, const OwnWrites::Range& read) const {
-  return !file.own_writes().has_touched(read.end > version.size ? OwnWrites::Range{0, UINT64_MAX} : read, since);
+  return !file.own_writes().has_touched(read.end > version.size ? kWholeFile : read, since);
 }
 
 std::optional<LocalReads::Permit> LocalReads::find_permit(const OpenFile& file, const OwnWrites::Range& read) {
-  if (file.own_writes().is_writing(read)) return std::nullopt;  // no permit would cover it
   const std::lock_guard lock(mutex_);
   Reader& reader = readers_[file.id()];
   if (reader.permit.copy && reader.permit.covers(file, read)) return reader.permit;
@@ -73,6 +76,8 @@ Result<LocalReads::Permit> LocalReads::ask_for_permit(const OpenFilePtr& file, u
                          wire::IoBody{object, open, wire::kIoReadGrant | wire::kIoTracksWrites, offset, 0, 0});
   };
   const uint64_t since = file->own_writes().now();
+  // A write that was given up counts as ended, and would recall nothing if it arrived after all.
+  if (topology_.subvolume(brick)->has_unsure_requests()) return Permit{};
   const auto reply = call_file(rpc_, file, false, make, file->while_locked(caller));
   if (!reply) return fail(reply.error());
   const auto version = reply->body<wire::CopyVersion>();
@@ -101,9 +106,10 @@ LocalReads::Copy LocalReads::secondary_here(SubvolumeId brick) {
   return copies.empty() || primary.empty() || copies.contains(primary) ? nullptr : copies.begin()->second;
 }
 
-void LocalReads::update(const OpenFile& file, Reader reader) {
+void LocalReads::update(const OpenFile& file, Permit permit) {
   const std::lock_guard lock(mutex_);
-  if (const auto found = readers_.find(file.id()); found != readers_.end()) found->second = std::move(reader);
+  if (const auto found = readers_.find(file.id()); found != readers_.end())
+    found->second = {std::move(permit), 0, boottime_ms() + kGrantRestMs};
 }
 
 void LocalReads::drop(const OpenFile& file) {

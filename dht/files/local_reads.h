@@ -56,7 +56,7 @@ class LocalReads {
   std::optional<Permit> find_permit(const OpenFile& file, const OwnWrites::Range& read);
   Result<Permit> ask_for_permit(const OpenFilePtr& file, uint64_t offset, const Caller& caller);
   bool holds(const Permit& permit) const;
-  void update(const OpenFile& file, Reader reader);
+  void update(const OpenFile& file, Permit permit);
 
   Topology& topology_;
   Rpc& rpc_;

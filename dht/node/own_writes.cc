@@ -23,25 +23,11 @@ uint64_t OwnWrites::now() const {
   return ended_count_;
 }
 
-bool OwnWrites::has_any() const {
-  const MutexLock lock(mutex_);
-  return ended_count_ != 0 || !under_way_.empty();
-}
-
-bool OwnWrites::is_writing(const Range& range) const {
-  const MutexLock lock(mutex_);
-  return is_under_way(range);
-}
-
 bool OwnWrites::has_touched(const Range& range, uint64_t since) const {
   const MutexLock lock(mutex_);
   if (ended_count_ - since > kEndedMax) return true;
   for (uint64_t number = since; number < ended_count_; ++number)
     if (ended_[number % kEndedMax].overlaps(range)) return true;
-  return is_under_way(range);
-}
-
-bool OwnWrites::is_under_way(const Range& range) const {
   return std::ranges::any_of(under_way_, [&](const Range* written) { return written->overlaps(range); });
 }
 

@@ -13,7 +13,7 @@ namespace voldfs::dht {
 // do not cover their bytes (docs/design/local-reads.md). Any thread.
 class OwnWrites {
  public:
-  static constexpr size_t kEndedMax = 256;  // an older range may have been anywhere
+  static constexpr size_t kEndedMax = 1024;  // an older range may have been anywhere
 
   struct Range {
     uint64_t begin = 0, end = 0;
@@ -21,7 +21,7 @@ class OwnWrites {
     bool overlaps(const Range& other) const { return begin < other.end && other.begin < end; }
   };
 
-  // Lives from before a request is sent until it has its answer.
+  // Lives from before a request is sent until it has its answer, or is given up.
   class [[nodiscard]] Write {
    public:
     // Borrows the ranges.
@@ -37,14 +37,10 @@ class OwnWrites {
 
   // Take it before the request for a grant.
   uint64_t now() const;
-  bool has_any() const;
-  bool is_writing(const Range& range) const;
   // Whether a write of the range is under way, or may have ended after `since`.
   bool has_touched(const Range& range, uint64_t since) const;
 
  private:
-  bool is_under_way(const Range& range) const REQUIRES(mutex_);
-
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::vector<const Range*> under_way_ GUARDED_BY(mutex_);
   std::vector<Range> ended_ GUARDED_BY(mutex_);  // a ring

@@ -73,6 +73,7 @@ class BrickSubvolume final : public Subvolume {
   bool is_up() const override { return get(&client::BrickClient::is_up); }
   int64_t down_for_ms() const override { return get(&client::BrickClient::down_for_ms); }
   uint64_t round_trips() const override { return get(&client::BrickClient::round_trips); }
+  bool has_unsure_requests() const override { return get(&client::BrickClient::has_unsure_requests); }
   std::string endpoint() const override {
     const client::BrickAddress address = get(&client::BrickClient::address);
     return endpoint_text(address.host, address.port);

@@ -3,12 +3,14 @@
 
 #include <fstream>
 #include <future>
+#include <random>
 
 #include "brick/client/copy_client.h"
 #include "dht/map/brick_address.h"
 #include "tests/lib/embedded_replicas.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/movers.h"
+#include "tests/lib/seed.h"
 
 // A mount beside a secondary reads one file, which another mount writes.
 namespace voldfs::test {
@@ -36,9 +38,9 @@ class LocalReadsFault : public testing::Test {
     EXPECT_EQ(code(volume.write(file, 0, std::as_bytes(std::span(text)), 0, kRoot)), 0);
     EXPECT_EQ(code(volume.setattr(file->node(), file, {}, wire::kSetMtime, kRoot)), 0);
   }
-  std::string read() {
-    std::string text(size_t{64} << 10, '\0');
-    const auto size = reader_->read(read_, 0, std::as_writable_bytes(std::span(text)), kRoot);
+  std::string read(uint64_t offset = 0, size_t bytes = size_t{64} << 10) {
+    std::string text(bytes, '\0');
+    const auto size = reader_->read(read_, offset, std::as_writable_bytes(std::span(text)), kRoot);
     return size ? text.substr(0, *size) : "error " + std::to_string(code(size));
   }
   bool reads_locally(const std::string& expected) {
@@ -74,7 +76,7 @@ class LocalReadsFault : public testing::Test {
   dht::OpenFilePtr written_, read_;
 };
 
-TEST_F(LocalReadsFault, EachKindOfChange_ByEitherMount_EndsTheGrant) {
+TEST_F(LocalReadsFault, EachKindOfChange_ByEitherMount_TakesTheNextReadToThePrimary) {
   for (const bool is_own : {false, true}) {
     dht::Volume& volume = is_own ? *reader_ : *writer_;
     const dht::OpenFilePtr& file = is_own ? read_ : written_;
@@ -90,6 +92,67 @@ TEST_F(LocalReadsFault, EachKindOfChange_ByEitherMount_EndsTheGrant) {
                     std::string(5, '\0'));
     expect_recalled(code(volume.open(file->node(), O_WRONLY | O_TRUNC, kRoot)), "");
   }
+}
+
+TEST_F(LocalReadsFault, OwnWrite_UnderWayOrDone_OnlyItsBytesAreReadAtThePrimary) {
+  server::Faults& faults = cluster_.brick(1).faults();
+  const auto requests_to_read = [&](uint64_t offset, const std::string& expected) {
+    const RequestCount requests(*reader_);
+    EXPECT_EQ(read(offset, expected.size()), expected);
+    return requests.count();
+  };
+  const dht::OpenFilePtr other = reader_->open(read_->node(), O_RDWR, kRoot).value();
+  faults.dial(wire::Op::kWrite).hold_before = 1;
+  auto writing = std::async(std::launch::async,
+                            [&] { return reader_->write(other, 3, std::as_bytes(std::span("med", 3)), 0, kRoot); });
+  EXPECT_TRUE(eventually([&] { return faults.held == 1; }));
+  EXPECT_EQ(requests_to_read(0, "fir"), 0U);
+  EXPECT_EQ(requests_to_read(2, "rs"), 1U);
+  EXPECT_TRUE(ask_for_grant());
+  faults.release = true;
+  EXPECT_TRUE(writing.get());
+  EXPECT_EQ(requests_to_read(0, "fir"), 0U);
+  EXPECT_EQ(requests_to_read(2, "rm"), 1U);
+  EXPECT_TRUE(comes_to_read_locally("firmed"));
+}
+
+TEST_F(LocalReadsFault, OwnWrite_GivenUp_NoGrantIsAskedForUntilItsSlotIsFenced) {
+  server::Faults& faults = cluster_.brick(1).faults();
+  const dht::OpenFilePtr other = reader_->open(read_->node(), O_RDWR, kRoot).value();
+  faults.dial(wire::Op::kWrite).hold_after = 1;
+  faults.dial(wire::Op::kRelease).cut_before = UINT32_MAX;
+  auto writing = std::async(std::launch::async,
+                            [&] { return reader_->write(other, 0, std::as_bytes(std::span("later", 5)), 0, kRoot); });
+  EXPECT_TRUE(eventually([&] { return faults.held == 1; }));
+  other->set_lock_lost();  // so it is not sent again
+  faults.release = true;
+  EXPECT_EQ(code(writing.get()), EIO);
+  EXPECT_FALSE(eventually([&] { return reads_locally("later"); }, std::chrono::milliseconds(400)));
+  faults.dial(wire::Op::kRelease).cut_before = 0;
+  EXPECT_TRUE(comes_to_read_locally("later"));
+}
+
+TEST_F(LocalReadsFault, OwnRandomWritesAndAppends_ReadsMatchTheModel_AndMostAreLocal) {
+  writer_->release(written_, kRoot);
+  writer_->tell_releases();
+  std::mt19937_64 random(begin_with_seed());
+  std::string model(200'000, '.');
+  write(*reader_, read_, model);
+  constexpr size_t kRounds = 1'000;
+  size_t remote = 0;
+  for (size_t round = 0; round < kRounds; ++round) {
+    const uint32_t flags = (random() % 8 == 0 ? wire::kIoAppend : 0) | (random() % 4 != 0 ? wire::kIoGather : 0);
+    const std::string data(1 + random() % 300, static_cast<char>('a' + random() % 26));
+    const size_t offset = random() % model.size(), at = flags & wire::kIoAppend ? model.size() : offset;
+    ASSERT_TRUE(reader_->write(read_, offset, std::as_bytes(std::span(data)), flags, kRoot));
+    ASSERT_TRUE(reader_->write_back(read_, kRoot));
+    model.replace(at, data.size(), data);
+    const size_t from = random() % 10 == 0 ? at : random() % model.size(), size = 1 + random() % 600;
+    const RequestCount requests(*reader_);
+    ASSERT_EQ(read(from, size), model.substr(from, size)) << "round " << round;
+    remote += requests.count();
+  }
+  EXPECT_LT(remote, kRounds / 2);
 }
 
 TEST_F(LocalReadsFault, OwnGatheredWrite_IsRead) {

@@ -28,6 +28,10 @@ unique_fd make_network_namespace() {
 
 std::string file_of_namespace(const unique_fd& fd) { return fmt::format("/proc/{}/fd/{}", ::getpid(), fd.get()); }
 
+std::string rate_limit(const std::string& device, unsigned mbit_per_s) {
+  return fmt::format("tc qdisc replace dev {} root tbf rate {}mbit burst 128k latency 20ms", device, mbit_per_s);
+}
+
 }  // namespace
 
 Hosts::Hosts(size_t count) : router_(make_network_namespace()) {
@@ -63,6 +67,18 @@ void Hosts::reconnect_all() {
   std::string script;
   for (; rules_ > 0; --rules_) script += fmt::format("ip rule delete priority {};", rules_);
   run_in_namespace(router_, script);
+}
+
+void Hosts::limit_sending(size_t host, unsigned mbit_per_s) {
+  run_in_namespace(hosts_.at(host), rate_limit("uplink", mbit_per_s));
+}
+
+void Hosts::limit_receiving(size_t host, unsigned mbit_per_s) {
+  run_in_namespace(router_, rate_limit(fmt::format("host{}", host), mbit_per_s));
+}
+
+uint64_t Hosts::sent_bytes(size_t host) {
+  return std::stoull(run_in_namespace(hosts_.at(host), "awk '/uplink:/ { print $10 }' /proc/net/dev"));
 }
 
 void Hosts::reset_connections(size_t host, uint16_t port) {

@@ -25,6 +25,9 @@ class Hosts {
   void drop(size_t from, size_t to, uint16_t port);
   void isolate(size_t host);
   void reconnect_all();
+  void limit_sending(size_t host, unsigned mbit_per_s);
+  void limit_receiving(size_t host, unsigned mbit_per_s);
+  uint64_t sent_bytes(size_t host);
   void reset_connections(size_t host, uint16_t port);  // those that it has accepted there
 
  private:

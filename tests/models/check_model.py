@@ -65,7 +65,8 @@ PLANS = {
         quick={Bounds(2, 3, 2): "NEW_BOOT WAS_IN_SYNC NOT_SERVED RECONCILE ONE_TERM OLD_HISTORY SYNC_SENT"},
         slow=[Bounds(3, 4, 2)]),
     "reads": Plan(
-        quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE"},
+        quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE "
+                                "OWN_UNDER_WAY OWN_ENDED OWN_SINCE OWN_FENCED"},
         slow=[Bounds(3, 2, 4)]),
     "views": Plan(
         quick={

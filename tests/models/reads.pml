@@ -1,5 +1,6 @@
 /* The local reads of docs/design/local-reads.md. One file has a primary, a secondary that lags as it likes, and a mount beside that
- * secondary. A third replica is always in sync. Contents are numbered in the order of their writes.
+ * secondary. A third replica is always in sync. Contents are numbered in the order of their writes. They are those of the bytes that
+ * are read, and the mount itself writes these too, without a recall.
  *
  * Checked: a local read returns a content that was the committed one at some time during the read. */
 
@@ -12,6 +13,10 @@
 #define RULE_COMMIT 7        /* The reply with the grant waits for the commit. */
 #define RULE_CHECK_AFTER 8   /* The mount looks at its grant after the read. */
 #define RULE_GRACE 9         /* A new primary changes nothing while an earlier grant may hold. */
+#define RULE_OWN_UNDER_WAY 10 /* After the read, none of the mount's own writes of these bytes is under way. */
+#define RULE_OWN_ENDED 11    /* Nor has one ended since the grant. */
+#define RULE_OWN_SINCE 12    /* That counts from the request for the grant, and not from its arrival. */
+#define RULE_OWN_FENCED 13   /* It asks for no grant while a write that it has given up may still arrive. */
 
 #define rule(name) (without != name)
 #define GARBAGE 255
@@ -32,6 +37,10 @@ mtype = { IDLE, SENT, CHECKED, READ, ANSWERED };
 mtype step = IDLE;
 byte allowed, got;                    /* a bit for each content that the read may return */
 bool stream_broke;
+
+bool is_arriving;                     /* the grant's reply */
+bool own_under_way, own_ended, own_unsure;
+byte own_index;                       /* of the write that is under way; 0: the primary has not made it */
 
 #define follows (!healing && secondary.index <= primary.index && term_at[secondary.index] == secondary.term)
 #define has_version ((!rule(RULE_POSITION) || secondary.index >= granted.index) && \
@@ -59,12 +68,25 @@ end:
   :: d_step { changing -> changing = false; written++; append(written); printf("writes %d\n", written) }
   :: d_step { committed < primary.index && (!in_sync || (follows && secondary.index > committed)) ->
        committed++; allowed = (step == IDLE -> 0 : allowed | 1 << stream[committed]); printf("commits %d\n", stream[committed]) }
-  :: d_step { step == IDLE && !holds && (!changing || !rule(RULE_NO_CHANGE)) && (committed == primary.index || !rule(RULE_COMMIT)) ->
-       holds = true; is_recorded = true; granted.term = primary.term; granted.index = primary.index; printf("grants\n") }
+  :: d_step { step == IDLE && (!holds || own_ended) && (!own_unsure || !rule(RULE_OWN_FENCED)) &&
+              (!changing || !rule(RULE_NO_CHANGE)) && (committed == primary.index || !rule(RULE_COMMIT)) ->
+       holds = true; is_recorded = true; granted.term = primary.term; granted.index = primary.index;
+       is_arriving = true; own_ended = false; printf("grants\n") }
+  :: d_step { is_arriving -> is_arriving = false; own_ended = own_ended && rule(RULE_OWN_SINCE) }
   :: d_step { holds -> holds = false; is_recorded = false; in_grace = false; printf("the grant is recalled, or runs out\n") }
   :: d_step { faults > 0 -> /* The third replica takes over, without what was not committed. */
        faults--; primary.term++; primary.index = committed; append(stream[committed]);
+       own_index = (own_index > committed -> 0 : own_index);
        changing = false; is_recorded = false; in_grace = holds && rule(RULE_GRACE); printf("failover\n") }
+
+  /* The mount's own write. It is sent again if a failover has lost it. */
+  :: d_step { changes > 0 && !own_under_way && !own_unsure -> changes--; own_under_way = true; printf("the mount sends a write\n") }
+  :: d_step { (own_under_way || own_unsure) && own_index == 0 && !in_grace ->
+       written++; append(written); own_index = primary.index; printf("writes the mount's %d\n", written) }
+  :: d_step { own_under_way && own_index != 0 && committed >= own_index ->
+       own_under_way = false; own_index = 0; own_ended = true; printf("the mount's write returns\n") }
+  :: d_step { own_under_way -> own_under_way = false; own_ended = true; own_unsure = true; printf("the mount gives its write up\n") }
+  :: d_step { own_unsure -> own_unsure = false; own_index = 0; printf("its slot is fenced\n") }
 
   /* The secondary. */
   :: d_step { follows && secondary.index < primary.index ->
@@ -78,11 +100,12 @@ end:
        printf("the heal ends\n") }
 
   /* A read. A refused one goes to the primary, which views.pml covers. */
-  :: d_step { step == IDLE && reads > 0 && holds -> reads--; step = SENT; allowed = 1 << stream[committed]; printf("a read begins\n") }
+  :: d_step { step == IDLE && reads > 0 && holds && !is_arriving -> reads--; step = SENT; allowed = 1 << stream[committed]; printf("a read begins\n") }
   :: d_step { step == SENT && has_version -> step = CHECKED }
   :: d_step { step == CHECKED -> step = READ; got = secondary.content; printf("the secondary reads %d\n", got) }
   :: d_step { step == READ && has_version && (!stream_broke || !rule(RULE_SAME_STREAM)) -> step = ANSWERED }
-  :: d_step { step == ANSWERED && (holds || !rule(RULE_CHECK_AFTER)) ->
+  :: d_step { step == ANSWERED && (holds || !rule(RULE_CHECK_AFTER)) &&
+              (!own_under_way || !rule(RULE_OWN_UNDER_WAY)) && (!own_ended || !rule(RULE_OWN_ENDED)) ->
        assert(got != GARBAGE && (allowed >> got & 1));
        assert(!(witness && got != 0 && primary.term != 0));
        end_read() }

@@ -21,6 +21,7 @@ namespace {
 constexpr const char* kRegisterXattr = "user.register";
 constexpr std::chrono::milliseconds kReaderRest{1};  // cached reads would take a whole CPU
 constexpr std::chrono::milliseconds kCalmRest{250};  // long enough for readers to ask for a read grant again
+constexpr std::chrono::milliseconds kOwnRest{40};    // the same for the writer's own mount
 constexpr uint64_t kRoundsOfProgress = 5;
 constexpr uint64_t kRoundsOfASync = 4;
 
@@ -41,8 +42,10 @@ HistoryClients::HistoryClients(const std::vector<std::filesystem::path>& mounts)
   for (size_t i = 0; i < mounts.size(); ++i) clients_[i].directory = mounts[i] / "history";
   const std::filesystem::path& directory = clients_.front().directory;
   std::filesystem::create_directory(directory);
-  for (const char* name : {"bytes", "calm", "attribute", "appended"}) EXPECT_TRUE(std::ofstream(directory / name));
-  for (const char* name : {"bytes", "calm"}) std::filesystem::resize_file(directory / name, sizeof(RegisterBlock));
+  for (const char* name : {"bytes", "calm", "own", "attribute", "appended"})
+    EXPECT_TRUE(std::ofstream(directory / name));
+  for (const char* name : {"bytes", "calm", "own"})
+    std::filesystem::resize_file(directory / name, sizeof(RegisterBlock));
   const uint64_t zero = 0;
   EXPECT_EQ(fails(::setxattr((directory / "attribute").c_str(), kRegisterXattr, &zero, sizeof zero, 0)), 0);
   std::filesystem::create_symlink("0", directory / "link");
@@ -50,19 +53,22 @@ HistoryClients::HistoryClients(const std::vector<std::filesystem::path>& mounts)
     threads_.emplace_back([this, i](const std::stop_token& stop) { write_until_stopped(i, stop); });
     threads_.emplace_back([this, i](const std::stop_token& stop) { read_until_stopped(i, stop); });
   }
-  threads_.emplace_back([this](const std::stop_token& stop) { write_calmly_until_stopped(stop); });
+  for (const Register which : {kCalmBytes, kOwnBytes})
+    threads_.emplace_back([this, which](const std::stop_token& stop) { write_alone_until_stopped(which, stop); });
 }
 
 // Size and mtime stay, so only its position shows that a copy is old.
-void HistoryClients::write_calmly_until_stopped(const std::stop_token& stop) {
-  const unique_fd calm(::open((clients_.front().directory / "calm").c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC));
+void HistoryClients::write_alone_until_stopped(Register which, const std::stop_token& stop) {
+  const bool is_calm = which == kCalmBytes;
+  const auto path = is_calm ? clients_.front().directory / "calm" : clients_.back().directory / "own";
+  const unique_fd file(::open(path.c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC));
   const std::array<timespec, 2> times{};
-  for (RegisterBlock block; !stop.stop_requested(); std::this_thread::sleep_for(kCalmRest)) {
+  for (RegisterBlock block; !stop.stop_requested(); std::this_thread::sleep_for(is_calm ? kCalmRest : kOwnRest)) {
     const int64_t begin = history_time_ns();
-    block.value = ++last_calm_value_;
-    ASSERT_EQ(::pwrite(calm.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
-    record(kCalmBytes, true, block.value, begin);
-    ASSERT_EQ(fails(::futimens(calm.get(), times.data())), 0);
+    block.value = ++(is_calm ? last_calm_value_ : last_own_value_);
+    ASSERT_EQ(::pwrite(file.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
+    record(which, true, block.value, begin);
+    ASSERT_EQ(fails(::futimens(file.get(), times.data())), 0);
   }
 }
 
@@ -112,17 +118,16 @@ void HistoryClients::read_until_stopped(size_t index, const std::stop_token& sto
   const std::filesystem::path& directory = clients_[index].directory;
   const unique_fd bytes(::open((directory / "bytes").c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
   const unique_fd calm(::open((directory / "calm").c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
+  const unique_fd own(::open((directory / "own").c_str(), O_RDONLY | O_DIRECT | O_CLOEXEC));
   for (RegisterBlock block; !stop.stop_requested(); std::this_thread::sleep_for(kReaderRest)) {
-    int64_t begin = history_time_ns();
-    ASSERT_EQ(::pread(bytes.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
-    record(kBytes, false, block.value, begin);
-
-    begin = history_time_ns();
-    ASSERT_EQ(::pread(calm.get(), &block, sizeof block, 0), kRegisterBlockSize) << errno;
-    record(kCalmBytes, false, block.value, begin);
+    for (const auto& [which, fd] : {std::pair(kBytes, bytes.get()), {kCalmBytes, calm.get()}, {kOwnBytes, own.get()}}) {
+      const int64_t asked = history_time_ns();
+      ASSERT_EQ(::pread(fd, &block, sizeof block, 0), kRegisterBlockSize) << errno;
+      record(which, false, block.value, asked);
+    }
 
     uint64_t value = 0;
-    begin = history_time_ns();
+    int64_t begin = history_time_ns();
     ASSERT_GT(::getxattr((directory / "attribute").c_str(), kRegisterXattr, &value, sizeof value), 0) << errno;
     record(kAttribute, false, value, begin);
 
@@ -158,8 +163,8 @@ void HistoryClients::check() {
     EXPECT_GT(histories_.at(which).size(), last_value_) << "nothing was read";
     EXPECT_EQ(find_stale_read(histories_.at(which)), "") << "register " << int{which};
   }
-  EXPECT_EQ(find_linearizability_violation(histories_[kBytes]), "");
-  EXPECT_EQ(find_linearizability_violation(histories_[kCalmBytes]), "");
+  for (const Register which : {kBytes, kCalmBytes, kOwnBytes})
+    EXPECT_EQ(find_linearizability_violation(histories_.at(which)), "") << "register " << int{which};
   check_appends();
 }
 

@@ -15,10 +15,10 @@
 
 namespace voldfs::test {
 
-// A writer and a reader on each mount, which record what they see of four shared registers: a file's bytes, those of a
-// file that is written so seldom that it is read locally, an extended attribute, and a symbolic link that renames
-// replace. The writers also append to one file, and make and remove directories. Any error fails the test. One thread
-// controls it.
+// A writer and a reader on each mount, which record what they see of five shared registers: a file's bytes, those of a
+// file that is written so seldom that it is read locally, those of one that only the last mount writes, an extended
+// attribute, and a symbolic link that renames replace. The writers also append to one file, and make and remove
+// directories. Any error fails the test. One thread controls it.
 class HistoryClients {
  public:
   // The recall of a name from a busy kernel may take 3.5 s without any fault, which would count as a pause.
@@ -37,7 +37,7 @@ class HistoryClients {
   void check();
 
  private:
-  enum Register : uint8_t { kBytes, kCalmBytes, kAttribute, kLink, kRegisters };
+  enum Register : uint8_t { kBytes, kCalmBytes, kOwnBytes, kAttribute, kLink, kRegisters };
   struct Client {
     std::filesystem::path directory;
     std::atomic<uint64_t> rounds = 0;
@@ -45,13 +45,13 @@ class HistoryClients {
   };
 
   void write_until_stopped(size_t index, const std::stop_token& stop);
-  void write_calmly_until_stopped(const std::stop_token& stop);
+  void write_alone_until_stopped(Register which, const std::stop_token& stop);
   void read_until_stopped(size_t index, const std::stop_token& stop);
   void record(Register which, bool is_write, uint64_t value, int64_t begin_ns);
   void check_appends() const;
 
   std::vector<Client> clients_;
-  std::atomic<uint64_t> last_value_ = 0, last_calm_value_ = 0;
+  std::atomic<uint64_t> last_value_ = 0, last_calm_value_ = 0, last_own_value_ = 0;
   std::mutex mutex_;
   std::array<std::vector<RegisterAccess>, kRegisters> histories_;  // guarded by mutex_
   std::vector<std::jthread> threads_;

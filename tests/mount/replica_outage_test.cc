@@ -15,8 +15,10 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/eventually.h"
 #include "tests/lib/files.h"
+#include "tests/lib/programs.h"
 #include "tests/lib/seed.h"
 #include "tests/lib/time_scale.h"
+#include "tests/mount/bulk_writer.h"
 #include "tests/mount/history_clients.h"
 #include "tests/mount/replicated_site.h"
 
@@ -209,6 +211,107 @@ TEST_F(ReplicaOutageFaultSlow, Link_Flaps_NoHealIsNeeded) {
   EXPECT_TRUE(set().await_settled());
   EXPECT_EQ(set().peer_status(victim).at("heals"), heals);
 }
+
+// The same clients, beside a writer that fills the servers' ports.
+class ReplicaChainFault : public ReplicaOutageFault {
+ protected:
+  static constexpr unsigned kPortMbit = 120;
+
+  void SetUp() override {
+    start(Replicas::kThree);
+    for (size_t host = 0; host < set().size(); ++host) hosts().limit_sending(host, kPortMbit);
+    writer_.emplace(outside_ / "bulk");
+    ASSERT_TRUE(await_chain());
+  }
+  void TearDown() override {
+    const std::string& content = writer_->stop();
+    ReplicaOutageFault::TearDown();
+    EXPECT_TRUE(set().await_settled());
+    for (size_t i = 0; i < set().size(); ++i) EXPECT_TRUE(read_text(set().path(i) / "bulk") == content) << i;
+  }
+
+  // Until the middle's port has carried the stream for a while.
+  bool await_chain() {
+    primary_ = set().primary();
+    const std::array before{hosts().sent_bytes(0), hosts().sent_bytes(1), hosts().sent_bytes(2)};
+    const auto is_chained = [&] {
+      tail_ = (primary_ + (is_relayed((primary_ + 1) % 3) ? 1 : 2)) % 3, middle_ = 3 - primary_ - tail_;
+      return is_relayed(tail_) && hosts().sent_bytes(middle_) > before.at(middle_) + (4U << 20) && is_relayed(tail_);
+    };
+    return eventually(is_chained, std::chrono::seconds(90));
+  }
+  bool is_relayed(size_t replica) { return set().peer_status(replica).value("relayed", false); }
+  nlohmann::json view() { return set().status(primary_)["view"]; }
+
+  void expect_only_dropped(size_t victim, const char* cause) {
+    const auto begun = std::chrono::steady_clock::now();
+    EXPECT_TRUE(eventually([&] { return view()["in_sync"].size() == 2; }));
+    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begun;
+    fmt::print("dropped after {:.1f} s\n", took.count());
+    EXPECT_TRUE(in_time(took.count(), 10.0 * time_scale()));
+    EXPECT_EQ(set().peer_status(victim)["slow"], cause);
+    EXPECT_TRUE(clients_->await_progress(kOutside));
+    EXPECT_EQ(set().peer_status(3 - primary_ - victim)["state"], "in-sync");
+    EXPECT_EQ(set().primary(), primary_);
+  }
+  void expect_direct_with_all(const nlohmann::json& view_before) {
+    EXPECT_TRUE(eventually([&] { return !is_relayed(tail_); }, std::chrono::seconds(5)));
+    EXPECT_TRUE(clients_->await_progress(kOutside));
+    EXPECT_EQ(view(), view_before);
+  }
+  Hosts& hosts() { return site_->hosts(); }
+
+  std::optional<BulkWriter> writer_;
+  size_t primary_ = 0, middle_ = 0, tail_ = 0;
+};
+
+TEST_F(ReplicaChainFault, Middle_Killed_HistoriesAreLinearizable) { survive(Outage::kKill, middle_); }
+
+TEST_F(ReplicaChainFault, Middle_CutOffFromTheTail_NobodyLeaves_AndTheChainReturns) {
+  const nlohmann::json before = view();
+  hosts().drop(middle_, tail_);
+  hosts().drop(tail_, middle_);
+  expect_direct_with_all(before);
+  hosts().reconnect_all();
+  EXPECT_TRUE(await_chain());
+}
+
+using ReplicaChainFaultSlow = ReplicaChainFault;
+
+TEST_F(ReplicaChainFaultSlow, LinkToTheTail_SlowerThanDirectStreams_NobodyLeaves) {
+  const nlohmann::json before = view();
+  hosts().limit_sending(middle_, kPortMbit / 4);
+  expect_direct_with_all(before);
+}
+
+class SlowInChainFaultSlow : public ReplicaChainFault, public testing::WithParamInterface<bool> {
+ protected:
+  size_t victim() const { return GetParam() ? middle_ : tail_; }
+};
+
+TEST_P(SlowInChainFaultSlow, Link_ThatReplicaIsDropped) {
+  hosts().limit_receiving(victim(), 4);
+  expect_only_dropped(victim(), "link");
+  hosts().limit_receiving(victim(), kPortMbit);
+}
+
+TEST_P(SlowInChainFaultSlow, Disk_ThatReplicaIsDropped) {
+  site_->freeze_disk(victim());
+  expect_only_dropped(victim(), "disk");
+  site_->thaw_disk(victim());
+}
+
+INSTANTIATE_TEST_SUITE_P(Replica, SlowInChainFaultSlow, testing::Bool(),
+                         [](const auto& each) { return std::string(each.param ? "Middle" : "Tail"); });
+
+class EachOutageInChainFaultSlow : public ReplicaChainFault, public testing::WithParamInterface<NamedOutage> {};
+
+TEST_P(EachOutageInChainFaultSlow, Primary) { survive(GetParam().outage, primary_); }
+TEST_P(EachOutageInChainFaultSlow, Middle) { survive(GetParam().outage, middle_); }
+TEST_P(EachOutageInChainFaultSlow, Tail) { survive(GetParam().outage, tail_); }
+
+INSTANTIATE_TEST_SUITE_P(Replica, EachOutageInChainFaultSlow, testing::ValuesIn(kOutages),
+                         [](const auto& each) { return std::string(each.param.name); });
 
 }  // namespace
 }  // namespace voldfs::test

@@ -37,6 +37,7 @@ class ReplicatedSite {
 
   MountedVolume& volume() { return volume_; }
   ReplicaProcesses& set() { return volume_.replicas(0); }
+  Hosts& hosts() { return hosts_; }
 
   void inflict(Outage outage, size_t victim);
   // Ends every outage, and waits until the set has settled.
@@ -46,6 +47,9 @@ class ReplicatedSite {
   // Takes all of the disk's free space, as another program would, and gives it back.
   void fill_disk(size_t replica);
   void free_disk(size_t replica);
+  // Makes every change of the disk wait, and go on.
+  void freeze_disk(size_t replica) { run_at_disk(replica, "fsfreeze --freeze $d"); }
+  void thaw_disk(size_t replica) { run_at_disk(replica, "fsfreeze --unfreeze $d"); }
 
  private:
   void drop_packets(Outage outage, size_t victim);

@@ -17,6 +17,7 @@ from upgrade import tree
 NAMES = [f"{directory}/file{number}" for directory in ("a", "b") for number in range(12)]
 WRITE_MAX = 20_000  # bytes
 FILE_MAX = 200_000  # bytes; a longer file is replaced
+COPY_MIN = 140_000  # bytes, which replicas would copy by themselves
 PACE_S = 0.03  # between two rounds, to leave CPU time to the daemons
 ROUNDS_MIN = 12  # between two checkpoints
 LOCKS: dict[str, Callable[[int, int], object]] = {"fcntl": fcntl.lockf, "flock": fcntl.flock}
@@ -85,7 +86,8 @@ class Worker:
     def change_a_file(self) -> None:
         name, other = self.rng.sample(NAMES, 2)
         path, data = self.files / name, self.rng.randbytes(self.rng.randrange(1, WRITE_MAX))
-        action = self.rng.choice(("write", "write", "append", "append", "rename", "rename", "replace", "unlink"))
+        action = self.rng.choice(("write", "write", "append", "append", "rename", "rename", "replace", "unlink",
+                                  "copy"))
         if name not in self.model or len(self.model[name]) > FILE_MAX or action == "replace":
             path.write_bytes(data)
             self.model[name] = data
@@ -100,6 +102,12 @@ class Worker:
             with open(path, "ab") as file:
                 file.write(data)
             self.model[name] += data
+        elif action == "copy":
+            data = self.model[name] = self.model[other] = data + self.rng.randbytes(COPY_MIN)
+            path.write_bytes(data)
+            with open(path, "rb") as source, open(self.files / other, "wb") as target:
+                while os.copy_file_range(source.fileno(), target.fileno(), len(data)):
+                    pass
         elif action == "rename":
             path.rename(self.files / other)
             self.model[other] = self.model.pop(name)

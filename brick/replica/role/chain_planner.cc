@@ -28,6 +28,9 @@ void ChainPlanner::stay_direct() {
 }
 
 void ChainPlanner::sample_direct(int64_t now_ms, const Secondaries& secondaries) {
+  // One may be slow. A chain would keep both busy, and so erase the evidence.
+  if (std::ranges::any_of(secondaries, &Secondary::is_late) && !std::ranges::all_of(secondaries, &Secondary::is_behind))
+    rests_until_ms_ = std::max(rests_until_ms_, now_ms + kChainRestFirstMs);
   if (std::ranges::none_of(secondaries, waits_for_wire)) return stay_direct();
   const uint64_t bytes = (secondaries[0].delivered_bytes + secondaries[1].delivered_bytes) / 2;
   const auto rate = rate_with({now_ms, bytes}, kChainAfterMs);
@@ -47,8 +50,7 @@ void ChainPlanner::sample_chain(int64_t now_ms, Chain& chain, const Secondary& m
   const auto rate = rate_with({now_ms, middle.delivered_bytes}, kChainWindowMs);
   if (!rate) return;
   if (*rate * 100 < chain.direct_bytes_per_ms * kChainRatePercentMin) return give_up(now_ms, tail.voter);
-  // In the first window the middle may only have run ahead of the tail.
-  if (now_ms - chain.began_ms >= 3 * kChainWindowMs) rest_ms_ = kChainRestFirstMs;
+  if (!tail.is_late) rest_ms_ = kChainRestFirstMs;  // otherwise the middle may only have run ahead
 }
 
 std::optional<uint64_t> ChainPlanner::rate_with(const Sample& sample, int64_t window_ms) {

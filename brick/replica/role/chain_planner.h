@@ -19,9 +19,9 @@ class ChainPlanner {
   struct Secondary {
     Id voter;
     Transit transit{};
-    uint64_t delivered_bytes = 0;  // by the primary's link to it, since the sample before
-    uint64_t uploaded_bytes = 0;   // lately, by the mounts on its host
-    bool is_behind = false;
+    uint64_t delivered_bytes = 0;             // by the primary's link to it, since the sample before
+    uint64_t uploaded_bytes = 0;              // lately, by the mounts on its host
+    bool is_behind = false, is_late = false;  // as in Pace
     int64_t progressed_ms = 0;
   };
   using Secondaries = std::array<Secondary, 2>;

@@ -53,12 +53,12 @@ void DamageResponse::suspect(const InodeKey& key) {
   if (term_.commits.is_closed()) term_.sequencer.cut();  // or the successor would replay what this copy has answered
 }
 
-Result<void> DamageResponse::check_copies(const Item& item) {
+Result<void> DamageResponse::judge_copies(const Item& item, bool skips_busy) {
   const store::RootScope root;
   // It is about to connect, or to be removed.
   const auto is_missing = [](const MemberState& member) { return member.is_in_sync && !member.can_succeed(); };
   if (std::ranges::any_of(membership_.members(), is_missing)) return fail(EBUSY);
-  const auto found = compare({.keys = {item.inode}, .begin = item.begin, .end = item.end, .skips_busy = true});
+  const auto found = compare({.keys = {item.inode}, .begin = item.begin, .end = item.end, .skips_busy = skips_busy});
   if (!found) return fail(found.error());
   const auto& [voters, difference] = *found;
   if (!difference) return {};
@@ -71,11 +71,13 @@ Result<void> DamageResponse::check_copies(const Item& item) {
   return fail(EBUSY);
 }
 
-// In a tie, clients get the primary's copy. check_copies() has had that marked.
-Result<void> DamageResponse::met_difference(const Item& item) {
+// In a tie, clients get the primary's copy. The comparison has had that marked.
+Result<void> DamageResponse::doubt_own(const Item& item) {
   bool is_undecided = true;
-  wait_while([&] { return is_undecided = check_copies(item) == fail(EBUSY); },
-             boottime_ms() + term_.context.patience.disk_hang_ms());
+  do {
+    wait_while([&] { return is_undecided = judge_copies(item, /*skips_busy=*/false) == fail(EBUSY); },
+               boottime_ms() + term_.context.patience.disk_hang_ms());
+  } while (is_undecided && !term_.commits.is_serving() && !term_.commits.is_closed());
   if (!is_undecided) return {};
   if (term_.commits.is_closed()) term_.sequencer.cut();  // as in suspect()
   return fail(EIO);

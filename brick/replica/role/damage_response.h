@@ -25,8 +25,9 @@ class DamageResponse final : public DamageSink {
   Result<bool> vouch(int fd, const InodeKey& key, Doubt tolerated) override {
     return touches_.vouch(fd, key, tolerated, {});
   }
-  Result<void> check_copies(const Item& item) override;
-  Result<void> met_difference(const Item& item) override;
+  Result<void> check_copies(const Item& item) override { return judge_copies(item, /*skips_busy=*/true); }
+  void doubt_others(const InodeKey& key) override { verifier_.suspect(key); }
+  Result<void> doubt_own(const Item& item) override;
 
   // The kernel has found damaged metadata, and the inode is not known. `name`: the request's, if any.
   void met_corruption(std::string_view name);
@@ -39,6 +40,7 @@ class DamageResponse final : public DamageSink {
   void cancel() { opener_.cancel(); }
 
  private:
+  Result<void> judge_copies(const Item& item, bool skips_busy);
   // One inode, with the secondaries that are in sync and answer. EBUSY: try again.
   Result<TouchResponse::Compared> compare(const VerifyScope& scope);
   Result<std::unique_ptr<Panel>> take_panel();

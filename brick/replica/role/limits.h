@@ -46,7 +46,7 @@ inline constexpr uint64_t kSeekMs = 2;
 inline constexpr int64_t kSoughtLastsMs = 60'000;
 
 // The ChainPlanner. A chain begins when a link has had a backlog for kChainAfterMs, and ends when it was idle as long.
-inline constexpr uint64_t kChainBacklogBytes = uint64_t{256} << 10;
+inline constexpr uint64_t kChainBacklogBytes = uint64_t{64} << 10;
 inline constexpr int64_t kChainAfterMs = 200;
 inline constexpr uint64_t kChainBytesPerMsMin = 4'000;  // a slower stream stays direct, which shows who is slow
 // It is given up if the tail stands still, or if its rate within a window is less than this share of the direct one.

@@ -217,7 +217,7 @@ void Membership::plan_chain(const SetGoal& goal, bool may_act) {
     const Pace& pace = member.pace;
     if (state.can_succeed() && (state.follower.features & kLinkChain) && !pace.is_suspect()) {
       fit.push_back({state.peer.voter, pace.transit(), pace.delivered_bytes(),
-                     term_.uploads.bytes_from(goal.find(member.replica)->host), pace.is_behind(),
+                     term_.uploads.bytes_from(goal.find(member.replica)->host), pace.is_behind(), pace.is_late(),
                      state.follower.progressed_ms});
     }
   }

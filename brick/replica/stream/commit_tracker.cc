@@ -8,6 +8,14 @@
 #include "brick/replica/stream/limits.h"
 
 namespace voldfs::replica {
+namespace {
+
+// One that is not awaited would have no vote if its source differed.
+bool takes_copies(const FollowerState& follower, uint64_t link_features) {
+  return follower.is_awaited && (link_features & kLinkCopies) != 0;
+}
+
+}  // namespace
 
 template <class Predicate>
 bool CommitTracker::all_awaited(Predicate holds) const {
@@ -67,19 +75,23 @@ bool CommitTracker::await_synced(uint64_t index) {
   return !is_closed_;
 }
 
-bool CommitTracker::have_all_read(const RangeDigest& own) const {
+CommitTracker::Tally CommitTracker::tally(const RangeDigest& own) const {
   const MutexLock lock(mutex_);
-  return all_awaited([&](const Entry& follower) {
+  Tally tally;
+  for (const auto& [voter, follower] : followers_) {
+    if (!follower.is_awaited) continue;
     const auto found = follower.digests.find(own.index);
-    return found != follower.digests.end() && found->second == own.digest;
-  });
+    if (found == follower.digests.end()) ++tally.missing;
+    else ++(found->second == own.digest ? tally.same : tally.different);
+  }
+  return tally;
 }
 
-bool CommitTracker::do_all_stream_with(uint64_t link_feature) const {
+bool CommitTracker::do_all_take_copies() const {
   const MutexLock lock(mutex_);
   return std::ranges::all_of(followers_, [&, first = buffer_.first().index](const auto& each) {
     const Entry& follower = each.second;
-    return follower.is_streaming ? (follower.features & link_feature) != 0 : follower.kept_after < first;
+    return follower.is_streaming ? takes_copies(follower, follower.features) : follower.kept_after < first;
   });
 }
 
@@ -184,6 +196,7 @@ std::optional<ResendBuffer::Cursor> CommitTracker::attach(Link& link, Position p
   const auto cursor = buffer_.find(position);
   if (!cursor) return std::nullopt;
   Entry& follower = entry(link.peer());
+  if (buffer_.has_copy_after(position.index) && !takes_copies(follower, link.features())) return std::nullopt;
   may_have_served_ = true;
   follower.link = &link;
   follower.features = link.features();

@@ -19,7 +19,7 @@ struct FollowerState {
   Report report;            // its last in this term
   uint64_t kept_after = 0;  // the resend buffer keeps the records after this index for it, as long as they fit
   uint64_t features = 0;    // of its link
-  Id middle;                // the secondary that passes the records on to it; none: the primary sends them
+  Id middle{};              // the secondary that passes the records on to it; none: the primary sends them
   bool is_streaming = false;
   bool is_awaited = false;
   bool is_slow = false;        // no writer waits for it to catch up
@@ -52,10 +52,13 @@ class CommitTracker {
   // stream.
   bool drain(int64_t timeout_ms);
 
-  // After await_synced(): whether each awaited secondary has sent this digest.
-  bool have_all_read(const RangeDigest& own) const;
-  // Whether each secondary that could continue from the buffer has a stream with this feature.
-  bool do_all_stream_with(uint64_t link_feature) const;
+  // After await_synced(): how many awaited secondaries have sent this digest, another one, and none.
+  struct Tally {
+    size_t same = 0, different = 0, missing = 0;
+  };
+  Tally tally(const RangeDigest& own) const;
+  // As UpdateSink::takes_copies().
+  bool do_all_take_copies() const;
 
   StreamGate& gate() { return gate_; }
   bool is_serving() const;

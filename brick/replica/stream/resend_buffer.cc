@@ -33,6 +33,7 @@ void ResendBuffer::reset(Position last) {
   const MutexLock lock(mutex_);
   while (!chunks_.empty()) drop_oldest();
   add_chunk(last);
+  last_copy_ = 0;
 }
 
 void ResendBuffer::append(Position position, std::initializer_list<std::span<const std::byte>> parts,
@@ -50,6 +51,7 @@ void ResendBuffer::append(Position position, std::initializer_list<std::span<con
   }
   chunk.charged += size;
   chunk.last = position;
+  if (copied_bytes != 0) last_copy_ = position.index;
 }
 
 // A cursor at the end of a chunk still names that chunk, so it goes only when a later record is not needed either.
@@ -73,11 +75,12 @@ std::optional<std::pair<Position, ResendBuffer::Cursor>> ResendBuffer::locate(ui
   for (size_t number = chunks_.size(); number-- != 0;) {
     const Chunk& chunk = *chunks_[number];
     if (chunk.before.index > index) continue;
-    if (chunk.before.index == index) return std::pair(chunk.before, Cursor{dropped_ + number, 0});
+    if (chunk.before.index == index) return std::pair(chunk.before, Cursor{dropped_ + number, 0, index});
     std::span<const std::byte> rest(chunk.bytes, chunk.used);
     while (const auto record = take_record(rest)) {
       const Position position = record->header.position;
-      if (position.index == index) return std::pair(position, Cursor{dropped_ + number, chunk.used - rest.size()});
+      if (position.index == index)
+        return std::pair(position, Cursor{dropped_ + number, chunk.used - rest.size(), index});
     }
     break;
   }
@@ -88,11 +91,11 @@ std::optional<ResendBuffer::Slice> ResendBuffer::read(Cursor& cursor) const {
   const MutexLock lock(mutex_);
   if (cursor.chunk < dropped_) return std::nullopt;
   const bool is_last = cursor.chunk - dropped_ + 1 == chunks_.size();
-  if (!is_last && cursor.offset == chunks_[cursor.chunk - dropped_]->used) cursor = {cursor.chunk + 1, 0};
+  if (!is_last && cursor.offset == chunks_[cursor.chunk - dropped_]->used) cursor = {cursor.chunk + 1, 0, cursor.index};
   const std::shared_ptr<Chunk>& chunk = chunks_[cursor.chunk - dropped_];
   const std::span<const std::byte> all(chunk->bytes + cursor.offset, chunk->used - cursor.offset);
-  auto rest = all.size() > kSliceBytes ? all : all.last(0);
-  while (!rest.empty() && all.size() - rest.size() < kSliceBytes) CHECK(take_record(rest));
+  auto rest = all;
+  for (; !rest.empty() && all.size() - rest.size() < kSliceBytes; ++cursor.index) CHECK(take_record(rest));
   cursor.offset = chunk->used - rest.size();
   return Slice{all.first(all.size() - rest.size()), chunk, chunk != chunks_.back() || !rest.empty()};
 }
@@ -105,6 +108,11 @@ Position ResendBuffer::first() const {
 Position ResendBuffer::last() const {
   const MutexLock lock(mutex_);
   return chunks_.back()->last;
+}
+
+bool ResendBuffer::has_copy_after(uint64_t index) const {
+  const MutexLock lock(mutex_);
+  return last_copy_ > index;
 }
 
 size_t ResendBuffer::bytes_after(uint64_t index) const {

@@ -23,6 +23,7 @@ class ResendBuffer {
   struct Cursor {
     uint64_t chunk = 0;
     size_t offset = 0;
+    uint64_t index = 0;  // of the record before it
   };
   // Whole records. They stay valid while the slice lives.
   struct Slice {
@@ -50,6 +51,8 @@ class ResendBuffer {
 
   Position first() const;  // the oldest position that find() knows
   Position last() const;
+  // Whether a record after `index` copies bytes.
+  bool has_copy_after(uint64_t index) const;
   // The memory of the chunks that hold records after `index`.
   size_t bytes_after(uint64_t index) const;
 
@@ -62,7 +65,8 @@ class ResendBuffer {
   mutable Mutex<LockLevel::kLeaf> mutex_;
   std::deque<std::shared_ptr<Chunk>> chunks_ GUARDED_BY(mutex_);  // never empty
   std::vector<std::shared_ptr<Chunk>> spare_ GUARDED_BY(mutex_);
-  uint64_t dropped_ GUARDED_BY(mutex_) = 0;  // the number of the first chunk
+  uint64_t dropped_ GUARDED_BY(mutex_) = 0;    // the number of the first chunk
+  uint64_t last_copy_ GUARDED_BY(mutex_) = 0;  // index
 };
 
 }  // namespace voldfs::replica

@@ -95,14 +95,23 @@ size_t Sequencer::await_turn_to_copy(size_t bytes) {
   return commits_.gate().await_turn({monotonic_us(), kEagerBytes, /*is_divisible=*/true}, bytes);
 }
 
-Result<bool> Sequencer::read_everywhere(const FileRange& range, const RangeReader& read) {
+Result<SourceState> Sequencer::read_everywhere(const FileRange& range, const RangeReader& read) {
   const Ticket change = changes_.enter();
   const Position position = add(RecordKind::kCover, {}, struct_bytes(range));
   changes_.leave(change);
   commits_.flush();
-  return digest_of_range(range, read).map([&](uint64_t own) {
-    return commits_.await_synced(position.index) && commits_.have_all_read({position.index, own});
-  });
+  const auto own = digest_of_range(range, read);
+  if (!own) return fail(own.error());
+  // At the end of the term the request has to finish, and only the updates' own digests check it.
+  if (!commits_.await_synced(position.index)) return SourceState::kShared;
+  const auto [same, different, missing] = commits_.tally({position.index, *own});
+  if (different == 0) return missing == 0 ? SourceState::kShared : SourceState::kOtherInDoubt;
+  changes_.await_entered();
+  const MutexLock lock(mutex_);
+  if (!changed_inodes_.may_have_changed_after(range.file, position.index))
+    return same != 0 ? SourceState::kOtherInDoubt : SourceState::kOwnInDoubt;
+  // They have read at different times. Each update has its own digest, and a majority settles its refusal.
+  return missing == 0 && same + different >= 2 ? SourceState::kShared : SourceState::kUnknown;
 }
 
 void Sequencer::end(Ticket ticket) {

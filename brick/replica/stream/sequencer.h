@@ -30,8 +30,8 @@ class Sequencer final : public UpdateSink {
               std::span<const InodeCtime> ctimes) override;
   void end(Ticket ticket) override;
   size_t await_turn_to_copy(size_t bytes) override;
-  bool takes_copies() const override { return commits_.do_all_stream_with(kLinkCopies); }
-  Result<bool> read_everywhere(const FileRange& range, const RangeReader& read) override;
+  bool takes_copies() const override { return commits_.do_all_take_copies(); }
+  Result<SourceState> read_everywhere(const FileRange& range, const RangeReader& read) override;
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override;
   void disk_failed(Error error, std::span<const Item> items) override;
 

@@ -23,13 +23,9 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
   ReportHead last;
   Id middle;
   for (;;) {
-    // Not before the first report, because the stream goes on from the last one.
-    if (const Id wanted = commits.middle_of(link.peer()); wanted != middle && last.applied != 0) {
+    if (const Id wanted = commits.middle_of(link.peer()); wanted != middle) {
       middle = wanted;
       if (const auto sent = link.send(kStreamMiddle, {struct_bytes(middle)}); !sent) return sent.error();
-      const auto reported = buffer.find_after(last.applied);
-      if (!reported) return Error(ENOBUFS);
-      cursor = *reported;
     }
     const auto slice = middle.is_none() ? buffer.read(cursor) : ResendBuffer::Slice{};
     if (!slice) return Error(ENOBUFS);
@@ -57,6 +53,8 @@ Error send_stream(Link& link, ResendBuffer::Cursor cursor, const ResendBuffer& b
       heard_ms = boottime_ms();
       const bool is_news = report->checkpointed != last.checkpointed || report->is_stopping != last.is_stopping;
       last = static_cast<const ReportHead&>(*report);
+      // It may have got further through a middle. This comes first, because the report lets the buffer be trimmed.
+      if (last.applied > cursor.index) cursor = buffer.find_after(last.applied).value_or(cursor);
       commits.take_report(link.peer(), std::move(*report));
       if (is_news) news();
     }

@@ -27,6 +27,14 @@ struct CopySource {
 };
 static_assert(sizeof(CopySource) == 40);
 
+// What the replicas in sync have found in a range that is to be copied.
+enum class SourceState : uint8_t {
+  kShared,        // each can copy its own
+  kUnknown,       // they could not be compared
+  kOtherInDoubt,  // a secondary cannot read it, or stands alone with its bytes
+  kOwnInDoubt,    // the primary stands alone with its bytes
+};
+
 // Of at most kUpdateDataMax bytes. `before`: that of the pieces before them.
 uint64_t digest_of_piece(std::span<const std::byte> piece, uint64_t before = 0);
 

@@ -22,8 +22,10 @@ class DamageSink {
   virtual Result<bool> vouch(int /*fd*/, const InodeKey&, Doubt /*tolerated*/) { return false; }
   // See store::Disk.
   virtual Result<void> check_copies(const Item&) { return {}; }
-  // Not all replicas have read the same data. EIO: this copy must not be used.
-  virtual Result<void> met_difference(const Item&) { return {}; }
+  // Another replica's copy may be damaged. Does not wait.
+  virtual void doubt_others(const InodeKey&) {}
+  // The other replicas have read other data. EIO: this copy must not be used.
+  virtual Result<void> doubt_own(const Item&) { return {}; }
 
   static DamageSink& none() {
     static DamageSink sink;

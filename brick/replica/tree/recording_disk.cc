@@ -229,18 +229,24 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
 
 Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t size) {
   if (size < kComparedCopyMin || !recorder_->sink.takes_copies()) return InodeKey();
-  const auto key = recorder_->ensure_key(fd);
-  if (!key) return key;
+  const auto key = recorder_->tree.key_of(fd);
+  if (!key) return key.error().code == ENODATA ? InodeKey() : key;  // no other replica has it
   const FileRange range{*key, offset, size};
   const auto read = [&](std::span<std::byte> into, uint64_t at) -> Result<size_t> {
     const ssize_t got = pread(fd, into, static_cast<off_t>(at));
     if (got < 0) return fail_errno();
     return static_cast<size_t>(got);
   };
-  const auto is_shared =
+  const auto state =
       reconcile(fd, offset, offset + size).and_then([&] { return recorder_->sink.read_everywhere(range, read); });
-  if (!is_shared) return fail(is_shared.error());
-  return *is_shared ? key : recorder_->damage.met_difference(range.item()).map([] { return InodeKey(); });
+  if (!state) return fail(state.error());
+  if (*state == SourceState::kOtherInDoubt) recorder_->damage.doubt_others(*key);
+  if (*state != SourceState::kOwnInDoubt) return *state == SourceState::kShared ? *key : InodeKey();
+  // The comparison reads the disks, and so must the copy.
+  return recorder_->damage.doubt_own(range.item()).map([&] {
+    ::posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
+    return InodeKey();
+  });
 }
 
 // Without the source's key it is a read and a write.

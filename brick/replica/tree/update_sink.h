@@ -34,11 +34,12 @@ class UpdateSink {
   virtual void end(Ticket ticket) = 0;
   // Call outside of any change, before `bytes` are copied between files. Returns how many to copy now.
   virtual size_t await_turn_to_copy(size_t bytes) { return bytes; }
-  // Whether every replica that may get the next update knows kCopy. No heal ends within a change.
+  // Whether every replica that may get the next update is in sync, and knows kCopy. No heal ends within a change.
   virtual bool takes_copies() const { return false; }
-  // Has all replicas in sync read the range at once, this one by `read`. Returns whether each has the same bytes as
-  // this one. Outside of any change.
-  virtual Result<bool> read_everywhere(const FileRange& /*range*/, const RangeReader& /*read*/) { return false; }
+  // Has all replicas in sync read the range at once, this one by `read`. Outside of any change.
+  virtual Result<SourceState> read_everywhere(const FileRange& /*range*/, const RangeReader& /*read*/) {
+    return SourceState::kUnknown;
+  }
 
   // Runs `local`, while the secondaries sync the same inode, and waits for all. Outside of any change. If `local`
   // fails, the primary hands over where it can.

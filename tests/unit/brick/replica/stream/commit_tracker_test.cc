@@ -19,11 +19,13 @@ bool still_waits(const auto& future) {
 class IdleLink final : public Link {
  public:
   const Id& peer() const override { return voter_; }
-  uint64_t features() const override { return kLinkFeatures; }
+  uint64_t features() const override { return known; }
   Result<void> send(uint16_t, std::initializer_list<std::span<const std::byte>>) override { return {}; }
   Result<Message> receive(int64_t) override { return fail(EAGAIN); }
   void wake() override {}
   void shut_down() override {}
+
+  uint64_t known = kLinkFeatures;
 
  private:
   const Id voter_ = Id::random();
@@ -77,6 +79,46 @@ TEST_F(CommitTrackerTest, Reply_WaitsForALostReplica_UntilAViewExcludesIt) {
   EXPECT_TRUE(still_waits(reply));
   store_view({first_.peer()});
   EXPECT_TRUE(reply.get());
+}
+
+TEST_F(CommitTrackerTest, OlderRelease_IsNoTail_AndGetsNoCopy) {
+  EXPECT_TRUE(commits_.do_all_take_copies());
+  commits_.detach(second_.peer());
+  EXPECT_FALSE(commits_.do_all_take_copies()) << "it may return with any release";
+  second_.known = kLinkCtimes;
+  ASSERT_TRUE(commits_.attach(second_, kLast));
+  EXPECT_FALSE(commits_.do_all_take_copies());
+  commits_.set_middle(second_.peer(), first_.peer());
+  EXPECT_TRUE(commits_.middle_of(second_.peer()).is_none());
+}
+
+TEST_F(CommitTrackerTest, Chain_EndsWithTheTerm) {
+  commits_.set_middle(second_.peer(), first_.peer());
+  EXPECT_EQ(commits_.middle_of(second_.peer()), first_.peer());
+  commits_.close();
+  EXPECT_TRUE(commits_.middle_of(second_.peer()).is_none());
+}
+
+TEST_F(CommitTrackerTest, CopyInTheBuffer_ReachesNoOlderReleaseAndNoReplicaOutOfSync) {
+  constexpr Position kCopy{1, 5};
+  buffer_.append(kCopy, {struct_bytes(RecordHeader{kCopy, RecordKind::kUpdate, 0, 0, 0})}, 1);
+  EXPECT_TRUE(commits_.attach(first_, kLast));
+  first_.known = kLinkCtimes;
+  EXPECT_FALSE(commits_.attach(first_, kLast));
+  store_view({first_.peer()});
+  EXPECT_FALSE(commits_.attach(second_, kLast));
+  EXPECT_TRUE(commits_.attach(second_, kCopy));
+  EXPECT_FALSE(commits_.do_all_take_copies());
+}
+
+TEST_F(CommitTrackerTest, Digests_CountForTheirOwnRecord) {
+  for (const uint64_t index : {5, 6, 7}) commits_.take_digest(first_.peer(), {index, 42});
+  commits_.take_digest(second_.peer(), {5, 42});
+  commits_.take_digest(second_.peer(), {6, 43});
+  EXPECT_EQ(commits_.tally({5, 42}).same, 2U);
+  EXPECT_EQ(commits_.tally({5, 43}).different, 2U);
+  EXPECT_EQ(commits_.tally({6, 42}).different, 1U);
+  EXPECT_EQ(commits_.tally({7, 42}).missing, 1U);
 }
 
 TEST_F(CommitTrackerTest, Reply_WaitsForTheLease) {

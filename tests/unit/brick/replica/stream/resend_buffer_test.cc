@@ -47,6 +47,23 @@ TEST_F(ResendBufferTest, Find_RefusesAnotherHistory) {
   EXPECT_FALSE(buffer_.find({1, 9}));
 }
 
+TEST_F(ResendBufferTest, Slice_EndsWithALargeRecord) {
+  add({2, 11});
+  add({2, 12}, kSliceBytes);
+  add({2, 13});
+  auto cursor = buffer_.find_after(10).value();
+  EXPECT_TRUE(buffer_.read(cursor).value().has_more);
+  EXPECT_EQ(cursor.index, 12U);
+  EXPECT_EQ(indexes_from(cursor), std::vector<uint64_t>{13});
+}
+
+TEST_F(ResendBufferTest, CopiedBytes_CountAgainstTheBounds) {
+  for (Position position{1, 11}; position.index < 12 + kChunksMax; ++position.index)
+    buffer_.append(position, {struct_bytes(RecordHeader{position, RecordKind::kUpdate, 0, 0, 0})}, kOneAChunk);
+  EXPECT_EQ(buffer_.bytes_after(0), kChunksMax * kChunkBytes);
+  EXPECT_FALSE(buffer_.find({1, 10}));
+}
+
 TEST_F(ResendBufferTest, Trim_KeepsTheCursorOfAReaderThatHasAll) {
   add({1, 11}, kOneAChunk);
   auto cursor = buffer_.find({1, 11}).value();

@@ -8,6 +8,8 @@
 #include <thread>
 
 #include "brick/replica/tree/applier.h"
+#include "brick/replica/tree/limits.h"
+#include "brick/replica/tree/update_codec.h"
 #include "brick/store/disk/attr.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/xattr.h"
@@ -35,6 +37,10 @@ struct RecordedPair {
   ssize_t write(const unique_fd& file, size_t size, off_t offset, int flags = 0) {
     return disk.pwrite(file.get(), std::vector(size, std::byte{'x'}), offset, flags);
   }
+  ssize_t copy_range(const unique_fd& from, off_t from_offset, const unique_fd& to, off_t to_offset, size_t size) {
+    return disk.copy_file_range(from.get(), &from_offset, to.get(), &to_offset, size);
+  }
+  bool has_sent_copy() const { return copied_range(sink.updates.back().bytes).has_value(); }
   InodeKey key(const unique_fd& file) const { return primary.tree().key_of(file.get()).value(); }
 
   void apply() {
@@ -66,7 +72,8 @@ struct RecordedPair {
       EXPECT_EQ(describe_ctimes(primary.tree()), describe_ctimes(secondary.tree()));
       EXPECT_EQ(touched_paths(primary.tree()) + touched_paths(secondary.tree()), "");
     }
-    EXPECT_EQ(applied_ops.size(), 14U) << "every operation but kStore";
+    applied_ops.erase(static_cast<int>(TreeUpdate::Op::kCopy));  // few copies are large enough
+    EXPECT_EQ(applied_ops.size(), 14U) << "every other operation but kStore";
   }
 
   const store::RootScope root;
@@ -81,6 +88,37 @@ class RecordingDiskTest : public testing::Test, public RecordedPair {};
 
 TEST_F(RecordingDiskTest, RandomCalls_TreesStayEqual) { run_randomly(1, 100, 80); }
 TEST_F(RecordingDiskTest, RandomCallsOfFourThreads_TreesStayEqual) { run_randomly(4, 10, 500); }
+
+TEST_F(RecordingDiskTest, Copy_NamesItsSource_OnlyIfAllHaveThat) {
+  constexpr ssize_t kSize = kUpdateDataMax + 7;
+  const unique_fd source = create("source"), target = create("target");
+  ASSERT_EQ(write(source, kSize, 5), kSize);
+  for (const unique_fd* to : {&target, &source}) {
+    ASSERT_EQ(copy_range(source, 3, *to, 2 * kSize, kSize), kSize);
+    EXPECT_TRUE(has_sent_copy());
+  }
+  sink.source_state = SourceState::kOtherInDoubt;
+  ASSERT_EQ(copy_range(source, 0, target, 0, kSize), kSize);
+  EXPECT_FALSE(has_sent_copy());
+  sink.source_state = SourceState::kShared;
+  sink.before_begin = [&] { disk.ftruncate(source.get(), kComparedCopyMin); };
+  ASSERT_EQ(copy_range(source, 0, target, 1, kSize), ssize_t{kComparedCopyMin});
+  sink.before_begin = [&] { disk.unlinkat(primary.root(), "source", 0); };
+  ASSERT_EQ(copy_range(source, 0, target, 2, kSize), ssize_t{kComparedCopyMin});
+  EXPECT_FALSE(has_sent_copy());
+  expect_equal();
+}
+
+TEST_F(RecordingDiskTest, Copy_OfOtherBytesThanThePrimarys_IsRefused) {
+  const unique_fd source = create("source"), target = create("target");
+  ASSERT_GT(write(source, kUpdateDataMax, 0), 0);
+  apply();
+  const unique_fd rotten(::openat(secondary.root(), "source", O_WRONLY | O_CLOEXEC));
+  ASSERT_EQ(::pwrite(rotten.get(), "?", 1, 1'000), 1);
+  ASSERT_GT(copy_range(source, 0, target, 0, kUpdateDataMax), 0);
+  EXPECT_TRUE(applier.apply(sink.updates.back().bytes).value().has_value());
+  EXPECT_EQ(read_stat(open_entry(secondary.root(), "target")->get())->size, 0U);
+}
 
 TEST_F(RecordingDiskTest, SparseFileDeviceAndAtime_AreKept) {
   const unique_fd file = create("file");

@@ -149,6 +149,11 @@ class CollectingSink : public UpdateSink {
     updates.push_back(std::move(update));
   }
   void end(Ticket) override { EXPECT_TRUE(std::exchange(under_way(), std::nullopt)); }
+  bool takes_copies() const override { return true; }
+  Result<SourceState> read_everywhere(const FileRange& range, const RangeReader& read) override {
+    EXPECT_FALSE(under_way());
+    return digest_of_range(range, read).map([this](uint64_t) { return source_state; });
+  }
   Result<void> sync(const InodeKey& inode, SyncScope scope, const std::function<Result<void>()>& local) override {
     EXPECT_FALSE(under_way());
     const std::lock_guard lock(mutex_);
@@ -160,6 +165,7 @@ class CollectingSink : public UpdateSink {
     failures.emplace_back(items.begin(), items.end());
   }
 
+  SourceState source_state = SourceState::kShared;
   int refusal = 0;                     // an errno for begin()
   std::function<void()> before_begin;  // runs once
   std::vector<Appended> updates;

@@ -5,6 +5,7 @@
 #include "brick/base/disk/xattr_names.h"
 #include "brick/replica/tree/item_codec.h"
 #include "brick/replica/tree/key_map.h"
+#include "brick/replica/tree/limits.h"
 
 namespace voldfs::replica {
 namespace {
@@ -19,6 +20,20 @@ TEST(UpdateCodec, Allocate_HasItsDocumentedBytesAndNoOtherLength) {
   for (size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(decode_update(std::span(bytes).first(size)));
   bytes.emplace_back();
   EXPECT_FALSE(decode_update(bytes));
+}
+
+TEST(UpdateCodec, Copy_HasItsDocumentedBytesAndABoundedSource) {
+  TreeUpdate copy{
+      .op = TreeUpdate::Op::kCopy, .offset = 2, .size = 3, .inodes = {{{4, 5}}}, .source = {{{6, 7}, 8, 3}, 9}};
+  const auto bytes = encode_update_head(copy);
+  const std::vector<uint64_t> words{0x110, 2, 3, 4, 5, 0, 0, 0, 0, 0, 0, 0, 0, 6, 7, 8, 3, 9};
+  EXPECT_TRUE(std::ranges::equal(bytes, std::as_bytes(std::span(words))));
+  EXPECT_EQ(encode_update_head(decode_update(bytes).value()), bytes);
+  for (size_t size = 0; size < bytes.size(); ++size) EXPECT_FALSE(copied_range(std::span(bytes).first(size)));
+  for (const FileRange& wrong : {FileRange{{}, 8, 3}, {{6, 7}, INT64_MAX, 3}, {{6, 7}, 8, kUpdateDataMax + 1}}) {
+    copy.source.range = wrong, copy.size = wrong.size;
+    EXPECT_FALSE(decode_update(encode_update_head(copy)));
+  }
 }
 
 TEST(UpdateCodec, UpdateThatLeavesTheTreeOrLacksAPart_IsRefused) {
