@@ -99,6 +99,35 @@ TEST_F(ReplicaCopyFaultSlow, RandomRanges_WhileServersFail_MatchTheModel) {
   expect_everywhere(model);
 }
 
+class BusyCopyHarmFaultSlow : public DamagedVolume, public testing::WithParamInterface<size_t> {};
+
+// The first comparison proves nothing of a file that changes, so the update itself meets the damage.
+TEST_P(BusyCopyHarmFaultSlow, Source_IsNeitherSpreadNorHidden) {
+  start(Replicas::kThree);
+  fill();
+  volume().stop_brick(0);
+  ASSERT_NO_FATAL_FAILURE(on_image(set().path(GetParam()), kBlockChanged.script));
+  volume().start_brick(0);
+  hand_over(0);
+  const std::string& content = contents_["copy"] = contents_[path_of(0)];
+  through_mount([&](const std::filesystem::path& root) {
+    const unique_fd source(::open((root / path_of(0)).c_str(), O_WRONLY | O_DIRECT | O_CLOEXEC));
+    std::atomic<int> writes = 0;
+    const auto write = [&](const std::stop_token& stop) {
+      for (; !stop.stop_requested(); ++writes) ASSERT_EQ(::pwrite(source.get(), content.data(), 512, 0), 512) << errno;
+    };
+    const std::array writers{std::jthread(write), std::jthread(write), std::jthread(write)};
+    EXPECT_TRUE(eventually([&] { return writes > 10; }));
+    EXPECT_EQ(copy_within(root / path_of(0), root / "copy", content.size()), 0);
+  });
+  EXPECT_TRUE(eventually([&] { return told(GetParam()).find("settled /dir/0") != std::string::npos; }));
+  expect_all_repaired();
+  EXPECT_EQ(told(1 - GetParam()) + told(2), "");
+}
+
+INSTANTIATE_TEST_SUITE_P(Replica, BusyCopyHarmFaultSlow, testing::Values(0, 1),
+                         [](const auto& each) { return std::string(each.param == 0 ? "Primary" : "Secondary"); });
+
 using CopyHarmCase = std::tuple<Replicas, bool, DiskHarm>;  // with whether the primary is harmed
 
 class ReplicaCopyHarmFaultSlow : public DamagedVolume, public testing::WithParamInterface<CopyHarmCase> {};
