@@ -67,7 +67,7 @@ PLANS = {
     "reads": Plan(
         quick={Bounds(1, 1, 2): "POSITION TERM EXACT SAME_STREAM RECALL_FIRST NO_CHANGE COMMIT CHECK_AFTER GRACE "
                                 "OWN_UNDER_WAY OWN_ENDED OWN_SINCE OWN_FENCED"},
-        slow=[Bounds(3, 2, 4)]),
+        slow=[Bounds(3, 2, 3), Bounds(2, 2, 4)]),
     "views": Plan(
         quick={
             Bounds(1, 1, 1, replicas=3): "COMMIT LEASE WAIT_FOR_ADDED WAIT_FOR_REMOVED HEAL_FIRST SUCCESSION DIRECTION "

@@ -79,7 +79,7 @@ CommitTracker::Tally CommitTracker::tally(const RangeDigest& own) const {
   const MutexLock lock(mutex_);
   Tally tally;
   for (const auto& [voter, follower] : followers_) {
-    if (!follower.is_awaited) continue;
+    if (!takes_copies(follower, follower.features)) continue;
     const auto found = follower.digests.find(own.index);
     if (found == follower.digests.end()) ++tally.missing;
     else ++(found->second == own.digest ? tally.same : tally.different);
@@ -89,6 +89,7 @@ CommitTracker::Tally CommitTracker::tally(const RangeDigest& own) const {
 
 bool CommitTracker::do_all_take_copies() const {
   const MutexLock lock(mutex_);
+  if (is_closed_) return false;  // nobody would settle a refusal
   return std::ranges::all_of(followers_, [&, first = buffer_.first().index](const auto& each) {
     const Entry& follower = each.second;
     return follower.is_streaming ? takes_copies(follower, follower.features) : follower.kept_after < first;

@@ -52,7 +52,7 @@ class CommitTracker {
   // stream.
   bool drain(int64_t timeout_ms);
 
-  // After await_synced(): how many awaited secondaries have sent this digest, another one, and none.
+  // After await_synced(): how many awaited secondaries with kLinkCopies have sent this digest, another one, and none.
   struct Tally {
     size_t same = 0, different = 0, missing = 0;
   };

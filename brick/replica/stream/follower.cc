@@ -8,6 +8,7 @@
 #include "brick/base/check.h"
 #include "brick/base/clock.h"
 #include "brick/base/disk/disk_health.h"
+#include "brick/replica/heal/inode_path.h"
 #include "brick/replica/heal/salvage.h"
 #include "brick/replica/stream/disputed_items.h"
 #include "brick/replica/tree/item_codec.h"
@@ -35,6 +36,16 @@ std::vector<Item> with_linked_file(const Tree& tree, const RecordView& record, s
   const auto update = is_link && items.size() == 1 ? decode_update(record.body) : fail(ENOENT);
   if (!update || tree.key_at(tree.dot(), "open") == update->inodes[0].key) return {};
   return {items[0], {Item::Kind::kAttributes, update->inodes[1].key}};
+}
+
+// The copies of a marked inode are compared when this replica is back in sync.
+void mark_tied(LocalCopy& copy, const InodeKey& file) {
+  QuarantineEntry entry{.path = path_of(copy.tree(), file),
+                        .reason = "A client has copied this file, and the primary has read other bytes.",
+                        .inode = file};
+  entry.mark = Mark::kTied;
+  if (const auto marked = copy.quarantine().raise(entry); !marked)
+    spdlog::warn("dispute_unwritten error={}", marked.error().code);
 }
 
 }  // namespace
@@ -187,6 +198,10 @@ Result<void> Follower::apply_update(UpdateApplier& applier, const RecordView& re
   if (applied) {
     spdlog::warn("update_refused position={}", position);
     refused_ = {opening_.term, position_, disputed_items(record), applied->value_or(Conflict{}), is_confirmed(record)};
+    // A refusal can be lost without a majority, so a comparison judges the source. The target's digest says nothing of
+    // it.
+    if (const auto source = copied_range(record.body))
+      refused_ = {opening_.term, position_, {items.begin(), items.end()}, {}, false, source->file};
     if (!may_refuse_) concede();
   } else if (error == ESTALE || error == ENOENT || error == EUCLEAN) {
     copy_.concede(disputed_items(record),
@@ -205,10 +220,8 @@ bool Follower::is_withheld(const RecordView& record) const {
   return copy_.quarantine().mark_of(changed_file(record)) == Mark::kWithheld;
 }
 
-// The digest of a copy's target says nothing of its source.
 bool Follower::is_confirmed(const RecordView& record) const {
-  return !copied_range(record.body) &&
-         standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
+  return standing_of(copy_.examined(), changed_file(record), false) == Standing::kConfirmed;
 }
 
 const Follower::Refused* Follower::refused() const {
@@ -216,7 +229,9 @@ const Follower::Refused* Follower::refused() const {
 }
 
 void Follower::concede() {
-  if (const Refused* lost = refused())
+  const Refused* const lost = refused();
+  if (lost != nullptr && !lost->source.is_none()) mark_tied(copy_, lost->source);
+  if (lost != nullptr)
     copy_.concede(lost->items, as_last_copy("A change did not fit this copy, and the primary's copy has prevailed."));
   refused_.reset();
 }

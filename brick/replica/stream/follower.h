@@ -49,6 +49,7 @@ class Follower {
     std::vector<Item> items;
     Conflict conflict;
     bool is_confirmed = false;  // see Greeting
+    InodeKey source{};          // of a copy
   };
   // These two are for the thread that may call follow(). Null: the copy has not stopped at a refused update.
   const Refused* refused() const;

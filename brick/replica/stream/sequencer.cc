@@ -102,8 +102,7 @@ Result<SourceState> Sequencer::read_everywhere(const FileRange& range, const Ran
   commits_.flush();
   const auto own = digest_of_range(range, read);
   if (!own) return fail(own.error());
-  // At the end of the term the request has to finish, and only the updates' own digests check it.
-  if (!commits_.await_synced(position.index)) return SourceState::kShared;
+  if (!commits_.await_synced(position.index)) return SourceState::kUnknown;
   const auto [same, different, missing] = commits_.tally({position.index, *own});
   if (different == 0) return missing == 0 ? SourceState::kShared : SourceState::kOtherInDoubt;
   changes_.await_entered();

@@ -228,7 +228,7 @@ ssize_t RecordingDisk::copy_file_range(int from, off_t* from_offset, int to, off
 }
 
 Result<InodeKey> RecordingDisk::compare_source(int fd, uint64_t offset, size_t size) {
-  if (size < kComparedCopyMin || !recorder_->sink.takes_copies()) return InodeKey();
+  if (size < kComparedCopyMin) return InodeKey();
   const auto key = recorder_->tree.key_of(fd);
   if (!key) return key.error().code == ENODATA ? InodeKey() : key;  // no other replica has it
   const FileRange range{*key, offset, size};

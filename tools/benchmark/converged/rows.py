@@ -21,7 +21,7 @@ PAGE = random.Random(0).randbytes(9000)
 BLOCK = random.Random(1).randbytes(MIB)
 WRITER_HEAD_START_S = 0.5
 WRITER_FILE_MIB = 256
-STREAMS = 4
+STREAMED_FILES = 16
 
 
 class Sizes(NamedTuple):
@@ -71,7 +71,8 @@ class Work:
         return timed(self.sizes.file_mib, lambda: self.write_large("large", self.sizes.file_mib))
 
     def write_streams(self) -> Done:
-        done = repeat(STREAMS, lambda n: self.write_large(f"large{n}", self.sizes.file_mib // STREAMS), STREAMS)
+        mib = self.sizes.file_mib // STREAMED_FILES
+        done = repeat(STREAMED_FILES, lambda n: self.write_large(f"large{n}", mib), threads=4)
         return done._replace(amount=self.sizes.file_mib)
 
     def clone(self, command: str = "cp large clone") -> Done:
