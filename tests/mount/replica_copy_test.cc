@@ -123,6 +123,7 @@ TEST_P(BusyCopyHarmFaultSlow, Source_IsNeitherSpreadNorHidden) {
   EXPECT_TRUE(eventually([&] { return told(GetParam()).find("settled /dir/0") != std::string::npos; }));
   expect_all_repaired();
   EXPECT_EQ(told(1 - GetParam()) + told(2), "");
+  fmt::print("{}", told(GetParam()));  // with /copy after a refusal
 }
 
 INSTANTIATE_TEST_SUITE_P(Replica, BusyCopyHarmFaultSlow, testing::Values(0, 1),
