@@ -100,7 +100,7 @@ struct Store::Impl {
   Explained<void> check_index(bool moved);
 };
 
-Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
+Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options, const BeforeChanges& before) {
   RootScope scope;
   const auto has = [&options](const char* name) { return exists_at(AT_FDCWD, (options.path + name).c_str(), 0); };
   if (options.init && has("/.") == true && has("/.voldfs/brick.json") == false) {
@@ -116,13 +116,16 @@ Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options) {
         "has replicas in the volume map, but is none of them yet: start it once with --init --first_replica."));
   }
   if (auto done = probe_for_existing_brick(directory.dot(), options.path); !done) return explain(done.error());
+  if (auto done = before ? before(*opened) : Explained<void>(); !done) return explain(done.error());
   auto impl = std::make_unique<Impl>(options, std::move(*opened));
   if (auto done = impl->open(); !done) return explain(done.error());
   return std::unique_ptr<Store>(new Store(std::move(impl)));
 }
 
-Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options, PrimaryStore primary) {
+Explained<std::unique_ptr<Store>> Store::open(const StoreOptions& options, PrimaryStore primary,
+                                              const BeforeChanges& before) {
   RootScope scope;
+  if (auto done = before ? before(primary.directory) : Explained<void>(); !done) return explain(done.error());
   auto impl = std::make_unique<Impl>(options, primary.directory);
   impl->primary = std::move(primary);
   if (auto done = impl->open(); !done) return explain(done.error());

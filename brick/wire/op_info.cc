@@ -5,6 +5,7 @@
 #include "brick/wire/barriers.h"
 #include "brick/wire/quota.h"
 #include "brick/wire/scrub.h"
+#include "brick/wire/snapshot.h"
 #include "brick/wire/steps.h"
 
 namespace voldfs::wire {
@@ -187,6 +188,12 @@ constexpr OpInfo describe(Op op) {
     case Op::kQuota:
       return changes_nothing(op, "quota", sizeof(QuotaBody), kHasName | kHasData, Repeat::kAgain, Reach::kNone,
                              Tells::kNone);
+    case Op::kSnapshotRead:
+      return changes_nothing(op, "snapshot_read", sizeof(SnapshotReadBody), kHasName | kHasData, Repeat::kOrAbandon,
+                             Reach::kNone, Tells::kNone);
+    case Op::kSnapshotControl:
+      return changes_nothing(op, "snapshot_control", sizeof(SnapshotControlBody), kHasData, Repeat::kAgain,
+                             Reach::kNone, Tells::kNone);
     case Op::kNotifyRecall: return of_connection(op, "notify_recall");
     case Op::kNotifyLock: return of_connection(op, "notify_lock");
     case Op::kNotifyMap: return of_connection(op, "notify_map");

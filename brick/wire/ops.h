@@ -101,6 +101,8 @@ enum class Op : uint16_t {
   kTxnRefuse = 107,   // TxnRef: one without a record here can never be prepared; kTxnDecided: it has one
   kMover = 112,       // MoverBody; data: steps (steps.h) -> data: their results
   kQuota = 120,       // QuotaBody (quota.h); needs no session
+  kSnapshotRead = 121,     // SnapshotReadBody (snapshot.h)
+  kSnapshotControl = 122,  // SnapshotControlBody (snapshot.h)
 
   // Sent by a brick on a control connection, answered by kAck
   kNotifyRecall = 128,   // RecallBody; name

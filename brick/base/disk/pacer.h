@@ -12,8 +12,8 @@
 namespace voldfs {
 
 // The jobs that walk a whole brick, the most urgent first.
-VOLDFS_ENUM(JobKind, kHeal, kScrub, kIndexSearch, kAdoption, kQuotaCount, kRebalance, kSweep, kOrphanSearch,
-            kVerification);
+VOLDFS_ENUM(JobKind, kHeal, kScrub, kIndexSearch, kAdoption, kQuotaCount, kRebalance, kSnapshotDeletion, kSweep,
+            kOrphanSearch, kVerification);
 
 // The one budget for a brick's background work (docs/design/background-work.md). While clients work, or a more urgent
 // job does, a job rests for a multiple of the time that it has worked. Any thread.

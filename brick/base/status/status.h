@@ -174,6 +174,27 @@ struct Job {
   VOLDFS_FIELDS(kind, done, seconds, seconds_left);
 };
 
+// A snapshot as one brick has it. The room is an estimate, of what has changed between this snapshot and the next.
+struct Snapshot {
+  uint64_t number = 0;
+  std::string name;
+  int64_t created = 0;
+  bool scheduled = false, broken = false;
+  uint64_t bytes = 0, inodes = 0;
+  VOLDFS_FIELDS(number, name, created, scheduled, broken, bytes, inodes);
+};
+
+struct Snapshots {
+  std::vector<Snapshot> list{};
+  uint64_t bytes = 0, inodes = 0;  // of all that is kept, also for the next two kinds
+  uint64_t deleting = 0;           // deleted snapshots whose room is still to be freed
+  uint64_t incomplete = 0;         // the highest number that was begun and is undecided; 0: none
+  int64_t incomplete_since = 0;
+  int64_t scheduled_since = 0;  // when this process first met the present schedule; 0: there is none
+  std::string error{};          // why deleted snapshots are not freed, or the list cannot be read
+  VOLDFS_FIELDS(list, bytes, inodes, deleting, incomplete, incomplete_since, scheduled_since, error);
+};
+
 struct Brick {
   bool online = false;
   Optional<bool> unsure{};  // nobody can say whether it is up
@@ -190,13 +211,14 @@ struct Brick {
   Optional<Replica> replica{};
   Optional<MoverReport> mover{};
   Optional<std::vector<Job>> jobs{};
+  Optional<Snapshots> snapshots{};  // none: the volume has never had one
   // The counters, which management passes on only if it is asked for them.
   Optional<std::map<std::string, Operation>> operations{};
   Optional<uint64_t> uptime_s{}, open_files{};
   VOLDFS_FIELDS(online, unsure, unclean, adopting, follows_moves, read_only, listen, disk, trouble, encryption,
                 secret_id, version, pid, since, rotation_ends, longest_request_ms, map_version, total_bytes, free_bytes,
                 total_inodes, free_inodes, pinned_files, file_system, unreadable, clients, replica, mover, jobs,
-                operations, uptime_s, open_files);
+                snapshots, operations, uptime_s, open_files);
 
   static const Brick& silent(bool is_unsure);
   bool has_faulty_disk() const { return disk.has_value() && *disk != DiskHealth::kOk; }

@@ -54,6 +54,7 @@ class BrickDirectory {
   Result<void> put_map(std::string_view document);
   // What follows from the map, without a lock.
   bool has_moves() const { return has_moves_.load(); }
+  bool has_snapshots() const { return has_snapshots_.load(); }  // they have been turned on, which is for good
   bool is_leaving() const { return is_leaving_.load(); }
   bool is_only_brick() const { return is_only_brick_.load(); }
   uint32_t min_free_percent() const { return min_free_percent_.load(); }
@@ -86,7 +87,7 @@ class BrickDirectory {
   MapDocument map_;  // read with either mutex held, changed with both
   std::atomic<uint64_t> maps_taken_{1};
   std::atomic<uint32_t> min_free_percent_{1};
-  std::atomic<bool> has_moves_{false}, is_leaving_{false}, is_only_brick_{false};
+  std::atomic<bool> has_moves_{false}, has_snapshots_{false}, is_leaving_{false}, is_only_brick_{false};
 };
 
 }  // namespace voldfs::store

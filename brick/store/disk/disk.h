@@ -85,6 +85,9 @@ class Disk {
   // For an unclean brick. False: the power cut has taken no link or rename of the file `path` in `at` from this disk.
   virtual bool may_have_lost_name(int /*at*/, const char* /*path*/) { return true; }
 
+  // Whether a removed inode may live on for a snapshot, with a link but without its id (past/keeping_disk.h).
+  virtual bool keeps_removed() const { return false; }
+
   // Only a replicated disk has keys.
   virtual bool is_replicated() const;
   // The key of `path` in `at`, or of `at` if the path is empty. An inode that has none gets one.

@@ -19,6 +19,7 @@ struct Identity {
   bool is_witness = false;
   bool has_quotas = false;         // bit 4 of `incompat`
   bool has_nested_quotas = false;  // bit 8
+  bool has_snapshots = false;      // bit 16
 };
 
 // Reads brick.json. `dot`: a descriptor of `.voldfs`. Nothing: it is not a brick. Refuses formats and features that

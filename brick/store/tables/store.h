@@ -51,11 +51,14 @@ class Store {
   // Makes the directory a brick: `.voldfs/` and the root's attributes. Refuses, with a sentence that says what to do:
   // not a directory, another volume's or brick's, read-only, full, no extended attributes or file handles.
   static Explained<void> init(const StoreOptions& options);
+  // Called when the directory is locked, before the store changes anything in it.
+  using BeforeChanges = std::function<Explained<void>(std::shared_ptr<BrickDirectory>)>;
   // Locks and opens a brick; requests that an earlier run left undone are not looked at yet. Refuses as init does, and
   // a brick that another process serves, and one that is or is to be replicated.
-  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options);
+  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options, const BeforeChanges& before = {});
   // The same for a primary. Every thread that makes, uses or destroys it needs a DiskScope.
-  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options, PrimaryStore primary);
+  static Explained<std::unique_ptr<Store>> open(const StoreOptions& options, PrimaryStore primary,
+                                                const BeforeChanges& before = {});
   ~Store();
   Store(const Store&) = delete;
   Store& operator=(const Store&) = delete;

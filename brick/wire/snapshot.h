@@ -1,0 +1,102 @@
+#pragma once
+
+#include <cstdint>
+
+#include "brick/wire/types.h"
+
+namespace voldfs::wire {
+
+// The messages of Op::kSnapshotRead and Op::kSnapshotControl (docs/design/snapshots.md). Each comment gives what the
+// request uses, and after the arrow what the reply has. "Texts" are each ended by NUL (steps.h).
+
+// What one brick had at a snapshot. All but kList fail with ESTALE if the brick lists no such snapshot, and with EIO if
+// it is broken.
+enum class SnapshotQuery : uint32_t {
+  kList = 1,    // -> data: the brick's SnapshotList
+  kStat = 2,    // the object -> SnapshotEntry; name: as `parent`; name2: a link's target; data: xattr list. ENOENT.
+  kLookup = 3,  // dir; data: up to kSnapshotLookupsMax texts -> data: a SnapshotEntry for each
+  // dir; name: the last one so far -> SnapshotPage; data: texts, ascending. Some of them may have led to nothing. With
+  // `until`, only the names that may differ between the two snapshots.
+  kNames = 4,
+  kRead = 5,  // the object, offset, size -> data, which is short only at the file's end
+  // `until`; object.id: the last one so far -> SnapshotPage; data: Id each, ascending. These files and directories may
+  // differ between the two snapshots. Any other is the same in both, but for its atime and ctime.
+  kChanges = 6,
+  // `until`, object.id, offset -> SnapshotPage; data: Range each (steps.h), ascending. Only these bytes may differ
+  // between the two snapshots. The last range may reach far beyond the file's end.
+  kChangedRanges = 7,
+  kNextData = 8,  // the object, offset -> OffsetReply: the file has only zeros from `offset` up to there
+};
+
+inline constexpr uint32_t kSnapshotLookupsMax = 128;
+
+// "The object" is a directory by object.id alone. Anything else also needs a name that it had: `dir`, and the request's
+// name. If that name was a stub, object.handle is the stub's.
+struct SnapshotReadBody {
+  SnapshotQuery query{};
+  uint32_t snapshot = 0;  // its number
+  uint32_t until = 0;     // the number of a later one
+  uint32_t size = 0;      // at most kDataMax
+  uint64_t offset = 0;
+  Id dir{};
+  ObjectRef object{};
+};
+static_assert(sizeof(SnapshotReadBody) == 104);
+
+// A name counts only at its authority. A mere copy of a directory is no name, but kStat tells of it.
+struct SnapshotEntry {
+  uint32_t status = 0;  // ENOENT: the name led to nothing. EIO: unknown.
+  EntryKind kind{};
+  ObjectType type{};
+  uint16_t reserved = 0;
+  ObjectRef object{};  // with a handle only from a stub
+  Id brick{};          // kStub: the object's. A directory may have had another home by then.
+  Id parent{};         // kStat: a hint at a directory in which it lay about then; none: unknown
+  Attr attr{};         // kObject; kAttrNoXattrs is set for directories too
+  DirRecord dir{};     // kObject of a directory
+};
+static_assert(sizeof(SnapshotEntry) == 408);
+
+struct SnapshotPage {
+  uint64_t has_more = 0;
+};
+
+// Only servers may send these. A refusal has a sentence for the administrator in name2. EAGAIN: a later attempt may
+// succeed. Each can be repeated.
+enum class SnapshotStep : uint32_t {
+  // An attempt takes each of these four steps on all bricks, before it takes the next on any.
+  kPrepare = 1,  // attempt -> SnapshotNumber: the lowest that is free here; data: the brick's list
+  kHold = 2,     // attempt -> data: the brick's committed transactions
+  kOpen = 3,     // attempt, snapshot; data: what kHold has returned, of all bricks. Ends the hold.
+  kSync = 4,     // attempt, snapshot
+  kCancel = 5,   // attempt: ends what kPrepare and kHold have begun
+
+  // These return the brick's list, which is durable. Only the root's home gets the last three.
+  kMerge = 6,  // data: another brick's list
+  // data: a list of the new snapshot alone. EEXIST: its name is taken. EMLINK: too many. EAGAIN: it was aborted.
+  kCommit = 7,
+  kAbort = 8,   // snapshot: no number up to this one can be committed any more
+  kDelete = 9,  // snapshot
+
+  // snapshot, file -> EntryBody, as for kTmpfile: a regular file that a user has removed since is open again, without
+  // a name, and as it was at its removal. ENOENT: this brick keeps no such file.
+  kRevive = 10,
+};
+
+// A brick ends a hold, and a prepared attempt, by itself after so long.
+inline constexpr int64_t kSnapshotHoldMs = 1'500, kSnapshotAttemptMs = 30'000;
+
+struct SnapshotControlBody {
+  SnapshotStep step{};
+  uint32_t snapshot = 0;
+  Id attempt{};
+  Id file{};
+};
+static_assert(sizeof(SnapshotControlBody) == 40);
+
+struct SnapshotNumber {
+  uint32_t number = 0;
+  uint32_t reserved = 0;
+};
+
+}  // namespace voldfs::wire
