@@ -264,20 +264,8 @@ MountedVolume::MountedVolume(const Options& options) : options_(with_file_system
   volume_ = map.volume;
   map.root_home = 1;
   std::vector<dht::Target> targets;
-  bricks_.resize(options.bricks);
   for (size_t i = 0; i < options.bricks; i++) {
-    Brick& brick = bricks_[i];
-    brick.path = directory_ / ("brick" + std::to_string(i + 1));
-    brick.reserved = bind_loopback();
-    std::filesystem::create_directory(brick.path);
-    if (i < options_.disk_mib.size() && options_.disk_mib[i] != 0) make_disk(brick.path, options_.disk_mib[i]);
-    if (options.fill) options.fill(i, brick.path);
-    dht::BrickEntry entry;
-    entry.id = Id::random();
-    entry.ordinal = static_cast<uint16_t>(i + 1);
-    entry.unix_socket = brick.unix_socket = directory_ / ("brick" + std::to_string(i + 1) + ".sock");
-    entry.node = "local", entry.host = "127.0.0.1", entry.port = brick.reserved.port, entry.path = brick.path;
-    if (is_replicated()) add_replicas(i, entry);
+    dht::BrickEntry entry = add_brick();
     targets.push_back({entry.ordinal, entry.id, entry.weight});
     map.bricks.push_back(std::move(entry));
   }
@@ -300,6 +288,28 @@ MountedVolume::~MountedVolume() {
     ADD_FAILURE() << "the bricks are not as they should:\n" << logs();
   bricks_.clear();
   for (const auto& disk : disks_) ::umount2(disk.c_str(), MNT_DETACH);
+}
+
+dht::BrickEntry MountedVolume::add_brick() {
+  const size_t i = bricks_.size();
+  Brick& brick = bricks_.emplace_back();
+  brick.path = directory_ / ("brick" + std::to_string(i + 1));
+  brick.reserved = bind_loopback();
+  std::filesystem::create_directory(brick.path);
+  if (i < options_.disk_mib.size() && options_.disk_mib[i] != 0) make_disk(brick.path, options_.disk_mib[i]);
+  if (options_.fill) options_.fill(i, brick.path);
+  dht::BrickEntry entry;
+  entry.id = Id::random();
+  entry.ordinal = static_cast<uint16_t>(i + 1);
+  entry.unix_socket = brick.unix_socket = directory_ / ("brick" + std::to_string(i + 1) + ".sock");
+  entry.node = "local", entry.host = "127.0.0.1", entry.port = brick.reserved.port, entry.path = brick.path;
+  if (is_replicated()) add_replicas(i, entry);
+  return entry;
+}
+
+void MountedVolume::replicate(dht::VolumeMap& map, Replicas replicas) {
+  options_.replicas = replicas;
+  for (size_t i = 0; i < bricks_.size(); i++) add_replicas(i, map.bricks.at(i));
 }
 
 // The loop device goes with the mount, and that with the test's namespace.

@@ -103,6 +103,7 @@ class MountedVolume {
   std::filesystem::path mount(const std::string& options = "", const std::string& source = "");
   std::filesystem::path mount_on(size_t host, const std::string& options = "");  // of Options::hosts
   void unmount(size_t index);  // in the order of mount()
+  size_t mounts_made() const { return mounts_.size(); }
   Process& client(size_t index) { return *mounts_[index].process; }
   std::filesystem::path brick_path(size_t index) const;
   std::filesystem::path disk_memory() const { return directory_ / "memory"; }
@@ -111,6 +112,10 @@ class MountedVolume {
   void take_down(size_t index);    // kills all its replicas
   void stop_brick(size_t index);   // stops all its replicas in order
   void start_brick(size_t index);  // also after a kill; waits until its set has settled
+  // Prepare one more brick, and replicas for all bricks of a stopped plain volume. The test writes the map, and then
+  // starts them.
+  dht::BrickEntry add_brick();
+  void replicate(dht::VolumeMap& map, Replicas replicas);
   bool is_replicated() const { return options_.replicas != Replicas::kNone; }
   ReplicaProcesses& replicas(size_t index) const { return *bricks_[index].replicas; }
   const std::string& file_system() const { return options_.file_system; }
@@ -156,7 +161,7 @@ class MountedVolume {
   std::filesystem::path start_mount(const std::string& options, const std::string& source, const std::string& network);
   void end(Mount& mount);
 
-  const Options options_;
+  Options options_;
   const PrivateDirectory private_;
   const std::filesystem::path directory_ = private_.path();
   std::vector<std::filesystem::path> disks_;  // mount points
