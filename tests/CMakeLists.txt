@@ -207,6 +207,8 @@ if(TARGET voldfs_mgmt)
     add_test(NAME disks.spinning.${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_spinning.py ${CMAKE_BINARY_DIR} ${what})
     set_tests_properties(disks.spinning.${what} PROPERTIES LABELS mount.fault TIMEOUT 600 COST 30)
   endforeach()
+  add_test(NAME disks.keeping COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/disks/check_keeping.py ${CMAKE_BINARY_DIR} --seconds=120)
+  set_tests_properties(disks.keeping PROPERTIES LABELS mount.managed.slow TIMEOUT 3600 RUN_SERIAL TRUE)
   foreach(name 47598b0-plain e75e22b1-rebalanced e75e22b1-replicated cf2f0b76-quotas-quarantine)
     add_test(NAME stored.${name}
       COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/stored/check_stored.py ${CMAKE_BINARY_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/stored/${name}.tar.xz)
