@@ -18,6 +18,11 @@ class StopLimit {
     applies_ = map.is_replicated();
     return cancel_.get_token();
   }
+  // The same for a client that may be cut off anywhere, also beside a plain brick.
+  std::stop_token token() {
+    applies_ = true;
+    return cancel_.get_token();
+  }
   // By the client's thread, last.
   void note_ended() { ended_.set_value(); }
 

@@ -1,0 +1,140 @@
+#include "dht/snapshot/agent.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <ctime>
+#include <utility>
+
+#include "brick/base/clock.h"
+#include "brick/base/status/status.h"
+#include "dht/snapshot/control.h"
+#include "dht/snapshot/control_calls.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr int64_t kLooksForAbandoned = 10;  // within abandoned_ms
+
+}  // namespace
+
+SnapshotAgent::SnapshotAgent(Brick brick, SnapshotAgentOptions options)
+    : brick_(std::move(brick)), options_(std::move(options)) {
+  thread_.start("snapshot_agent", [this] { run(); });
+}
+
+SnapshotAgent::~SnapshotAgent() {
+  ask_to_stop();
+  stop_limit_.enforce();
+}
+
+void SnapshotAgent::run() {
+  do {
+    follow_map();
+    if (map_) do_what_is_due(*map_);
+    else volume_.reset();
+  } while (thread_.wait(map_ ? options_.look_ms : options_.spread_ms));
+  volume_.reset();
+  stop_limit_.note_ended();
+}
+
+void SnapshotAgent::follow_map() {
+  const uint64_t taken = brick_.maps_taken();
+  if (std::exchange(maps_taken_, taken) == taken) return;
+  map_.reset();
+  const std::string json = brick_.map();
+  if (json.find(kSnapshotsOption) == std::string::npos) return;  // spares other volumes the parsing
+  auto map = VolumeMap::parse(json);
+  if (!report("snapshot_map_unread", map.map([](const VolumeMap&) {}))) return;
+  if (map->root_home != brick_.ordinal || !map->started || !map->options.contains(kSnapshotsOption)) return;
+  const auto schedule = SnapshotSchedule::of(map->options);
+  report("snapshot_schedule_unread", schedule.map([](const SnapshotSchedule&) {}));
+  schedule_ = schedule.value_or(SnapshotSchedule{});
+  map_ = std::move(*map);
+}
+
+void SnapshotAgent::do_what_is_due(const VolumeMap& map) {
+  const auto is_take_due = [this] {
+    return boottime_ms() >= take_at_ms_ && schedule_.is_due(list_, std::time(nullptr));
+  };
+  if (boottime_ms() < spread_at_ms_ && !is_take_due()) return;
+  const bool is_current = report("snapshot_list_not_spread", spread(map));
+  spread_at_ms_ = boottime_ms() + options_.spread_ms;
+  if (!is_current) {
+    volume_.reset();  // its map may have addresses that are no more
+    take_at_ms_ = std::max(take_at_ms_, spread_at_ms_);
+    return;
+  }
+  if (is_take_due() && !report("snapshot_schedule_failed", take_scheduled()))
+    take_at_ms_ = boottime_ms() + std::min(options_.again_ms, schedule_.rules.front().period_s * 1000);
+  if (boottime_ms() >= abort_at_ms_) {
+    report("snapshot_not_aborted", abort_abandoned());
+    abort_at_ms_ = boottime_ms() + options_.abandoned_ms / kLooksForAbandoned;
+  }
+}
+
+Explained<void> SnapshotAgent::spread(const VolumeMap& map) {
+  if (!volume_) {
+    client::ClientOptions client = options_.client;
+    client.secret = brick_.servers_key();
+    if (client.secret.empty()) return explain("This brick does not have the servers' key.");
+    client.cancel = stop_limit_.token();
+    auto opened = open_for_snapshots(map, std::move(client));
+    if (!opened) return explain(opened.error());
+    volume_ = std::move(*opened);
+  }
+  return spread_snapshot_list(*volume_).map([this](const FoundSnapshots& found) { list_ = found.list; });
+}
+
+Explained<void> SnapshotAgent::take_scheduled() {
+  // Otherwise a full list would stay full, even under a shorter schedule.
+  if (list_.snapshots.size() >= kSnapshotsMax) {
+    if (auto deleted = delete_expired(1); !deleted) return deleted;
+  }
+  const auto taken =
+      take_snapshot(*volume_, {.name = kScheduledSnapshotName, .is_scheduled = true, .stop = thread_.stop_token()});
+  if (!taken) return explain(taken.error());
+  spdlog::info("snapshot_scheduled name={}", taken->name);
+  return delete_expired(kSnapshotsMax);
+}
+
+Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
+  const auto found = list_snapshots(*volume_);
+  if (!found) return explain(found.error());
+  // The schedule may have been changed to keep more. Then the next snapshot's turn is soon enough.
+  if (SnapshotSchedule::of(volume_->map()->options) != schedule_) return {};
+  for (const Snapshot& snapshot : schedule_.expired(found->list)) {
+    if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;
+    if (auto deleted = delete_snapshot(*volume_, snapshot.name); !deleted) return deleted;
+    spdlog::info("snapshot_expired name={}", snapshot.name);
+  }
+  return {};
+}
+
+Explained<void> SnapshotAgent::abort_abandoned() {
+  const ControlCalls calls(*volume_);
+  uint64_t number = 0;
+  for (const Answer& answer : calls.ask(calls.bricks(), wire::Request(wire::Op::kStatus))) {
+    if (!answer.status) continue;
+    const auto brick =
+        status::Brick::from_wire({reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size()});
+    if (!brick.snapshots.has_value()) continue;
+    // If a wrong clock ends a live attempt, its taker begins another.
+    const int64_t age_s = std::abs(std::time(nullptr) - brick.snapshots->incomplete_since);
+    if (age_s >= options_.abandoned_ms / 1000) number = std::max(number, brick.snapshots->incomplete);
+  }
+  if (number < list_.next) return {};
+  return abort_snapshots(*volume_, static_cast<uint32_t>(number)).map([number] {
+    spdlog::info("snapshot_abandoned number={}", number);
+  });
+}
+
+bool SnapshotAgent::report(const char* event, const Explained<void>& outcome) {
+  const std::string error = outcome ? "" : outcome.error();
+  const bool is_news = std::exchange(last_errors_[event], error) != error;
+  if (!outcome && is_news && !thread_.stop_token().stop_requested()) spdlog::warn("{} reason=\"{}\"", event, error);
+  return outcome.has_value();
+}
+
+}  // namespace voldfs::dht

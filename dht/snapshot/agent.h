@@ -1,0 +1,70 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "brick/base/background_thread.h"
+#include "brick/base/config/snapshot_schedule.h"
+#include "brick/client/brick_client.h"
+#include "dht/repair/stop_limit.h"
+
+namespace voldfs::dht {
+
+class Volume;
+
+struct SnapshotAgentOptions {
+  client::ClientOptions client{};  // without a secret
+  int64_t look_ms = 500;           // at the brick's map and the clock
+  int64_t spread_ms = 3'000;       // between two exchanges of the bricks' lists
+  int64_t again_ms = 30'000;       // until a scheduled snapshot that has failed is tried again, or its period if less
+  int64_t abandoned_ms = 600'000;  // an attempt that is older has lost its taker
+};
+
+// Runs the schedule, passes the list of snapshots between the bricks, and aborts abandoned attempts. It is idle and
+// unconnected unless its brick is the root's home of a volume with snapshots. Made and stopped by one thread.
+class SnapshotAgent {
+ public:
+  struct Brick {
+    uint16_t ordinal = 0;
+    std::function<uint64_t()> maps_taken{};
+    std::function<std::string()> map{};
+    std::function<std::vector<uint8_t>()> servers_key{};  // returns none if the brick lacks it
+  };
+
+  SnapshotAgent(Brick brick, SnapshotAgentOptions options);
+  ~SnapshotAgent();
+
+  // Has the thread begin nothing new. Returns at once.
+  void ask_to_stop() { thread_.stop(); }
+
+ private:
+  void run();
+  void follow_map();
+  void do_what_is_due(const VolumeMap& map);
+  Explained<void> spread(const VolumeMap& map);
+  Explained<void> take_scheduled();
+  Explained<void> delete_expired(size_t count_max);
+  Explained<void> abort_abandoned();
+  // Logs an error, unless it is the same as the last time. Returns whether there is none.
+  bool report(const char* event, const Explained<void>& outcome);
+
+  const Brick brick_;
+  const SnapshotAgentOptions options_;
+
+  // The thread's own.
+  std::optional<uint64_t> maps_taken_;
+  std::optional<VolumeMap> map_;  // none: there is nothing to do here
+  SnapshotSchedule schedule_;
+  std::unique_ptr<Volume> volume_;
+  SnapshotList list_;
+  int64_t spread_at_ms_ = 0, take_at_ms_ = 0, abort_at_ms_ = 0;  // at the earliest
+  std::map<std::string, std::string> last_errors_;               // by event
+
+  StopLimit stop_limit_;
+  BackgroundThread thread_;
+};
+
+}  // namespace voldfs::dht

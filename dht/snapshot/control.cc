@@ -1,0 +1,72 @@
+#include "dht/snapshot/control.h"
+
+#include <algorithm>
+
+#include "brick/base/text/user_text.h"
+#include "dht/snapshot/control_calls.h"
+
+namespace voldfs::dht {
+namespace {
+
+constexpr uint32_t kControlOpenMs = 8'000;  // longer than an election
+
+// Has the root's home take the step, and tells the other bricks.
+Explained<void> decide_at_home(Volume& volume, wire::SnapshotStep step, uint32_t number) {
+  const ControlCalls calls(volume);
+  const Answer answer = calls.step_at(calls.home(), {.step = step, .snapshot = number});
+  if (!answer.status) return explain(calls.why(answer));
+  static_cast<void>(spread_snapshot_list(volume));  // it is decided, and the home's agent spreads it too
+  return {};
+}
+
+}  // namespace
+
+Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options) {
+  std::vector<uint8_t> secret = options.secret;
+  VolumeOptions all;
+  all.client = std::move(options);
+  all.client.client = wire::client_without_cache();
+  all.on_brick_down = client::OnBrickDown::kError;
+  return Volume::open(std::move(map), std::move(secret), std::move(all), kControlOpenMs);
+}
+
+Explained<FoundSnapshots> list_snapshots(Volume& volume) {
+  const ControlCalls calls(volume);
+  const std::vector<Answer> lists = calls.lists();
+  FoundSnapshots found = calls.merged(lists);
+  if (found.unanswered.size() == lists.size()) return explain(joined(found.unanswered, " "));
+  return found;
+}
+
+Explained<FoundSnapshots> spread_snapshot_list(Volume& volume) {
+  const ControlCalls calls(volume);
+  std::vector<Answer> lists = calls.lists();
+  FoundSnapshots found = calls.merged(lists);
+  if (found.unanswered.size() == lists.size()) return explain(joined(found.unanswered, " "));
+  std::vector<Answer> newer = calls.pass_on(found.list, lists);
+  if (newer.empty() && found.is_current) return found;
+
+  for (Answer& answer : newer) *std::ranges::find(lists, answer.ordinal, &Answer::ordinal) = std::move(answer);
+  found = calls.merged(lists);
+  if (found.is_current) return found;
+  return explain("The brick that decides about snapshots is needed. " + joined(found.unanswered, " "));
+}
+
+Explained<void> delete_snapshot(Volume& volume, std::string_view name) {
+  const auto found = spread_snapshot_list(volume);
+  if (!found) return explain(found.error());
+  const Snapshot* snapshot = found->list.find(name);
+  if (snapshot == nullptr)
+    return explain(fmt::format("Volume {} has no snapshot {}.", volume.map()->name, quote_for_message(name)));
+  return decide_at_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
+}
+
+Explained<void> abort_snapshots(Volume& volume, uint32_t number) {
+  const auto found = spread_snapshot_list(volume);
+  if (!found) return explain(found.error());
+  // A former home may be the only one to know that it has committed one of them.
+  if (!found->unanswered.empty()) return explain(joined(found->unanswered, " "));
+  return decide_at_home(volume, wire::SnapshotStep::kAbort, number);
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,89 @@
+#include "dht/snapshot/control_calls.h"
+
+#include <fmt/format.h>
+
+#include <system_error>
+
+#include "dht/components.h"
+
+namespace voldfs::dht {
+
+ControlCalls::ControlCalls(Volume& volume) : topology_(volume.components().topology), rpc_(volume.components().rpc) {}
+
+std::vector<Answer> ControlCalls::ask(const std::vector<SubvolumeId>& bricks, const wire::Request& request) const {
+  return rpc_.ask(
+      bricks, [&](SubvolumeId) { return request; }, unless_down({}));
+}
+
+std::vector<Answer> ControlCalls::step(const std::vector<SubvolumeId>& bricks, const wire::SnapshotControlBody& body,
+                                       std::span<const std::byte> data) const {
+  return ask(bricks, wire::Request(wire::Op::kSnapshotControl, body, {}, {}, data));
+}
+
+Answer ControlCalls::step_at(SubvolumeId brick, const wire::SnapshotControlBody& body,
+                             std::span<const std::byte> data) const {
+  return std::move(step({brick}, body, data).front());
+}
+
+Result<void> ControlCalls::follow_maps(const std::vector<Answer>& answers) const {
+  for (const Answer& answer : answers) {
+    if (answer.reply.header.map_version <= topology_.map()->version) continue;
+    if (auto fetched = topology_.fetch_map(answer.ordinal); !fetched) return fetched;
+  }
+  return {};
+}
+
+std::vector<Answer> ControlCalls::lists() const {
+  const wire::Request request(wire::Op::kSnapshotRead, wire::SnapshotReadBody{.query = wire::SnapshotQuery::kList});
+  const std::vector<SubvolumeId> asked = bricks();
+  std::vector<Answer> answers = ask(asked, request);
+  if (follow_maps(answers) && bricks() != asked) return ask(bricks(), request);
+  return answers;
+}
+
+Explained<SnapshotList> ControlCalls::list_in(const Answer& answer) const {
+  if (!answer.status) return explain(why(answer));
+  auto list = SnapshotList::parse({reinterpret_cast<const char*>(answer.reply.data.data()), answer.reply.data.size()});
+  if (!list) return explain(name_of(answer.ordinal) + " has a list of snapshots that this release cannot read.");
+  return std::move(*list);
+}
+
+FoundSnapshots ControlCalls::merged(const std::vector<Answer>& lists) const {
+  FoundSnapshots found;
+  for (const Answer& answer : lists) {
+    if (const auto list = list_in(answer)) {
+      found.list.merge(*list);
+      found.is_current |= answer.ordinal == home();
+    } else {
+      found.unanswered.push_back(list.error());
+    }
+  }
+  return found;
+}
+
+std::vector<Answer> ControlCalls::pass_on(const SnapshotList& list, const std::vector<Answer>& lists) const {
+  std::vector<SubvolumeId> behind;
+  for (const Answer& answer : lists)
+    if (has_replied(answer) && list_in(answer) != list) behind.push_back(answer.ordinal);
+  const std::string json = list.to_json();
+  return step(behind, {.step = wire::SnapshotStep::kMerge}, std::as_bytes(std::span(json)));
+}
+
+std::string ControlCalls::why(const Answer& answer) const {
+  const std::string brick = name_of(answer.ordinal);
+  const Error error = answer.status.error();
+  if (!has_replied(answer) || !error.is_errno()) return brick + " does not answer.";
+  if (!answer.reply.name2.empty()) return brick + ": " + answer.reply.name2;
+  if (error.code == ENOSYS) return brick + " runs a release without snapshots: upgrade and restart it.";
+  return fmt::format("{}: {}.", brick, std::generic_category().message(error.code));
+}
+
+std::string ControlCalls::name_of(SubvolumeId ordinal) const {
+  const auto map = topology_.map();
+  const BrickEntry* brick = map->brick(ordinal);
+  if (brick == nullptr) return fmt::format("Brick {}", ordinal);
+  return fmt::format("{} {}:{}", brick->replicas.empty() ? "Brick" : "The replica set of",
+                     brick->node.empty() ? brick->host : brick->node, brick->path);
+}
+
+}  // namespace voldfs::dht
