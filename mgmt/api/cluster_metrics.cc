@@ -1,5 +1,6 @@
 #include "mgmt/api/cluster_metrics.h"
 
+#include <ctime>
 #include <utility>
 #include <vector>
 
@@ -7,6 +8,7 @@
 #include "dht/map/replica_shape.h"
 #include "mgmt/host/delays.h"
 #include "mgmt/host/set_status.h"
+#include "mgmt/host/snapshot_health.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/util/webhook_url.h"
 
@@ -78,6 +80,19 @@ void add_task_gauges(const Volume& volume, const status::Bricks& bricks, Exposit
              running ? status.sum(&MoverStatus::waiting_count) : 0, labels);
 }
 
+void add_snapshot_gauges(const dht::VolumeMap& map, const status::Bricks& bricks, Exposition& gauges) {
+  const auto health = SnapshotHealth::of(map, bricks, std::time(nullptr));
+  if (!health) return;
+  const std::string labels = label("volume", map.name);
+  gauges.add("snapshots", "Snapshots of the volume, including broken ones.", health->count, labels);
+  gauges.add("snapshots_broken", "Snapshots that have lost something, and cannot be read.", health->broken, labels);
+  if (health->age_s.has_value())
+    gauges.add("snapshot_age_seconds", "Age of the newest snapshot that is not broken.", *health->age_s, labels);
+  gauges.add("snapshot_kept_bytes", "Space that snapshots hold, in one copy; an estimate.", health->bytes, labels);
+  gauges.add("snapshot_kept_inodes", "Inodes that snapshots hold, in one copy; an estimate.", health->inodes, labels);
+  gauges.add("snapshot_schedule_missed", "Whether a scheduled snapshot is overdue.", health->missed, labels);
+}
+
 }  // namespace
 
 std::string cluster_metrics(const ClusterState& state, const status::Cluster& status) {
@@ -94,6 +109,7 @@ std::string cluster_metrics(const ClusterState& state, const status::Cluster& st
       if (volume->map.started && !brick.replicas.empty()) add_set_gauges(volume->map, brick, bricks, gauges);
     }
     add_task_gauges(*volume, bricks, gauges);
+    add_snapshot_gauges(volume->map, bricks, gauges);
   }
   return gauges.take();
 }

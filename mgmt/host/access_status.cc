@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <ctime>
 #include <future>
 
 #include "mgmt/host/brick_questions.h"
@@ -12,6 +13,7 @@
 #include "mgmt/host/examine_quotas.h"
 #include "mgmt/host/examine_sets.h"
 #include "mgmt/host/older_programs.h"
+#include "mgmt/host/snapshot_health.h"
 #include "mgmt/state/options.h"
 
 namespace voldfs::mgmt {
@@ -108,6 +110,9 @@ AccessReport examine_volumes(const ClusterState& state) {
   for (Json& each : examine_delays(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_sets(state, bricks)) report.findings.push_back(std::move(each));
   for (Json& each : examine_releases(state, bricks)) report.findings.push_back(std::move(each));
+  for (const auto& [name, volume] : state.volumes)
+    for (Json& each : examine_snapshots(volume->map, bricks, std::time(nullptr)))
+      report.findings.push_back(std::move(each));
   for (const auto& [name, survey] : surveys.get())
     for (Json& each : examine_quotas(state.volume(name)->map, survey, bricks))
       report.findings.push_back(std::move(each));

@@ -207,3 +207,21 @@ tests:
         exp_samples:
           - {labels: '{alertname="VoldfsQuotaSoftLimitExceeded",path="/a"}', value: 1}
           - {labels: '{alertname="VoldfsQuotaSoftLimitExceeded",path="/c"}', value: 1}
+
+  - name: Snapshots that are missed or broken
+    interval: 1m
+    input_series:
+      - {series: 'voldfs_cluster_snapshot_schedule_missed{volume="a",instance="1"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_snapshot_schedule_missed{volume="a",instance="2"}', values: 1+0x7 0 0}
+      - {series: 'voldfs_cluster_snapshot_schedule_missed{volume="b",instance="1"}', values: 1 1 0+0x7}
+      - {series: 'voldfs_cluster_snapshots_broken{volume="a",instance="1"}', values: 0+0x9}
+      - {series: 'voldfs_cluster_snapshots_broken{volume="b",instance="1"}', values: 0+0x5 3 3 0 0}
+      - {series: 'voldfs_cluster_snapshots_broken{volume="b",instance="2"}', values: 0+0x5 3 3 0 0}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 4m, exp_samples: []}
+      - expr: count by (alertname, volume) (ALERTS{alertstate="firing"})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="VoldfsSnapshotMissed",volume="a"}', value: 1}
+          - {labels: '{alertname="VoldfsSnapshotBroken",volume="b"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}

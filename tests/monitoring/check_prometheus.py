@@ -87,13 +87,14 @@ def every_query_of_grafana_has_data(cluster, prometheus):
     copies = (f"{node.address}:{cluster.work}/copy{number}" for number, node in enumerate(cluster.nodes))
     cluster.change("volume", "create", "copies", "replica", "3", *copies, "force")
     cluster.change("volume", "start", "copies")
+    cluster.change("snapshot", "create", "first", "copies")
     with cluster.traffic():
         for target in (target for panel in dashboard["panels"] for target in panel["targets"]):
             query, legend = target["expr"], set(re.findall(r"{{(\w+)}}", target["legendFormat"]))
             if "voldfs_brick_job_" in query:  # no job lasts for a scrape here, so a gauge with such labels stands in
                 query = re.sub(r"voldfs_brick_job_\w+({[^}]*})",
                                r'label_replace(voldfs_brick_clients\1, "job_kind", "scrub", "", "")', query)
-            if re.search("voldfs_(replica|cluster_set)_", query):
+            if re.search("voldfs_(replica|cluster_set|cluster_snapshot)_", query):
                 query = query.replace("$volume", "copies")
             await_value(query, lambda: {legend <= set(each) for each in prometheus.query(query)}, {True})
     cluster.change("volume", "stop", "copies")

@@ -280,3 +280,20 @@ groups:
         annotations:
           summary: Directory {{ $labels.path }} of volume {{ $labels.volume }} is above its soft limit.
           description: Writes fail at the hard limit. Remove files, or raise it with voldctl volume quota.
+
+  - name: voldfs-snapshots
+    rules:
+      - alert: VoldfsSnapshotMissed
+        expr: max by (job, volume) (voldfs_cluster_snapshot_schedule_missed) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Volume {{ $labels.volume }} has missed a scheduled snapshot.
+          description: A snapshot needs every brick, and a volume can have 256. Run voldctl doctor.
+
+      - alert: VoldfsSnapshotBroken
+        expr: max by (job, volume) (voldfs_cluster_snapshots_broken) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Volume {{ $labels.volume }} has broken snapshots.
+          description: A disk was full, damaged or lost. Take a new snapshot, and delete those that voldctl doctor names.

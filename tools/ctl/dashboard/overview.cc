@@ -80,6 +80,8 @@ Json overview_of(const Reading& reading) {
   for (const auto& [name, volume] : volumes.items()) {
     const bool is_started = volume.at("started");
     overview["volumes"].push_back({{"name", name}, {"started", is_started}});
+    if (const auto health = snapshot_health_of(volume, answers))
+      overview["volumes"].back()["snapshots"] = status::written(*health);
     std::map<std::string, Json> clients;
     for (const Json& whole : volume.at("map").at("bricks")) {
       for (const Json& entry : instances_of(whole)) {

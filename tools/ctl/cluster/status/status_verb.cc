@@ -6,6 +6,7 @@
 #include <future>
 
 #include "tools/ctl/cluster/status/examination.h"
+#include "tools/ctl/cluster/tasks/task_text.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
@@ -41,6 +42,24 @@ std::string volume_table(const std::vector<VolumeSummary>& volumes) {
   return volumes.empty() ? "There are no volumes yet: voldctl volume create --help\n" : table.text();
 }
 
+// Empty if no volume has any.
+std::string snapshot_health_table(const std::vector<VolumeSummary>& volumes) {
+  if (std::ranges::none_of(volumes, [](const VolumeSummary& each) { return each.snapshots.has_value(); })) return "";
+  Table table({"Volume", "Snapshots", "Newest", "Space", "Inodes", "Schedule"});
+  for (const VolumeSummary& volume : volumes) {
+    if (!volume.snapshots.has_value()) continue;
+    const mgmt::SnapshotHealth& health = *volume.snapshots;
+    const std::string count = std::to_string(health.count);
+    table.add(
+        {volume.name,
+         health.broken == 0 ? count : Table::Cell(fmt::format("{}, {} broken", count, health.broken), Colour::kBad),
+         health.age_s.has_value() ? duration_text(*health.age_s) + " ago" : "-", bytes_text(health.bytes),
+         std::to_string(health.inodes),
+         health.missed ? Table::Cell(health.schedule + ", missed", Colour::kWarning) : health.schedule});
+  }
+  return table.text() + "\n";
+}
+
 std::string attention_text(const std::vector<Concern>& concerns) {
   std::string text = "Needs attention:\n";
   for (size_t i = 0; i < std::min(concerns.size(), kConcernsShownMax); ++i) text += concern_text(concerns[i]);
@@ -53,6 +72,7 @@ std::string attention_text(const std::vector<Concern>& concerns) {
 
 std::string cluster_status_text(const ClusterSummary& cluster) {
   std::string text = node_table(cluster.nodes) + "\n" + volume_table(cluster.volumes) + "\n";
+  text += snapshot_health_table(cluster.volumes);
   if (!cluster.work.empty()) {
     text += "Running:\n";
     for (const RunningWork& work : cluster.work) {

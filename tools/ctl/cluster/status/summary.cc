@@ -3,9 +3,12 @@
 #include <fmt/format.h>
 
 #include <array>
+#include <ctime>
 #include <map>
 #include <set>
 
+#include "brick/base/config/snapshot_list.h"
+#include "brick/base/text/json_input.h"
 #include "tools/ctl/cluster/client/instances.h"
 #include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/table.h"
@@ -57,6 +60,7 @@ void add_volume_summary(const std::string& name, const Json& volume, const statu
   summary.bricks_up = summary.bricks - silent.size();
   summary.clients = clients.size();
   add_up_space(volume.at("map"), bricks, summary);
+  summary.snapshots.held = snapshot_health_of(volume, bricks);
   cluster.volumes.push_back(summary);
   if (summary.health < Health::kDegraded) return;
   cluster.attention.push_back({summary.health == Health::kDown || !silent.empty() ? "error" : "warning", "bricks",
@@ -80,6 +84,13 @@ Health health_of(const Json& volume, const status::Bricks& bricks) {
     if (set.state != Health::kHealthy) health = Health::kDegraded;
   }
   return health;
+}
+
+std::optional<mgmt::SnapshotHealth> snapshot_health_of(const Json& volume, const status::Bricks& bricks) {
+  if (!volume.at("map").value("options", Json::object()).contains(kSnapshotsOption)) return std::nullopt;
+  const auto map = dht::VolumeMap::parse(volume.at("map").dump());
+  if (!map) throw BadField(map.error());
+  return mgmt::SnapshotHealth::of(*map, bricks, std::time(nullptr));
 }
 
 std::vector<NodeSummary> summarize_nodes(const Reading& reading) {

@@ -3,11 +3,12 @@
 #include <string>
 #include <vector>
 
+#include "mgmt/host/snapshot_health.h"
 #include "tools/ctl/cluster/replicas/heal_report.h"
 #include "tools/ctl/cluster/status/examination.h"
 #include "tools/ctl/cluster/status/running_work.h"
 
-// The cluster at a glance: what `voldctl status` shows. voldctl(8) describes the fields. Pure.
+// The cluster at a glance: what `voldctl status` shows. voldctl(8) describes the fields. Asks nobody.
 namespace voldfs::ctl {
 
 VOLDFS_ENUM(NodeState, kUnknown, kUp, kDown);
@@ -24,7 +25,8 @@ struct VolumeSummary {
   Health health = Health::kStopped;
   uint64_t bricks = 0, bricks_up = 0, clients = 0;
   status::Nullable<uint64_t> total_bytes{}, free_bytes{};  // none unless a copy of every brick answers
-  VOLDFS_FIELDS(name, type, health, bricks, bricks_up, clients, total_bytes, free_bytes);
+  status::Optional<mgmt::SnapshotHealth> snapshots{};
+  VOLDFS_FIELDS(name, type, health, bricks, bricks_up, clients, total_bytes, free_bytes, snapshots);
 };
 
 struct ClusterSummary {
@@ -38,6 +40,7 @@ struct ClusterSummary {
 
 // `volume` is from Reading::state. Each reading must have a status.
 Health health_of(const Json& volume, const status::Bricks& bricks);
+std::optional<mgmt::SnapshotHealth> snapshot_health_of(const Json& volume, const status::Bricks& bricks);
 std::vector<NodeSummary> summarize_nodes(const Reading& reading);
 ClusterSummary summarize(const Reading& reading, const std::vector<Concern>& findings);
 

@@ -1,4 +1,4 @@
-// The tables of volumes, bricks, clients and quotas.
+// The tables of volumes, bricks, clients, quotas and snapshots.
 import {badge, bar, byId, element} from './dom.js';
 import * as format from './format.js';
 import {NEARLY_FULL, brickHealth, inodesUsed, isOnline, spaceOf, spaceUsed, volumeHealth} from './health.js';
@@ -86,8 +86,27 @@ const QUOTA_COLUMNS = [
   numberColumn('Object limit', (quota) => quota.objects.hard_limit, countText),
 ];
 
+/** @type {(snapshots: Snapshots) => Verdict} */
+function snapshotHealth({count, broken, missed}) {
+  if (broken > 0) return {text: `${broken} broken`, tone: 'bad'};
+  if (missed) return {text: 'Schedule missed', tone: 'warn'};
+  return count > 0 ? {text: 'Sound', tone: 'good'} : {text: 'None', tone: 'idle'};
+}
+
+/** @type {Column<Snapshots & {volume: string}>[]} */
+const SNAPSHOT_COLUMNS = [
+  {title: 'Volume', style: 'name', key: (row) => row.volume},
+  stateColumn(snapshotHealth),
+  {title: 'Schedule', style: '', key: (row) => row.schedule},
+  numberColumn('Snapshots', (row) => row.count, countText),
+  numberColumn('Age of the newest', (row) => row.age_s, format.seconds),
+  numberColumn('Space', (row) => row.bytes, format.bytes),
+  numberColumn('Inodes', (row) => row.inodes, countText),
+];
+
 export const quotaTable = new Table(byId('quotas'), 'quota', QUOTA_COLUMNS);
 const volumeTable = new Table(byId('volumes'), 'volume', VOLUME_COLUMNS);
+const snapshotTable = new Table(byId('snapshots'), 'volume', SNAPSHOT_COLUMNS);
 const brickTable = new Table(byId('bricks'), 'brick', BRICK_COLUMNS);
 const clientTable = new Table(byId('clients'), 'client', CLIENT_COLUMNS);
 
@@ -101,6 +120,10 @@ export function showInventory({volumes, bricks, clients}, activity, filter) {
     const own = bricks.filter((brick) => brick.volume === volume.name);
     return {...volume, ...spaceOf(own), bricks: own};
   }));
+
+  const withSnapshots = volumes.flatMap(({name, snapshots}) => snapshots ? [{...snapshots, volume: name}] : []);
+  byId('snapshot-section').hidden = withSnapshots.length === 0;
+  snapshotTable.show(withSnapshots);
 
   const words = filter.toLowerCase().split(' ');
   const matching = bricks.filter((brick) => {

@@ -24,7 +24,7 @@ interface Overview {
 }
 
 interface Peer { name: string; address: string; role: string; state: 'up' | 'down' | 'unknown' }
-interface Volume { name: string; started: boolean }
+interface Volume { name: string; started: boolean; snapshots?: Snapshots }
 interface Client { id: string; volume: string; host: string; encryption: string }
 interface Finding { severity: 'error' | 'warning'; node: string; what: string; mend: string }
 interface ClusterEvent { time: string; node: string; type: string; data: Record<string, unknown> }
@@ -45,6 +45,10 @@ interface Brick extends Space {
 
 interface QuotaGauge { used: number; hard_limit: number | null; soft_exceeded: boolean; hard_exceeded: boolean }
 interface Quota { volume: string; path: string; bytes: QuotaGauge; objects: QuotaGauge; counting: boolean }
+
+interface Snapshots {
+  count: number; broken: number; age_s: Figure; bytes: number; inodes: number; schedule: string; missed: boolean;
+}
 
 interface Task {
   volume: string; kind: string; running: boolean; auto_commit: boolean;
