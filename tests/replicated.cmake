@@ -1,7 +1,8 @@
 # The mount tests run once more on replica 3 (docs/testing.md). The lists hold GoogleTest's patterns.
 set(excluded
   # These have replicas of their own, or no volume.
-  "Replica*" "ArbiterCheck.*" "RegisterHistory.*" "*/SnapshotRandom*" "SnapshotCases*" "*/SnapshotDisks*"
+  "Replica*" "ArbiterCheck.*" "RegisterHistory.*" "*/SnapshotRandom*" "SnapshotCases*"
+  "RestoreCases*" "RestoreRandom*" "*/SnapshotDisks*"
   # Longer runs of the others, and the sizes of a plain brick's process.
   "*AgreementSlow.*" "CrashFaultSlow.*" "*ObservedChangesSlow.*" "*TwoMountsSlow.*" "ScaleSlow.*" "*.Brick_*StaysSmall"
   # A replicated volume has no passthrough.

@@ -1,0 +1,54 @@
+#include "dht/restore/partial_tree.h"
+
+#include <unordered_set>
+
+namespace voldfs::dht {
+
+void PartialTree::add(const TreeName& name, const SnapshotObject& object) {
+  if (names_.emplace(name, object.id()).second)
+    items_.try_emplace(object.id(), Item{object}).first->second.names.push_back(name);
+}
+
+void PartialTree::prune() {
+  const std::vector<TreeName> reached = top_down();
+  if (reached.size() == names_.size()) return;
+  PartialTree pruned(top_path_);
+  for (const TreeName& name : reached) pruned.add(name, at(name));
+  *this = std::move(pruned);
+}
+
+const SnapshotObject* PartialTree::find(const TreeName& name) const {
+  const auto found = names_.find(name);
+  return found == names_.end() ? nullptr : &at(found->second);
+}
+
+const SnapshotObject* PartialTree::find(const Id& id) const {
+  const auto found = items_.find(id);
+  return found == items_.end() ? nullptr : &found->second.object;
+}
+
+bool PartialTree::has_other_names(const Id& id) const {
+  const Item& item = items_.at(id);
+  return !item.object.is_directory() && item.object.attr.nlink > item.names.size();
+}
+
+std::vector<TreeName> PartialTree::top_down() const {
+  std::vector<TreeName> order;
+  std::unordered_set<Id> directories;  // a damaged volume may have a ring
+  const auto add_names_in = [&](const Id& dir) {
+    for (auto each = names_.lower_bound({dir, {}}); each != names_.end() && each->first.dir == dir; ++each)
+      if (!at(each->second).is_directory() || directories.insert(each->second).second) order.push_back(each->first);
+  };
+  add_names_in({});
+  for (size_t next = 0; next < order.size(); ++next) add_names_in(names_.at(order[next]));
+  return order;
+}
+
+std::string PartialTree::path_of(const TreeName& name) const {
+  std::string below;
+  for (const TreeName* each = &name; !each->dir.is_none(); each = &names_of(each->dir).front())
+    below.insert(0, "/" + each->name);
+  return top_path_ == "/" && !below.empty() ? below : top_path_ + below;
+}
+
+}  // namespace voldfs::dht

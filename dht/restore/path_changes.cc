@@ -1,0 +1,70 @@
+#include <map>
+
+#include "dht/restore/changed_trees.h"
+
+namespace voldfs::dht {
+namespace {
+
+struct ObjectsOfName {
+  MaybeObject older{}, newer{};
+};
+
+// Adds what is in the two directories to the trees, and returns their subdirectories.
+Result<std::map<std::string, ObjectsOfName>> add_children(const SnapshotPair& pair, const ObjectsOfName& dirs,
+                                                          ChangedTrees& trees, StepCount& steps) {
+  std::map<std::string, ObjectsOfName> children;
+  const auto list = [&](const SnapshotReader& reader, MaybeObject ObjectsOfName::*side) -> Result<void> {
+    const MaybeObject& dir = dirs.*side;
+    if (!dir || !dir->is_directory()) return {};
+    return for_each_child(reader, *dir, steps, [&](const SnapshotObject& child) {
+      children[child.name].*side = child;
+      return Result<void>();
+    });
+  };
+  if (auto listed = list(pair.older, &ObjectsOfName::older); !listed) return fail(listed.error());
+  if (auto listed = list(pair.newer, &ObjectsOfName::newer); !listed) return fail(listed.error());
+  std::map<std::string, ObjectsOfName> subdirectories;
+  for (const auto& [name, child] : children) {
+    const MaybeObject &was = child.older, &is = child.newer;
+    const bool has_stayed = was && is && was->id() == is->id() && was->dir == is->dir;
+    if (has_stayed && !was->is_directory() && was->attr.nlink == 1 && is->attr.nlink == 1 &&
+        !pair.changed.contains(was->id()))
+      continue;
+    if (was) trees.older.add({was->dir, name}, *was);
+    if (is) trees.newer.add({is->dir, name}, *is);
+    if ((was && was->is_directory()) || (is && is->is_directory())) subdirectories.emplace(name, child);
+  }
+  return subdirectories;
+}
+
+Result<void> find_outside_links(const SnapshotPair& pair, ChangedTrees& trees, StepCount& steps) {
+  std::unordered_set<Id> sought;
+  for (const TreeName& name : trees.older.top_down())
+    if (const Id& id = trees.older.at(name).id(); trees.older.has_other_names(id) && !trees.newer.find(id))
+      sought.insert(id);
+  const auto found = search_names(pair.newer, kRootId, SearchDepth::kTree, trees.newer, sought, steps);
+  if (!found) return fail(found.error());
+  for (const SnapshotObject& file : *found) trees.outside.emplace(file.id(), file);
+  return {};
+}
+
+}  // namespace
+
+Result<ChangedTrees> changes_of_path(const SnapshotPair& pair, const ComparedPath& path, StepCount& steps) {
+  ChangedTrees trees{PartialTree(path.path), PartialTree(path.path), path.above};
+  if (path.older) trees.older.add({{}, path.last_name}, *path.older);
+  if (path.newer) trees.newer.add({{}, path.last_name}, *path.newer);
+  std::vector<ObjectsOfName> unread{{path.older, path.newer}};
+  for (++steps.total; !unread.empty();) {
+    const auto subdirectories = add_children(pair, unread.back(), trees, steps);
+    if (!subdirectories) return fail(subdirectories.error());
+    unread.pop_back();
+    for (const auto& [name, dirs] : *subdirectories) unread.push_back(dirs);
+    steps.total += subdirectories->size();
+    if (auto going = steps.advance(); !going) return fail(going.error());
+  }
+  if (auto found = find_outside_links(pair, trees, steps); !found) return fail(found.error());
+  return trees;
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,193 @@
+#include "dht/restore/snapshot_pair.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstring>
+#include <set>
+#include <system_error>
+
+#include "dht/components.h"
+#include "dht/snapshot/control.h"
+
+namespace voldfs::dht {
+namespace {
+
+// `take` gets each page that is not empty, and moves the body or the name on to the next.
+Result<void> read_change_pages(const SnapshotPair& pair, SubvolumeId brick, wire::SnapshotReadBody& body,
+                               const std::string& name,
+                               const std::function<Result<void>(std::span<const std::byte>)>& take) {
+  body.until = pair.newer.snapshot().number;
+  body.size = wire::kDataMax;
+  for (;;) {
+    const auto reply = pair.older.ask(brick, body, name, kAsRoot);
+    if (!reply) return fail(reply.error());
+    const auto page = reply->body<wire::SnapshotPage>();
+    if (!page) return fail(page.error());
+    if (reply->data.empty()) return page->has_more ? fail(EPROTO) : Result<void>();
+    if (auto taken = take(reply->data); !taken || !page->has_more) return taken;
+  }
+}
+
+Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
+  wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChanges};
+  return read_change_pages(pair, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
+    const auto ids = wire::parse_array<Id>(page);
+    if (!ids) return fail(ids.error());
+    for (const Id& id : *ids) pair.changed[id].push_back(brick);
+    body.object.id = ids->back();
+    return {};
+  });
+}
+
+template <class Value>
+Result<bool> are_unequal(const Result<Value>& a, const Result<Value>& b) {
+  if (!a || !b) return fail(a ? b.error() : a.error());
+  return *a != *b;
+}
+
+}  // namespace
+
+Explained<SnapshotPair> SnapshotPair::open(Volume& volume, const Snapshot& older, const Snapshot& newer) {
+  if (older.number > newer.number)
+    return explain(fmt::format("Snapshot {} is newer than {}. Name the older one first.", older.name, newer.name));
+  const auto found = list_snapshots(volume);
+  if (!found) return explain(found.error());
+  if (!found->unanswered.empty()) return explain(found->unanswered.front());
+  for (const Snapshot* each : {&older, &newer}) {
+    if (!found->list.find(each->number)) return explain(fmt::format("Snapshot {} has been deleted.", each->name));
+    if (found->list.is_broken(each->number)) return explain(fmt::format("Snapshot {} is broken.", each->name));
+  }
+  Components& parts = volume.components();
+  SnapshotPair pair{{parts.topology, parts.rpc, found->list, older}, {parts.topology, parts.rpc, found->list, newer}};
+  if (older.number == newer.number) return pair;
+  for (const SubvolumeId brick : pair.newer.bricks())
+    if (auto added = add_changed_ids(pair, brick); !added) return explain(pair.describe(added.error()));
+  return pair;
+}
+
+std::string SnapshotPair::describe(Error error) const {
+  if (error.code == ECANCELED) return "The comparison was interrupted.";
+  const std::string cause = error.code == ESTALE ? "one of them has been deleted"
+                            : error.code == EIO  ? "a brick is down, or cannot read its part. Run voldctl doctor"
+                                                 : std::generic_category().message(error.code);
+  return fmt::format("Cannot compare the snapshots {} and {}: {}.", older.snapshot().name, newer.snapshot().name,
+                     cause);
+}
+
+Result<std::vector<std::string>> SnapshotPair::changed_names(const Id& dir) const {
+  std::set<std::string> names;
+  for (const SubvolumeId brick : changed.at(dir)) {
+    wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kNames, .dir = dir};
+    std::string last;
+    const auto read = read_change_pages(*this, brick, body, last, [&](std::span<const std::byte> page) {
+      for (const std::string_view name : wire::split_texts(page)) last = *names.emplace(name).first;
+      return Result<void>();
+    });
+    if (!read) return fail(read.error());
+  }
+  return std::vector(names.begin(), names.end());
+}
+
+Result<std::vector<wire::Range>> SnapshotPair::changed_ranges(const SnapshotObject& file, const Id& id,
+                                                              SubvolumeId brick, uint64_t size) const {
+  const uint64_t common = std::min(file.attr.size, size), longer = std::max(file.attr.size, size);
+  if (id != file.id() || brick != file.brick || common == 0) return std::vector{wire::Range{0, longer}};
+  std::vector<wire::Range> ranges;
+  wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChangedRanges, .object = {id, {}}};
+  const auto read = read_change_pages(*this, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
+    const auto listed = wire::parse_array<wire::Range>(page);
+    if (!listed) return fail(listed.error());
+    for (const wire::Range& range : *listed)
+      if (range.offset < common) ranges.push_back({range.offset, std::min(range.size, common - range.offset)});
+    body.offset = listed->back().offset + listed->back().size;
+    return {};
+  });
+  if (!read) return fail(read.error());
+  ranges.push_back({common, longer - common});
+  return ranges;
+}
+
+Result<uint64_t> SnapshotPair::differing_bytes(const SnapshotObject& old_file, const SnapshotObject& new_file,
+                                               uint64_t enough, StepCount& steps) const {
+  const auto ranges = changed_ranges(old_file, new_file.id(), new_file.brick, new_file.attr.size);
+  if (!ranges) return fail(ranges.error());
+  uint64_t bytes = 0;
+  const auto next_data = [&](uint64_t offset) -> Result<uint64_t> {
+    if (bytes >= enough) return UINT64_MAX;
+    const auto in_old = next_data_of(older, old_file, offset);
+    if (!in_old || *in_old == offset) return in_old;
+    return next_data_of(newer, new_file, offset).map([&](uint64_t in_new) { return std::min(*in_old, in_new); });
+  };
+  const auto compared = for_each_piece(*ranges, next_data, [&](wire::Range piece) -> Result<void> {
+    if (piece.offset >= std::min(old_file.attr.size, new_file.attr.size)) {
+      bytes += piece.size;
+      return steps.advance(0);
+    }
+    const auto was = read_piece(older, old_file, piece), is = read_piece(newer, new_file, piece);
+    if (!was || !is) return fail(was ? is.error() : was.error());
+    if (std::memcmp(was->data(), is->data(), piece.size) != 0) bytes += piece.size;
+    return steps.advance(0);
+  });
+  if (!compared) return fail(compared.error());
+  return bytes;
+}
+
+Result<bool> SnapshotPair::differ(const SnapshotObject& old_one, const SnapshotObject& new_one,
+                                  StepCount& steps) const {
+  if (old_one.id() == new_one.id() && !changed.contains(old_one.id())) return false;
+  const wire::Attr &was = old_one.attr, &is = new_one.attr;
+  if (was.mode != is.mode || was.uid != is.uid || was.gid != is.gid || was.rdev != is.rdev) return true;
+  if (!old_one.is_directory() && (was.size != is.size || !have_same_mtime(was, is))) return true;
+  const auto in_xattrs = are_unequal(older.xattrs(old_one, kAsRoot), newer.xattrs(new_one, kAsRoot));
+  if (!in_xattrs || *in_xattrs) return in_xattrs;
+  if (old_one.type == wire::ObjectType::kSymlink)
+    return are_unequal(older.readlink(old_one, kAsRoot), newer.readlink(new_one, kAsRoot));
+  if (old_one.type != wire::ObjectType::kFile) return false;
+  return differing_bytes(old_one, new_one, 1, steps).map([](uint64_t bytes) { return bytes > 0; });
+}
+
+Result<std::optional<StatById>> stat_by_id(const SnapshotReader& reader, const Id& id,
+                                           const std::vector<SubvolumeId>& bricks) {
+  for (const SubvolumeId brick : bricks) {
+    if (brick > reader.snapshot().last_ordinal) continue;
+    const auto reply = reader.ask(brick, {.query = wire::SnapshotQuery::kStat, .object = {id, {}}}, {}, kAsRoot);
+    if (!reply && reply.error().code == ENOENT) continue;
+    if (!reply) return fail(reply.error());
+    const auto entry = reply->body<wire::SnapshotEntry>();
+    if (!entry) return fail(entry.error());
+    return StatById{*entry, reply->name};
+  }
+  return std::nullopt;
+}
+
+Result<void> for_each_piece(const std::vector<wire::Range>& ranges,
+                            const std::function<Result<uint64_t>(uint64_t offset)>& next_data,
+                            const std::function<Result<void>(wire::Range)>& visit) {
+  for (const wire::Range& range : ranges) {
+    const uint64_t end = range.offset + range.size;
+    for (uint64_t offset = range.offset; offset < end;) {
+      const auto data = next_data(offset);
+      if (!data) return fail(data.error());
+      if (*data >= end) break;
+      offset = std::min(end, (*data / kComparedBytes + 1) * kComparedBytes);
+      if (auto visited = visit({*data, offset - *data}); !visited) return visited;
+    }
+  }
+  return {};
+}
+
+Result<uint64_t> next_data_of(const SnapshotReader& reader, const SnapshotObject& file, uint64_t offset) {
+  if (offset >= file.attr.size) return UINT64_MAX;
+  return reader.next_data(file, offset, kAsRoot).map([&](uint64_t data) {
+    return data < file.attr.size ? std::max(data, offset) : UINT64_MAX;
+  });
+}
+
+Result<std::vector<std::byte>> read_piece(const SnapshotReader& reader, const SnapshotObject& file, wire::Range piece) {
+  std::vector<std::byte> data(piece.size);
+  if (const auto read = reader.read(file, piece.offset, data, kAsRoot); !read) return fail(read.error());
+  return data;
+}
+
+}  // namespace voldfs::dht

@@ -1,0 +1,215 @@
+#include <fmt/format.h>
+
+#include <cstdio>
+#include <map>
+#include <system_error>
+
+#include "dht/components.h"
+#include "dht/names/brick_sync.h"
+#include "dht/restore/restore_job.h"
+
+// Every step leaves an ordinary tree, in which the next restore finds ordinary changes. So there is no journal.
+namespace voldfs::dht {
+namespace {
+
+class TreeWriter {
+ public:
+  explicit TreeWriter(const RestoreJob& job) : job_(job) {}
+
+  Explained<void> write() {
+    job_.steps.total = match_.surplus.size() + match_.modified.size() + match_.missing.size();
+    // Removals come first, to make room in quotas.
+    for (const auto phase : {&TreeWriter::remove_surplus, &TreeWriter::rewrite_files, &TreeWriter::add_missing,
+                             &TreeWriter::remove_spares, &TreeWriter::finish_directories})
+      if (auto done = (this->*phase)(); !done) return done;
+    Components& parts = job_.volume.components();
+    if (auto synced = sync_bricks(parts.rpc, parts.topology.all_ordinals(), kAsRoot); !synced)
+      return explain(fmt::format("Cannot sync the bricks: {}.", std::generic_category().message(synced.error().code)));
+    return {};
+  }
+
+ private:
+  // A surplus name that cannot go yet: it leads to a twin, or to a directory with one.
+  struct Spare {
+    TreeName original{}, now{};
+    bool is_used = false;  // it has become a missing name
+  };
+
+  // Counts a step, or explains why it has failed.
+  Explained<void> conclude(Result<void> step, const PartialTree& tree, const TreeName& name) {
+    if (step) step = job_.steps.advance();
+    if (step) return {};
+    const int code = step.error().code;
+    if (code == ECANCELED) return explain("The restore was interrupted.");
+    const std::string cause = code == ESTALE  ? "it has changed meanwhile, or a snapshot has been deleted"
+                              : code == EPERM ? "it or its directory may be immutable or append-only; see lsattr(1)"
+                                              : std::generic_category().message(code);
+    return explain(fmt::format("Cannot restore {}: {}.", tree.path_of(name), cause));
+  }
+
+  Explained<void> remove_surplus() {
+    std::unordered_set<Id> with_spares;
+    for (auto name = match_.surplus.rbegin(); name != match_.surplus.rend(); ++name) {
+      const SnapshotObject& object = newer_.at(*name);
+      if (match_.taken.contains(object.id()) || with_spares.contains(object.id())) {
+        with_spares.insert(name->dir);
+        spare_at_.emplace(*name, spares_.size());
+        spares_of_.emplace(object.id(), spares_.size());
+        spares_.push_back({*name, *name});
+      } else if (auto done = conclude(remove(*name, object), newer_, *name); !done) {
+        return done;
+      }
+    }
+    return {};
+  }
+
+  Explained<void> rewrite_files() {
+    for (const Id& id : match_.modified)
+      if (auto done = conclude(rewrite(older_.at(id)), older_, older_.names_of(id).front()); !done) return done;
+    return {};
+  }
+
+  // From the top, so that no directory is moved into itself.
+  Explained<void> add_missing() {
+    for (const TreeName& name : match_.missing) {
+      if (auto done = conclude(add(name), older_, name); !done) return done;
+      ++job_.report.names_restored;
+    }
+    return {};
+  }
+
+  Explained<void> remove_spares() {
+    for (const Spare& spare : spares_) {
+      const auto removed = spare.is_used ? Result<void>() : remove(spare.now, newer_.at(spare.original));
+      if (auto done = conclude(removed, newer_, spare.original); !done) return done;
+    }
+    return {};
+  }
+
+  // From the bottom, so that users enter a new directory only when all in it has its permissions.
+  Explained<void> finish_directories() {
+    for (const Id& id : match_.retimed) unfinished_.insert(twins_.at(id));
+    std::vector<TreeName> names = older_.top_down();
+    std::erase_if(names, [&](const TreeName& name) { return !unfinished_.contains(twins_.at(older_.at(name).id())); });
+    job_.steps.total += names.size();
+    for (auto name = names.rbegin(); name != names.rend(); ++name) {
+      const SnapshotObject& object = older_.at(*name);
+      const auto written = directory(twins_.at(object.id()))
+                               .and_then([&](const NodePtr& dir) { return job_.volume.getattr(dir, nullptr, kAsRoot); })
+                               .and_then([&](const Entry& live) { return write_over(job_, object, live); });
+      if (auto done = conclude(written, older_, *name); !done) return done;
+    }
+    return {};
+  }
+
+  Result<void> remove(const TreeName& name, const SnapshotObject& object) {
+    const auto dir = directory_to_change(name.dir);
+    if (!dir) return fail(dir.error());
+    ++job_.report.names_removed;
+    return object.is_directory() ? job_.volume.rmdir(*dir, name.name, kAsRoot, object.id())
+                                 : job_.volume.unlink(*dir, name.name, kAsRoot, object.id());
+  }
+
+  Result<void> rewrite(const SnapshotObject& object) {
+    const SnapshotObject& twin = newer_.at(twins_.at(object.id()));
+    if (object.is_directory()) {
+      unfinished_.insert(twin.id());
+      return {};
+    }
+    const auto live = file(twin.id());
+    if (!live) return fail(live.error());
+    // What was written after the newer snapshot is not among the changed ranges.
+    if (live->attr.size != twin.attr.size || !have_same_mtime(live->attr, twin.attr)) return fail(ESTALE);
+    return write_over(job_, object, *live);
+  }
+
+  Result<void> add(const TreeName& name) {
+    const SnapshotObject& object = older_.at(name);
+    const TreeName place{name.dir.is_none() ? Id{} : twins_.at(name.dir), name.name};
+    if (const auto in_way = spare_at_.find(place); in_way != spare_at_.end())
+      if (auto moved = move(spares_[in_way->second], {place.dir, ".restore-" + Id::random().hex()}); !moved)
+        return moved;
+    const auto dir = directory_to_change(place.dir);
+    if (!dir) return fail(dir.error());
+    const auto twin = twins_.find(object.id());
+    if (twin == twins_.end())
+      return bring_back(job_, object, *dir, place.name).map([&](const NodePtr& made) {
+        twins_.emplace(object.id(), made->id());
+        note_place(made->id(), object, place);
+        if (object.is_directory()) directories_.emplace(made->id(), made);
+      });
+    if (const auto spare = spares_of_.extract(twin->second)) {
+      spares_[spare.mapped()].is_used = true;
+      return move(spares_[spare.mapped()], place);
+    }
+    const auto live = file(twin->second);
+    if (!live) return fail(live.error());
+    return job_.volume.link(live->node, *dir, place.name, kAsRoot).map([](const Entry&) {});
+  }
+
+  Result<void> move(Spare& spare, const TreeName& to) {
+    const SnapshotObject& object = newer_.at(spare.original);
+    const auto from_dir = directory_to_change(spare.now.dir), to_dir = directory_to_change(to.dir);
+    if (!from_dir || !to_dir) return fail(from_dir ? to_dir.error() : from_dir.error());
+    const auto renamed =
+        job_.volume.rename(*from_dir, spare.now.name, *to_dir, to.name, RENAME_NOREPLACE, kAsRoot, object.id());
+    if (!renamed) return renamed;
+    spare_at_.erase(spare.now);
+    spare.now = to;
+    note_place(object.id(), object, to);
+    return {};
+  }
+
+  void note_place(const Id& id, const SnapshotObject& like, const TreeName& place) {
+    if (like.is_directory()) unfinished_.insert(id);
+    else new_places_[id] = place;
+  }
+
+  Result<NodePtr> directory(const Id& id) {
+    if (const auto known = directories_.find(id); known != directories_.end()) return known->second;
+    const Trace trace{id.is_none() ? job_.trees.above : id, wire::ObjectType::kDirectory, {}, {}, {}};
+    auto dir = job_.volume.retrace(trace, kAsRoot);
+    if (dir) directories_.emplace(id, *dir);
+    return dir;
+  }
+
+  Result<NodePtr> directory_to_change(const Id& id) {
+    unfinished_.insert(id);
+    return directory(id);
+  }
+
+  TreeName place_of(const Id& id) const {
+    if (const auto moved = new_places_.find(id); moved != new_places_.end()) return moved->second;
+    if (newer_.find(id)) return newer_.names_of(id).front();
+    const SnapshotObject& outside = job_.trees.outside.at(id);
+    return {outside.dir, outside.name};
+  }
+
+  Result<Entry> file(const Id& id) {
+    const TreeName place = place_of(id);
+    const auto dir = directory(place.dir);
+    if (!dir) return fail(dir.error());
+    auto live = job_.volume.lookup(*dir, place.name, kAsRoot);
+    if (live && live->node->id() != id) return fail(ESTALE);
+    return live;
+  }
+
+  const RestoreJob& job_;
+  const TreeMatch& match_ = job_.match;
+  const PartialTree &older_ = job_.trees.older, &newer_ = job_.trees.newer;
+  std::unordered_map<Id, Id> twins_ = match_.twins;  // and what has been brought back
+
+  // All ids below are live ones.
+  std::vector<Spare> spares_;  // the deepest first
+  std::map<TreeName, size_t> spare_at_;
+  std::multimap<Id, size_t> spares_of_;          // the unused ones
+  std::unordered_map<Id, TreeName> new_places_;  // of files
+  std::unordered_map<Id, NodePtr> directories_;
+  std::unordered_set<Id> unfinished_;  // directories whose attributes have to be set
+};
+
+}  // namespace
+
+Explained<void> write_older_tree(const RestoreJob& job) { return TreeWriter(job).write(); }
+
+}  // namespace voldfs::dht

@@ -1,0 +1,174 @@
+#include <set>
+#include <utility>
+
+#include "dht/restore/changed_trees.h"
+
+// First all changed names go into the trees. Whatever still lacks a name then has one that is the same in both
+// snapshots: a file that was written, one that has gained or lost a hard link, and the directories above them all.
+namespace voldfs::dht {
+namespace {
+
+class VolumeChanges {
+ public:
+  VolumeChanges(const SnapshotPair& pair, StepCount& steps) : pair_(pair), steps_(steps) {}
+
+  Result<ChangedTrees> find() && {
+    for (Side* side : {&older_, &newer_}) {
+      const auto root = side->directory(kRootId);
+      if (!root || !*root) return fail(root ? Error(EIO) : root.error());
+      side->tree.add({}, **root);
+    }
+    steps_.total += pair_.changed.size();
+    for (const auto& [id, bricks] : pair_.changed) {
+      if (auto examined = examine(id, bricks); !examined) return fail(examined.error());
+      if (auto going = steps_.advance(); !going) return fail(going.error());
+    }
+    while (!to_name_.empty())
+      if (auto named = find_names(); !named) return fail(named.error());
+    older_.tree.prune();
+    newer_.tree.prune();
+    return ChangedTrees{std::move(older_.tree), std::move(newer_.tree)};
+  }
+
+ private:
+  struct Side {
+    explicit Side(const SnapshotReader& of) : reader(of) {}
+
+    // Null: the snapshot has none.
+    Result<const SnapshotObject*> directory(const Id& id) {
+      auto known = directories.find(id);
+      if (known == directories.end()) {
+        auto found = whole_or_none(reader.directory(id, kAsRoot));
+        if (!found) return fail(found.error());
+        known = directories.emplace(id, std::move(*found)).first;
+      }
+      const MaybeObject& dir = known->second;
+      return dir ? &*dir : nullptr;
+    }
+
+    const SnapshotReader& reader;
+    PartialTree tree;
+    std::unordered_map<Id, MaybeObject> directories;
+  };
+
+  Result<void> examine(const Id& id, const std::vector<SubvolumeId>& bricks) {
+    for (const Side* side : {&older_, &newer_}) {
+      const auto answer = stat_by_id(side->reader, id, bricks);
+      if (!answer) return fail(answer.error());
+      const std::optional<StatById>& found = *answer;
+      if (!found) continue;
+      if (found->entry.type == wire::ObjectType::kDirectory) return examine_directory(id);
+      if (side == &older_ && found->entry.attr.nlink > 0) {
+        file_hints_[id] = {found->entry.parent, found->name};
+        want_name(id);
+      }
+      break;
+    }
+    return {};
+  }
+
+  Result<void> examine_directory(const Id& id) {
+    const auto was = older_.directory(id), is = newer_.directory(id);
+    if (!was || !is) return fail(was ? is.error() : was.error());
+    if (*was && *is) {
+      want_name(id);
+      return pair_.changed_names(id).and_then([&](const auto& names) { return add_names(id, names); });
+    }
+    const SnapshotObject* only = *was ? *was : *is;
+    if (!only) return {};
+    Side& side = *was ? older_ : newer_;
+    return for_each_child(side.reader, *only, steps_, [&](const SnapshotObject& child) {
+      add(side, child);
+      return Result<void>();
+    });
+  }
+
+  // To both trees, as far as they lead to something.
+  Result<void> add_names(const Id& dir_id, const std::vector<std::string>& names) {
+    for (Side* side : {&older_, &newer_}) {
+      const auto dir = side->directory(dir_id);
+      if (!dir) return fail(dir.error());
+      if (!*dir) continue;
+      const auto resolved = side->reader.resolve(**dir, names, kAsRoot);
+      if (!resolved) return fail(resolved.error());
+      for (const SnapshotName& name : *resolved) {
+        const auto child = whole_or_none(side->reader.follow(**dir, name, kAsRoot));
+        if (!child) return fail(child.error());
+        if (const MaybeObject& object = *child) add(*side, *object);
+      }
+    }
+    return steps_.advance(0);
+  }
+
+  void add(Side& side, const SnapshotObject& object) {
+    side.tree.add({object.dir, object.name}, object);
+    want_name(object.dir);
+    want_name(object.id());
+  }
+
+  void want_name(const Id& id) {
+    if (wanted_.insert(id).second) to_name_.push_back(id);
+  }
+
+  bool lacks_name(const Id& id) const {
+    const bool was = older_.tree.find(id) != nullptr, is = newer_.tree.find(id) != nullptr;
+    return was == is ? !was : (was ? older_ : newer_).tree.has_other_names(id);
+  }
+
+  // Either part may be missing, or wrong.
+  Result<TreeName> hint_for(const Id& id) {
+    if (const auto hint = file_hints_.find(id); hint != file_hints_.end()) return hint->second;
+    if (!older_.directories.contains(id)) return TreeName{};
+    const MaybeObject& dir = older_.directories.at(id);
+    if (!dir) return TreeName{};
+    const Id parent = dir->record.parent;
+    return stat_by_id(pair_.older, id, {dir->brick}).map([&](const std::optional<StatById>& found) {
+      return TreeName{parent, found ? found->name : ""};
+    });
+  }
+
+  // Tries the hinted names, then the hinted directories, and last the whole volume.
+  Result<void> find_names() {
+    std::unordered_set<Id> sought;
+    std::set<Id> hinted;
+    while (!to_name_.empty()) {
+      const Id id = to_name_.back();
+      to_name_.pop_back();
+      if (!lacks_name(id)) continue;
+      const auto hint = hint_for(id);
+      if (!hint) return fail(hint.error());
+      if (!hint->dir.is_none() && wire::check_name(hint->name))
+        if (auto added = add_names(hint->dir, {hint->name}); !added) return added;
+      if (!lacks_name(id)) continue;
+      sought.insert(id);
+      if (!hint->dir.is_none()) hinted.insert(hint->dir);
+    }
+    std::erase_if(sought, [&](const Id& id) { return !lacks_name(id); });
+    for (const Id& dir : hinted)
+      if (auto searched = search(dir, SearchDepth::kDirectory, sought); !searched) return searched;
+    return search(kRootId, SearchDepth::kTree, sought);
+  }
+
+  Result<void> search(const Id& top, SearchDepth depth, std::unordered_set<Id>& sought) {
+    const auto found = search_names(pair_.older, top, depth, older_.tree, sought, steps_);
+    if (!found) return fail(found.error());
+    for (const SnapshotObject& object : *found)
+      if (auto added = add_names(object.dir, {object.name}); !added) return added;
+    return {};
+  }
+
+  const SnapshotPair& pair_;
+  StepCount& steps_;
+  Side older_{pair_.older}, newer_{pair_.newer};
+  std::unordered_map<Id, TreeName> file_hints_;
+  std::vector<Id> to_name_;
+  std::unordered_set<Id> wanted_;  // all that have ever been in to_name_
+};
+
+}  // namespace
+
+Result<ChangedTrees> changes_of_volume(const SnapshotPair& pair, StepCount& steps) {
+  return VolumeChanges(pair, steps).find();
+}
+
+}  // namespace voldfs::dht
