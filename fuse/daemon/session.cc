@@ -15,6 +15,7 @@
 #include "fuse/protocol/limits.h"
 #include "fuse/ops/reply.h"
 #include "fuse/ops/request.h"
+#include "fuse/ops/snapshot_operations.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -235,6 +236,7 @@ void Session::interrupt_parked(uint64_t ticket) {
 
 // libfuse 3.17 does not know STATX, by which the kernel asks for the birth time.
 void Session::process_statx(const protocol::InHeader& header, const protocol::StatxIn& in) {
+  const auto of_snapshot = mount_.snapshots->nodes.find(header.nodeid);
   Result<dht::Entry> found = fail(ENOMEM);
   std::atomic<bool> interrupted = false;
   mount_.interrupts.begin(header.unique, interrupted);
@@ -248,8 +250,10 @@ void Session::process_statx(const protocol::InHeader& header, const protocol::St
   const dht::Grants::Delivery delivery(mount_.volume->grants());
   protocol::StatxOut attributes;
   if (found) {
-    attributes = to_statx(*found, mount_.validities->issue(*found, header.pid, delivery).attr_s);
-    attributes.stat.ino = mount_.shown_inode(attributes.stat.ino);
+    const uint64_t inode = of_snapshot ? of_snapshot->inode_number() : dht::inode_number(found->node->id());
+    const double valid_s =
+        of_snapshot ? in_snapshot::kAttrValidityS : mount_.validities->issue(*found, header.pid, delivery).attr_s;
+    attributes = to_statx(mount_.shown_inode(inode), found->attr, valid_s);
     parts[1] = {&attributes, sizeof attributes};
     out.len += sizeof attributes;
   } else {

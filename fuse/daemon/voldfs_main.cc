@@ -60,6 +60,7 @@ struct Job {
   MountNamespace space;  // of the directory
   MountSource source;
   MountOptions options;
+  std::optional<std::string> subdirectory;  // of subdir-mount=, which overrides the source's
 };
 
 Explained<void> start_log(const Job& job) {
@@ -154,6 +155,25 @@ Explained<std::unique_ptr<dht::Volume>> open_volume(const Job& job) {
   return open_volume(job, std::move(*found), kMountWaitMs);
 }
 
+// Gives the mount its volume and its root, which is live or a snapshot's.
+Explained<void> open_tree(Job& job, Mount& mount) {
+  std::string& snapshot = job.options.snapshot;
+  if (snapshot.empty()) snapshot = take_snapshot_name(job.source, job.options);
+  const std::string path = job.subdirectory.value_or(job.source.subdirectory);
+  auto volume = open_volume(job);
+  if (!volume) return explain(std::move(volume.error()));
+  mount.volume = std::move(*volume);
+  auto root = find_root(*mount.volume, snapshot.empty() ? path : "");
+  if (!root) return explain(std::move(root.error()));
+  mount.root = *root;
+  mount.snapshots = std::make_unique<Snapshots>(*mount.volume, mount.root->id());
+  if (snapshot.empty()) return {};
+  const auto top = mount.snapshots->root_to_mount(snapshot, path);
+  if (!top) return explain(top.error());
+  mount.snapshots->nodes.count(FUSE_ROOT_ID, *top);
+  return {};
+}
+
 // What the kernel does for an application by passthrough, it does with this process's rights. So no reserved blocks and
 // no quota beyond its limit for anybody, and a write takes suid and sgid away whoever writes.
 void give_up_rights() {
@@ -228,7 +248,7 @@ std::string advice(const Mount& mount) {
 }
 
 // Mounts and serves until the end. `ready` is called once the kernel answers for the mount, with advice or nothing.
-Explained<void> serve(const Job& job, const std::function<void(const std::string&)>& ready) {
+Explained<void> serve(Job& job, const std::function<void(const std::string&)>& ready) {
   if (const auto room = make_room_for_descriptors(); !room)
     spdlog::warn("descriptor_limit_low error=\"{}\"", std::strerror(room.error().code));
   Terminator terminator;
@@ -239,17 +259,13 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
   mount.behaviour = job.options.behaviour;
   mount.options = FLAGS_o;
   if (job.options.ino32) mount.ino32 = std::make_unique<Ino32Table>();
-  auto volume = open_volume(job);
-  if (!volume) return explain(std::move(volume.error()));
-  mount.volume = std::move(*volume);
-  auto root = find_root(*mount.volume, job.source.subdirectory);
-  if (!root) return explain(std::move(root.error()));
-  mount.root = *root;
+  if (auto opened = open_tree(job, mount); !opened) return opened;
   if (terminator.signalled_early()) return {};
 
   MountPointOptions how;
   how.source = job.source_text;
   how.flags = job.options.mount_flags;
+  if (mount.snapshots->nodes.find(FUSE_ROOT_ID)) how.flags |= MS_RDONLY | MS_NOSUID | MS_NODEV;
   how.allow_other = job.options.allow_other;
   how.contexts = job.options.contexts;
   auto point = MountPoint::mount(job.space, job.directory, how);
@@ -296,7 +312,7 @@ Explained<void> serve(const Job& job, const std::function<void(const std::string
 
 // The child that serves tells by a plus, and advice for people behind it, that the mount works, or by a sentence that
 // it does not.
-int serve_in_background(const Job& job) {
+int serve_in_background(Job& job) {
   int ends[2];
   if (::pipe2(ends, O_CLOEXEC) < 0) return std::perror("voldfs: pipe"), kFailed;
   const pid_t child = ::fork();
@@ -342,7 +358,7 @@ int serve_in_background(const Job& job) {
   return kFailed;
 }
 
-int serve_in_foreground(const Job& job) {
+int serve_in_foreground(Job& job) {
   if (auto logging = start_log(job); !logging) return std::cerr << "voldfs: " << logging.error() << "\n", kFailed;
   const auto done = serve(job, [](const std::string&) { ::sd_notify(0, "READY=1"); });
   if (done) return 0;
@@ -377,7 +393,7 @@ Explained<void> read_source(const std::string& text, Job& job) {
   if (!job.options.subdirectory.empty()) {
     auto subdirectory = normal_subdirectory(job.options.subdirectory);
     if (!subdirectory) return explain(std::move(subdirectory.error()));
-    job.source.subdirectory = std::move(*subdirectory);
+    job.subdirectory = std::move(*subdirectory);
   }
   for (std::string* file : {&job.options.secret, &job.options.map_cache, &job.options.log_file}) {
     auto path = absolute_path(*file);

@@ -28,6 +28,7 @@
 #include "fuse/coherence/notifier.h"
 #include "fuse/open/second_looks.h"
 #include "fuse/protocol/limits.h"
+#include "fuse/snapshot/snapshots.h"
 
 namespace voldfs::fuse {
 
@@ -44,6 +45,7 @@ struct Mount {
   std::unique_ptr<KeptOpens> kept_opens;       // the same; closed before the volume ends
   std::unique_ptr<dht::Volume> volume;
   dht::NodePtr root;  // of the volume, or the directory that is mounted
+  std::unique_ptr<Snapshots> snapshots;  // if one is mounted, FUSE_ROOT_ID is among their nodes
   MountBehaviour behaviour;
   std::string options;                                        // of -o, as they were given
   bool kernel_passes_through = false, over_io_uring = false;  // agreed upon by INIT

@@ -33,7 +33,7 @@ std::string status_document(const Mount& mount) {
   out["requests"] = nlohmann::json::object();
   for (uint32_t i = 0; i < std::size(kNames); ++i)
     if (const uint64_t count = mount.requests.get(i); kNames[i] && count != 0) out["requests"][kNames[i]] = count;
-  out["nodes"] = mount.volume->nodes().counted();
+  out["nodes"] = mount.volume->nodes().counted() + mount.snapshots->nodes.size();
   out["handles"] = mount.handles.size();
   out["over_io_uring"] = mount.over_io_uring;
   out["idle_wait"] = mount.waits_idle;

@@ -25,9 +25,10 @@ Result<void> link(Request& request, fuse_ino_t ino, fuse_ino_t new_parent, const
 Result<void> getattr(Request& request, fuse_ino_t ino, fuse_file_info* info);
 Result<void> setattr(Request& request, fuse_ino_t ino, struct stat* attr, int valid, fuse_file_info* info);
 Result<void> readlink(Request& request, fuse_ino_t ino);
+// The entry has no node if the request is about a snapshot's.
 Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const protocol::StatxIn& in,
                          const std::atomic<bool>& interrupted);
-protocol::StatxOut to_statx(const dht::Entry& entry, double valid_s);
+protocol::StatxOut to_statx(uint64_t inode, const wire::Attr& attr, double valid_s);
 
 // ops_open.cc
 Result<void> open(Request& request, fuse_ino_t ino, fuse_file_info* info);

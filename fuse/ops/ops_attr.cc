@@ -133,20 +133,25 @@ Result<void> readlink(Request& request, fuse_ino_t ino) {
 
 Result<dht::Entry> statx(Mount& mount, const protocol::InHeader& header, const protocol::StatxIn& in,
                          const std::atomic<bool>& interrupted) {
+  dht::Caller caller;
+  caller.uid = header.uid, caller.gid = header.gid, caller.pid = header.pid;
+  caller.interrupted = &interrupted, caller.only_if_killed = true;
+  if (const auto of_snapshot = mount.snapshots->nodes.find(header.nodeid))
+    return mount.snapshots->attributes(*of_snapshot, caller).map([](const wire::Attr& attr) {
+      dht::Entry entry;
+      entry.attr = attr;
+      return entry;
+    });
   const dht::NodePtr node = mount.node(header.nodeid);
   dht::OpenFilePtr file;
   if ((in.getattr_flags & protocol::kGetattrHandle) && !node->is_directory())
     file = reinterpret_cast<FileHandle*>(in.handle)->file;
-  dht::Caller caller;
-  caller.uid = header.uid, caller.gid = header.gid, caller.pid = header.pid;
-  caller.interrupted = &interrupted, caller.only_if_killed = true;
   auto found = attributes(mount, node, file, caller);
   if (found) mount.caches->drop_if_longer(*found, caller);
   return found;
 }
 
-protocol::StatxOut to_statx(const dht::Entry& entry, double valid_s) {
-  const wire::Attr& attr = entry.attr;
+protocol::StatxOut to_statx(uint64_t inode, const wire::Attr& attr, double valid_s) {
   protocol::StatxOut out{};
   out.attr_valid = static_cast<uint64_t>(valid_s);
   out.attr_valid_nsec = static_cast<uint32_t>((valid_s - static_cast<double>(out.attr_valid)) * 1e9);
@@ -155,7 +160,7 @@ protocol::StatxOut to_statx(const dht::Entry& entry, double valid_s) {
   out.stat.nlink = attr.nlink;
   out.stat.uid = attr.uid, out.stat.gid = attr.gid;
   out.stat.mode = static_cast<uint16_t>(attr.mode);
-  out.stat.ino = dht::inode_number(entry.node->id());
+  out.stat.ino = inode;
   out.stat.size = attr.size, out.stat.blocks = attr.blocks;
   out.stat.atime = {attr.atime, attr.atime_ns, 0};
   out.stat.btime = {attr.btime, attr.btime_ns, 0};

@@ -12,6 +12,7 @@
 #include "fuse/ops/file_handles.h"
 #include "fuse/ops/operations.h"
 #include "fuse/ops/permissions.h"
+#include "fuse/ops/snapshot_operations.h"
 
 // Names: looking up, making, removing, renaming.
 namespace voldfs::fuse {
@@ -33,6 +34,8 @@ Result<void> take_name(Request& request, const dht::NodePtr& dir, const char* na
   for (int tries = 0; tries < (doomed ? 1 : kReplacedMax); ++tries) {
     const Result<void> done = removable(request, dir, name).and_then(change);
     if (done) return request.sync_names().and_then([&] { return request.reply_ok(); });
+    if (done.error().code == ENOENT && name == kSnapsName && request.mount().snapshots->are_browsable())
+      return fail(EROFS);
     if (done.error().code != ESTALE) return done;
   }
   return fail(ESTALE);
@@ -81,8 +84,16 @@ void drop_former_name(Request& request, dht::Node& found, const NameRef& name) {
   else request.mount().coherence->names.drop_former(parent, former.name, request.caller().pid);
 }
 
+// A snapshot behaves like another file system, which is read-only.
+Result<void> check_both_live(const Request& request, fuse_ino_t from, fuse_ino_t to) {
+  const SnapshotNodes& of_snapshots = request.mount().snapshots->nodes;
+  if (of_snapshots.find(to)) return fail(EROFS);
+  if (of_snapshots.find(from)) return fail(EXDEV);
+  return {};
+}
+
 void forget_node(Request& request, fuse_ino_t ino, uint64_t count) {
-  if (ino == FUSE_ROOT_ID) return;
+  if (ino == FUSE_ROOT_ID || request.mount().snapshots->nodes.forget(ino, count)) return;
   dht::NodePtr node = request.node(ino);
   dht::NodeTable& nodes = request.volume().nodes();
   nodes.forget(node.get(), count);
@@ -102,6 +113,7 @@ Result<void> lookup(Request& request, fuse_ino_t parent, const char* name) {
   request.mount().known_directories.note(*dir, name, found ? found->node.get() : nullptr);
   if (found && found->node->is_directory()) drop_former_name(request, *found->node, {dir->id(), wanted});
   if (found) return request.reply_entry(*found, {dir->id(), wanted});
+  if (found.error().code == ENOENT && wanted == kSnapsName) return in_snapshot::lookup_snaps(request, dir);
   if (found.error().code == ENOENT) return request.reply_negative({dir->id(), wanted}, missing);
   return fail(found.error());
 }
@@ -156,6 +168,7 @@ Result<void> rmdir(Request& request, fuse_ino_t parent, const char* name) {
 
 Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_ino_t new_parent, const char* new_name,
                     unsigned flags) {
+  if (const auto live = check_both_live(request, parent, new_parent); !live) return live;
   const dht::NodePtr from = request.node_to_change(parent, name), to = request.node_to_change(new_parent, new_name);
   request.mount().kept_opens->end_name(*from, name);  // a later unlink would not find it
   request.mount().kept_opens->end_name(*to, new_name);
@@ -183,6 +196,7 @@ Result<void> rename(Request& request, fuse_ino_t parent, const char* name, fuse_
 }
 
 Result<void> link(Request& request, fuse_ino_t ino, fuse_ino_t new_parent, const char* new_name) {
+  if (const auto live = check_both_live(request, ino, new_parent); !live) return live;
   return reply_made(request, request.volume().link(request.node(ino), request.node_to_change(new_parent, new_name),
                                                    new_name, request.caller()));
 }

@@ -1,6 +1,8 @@
 #include <string_view>
 
+#include "brick/wire/steps.h"
 #include "fuse/ops/operations.h"
+#include "fuse/ops/snapshot_operations.h"
 
 // Extended attributes, POSIX ACLs among them.
 namespace voldfs::fuse {
@@ -62,6 +64,25 @@ Result<void> removexattr(Request& request, fuse_ino_t ino, const char* name) {
   if (const auto done = request.volume().removexattr(request.node_to_change(ino), name, request.caller()); !done)
     return done;
   return request.reply_ok();
+}
+
+Result<void> in_snapshot::getxattr(Request& request, const Node& node, fuse_ino_t ino, const char* name, size_t size) {
+  const std::string_view asked = name;
+  if (ino == FUSE_ROOT_ID && asked == kStatusXattr) return fuse::getxattr(request, ino, name, size);
+  if (asked.starts_with(kRealFilename)) return fail(EOPNOTSUPP);  // Samba then lists the directory
+  const auto all = request.mount().snapshots->xattrs(node, request.caller());
+  if (!all) return fail(all.error());
+  const auto found = all->find(asked);
+  return found == all->end() ? fail(ENODATA) : reply_value(request, found->second, size);
+}
+
+Result<void> in_snapshot::listxattr(Request& request, const Node& node, fuse_ino_t, size_t size) {
+  const auto all = request.mount().snapshots->xattrs(node, request.caller());
+  if (!all) return fail(all.error());
+  std::vector<std::byte> names;
+  for (const auto& [name, value] : *all)
+    if (request.caller().uid == 0 || !name.starts_with("trusted.")) wire::append_text(names, name);
+  return reply_value(request, names, size);
 }
 
 }  // namespace voldfs::fuse

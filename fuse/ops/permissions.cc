@@ -2,6 +2,8 @@
 
 #include <fcntl.h>
 #include <linux/capability.h>
+#include <linux/posix_acl.h>
+#include <linux/posix_acl_xattr.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -49,6 +51,26 @@ bool is_protected(const wire::Attr& dir, const wire::Attr& file, uint32_t uid) {
   return (level >= 1 && (dir.mode & S_IWOTH)) || (level >= 2 && (dir.mode & S_IWGRP));
 }
 
+// fs/namei.c, acl_permission_check, and fs/posix_acl.c, posix_acl_permission. The mode's group bits are the ACL's mask.
+bool grants_search(const Request& request, const wire::Attr& dir, std::span<const std::byte> acl) {
+  const uint32_t uid = request.caller().uid;
+  if (uid == dir.uid) return dir.mode & S_IXUSR;
+  const bool group_may = dir.mode & S_IXGRP, others_may = dir.mode & S_IXOTH;
+  if (acl.size() < sizeof(posix_acl_xattr_header) || !(dir.mode & S_IRWXG))
+    return group_may != others_may && is_in_group(request, dir.gid) ? group_may : others_may;
+  const auto entries = wire::parse_array<posix_acl_xattr_entry>(acl.subspan(sizeof(posix_acl_xattr_header)));
+  if (!entries) return false;
+  bool is_other = true;
+  for (const posix_acl_xattr_entry& entry : *entries) {  // users come before groups
+    if (entry.e_tag == ACL_USER && entry.e_id == uid) return group_may && (entry.e_perm & ACL_EXECUTE);
+    if (entry.e_tag != ACL_GROUP_OBJ && entry.e_tag != ACL_GROUP) continue;
+    if (!is_in_group(request, entry.e_tag == ACL_GROUP ? entry.e_id : dir.gid)) continue;
+    if (entry.e_perm & ACL_EXECUTE) return group_may;
+    is_other = false;
+  }
+  return is_other && others_may;
+}
+
 }  // namespace
 
 bool is_in_group(const Request& request, uint32_t group) {
@@ -86,6 +108,11 @@ Result<Id> removable(const Request& request, const dht::NodePtr& dir, const char
   if (!found) return fail(found.error());
   if (found->attr.uid != caller.uid && !is_capable(caller, CAP_FOWNER, found->attr)) return fail(EPERM);
   return found->node->id();
+}
+
+bool may_search(const Request& request, const wire::Attr& dir, std::span<const std::byte> acl) {
+  return grants_search(request, dir, acl) || is_capable(request.caller(), CAP_DAC_READ_SEARCH, dir) ||
+         is_capable(request.caller(), CAP_DAC_OVERRIDE, dir);
 }
 
 }  // namespace voldfs::fuse

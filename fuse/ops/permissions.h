@@ -20,4 +20,7 @@ Result<void> may_open_existing(const Request& request, const dht::NodePtr& dir, 
 // is there, for no sticky bit holds him back. EPERM: it is somebody else's; ENOENT.
 Result<Id> removable(const Request& request, const dht::NodePtr& dir, const char* name);
 
+// Whether the caller may search a directory that the kernel does not see. `acl`: its system.posix_acl_access, or empty.
+bool may_search(const Request& request, const wire::Attr& dir, std::span<const std::byte> acl);
+
 }  // namespace voldfs::fuse

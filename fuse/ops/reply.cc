@@ -128,6 +128,14 @@ Result<void> Request::reply_create(const dht::Entry& entry, const fuse_file_info
   return result;
 }
 
+Result<void> Request::reply_entry(const fuse_entry_param& entry) { return sent(fuse_reply_entry(finish(), &entry)); }
+
+Result<void> Request::reply_attr(const struct stat& attributes, double valid_s) {
+  return sent(fuse_reply_attr(finish(), &attributes, valid_s));
+}
+
+Result<void> Request::reply_open(const fuse_file_info& info) { return sent(fuse_reply_open(finish(), &info)); }
+
 Result<void> Request::reply_readlink(const std::string& target) {
   return sent(fuse_reply_readlink(finish(), target.c_str()));
 }

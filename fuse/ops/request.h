@@ -70,6 +70,10 @@ class Request {
   Result<void> reply_open(const fuse_file_info& info, std::unique_ptr<FileHandle> handle);
   Result<void> reply_open(const fuse_file_info& info, std::unique_ptr<DirectoryHandle> handle);
   Result<void> reply_create(const dht::Entry& entry, const fuse_file_info& info, std::unique_ptr<FileHandle> handle);
+  // For snapshots, which need no coherence. These three count and own nothing.
+  Result<void> reply_entry(const fuse_entry_param& entry);
+  Result<void> reply_attr(const struct stat& attributes, double valid_s);
+  Result<void> reply_open(const fuse_file_info& info);
   Result<void> reply_readlink(const std::string& target);
   Result<void> reply_data(std::span<const std::byte> data);
   // Entries of a page that are whole lookup results: where they stand in it.

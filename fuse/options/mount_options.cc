@@ -167,6 +167,11 @@ const Option kOptions[] = {
     {"secret", true, [](MountOptions& o, const std::string& v) { return o.secret = v, std::string(); }},
     {"map-cache", true, [](MountOptions& o, const std::string& v) { return o.map_cache = v, std::string(); }},
     {"subdir-mount", true, [](MountOptions& o, const std::string& v) { return o.subdirectory = v, std::string(); }},
+    {"snapshot", true,
+     [](MountOptions& o, const std::string& v) -> std::string {
+       o.snapshot = v;
+       return v.empty() ? "wants a snapshot's name" : "";
+     }},
     {"backup-volfile-servers", true, [](MountOptions& o, const std::string& v) { return servers(v, o.servers); }},
     {"backupvolfile-server", true, [](MountOptions& o, const std::string& v) { return servers(v, o.servers); }},
     {"server-port", true,

@@ -36,6 +36,7 @@ struct MountOptions {
   std::string secret;                       // file; empty: see find_volume()
   std::string map_cache;                    // directory of the maps that mounts have met; empty: /var/lib/voldfs/mounts
   std::string subdirectory;                 // of the volume, to be mounted as the root
+  std::string snapshot;                     // to be mounted; empty: the live volume
   std::vector<std::string> servers;         // further ones to ask for the map
   uint16_t map_port = kMapPort;
   std::string contexts;  // security contexts, handed to the kernel

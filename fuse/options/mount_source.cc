@@ -217,6 +217,16 @@ Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions
   return found;
 }
 
+std::string take_snapshot_name(MountSource& source, const MountOptions& options) {
+  const std::string path = source.subdirectory;
+  const size_t name_end = path.find('/');
+  if (source.volume != "snaps" || name_end == std::string::npos || find_volume(source, options)) return {};
+  const size_t volume_end = std::min(path.find('/', name_end + 1), path.size());
+  source.volume = path.substr(name_end + 1, volume_end - name_end - 1);
+  source.subdirectory = path.substr(std::min(volume_end + 1, path.size()));
+  return path.substr(0, name_end);
+}
+
 std::shared_ptr<client::SecretSource> follow_secret(const FoundVolume& found, const std::string& mount_point) {
   // voldmgmt keeps a copy under the volume's id, which stays when the volume is renamed.
   const auto by_id = std::filesystem::path(found.secret_file).replace_filename(found.map.volume.uuid() + ".secret");

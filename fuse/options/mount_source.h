@@ -42,6 +42,10 @@ enum class Copies { kWelcome, kNot };
 Explained<FoundVolume> find_volume(const MountSource& source, const MountOptions& options,
                                    Copies copies = Copies::kWelcome);
 
+// Reads SERVER:/snaps/NAME/VOLUME[/SUBDIRECTORY] as GlusterFS does: takes "snaps/NAME" out of the source, and returns
+// NAME. Empty: the source has another form, or there is a volume called "snaps", for which the servers may be asked.
+std::string take_snapshot_name(MountSource& source, const MountOptions& options);
+
 // Asks the servers for the map: their bricks at `port`, then their voldmgmt. Sets `met_others` if bricks have answered
 // that do not know the secret, or serve another volume.
 Explained<dht::VolumeMap> ask_servers(const std::vector<std::string>& servers, const std::string& volume, uint16_t port,

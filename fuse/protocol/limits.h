@@ -64,6 +64,11 @@ inline constexpr size_t kNamesSearchedMax = 16'384;
 // Copies of link stubs that the mount remembers (stub_copies.h).
 inline constexpr size_t kStubCopiesMax = 65'536;
 
+// For so long the mount trusts its list of snapshots, and the kernel the attributes in one.
+inline constexpr int64_t kSnapshotNewsMs = 1'000;
+// After so many new nodes of snapshots, of some 600 bytes each, the kernel is asked to forget the unused ones.
+inline constexpr uint32_t kSnapshotNodesMax = 250'000;
+
 inline constexpr uint32_t kUnmountWaitMs = 10'000;   // for requests in flight, after SIGTERM
 inline constexpr int kSyncWaitMs = 30'000;           // for pages of mappings to be written, before that
 inline constexpr uint32_t kMountWaitMs = 30'000;     // for the bricks, when mounting

@@ -204,7 +204,7 @@ def test_bad_mount_options(site):
     place = site.work / "named-by-an-option"
     for option in (f"secret={site.secrets['secret']}", f"map-cache={place}", f"log-file={place}", "log-file-mib=1",
                    "subdir-mount=/", "volume-name=vol", "volume-id=vol", "remount", "auto_unmount", "noallow_other",
-                   "oom-score-adj=0", "suid", "dev", "no-such-option", "connections=0", "worm"):
+                   "oom-score-adj=0", "suid", "dev", "no-such-option", "connections=0", "worm", "snapshot=s"):
         for flags in ([option], ["noexec", f"noatime,{option}"], [f"fuse-mountopts={option}"],
                       [f'fuse-mountopts="noatime,{option}"']):
             for claim, method in ((new, CREATE), (old, STAGE), (old, PUBLISH)):

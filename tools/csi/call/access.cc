@@ -19,7 +19,8 @@ const char* objection_to(const fuse::MountOptions& options) {
   if (!options.secret.empty()) return "the Secret has the volume's secret";
   if (!options.map_cache.empty() || !options.log_file.empty() || options.log_file_mib != 0)
     return "the driver keeps maps and logs in its own folder";
-  if (!options.subdirectory.empty() || !options.volume_names.empty()) return "the volume's id says what is mounted";
+  if (!options.subdirectory.empty() || !options.volume_names.empty() || !options.snapshot.empty())
+    return "the volume's id says what is mounted";
   if ((options.mount_flags & (MS_NOSUID | MS_NODEV)) != (MS_NOSUID | MS_NODEV)) return "claims are always nosuid,nodev";
   if (options.remount || options.auto_unmount || !options.allow_other || options.oom_score_adj)
     return "the driver looks after the mount and its daemon";

@@ -1,0 +1,63 @@
+#include "fuse/snapshot/snapshot_nodes.h"
+
+#include <xxhash.h>
+
+#include <algorithm>
+#include <initializer_list>
+#include <mutex>
+
+namespace voldfs::fuse {
+namespace {
+
+uint64_t number_from_ids(std::initializer_list<Id> ids) {
+  constexpr uint64_t kFirstAfterRoot = 2;
+  return std::max<uint64_t>(XXH3_64bits(ids.begin(), ids.size() * sizeof(Id)), kFirstAfterRoot);
+}
+
+}  // namespace
+
+uint64_t SnapshotView::node_number(const Id& id) const { return number_from_ids({reader.snapshot().id, entrance, id}); }
+
+uint64_t SnapshotView::inode_number(const Id& id) const {
+  return is_mounted() ? dht::inode_number(id) : number_from_ids({reader.snapshot().id, id});
+}
+
+uint64_t SnapshotNode::node_number() const {
+  return view ? view->node_number(object.id()) : number_from_ids({snaps_of->id()});
+}
+
+std::shared_ptr<const SnapshotNode> SnapshotNodes::search(uint64_t number) const {
+  const std::shared_lock lock(mutex_);
+  const auto found = nodes_.find(number);
+  return found == nodes_.end() ? nullptr : found->second.node;
+}
+
+uint64_t SnapshotNodes::count(uint64_t number, const SnapshotNode& node) {
+  auto fresh = std::make_shared<const SnapshotNode>(node);
+  const std::lock_guard lock(mutex_);
+  Counted& counted = nodes_[number];
+  counted.node.swap(fresh);
+  size_ = nodes_.size();
+  return ++counted.lookups == 1 ? ++added_ : 0;
+}
+
+bool SnapshotNodes::forget(uint64_t number, uint64_t lookups) {
+  const auto node = find(number);  // ends outside of the lock, and perhaps a live node with it
+  if (!node) return false;
+  const std::lock_guard lock(mutex_);
+  uint64_t& left = nodes_[number].lookups;
+  left -= std::min(left, lookups);
+  if (left == 0) nodes_.erase(number);
+  size_ = nodes_.size();
+  return true;
+}
+
+std::vector<uint64_t> SnapshotNodes::numbers() const {
+  const std::shared_lock lock(mutex_);
+  std::vector<uint64_t> all;
+  all.reserve(nodes_.size());
+  for (const auto& [number, counted] : nodes_) all.push_back(number);
+  return all;
+}
+
+}  // namespace voldfs::fuse

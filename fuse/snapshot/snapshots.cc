@@ -1,0 +1,146 @@
+#include "fuse/snapshot/snapshots.h"
+
+#include <sys/stat.h>
+
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "brick/base/config/volume_options.h"
+#include "dht/components.h"
+#include "fuse/protocol/limits.h"
+
+namespace voldfs::fuse {
+namespace {
+
+Result<void> add_to_way(SnapshotView& view, const dht::SnapshotObject& dir, const dht::Caller& caller) {
+  auto xattrs = view.reader.xattrs(dir, caller);
+  if (!xattrs) return fail(xattrs.error());
+  view.way.push_back({dir.attr, std::move((*xattrs)["system.posix_acl_access"])});
+  return {};
+}
+
+// Finds a directory by its id, and sets the view's way to it. ENOENT also if it lay outside of `root`.
+Result<dht::SnapshotObject> find_below(SnapshotView& view, const Id& root, const Id& id, const dht::Caller& caller) {
+  view.way.clear();
+  auto found = view.reader.directory(id, caller);
+  if (!found) return found;
+  for (auto above = found; above->id() != root;) {
+    if (above->id() == kRootId || view.way.size() == dht::kAncestorsMax) return fail(ENOENT);
+    above = view.reader.directory(above->dir, caller);
+    if (!above) return above;
+    if (const auto added = add_to_way(view, *above, caller); !added) return fail(added.error());
+  }
+  return found;
+}
+
+}  // namespace
+
+bool Snapshots::are_browsable() const {
+  const auto map = volume_.map();
+  return kHasSnapshotsOption.in(map->options) && kUssOption.in(map->options);
+}
+
+Result<std::shared_ptr<const SnapshotList>> Snapshots::list(int64_t age_max_ms, const dht::Caller& caller) {
+  if (const std::lock_guard lock(mutex_); list_ && boottime_ms() - listed_ms_ < age_max_ms) return list_;
+  dht::Components& parts = volume_.components();
+  auto fresh = dht::SnapshotReader::list_snapshots(parts.topology, parts.rpc, caller);
+  if (!fresh) return fail(fresh.error());
+  const std::lock_guard lock(mutex_);
+  if (list_) fresh->merge(*list_);  // the brick that knew most may be down now
+  list_ = std::make_shared<const SnapshotList>(std::move(*fresh));
+  listed_ms_ = boottime_ms();
+  return list_;
+}
+
+dht::SnapshotReader Snapshots::reader_of(const SnapshotList& list, const Snapshot& snapshot) const {
+  return {volume_.components().topology, volume_.components().rpc, list, snapshot};
+}
+
+Result<SnapshotNode> Snapshots::enter(const dht::NodePtr& dir, const SnapshotList& list, const Snapshot& snapshot,
+                                      const dht::Caller& caller) const {
+  const auto view = std::make_shared<SnapshotView>(SnapshotView{reader_of(list, snapshot), dir->id()});
+  if (const auto known = nodes.find(view->node_number(dir->id()))) return *known;
+
+  // Up to the nearest directory that was there, and down again by today's names.
+  std::vector<std::string> names;
+  auto found = find_below(*view, root_, dir->id(), caller);
+  for (dht::NodePtr at = dir; !found && found.error().code == ENOENT;) {
+    dht::Node::Name name = at->name();
+    if (at->id() == root_ || !name.parent || names.size() == dht::kAncestorsMax) return fail(ENOENT);
+    names.push_back(std::move(name.name));
+    at = std::move(name.parent);
+    found = find_below(*view, root_, at->id(), caller);
+  }
+  for (; found && !names.empty(); names.pop_back()) {
+    if (const auto added = add_to_way(*view, *found, caller); !added) return fail(added.error());
+    found = view->reader.lookup(*found, names.back(), caller);
+    if (found && !found->is_directory()) return fail(ENOENT);
+  }
+  if (!found) return fail(found.error());
+  return SnapshotNode{view, std::move(*found)};
+}
+
+Explained<SnapshotNode> Snapshots::root_to_mount(const std::string& name, const std::string& path) {
+  const std::string volume = volume_.map()->name;
+  const auto all = list(0, {});
+  if (!all) return explain("no brick of volume " + volume + " tells its snapshots; see voldctl doctor");
+  const Snapshot* const snapshot = (*all)->find(name);
+  if (!snapshot)
+    return explain("volume " + volume + " has no snapshot \"" + name +
+                   "\"; on one of its nodes: voldctl snapshot list " + volume);
+  if ((*all)->is_broken(snapshot->number)) return explain("snapshot " + name + " is broken, and cannot be read");
+  const auto view = std::make_shared<const SnapshotView>(SnapshotView{reader_of(**all, *snapshot)});
+  auto found = view->reader.directory(kRootId, {});
+  for (const std::filesystem::path& part : std::filesystem::path(path))
+    if (found) found = view->reader.lookup(*found, part.native(), {});
+  if (found && found->is_directory()) return SnapshotNode{view, std::move(*found)};
+  return explain("directory /" + path + " of snapshot " + name + ": " +
+                 std::generic_category().message(found ? ENOTDIR : found.error().code));
+}
+
+Result<void> Snapshots::check(const SnapshotNode& node, const dht::Caller& caller) {
+  if (!(node.view && node.view->is_mounted()) && !are_browsable()) return fail(ESTALE);
+  if (!node.view) return {};
+  const auto all = list(kSnapshotNewsMs, caller);
+  if (!all) return fail(all.error());
+  const uint32_t number = node.view->reader.snapshot().number;
+  if ((*all)->is_deleted(number)) return fail(ESTALE);
+  if ((*all)->is_broken(number)) return fail(EIO);
+  return {};
+}
+
+Result<wire::Attr> Snapshots::attributes(const SnapshotNode& node, const dht::Caller& caller) {
+  if (const auto there = check(node, caller); !there) return fail(there.error());
+  wire::Attr attr = node.object.attr;
+  if (node.snaps_of) {
+    const auto all = list(kSnapshotNewsMs, caller);
+    if (!all) return fail(all.error());
+    const std::vector<Snapshot>& snapshots = (*all)->snapshots;
+    attr.mode = S_IFDIR | 0555;
+    attr.nlink = 1;  // to find(1): the subdirectories are not counted
+    attr.size = snapshots.size();
+    attr.atime = attr.mtime = attr.ctime = snapshots.empty() ? 0 : snapshots.back().created_s;
+    return attr;
+  }
+  if (node.object.is_partial) {
+    const auto again = node.view->reader.directory(node.object.id(), caller);
+    if (!again) return fail(again.error());
+    attr = again->attr;
+    if (again->is_partial) attr.nlink = 1;
+  }
+  if (node.view->is_mounted()) return attr;  // with nosuid and nodev
+  attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
+  attr.rdev = 0;
+  return attr;
+}
+
+Result<dht::SnapshotXattrs> Snapshots::xattrs(const SnapshotNode& node, const dht::Caller& caller) {
+  if (const auto there = check(node, caller); !there) return fail(there.error());
+  if (node.snaps_of) return dht::SnapshotXattrs();
+  auto all = node.view->reader.xattrs(node.object, caller);
+  if (all && !node.view->is_mounted()) all->erase("security.capability");
+  return all;
+}
+
+}  // namespace voldfs::fuse

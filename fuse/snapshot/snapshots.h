@@ -1,0 +1,52 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <string>
+#include <string_view>
+
+#include "dht/volume.h"
+#include "fuse/snapshot/snapshot_nodes.h"
+
+namespace voldfs::fuse {
+
+inline constexpr std::string_view kSnapsName = ".snaps";
+
+// What a mount shows of its volume's snapshots (docs/design/snapshots.md, "Reading"). Blocking; any thread.
+class Snapshots {
+ public:
+  // `root`: the directory that is mounted.
+  Snapshots(dht::Volume& volume, const Id& root) : volume_(volume), root_(root) {}
+
+  // Whether directories have a `.snaps`.
+  bool are_browsable() const;
+  // Asks the bricks, unless that was done less than `age_max_ms` ago.
+  Result<std::shared_ptr<const SnapshotList>> list(int64_t age_max_ms, const dht::Caller& caller);
+
+  // What the live directory was in the snapshot: itself, or else the directory that had its path. ENOENT: there was
+  // neither below the mount's root.
+  Result<SnapshotNode> enter(const dht::NodePtr& dir, const SnapshotList& list, const Snapshot& snapshot,
+                             const dht::Caller& caller) const;
+  // The root for a mount of the snapshot. `path`: of a directory in it; may be empty.
+  Explained<SnapshotNode> root_to_mount(const std::string& name, const std::string& path);
+
+  // ESTALE: the node's snapshot has been deleted, or `.snaps` turned off. EIO: the snapshot is broken.
+  Result<void> check(const SnapshotNode& node, const dht::Caller& caller);
+  // As users see them. Below `.snaps` they give no privileges: an old program's hole cannot be mended there.
+  Result<wire::Attr> attributes(const SnapshotNode& node, const dht::Caller& caller);
+  Result<dht::SnapshotXattrs> xattrs(const SnapshotNode& node, const dht::Caller& caller);
+
+  SnapshotNodes nodes;
+
+ private:
+  dht::SnapshotReader reader_of(const SnapshotList& list, const Snapshot& snapshot) const;
+
+  dht::Volume& volume_;
+  const Id root_;
+  std::mutex mutex_;  // a leaf; guards all below
+  std::shared_ptr<const SnapshotList> list_;
+  int64_t listed_ms_ = 0;
+};
+
+}  // namespace voldfs::fuse
