@@ -26,6 +26,7 @@
 #include "brick/store/disk/reserve.h"
 #include "brick/store/entry/txn_log.h"
 #include "brick/store/ops/quota_counter.h"
+#include "brick/store/past/keeping_disk.h"
 #include "brick/store/tables/damage_watch.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/lost_folders.h"
@@ -44,13 +45,12 @@ uint64_t random_number() {
   return number;
 }
 
-store::Disk* disk_of(const BrickServerOptions& options) { return options.primary ? options.primary->disk : nullptr; }
-
-Explained<std::unique_ptr<store::Store>> open_store(const BrickServerOptions& options) {
-  if (!options.primary) return store::Store::open(options.store);
+Explained<std::unique_ptr<store::Store>> open_store(const BrickServerOptions& options, store::KeepingDisk& disk) {
+  const auto attach = [&disk](auto directory) { return disk.attach(std::move(directory)); };
+  if (!options.primary) return store::Store::open(options.store, attach);
   const BrickServerOptions::Primary& primary = *options.primary;
   const auto least_room = [set = primary.set] { return set->least_room(); };
-  return store::Store::open(options.store, {primary.directory, primary.boot, primary.owes_scrub, least_room});
+  return store::Store::open(options.store, {primary.directory, primary.boot, primary.owes_scrub, least_room}, attach);
 }
 
 // Logs a change of the disk's health, and refills the reserve. `looks_first`: the first look is done on return. It may
@@ -70,7 +70,7 @@ std::unique_ptr<DiskWatch> watch_disk(const std::string& path, int dot, store::R
 
 // Lock order: lanes_mutex before those that are leaves; tick_mutex is taken alone.
 struct BrickServer::Impl : LeaseTeller {
-  Impl(BrickServerOptions options_in, std::unique_ptr<store::Store> store_in)
+  Impl(BrickServerOptions options_in, std::unique_ptr<store::Store> store_in, store::KeepingDisk& disk)
       : options(std::move(options_in)),
         store(std::move(store_in)),
         locks(
@@ -96,7 +96,8 @@ struct BrickServer::Impl : LeaseTeller {
               random_number(),
               boottime_ms(),
               options.primary ? options.primary->set : nullptr,
-              disk_of(options)} {}
+              disk,
+              disk.past()} {}
 
   uint64_t tell(uint64_t session, const LeaseItem& item, uint64_t sequence) override {
     const auto found = sessions.find(session);
@@ -108,7 +109,7 @@ struct BrickServer::Impl : LeaseTeller {
         (item.what & kLeaseAttr ? wire::kRecallAttr : 0) | (item.what & kLeaseEntries ? wire::kRecallEntries : 0);
     if (!item.name.empty()) recall.what |= wire::kRecallEntry;
     if (item.what & kLeaseOwnerOfNames) recall.what |= wire::kRecallOwner;
-    const store::DiskScope scope(state.disk);  // any thread may recall, and that ends a session that is deaf
+    const store::DiskScope scope(&state.disk);  // any thread may recall, and that ends a session that is deaf
     return state.notify(found, wire::Op::kNotifyRecall, &recall, sizeof recall, item.name);
   }
 
@@ -197,11 +198,13 @@ struct BrickServer::Impl : LeaseTeller {
 };
 
 Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions options) {
-  const store::DiskScope scope(disk_of(options));
+  store::Disk* const replicated = options.primary ? options.primary->disk : nullptr;
+  auto disk = std::make_unique<store::KeepingDisk>(replicated != nullptr ? *replicated : store::Disk::plain());
+  const store::DiskScope scope(disk.get());
   if (options.primary) options.watches_damage = false;  // its disk notices other programs by the ctimes
-  auto store = open_store(options);
+  auto store = open_store(options, *disk);
   if (!store) return explain(store.error());
-  auto impl = std::make_unique<Impl>(std::move(options), std::move(*store));
+  auto impl = std::make_unique<Impl>(std::move(options), std::move(*store), *disk);
   const BrickServerOptions& own = impl->options;
   impl->store->directories().unreadable().set_pacer(impl->store->directory().pacer());
   auto started = impl->load();
@@ -213,7 +216,7 @@ Explained<std::unique_ptr<BrickServer>> BrickServer::start(BrickServerOptions op
   // The pause of a handover ends with the last reclaim.
   if (own.primary) impl->state.on_reclaimed = [raw = impl.get()] { raw->wake_housekeeping(); };
   impl->housekeeping_thread = std::thread([raw = impl.get()] { raw->housekeeping_loop(); });
-  std::unique_ptr<BrickServer> server(new BrickServer(std::move(impl)));
+  std::unique_ptr<BrickServer> server(new BrickServer(std::move(disk), std::move(impl)));
   spdlog::info("brick_serves brick={} volume={} path={} address={} port={}", server->identity().brick.uuid(),
                server->identity().volume.uuid(), own.store.path, own.listen_address, server->port());
   return server;
@@ -258,10 +261,11 @@ Explained<void> BrickServer::Impl::listen() {
   return {};
 }
 
-BrickServer::BrickServer(std::unique_ptr<Impl> impl) : impl_(std::move(impl)) {}
+BrickServer::BrickServer(std::unique_ptr<store::Disk> disk, std::unique_ptr<Impl> impl)
+    : disk_(std::move(disk)), impl_(std::move(impl)) {}
 
 BrickServer::~BrickServer() {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   stop();
   { const std::lock_guard no_queries(impl_->alive); }
   impl_.reset();
@@ -284,7 +288,7 @@ std::map<Id, std::string> BrickServer::heard_mounts(int64_t within_ms) const {
 }
 
 Result<void> BrickServer::answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply) {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   return impl_->state.is_serving() ? answer_quota(*impl_->store, request, reply) : fail(wire::kNotPrimary);
 }
 
@@ -295,7 +299,7 @@ void BrickServer::set_quota_peers(std::shared_ptr<wire::QuotaPeers> peers) {
 }
 
 BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   store::Store& store = *impl_->store;
   const bool is_overdue = store::has_older_txn(store, overdue_ms) || store.replaced_files().has_older(overdue_ms);
   return {store.unclean(), store.directories().has_adopted(), is_overdue,
@@ -304,37 +308,37 @@ BrickServer::Chores BrickServer::chores(uint32_t overdue_ms) const {
 
 void BrickServer::adopted_done() { impl_->store->directories().forget_adopted(); }
 void BrickServer::scrub_begins() {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   impl_->store->set_unclean();
   store::DamageWatch* const watch = impl_->store->directories().watch();
   if (watch) watch->scrub_begins();
   if (watch && watch->is_damaged()) recall_all_grants();  // mounts may still show what is gone
 }
 void BrickServer::scrub_settled() {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   impl_->store->scrub_settled();
 }
 void BrickServer::recall_all_grants() {
   for (const auto& session : impl_->sessions.all()) impl_->leases.recall_all(session->id());
 }
 void BrickServer::scrubbed(bool is_whole) {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   impl_->store->set_clean(is_whole);
   if (is_whole && impl_->state.set != nullptr && !impl_->store->unclean()) impl_->state.set->scrubbed();
   if (store::DamageWatch* watch = impl_->store->directories().watch()) watch->scrubbed(is_whole);
 }
 void BrickServer::scrub_unfinished(std::vector<Id> unnamed) {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   impl_->store->scrub_unfinished(std::move(unnamed));
 }
 wire::ScrubMailbox& BrickServer::scrub_mailbox() { return impl_->state.scrub_mailbox; }
 Pacer& BrickServer::pacer() { return impl_->store->directory().pacer(); }
 std::optional<wire::WalkCursor> BrickServer::load_cursor(wire::StoredWalk walk) const {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   return store::load_cursor(*impl_->store, walk);
 }
 void BrickServer::save_cursor(wire::StoredWalk walk, const std::optional<wire::WalkCursor>& cursor) {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   const auto saved = store::save_cursor(*impl_->store, walk, cursor);
   if (!saved) spdlog::info("cursor_unwritten error={}", saved.error().code);
 }
@@ -342,6 +346,7 @@ uint64_t BrickServer::map_version() const { return impl_->store->map_version(); 
 uint64_t BrickServer::maps_taken() const { return impl_->store->directory().maps_taken(); }
 std::string BrickServer::map() const { return impl_->store->map(); }
 Keyring BrickServer::keyring() const { return impl_->access.policy()->keyring; }
+Secret BrickServer::servers_key() const { return impl_->access.policy()->servers_key; }
 
 uint64_t BrickServer::name_syncs() const { return impl_->store->barriers().syncs(); }
 Faults& BrickServer::faults() { return impl_->faults; }
@@ -354,7 +359,7 @@ void BrickServer::cut_connections() {
 }
 
 void BrickServer::end_sessions(const Id& client) {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   for (const auto& session : impl_->sessions.all()) {
     if (session->client() != client) continue;
     impl_->leases.forget(session->id());
@@ -363,7 +368,7 @@ void BrickServer::end_sessions(const Id& client) {
 }
 
 void BrickServer::stop() {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   if (!impl_->housekeeping_thread.joinable()) return;
   impl_->state.stop();
   impl_->close_lanes([](Lane& lane) { lane.stop_receiving(); });
@@ -375,7 +380,7 @@ void BrickServer::stop() {
 }
 
 void BrickServer::kill() {
-  const store::DiskScope scope(impl_->state.disk);
+  const store::DiskScope scope(disk_.get());
   if (!impl_->housekeeping_thread.joinable()) return;
   impl_->state.killed.store(true);
   impl_->store->abandon();
@@ -398,6 +403,8 @@ void BrickServer::Impl::close_lanes(const std::function<void(Lane&)>& how) {
   }
   tick.notify_all();
   housekeeping_thread.join();
+  state.snapshot_gate.stop();
+  state.snapshot_upkeep.stop();
   disk_monitor.reset();
   std::lock_guard lock(lanes_mutex);
   for (const auto& lane : lanes) how(*lane);
@@ -462,7 +469,7 @@ bool BrickServer::Impl::make_room(Peer& peer) {
 
 void BrickServer::Impl::housekeeping_loop() {
   ::pthread_setname_np(::pthread_self(), "housekeeping");
-  const store::DiskScope scope(state.disk);
+  const store::DiskScope scope(&state.disk);
   std::unique_lock lock(tick_mutex);
   for (;;) {
     tick.wait_for(lock, std::chrono::milliseconds(kHousekeepingMs), [this] { return stopping || is_woken; });
@@ -537,6 +544,7 @@ void BrickServer::Impl::housekeep() {
     if (map_version_heeded != 0) state.spread_map();  // also when the map file was replaced under us
     map_version_heeded = version;
     heed_lock_timeout();
+    state.snapshot_upkeep.heed_map();
     if (options.heed_options && !options.primary) options.heed_options(store->map_options());
   }
   payloads.trim();

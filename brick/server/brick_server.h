@@ -134,13 +134,15 @@ class BrickServer {
   uint64_t map_version() const;
   uint64_t maps_taken() const;  // as BrickDirectory's
   Keyring keyring() const;
+  Secret servers_key() const;  // empty: there is none
 
   std::string status() const;  // JSON, as kStatus answers
   std::string prometheus() const;
 
  private:
   struct Impl;
-  explicit BrickServer(std::unique_ptr<Impl> impl);
+  BrickServer(std::unique_ptr<store::Disk> disk, std::unique_ptr<Impl> impl);
+  const std::unique_ptr<store::Disk> disk_;
   std::unique_ptr<Impl> impl_;
 };
 

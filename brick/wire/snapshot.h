@@ -81,6 +81,7 @@ enum class SnapshotStep : uint32_t {
   // snapshot, file -> EntryBody, as for kTmpfile: a regular file that a user has removed since is open again, without
   // a name, and as it was at its removal. ENOENT: this brick keeps no such file.
   kRevive = 10,
+  kWriters = 11,  // -> data: the Id of each file that is open for writing here
 };
 
 // A brick ends a hold, and a prepared attempt, by itself after so long.

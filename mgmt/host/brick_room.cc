@@ -26,14 +26,15 @@ struct Usage {
   bool is_whole = true;
 };
 
-// Sums up the files below a brick's root, without its `.voldfs`, until `until_ms`.
+// Sums up the files below a brick's root, and of its `.voldfs` only the snapshots, until `until_ms`.
 Usage usage_of(const std::string& brick, int64_t until_ms) {
   Usage usage;
   usage.is_whole = walk_tree(AT_FDCWD, (brick + "/.").c_str(), [&](const WalkedEntry& entry) {
+    if (entry.path.starts_with("/.voldfs/") && !entry.path.starts_with("/.voldfs/past")) return Walk::kSkipBelow;
     struct stat st {};
     if (entry.type == DT_REG && ::fstatat(entry.dir, entry.name, &st, AT_SYMLINK_NOFOLLOW) == 0)
       usage.bytes += static_cast<uint64_t>(st.st_blocks) * kStatBlockBytes / std::max<uint64_t>(st.st_nlink, 1);
-    return boottime_ms() > until_ms ? Walk::kStop : entry.path == "/.voldfs" ? Walk::kSkipBelow : Walk::kGoOn;
+    return boottime_ms() > until_ms ? Walk::kStop : Walk::kGoOn;
   });
   return usage;  // a lower bound if a directory cannot be read
 }

@@ -35,10 +35,10 @@ constexpr const char* kTouchedSourceReason =
 // Marks the entries that only carry a dispute from a name to its inode.
 constexpr std::string_view kRemovedReason = " The heal removed this file.";
 
-// Users' files lie in .voldfs only while they are parked or staged.
+// Users' files lie in .voldfs only while they are parked, staged, or kept for a snapshot.
 bool is_bookkeeping(const std::string& path) {
   return path.starts_with("/.voldfs/") && !path.starts_with("/.voldfs/parked/") &&
-         !path.starts_with("/.voldfs/replica/");
+         !path.starts_with("/.voldfs/replica/") && !path.ends_with(".gone");
 }
 
 uint64_t allocated_bytes(const struct stat& status) { return static_cast<uint64_t>(status.st_blocks) * S_BLKSIZE; }

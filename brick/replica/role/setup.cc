@@ -22,6 +22,7 @@
 #include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/service_record.h"
+#include "brick/store/past/records.h"
 #include "brick/store/store_init.h"
 #include "brick/store/tables/store.h"
 
@@ -85,8 +86,12 @@ bool has_set_begun(const store::StoreOptions& options, const Listed& listed) {
 
 // A brick that has served may hold files outside of its tree.
 bool may_have_data(const std::string& path) {
-  const auto parked = names_in(AT_FDCWD, (path + "/.voldfs/parked").c_str());
-  return holds_files(path) || (parked ? !parked->empty() : parked.error().code != ENOENT);
+  const auto has = [&](const char* folder, const auto& is_data) {
+    const auto names = names_in(AT_FDCWD, (path + "/.voldfs/" + folder).c_str());
+    return names ? std::ranges::any_of(*names, is_data) : names.error().code != ENOENT;
+  };
+  return holds_files(path) || has("parked", [](const std::string&) { return true; }) ||
+         has(store::past::kFolder, [](const std::string& name) { return store::past::parse_number(name).has_value(); });
 }
 
 Result<void> remove_replica_files(const store::BrickDirectory& directory) {

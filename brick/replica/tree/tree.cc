@@ -21,7 +21,7 @@ namespace voldfs::replica {
 namespace {
 
 constexpr char kTreeFolder[] = "replica";
-constexpr std::array kSharedInDot{"backup", "index",    "mover",   "named", "open",  "parked", "past", "quotas",
+constexpr std::array kSharedInDot{"backup", "index",    "mover",   "named", "open",  "parked", "past",       "quotas",
                                   "served", "sessions", "settled", "tmp",   "tombs", "txn",    "volume-lock"};
 
 Result<unique_fd> open_tree_folder(int dot) {

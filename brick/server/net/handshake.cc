@@ -128,11 +128,13 @@ void Handshake::choose_terms(const wire::HelloBody& hello) {
     access_.refresh_keyring();
   const auto policy = access_.policy();
   const Keyring& keyring = policy->keyring;
-  const bool has_current = marked_with(keyring.current);
-  client_.info.is_sealed = has_current || marked_with(keyring.previous);
+  const bool has_current = marked_with(keyring.current), has_key = marked_with(policy->servers_key);
+  client_.info.is_sealed = has_current || has_key || marked_with(keyring.previous);
   // An older client does not tell its secret. One that is running can only have the previous one.
   client_.info.secret = has_current || keyring.previous.empty() ? keyring.current : keyring.previous;
-  client_.info.has_previous_secret = client_.info.secret != keyring.current;
+  if (has_key) client_.info.secret = policy->servers_key;
+  client_.info.has_previous_secret = policy->is_previous(client_.info.secret);
+  client_.info.is_link = hello.kind == ConnectionKind::kPeer;
   if (hello.kind == ConnectionKind::kAsk) client_.info.role = ConnectionInfo::Role::kMonitor;
   else if (hello.kind == ConnectionKind::kPeer || wire::caches_nothing(hello.client))
     client_.info.role = ConnectionInfo::Role::kInternal;

@@ -14,6 +14,7 @@
 #include "brick/server/ops/dispatch.h"
 #include "brick/server/state/limits.h"
 #include "brick/store/disk/brick_directory.h"
+#include "brick/store/past/keeping_disk.h"
 #include "brick/store/tables/damage_watch.h"
 
 namespace voldfs::server {
@@ -22,6 +23,18 @@ namespace {
 
 bool may_change(const Operation* operation) {
   return operation != nullptr && (operation->recalls() || operation->once() || operation->op == wire::Op::kBatch);
+}
+
+// No other request can carry one of these.
+bool is_authorized(const AccessControl& access, const ConnectionInfo& sender, const wire::RequestView& request,
+                   wire::ReplyBuilder& refusal) {
+  if (request.op() == wire::Op::kMapPut)
+    return access.policy()->may_put_map(sender,
+                                        {reinterpret_cast<const char*>(request.data.data()), request.data.size()});
+  if (request.op() != wire::Op::kSnapshotControl || access.policy()->is_server(sender)) return true;
+  refusal.name2 = "Only a server may take, delete or restore snapshots. Run voldctl on a node of the cluster.";
+  refusal.header.name2_size = static_cast<uint16_t>(refusal.name2.size());
+  return false;
 }
 
 int64_t deadline_in(int64_t milliseconds) { return monotonic_us() + milliseconds * 1000; }
@@ -58,7 +71,7 @@ void* Lane::thread_main(void* lane) {
 }
 
 void Lane::serve() {
-  const store::DiskScope scope(server_.disk);
+  const store::DiskScope scope(&server_.disk);
   if (!client_) authenticate();
   if (client_ && welcome(*client_)) serve_admitted(*client_);
   tls_.reset();
@@ -159,7 +172,7 @@ void Lane::serve_requests(Stream& stream) {
     reply.name2.clear();
     reply.data.clear();
     reply.descriptor.reset();
-    if (request_.op() == wire::Op::kMapPut && !server_.access.policy()->may_put_map(info_)) {
+    if (!is_authorized(server_.access, info_, request_, reply)) {
       complete_header(server_, request_, EPERM, reply);
     } else {
       const store::DamageWatch::Request watched(may_change(operation));

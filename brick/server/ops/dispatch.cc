@@ -11,6 +11,7 @@
 #include "brick/server/ops/disk_error.h"
 #include "brick/server/ops/footprint.h"
 #include "brick/server/ops/hand_out.h"
+#include "brick/server/ops/keeping_rules.h"
 #include "brick/server/ops/lease_effects.h"
 #include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/read_grant_offer.h"
@@ -84,6 +85,9 @@ Handled handle(ServerState& server, const std::shared_ptr<Session>& session, con
     hold(server, dial.hold_before);
     if (const int error = dial.error.load(); error != 0) return {error};
   }
+  std::optional<SnapshotGate::Pass> between_snapshots;
+  if (may_show_in_snapshot(operation)) between_snapshots.emplace(server.snapshot_gate);
+  const store::past::KeepingScope keeping(keeping_rules(server, may_refuse_for_snapshot(request, call.client)));
   const store::RequestEpochs::Pass pass(server.store.quotas().requests());
   Result<void> result = run_redoable(call, [&] { return run_with_reserve(server.reserve, operation, call); });
   while (!result && result.error().code == wire::kUnsynced && !session->handles_barriers()) {
@@ -185,6 +189,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   WriteGate gate(server, *session, request);
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
+    if (const int refusal = keep_before_erasure(server, *session, request, reply); refusal != 0) return refusal;
     const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
     examine_disk_error(server, session->id(), request, status);
     if (status != 0 || !gate.must_repeat(reply)) return status;

@@ -9,6 +9,7 @@
 
 #include <cstring>
 
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/store/tables/open_files.h"
 #include "brick/store/tables/pins.h"
@@ -55,7 +56,7 @@ bool hand_out(ServerState& server, const std::shared_ptr<Session>& session, cons
       (server.movers.logs.is_intact(file->id) || server.movers.holds.find(file->id, wire::HoldKind::kCopy)))
     return false;  // it is being moved
   // Not for reading either: the kernel would map a later open for writing by way of this descriptor, unpinned.
-  if (!reclaimed && server.store.quotas().is_on()) return false;
+  if (!reclaimed && (server.store.quotas().is_on() || server.store.directory().has_snapshots())) return false;
   // Of its own: the open may end before the reply has left. Without room for it the client has an open without a
   // descriptor.
   unique_fd copy = reclaimed ? unique_fd() : server.store.open_files().copy_for_client(*file);

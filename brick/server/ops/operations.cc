@@ -2,6 +2,7 @@
 
 #include <array>
 
+#include "brick/server/ops/ops_snapshot.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {
@@ -83,6 +84,8 @@ Handler handler_of(Op op) {
     case Op::kTxnRefuse: return op_txn_refuse;
     case Op::kMover: return op_mover;
     case Op::kQuota: return op_quota;
+    case Op::kSnapshotRead: return op_snapshot_read;
+    case Op::kSnapshotControl: return op_snapshot_control;
     // dispatch.cc carries out what is in a batch. The rest are the connections' own (handshake.cc, control_lane.cc).
     case Op::kBatch: case Op::kHello: case Op::kAuth: case Op::kHeartbeat: case Op::kBye: case Op::kAck:
     case Op::kViewGet: case Op::kReplicaCommand: case Op::kNotifyRecall: case Op::kNotifyLock: case Op::kNotifyMap:

@@ -14,6 +14,7 @@
 #include "brick/store/entry/object.h"
 #include "brick/store/entry/object_io.h"
 #include "brick/store/ops/object_attr.h"
+#include "brick/store/past/past.h"
 #include "brick/store/tables/store.h"
 
 // Operations on the data of files.
@@ -50,10 +51,15 @@ uint64_t size_or_zero(const store::Object& file) {
 }
 
 // A replicated brick takes no new blocks below min-free, because a secondary that cannot apply a write leaves the set.
+// Nor does one with snapshots, whose records need the rest.
+bool stops_at_min_free(const Call& call) {
+  return call.store.is_replicated() || (call.server != nullptr && call.server->past.layers.is_keeping());
+}
+
 // No `offset`: at the file's end.
 Result<void> check_room_for(const Call& call, const store::Object& file, const std::optional<uint64_t>& offset,
                             uint64_t size) {
-  if (!call.store.is_replicated() || call.store.has_room_for_data(size)) return {};
+  if (!stops_at_min_free(call) || call.store.has_room_for_data(size)) return {};
   return store::is_allocated(file.fd(), offset ? *offset : size_or_zero(file), size) ? Result<void>() : fail(ENOSPC);
 }
 
@@ -220,7 +226,7 @@ Result<void> op_copy_range(Call& call) {
   if (!from) return fail(from.error());
   auto to = find_file(call, body->to, body->open_to, O_RDWR);
   if (!to) return fail(to.error());
-  if (call.store.is_replicated()) {
+  if (stops_at_min_free(call)) {
     const uint64_t there = std::max(size_or_zero(*from), body->offset_from) - body->offset_from;
     if (auto room = check_room_for(call, *to, body->offset_to, std::min(body->size, there)); !room) return room;
   }

@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "brick/base/clock.h"
+#include "brick/server/ops/keeping_rules.h"
 #include "brick/server/ops/step_call.h"
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/sessions.h"
@@ -107,7 +108,11 @@ Result<void> step_release(StepCall& call) {
   return call.recall(files, kLeaseAttr | kLeaseOwnerOfNames);
 }
 
+// From the commit until the journal is emptied, the names do not say which copy counts. No snapshot is taken then.
 Result<void> step_journal_write(StepCall& call) {
+  std::optional<SnapshotGate::Pass> between_snapshots;
+  if (call.body<wire::Range>().offset == 0 && !call.step.data.empty())
+    between_snapshots.emplace(call.server.snapshot_gate, SnapshotGate::Stage::kPrepared);
   return call.with_reserve(
       [&] { return store::write_journal(call.server.store, call.body<wire::Range>(), call.step.data); });
 }
@@ -194,6 +199,8 @@ Result<void> run_step(StepCall& call) {
   if (row->is_own_only && call.mover.coordinator != call.server.store.identity().ordinal) return fail(EPERM);
   const bool is_held = !call.claim.attempt.is_none() && call.claim.attempt == call.mover.attempt;
   if (wire::follows_commit(call.step.step) && !is_held) return fail(wire::kTxnUnknown);
+  const bool may_refuse = !wire::follows_commit(call.step.step) && call.step.step != wire::Step::kRelease;
+  const store::past::KeepingScope keeping(keeping_rules(call.server, may_refuse, /*is_move=*/true));
   const auto done = row->handler(call);
   return done && call.output.size() > wire::kStepDataMax ? fail(E2BIG) : done;
 }

@@ -9,6 +9,7 @@
 #include "brick/base/release.h"
 #include "brick/server/ops/directory_status.h"
 #include "brick/server/state/server_state.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/tables/directories.h"
 #include "brick/store/tables/open_files.h"
 
@@ -87,6 +88,7 @@ std::string status_document(ServerState& server) {
   out.unclean = server.store.unclean();
   out.unreadable = server.store.directories().unreadable().list();
   out.open_files = server.store.open_files().count();
+  if (server.store.directory().has_snapshots()) out.snapshots = server.snapshot_upkeep.status();
   out.pinned_files = server.pins.pinned();
   out.longest_request_ms = metrics.requests.longest_ms();
   out.operations = operations_of(metrics);
@@ -159,7 +161,9 @@ std::string prometheus_document(ServerState& server) {
   return text.take();
 }
 
-Result<void> op_map_get(Call& call) { return reply_text(call, call.store.map()); }
+Result<void> op_map_get(Call& call) {
+  return reply_text(call, call.server != nullptr ? call.server->access.map_for_clients() : call.store.map());
+}
 
 Result<void> op_map_put(Call& call) {
   const uint64_t before = call.store.map_version();

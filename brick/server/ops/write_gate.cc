@@ -69,7 +69,7 @@ bool grant_writes(ServerState& server, const std::shared_ptr<Session>& session,
                   const std::shared_ptr<store::OpenFile>& file, uint64_t since) {
   const auto is_alone = [&] {
     const store::OpenFiles& opens = server.store.open_files();
-    return !server.pins.is_handed_out(file->id) && !server.pins.is_pinned(file->id) &&
+    return server.snapshot_gate.is_idle() && !server.pins.is_handed_out(file->id) && !server.pins.is_pinned(file->id) &&
            opens.find(session->id(), file->number) == file &&
            std::ranges::all_of(opens.sessions_of(file->id), [&](uint64_t each) { return each == session->id(); }) &&
            server.leases.is_exclusive(session->id(), since, file->id);
@@ -98,13 +98,22 @@ void drop_attributes(std::vector<Id> files, wire::ReplyBuilder& reply) {
   reply.header.data_size = kept;
 }
 
-}  // namespace
-
-int recall_write_grants(ServerState& server, const Session& session, std::span<const Id> files) {
-  const auto tell = [&server](Session& holder, const Id& file) {
+WriteGrants::Tell write_recall_sender(ServerState& server) {
+  return [&server](Session& holder, const Id& file) {
     const wire::RecallBody recall{file, server.leases.advance(), wire::kRecallWrites, 0};
     return holder.notifications().push(wire::Op::kNotifyRecall, &recall, sizeof recall, {}, server.store.map_version());
   };
+}
+
+}  // namespace
+
+std::optional<std::string> ask_back_write_grants(ServerState& server) {
+  const auto holder = server.writes.ask_back(write_recall_sender(server));
+  return holder ? std::optional(holder->peer()) : std::nullopt;
+}
+
+int recall_write_grants(ServerState& server, const Session& session, std::span<const Id> files) {
+  const WriteGrants::Tell tell = write_recall_sender(server);
   for (;;) {
     bool is_done = false;
     const bool awaits_writer = may_have_unclaimed_grants(server, session);

@@ -37,6 +37,8 @@ class WriteGate {
 
 // Takes the files' write grants from all other sessions, blocking. Returns 0, or the status to refuse the request with.
 int recall_write_grants(ServerState& server, const Session& session, std::span<const Id> files);
+// As WriteGrants::ask_back(). Returns the address of a client that still has a grant.
+std::optional<std::string> ask_back_write_grants(ServerState& server);
 
 // Adds a write grant to the reply of a request that has succeeded, if it asks for one and may have it. `since`:
 // LeaseTable::now() before the request ran. REQUIRES: the request's RequestGate lives, so that a mover waits for it.

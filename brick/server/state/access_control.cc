@@ -5,12 +5,15 @@
 #include <ctime>
 #include <utility>
 
+#include "brick/base/config/servers_key.h"
+
 namespace voldfs::server {
 
 AccessControl::AccessControl(const store::BrickDirectory& directory, const std::string& map_file)
     : directory_(directory),
       keyring_files_(directory.dot(), directory.secret(),
-                     map_file.empty() ? "" : keyring_path(map_file, directory.identity().volume)) {
+                     map_file.empty() ? "" : keyring_path(map_file, directory.identity().volume),
+                     map_file.empty() ? "" : servers_key_path(map_file, directory.identity().volume)) {
   AccessPolicy first;
   first.keyring = keyring_files_.refresh(::time(nullptr));
   publish(std::move(first));
@@ -22,20 +25,35 @@ std::shared_ptr<const AccessPolicy> AccessControl::policy() const {
   return policy_;
 }
 
+std::string AccessControl::map_for_clients() {
+  const auto now = policy();
+  if (!now->is_guarded()) return directory_.map();
+  const std::lock_guard lock(signing_mutex_);
+  if (const uint64_t taken = directory_.maps_taken(); taken != signed_at_ || now->servers_key != signed_with_) {
+    signed_map_ = sign_map(directory_.map(), now->servers_key);
+    signed_at_ = taken;
+    signed_with_ = now->servers_key;
+  }
+  return signed_map_;
+}
+
 void AccessControl::refresh_options() {
   const std::lock_guard lock(refresh_mutex_);
   AccessPolicy next = *policy_;
   next.apply(directory_.map_document());
+  next.servers_key = keyring_files_.refresh_servers_key(next.has_snapshots);
   publish(std::move(next));
 }
 
 void AccessControl::refresh_keyring() {
   const std::lock_guard lock(refresh_mutex_);
   const Keyring& keyring = keyring_files_.refresh(::time(nullptr));
-  if (keyring == policy_->keyring) return;
+  const Secret& key = keyring_files_.refresh_servers_key(policy_->has_snapshots);
+  if (keyring == policy_->keyring && key == policy_->servers_key) return;
   spdlog::info("keyring_changed secret_id={} previous_until={}", secret_id(keyring.current), keyring.previous_until_s);
   AccessPolicy next = *policy_;
   next.keyring = keyring;
+  next.servers_key = key;
   publish(std::move(next));
 }
 

@@ -23,9 +23,12 @@ class AccessControl {
   uint64_t generation() const { return generation_.load(); }
   bool is_read_only() const { return is_read_only_.load(); }
 
+  // The directory's map as clients get it: signed if the policy is guarded, so that they can pass it on.
+  std::string map_for_clients();
+
   // Call after the directory has taken a map.
   void refresh_options();
-  // Reads the keyring's file, and ends the previous secret when it is due. Blocks on the disk.
+  // Reads the files of keyring and key, and ends the previous secret when it is due. Blocks on the disk.
   void refresh_keyring();
 
  private:
@@ -38,6 +41,11 @@ class AccessControl {
   std::shared_ptr<const AccessPolicy> policy_;  // read with either mutex held, changed with both
   std::atomic<uint64_t> generation_{0};
   std::atomic<bool> is_read_only_{false};
+
+  std::mutex signing_mutex_;  // guards the rest; taken before mutex_ and the directory's locks
+  std::string signed_map_;
+  uint64_t signed_at_ = 0;  // maps taken
+  Secret signed_with_;
 };
 
 }  // namespace voldfs::server

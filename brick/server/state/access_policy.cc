@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "brick/base/config/servers_key.h"
 #include "brick/base/config/volume_options.h"
 #include "brick/wire/access.h"
 
@@ -11,12 +12,17 @@ namespace voldfs::server {
 namespace {
 
 bool admits_address(const AccessPolicy& policy, const ConnectionInfo& connection, bool is_internal) {
-  if (connection.is_unix()) return true;
+  if (policy.is_server(connection)) return true;
   const auto lists = [&](const AddressList& list) { return list.contains(connection.address); };
   const bool is_server = std::ranges::any_of(policy.servers, lists);
   // A client says itself that it is internal, so that counts only on a server.
   if (is_internal && (is_server || connection.same_host)) return true;
   return !lists(policy.rejected) && (is_server || !policy.allowed || lists(*policy.allowed));
+}
+
+// A map of a high version would outlast the rotation, so the previous secret does not count.
+bool is_current_client(const AccessPolicy& policy, const ConnectionInfo& connection) {
+  return connection.secret == policy.keyring.current && admits_address(policy, connection, true);
 }
 
 }  // namespace
@@ -27,6 +33,7 @@ void AccessPolicy::apply(const store::MapDocument& map) {
     case EncryptionChoice::kOff: encryption = Encryption::kOff; break;
     case EncryptionChoice::kRequired: encryption = Encryption::kRequired; break;
   }
+  has_snapshots = kHasSnapshotsOption.in(map.options);
   is_read_only = kReadOnlyOption.in(map.options);
 
   const auto allow = kAllowOption.stored(map.options).value_or(AddressList()), reject = kRejectOption.in(map.options);
@@ -57,10 +64,19 @@ bool AccessPolicy::encrypts(const ConnectionInfo& connection) const {
   return connection.offers_tls && !connection.is_unix() && encryption != Encryption::kOff;
 }
 
-Result<void> AccessPolicy::admit(const ConnectionInfo& connection) const {
+bool AccessPolicy::accepts_secret(const ConnectionInfo& connection) const {
   const Secret& secret = connection.secret;
-  const bool is_known = secret.empty() ? connection.is_unix() : secret == keyring.current || secret == keyring.previous;
-  if (!is_known) return fail(EACCES);
+  if (is_servers_key(secret)) return true;
+  if (connection.is_link && is_guarded()) return false;
+  return secret.empty() ? connection.is_unix() : secret == keyring.current || secret == keyring.previous;
+}
+
+bool AccessPolicy::is_previous(const Secret& secret) const {
+  return !secret.empty() && secret != keyring.current && secret != servers_key;
+}
+
+Result<void> AccessPolicy::admit(const ConnectionInfo& connection) const {
+  if (!accepts_secret(connection)) return fail(EACCES);
   if (encryption == Encryption::kRequired && !connection.is_encrypted && !connection.is_unix())
     return fail(wire::kTlsRequired);
   if (connection.role == ConnectionInfo::Role::kMonitor) return {};
@@ -72,14 +88,17 @@ Result<void> AccessPolicy::admit(const ConnectionInfo& connection) const {
 bool AccessPolicy::keeps(const ConnectionInfo& connection) const {
   if (!admit(connection)) return false;
   if (connection.role == ConnectionInfo::Role::kMonitor) return true;  // it asks once, and would not come again
-  const bool has_previous_secret = !connection.secret.empty() && connection.secret != keyring.current;
+  const bool has_previous_secret = is_previous(connection.secret);
   return connection.is_encrypted == encrypts(connection) && connection.has_previous_secret == has_previous_secret;
 }
 
-bool AccessPolicy::may_put_map(const ConnectionInfo& connection) const {
-  // A map of a high version would outlast the rotation.
-  if (!connection.is_unix() && connection.secret != keyring.current) return false;
-  return admits_address(*this, connection, true);
+bool AccessPolicy::may_put_map(const ConnectionInfo& connection, std::string_view map) const {
+  if (is_server(connection)) return true;
+  return is_current_client(*this, connection) && (!is_guarded() || is_map_signed(map, servers_key));
+}
+
+bool AccessPolicy::may_command(const ConnectionInfo& connection) const {
+  return is_server(connection) || (!is_guarded() && is_current_client(*this, connection));
 }
 
 }  // namespace voldfs::server

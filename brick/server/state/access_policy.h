@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <optional>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "brick/base/config/address_list.h"
@@ -26,6 +27,7 @@ struct ConnectionInfo {
   bool is_sealed = false;  // false: the client is older than TLS
   bool offers_tls = false;
   bool is_encrypted = false;
+  bool is_link = false;  // it claims to come from another replica
   uint32_t release = 0;  // of the client
 
   bool is_unix() const { return address.empty(); }
@@ -36,15 +38,27 @@ struct AccessPolicy {
   enum class Encryption : uint8_t { kOff, kOn, kRequired };
 
   Keyring keyring;
+  Secret servers_key;  // empty: there is none
+  bool has_snapshots = false;
   Encryption encryption = Encryption::kOn;
   bool is_read_only = false;
   std::optional<AddressList> allowed;  // null: everybody
   AddressList rejected;
   std::vector<AddressList> servers;  // the hosts of the volume's bricks
 
-  // Sets all but the keyring. A list that cannot be understood is logged, and admits only the servers.
+  // Sets all but the secrets. A list that cannot be understood is logged, and admits only the servers.
   void apply(const store::MapDocument& map);
   const char* encryption_name() const;
+
+  // Whether links, replicas' commands and maps must come from a server.
+  bool is_guarded() const { return has_snapshots && !servers_key.empty(); }
+  bool is_servers_key(const Secret& secret) const { return !secret.empty() && secret == servers_key; }
+  bool is_server(const ConnectionInfo& connection) const {
+    return connection.is_unix() || is_servers_key(connection.secret);
+  }
+  const Secret& secret_of_links() const { return is_guarded() ? servers_key : keyring.current; }
+  bool accepts_secret(const ConnectionInfo& connection) const;
+  bool is_previous(const Secret& secret) const;  // REQUIRES: it is accepted
 
   bool encrypts(const ConnectionInfo& connection) const;
   // EACCES: its secret does not count any more. wire::kTlsRequired, wire::kAddressRefused.
@@ -52,7 +66,8 @@ struct AccessPolicy {
   // Whether a handshake would have the same outcome now. Otherwise the connection has to end.
   bool keeps(const ConnectionInfo& connection) const;
   // A monitor is admitted from any address. But a map of its own would lift the lists.
-  bool may_put_map(const ConnectionInfo& connection) const;
+  bool may_put_map(const ConnectionInfo& connection, std::string_view map) const;
+  bool may_command(const ConnectionInfo& connection) const;  // a replica
 };
 
 }  // namespace voldfs::server

@@ -15,6 +15,7 @@ bool MapNews::is_urgent(std::string_view map) {
   if (nlohmann::json& quotas = document["quotas"]; quotas.is_object() && !quotas["limits"].empty())
     now.limits = dump_json(std::exchange(quotas["limits"], nullptr));
   document.erase("checksum");
+  document.erase("mac");
   now.rest = dump_json(document);
   const MutexLock lock(mutex_);
   const Parts before = std::exchange(last_, now);

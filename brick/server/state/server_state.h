@@ -17,6 +17,8 @@
 #include "brick/server/state/read_grants.h"
 #include "brick/server/state/replica_set.h"
 #include "brick/server/state/sessions.h"
+#include "brick/server/state/snapshot_gate.h"
+#include "brick/server/state/snapshot_upkeep.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/tables/pins.h"
 #include "brick/store/disk/reserve.h"
@@ -25,6 +27,10 @@
 #include "brick/server/state/mover_state.h"
 #include "brick/server/state/write_grants.h"
 #include "brick/wire/scrub_mailbox.h"
+
+namespace voldfs::store {
+class KeepingDisk;
+}
 
 namespace voldfs::server {
 
@@ -43,7 +49,8 @@ struct ServerState {
   const uint64_t incarnation;       // random, of this life of the brick
   const int64_t started_ms;         // boottime_ms()
   ReplicaSet* const set;            // null, unless it is a primary
-  store::Disk* const disk;          // likewise
+  store::KeepingDisk& disk;
+  store::past::Past& past;          // the disk's
   std::string listens_on{};         // HOST:PORT; written before the first connection
   std::atomic<bool> killed{false};  // a test's kill -9: nothing is written or answered any more
 
@@ -87,6 +94,8 @@ struct ServerState {
   WriteGrants writes{};
   ReadGrants reads{leases};
   RangeLocks changed_ranges{};  // from a request's intent until its slot has the reply
+  SnapshotGate snapshot_gate{};
+  SnapshotUpkeep snapshot_upkeep{past, reserve};
 };
 
 }  // namespace voldfs::server

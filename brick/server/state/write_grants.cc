@@ -137,15 +137,31 @@ void WriteGrants::open_ended(uint64_t session, const Id& file, uint32_t open) {
   if (grant != grants_.end() && grant->second.session->id() == session && grant->second.open == open) remove(grant);
 }
 
+void WriteGrants::send_recall(const Id& file, Grant& grant, const Tell& tell) {
+  if (grant.recall != 0) return;
+  grant.is_recalled = true;
+  grant.recall = tell(*grant.session, file);
+  grant.recalled_ms = boottime_ms();
+}
+
+std::shared_ptr<Session> WriteGrants::ask_back(const Tell& tell) {
+  const std::lock_guard lock(mutex_);
+  for (auto next = grants_.begin(); next != grants_.end();) {
+    const auto found = next++;
+    auto& [file, grant] = *found;
+    send_recall(file, grant, tell);
+    const bool is_answered =
+        grant.recall != 0 && !grant.session->notifications().is_pending(grant.recall, wire::Op::kNotifyRecall);
+    if (is_answered || grant.session->ended()) remove(found);
+  }
+  return grants_.empty() ? nullptr : grants_.begin()->second.session;
+}
+
 bool WriteGrants::recall(uint64_t session, std::span<const Id> files, const Tell& tell, int64_t deadline_ms) {
   std::unique_lock lock(mutex_);
   for (const Id& file : files) {
     const auto found = grants_.find(file);
-    if (found == grants_.end() || found->second.session->id() == session || found->second.recall != 0) continue;
-    Grant& grant = found->second;
-    grant.is_recalled = true;
-    grant.recall = tell(*grant.session, file);
-    grant.recalled_ms = boottime_ms();
+    if (found != grants_.end() && found->second.session->id() != session) send_recall(file, found->second, tell);
   }
   return std::ranges::all_of(files, [&](const Id& file) { return await(lock, session, file, deadline_ms); });
 }

@@ -46,6 +46,9 @@ class WriteGrants {
   // Takes the files' grants from all sessions but `session`, and waits until their data is here or can never come.
   // False: that has not happened by `deadline_ms` (CLOCK_BOOTTIME); call it again.
   bool recall(uint64_t session, std::span<const Id> files, const Tell& tell, int64_t deadline_ms);
+  // Recalls all grants, and ends those that have been given back. It neither waits nor revokes one, so it costs no
+  // holder its data. Returns a session that still has one, or null.
+  std::shared_ptr<Session> ask_back(const Tell& tell);
 
   // A reader takes this number before it looks at files that it cannot name beforehand.
   uint64_t now() const { return ended_.load(); }
@@ -86,6 +89,7 @@ class WriteGrants {
   void remove(Table::iterator grant);
   void save_claim(Session& session);
   bool is_written_back(uint64_t but_by, const Id& file) const;
+  static void send_recall(const Id& file, Grant& grant, const Tell& tell);
   bool end_if_due(Table::iterator grant);
   bool await(std::unique_lock<std::mutex>& lock, uint64_t session, const Id& file, int64_t deadline_ms);
 

@@ -211,13 +211,16 @@ std::vector<ReplicaEntry> BrickDirectory::replicas() const {
   return own != nullptr ? own->replicas : std::vector<ReplicaEntry>();
 }
 
-// An older voldbrick would serve what movers hold, and ignore quotas.
+// An older voldbrick would serve what movers hold, and ignore quotas and snapshots.
 Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
   Identity raised = identity_;
   raised.has_moves |= next.moves.are_on;
   raised.has_quotas |= next.quotas->enabled;
   raised.has_nested_quotas |= next.quotas->nests;
-  const auto features = [](Identity& of) { return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas); };
+  raised.has_snapshots |= kHasSnapshotsOption.in(next.options);
+  const auto features = [](Identity& of) {
+    return std::tie(of.has_moves, of.has_quotas, of.has_nested_quotas, of.has_snapshots);
+  };
   if (features(raised) == features(identity_)) return {};
   const auto written = write_identity(dot_.get(), raised);
   if (written) features(identity_) = features(raised);
@@ -226,6 +229,7 @@ Result<void> BrickDirectory::lock_out_older_programs(const MapDocument& next) {
 
 void BrickDirectory::heed_options() {
   has_moves_ = map_.moves.are_on;
+  has_snapshots_ = identity_.has_snapshots;
   is_only_brick_ = std::ranges::count(map_.bricks, false, &MapDocument::Brick::is_gone) == 1;
   is_leaving_ = map_.moves.leaving.has(identity_.ordinal);
   min_free_percent_ = kMinFreeOption.stored(map_.options).value_or(options_.min_free_percent);

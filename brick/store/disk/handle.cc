@@ -15,6 +15,7 @@
 #include <memory>
 
 #include "brick/store/disk/disk.h"
+#include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/small_file.h"
 #include "brick/store/disk/xattr.h"
 #include "brick/wire/status.h"
@@ -205,7 +206,7 @@ wire::ObjectType Handles::type_of(const wire::Handle& handle) {
 
 Result<unique_fd> Handles::open(const wire::ObjectRef& object, int flags) const {
   const wire::Handle& handle = object.handle;
-  if (!is_well_formed(handle)) return fail(wire::kStaleHandle);
+  if (!is_well_formed(handle) || is_kept_id(object.id)) return fail(wire::kStaleHandle);
   if (!holds_key(handle) && mac(handle, object.id) != handle.mac) return fail(wire::kStaleHandle);
   auto fd = open_wire_handle(root_, handle, flags);
   for (int tries = 0; !fd && fd.error().code == EAGAIN && tries < kLeaseTries; ++tries) {

@@ -162,6 +162,13 @@ Result<std::vector<std::byte>> read_journal(const Store& store, const wire::Rang
   return piece;
 }
 
+Result<bool> has_journal(const Store& store) {
+  const std::string path = std::string(kMoverFolder) + '/' + kJournalFile;
+  struct stat journal {};
+  if (::fstatat(store.dot(), path.c_str(), &journal, AT_SYMLINK_NOFOLLOW) != 0 && errno != ENOENT) return fail_errno();
+  return journal.st_size != 0;
+}
+
 Result<void> write_report(const Store& store, std::string_view report) {
   const auto folder = open_or_make_subfolder(store.dot(), kMoverFolder);
   if (!folder) return fail(folder.error());

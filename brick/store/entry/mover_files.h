@@ -40,6 +40,7 @@ std::string staged_name(const Id& file, uint32_t link);
 Result<void> write_journal(const Store& store, const wire::Range& whole, std::span<const std::byte> piece);
 // Syncs it first, so that what is acted upon cannot be lost. Empty: the end.
 Result<std::vector<std::byte>> read_journal(const Store& store, const wire::Range& range);
+Result<bool> has_journal(const Store& store);  // one that is not empty
 
 Result<void> write_report(const Store& store, std::string_view report);
 Result<std::string> read_report(const Store& store);  // empty: there is none

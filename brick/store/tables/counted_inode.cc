@@ -5,7 +5,9 @@
 #include <array>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/disk.h"
 #include "brick/store/disk/holes.h"
+#include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/magic_link.h"
 #include "brick/store/disk/record.h"
 #include "brick/store/disk/xattr.h"
@@ -121,10 +123,10 @@ CountedInode::~CountedInode() {
 }
 
 Result<bool> CountedInode::has_id() {
-  if (has_id_) return true;
+  if (has_id_ && !disk().keeps_removed()) return true;
   const auto id = get_id(fd_);
   if (!id && id.error().code != ENODATA) return fail(id.error());
-  return has_id_ = id.has_value();
+  return has_id_ = id && !is_kept_id(*id);
 }
 
 // A directory has copies on many bricks, but its name has one authority. So a copy counts for the subdirectories

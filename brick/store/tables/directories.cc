@@ -411,7 +411,7 @@ Result<void> Directories::rebuild_index() {
   const auto visit = [&](const WalkedEntry& entry) {
     if (!done) return Walk::kStop;
     // Into .voldfs too: what is parked there is in the index. What an unfinished heal has set aside is not.
-    if (entry.path == "/.voldfs/replica") return Walk::kSkipBelow;
+    if (entry.path == "/.voldfs/replica" || entry.path == "/.voldfs/past") return Walk::kSkipBelow;
     if (entry.type != DT_DIR) return Walk::kGoOn;
     const unique_fd fd(openat(entry.dir, entry.name, kOpenDirectory));
     if (!fd) done = fail_errno();

@@ -402,6 +402,17 @@ std::vector<std::shared_ptr<SharedDescriptor>> OpenFiles::descriptors_of_file(co
   return descriptors;
 }
 
+std::vector<Id> OpenFiles::open_for_writing() const {
+  const auto writes = [](const DescriptorUse& use) { return (use.flags & O_ACCMODE) != O_RDONLY; };
+  std::vector<Id> files;
+  for (ObjectShard& objects : objects_) {
+    const std::lock_guard lock(objects.mutex);
+    for (const auto& [id, object] : objects.objects)
+      if (std::ranges::any_of(object.descriptors, writes)) files.push_back(id);
+  }
+  return files;
+}
+
 std::vector<uint64_t> OpenFiles::sessions_of(const Id& id) const {
   std::vector<uint64_t> sessions;
   const ObjectShard& objects = shard(id);

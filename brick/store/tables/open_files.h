@@ -79,6 +79,7 @@ class OpenFiles {
   // Whether the file is open, or may be (grace): if its last name goes, keep() it.
   bool is_open(const Id& id) const;
   std::vector<uint64_t> sessions_of(const Id& id) const;  // that have it open
+  std::vector<Id> open_for_writing() const;
   std::vector<std::shared_ptr<SharedDescriptor>> descriptors_of_file(const Id& id) const;
   // Whether the file has no name (it is in open/): its link count is one less than the inode's.
   bool is_nameless(const Id& id) const;

@@ -110,6 +110,15 @@ bool Pins::is_handed_out(const Id& id) const {
   return shard.files.contains(id);
 }
 
+std::optional<wire::ObjectRef> Pins::any_file() const {
+  for (const Shard& each : shards_) {
+    const std::lock_guard lock(each.mutex);
+    for (const auto& [id, file] : each.files)
+      if (!file.is_unused()) return wire::ObjectRef{id, file.handle};
+  }
+  return std::nullopt;
+}
+
 void Pins::sweep() {
   if (pinned_.load(std::memory_order_relaxed) == 0) return;
   std::vector<Id> idle;

@@ -75,6 +75,7 @@ UnreadablePaths::Verdict UnreadablePaths::walk(const std::stop_token& stop) {
   double entered = 0;
   std::string last_parent = "?";
   const auto visit = [&](const WalkedEntry& entry) {
+    if (entry.path == "/.voldfs/past") return Walk::kSkipBelow;
     if (const auto parent = std::string_view(entry.path).substr(0, entry.path.rfind('/')); parent != last_parent) {
       last_parent = parent;
       job.set_progress(entered++ / directories);

@@ -1,0 +1,97 @@
+#include "brick/server/ops/keeping_rules.h"
+
+#include <fcntl.h>
+
+#include "brick/base/clock.h"
+#include "brick/server/ops/footprint.h"
+#include "brick/server/ops/read_only.h"
+#include "brick/store/entry/object.h"
+#include "brick/store/past/keeping_disk.h"
+#include "brick/wire/status.h"
+
+namespace voldfs::server {
+namespace {
+
+constexpr int64_t kErasureSliceMs = 250;
+// Enough for the small records of all requests that run at once.
+constexpr uint64_t kRecordRoomBytes = uint64_t{1} << 20, kRecordRoomInodes = 64;
+
+// Data stops at min-free, and the records of users' changes at half of it. So files can still be removed, and the rest
+// is for what cannot be refused.
+bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_bytes) {
+  if (store::is_under_loan()) {
+    const store::Reserve::Amount held = server.reserve.held(), target = server.reserve.target();
+    return !may_refuse && held.bytes >= target.bytes / 2 && held.inodes >= target.inodes / 2;
+  }
+  if (data_bytes != 0) {
+    // Gathered writes have been acknowledged, and must still fit.
+    const uint64_t promised = uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
+    if (!server.store.has_room_for_data(data_bytes + promised + kRecordRoomBytes)) return false;
+  }
+  const auto space = server.store.space();
+  if (!may_refuse || !space) return true;  // the record meets any error itself
+  const uint64_t percent = server.store.min_free_percent();
+  return space->f_bavail >= std::max(space->f_blocks * percent / 200, kRecordRoomBytes / space->f_frsize) &&
+         (space->f_files == 0 || space->f_favail >= std::max(space->f_files * percent / 200, kRecordRoomInodes));
+}
+
+// Nothing: the request erases no bytes.
+std::optional<wire::ObjectBody> file_erased_by(const wire::RequestView& request) {
+  switch (request.op()) {
+    case wire::Op::kSetattr:
+      if (const auto body = request.as<wire::SetattrBody>(); body && (body->valid & wire::kSetSize))
+        return wire::ObjectBody{body->object, body->open, 0};
+      return std::nullopt;
+    case wire::Op::kOpen:
+      if (const auto body = request.as<wire::OpenBody>(); body && body->open == 0 && (body->flags & O_TRUNC))
+        return wire::ObjectBody{body->object, 0, 0};
+      return std::nullopt;
+    case wire::Op::kFallocate:
+      if (const auto body = request.as<wire::FallocateBody>();
+          body && (body->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)))
+        return wire::ObjectBody{body->object, body->open, 0};
+      return std::nullopt;
+    default: return std::nullopt;
+  }
+}
+
+}  // namespace
+
+bool may_show_in_snapshot(const wire::OpInfo& operation) {
+  if (operation.op == wire::Op::kMover || operation.op == wire::Op::kMapPut) return false;
+  return operation.recalls() || operation.space == wire::Space::kNewName || operation.space == wire::Space::kUpkeep;
+}
+
+bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client) {
+  const bool prepares_name = request.op() == wire::Op::kMaterialize || request.op() == wire::Op::kSetGrow;
+  return begins_change(request) || (prepares_name && !wire::caches_nothing(client));
+}
+
+store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move) {
+  return {may_refuse, is_move,
+          [&server, may_refuse](uint64_t data_bytes) { return has_room_to_keep(server, may_refuse, data_bytes); }};
+}
+
+int keep_before_erasure(ServerState& server, const Session& session, const wire::RequestView& request,
+                        wire::ReplyBuilder& reply) {
+  const auto erased = server.past.layers.is_keeping() ? file_erased_by(request) : std::nullopt;
+  if (!erased || server.access.is_read_only()) return 0;
+  const auto file = store::find_file(server.store, session.id(), erased->object, erased->open, O_RDWR);
+  if (!file) return 0;  // as the handler will say
+  const ChangedBytes bytes = bytes_changed_by(request, reply);
+  const uint64_t end = bytes.offset + std::min(bytes.size, UINT64_MAX - bytes.offset);
+  const store::past::KeepingScope scope(keeping_rules(server, /*may_refuse=*/true));
+  // The oldest mounts do not know kHeld.
+  for (const int64_t until_ms = boottime_ms() + kErasureSliceMs;
+       boottime_ms() < until_ms || !session.follows_moves();) {
+    if (server.stopping.load()) return wire::kGrace;
+    const SnapshotGate::Pass pass(server.snapshot_gate);
+    const auto is_kept = server.disk.prepare_erasure(file->fd(), bytes.offset, end);
+    if (is_kept != false) return 0;  // the handler meets a failure again
+  }
+  server.snapshot_gate.note_long_copy();
+  reply.set_body(wire::HeldBody{server.store.identity().ordinal, {}});
+  return wire::kHeld;
+}
+
+}  // namespace voldfs::server

@@ -1,0 +1,21 @@
+#pragma once
+
+#include "brick/server/state/server_state.h"
+#include "brick/store/past/past.h"
+
+// Where requests meet snapshots (docs/design/snapshots.md).
+namespace voldfs::server {
+
+// Whether the request needs a SnapshotGate::Pass. A mover's steps show only after its commit, which takes its own.
+bool may_show_in_snapshot(const wire::OpInfo& operation);
+
+// Whether nothing has been promised that the request's failure would break.
+bool may_refuse_for_snapshot(const wire::RequestView& request, const Id& client);
+store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool may_refuse, bool is_move = false);
+
+// Keeps what the request will cut off or punch, outside of its locks. Returns 0, or the status to refuse it with:
+// kHeld if more is left after a slice of time.
+int keep_before_erasure(ServerState& server, const Session& session, const wire::RequestView& request,
+                        wire::ReplyBuilder& reply);
+
+}  // namespace voldfs::server

@@ -1,0 +1,94 @@
+#include "brick/server/ops/ops_snapshot.h"
+#include "brick/server/state/server_state.h"
+#include "brick/store/disk/kept_id.h"
+#include "brick/store/past/listings.h"
+#include "brick/store/past/view.h"
+
+namespace voldfs::server {
+namespace {
+
+using store::past::View;
+
+Result<void> tell_past_state(Call& call, const View& view, const store::past::Subject& subject) {
+  auto state = view.state(subject);
+  const auto entry = state ? View::describe(subject.ref.id, *state) : fail(state.error());
+  if (!entry) return fail(entry.error());
+  call.reply.set_body(*entry);
+  call.reply.name = std::move(state->name), call.reply.name2 = std::move(state->target);
+  call.reply.data = std::move(state->xattrs);
+  return {};
+}
+
+Result<void> tell_past_entries(Call& call, const View& view, const Id& dir) {
+  const std::vector<std::string_view> names = wire::split_texts(call.request.data);
+  if (names.size() > wire::kSnapshotLookupsMax) return fail(EPROTO);
+  for (const std::string_view name : names) {
+    if (auto valid = wire::check_name(name); !valid) return valid;
+    const auto entry = view.lookup(dir, std::string(name));
+    const uint32_t status = entry == fail(ENOENT) ? ENOENT : EIO;
+    wire::append_bytes(call.reply.data, wire::bytes_of(entry.value_or(wire::SnapshotEntry{.status = status})));
+  }
+  return {};
+}
+
+template <class Items>
+Result<void> tell_page(Call& call, const Result<store::past::Page<Items>>& page) {
+  if (!page) return fail(page.error());
+  call.reply.set_body(wire::SnapshotPage{page->has_more});
+  for (const auto& item : page->items) {
+    if constexpr (std::is_same_v<typename Items::value_type, std::string>) wire::append_text(call.reply.data, item);
+    else wire::append_bytes(call.reply.data, wire::bytes_of(item));
+  }
+  return {};
+}
+
+Result<void> answer_snapshot_query(Call& call, const View& view, const wire::SnapshotReadBody& body) {
+  using enum wire::SnapshotQuery;
+  store::past::Past& past = call.server->past;
+  const store::past::Subject subject{body.object, body.dir, std::string(call.request.name)};
+  const bool names_object = body.query == kStat || body.query == kRead || body.query == kNextData;
+  if (names_object && (body.object.id.is_none() || store::is_kept_id(body.object.id))) return fail(EINVAL);
+  if (auto valid = names_object && !body.dir.is_none() ? wire::check_name(subject.name) : Result<void>(); !valid)
+    return valid;
+  switch (body.query) {
+    case kStat: return tell_past_state(call, view, subject);
+    case kLookup: return tell_past_entries(call, view, body.dir);
+    case kNames: return tell_page(call, list_names(past, call.store.directories(), body, subject.name));
+    case kChanges: return tell_page(call, list_changes(past, body));
+    case kChangedRanges: return tell_page(call, list_changed_ranges(past, body));
+    case kRead:
+      call.reply.data.resize(body.size);
+      return view.read(subject, body.offset, call.reply.data).map([&](size_t size) { call.reply.data.resize(size); });
+    case kNextData:
+      return view.next_data(subject, body.offset).map([&](uint64_t at) { call.reply.set_body(wire::OffsetReply{at}); });
+    case kList: break;
+  }
+  return fail(EINVAL);
+}
+
+}  // namespace
+
+void tell_snapshot_list(Call& call) {
+  const std::string list = call.server->past.layers.now()->list.to_json();
+  wire::append_bytes(call.reply.data, std::as_bytes(std::span(list)));
+}
+
+Result<void> op_snapshot_read(Call& call) {
+  const auto body = call.request.as<wire::SnapshotReadBody>();
+  if (!body) return fail(body.error());
+  const bool is_ordered = body->until == 0 || body->until > body->snapshot;
+  if (call.server == nullptr || body->size > wire::kDataMax || !is_ordered) return fail(EINVAL);
+  if (body->query == wire::SnapshotQuery::kList) {
+    tell_snapshot_list(call);
+    return {};
+  }
+  const auto view_of = [&](uint32_t number) { return View(call.server->past, call.store.directories(), number); };
+  const auto answered = answer_snapshot_query(call, view_of(body->snapshot), *body);
+  auto done = view_of(body->snapshot).check();
+  if (done && body->until != 0) done = view_of(body->until).check();
+  if (done) done = answered == fail(EBADMSG) ? fail(EIO) : answered;
+  if (!done) call.reply.data.clear();
+  return done;
+}
+
+}  // namespace voldfs::server

@@ -1,0 +1,171 @@
+#include "brick/store/past/layers.h"
+
+#include <spdlog/spdlog.h>
+
+#include <algorithm>
+
+#include "brick/base/disk/exists_at.h"
+#include "brick/base/disk/listing.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/disk.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/past/list_file.h"
+#include "brick/store/past/records.h"
+#include "brick/wire/steps.h"
+
+namespace voldfs::store::past {
+namespace {
+
+constexpr char kXattrUsage[] = "trusted.voldfs.usage";
+
+// Nobody knows which of the layers were whole. They are listed, so that an administrator decides when they go.
+SnapshotList list_of_orphans(const LayerSet& set) {
+  SnapshotList list{set.newest() + 1, set.newest()};
+  for (const auto& layer : set.all)
+    list.snapshots.push_back({layer->number, Id::random(), "lost-" + std::to_string(layer->number), ::time(nullptr)});
+  return list;
+}
+
+}  // namespace
+
+Usage Usage::of(const struct stat& record) {
+  if (S_ISREG(record.st_mode) && record.st_size == 0) return {};
+  const int64_t links = S_ISREG(record.st_mode) ? std::max<int64_t>(static_cast<int64_t>(record.st_nlink), 1) : 1;
+  return {record.st_blocks * S_BLKSIZE / links, links == 1 ? 1 : 0};
+}
+
+LayerSpan LayerSet::between(uint32_t first, uint32_t limit) const {
+  const auto from = [this](uint32_t number) { return std::ranges::lower_bound(all, number, {}, &Layer::number); };
+  return {from(first), from(std::max(first, limit))};
+}
+
+LayerSpan LayerSet::open(uint32_t limit) const {
+  const LayerSpan below = between(0, limit);
+  for (size_t at = below.size(); at-- > 0 && !list.is_broken(below[at]->number);)
+    if (!list.is_deleted(below[at]->number)) return below.subspan(at);
+  return {};
+}
+
+Result<void> Layers::load() {
+  const auto names = names_in(dot_, kFolder);
+  if (!names) return unless_absent(fail(names.error()));
+  if (auto vouched = disk().vouch(dot_, kFolder, nullptr); !vouched) return vouched;
+  LayerSet set;
+  for (const std::string& name : *names) {
+    const auto number = parse_number(name);
+    if (!number || *number >= UINT32_MAX) continue;
+    Layer& layer = *set.all.emplace_back(std::make_shared<Layer>(*number));
+    Usage usage;  // which a new layer lacks
+    if (get_xattr_at(dot_, layer_path(layer.number).c_str(), kXattrUsage, std::as_writable_bytes(std::span(&usage, 1))))
+      layer.bytes = usage.bytes, layer.inodes = usage.inodes;
+  }
+  std::ranges::sort(set.all, {}, &Layer::number);
+  const auto list = read_list(dot_);
+  if (!list && !set.all.empty()) {
+    if (disk().is_replicated() && list.error().code == EIO) return fail(list.error());  // another replica may have it
+    spdlog::error("snapshot_list_lost error={} mend=\"delete the broken snapshots\"", list.error().code);
+    set.list = list_of_orphans(set);
+    if (auto saved = save(set.list); !saved) spdlog::warn("snapshot_list_unwritten error={}", saved.error().code);
+  } else if (list) {
+    set.list = *list;
+  }
+  publish(std::move(set));
+  return {};
+}
+
+std::shared_ptr<const LayerSet> Layers::now() const {
+  const MutexLock lock(mutex_);
+  return set_;
+}
+
+void Layers::publish(LayerSet set) {
+  const MutexLock lock(mutex_);
+  set_ = std::make_shared<const LayerSet>(std::move(set));
+  is_keeping_ = !set_->open().empty();
+}
+
+Result<void> Layers::save(const SnapshotList& list) const {
+  const RootScope root;
+  const auto make = [this](const char* folder) {
+    return exists_at(dot_, folder) == true ? Result<void>() : result_of(disk().mkdirat(dot_, folder, S_IRWXU));
+  };
+  // The last one shows that the list is whole.
+  return make(kFolder).and_then([&] { return write_list(dot_, list); }).and_then([&] { return make(kTmpFolder); });
+}
+
+Result<void> Layers::make_folder() {
+  const std::lock_guard changing(change_mutex_);
+  return exists_at(dot_, kTmpFolder) == true ? Result<void>() : save(now()->list);
+}
+
+Result<std::shared_ptr<Layer>> Layers::add(uint32_t number) {
+  const RootScope root;
+  const std::lock_guard changing(change_mutex_);
+  LayerSet set = *now();
+  if (number <= set.newest() || number < set.list.next || number == UINT32_MAX) return fail(EEXIST);
+  if (disk().mkdirat(dot_, layer_path(number).c_str(), S_IRWXU) != 0) return fail_errno();
+  const auto layer = set.all.emplace_back(std::make_shared<Layer>(number));
+  publish(std::move(set));
+  return layer;
+}
+
+Result<void> Layers::remove(uint32_t number) {
+  const std::lock_guard changing(change_mutex_);
+  return unless_absent(result_of(disk().unlinkat(dot_, layer_path(number).c_str(), AT_REMOVEDIR))).map([&] {
+    LayerSet set = *now();
+    std::erase_if(set.all, [number](const auto& layer) { return layer->number == number; });
+    publish(std::move(set));
+  });
+}
+
+Result<void> Layers::change_list(const std::function<Result<void>(SnapshotList&)>& edit) {
+  const std::lock_guard changing(change_mutex_);
+  const auto before = now();
+  LayerSet set = *before;
+  if (auto edited = edit(set.list); !edited || set.list == before->list) return edited;
+  return save(set.list).map([&] { publish(std::move(set)); });
+}
+
+Result<void> Layers::mark_broken(uint32_t through, Error cause) {
+  bool is_news = false;
+  const auto marked = change_list([&](SnapshotList& list) {
+    is_news = through > list.broken_through;
+    list.broken_through = std::max(list.broken_through, through);
+    return Result<void>();
+  });
+  if (marked && is_news)
+    spdlog::error("snapshots_broken through={} error={} mend=\"delete them, and take a new one\"", through, cause.code);
+  return marked;
+}
+
+Result<void> Layers::check() {
+  const auto set = now();
+  std::vector<uint32_t> expected;
+  for (const auto& layer : set->all) expected.push_back(layer->number);
+  for (const Snapshot& snapshot : set->list.snapshots)
+    if (snapshot.last_ordinal >= ordinal_ && set->between(snapshot.number, snapshot.number + 1).empty())
+      expected.push_back(snapshot.number);
+  uint32_t missing = 0;
+  for (const uint32_t number : expected) {
+    const auto exists = set->list.is_broken(number) ? true : exists_at(dot_, layer_path(number).c_str());
+    if (!exists) return fail(exists.error());
+    if (!*exists) missing = std::max(missing, number);
+  }
+  if (missing == 0) return {};
+  if (const std::lock_guard changing(change_mutex_); now() != set) return fail(EAGAIN);  // it may have been merged
+  return disk().vouch(dot_, kFolder, nullptr).and_then([&] { return mark_broken(missing, Error(ENOENT)); });
+}
+
+Result<void> Layers::save_usage() const {
+  const RootScope root;
+  const auto set = now();
+  for (const auto& layer : set->all) {
+    if (!layer->is_unsaved.exchange(false)) continue;
+    const Usage usage{layer->bytes, layer->inodes};
+    if (auto saved = set_xattr_at(dot_, layer_path(layer->number).c_str(), kXattrUsage, wire::bytes_of(usage)); !saved)
+      return saved;
+  }
+  return {};
+}
+
+}  // namespace voldfs::store::past

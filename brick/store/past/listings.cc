@@ -1,0 +1,119 @@
+#include "brick/store/past/listings.h"
+
+#include "brick/base/disk/exists_at.h"
+#include "brick/base/disk/listing.h"
+#include "brick/store/disk/kept_id.h"
+#include "brick/store/past/records.h"
+
+namespace voldfs::store::past {
+namespace {
+
+constexpr size_t kPageItemsMax = 16'384;
+
+// The numbers of the layers from `first` on and below `limit`, the newest first.
+std::vector<uint32_t> newest_first(const Past& past, uint32_t first, uint32_t limit) {
+  const auto set = past.layers.now();
+  std::vector<uint32_t> numbers;
+  for (const auto& layer : set->between(first, limit)) numbers.push_back(layer->number);
+  std::ranges::reverse(numbers);
+  return numbers;
+}
+
+Result<void> each_name(int dir, const std::string& folder, const std::function<void(std::string_view)>& take) {
+  if (auto vouched = disk().vouch(dir, folder.c_str(), nullptr); !vouched) return vouched;
+  return unless_absent(each_entry(dir, folder.c_str(), [&](const dirent& entry) {
+    take(entry.d_name);
+    return true;
+  }));
+}
+
+// From where on the records do not tell what has changed between the two snapshots. 0 if the brick or the id's inode
+// has come or moved, and otherwise a file's least size.
+Result<uint64_t> recorded_below(const Past& past, const wire::SnapshotReadBody& query, const Id& id) {
+  const std::vector<uint32_t> layers = newest_first(past, query.snapshot, query.until);
+  if (layers.empty() || layers.back() != query.snapshot) return 0;
+  uint64_t limit = UINT64_MAX;
+  for (const uint32_t layer : layers) {
+    const RecordPaths paths(layer, id);
+    const auto value = read_value(past.dot, paths.state());
+    const auto is_gone = value ? exists_at(past.dot, paths.gone().c_str()) : fail(value.error());
+    if (!is_gone) return fail(is_gone.error());
+    const bool may_be_back = *is_gone && find_id(past.dot, paths.gone().c_str()) != kRemovedId;
+    if (may_be_back || (*value && (*value)->empty())) return 0;
+    if (!*value) continue;
+    const auto state = State::decode(**value);
+    const auto cut = state ? read_cut(past.dot, paths) : fail(state.error());
+    if (!cut) return cut;
+    if (S_ISREG(state->attr.mode)) limit = std::min({limit, state->attr.size, *cut});
+  }
+  return limit;
+}
+
+}  // namespace
+
+Result<Page<std::set<std::string>>> list_names(Past& past, Directories& directories,
+                                               const wire::SnapshotReadBody& query, std::string_view after) {
+  Page<std::set<std::string>> page;
+  size_t bytes = 0;
+  const auto take = [&](std::string_view name) {
+    if (name <= after || (page.has_more && name > *page.items.rbegin()) || !page.items.emplace(name).second) return;
+    for (bytes += name.size() + 1; bytes > wire::kDataMax; page.has_more = true)
+      bytes -= page.items.extract(std::prev(page.items.end())).value().size() + 1;
+  };
+  const auto recorded = past.ids.read(query.dir, [&] { return recorded_below(past, query, query.dir); });
+  if (!recorded) return fail(recorded.error());
+  const bool lists_all = *recorded == 0;
+  Result<void> done;
+  if (const auto live = lists_all ? directories.find(query.dir) : DirectoryPtr(); live && *live)
+    done = each_name((*live)->fd(), ".", take);
+  else if (!live && live.error().is_errno()) done = fail(live.error());
+  for (const uint32_t layer : newest_first(past, query.snapshot, lists_all ? UINT32_MAX : query.until))
+    if (done) done = each_name(past.dot, RecordPaths(layer, query.dir).names(), take);
+  for (const uint32_t layer : {query.snapshot, query.until})
+    if (done) done = each_name(past.dot, RecordPaths(layer, query.dir).settled(), take);
+  return done.map([&] { return std::move(page); });
+}
+
+Result<Page<std::set<Id>>> list_changes(Past& past, const wire::SnapshotReadBody& query) {
+  Page<std::set<Id>> page;
+  const Id& after = query.object.id;
+  const std::vector<uint32_t> layers = newest_first(past, query.snapshot, query.until + 1);
+  for (unsigned bucket = after.bytes[0]; bucket <= UINT8_MAX && !page.has_more; ++bucket) {
+    for (const uint32_t layer : layers) {
+      const auto take = [&](std::string_view name) {
+        const auto id = id_of_record(name);
+        if (!id || *id <= after || (layer == query.until && !name.ends_with(RecordPaths::kSettledSuffix))) return;
+        page.items.insert(*id);
+        if (page.items.size() > kPageItemsMax) page.items.erase(std::prev(page.items.end())), page.has_more = true;
+      };
+      if (auto listed = each_name(past.dot, bucket_path(layer, static_cast<uint8_t>(bucket)), take); !listed)
+        return fail(listed.error());
+    }
+  }
+  return page;
+}
+
+Result<Page<std::vector<wire::Range>>> list_changed_ranges(Past& past, const wire::SnapshotReadBody& query) {
+  const Id& id = query.object.id;
+  std::set<uint64_t> pieces;
+  for (const uint32_t layer : newest_first(past, query.snapshot, query.until)) {
+    const auto more = list_pieces(past.dot, {layer, id}, query.offset / kPieceBytes, kPageItemsMax + 1);
+    if (!more) return fail(more.error());
+    pieces.insert(more->begin(), more->end());
+    while (pieces.size() > kPageItemsMax + 1) pieces.erase(std::prev(pieces.end()));
+  }
+  const auto limit = past.ids.read(id, [&] { return recorded_below(past, query, id); });
+  if (!limit) return fail(limit.error());
+  std::erase_if(pieces, [&](uint64_t piece) { return piece * kPieceBytes >= *limit; });
+  Page<std::vector<wire::Range>> page{.has_more = pieces.size() > kPageItemsMax};
+  const auto add = [&](uint64_t begin, uint64_t end) {
+    if (page.items.empty() || page.items.back().offset + page.items.back().size < begin)
+      page.items.push_back({std::max(begin, query.offset), 0});
+    page.items.back().size = end - page.items.back().offset;
+  };
+  for (const uint64_t piece : pieces) add(piece * kPieceBytes, (piece + 1) * kPieceBytes);
+  if (!page.has_more && std::max(*limit, query.offset) < INT64_MAX) add(*limit, INT64_MAX);
+  return page;
+}
+
+}  // namespace voldfs::store::past

@@ -1,0 +1,84 @@
+#include "brick/store/past/recovery.h"
+
+#include <spdlog/spdlog.h>
+
+#include <unordered_map>
+
+#include "brick/base/disk/listing.h"
+#include "brick/store/past/keeper.h"
+#include "brick/store/past/pieces.h"
+
+namespace voldfs::store::past {
+namespace {
+
+constexpr char kRootHandlePath[] = "past/root";
+
+Result<void> settle_leftover(Past& past, const std::string& name) {
+  const Id id = id_of_record(name).value_or(Id{});
+  for (const bool is_moved : {false, true})
+    if (tmp_path(name) == Keeper::transit_path(id, is_moved)) return Keeper(past, {id}).bury(id, is_moved);
+  return recover_pieces(past, name);
+}
+
+Result<void> renew_handles(Past& past) {
+  Result<void> done;
+  const auto note = [&done](const Result<void>& result) { done = done ? result : done; };
+  const auto note_failure = [&](const WalkedEntry&, Error error) { note(fail(error)); };
+  std::unordered_multimap<Id, std::string> records;
+  const auto collect = [&](const WalkedEntry& entry) {
+    const auto id = id_of_record(entry.name);
+    if (id && entry.path.ends_with(RecordPaths::kHandleSuffix)) records.emplace(*id, kFolder + entry.path);
+    return id ? Walk::kSkipBelow : Walk::kGoOn;
+  };
+  walk_tree(past.dot, kFolder, collect, note_failure);
+  const auto renew = [&](const WalkedEntry& entry) {
+    if (records.empty()) return Walk::kStop;
+    if (entry.path == "/.voldfs/past" || entry.path == "/.voldfs/replica" || entry.path == "/.voldfs/quarantine")
+      return Walk::kSkipBelow;
+    const auto id = entry.type == DT_DIR ? Id{} : find_id(entry.dir, entry.name);
+    if (!id) note(fail(id.error()));
+    while (const auto record = records.extract(id.value_or(Id{}))) {
+      const auto handle = past.handles.make_at(entry.dir, entry.name, *id, static_cast<wire::ObjectType>(entry.type));
+      note(handle ? past.records.replace(record.mapped(), encode_handle(*handle)) : fail(handle.error()));
+    }
+    return Walk::kGoOn;
+  };
+  walk_tree(past.directory->root(), ".", renew, note_failure);
+  return done;
+}
+
+// The root's handle changes whenever all others do.
+Result<void> check_handles(Past& past, bool may_walk) {
+  const auto root = past.handles.make(past.directory->root(), kRootId, wire::ObjectType::kDirectory).map(encode_handle);
+  if (!root) return fail(root.error());
+  if (read_value(past.dot, kRootHandlePath).value_or(std::nullopt) == *root) return {};
+  if (auto renewed = may_walk ? renew_handles(past) : Result<void>(); !renewed) return renewed;
+  return past.records.replace(kRootHandlePath, *root);
+}
+
+}  // namespace
+
+Result<void> recover(Past& past) {
+  const auto names = names_in(past.dot, kTmpFolder);
+  if (!names) return unless_absent(fail(names.error()));
+  for (const std::string& name : *names) {
+    const auto settled = settle_leftover(past, name).or_else([&](Error error) {
+      return past.layers.mark_broken(past.layers.now()->newest(), error);
+    });
+    if (!settled) return settled;
+    if (disk().unlinkat(past.dot, tmp_path(name).c_str(), 0) != 0 && errno != ENOENT)
+      spdlog::warn("snapshot_leftover_stays name={:?} error={}", name, errno);
+  }
+  // Until a later start succeeds, snapshots give EIO for the files that have been renamed since.
+  if (const auto checked = check_handles(past, true); !checked)
+    spdlog::warn("snapshot_handles_stale error={}", checked.error().code);
+  return {};
+}
+
+Result<void> prepare_folder(Past& past) {
+  const DiskScope below(&past.disk);
+  if (auto made = past.layers.make_folder(); !made) return made;
+  return past.layers.is_keeping() ? Result<void>() : check_handles(past, false);
+}
+
+}  // namespace voldfs::store::past

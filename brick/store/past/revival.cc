@@ -1,0 +1,85 @@
+#include "brick/store/past/revival.h"
+
+#include "brick/base/disk/exists_at.h"
+#include "brick/store/disk/credentials.h"
+#include "brick/store/disk/kept_id.h"
+#include "brick/store/disk/xattr.h"
+#include "brick/store/entry/object.h"
+#include "brick/store/past/keeper.h"
+#include "brick/store/tables/counted_inode.h"
+#include "brick/store/tables/name_lock.h"
+#include "brick/store/tables/open_files.h"
+
+namespace voldfs::store::past {
+namespace {
+
+struct Grave {
+  std::shared_ptr<Layer> layer;
+  unique_fd file;
+  struct stat status {};
+};
+
+// The id's last record must be the file itself, as a user has removed it. Then no brick has the id live.
+Result<Grave> find_grave(const Past& past, uint32_t snapshot, const Id& id) {
+  const auto set = past.layers.now();
+  if (set->open().empty() || set->list.is_broken(snapshot)) return fail(ENOENT);
+  const LayerSpan layers = set->between(snapshot);
+  for (size_t at = layers.size(); at-- > 0;) {
+    const RecordPaths paths(layers[at]->number, id);
+    Grave grave{layers[at], {}};
+    if (::fstatat(past.dot, paths.gone().c_str(), &grave.status, AT_SYMLINK_NOFOLLOW) == 0) {
+      if (!S_ISREG(grave.status.st_mode) || find_id(past.dot, paths.gone().c_str()) != kRemovedId) break;
+      grave.file.reset(::openat(past.dot, paths.gone().c_str(), O_RDWR | O_NOFOLLOW | O_CLOEXEC));
+      if (!grave.file) return fail_errno();
+      return grave;
+    }
+    if (errno != ENOENT) return fail_errno();
+    if (exists_at(past.dot, paths.state().c_str()) != false) break;
+  }
+  return fail(ENOENT);
+}
+
+// Takes the file to its transit path, and gives it its id. After a crash a start buries it again.
+Result<void> exhume(Past& past, uint32_t snapshot, const Id& id) {
+  const DiskScope below(&past.disk);
+  Keeper keeper(past, {id});
+  const auto grave = find_grave(past, snapshot, id);  // a merge may have moved it
+  const auto handle = grave ? past.handles.make(grave->file.get(), id, wire::ObjectType::kFile) : fail(grave.error());
+  if (!handle) return fail(handle.error());
+  const RecordPaths paths(grave->layer->number, id);
+  if (auto noted = past.records.replace(paths.handle(), encode_handle(*handle)); !noted) return noted;
+  if (disk().renameat(past.dot, paths.gone().c_str(), past.dot, Keeper::transit_path(id, false).c_str()) != 0)
+    return fail_errno();
+  grave->layer->add({-grave->status.st_blocks * S_BLKSIZE, 0});
+  const auto identified = set_id(grave->file.get(), id);
+  return identified ? identified : keeper.bury(id, false).and_then([&] { return identified; });
+}
+
+}  // namespace
+
+Result<wire::EntryBody> revive(Past& past, Store& store, uint64_t session, uint32_t snapshot, const Id& file) {
+  const RootScope root;
+  OpenFiles& opens = store.open_files();
+  if (auto room = opens.check_room(session).and_then([] { return KeepingScope::check_room(); }); !room)
+    return fail(room.error());
+  const auto lock = store.name_locks().object(file);
+  const bool is_nameless = opens.is_nameless(file);  // somebody still has it open, or the request is repeated
+  auto fd = is_nameless ? opens.open_nameless(file, O_RDWR) : past.ids.read(file, [&] {
+    return find_grave(past, snapshot, file).map([](Grave grave) { return std::move(grave.file); });
+  });
+  const auto open = fd ? opens.insert(session, file, std::move(*fd), O_RDWR) : fail(fd.error());
+  if (!open) return fail(open.error());
+  Result<void> done;
+  if (!is_nameless) {
+    const CountedInode counted(&store.quotas(), (*open)->fd.get());
+    done = exhume(past, snapshot, file);
+  }
+  if (!is_nameless && done) done = opens.keep(past.dot, Keeper::transit_path(file, false).c_str(), file);
+  if (done && !opens.is_nameless(file)) done = fail(ENOSPC);
+  auto entry = done.and_then([&] { return entry_of(store, Object({file, {}}, *open)); });
+  if (!entry) return opens.close(session, (*open)->number).and_then([&](const auto&) { return entry; });
+  entry->open = (*open)->number;
+  return entry;
+}
+
+}  // namespace voldfs::store::past
