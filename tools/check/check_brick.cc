@@ -6,11 +6,13 @@
 
 #include <algorithm>
 #include <climits>
+#include <iterator>
 #include <map>
 
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/handle.h"
 #include "brick/store/disk/xattr.h"
+#include "tools/check/snapshots.h"
 
 namespace voldfs::check {
 
@@ -34,6 +36,7 @@ class BrickCheck {
     uniqueness();
     index();
     leftovers();
+    std::ranges::move(check_snapshots(scan_), std::back_inserter(found_));
     return std::move(found_);
   }
 

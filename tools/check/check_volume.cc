@@ -9,6 +9,7 @@
 #include "tools/check/check_brick.h"
 #include "tools/check/names.h"
 #include "tools/check/roster.h"
+#include "tools/check/snapshots.h"
 
 namespace voldfs::check {
 
@@ -42,6 +43,7 @@ class VolumeCheck {
     unique_ids();
     links();
     rings();
+    std::ranges::move(check_snapshot_lists(by_ordinal_), std::back_inserter(found_));
     return std::move(found_);
   }
 

@@ -28,7 +28,7 @@
 namespace voldfs::check {
 namespace {
 
-constexpr std::array kComparedFolders{"backup", "index", "mover", "open", "parked", "tombs", "txn"};
+constexpr std::array kComparedFolders{"backup", "index", "mover", "open", "parked", "past", "tombs", "txn"};
 constexpr int kComparedFlags = FS_IMMUTABLE_FL | FS_APPEND_FL | FS_NODUMP_FL | FS_NOATIME_FL | FS_SYNC_FL;
 constexpr size_t kComparedBlock = size_t{1} << 20;
 constexpr unsigned kComparedDepthMax = 4096;

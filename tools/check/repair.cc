@@ -17,6 +17,7 @@
 #include "tools/check/check_volume.h"
 #include "tools/check/repair_pass.h"
 #include "tools/check/roster.h"
+#include "tools/check/snapshots.h"
 
 namespace voldfs::check {
 
@@ -131,6 +132,14 @@ class Repair {
         pass.note(*scan, "/.voldfs/mover/report.json", fail_errno());
     }
   }
+  // Breaks the snapshots that stand in the way of the findings' repair.
+  void give_up_snapshots(const Findings& findings) {
+    uint32_t through = 0;
+    for (const Finding& finding : findings) through = std::max(through, snapshots_broken_by_repair(finding));
+    if (through == 0 || !may_conclude()) return;
+    failures_ = break_snapshots(bricks_in_service(scans(), map_), through);
+    rescan();
+  }
   void sync() {
     RepairPass pass(scans(), map_, failures_);
     for (const auto& [ordinal, scan] : pass.bricks()) pass.note(*scan, "/", store::sync_names(scan->root.get()));
@@ -191,6 +200,11 @@ void repair_outside_of_tree(Repair& repair) {
   repair.run(repair_index);
 }
 
+void repair_beside_snapshots(Repair& repair) {
+  if (repair.may_conclude() && repair.has_root_ids()) repair.run(repair_dot_files);
+  repair.run(repair_index_and_counters);
+}
+
 void repair_everything(Repair& repair) {
   // A directory gets its record, a file in it its id, an orphan makes way, gets its stub, and a backup hears of that.
   constexpr int kRoundsMax = 8;
@@ -202,10 +216,12 @@ void repair_everything(Repair& repair) {
 
 }  // namespace
 
-void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings) {
+void repair(const Scans& scans, const dht::VolumeMap& map, Findings& findings, Snapshots snapshots) {
   Repair repair(scans, map);
   const BrickScan* const held = find_held_brick(scans, map);
+  if (!held && snapshots == Snapshots::kMayBreak) repair.give_up_snapshots(findings);
   if (held) repair_outside_of_tree(repair);
+  else if (has_sound_snapshots(bricks_in_service(scans, map))) repair_beside_snapshots(repair);
   else repair_everything(repair);
   if (repair.has_changed()) {
     repair.request_scrubs();

@@ -9,6 +9,7 @@
 #include "brick/store/store_init.h"
 #include "brick/store/disk/xattr.h"
 #include "tools/check/repair_pass.h"
+#include "tools/check/snapshots.h"
 
 // Repairs that concern one brick alone: the files of `.voldfs`, ids, and the form of stubs.
 namespace voldfs::check {
@@ -61,7 +62,9 @@ void repair_dot(RepairPass& pass, const BrickScan& scan) {
     pass.note(scan, "/.voldfs", system_result(::fchmod(dot, S_IRWXU)));
   for (const char* folder : {"tmp", "parked", "backup"})
     if (::mkdirat(dot, folder, S_IRWXU) != 0 && errno != EEXIST) pass.note(scan, "/.voldfs", fail_errno());
-  if (const unique_fd tmp = open_folder(scan, "tmp"); store::has_files(tmp.get()))
+  // A snapshot may need a file there. The brick keeps it when it starts.
+  if (const unique_fd tmp = open_folder(scan, "tmp");
+      store::has_files(tmp.get()) && !has_sound_snapshots(pass.bricks()))
     pass.note(scan, "/.voldfs/tmp", store::empty_folder(tmp.get(), open_folder(scan, "parked").get()));
   repair_open(pass, scan);
   repair_secret(pass, scan, "key");

@@ -12,12 +12,14 @@
 #include "tools/check/repair.h"
 #include "tools/check/replicas.h"
 #include "tools/check/report.h"
+#include "tools/check/snapshots.h"
 
 DEFINE_string(map, "", "Volume map file. Empty: the newest map on the named bricks");
 DEFINE_bool(json, false, "Print the findings as one JSON document");
 DEFINE_bool(strict, false, "Count pending findings, which interrupted operations leave, as errors");
 DEFINE_bool(repair, false,
             "Repair the findings, and check again. On a replica this makes the next heal delete what the primary lacks");
+DEFINE_bool(break_snapshots, false, "With --repair: also make the repairs that break snapshots for good");
 DEFINE_bool(compare, false, "Also compare the named replicas of each brick, data included");
 DEFINE_string(export, "", "Copy the files of the bricks into this new directory, and check nothing");
 
@@ -60,16 +62,26 @@ Explained<Findings> check_and_repair(const Selection& selection, const dht::Volu
   const auto is_left_to_heal = [](const Finding& each) {
     return each.severity == Severity::kError && each.kind != "replica" && each.kind != "secret" && each.kind != "map";
   };
+  const bool spares_snapshots = !FLAGS_break_snapshots && has_sound_snapshots(bricks_in_service(selection.bricks, map));
+  const auto is_withheld = [&](const Finding& each) { return spares_snapshots && snapshots_broken_by_repair(each) != 0; };
+  const auto is_reason = [&](const Finding& each) {
+    return spares_snapshots ? each.severity == Severity::kError && !is_withheld(each) : each.severity != Severity::kNote;
+  };
   // The repair of a replica costs a full heal, so it needs a reason.
   const bool has_replicas = std::ranges::any_of(selection.bricks, &BrickScan::is_replica);
-  if (!has_replicas || !is_clean(findings, true) || std::ranges::any_of(of_others, is_left_to_heal)) {
+  if (!has_replicas || std::ranges::any_of(findings, is_reason) || std::ranges::any_of(of_others, is_left_to_heal)) {
     const auto notes = prepare_sets_for_repair(selection);
     if (!notes) return notes;
-    repair(selection.bricks, map, findings);
+    repair(selection.bricks, map, findings, FLAGS_break_snapshots ? Snapshots::kMayBreak : Snapshots::kSpare);
     append(findings, *notes);
     for (Finding& finding : of_others)
       if (is_left_to_heal(finding)) finding.severity = Severity::kPending;
   }
+  if (const auto first = std::ranges::find_if(findings, is_withheld); first != findings.end())
+    findings.push_back({Severity::kError, "repair", first->brick, "/",
+                        "has errors whose repair would break snapshots for good. Start the volume and copy from them "
+                        "what you need. Then repair again with --break_snapshots",
+                        false});
   append(findings, of_others);
   return findings;
 }
@@ -86,6 +98,7 @@ int run(const std::vector<std::string>& paths) {
   if (paths.empty()) return complain("name the brick directories to check (voldcheck --help).");
   if (FLAGS_compare && (FLAGS_repair || !FLAGS_export.empty()))
     return complain("--compare goes neither with --repair nor with --export.");
+  if (FLAGS_break_snapshots && !FLAGS_repair) return complain("--break_snapshots needs --repair.");
   Scans scans;
   for (const std::string& path : paths) {
     auto scan = scan_brick(path);
@@ -111,7 +124,7 @@ int run(const std::vector<std::string>& paths) {
 int main(int argc, char** argv) {
   voldfs::parse_command_line(
       "checks the bricks of a stopped volume against the disk format.\n"
-      "  voldcheck [--map=FILE] [--strict] [--json] [--repair | --compare] BRICKDIR...\n"
+      "  voldcheck [--map=FILE] [--strict] [--json] [--repair [--break_snapshots] | --compare] BRICKDIR...\n"
       "  voldcheck --export=DIR BRICKDIR...\n"
       "Exit status: 0 no errors, 1 errors remain, 2 the check could not run.",
       &argc, &argv);

@@ -1,0 +1,185 @@
+#include "tools/check/snapshot_records.h"
+
+#include <fcntl.h>
+
+#include <system_error>
+#include <unordered_set>
+
+#include "brick/base/disk/listing.h"
+#include "brick/store/disk/kept_id.h"
+#include "brick/store/past/records.h"
+
+namespace voldfs::check {
+namespace {
+
+namespace past = store::past;
+
+// Takes the layers from the newest to the oldest, because a record may rely on those of later layers. Paths are
+// relative to `.voldfs`. A method that returns EBADMSG has met a malformed record.
+class SnapshotRecordCheck {
+ public:
+  explicit SnapshotRecordCheck(const BrickScan& scan) : scan_(scan), dot_(scan.dot.get()), is_whole_(scan.whole) {}
+
+  Findings run(const past::LayerSet& set) {
+    if (set.open().empty()) return {};
+    note_files_outside_of_tree();
+    for (size_t at = set.all.size(); at-- > 0;) {
+      const uint32_t layer = set.all[at]->number;
+      if (set.open(layer + 1).empty()) break;
+      check_layer(layer);
+      // A merge goes id by id, so what a deleted layer relies on may have gone ahead.
+      if (is_whole_ && !set.list.is_deleted(layer)) report_missing_inodes();
+      needs_.clear();
+    }
+    return std::move(findings_);
+  }
+
+ private:
+  using Check = std::function<Result<void>(const std::string& path, const std::string& name)>;
+  struct Need {
+    Id id;
+    std::string record;
+  };
+
+  void find(Severity severity, const char* kind, const std::string& path, const std::string& sentence) {
+    findings_.push_back({severity, kind, scan_.path, "/.voldfs/" + path, sentence, false});
+  }
+
+  void report(const std::string& path, const Result<void>& checked) {
+    if (checked) return;
+    const int code = checked.error().code;
+    if (code == EBADMSG || code == ENOTDIR || code == ELOOP)
+      return find(Severity::kError, "snapshot-record", path, "is malformed, or does not belong here");
+    is_whole_ = false;
+    find(Severity::kError, "unreadable", path, "cannot be read: " + std::generic_category().message(code));
+  }
+
+  // Fails only if the folder cannot be listed.
+  Result<void> check_each(const std::string& folder, const Check& check) {
+    return names_in(dot_, folder.c_str()).map([&](const std::vector<std::string>& names) {
+      for (const std::string& name : names) {
+        const std::string path = std::string(folder).append("/").append(name);
+        report(path, check(path, name));
+      }
+    });
+  }
+
+  void note_files_outside_of_tree() {
+    const auto note = [this](const WalkedEntry& entry) {
+      if (const auto id = past::find_id(entry.dir, entry.name)) kept_.insert(*id);
+      else is_whole_ = false;
+      return voldfs::Walk::kGoOn;
+    };
+    for (const char* folder : {"open", "parked", "tmp", "mover"})
+      walk_tree(dot_, folder, note, [this](const WalkedEntry&, Error) { is_whole_ = false; });
+    const auto note_leftover = [this](const std::string& path, const std::string& name) {
+      if (const auto id = past::id_of_record(name)) kept_.insert(*id);
+      find(Severity::kPending, "snapshot-tmp", path, "was being kept when the brick stopped");
+      return Result<void>();
+    };
+    report(past::kTmpFolder, past::unless_absent(check_each(past::kTmpFolder, note_leftover)));
+  }
+
+  void check_layer(uint32_t layer) {
+    const auto record = [&](const std::string& path, const std::string& name) {
+      const auto id = past::id_of_record(name);
+      return id ? check_record(*id, {layer, *id}, path) : fail(EBADMSG);
+    };
+    const auto bucket = [&](const std::string& path, const std::string&) { return check_each(path, record); };
+    report(past::layer_path(layer), check_each(past::layer_path(layer), bucket));
+  }
+
+  Result<store::Bytes> value_of(const std::string& path) const {
+    return past::read_value(dot_, path).map([](const auto& value) { return value.value_or(store::Bytes()); });
+  }
+
+  Result<void> check_record(const Id& id, const past::RecordPaths& paths, const std::string& path) {
+    const auto name = [this](const std::string& record, const std::string&) { return check_name(record); };
+    if (path == paths.state()) return check_state(id, path);
+    if (path == paths.gone()) return check_kept_inode(id, paths);
+    if (path == paths.settled()) return check_each(path, name);
+    if (path == paths.handle())
+      return value_of(path).and_then(past::decode_handle).map([&](const wire::Handle&) { need(id, path); });
+    if (path != paths.names() && path != paths.cut() && path != paths.pieces() && path != paths.piece(0))
+      return fail(EBADMSG);
+    if (value_of(paths.state()) == store::Bytes())
+      find(Severity::kError, "snapshot-state", path, "has lost its state record, so snapshots show later changes");
+    if (path == paths.names()) return check_each(path, name);
+    if (path == paths.cut()) return past::read_cut(dot_, paths).map([](uint64_t) {});
+    return path == paths.pieces() ? check_pieces(paths) : check_piece(path);
+  }
+
+  // Its state and its names are all that is kept of a directory.
+  Result<void> check_state(const Id& id, const std::string& path) {
+    const auto value = value_of(path);
+    if (value && value->empty()) return {};
+    const auto state = value.and_then(past::State::decode);
+    if (!state || S_ISDIR(state->attr.mode)) kept_.insert(id);
+    if (!state) return fail(state.error());
+    if (S_ISREG(state->attr.mode)) need(id, path);
+    if (S_ISDIR(state->attr.mode) && !store::decode_directory(state->directory, id)) return fail(EBADMSG);
+    return {};
+  }
+
+  // A directory that has been removed and has come back has a marker instead.
+  Result<void> check_kept_inode(const Id& id, const past::RecordPaths& paths) {
+    kept_.insert(id);
+    const auto mark = past::find_id(dot_, paths.gone().c_str());
+    if (!mark && mark.error().code != EUCLEAN) return fail(mark.error());
+    if (mark && store::is_kept_id(*mark)) return {};
+    const auto state = value_of(paths.state()).and_then(past::State::decode);
+    if (!state || !S_ISDIR(state->attr.mode))
+      find(Severity::kError, "snapshot-inode", paths.gone(), "is not marked as a file that was removed and kept");
+    return {};
+  }
+
+  Result<void> check_name(const std::string& path) {
+    return value_of(path).and_then(past::decode_occupant).map([&](const wire::Link& occupant) {
+      if (!occupant.object.is_none() && occupant.brick.is_none()) need(occupant.object, path);
+    });
+  }
+
+  Result<void> check_pieces(const past::RecordPaths& paths) {
+    const auto piece = [&](const std::string& path, const std::string& name) {
+      const auto number = past::parse_number(name);
+      return number && path == paths.piece(*number) ? check_piece(path) : fail(EBADMSG);
+    };
+    return check_each(paths.pieces(),
+                      [&](const std::string& folder, const std::string&) { return check_each(folder, piece); });
+  }
+
+  Result<void> check_piece(const std::string& path) {
+    struct stat piece {};
+    if (::fstatat(dot_, path.c_str(), &piece, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
+    if (S_ISLNK(piece.st_mode))
+      find(Severity::kNote, "snapshot-piece", path, "could not be read when it was to be kept, and gives EIO");
+    else if (!S_ISREG(piece.st_mode) || static_cast<uint64_t>(piece.st_size) > past::kSpanBytes) return fail(EBADMSG);
+    return {};
+  }
+
+  void need(const Id& id, const std::string& record) {
+    if (scan_.object(id) == nullptr && scan_.directory(id) == nullptr) needs_.push_back({id, record});
+  }
+
+  void report_missing_inodes() {
+    for (const Need& each : needs_)
+      if (!kept_.contains(each.id))
+        find(Severity::kError, "snapshot-dangling", each.record,
+             "needs " + each.id.hex() + ", which is neither live nor kept");
+  }
+
+  const BrickScan& scan_;
+  const int dot_;
+  bool is_whole_;                // what has not been met is not there
+  std::unordered_set<Id> kept_;  // outside of the tree, or in this layer or a later one
+  std::vector<Need> needs_;      // this layer's, of what is not in the tree
+  Findings findings_;
+};
+
+}  // namespace
+
+Findings check_snapshot_records(const BrickScan& scan, const past::LayerSet& set) {
+  return SnapshotRecordCheck(scan).run(set);
+}
+
+}  // namespace voldfs::check
