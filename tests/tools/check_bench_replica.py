@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Tests tools/bench --replica, --converged, --slow-disk and --scale: goals, and short runs.
+"""Tests tools/bench --replica, --converged, --slow-disk, --snapshots and --scale: goals, and short runs.
 usage: check_bench_replica.py BUILD"""
 
 import json
@@ -16,6 +16,7 @@ sys.path.insert(0, str(TOOLS))
 from benchmark.replica import rounds  # noqa: E402
 from benchmark.scale import table as scale_table  # noqa: E402
 from benchmark.slow_disk import table as slow_disk_table  # noqa: E402
+from benchmark.snapshots import table as snapshots_table  # noqa: E402
 
 
 def verdicts(row: str, **values: list[float]) -> list[bool | None]:
@@ -90,6 +91,28 @@ class SlowDiskTest(unittest.TestCase):
             rows = json.load(output)["slow_disk"]
         self.assertLess(rows["write-4k-image-fsync"]["cells"]["voldfs"], 150)
         self.assertGreater(rows["blackout"]["cells"]["voldfs"], 0)
+
+
+class SnapshotsTest(unittest.TestCase):
+    def test_each_round_is_compared_by_itself(self) -> None:
+        cells, goals = snapshots_table.line("remove", {"none": [10, 100, 20], "one": [4, 40, 20], "against": [5]})
+        self.assertEqual([cells[key] for key in ("one/none", "many/one", "none/against")], [0.4, None, 2])
+        self.assertEqual(goals, {"keeps 0.5": False})
+
+    def test_bad_options_are_refused(self) -> None:
+        for words in ("--slow-disk", "--replica=3", "--row=tar-x", "--targets=glusterfs", "--names=0", "--rounds=0"):
+            self.assertEqual(bench("--snapshots", words).returncode, 2, words)
+
+    def test_each_volume_runs_each_row(self) -> None:
+        if not Path(BUILD, "bin/voldmgmt").exists():
+            self.skipTest("the build has no management plane")
+        with tempfile.NamedTemporaryFile() as output:
+            done = bench("--snapshots", "--quick", "--rounds=1", "--names=60", "--settle=0", f"--json={output.name}")
+            self.assertEqual(done.returncode, 0, done.stderr)
+            results = json.load(output)
+        self.assertEqual((len(results["snapshots"]), list(results["pauses_ms"])), (12, ["20", "60"]))
+        for name, row in (results["snapshots"] | results["pauses_ms"]).items():
+            self.assertGreater(min(row["cells"].values()), 0, name)
 
 
 class ScaleTest(unittest.TestCase):

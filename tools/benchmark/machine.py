@@ -105,7 +105,7 @@ def busy_part():
     return 1 - (idle_now - idle) / max(1, total_now - total)
 
 
-def sync():
+def sync() -> None:
     """Writes what the disks of this mount namespace have to write, loop devices before what they lie on. sync(2) would also wait for
     whatever else is mounted anywhere on the machine, and for ever if that hangs."""
     mounts = json.loads(run("findmnt", "--json", "--list", "--output=SOURCE,TARGET"))["filesystems"]

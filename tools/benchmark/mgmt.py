@@ -38,7 +38,8 @@ class Daemon:
     def start(self):
         begun = time.monotonic()
         self.process = machine.start(
-            f"{self.programs}/voldmgmt", f"--listen={self.address}:24107", f"--state_dir={self.directory}/var", f"--conf_dir={self.directory}/etc",
+            f"{self.programs}/voldmgmt", f"--listen={self.address}:24107", f"--name={self.address}",
+            f"--state_dir={self.directory}/var", f"--conf_dir={self.directory}/etc",
             f"--run_dir={self.directory}/run", f"--log_dir={self.directory}/log", "--brick_manager=fork", f"--map_port={self.map_port}", log=f"{self.directory}.log")
         machine.wait_for("voldmgmt", self.has_a_leader)
         return time.monotonic() - begun

@@ -13,6 +13,7 @@ PARTS = {
     "cpu": ["--converged", "--rate=10gbit", "--row=write-stream", "--seat=secondary"],
     "replica": ["--replica=3", "--encrypted", "--names=1000"],
     "quota": ["--replica=3", "--encrypted", "--quota", "--row=create", "--row=rename", "--row=write-1m"],
+    "snapshots": ["--snapshots", "--names=100000"],
     "network": ["--rtt=0.5ms", "--targets=voldfs-tls,glusterfs"],
     "local": ["--targets=local,voldfs,glusterfs", "--threads=1", "--sections=names,data,shared"],
     "rebalance": ["--rebalance", "--row=foreground-large"],

@@ -1,0 +1,1 @@
+"""What snapshots cost on replica 3: tools/bench --snapshots."""

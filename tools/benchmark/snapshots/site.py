@@ -1,0 +1,81 @@
+"""Three managed servers with a disk each, and their volumes of replica 3. The mounts are on the caller's host."""
+
+import json
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from .. import machine
+from ..disk import Disk
+from ..replica.switch import address
+from ..replica.target import Place
+from ..scale.site import Daemon
+from ..volumes import REPLICAS
+
+DaemonMaker = Callable[[str, str, str], Daemon]  # of the programs, a directory and an address
+
+
+class Servers:
+    def __init__(self, place: Place, make_daemon: DaemonMaker, first_host: int, gib: int, inodes: int) -> None:
+        self.place, self.hosts = place, range(first_host, first_host + REPLICAS)
+        self.disks = [Disk(place.root_fd, f"{place.work}/disk{host}", gib, inodes) for host in self.hosts]
+        self.daemons = [make_daemon(place.programs, disk.directory, address(host))
+                        for host, disk in zip(self.hosts, self.disks)]
+        for host, daemon in zip(self.hosts, self.daemons):
+            with place.switch.on(host):
+                daemon.start()
+        for daemon in self.daemons[1:]:
+            self.ctl("peer", "probe", daemon.address)
+
+    def ctl(self, *arguments: str) -> str:
+        with self.place.switch.on(self.hosts[0]):
+            return self.daemons[0].ctl(*arguments)
+
+
+class Volume:
+    """Healthy, and mounted at `top`."""
+
+    def __init__(self, servers: Servers, name: str) -> None:
+        self.servers, self.name, self.top = servers, name, Path(servers.place.work, name)
+        self.bricks = [Path(disk.directory, name) for disk in servers.disks]
+        self.snapshots = 0
+        bricks = [f"{address(host)}:{brick}" for host, brick in zip(servers.hosts, self.bricks)]
+        servers.ctl("volume", "create", name, "replica", str(REPLICAS), *bricks, "force")
+        servers.ctl("volume", "start", name)
+        machine.wait_for(f"the health of the volume {name}", self.is_healthy)
+        self.top.mkdir()
+        self.mount()
+
+    def is_healthy(self) -> bool:
+        with suppress(machine.Failed):  # as before the first election
+            info = json.loads(self.servers.ctl("--json", "volume", "heal", self.name, "info"))
+            return bool(info["sets"][0]["state"] == "healthy")
+        return False
+
+    def mount(self) -> None:
+        first = self.servers.daemons[0]
+        options = filter(None, ("transport=tcp", f"log-file={self.top}.log", self.servers.place.mount_options))
+        machine.run(f"{first.programs}/mount.voldfs", f"{first.directory}/var/maps/{self.name}.json", str(self.top),
+                    "-o", ",".join(options))
+
+    def remount(self) -> None:
+        machine.unmount(str(self.top))
+        self.mount()
+
+    def stop(self) -> None:
+        machine.unmount(str(self.top))
+        self.servers.ctl("volume", "stop", self.name)
+
+    def take_snapshot(self) -> None:
+        self.snapshots += 1
+        self.servers.ctl("snapshot", "create", self.newest_snapshot().name, self.name, "no-timestamp")
+
+    def newest_snapshot(self) -> Path:
+        return self.top / ".snaps" / f"{self.name}-{self.snapshots}"
+
+    def peak_mib(self) -> float:
+        """The most resident memory that any replica has had."""
+        pids = [int((brick / ".voldfs/lock").read_text()) for brick in self.bricks]
+        statuses = "".join(Path(f"/proc/{pid}/status").read_text() for pid in pids)
+        return max(map(int, re.findall(r"VmHWM:\s*(\d+)", statuses))) / 1024
