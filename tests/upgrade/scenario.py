@@ -11,7 +11,8 @@ from harness.builds import Build
 from harness.checks import eventually, expect
 from harness.cluster import DONE, VOLUME, Cluster, Node, terminate
 from harness.mounts import Mount
-from upgrade import access, coherence, growth, interfaces, logs, outdated, quotas, rebalance, replication, tree
+from upgrade import (access, coherence, growth, interfaces, logs, outdated, quotas, rebalance, replication, snapshots,
+                     tree)
 from upgrade.workload import Workload
 
 OPTIONS = {"brick.min-free": "0", "client.brick-down-timeout": "600", "client.on-brick-down": "wait",
@@ -30,6 +31,7 @@ class Scenario:
         self.workload = Workload(self.cluster, seed)
         self.mounts: list[Mount] = []  # the old ones first, each build in the order of TRANSPORTS
         self.identities: tree.Snapshot = {}
+        self.at_snapshot: tree.Snapshot = {}
         self.voldctl_keys: set[str] = set()
         self.daemon_keys: set[str] = set()
 
@@ -55,6 +57,7 @@ class Scenario:
         self.restore_deleted_volume()
         self.restrict_access()
         self.move_files()
+        self.take_snapshot()
         self.replicate()
         self.finish()
 
@@ -272,6 +275,23 @@ class Scenario:
             expect("the map's format", self.cluster.first.volumes()[VOLUME]["map"]["format"], 2)
             self.verify_files()
 
+    def take_snapshot(self) -> None:
+        writer = self.mounts[0]
+        build = self.new if self.old.is_first_release else self.old  # which the rebalance has locked out
+        with self.step(f"a snapshot stays exact while the {build.age} mount changes the tree"):
+            writer.unmount()
+            writer.mount(build)
+            self.at_snapshot = snapshots.describe(writer.path / "tree")
+            snapshots.take(self.cluster)
+            snapshots.change(self.reference)
+            snapshots.change(writer.path / "tree")
+            self.identities = tree.identities(writer.path / "tree")
+            self.verify_tree()
+            self.verify_snapshot()
+
+    def verify_snapshot(self) -> None:
+        expect("the snapshot", snapshots.content(self.cluster, self.new, self.work), self.at_snapshot)
+
     def replicate(self) -> None:
         with self.step("the conversion to replica 2 is refused while the volume is mounted"):
             replication.expect_refusal(self.cluster)
@@ -289,11 +309,15 @@ class Scenario:
             for mount in self.mounts:
                 mount.mount(self.new)
             self.verify_files()
+        with self.step("they have the snapshot too"):
+            self.verify_snapshot()
 
     def finish(self) -> None:
         with self.step("voldcheck finds the bricks sound, and their replicas equal"):
             self.stop_volume()
             checks.run(self.new.bin / "voldcheck", "--compare", *self.all_bricks())
+        with self.step("the old voldbrick refuses a brick with a snapshot"):
+            snapshots.expect_brick_refused(self.cluster.first.brick, self.old)
         with self.step("no daemon and no mount has logged an error"):
             logs.expect_none(self.work, logs.ERROR_LINE)
 
@@ -321,6 +345,7 @@ class ReplicatedScenario(Scenario):
                 quotas.upgrade(self.cluster, self.mounts[0].path)
         self.workload.checkpoint(last=True)
         self.update_mounts()
+        self.take_snapshot()
         self.finish()
 
     def before_brick_update(self, node: Node) -> None:
