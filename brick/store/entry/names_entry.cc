@@ -146,6 +146,7 @@ Result<wire::EntryBody> read_entry(Store& store, const Directory& dir, const std
 }
 
 Result<wire::EntryBody> read_name(Store& store, const Directory& dir, const std::string& name, NameTraces* traces) {
+  if (dir.is_own_name(name)) return fail(ENOENT);  // it would be adopted, and then be open to clients
   wire::EntryBody entry{};
   auto attr = get_attr_at(dir.fd(), name.c_str());
   if (!attr) return fail(attr.error());
