@@ -5,6 +5,7 @@
 #include <cmath>
 
 #include "brick/base/config/address_list.h"
+#include "brick/base/config/snapshot_schedule.h"
 #include "brick/base/text/edit_distance.h"
 #include "brick/base/text/user_text.h"
 #include "mgmt/state/cluster_state.h"
@@ -147,6 +148,7 @@ Explained<std::string> check_option(std::string_view key, std::string_view value
     case OptionType::kChoice: return option->range.find(value) ? std::string(value) : bad_value(*option, value);
     case OptionType::kAddresses: return check_addresses(*option, value);
     case OptionType::kDirectory: return check_directory(*option, value);
+    case OptionType::kSchedule: return SnapshotSchedule::parse(value).map(&SnapshotSchedule::to_string);
     case OptionType::kInteger:
     case OptionType::kPercent:
     case OptionType::kSeconds: return check_number(*option, value);
@@ -157,7 +159,8 @@ Explained<std::string> check_option(std::string_view key, std::string_view value
 std::string plain_option_value(std::string_view key, std::string_view value) {
   const OptionInfo* const option = find_option(key);
   if (!option || option->range.type == OptionType::kAddresses) return std::string(value);
-  if (option->range.type == OptionType::kDirectory) return std::string(trim_blanks(value));
+  if (option->range.type == OptionType::kDirectory || option->range.type == OptionType::kSchedule)
+    return std::string(trim_blanks(value));
   const std::string lower = ascii_lower(trim_blanks(value));
   if (const auto is_on = parse_switch(lower); is_on && key == kEncryptionOption.key) return *is_on ? "on" : "off";
   const auto checked = check_option(key, lower);
@@ -176,6 +179,7 @@ std::string range_of(const OptionInfo& option) {
     case OptionType::kDirectory:
       return "a path below the volume's root, as in /claims, of up to " + std::to_string(option.range.high) +
              " letters, digits and ._-, in which no name begins with a dot";
+    case OptionType::kSchedule: return "off, or counts and periods as in 24x1h,30x1d";
     case OptionType::kChoice: {
       std::string choices(option.range.choices);
       for (size_t bar; (bar = choices.find('|')) != std::string::npos;) choices.replace(bar, 1, ", ");

@@ -14,6 +14,7 @@
 #include "fuse/coherence/kernel_inode.h"
 #include "tests/lib/embedded_replicas.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/servers_key.h"
 
 namespace voldfs::test {
 
@@ -54,6 +55,7 @@ Cluster::Cluster(const Options& options) : options_(options) {
   map_.layouts.emplace_back(1, dht::HashRule::kXxh3Rendezvous1, targets);
   write_file(map_file(), map_.to_json());
   write_file(directory_ / "map.json.secret", hex(secret_) + "\n");
+  write_servers_key(map_file(), map_.volume);
   if (options.adopt) return;  // the test puts files there, then starts the bricks
   start_all();
 }
@@ -111,7 +113,7 @@ Result<std::vector<std::byte>> Cluster::ask(uint16_t ordinal, uint16_t port, wir
   client::ClientOptions options;
   options.client = Id::random();
   options.volume = map_.volume;
-  options.secret = secret_;
+  options.secret = servers_key();
   options.connect_timeout_ms = kClusterAnswerMs;
   client::BrickAddress address;
   address.brick = map_.brick(ordinal)->id;
@@ -198,7 +200,7 @@ std::unique_ptr<dht::Volume> Cluster::mount_for_mover() {
   options.client.client = wire::client_without_cache();
   options.client.use_unix_sockets = false;
   options.on_brick_down = client::OnBrickDown::kError;
-  auto volume = dht::Volume::open(map_, secret_, std::move(options), kMountWaitMs);
+  auto volume = dht::Volume::open(map_, servers_key(), std::move(options), kMountWaitMs);
   if (!volume) abort_test(volume.error());
   return std::move(*volume);
 }

@@ -37,6 +37,7 @@
 #include "tests/lib/programs.h"
 #include "tests/lib/replica_processes.h"
 #include "tests/lib/seed.h"
+#include "tests/lib/servers_key.h"
 #include "tests/lib/time_scale.h"
 
 namespace voldfs::test {
@@ -272,6 +273,7 @@ MountedVolume::MountedVolume(const Options& options) : options_(with_file_system
   map.layouts.emplace_back(1, dht::HashRule::kXxh3Rendezvous1, std::move(targets));
   std::ofstream(map_file()) << map.to_json();
   if (auto made = dht::make_secret(map_file().string() + ".secret"); !made) give_up(made.error());
+  write_servers_key(map_file(), map.volume);
   for (const Brick& brick : bricks_)
     if (brick.replicas) brick.replicas->start_all();  // the sets form side by side
   for (size_t i = 0; i < options.bricks; i++) start_brick(i);

@@ -11,6 +11,7 @@
 #include <string_view>
 
 #include "brick/base/config/address_list.h"
+#include "brick/base/config/snapshot_list.h"
 
 // The options of a volume. Management checks and stores them (mgmt/state/options.h); bricks and mounts read them from
 // the map. To add one, declare it here, and list it in kVolumeOptions and in docs/options.md.
@@ -18,7 +19,7 @@ namespace voldfs {
 
 using OptionValues = std::map<std::string, std::string>;
 
-enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice, kAddresses, kDirectory };
+enum class OptionType { kBool, kInteger, kPercent, kSeconds, kChoice, kAddresses, kDirectory, kSchedule };
 
 // The values that users may set.
 struct OptionRange {
@@ -130,6 +131,11 @@ inline constexpr VolumeOption<std::string> kClaimsDirectoryOption{
      "subdirectories."}};
 inline constexpr VolumeOption<bool> kReadOnlyOption{{"features.read-only", OptionRange{OptionType::kBool}, "off",
                                                      "Whether the bricks refuse every change with EROFS."}};
+inline constexpr VolumeOption<bool> kHasSnapshotsOption{
+    {kSnapshotsOption, OptionRange{OptionType::kBool}, "off",
+     "Whether the volume can have snapshots. The first snapshot or schedule turns it on, for good."}};
+inline constexpr VolumeOption<bool> kUssOption{{"features.uss", OptionRange{OptionType::kBool}, "on",
+                                                "Whether mounts show the snapshots of each directory in .snaps."}};
 inline constexpr VolumeOption<bool> kWriteBehindOption{
     {"performance.write-behind", OptionRange{OptionType::kBool}, "on",
      "Whether a mount may gather its writes to a file that no other mount uses."}};
@@ -137,6 +143,9 @@ inline constexpr VolumeOption<bool> kWriteBehindOption{
 inline constexpr VolumeOption<uint32_t> kLockTimeoutOption{
     {"server.lock-timeout", OptionRange{OptionType::kSeconds, 5, 600}, "20",
      "How long a mount that is dead, frozen or cut off keeps its file locks."}};
+// Read it by SnapshotSchedule::of().
+inline constexpr OptionInfo kScheduleOption{kSnapshotKeepOption, OptionRange{OptionType::kSchedule}, "off",
+                                            "How often the bricks take a snapshot, and how many of those they keep."};
 inline constexpr VolumeOption<uint32_t> kOwnerGidOption{
     {"storage.owner-gid", kOwnerRange, "-1", "The group of the volume's root directory; -1 leaves it as it is."}};
 inline constexpr VolumeOption<uint32_t> kOwnerUidOption{
@@ -154,9 +163,9 @@ inline constexpr VolumeOption<uint32_t> kDirCopiesOption{
 
 // Sorted by key.
 inline constexpr OptionInfo kVolumeOptions[] = {
-    kAllowOption,          kRejectOption,      kBrickLogLevelOption, kMinFreeOption,  kBrickDownTimeoutOption,
-    kClientLogLevelOption, kOnBrickDownOption, kMinInSyncOption,     kThrottleOption, kClaimsDirectoryOption,
-    kReadOnlyOption,       kWriteBehindOption, kLockTimeoutOption,   kOwnerGidOption, kOwnerUidOption,
-    kEncryptionOption,     kDirCopiesOption};
+    kAllowOption,          kRejectOption,       kBrickLogLevelOption, kMinFreeOption,     kBrickDownTimeoutOption,
+    kClientLogLevelOption, kOnBrickDownOption,  kMinInSyncOption,     kThrottleOption,    kClaimsDirectoryOption,
+    kReadOnlyOption,       kHasSnapshotsOption, kUssOption,           kWriteBehindOption, kLockTimeoutOption,
+    kScheduleOption,       kOwnerGidOption,     kOwnerUidOption,      kEncryptionOption,  kDirCopiesOption};
 
 }  // namespace voldfs

@@ -88,14 +88,14 @@ void GatewayConnection::answer_queries(server::RequestChannel& channel, const Id
       else search.emplace(*context_.handlers.searches, client, info.address, may_mount(*policy, client, info));
     }
     wire::ReplyBuilder reply;
-    const auto outcome = request->op() == wire::Op::kRead ? reads.answer(*request, *policy, reply)
-                                                          : answer_query(*request, policy->may_put_map(info), reply);
+    const auto outcome =
+        request->op() == wire::Op::kRead ? reads.answer(*request, *policy, reply) : answer_query(*request, info, reply);
     reply.header.map_version = context_.directory.map_version();
     if (!channel.answer(request->header, outcome, reply, gateway_deadline(server::kSendMs))) return;
   }
 }
 
-Result<void> GatewayConnection::answer_query(const wire::RequestView& request, bool may_change,
+Result<void> GatewayConnection::answer_query(const wire::RequestView& request, const server::ConnectionInfo& sender,
                                              wire::ReplyBuilder& reply) {
   using wire::Op;
   const Op op = request.op();
@@ -105,10 +105,12 @@ Result<void> GatewayConnection::answer_query(const wire::RequestView& request, b
     return fail(wire::op_info(op) != nullptr ? EPERM : ENOSYS);
   if (wire::front_size(request.header) != 0 || (!changes && !request.data.empty())) return fail(EPROTO);
   // Any brick of the host may answer at the map port, so a command could meet the wrong replica.
-  if ((changes && !may_change) || (op == Op::kReplicaCommand && peer_.ask_only)) return fail(EPERM);
+  if (op == Op::kReplicaCommand && (peer_.ask_only || !context_.access.policy()->may_command(sender)))
+    return fail(EPERM);
   const std::string_view text(reinterpret_cast<const char*>(request.data.data()), request.data.size());
+  if (op == Op::kMapPut && !context_.access.policy()->may_put_map(sender, text)) return fail(EPERM);
   switch (op) {
-    case Op::kMapGet: return set_reply_text(reply, context_.directory.map());
+    case Op::kMapGet: return set_reply_text(reply, context_.access.map_for_clients());
     case Op::kMapPut: return context_.directory.put_map(text).map([this] { context_.heed_map(); });
     case Op::kStatus: return set_reply_text(reply, context_.handlers.status());
     case Op::kReplicaCommand: return set_reply_text(reply, context_.handlers.command(text));
@@ -183,12 +185,12 @@ void GatewayConnection::cut() {
 void GatewayConnection::cut_unless_kept(const server::AccessPolicy& policy) {
   MutexLock lock(mutex_);
   if (phase_ != Phase::kLink) return;  // a query looks by itself
-  if (info_.secret == policy.keyring.current || info_.secret == policy.keyring.previous) secret_ended_ms_ = 0;
+  if (policy.accepts_secret(info_)) secret_ended_ms_ = 0;
   else if (secret_ended_ms_ == 0) secret_ended_ms_ = boottime_ms();
   server::ConnectionInfo judged = info_;
   // Unlike a mount, a replica need not be told that its secret has become the previous one.
   if (secret_ended_ms_ == 0 || boottime_ms() - secret_ended_ms_ < context_.secret_grace_ms) {
-    judged.secret = policy.keyring.current;
+    judged.secret = policy.secret_of_links();
     judged.has_previous_secret = false;
   }
   if (policy.keeps(judged)) return;

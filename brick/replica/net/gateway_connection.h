@@ -44,7 +44,8 @@ class GatewayConnection {
   void count_refusal();
   void enter(Phase phase, const server::ConnectionInfo& info);
   void answer_queries(server::RequestChannel& channel, const Id& client, const server::ConnectionInfo& info);
-  Result<void> answer_query(const wire::RequestView& request, bool may_change, wire::ReplyBuilder& reply);
+  Result<void> answer_query(const wire::RequestView& request, const server::ConnectionInfo& sender,
+                            wire::ReplyBuilder& reply);
   Result<void> answer_quota_query(const wire::RequestView& request, wire::ReplyBuilder& reply);
   Result<void> check_opening(const LinkOpening& opening, const Id& authenticated) const;
   Result<void> serve_link(server::Authenticated& client);

@@ -4,6 +4,7 @@
 #include <nlohmann/json.hpp>
 
 #include "brick/base/config/replica_json.h"
+#include "brick/base/config/volume_options.h"
 #include "brick/base/text/json_input.h"
 #include "brick/base/text/user_text.h"
 #include "brick/store/disk/small_file.h"
@@ -128,6 +129,7 @@ MapOrder MapDocument::order_of(const MapDocument& found) const {
 
 bool MapDocument::is_growth_kept_by(const MapDocument& later) const {
   if (moves.are_on && !later.moves.are_on) return false;
+  if (kHasSnapshotsOption.in(options) && !kHasSnapshotsOption.in(later.options)) return false;
   const auto has_lost_generation = [&](const Brick& each) {
     const Brick* same = later.brick(each.id);
     return same != nullptr && (same->generation < each.generation || same->set_version < each.set_version);

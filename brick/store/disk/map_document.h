@@ -56,8 +56,8 @@ struct MapDocument {
   // one is newer than that.
   MapOrder order_of(const MapDocument& found) const;
   MapAge age() const { return {volume, incarnation, ancestors, version}; }
-  // Whether `later` has the bricks, replicas and layout that this map has gained since the volume was created. A map
-  // from an older backup does not, and directories could not be read by it.
+  // Whether `later` has the bricks, replicas, layout and snapshots that this map has gained since the volume was
+  // created. A map from an older backup does not, and directories could not be read by it.
   bool is_growth_kept_by(const MapDocument& later) const;
   const Brick* brick(const Id& id) const;  // null: not in the map
 };

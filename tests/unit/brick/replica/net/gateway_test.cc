@@ -3,6 +3,7 @@
 #include "brick/replica/net/dialer.h"
 #include "brick/store/store_init.h"
 #include "brick/wire/proof.h"
+#include "tests/lib/servers_key.h"
 #include "tests/unit/brick/replica/net/gateway_fixture.h"
 #include "tests/unit/brick/server/raw_frames.h"
 #include "tests/unit/brick/server/relay.h"
@@ -91,6 +92,28 @@ TEST_F(GatewayTest, Link_DuringARotation_WorksUntilTheSecretEnds) {
   const auto with_current = dial(second_.id).value();
   give_keyring(second_, {Secret(32, 0xcc)});
   EXPECT_TRUE(is_cut(*with_current));
+  EXPECT_EQ(EACCES, error_of(dial(second_.id)));
+}
+
+TEST_F(GatewayTest, Link_ToAReplicaWithSnapshots_NeedsTheServersKey) {
+  test::write_servers_key(second_.options.store.map_file, volume_);
+  start_gateway(second_);
+  const auto with_secret = dial(second_.id).value();
+  map_["options"]["features.snapshots"] = "on";
+  ASSERT_TRUE(ask(second_, wire::Op::kMapPut, next_map()));
+  EXPECT_EQ(EACCES, error_of(dial(second_.id)));
+  EXPECT_TRUE(is_cut(*with_secret));
+  test::write_servers_key(first_.options.store.map_file, volume_);
+  ASSERT_TRUE(first_.directory->put_map(map_.dump()));
+  first_.access->refresh_options();
+  EXPECT_TRUE(dial(second_.id));
+}
+
+TEST_F(GatewayTest, Link_FromAReplicaWithSnapshots_TrustsNoPeerWithTheSecretAlone) {
+  start_gateway(second_);
+  map_["options"]["features.snapshots"] = "on";
+  test::write_servers_key(first_.options.store.map_file, volume_);
+  give_keyring(first_, {Secret(32, 0xbb), Secret(32, 0xaa), ::time(nullptr) + 3600});
   EXPECT_EQ(EACCES, error_of(dial(second_.id)));
 }
 

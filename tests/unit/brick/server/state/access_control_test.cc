@@ -34,7 +34,7 @@ TEST(AccessPolicy, Admit_ByAddressAndRole_FollowsTheLists) {
     EXPECT_EQ(each.mount, policy.keeps(as(ConnectionInfo::Role::kMount)));
     EXPECT_EQ(each.internal, policy.keeps(as(ConnectionInfo::Role::kInternal)));
     EXPECT_TRUE(policy.keeps(as(ConnectionInfo::Role::kMonitor)));
-    EXPECT_EQ(each.internal, policy.may_put_map(as(ConnectionInfo::Role::kMonitor)));
+    EXPECT_EQ(each.internal, policy.may_put_map(as(ConnectionInfo::Role::kMonitor), "{}"));
   }
 }
 
