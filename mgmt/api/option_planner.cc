@@ -77,6 +77,22 @@ Explained<void> check_soft_limit(const Volume& volume, const OptionValues& chang
   return explain(fmt::format("Use `voldctl volume quota {} default-soft-limit`.", volume.map.name));
 }
 
+auto snapshots_stay_on() {
+  return explain(fmt::format("{} cannot be turned off. To end their cost, delete all snapshots and reset {}.",
+                             kSnapshotsOption, kSnapshotKeepOption));
+}
+
+// Only EnableSnapshots turns them on, because it also makes the servers' key.
+Explained<void> check_snapshot_options(const Volume& volume, const OptionValues& changes) {
+  const std::optional<bool> wanted = kHasSnapshotsOption.stored(changes);
+  if (kHasSnapshotsOption.in(volume.map.options)) return wanted == false ? snapshots_stay_on() : Explained<void>();
+  if (wanted != true && option_value(changes, kSnapshotKeepOption) == kScheduleOption.default_value) return {};
+  return explain(
+      fmt::format("Snapshots are turned on by `voldctl snapshot create NAME {0}`, or by "
+                  "`voldctl snapshot config {0} keep SCHEDULE`.",
+                  volume.map.name));
+}
+
 // Commits the oldest form of command that can carry `changes`. Fails if a peer does not know that form, or if a running
 // brick would ignore a new access rule or owner.
 template <class Oldest, class Newer>
@@ -110,6 +126,7 @@ Explained<Json> VolumeSet::propose(Proposal& proposal) {
   proposal.notes = std::move(settings->notes);
   if (const VolumePtr target = proposal.state->volume(proposal.request.volume.value_or(""))) {
     if (auto checked = check_soft_limit(*target, settings->values); !checked) return explain(checked.error());
+    if (auto checked = check_snapshot_options(*target, settings->values); !checked) return explain(checked.error());
     keep_twins_in_step(settings->values, target->map.options);
   }
   OptionKeys keys;
@@ -127,6 +144,11 @@ Explained<Json> VolumeReset::propose(Proposal& proposal) {
     auto resolved = resolve_option_key(key);
     if (!resolved) return explain(resolved.error());
     key = std::move(*resolved);
+  }
+  if (target && kHasSnapshotsOption.in(target->map.options)) {
+    if (std::ranges::count(named, kSnapshotsOption) != 0) return snapshots_stay_on();
+    if (named.empty() && option_value(target->map.options, kSnapshotKeepOption) != kScheduleOption.default_value)
+      proposal.notes.emplace_back("This ends the schedule of snapshots. Those that exist stay.");
   }
   if (target) add_twins(named, target->map.options);
   return propose_options<VolumeReset, OptionsReset>(proposal, named, named);

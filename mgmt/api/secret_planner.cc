@@ -4,6 +4,7 @@
 #include "dht/map/secret.h"
 #include "mgmt/api/proposal.h"
 #include "mgmt/host/access_status.h"
+#include "mgmt/host/brick_link.h"
 #include "mgmt/util/secret.h"
 
 namespace voldfs::mgmt {
@@ -11,6 +12,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr int64_t kRotationDefaultS = 86'400, kRotationMaxS = 365 * kRotationDefaultS;
+constexpr int64_t kSnapshotProbeMs = 3'000;
 
 // A brick learns the new secret from its own node. Until then it refuses the mounts that have changed over.
 Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const status::Bricks& bricks) {
@@ -21,6 +23,24 @@ Explained<void> check_bricks_learn(const Node& node, const Volume& volume, const
       return explain("Nothing was changed: brick " + name_of(brick) +
                      " or its voldmgmt does not answer, so the brick would accept only the old secret. Bring it "
                      "back, or add `force`: the brick then follows when its voldmgmt is back.");
+  }
+  return {};
+}
+
+// A replica without the servers' key could not link to the others, and it gets the key only from its own node.
+Explained<void> check_ready_for_snapshots(const Node& node, const Volume& volume) {
+  if (!volume.map.started) return explain("Volume " + volume.map.name + " is not started.");
+  const std::vector<std::string> silent = node.peers().find_unreachable();
+  for (const BrickInstance& brick : instances_of(volume.map)) {
+    // A brick that knows the operation refuses this one for its lack of a body or of a session.
+    const auto probe = call_brick({volume.map.volume, volume.secret, brick}, kSnapshotProbeMs, wire::Op::kSnapshotRead);
+    const int refusal = probe ? 0 : probe.error().code;
+    if (refusal == ENOSYS)
+      return explain("Nothing was changed: brick " + name_of(brick) +
+                     " runs an older voldbrick, which has no snapshots. Update voldfs there, and restart the brick.");
+    if ((refusal != EPROTO && refusal != EPERM) || std::ranges::count(silent, brick.node) != 0)
+      return explain("Nothing was changed: brick " + name_of(brick) +
+                     " or its voldmgmt does not answer. A volume's first snapshot needs all of them. Bring it back.");
   }
   return {};
 }
@@ -44,6 +64,15 @@ Explained<Json> RotateSecret::propose(Proposal& proposal) {
 Explained<Json> RotateSecretFinish::propose(Proposal& proposal) {
   if (auto known = proposal.check_peers_know(kFormatOfAccess); !known) return explain(known.error());
   return proposal.commit_within_limits(proposal.entry(RotateSecretFinish{proposal.change()}));
+}
+
+Explained<Json> EnableSnapshots::propose(Proposal& proposal) {
+  if (auto known = proposal.check_peers_know(kFormatOfSnapshots); !known) return explain(known.error());
+  if (auto ready = check_ready_for_snapshots(proposal.node, *proposal.volume); !ready) return explain(ready.error());
+  if (proposal.runs_older_programs())
+    proposal.notes.emplace_back("From now on, an older voldbrick cannot serve this volume.");
+  const EnableSnapshots command{proposal.change(), to_hex(random_bytes(dht::kSecretSize))};
+  return proposal.commit_within_limits(proposal.entry(command));
 }
 
 }  // namespace voldfs::mgmt

@@ -5,6 +5,7 @@
 #include "mgmt/host/brick_questions.h"
 #include "mgmt/host/brick_room.h"
 #include "mgmt/host/set_status.h"
+#include "mgmt/host/snapshot_needs.h"
 #include "mgmt/host/task_status.h"
 #include "mgmt/state/options.h"
 
@@ -171,7 +172,9 @@ Explained<Json> RemoveBrickCommit::propose(Proposal& proposal) {
   if (!command.completed.has_value() && map.started && map.task && std::ranges::any_of(map.bricks, is_leaving))
     return explain("Nothing was changed: the removal is not complete." +
                    TaskStatus::of(map, proposal.volume->task_notes, proposal.live).what_is_left());
-  return commit_after_dry_run(proposal, command);
+  if (const auto after = proposal.dry_run(command); !after) return explain(after.error());
+  // This comes last, because voldctl deletes snapshots only if nothing else is in the way.
+  return check_snapshots_allow_removal(*proposal.volume).map([&] { return proposal.commit(command); });
 }
 
 // The stand-ins hold only directories and stubs. They go beside the first brick that has a place for them.

@@ -40,7 +40,7 @@ bool MapPusher::push(const Volume& volume, const BrickInstance& brick, pid_t pid
 
 void MapPusher::start(const Volume& volume, const BrickInstance& brick, bool is_retry) {
   InFlight& push = in_flight_[brick.id];
-  push.contact = {volume.map.volume, volume.secret, brick};
+  push.contact = {volume.map.volume, volume.secret_for_changes(), brick};
   push.map = volume.map.to_json();
   push.is_retry = is_retry;
   push.result = std::async(std::launch::async, [&push, here = node_address_]() -> Result<void> {

@@ -16,6 +16,7 @@
 #include "brick/base/config/flag_file.h"
 #include "brick/base/config/keyring.h"
 #include "brick/base/config/secret_text.h"
+#include "brick/base/config/servers_key.h"
 #include "brick/base/text/user_text.h"
 #include "brick/base/unique_fd.h"
 #include "mgmt/host/brick_path.h"
@@ -266,6 +267,9 @@ void Reconciler::write_maps(const Volumes& volumes) {
     if (has_brick_on(*volume, me))
       files_.write(keyring_path(directory + name + ".json", volume->map.volume), source, 0600,
                    [&volume = volume] { return keyring_text(*volume); });
+    if (has_brick_on(*volume, me) && !volume->servers_key.empty())
+      files_.write(servers_key_path(directory + name + ".json", volume->map.volume), source, 0600,
+                   [&volume = volume] { return volume->servers_key + "\n"; });
     for (const std::string& stem : {volume->map.volume.uuid(), name + ".json"})
       files_.write(directory + stem + ".secret", source, 0600, [&volume = volume] { return volume->secret + "\n"; });
     files_.write(directory + name + ".json", source, 0644, [&volume = volume] { return volume->map.to_json(); });
@@ -469,6 +473,7 @@ void Reconciler::remove_strays(const ClusterState& state) {
     for (const BrickInstance& brick : volume->instances_on(me)) {
       bricks.insert(brick.id);
       files_by_id.insert(volume->map.volume.uuid() + ".keyring");
+      files_by_id.insert(volume->map.volume.uuid() + "." + kServersKeyFile);
       served.insert(brick.path);
     }
   }

@@ -21,6 +21,7 @@ namespace voldfs::mgmt {
 //   STATE/maps/VOLUME.json[.secret]  for mounts and bricks of this node
 //   STATE/maps/ID.secret             the secret again, for running mounts, whose volume may be renamed
 //   STATE/maps/ID.keyring            the secrets that this node's bricks of the volume accept
+//   STATE/maps/ID.servers-key        and their key, if the volume has snapshots
 //   CONF/state.json                  a copy of STATE/state.json, for when all nodes have lost theirs
 //   CONF/authority.pem               what programs trust the cluster's nodes by (tls.h)
 //   CONF/bricks/ID.conf              flags of voldbrick

@@ -2,7 +2,9 @@
 
 #include <spdlog/spdlog.h>
 
+#include "brick/base/clock.h"
 #include "mgmt/host/brick_questions.h"
+#include "mgmt/host/snapshot_needs.h"
 #include "mgmt/host/task_status.h"
 
 namespace voldfs::mgmt {
@@ -10,6 +12,7 @@ namespace voldfs::mgmt {
 namespace {
 
 constexpr uint32_t kAskMoversMs = 700;  // all together; the watch has other things to look at
+constexpr int64_t kAskSnapshotsAgainMs = 30'000;
 
 }  // namespace
 
@@ -25,6 +28,7 @@ void TaskWatch::look(const ClusterState& state) {
     for (BrickContact& contact : contacts_of(*volume)) contacts.push_back(std::move(contact));
   }
   std::erase_if(reported_, [&](const Id& task) { return !running.contains(task); });
+  std::erase_if(held_until_ms_, [](const auto& entry) { return entry.second <= boottime_ms(); });
   const status::Bricks bricks = ask_bricks(contacts, kAskMoversMs);
   for (const VolumePtr& volume : watched) {
     const TaskStatus status = TaskStatus::of(volume->map, volume->task_notes, bricks);
@@ -42,6 +46,12 @@ void TaskWatch::look(const ClusterState& state) {
 
 // A failure is tried again at the next look.
 void TaskWatch::commit_removal(const ClusterState& state, const Volume& volume) {
+  if (held_until_ms_.contains(volume.map.task->id)) return;
+  if (const auto allowed = check_snapshots_allow_removal(volume); !allowed) {
+    held_until_ms_[volume.map.task->id] = boottime_ms() + kAskSnapshotsAgainMs;
+    spdlog::warn("removal_not_committed volume={} reason=\"{}\"", volume.map.name, allowed.error());
+    return;
+  }
   RemoveBrickCommit command{change_of(state, volume.map)};
   command.completed = volume.map.task->id;
   for (const dht::BrickEntry& brick : volume.map.bricks) {

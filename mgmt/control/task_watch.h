@@ -1,5 +1,6 @@
 #pragma once
 
+#include <map>
 #include <set>
 
 #include "mgmt/control/events.h"
@@ -20,7 +21,8 @@ class TaskWatch {
 
   Node& node_;
   Events& events_;
-  std::set<Id> reported_;  // running tasks that are known to be complete
+  std::set<Id> reported_;                // running tasks that are known to be complete
+  std::map<Id, int64_t> held_until_ms_;  // by task: removals that snapshots keep from being committed
 };
 
 }  // namespace voldfs::mgmt

@@ -7,6 +7,7 @@
 
 #include "brick/base/config/ports.h"
 #include "brick/base/config/secret_text.h"
+#include "brick/base/config/servers_key.h"
 #include "brick/base/text/input_file.h"
 #include "brick/base/text/json_input.h"
 #include "brick/base/text/user_text.h"
@@ -30,6 +31,8 @@ Explained<std::shared_ptr<Volume>> volume_from_brick(const std::string& director
   auto volume = std::make_shared<Volume>();
   volume->map = std::move(*map);
   volume->secret = secret_digits(*secret);
+  // Without it, the next snapshot makes a new one.
+  volume->servers_key = secret_digits(read_secret_text(own + kServersKeyFile).value_or(Secret()));
   volume->created = ::time(nullptr);
   return volume;
 }
@@ -218,6 +221,8 @@ Json look_for_bricks(const Json& bricks) {
     if (!text && brick.at("made").get<bool>()) found["missing"].push_back(path);
     if (identity.is_object() && identity.value("brick", Json()) != brick.at("brick")) found["taken"].push_back(path);
     else if (text) note_growth(path, found["grown"]);
+    if (const auto key = read_secret_text(path + "/.voldfs/" + kServersKeyFile); key && identity.is_object())
+      found["servers_keys"][identity.value("volume", "")] = secret_digits(*key);
     const std::string secret_path = path + "/.voldfs/secret";
     const auto secret = read_secret_text(secret_path);
     struct stat st {};
@@ -243,6 +248,18 @@ void keep_secrets_of_bricks(ClusterState& backup, int64_t made, const Json& secr
     kept->previous = {};
     volume = std::move(kept);
   }
+}
+
+void keep_snapshots(ClusterState& backup, const dht::VolumeMap& later, const std::string& servers_key) {
+  const Volume* const volume = volume_with_id(backup, later.volume);
+  if (!volume || servers_key.empty() || (!volume->servers_key.empty() && later.version < volume->map.version)) return;
+  auto kept = std::make_shared<Volume>(*volume);
+  kept->servers_key = servers_key;
+  for (const char* key : {kSnapshotsOption, kSnapshotKeepOption, kUssOption.key}) {
+    kept->map.options.erase(key);
+    if (later.options.contains(key)) kept->map.options[key] = later.options.at(key);
+  }
+  backup.volumes[kept->map.name] = kept;
 }
 
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known) {

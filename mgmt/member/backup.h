@@ -23,6 +23,7 @@ Explained<ClusterState> state_from_bricks(const std::vector<std::string>& bricks
 // [PATH], grown: {VOLUME_ID: MAP}}. These are the directories that are another brick's by now, those that are not there
 // though they were made, and the maps of the bricks that have several layouts, a task or a stand-in.
 // The field "secrets" has {BRICK_ID: {secret, written}}, with the time in seconds since 1970.
+// "servers_keys" has {VOLUME_ID: KEY}.
 Json look_for_bricks(const Json& bricks);
 
 // Gives each volume of a backup from the time `made` the latest secret that one of its bricks has got since. Otherwise
@@ -33,6 +34,10 @@ void keep_secrets_of_bricks(ClusterState& backup, int64_t made, const Json& secr
 // directories that were made since and the files that have moved could not be read.
 // `known`: the present state, whose peers and volumes come first.
 Explained<void> keep_growth(ClusterState& backup, const dht::VolumeMap& grown, const ClusterState& known);
+
+// Gives the backup's volume the key and the snapshots' options of `later`, for an earlier schedule could delete
+// snapshots. Does nothing without a key. Call it after keep_growth().
+void keep_snapshots(ClusterState& backup, const dht::VolumeMap& later, const std::string& servers_key);
 
 // Brings up to date which instances of the backup are made, converting or offline. Call it after keep_growth(). A
 // founder that `known` does not have counts as made, so that it never founds its set again on an empty disk.

@@ -23,6 +23,7 @@ Explained<void> keep_growth_of_bricks(ClusterState& backup, const Json& found, c
     const auto map = dht::VolumeMap::parse(document.dump());
     if (!map) return explain(map.error());
     if (auto kept = keep_growth(backup, *map, known); !kept) return kept;
+    keep_snapshots(backup, *map, found.value("servers_keys", Json::object()).value(map->volume.uuid(), ""));
   }
   return {};
 }
@@ -85,6 +86,7 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
   if (is_same_cluster || (is_from_bricks(document) && is_in_use)) {
     for (const auto& [name, volume] : known->volumes) {
       if (auto kept = keep_growth(*backup, volume->map, *known); !kept) return explain(kept.error());
+      keep_snapshots(*backup, volume->map, volume->servers_key);
     }
     const auto missing = compare_with_bricks(*backup, made);
     if (!missing) return explain(missing.error());
@@ -93,8 +95,8 @@ Explained<Json> BackupService::restore(const Json& document, const std::string& 
     const std::string older = known->commands_format < format ? peers_.find_older_than(format) : "";
     if (!older.empty())
       return explain(
-          "Nothing was changed: a volume of the backup has replicas, has been rebalanced or has a replaced brick, and "
-          "peer " +
+          "Nothing was changed: a volume of the backup has replicas, quotas or snapshots, has been rebalanced or has a "
+          "replaced brick, and peer " +
           older + " runs an older voldmgmt, or does not answer. Update voldmgmt there, or start it.");
     auto result = is_same_cluster ? replace_state(*backup, command_id) : add_volumes(*backup, command_id);
     if (result && !missing->empty()) (*result)["away"] = *missing;
@@ -200,7 +202,10 @@ Explained<Json> BackupService::replace_state(const ClusterState& backup, const s
 // Adds all volumes of the backup or none. The command for a single volume has a form that every release knows.
 Explained<Json> BackupService::add_volumes(const ClusterState& backup, const std::string& command_id) const {
   std::map<std::string, FormerVolume> volumes;
-  for (const auto& [name, each] : backup.volumes) volumes[name] = {each->map.to_json(), each->secret, each->created};
+  for (const auto& [name, each] : backup.volumes) {
+    volumes[name] = {each->map.to_json(), each->secret, each->created};
+    if (!each->servers_key.empty()) volumes[name].servers_key = each->servers_key;
+  }
   VolumeReturn command{{}, Id::random(), {}, volumes};
   if (volumes.size() == 1) {
     command = {volumes.begin()->second, Id::random(), volumes.begin()->first};

@@ -180,6 +180,7 @@ static Json volume_to_json(const Volume& volume) {
   for (const Id& replica : volume.offline) json["offline"].push_back(replica.uuid());
   if (volume.task_notes.completed) json["task_completed"] = true;
   if (volume.task_notes.auto_commit) json["task_auto_commit"] = true;
+  if (!volume.servers_key.empty()) json["servers_key"] = volume.servers_key;
   if (!volume.previous.secret.empty()) {
     json["secret_before"] = volume.previous.secret;
     json["rotation_ends"] = volume.previous.until;
@@ -211,6 +212,7 @@ static Explained<VolumePtr> volume_from_json(const Json& json) {
   }
   volume->created = json.at("created").get<int64_t>();
   volume->task_notes = {json.value("task_completed", false), json.value("task_auto_commit", false)};
+  volume->servers_key = json.value("servers_key", "");
   volume->previous = {json.value("secret_before", ""), json.value("rotation_ends", int64_t{0})};
   return VolumePtr(std::move(volume));
 }
@@ -236,8 +238,8 @@ const std::string& text_of(const Volume& volume) {
   return volume.text.get([&] { return volume_to_json(volume).dump(); });
 }
 
-// Its keys are sorted, so "secret" and "secret_before" stand between the map and "started". Inside a string a quote has
-// a backslash before it.
+// Its keys are sorted, so "secret", "secret_before" and "servers_key" stand between the map and "started". Inside a
+// string a quote has a backslash before it.
 std::string without_secret(std::string text) {
   const size_t at = text.rfind("\"secret\":\"");
   return text.erase(at, text.rfind("\"started\":") - at);

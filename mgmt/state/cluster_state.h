@@ -96,12 +96,15 @@ struct Volume {
   int64_t created = 0;      // seconds since 1970, of the proposer's clock
   TaskNotes task_notes;
   PreviousSecret previous;
+  std::string servers_key;  // 64 hexadecimal digits; empty: snapshots are off
   KeptText text;  // its JSON, compact
 
   bool is_held_by(const BrickInstance& brick, const Id& peer) const {
     const auto owner = owners.find(brick.id);
     return owner != owners.end() && owner->second == peer;
   }
+  // What a brick wants to see before it takes a map or a command.
+  const std::string& secret_for_changes() const { return servers_key.empty() ? secret : servers_key; }
   std::vector<BrickInstance> instances_on(const Id& peer) const;
   bool should_run(const BrickInstance& brick) const { return map.started && !offline.contains(brick.id); }
   // Whether the brick's directory has been made, or its set has been founded.
@@ -132,7 +135,8 @@ inline constexpr uint32_t kFormatOfAccess = 4;   // options-set, options-reset, 
 inline constexpr uint32_t kFormatOfReplicas = 5;  // replicated volumes
 inline constexpr uint32_t kFormatOfQuotas = 6;    // volume-quota
 inline constexpr uint32_t kFormatOfNesting = 7;   // quotas that nest
-inline constexpr uint32_t kCommandsFormat = kFormatOfNesting;
+inline constexpr uint32_t kFormatOfSnapshots = 8;  // volume-enable-snapshots
+inline constexpr uint32_t kCommandsFormat = kFormatOfSnapshots;
 
 // A value; volumes and results are shared between copies, so that a copy is cheap and a reader keeps one without a
 // lock.

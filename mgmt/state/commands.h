@@ -151,7 +151,8 @@ struct SetWeight : VolumeChange {
 struct FormerVolume {
   Maybe<std::string> map, secret;
   Maybe<int64_t> created;
-  VOLDFS_FIELDS(map, secret, created);
+  Maybe<std::string> servers_key{};
+  VOLDFS_FIELDS(map, secret, created, servers_key);
 };
 struct VolumeReturn : FormerVolume {  // of the one `volume` that its base describes, or else of `volumes`
   Id incarnation;
@@ -218,6 +219,11 @@ struct RotateSecret : VolumeChange {
 };
 struct RotateSecretFinish : VolumeChange {
   VOLDFS_COMMAND_AFTER(VolumeChange);
+  static Planner propose;
+};
+struct EnableSnapshots : VolumeChange {
+  std::string servers_key;
+  VOLDFS_COMMAND_AFTER(VolumeChange, servers_key);
   static Planner propose;
 };
 struct ChangeQuota : VolumeChange {
@@ -359,6 +365,7 @@ inline constexpr std::tuple kCommands{
     CommandRow<OptionsReset>{"options-reset", "volume.options-reset", From::kNode},
     CommandRow<RotateSecret>{"volume-rotate-secret", "volume.secret-rotated", From::kUser},
     CommandRow<RotateSecretFinish>{"volume-rotate-secret-finish", "volume.rotation-finished", From::kUser},
+    CommandRow<EnableSnapshots>{"volume-enable-snapshots", "volume.snapshots-enabled", From::kUser, Grows::kOptions},
     CommandRow<ChangeQuota>{"volume-quota", "volume.quota-changed", From::kUser},
     CommandRow<RebalanceStart>{"volume-rebalance-start", "volume.task-started", From::kUser},
     CommandRow<RebalanceStop>{"volume-rebalance-stop", "volume.task-stopped", From::kUser},

@@ -1,6 +1,8 @@
 #include "brick/base/config/keyring.h"
 #include "brick/base/config/secret_text.h"
+#include "brick/base/text/user_text.h"
 #include "mgmt/state/commands.h"
+#include "mgmt/state/options.h"
 #include "mgmt/state/volume_edits.h"
 
 namespace voldfs::mgmt {
@@ -34,6 +36,21 @@ Explained<Json> RotateSecretFinish::apply(ClusterState& state) const {
   target->previous = {};
   publish(state, std::move(*target));
   return result;
+}
+
+Explained<Json> EnableSnapshots::apply(ClusterState& state) const {
+  auto target = volume_to_change(state, *this, kFormatOfSnapshots);
+  if (!target) return explain(target.error());
+  if (!target->servers_key.empty()) return done(true);
+  const auto parsed = parse_secret_text(servers_key, "The servers' key");
+  if (!parsed) return explain(parsed.error());
+  target->servers_key = secret_digits(*parsed);
+  OptionValues& options = target->map.options;
+  options[kSnapshotsOption] = "on";
+  // Earlier releases have stored it as it was typed, and mounts read only "on" and "off".
+  if (parse_switch(ascii_lower(option_value(options, kUssOption.key))) == false) options[kUssOption.key] = "off";
+  publish(state, std::move(*target));
+  return done(false);
 }
 
 }  // namespace voldfs::mgmt

@@ -141,6 +141,7 @@ Explained<Json> return_volume(ClusterState& state, const std::string& name, cons
   volume.map = std::move(*map);
   volume.secret = *former.secret;
   if (volume.secret.size() != 64) return explain("A volume's secret has 64 hexadecimal digits.");
+  volume.servers_key = former.servers_key.value_or("");
   volume.created = *former.created;
   Taken taken(state, {});
   state.commands_format = std::max(state.commands_format, format_of_map(volume.map));

@@ -44,6 +44,7 @@ Explained<void> require_format(ClusterState& state, const std::vector<uint64_t>&
 }
 
 uint32_t format_of_map(const dht::VolumeMap& map) {
+  if (kHasSnapshotsOption.in(map.options)) return kFormatOfSnapshots;
   if (map.quotas.nests) return kFormatOfNesting;
   if (map.quotas.was_ever_enabled()) return kFormatOfQuotas;
   uint32_t format = map.task ? kFormatOfGrowth : 0;

@@ -60,6 +60,19 @@ TEST_F(AccessCommandsTest, Rotation_DuringAPeriod_TakesForce) {
   EXPECT_EQ(secrets(), "e");
 }
 
+TEST_F(AccessCommandsTest, ServersKey_IsMadeOnce_AndNeverShown) {
+  const std::string key(64, 'c');
+  expect_ok(state_.apply(planned("options-set", {{"options", {{"features.uss", "Disable"}}}})));
+  const Json enable = planned("volume-enable-snapshots", {{"servers_key", key}});
+  const Json event = event_of(state_, enable), result = state_.apply(enable);
+  EXPECT_EQ((state_.public_text() + event.dump() + result.dump()).find(key), std::string::npos);
+  EXPECT_FALSE(kUssOption.in(state_.volume("vol")->map.options));
+  expect_ok(state_.apply(planned("volume-enable-snapshots", {{"servers_key", std::string(64, 'd')}})));
+  EXPECT_EQ(ClusterState::restore(state_.snapshot()).value().volume("vol")->servers_key, key);
+  expect_refused(state_.apply(command("peer-add", {{"peer", peer(1)}, {"commands_format", kFormatOfNesting}})),
+                 "older");
+}
+
 TEST_F(AccessCommandsTest, Secrets_AreInSnapshots_AndNowhereElse) {
   const Json rotate = rotation('b', 10, 20), event = event_of(state_, rotate), result = state_.apply(rotate);
   const Json shown = {Json::parse(state_.public_text()), result, event};

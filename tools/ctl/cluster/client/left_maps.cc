@@ -5,6 +5,7 @@
 
 #include "brick/base/clock.h"
 #include "brick/base/config/secret_text.h"
+#include "brick/base/config/servers_key.h"
 #include "mgmt/host/brick_link.h"
 #include "mgmt/state/brick_instance.h"
 #include "mgmt/util/files.h"
@@ -34,7 +35,12 @@ struct Gathering {
     std::string secret = secret_digits(read_secret_text(secret_file).value_or(std::vector<uint8_t>()));
     const auto [at, is_new] = volumes.try_emplace(map->name, LeftVolume{*map, secret});
     LeftVolume& known = at->second;
-    if (is_new || known.map.volume != map->volume) return;
+    if (known.map.volume != map->volume) return;
+    for (const std::string& file : {servers_key_path(secret_file, map->volume),
+                                    fs::path(secret_file).replace_filename(kServersKeyFile).string()}) {
+      if (known.servers_key.empty()) known.servers_key = secret_digits(read_secret_text(file).value_or(Secret()));
+    }
+    if (is_new) return;
     if (known.secret.empty()) known.secret = std::move(secret);
     if (dht::compare_maps(known.map, *map) == MapOrder::kNewer) known.map = std::move(*map);
   }

@@ -11,6 +11,7 @@ namespace voldfs::ctl {
 struct LeftVolume {
   dht::VolumeMap map;
   std::string secret;  // 64 hexadecimal digits; empty: it is not here
+  std::string servers_key{};  // likewise
 };
 
 // The volumes, by name, that this node can tell of with neither a daemon nor its state.json: from the maps in its state

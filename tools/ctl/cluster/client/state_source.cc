@@ -140,6 +140,8 @@ Explained<Reading> read_maps(const Place& place, const Wanted& wanted, const std
     if (!wanted.has(name)) continue;
     reading.state["volumes"][name] = {{"map", Json::parse(volume.map.to_json())}, {"started", volume.map.started}};
     if (wanted.secrets) reading.state["volumes"][name]["secret"] = volume.secret;
+    if (wanted.secrets && !volume.servers_key.empty())
+      reading.state["volumes"][name]["servers_key"] = volume.servers_key;
     for (const mgmt::BrickInstance& brick : mgmt::instances_of(volume.map)) {
       nodes.insert(brick.node);
       if (volume.map.started) contacts.push_back({volume.map.volume, volume.secret, brick});
@@ -181,6 +183,7 @@ Explained<Reading> read_files(const Place& place, const Wanted& wanted) {
   reading.state.erase("remembered");
   for (auto& [name, volume] : reading.state["volumes"].items()) {
     if (!wanted.secrets) volume.erase("secret");
+    if (!wanted.secrets) volume.erase("servers_key");
     volume.erase("secret_before");
   }
   return reading;

@@ -59,7 +59,7 @@ Explained<Json> ReplicatedVolume::ask(const mgmt::BrickInstance& replica, const 
     const auto secrets = read_secrets(*place_);
     if (!secrets) return explain(secrets.error());
     const Json volume = secrets->state.at("volumes").value(name_, Json::object());
-    contact_.secret = volume.value("secret", "");
+    contact_.secret = volume.value("servers_key", volume.value("secret", ""));
     if (contact_.secret.empty()) return explain("This node does not have the volume's secret: ask another node.");
   }
   contact_.brick = replica;

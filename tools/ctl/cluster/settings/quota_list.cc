@@ -6,6 +6,7 @@
 #include "mgmt/host/task_status.h"
 #include "mgmt/util/refusals.h"
 #include "tools/ctl/cluster/client/volume_change.h"
+#include "tools/ctl/cluster/client/volume_secrets.h"
 #include "tools/ctl/table.h"
 
 namespace voldfs::ctl {
@@ -68,19 +69,6 @@ void add_quota_doubts(const mgmt::QuotaSurvey& survey, Report& report) {
 }
 
 }  // namespace
-
-Explained<mgmt::VolumePtr> volume_with_secrets(const Reading& secrets, const std::string& name) {
-  if (!secrets.state.at("volumes").contains(name)) return explain(mgmt::no_volume(name));
-  const Json& entry = secrets.state.at("volumes").at(name);
-  auto map = dht::VolumeMap::parse(entry.at("map").dump());
-  if (!map) return explain(map.error());
-  auto volume = std::make_shared<mgmt::Volume>();
-  volume->map = std::move(*map);
-  volume->secret = entry.value("secret", "");
-  volume->previous = {entry.value("secret_before", ""), entry.value("rotation_ends", int64_t{0})};
-  if (volume->secret.empty()) return explain("This node does not have the volume's secret: ask another node.");
-  return volume;
-}
 
 Explained<Report> list_quotas(const Place& place, const std::string& name, bool of_objects, const Arguments& paths) {
   const auto reading = read_secrets(place);

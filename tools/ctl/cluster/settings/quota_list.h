@@ -8,9 +8,6 @@ namespace voldfs::ctl {
 
 inline constexpr uint32_t kAskQuotasMs = 2'000;
 
-// The map and the secrets of a volume in the result of read_secrets().
-Explained<mgmt::VolumePtr> volume_with_secrets(const Reading& secrets, const std::string& name);
-
 // voldctl volume quota NAME list, and list-objects. No `paths`: all that have such a limit.
 Explained<Report> list_quotas(const Place& place, const std::string& name, bool of_objects, const Arguments& paths);
 

@@ -9,6 +9,7 @@
 #include "tools/ctl/amounts.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/volume_change.h"
+#include "tools/ctl/cluster/client/volume_secrets.h"
 #include "tools/ctl/cluster/settings/quota_list.h"
 #include "tools/ctl/cluster/settings/quota_options.h"
 #include "tools/ctl/progress.h"
@@ -49,7 +50,7 @@ Explained<mgmt::Request> quota_fields(const VerbLine& line) {
 // Waits until the bricks enforce the change, and a moment for their count.
 Explained<void> await_quota_change(const Place& place, const std::string& name, Report& report) {
   const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks to follow"; });
-  const auto read = read_secrets(place).and_then([&](const Reading& all) { return volume_with_secrets(all, name); });
+  const auto read = read_volume_with_secrets(place, name);
   if (!read) return explain(read.error());
   if (!(*read)->map.started) return {};
   mgmt::Volume volume = **read;

@@ -7,9 +7,12 @@
 #include <thread>
 
 #include "brick/base/text/user_text.h"
+#include "dht/snapshot/control.h"
 #include "mgmt/host/older_programs.h"
+#include "mgmt/host/snapshot_needs.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/client/volume_secrets.h"
 #include "tools/ctl/cluster/replicas/replica_changes.h"
 #include "tools/ctl/cluster/tasks/task_text.h"
 #include "tools/ctl/progress.h"
@@ -26,6 +29,11 @@ struct LiveVolume {
   Report report;  // says how complete the reading is
 
   bool is_started() const { return volume.value("started", false); }
+  bool has_snapshots() const {
+    return std::ranges::any_of(bricks, [](const auto& brick) {
+      return std::ranges::count(brick.second.snapshots->list, false, &status::Snapshot::broken) != 0;
+    });
+  }
   bool is_up(const Json& brick) const { return live_in(bricks, brick).online; }
   // The latest brick of that name, which may be gone. Null: there is none.
   const Json* brick_named(const std::string& text) const {
@@ -63,10 +71,11 @@ struct TaskVerb {
   }
 };
 
-std::string loss_warning(const Arguments& bricks) {
+std::string loss_warning(const LiveVolume& live, const Arguments& bricks) {
   return "The files that are stored on " + joined(bricks, " ") +
          " will be LOST to the volume. Its directories, and all files on other bricks, stay. The old disk cannot serve "
-         "the volume again; if it comes back, copy its files in through a mount.";
+         "the volume again; if it comes back, copy its files in through a mount." +
+         (live.has_snapshots() ? " The snapshots that need it will be BROKEN for good." : "");
 }
 
 // Makes the change, after the user has agreed to `warning`. In a script the warning becomes the note.
@@ -99,11 +108,13 @@ Explained<Report> start_task(const TaskVerb& verb, const LiveVolume& live, const
   report->text += finishes && !has_others
                       ? "The removal is committed by itself when it is completed.\n"
                       : "When it is completed: voldctl volume remove-brick " + verb.name + " " + leaving + " commit\n";
+  if (loss.empty() && live.has_snapshots())
+    add_note(*report, "Snapshots do not move. Those that need " + leaving + " must be deleted before the commit.");
   return report;
 }
 
-bool is_under_way(const mgmt::TaskStatus& status) {
-  return status.task.running && (status.notes.auto_commit || !status.is_complete());
+bool is_under_way(const mgmt::TaskStatus& status, const LiveVolume& live) {
+  return status.task.running && ((status.notes.auto_commit && !live.has_snapshots()) || !status.is_complete());
 }
 
 // A lost brick's name has gone over to its stand-in, so any name may have been one's.
@@ -139,7 +150,7 @@ Explained<Report> show_task(const TaskVerb& verb, const Arguments& leaving, bool
     }
     const auto status = task_of(live->volume, live->bricks);
     if (!status) return verb.failed("Rebalance not started for volume " + verb.name + ".");
-    if (watch && is_under_way(*status) && live->is_started()) {
+    if (watch && is_under_way(*status, *live) && live->is_started()) {
       const std::lock_guard lock(mutex);
       bar = task_progress_text(*status);
       continue;
@@ -164,6 +175,30 @@ Explained<Report> commit_removal(const TaskVerb& verb, const Arguments& bricks) 
   return report;
 }
 
+// Deletes the snapshots that need the bricks, if nothing else is in the way of the commit.
+Explained<Report> commit_despite_snapshots(const TaskVerb& verb, const Arguments& bricks) {
+  auto report = commit_removal(verb, bricks);
+  if (report) return report;
+  const auto volume = read_volume_with_secrets(verb.place, verb.name);
+  const auto doomed = volume.and_then([](const auto& read) { return mgmt::snapshots_on_leaving_bricks(*read); });
+  if (!doomed || doomed->empty() || !report.error().ends_with(mgmt::removal_needs_force((*volume)->map, *doomed)))
+    return report;
+  const std::string names = joined(*doomed, ", ");
+  if (!confirm(verb.place, "These snapshots will be DELETED: " + names + ".\nDo you want to continue?"))
+    return declined("volume " + verb.title);
+  const auto opened = open_as_server(**volume);
+  if (!opened) return verb.failed(opened.error());
+  for (const std::string& name : *doomed) {
+    if (const auto deleted = dht::delete_snapshot(**opened, name); !deleted)
+      return verb.failed("The deletion of snapshots has stopped at " + name + ". " + deleted.error());
+  }
+  report = commit_removal(verb, bricks);
+  if (!report) return explain(report.error() + " But these snapshots have been deleted: " + names + ".");
+  report->text += "Deleted snapshots: " + names + "\n";
+  report->json["deleted_snapshots"] = *doomed;
+  return report;
+}
+
 Explained<Report> force_removal(const TaskVerb& verb, const LiveVolume& live, const Arguments& bricks) {
   for (const std::string& text : bricks) {
     const Json* brick = live.brick_named(text);
@@ -173,7 +208,7 @@ Explained<Report> force_removal(const TaskVerb& verb, const LiveVolume& live, co
                          " is up, and `force` gives up the files of a dead one. To move them to the other bricks: " +
                          "voldctl volume remove-brick " + verb.name + " " + joined(bricks, " ") + " start.");
   }
-  return start_task(verb, live, kRequestOp<mgmt::RemoveBrickForce>, {.bricks = bricks}, loss_warning(bricks));
+  return start_task(verb, live, kRequestOp<mgmt::RemoveBrickForce>, {.bricks = bricks}, loss_warning(live, bricks));
 }
 
 // gluster's `commit force`: the files of a brick that is up are moved, and those of a dead one are given up.
@@ -184,11 +219,11 @@ Explained<Report> replace_at_once(const TaskVerb& verb, const LiveVolume& live, 
   if (live.is_up(*old) && state_in(*old) == dht::BrickState::kLeaving && live.brick_named(pair[1]))
     return commit_removal(verb, {pair[0]});
   if (live.is_up(*old)) {
-    fields.auto_commit = true;
+    fields.auto_commit = !live.has_snapshots();
     return start_task(verb, live, kRequestOp<mgmt::ReplaceBrickStart>, std::move(fields));
   }
-  auto report =
-      change_if_agreed(verb, live, kRequestOp<mgmt::ReplaceBrickForce>, std::move(fields), loss_warning({pair[0]}));
+  auto report = change_if_agreed(verb, live, kRequestOp<mgmt::ReplaceBrickForce>, std::move(fields),
+                                 loss_warning(live, {pair[0]}));
   if (!report) return report;
   report->text += pair[1] + " gets back what the other bricks know of the directories and names of " + pair[0] + ".\n";
   const size_t ordinal = old->at("ordinal");
@@ -228,7 +263,8 @@ Explained<Report> rebalance(const Place& place, const VerbLine& line) {
 Explained<Report> remove_bricks(const Place& place, const VerbLine& line) {
   const auto shape = shape_on_line("remove-brick", line);
   if (!shape) return explain(shape.error());
-  const std::string action = line["start"] + line["status"] + line["stop"] + line["commit"] + line["force"];
+  const std::string action =
+      line.has("commit") ? "commit" : line["start"] + line["status"] + line["stop"] + line["force"];
   Arguments bricks = line.all(kBrickTerm);
   if (action.empty() || bricks.empty()) return line.misused();
   name_peers(place, bricks);
@@ -244,6 +280,7 @@ Explained<Report> remove_bricks(const Place& place, const VerbLine& line) {
   }
   if (action == "status") return show_task(verb, bricks, line.has("--watch"));
   if (action == "stop") return verb.change(kRequestOp<mgmt::RemoveBrickStop>, {.bricks = bricks});
+  if (action == "commit" && line.has("force")) return commit_despite_snapshots(verb, bricks);
   if (action == "commit") return commit_removal(verb, bricks);
   const auto live = verb.read();
   if (!live) return explain(live.error());
