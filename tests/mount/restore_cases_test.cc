@@ -1,0 +1,185 @@
+#include <fcntl.h>
+#include <gmock/gmock.h>
+#include <sys/stat.h>
+
+#include "brick/base/unique_fd.h"
+#include "tests/lib/cluster.h"
+#include "tests/mount/restore_site.h"
+
+namespace voldfs::test {
+namespace {
+
+std::string refusal_of_restore(RestoreSite& site, const voldfs::Snapshot& snapshot, const std::string& path = "/") {
+  const Manifest before = manifest_of(site.root);
+  const auto snapshots = site.servers.site().list().snapshots;
+  const auto result = site.try_restore(snapshot, {.path = path});
+  EXPECT_EQ(mismatches(manifest_of(site.root), before), "");
+  EXPECT_EQ(site.servers.site().list().snapshots, snapshots);
+  return result ? "no refusal" : result.error();
+}
+
+TEST(RestoreCases, Diff_OfFewChanges_ListsThemWithoutAWalk) {
+  constexpr int kUnchanged = 200;
+  RestoreSite site;
+  site.run(
+      fmt::format("mkdir -p a/b/c old gone; for f in a/b/c/log old/f gone/f saved same; do echo 1 >$f; done; "
+                  "mkdir $(seq -f z%g {})",
+                  kUnchanged));
+  const auto older = site.take();
+  site.run(
+      "echo 2 >>a/b/c/log; mv old new; rm -r gone; echo 2 >t; mv t saved; touch added; chmod +x same; chmod -x same");
+  const auto newer = site.take();
+  const auto volume = site.servers.site().connect();
+  const RequestCount requests(*volume);
+  EXPECT_EQ(RestoreSite::text_of(RestoreSite::or_throw(dht::diff_snapshots(*volume, older, newer))),
+            "M /a/b/c/log\n+ /added\n- /gone\n- /gone/f\nR /old /new\nM /saved\n");
+  EXPECT_LT(requests.count(), kUnchanged);
+  EXPECT_TRUE(site.diff(older, older).empty());
+  const auto backwards = std::pair(newer, older);
+  EXPECT_FALSE(dht::diff_snapshots(*volume, backwards.first, backwards.second));
+}
+
+TEST(RestoreCases, EveryKindOfObject_ChangedRemovedOrMovedAway_ComesBackExactly) {
+  RestoreSite site;
+  site.run(
+      "mkdir -p d/sub; cd d; seq 9999 >f; ln f sub/link; ln -s f sym; mkfifo fifo; mknod dev c 300 70000; "
+      "chown -h 5:6 f sym sub; chmod 6755 f sub; setcap cap_net_raw=p f; setfacl -m u:7:rw f fifo; "
+      "setfacl -d -m g:8:rx . sub; setfattr -h -n trusted.a -v 1 sym; truncate -s 3M thin; "
+      "dd if=f of=thin bs=4k seek=100 conv=notrunc; setfacl -d -m u:9:r ..; sync thin");
+  const std::string look =
+      "all=$(find d | sort); stat -c '%N %f %u %g %h %t %T %y' $all; getfattr -hd -m - $all; cksum d/f d/thin; "
+      "echo $(($(stat -c %b d/thin) / 64))";
+  const std::string expected = site.run(look);
+  const auto snapshot = site.take();
+  for (const char* harm : {"cp -p d/f t; echo x | dd of=d/f conv=notrunc; touch -r t d/f; setcap cap_net_raw=p d/f",
+                           "chown -hR 1:1 d; setfacl -Rb d; dd if=/dev/urandom of=d/thin bs=1M count=2 conv=notrunc",
+                           "echo more >>d/f; truncate -s 5 d/thin; rm -r d", "mv d away"}) {
+    site.run(harm);
+    site.restore(snapshot, "/d");
+    EXPECT_EQ(site.run(look), expected) << harm;
+  }
+}
+
+TEST(RestoreCases, RemovedTree_OnADiskOverHalfFull_ComesBackWithoutACopy) {
+  RestoreSite site({.bricks = 1, .disk_mib = 64});
+  site.run("mkdir -p d/e; for i in 1 2 3 4; do head -c 9M /dev/urandom >d/e/$i; done; ln d/e/1 d/link");
+  const Manifest full = manifest_of(site.root);
+  const std::string inodes = site.run("stat -c %i d/e/*");
+  const unique_fd held(::open((site.root / "d/e/2").c_str(), O_PATH | O_CLOEXEC));
+  const auto snapshot = site.take();
+  site.run("rm -rf d");
+  const Manifest empty = manifest_of(site.root);
+  for (int round = 0; round < 2; ++round) {
+    const dht::RestoreReport report = site.restore(snapshot);
+    EXPECT_EQ(report.files_revived, 4U);
+    EXPECT_EQ(report.copied_bytes, 0U);
+    EXPECT_EQ(mismatches(manifest_of(site.root), full), "");
+    EXPECT_EQ(site.run("stat -c %i d/e/*"), inodes);
+    site.undo(report);
+    EXPECT_EQ(mismatches(manifest_of(site.root), empty), "");
+  }
+  site.restore(snapshot, "d");
+  site.run("echo x | dd of=d/e/2 conv=notrunc; mv d away");
+  EXPECT_EQ(mismatches(site.servers.site().read(snapshot.name), full), "");
+  EXPECT_THAT(refusal_of_restore(site, snapshot, "d"), testing::HasSubstr("MiB on the volume"));
+}
+
+TEST(RestoreCases, Path_WithHardLinksToTheOutside_LeavesTheOutsideAlone) {
+  RestoreSite site;
+  site.run("mkdir in out; for f in written removed moved; do echo old >in/$f; done; ln in/written in/removed out");
+  const auto snapshot = site.take();
+  site.run("echo new >in/written; rm in/removed; mv in/moved out");
+  const Manifest before = manifest_of(site.root);
+  const dht::RestoreReport report = site.restore(snapshot, "/in/");
+  EXPECT_EQ(site.run("cat in/* out/written; stat -c %h in/moved in/removed in/written"),
+            "old\nold\nold\nnew\n1\n2\n1\n");
+  site.undo(report, "/in");
+  EXPECT_EQ(mismatches(manifest_of(site.root), before), "");
+}
+
+TEST(RestoreCases, Directories_TurnedInsideOut_AreTurnedBack) {
+  RestoreSite site;
+  site.run("mkdir -p a/b/c; echo 1 >a/f; echo 2 >a/b/f; echo 3 >a/b/c/f");
+  for (const char* path : {"/", "/a"}) {
+    const Manifest expected = manifest_of(site.root / "a");
+    const auto snapshot = site.take();
+    site.run("mv a/b/c t; mv a/b t/b; mv a t/b/c; mv t a");
+    EXPECT_EQ(site.restore(snapshot, path).copied_bytes, 0U);
+    EXPECT_EQ(mismatches(manifest_of(site.root / "a"), expected), "");
+  }
+}
+
+TEST(RestoreCases, Quota_OfADirectoryThatIsMadeAnew_IsReported) {
+  RestoreSite site;
+  site.run("mkdir removed renamed; seq 9999 | tee removed/f >renamed/f");
+  const auto volume = site.servers.site().connect();
+  for (const char* name : {"removed", "renamed"})
+    site.servers.site().change_map([&](dht::VolumeMap& map) {
+      map.quotas.enabled = map.quotas.nests = true;
+      map.quotas.generation = 1;
+      const Id dir = volume->lookup(volume->root(), name, kRoot).value().node->id();
+      map.quotas.limits.push_back({static_cast<uint32_t>(map.version + 1), dir, {.hard = 80'000}});
+    });
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("rm -r removed renamed/f; mv renamed other; df .; seq 9999 >other/g");
+  EXPECT_THAT(site.restore(snapshot).ended_quotas, testing::ElementsAre("/removed"));
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
+TEST(RestoreCases, Restore_ThatCannotBeDone_ChangesNothing) {
+  RestoreSite site({.bricks = 1, .disk_mib = 64});
+  site.run("mkdir d; echo 1 | tee d/f busy >idle; head -c 19M /dev/urandom >large");
+  const auto snapshot = site.take();
+  site.run("rm -r d; echo 2 >>busy; dd if=/dev/urandom of=large bs=1M count=19 conv=notrunc,fsync");
+  const unique_fd idle(::open((site.root / "idle").c_str(), O_WRONLY | O_CLOEXEC));
+  const unique_fd busy(::open((site.root / "busy").c_str(), O_WRONLY | O_CLOEXEC));
+  for (const auto& [path, cause] : std::map<std::string, std::string>{{"", "is empty"},
+                                                                      {"/d/../busy", "cannot have the name"},
+                                                                      {"/nowhere", "Neither"},
+                                                                      {"/d/f", "no directory /d now"},
+                                                                      {"/large", "needs 19 MiB on brick"},
+                                                                      {"/busy", "/busy is open for writing"}})
+    EXPECT_THAT(refusal_of_restore(site, snapshot, path), testing::HasSubstr(cause));
+  EXPECT_EQ(site.restore(snapshot, "/d").names_restored, 2U);
+  site.run("rm busy; mv idle moved");
+  EXPECT_THAT(refusal_of_restore(site, snapshot, "/busy"), testing::HasSubstr("removed file /busy is open"));
+  EXPECT_EQ(site.restore(snapshot, "/idle").copied_bytes, 2U);
+  site.servers.site().remove(snapshot.name);
+  EXPECT_THAT(refusal_of_restore(site, snapshot), testing::HasSubstr("has been deleted"));
+}
+
+TEST(RestoreCasesSlow, RemovedTree_OfMoreFilesThanAPageHas_ComesBack) {
+  RestoreSite site({.bricks = 1});
+  site.run("mkdir d; cd d; seq -f %0100g 17000 | xargs touch");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.run("find d -type f -delete");
+  EXPECT_EQ(site.restore(snapshot).files_revived, 17'000U);
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
+TEST(RestoreCasesFaultSlow, Restore_WhoseClientDiesAtAnyRequest_CanBeRunAgain) {
+  RestoreSite site;
+  site.run("mkdir a b gone; for f in a/f b/g gone/h; do seq 999 >$f; done; ln gone/h gone/i");
+  const Manifest expected = manifest_of(site.root);
+  bool has_died = true;
+  for (int requests = 1; has_died && !HasFailure(); requests += 3) {
+    SCOPED_TRACE(requests);
+    const auto snapshot = site.take();
+    site.run("echo x >a/f; mv a t; mv b a; mv t b; rm -r gone; touch new");
+    auto volume = site.servers.site().connect();
+    const auto doom = [&, is_doomed = false](const dht::RestoreProgress& progress) mutable {
+      if (progress.phase == dht::RestorePhase::kRestoring && !std::exchange(is_doomed, true))
+        die_after(*volume, requests);
+      return true;
+    };
+    has_died = !dht::restore_snapshot(*volume, snapshot, {.undo_name = site.next_name(), .progress = doom});
+    volume.reset();
+    site.restore(snapshot);
+    EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+  }
+}
+
+}  // namespace
+}  // namespace voldfs::test
