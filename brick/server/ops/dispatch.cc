@@ -189,7 +189,7 @@ int run(ServerState& server, const std::shared_ptr<Session>& session, const Oper
   WriteGate gate(server, *session, request);
   for (;;) {
     if (const int refusal = gate.pass(reply); refusal != 0) return refusal;
-    if (const int refusal = keep_before_erasure(server, *session, request, reply); refusal != 0) return refusal;
+    if (const int refusal = prepare_keeping(server, *session, request, reply); refusal != 0) return refusal;
     const int status = run_and_grant(server, session, operation, request, note, payloads, reply, since);
     examine_disk_error(server, session->id(), request, status);
     if (status != 0 || !gate.must_repeat(reply)) return status;

@@ -23,13 +23,12 @@ bool has_room_to_keep(const ServerState& server, bool may_refuse, uint64_t data_
     const store::Reserve::Amount held = server.reserve.held(), target = server.reserve.target();
     return !may_refuse && held.bytes >= target.bytes / 2 && held.inodes >= target.inodes / 2;
   }
-  if (data_bytes != 0) {
-    // Gathered writes have been acknowledged, and must still fit.
-    const uint64_t promised = uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
-    if (!server.store.has_room_for_data(data_bytes + promised + kRecordRoomBytes)) return false;
-  }
   const auto space = server.store.space();
-  if (!may_refuse || !space) return true;  // the record meets any error itself
+  if (!space || (!may_refuse && data_bytes == 0)) return true;  // the record meets any error itself
+  // Gathered writes have been acknowledged, and must still fit.
+  const uint64_t bytes = data_bytes + kRecordRoomBytes + uint64_t{wire::kGatheredBytesMax} * server.writes.holders();
+  if (!may_refuse) return space->f_bavail >= bytes / space->f_frsize;
+  if (data_bytes != 0 && !server.store.has_room_for_data(bytes)) return false;
   const uint64_t percent = server.store.min_free_percent();
   return space->f_bavail >= std::max(space->f_blocks * percent / 200, kRecordRoomBytes / space->f_frsize) &&
          (space->f_files == 0 || space->f_favail >= std::max(space->f_files * percent / 200, kRecordRoomInodes));
@@ -72,10 +71,14 @@ store::past::KeepingScope::Rules keeping_rules(const ServerState& server, bool m
           [&server, may_refuse](uint64_t data_bytes) { return has_room_to_keep(server, may_refuse, data_bytes); }};
 }
 
-int keep_before_erasure(ServerState& server, const Session& session, const wire::RequestView& request,
-                        wire::ReplyBuilder& reply) {
-  const auto erased = server.past.layers.is_keeping() ? file_erased_by(request) : std::nullopt;
-  if (!erased || server.access.is_read_only()) return 0;
+int prepare_keeping(ServerState& server, const Session& session, const wire::RequestView& request,
+                    wire::ReplyBuilder& reply) {
+  if (!server.past.layers.is_keeping() || server.access.is_read_only()) return 0;
+  // These make no record, but the steps after them cannot be refused.
+  if (request.op() == wire::Op::kTxnPrepare || request.op() == wire::Op::kTxnMark)
+    return has_room_to_keep(server, /*may_refuse=*/true, 0) ? 0 : ENOSPC;
+  const auto erased = file_erased_by(request);
+  if (!erased) return 0;
   const auto file = store::find_file(server.store, session.id(), erased->object, erased->open, O_RDWR);
   if (!file) return 0;  // as the handler will say
   const ChangedBytes bytes = bytes_changed_by(request, reply);
@@ -87,7 +90,7 @@ int keep_before_erasure(ServerState& server, const Session& session, const wire:
     if (server.stopping.load()) return wire::kGrace;
     const SnapshotGate::Pass pass(server.snapshot_gate);
     const auto is_kept = server.disk.prepare_erasure(file->fd(), bytes.offset, end);
-    if (is_kept != false) return 0;  // the handler meets a failure again
+    if (is_kept != false) return is_kept == fail(ENOSPC) ? ENOSPC : 0;  // the handler meets any other failure again
   }
   server.snapshot_gate.note_long_copy();
   reply.set_body(wire::HeldBody{server.store.identity().ordinal, {}});

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 
+#include "brick/store/disk/disk.h"
 #include "brick/wire/op_info.h"
 
 namespace voldfs::server {
@@ -36,7 +37,8 @@ Allocates what_it_allocates(const wire::RequestView& request) {
       return is_of_directory(request.as<wire::SetattrBody>()) ? Allocates::kUpkeep : Allocates::kNothing;
     case wire::Space::kUnlink: {
       const auto body = request.as<wire::UnlinkBody>();
-      return body && (body->flags & wire::kUnlinkStub) != 0 ? Allocates::kUpkeep : Allocates::kNothing;
+      const uint32_t needy = wire::kUnlinkStub | (store::disk().keeps_removed() ? wire::kUnlinkOffHash : 0);
+      return body && (body->flags & needy) != 0 ? Allocates::kUpkeep : Allocates::kNothing;
     }
     case wire::Space::kSetattr: {
       const auto body = request.as<wire::SetattrBody>();

@@ -17,6 +17,7 @@ SnapshotGate::Pass::Pass(SnapshotGate& gate, Stage waits_from) : gate_(gate) {
   Lock lock(gate_.mutex_);
   --gate_.passes_;
   gate_.changed_.notify_all();
+  gate_.ends_ms_ = std::min(gate_.ends_ms_, boottime_ms() + wire::kSnapshotHoldMs);
   while (gate_.stage_ >= waits_from) gate_.wait(lock);
   ++gate_.passes_;
 }

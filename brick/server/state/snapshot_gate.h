@@ -13,7 +13,8 @@ class SnapshotGate {
  public:
   enum class Stage : uint8_t { kIdle, kPrepared, kHeld };
 
-  // Lives while a change runs. Its constructor waits while the gate is at `waits_from` or beyond.
+  // Lives while a change runs. Its constructor waits while the gate is at `waits_from` or beyond, and ends an
+  // attempt that stays at one stage for longer than a hold.
   class [[nodiscard]] Pass {
    public:
     explicit Pass(SnapshotGate& gate, Stage waits_from = Stage::kHeld);

@@ -93,7 +93,7 @@ Result<void> keep_replaced(Store& store, int dir, const std::string& name, const
   if (!fd) return fail_errno();
   auto kept = store.open_files().keep_new(fd.get(), entry.object.id);
   const bool no_room = !kept && kept.error().code == ENOSPC;  // the name goes all the same, as by OpenFiles::keep()
-  return no_room ? Result<void>() : kept;
+  return no_room && !disk().keeps_removed() ? Result<void>() : kept;
 }
 
 namespace {

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <sys/uio.h>
 
-#include "brick/base/disk/disk_health.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"
 #include "brick/store/disk/xattr.h"
@@ -53,11 +52,7 @@ Explained<void> KeepingDisk::attach(std::shared_ptr<BrickDirectory> directory) {
 // Succeeds if the change may go on: it is kept, or the snapshots are known to be broken.
 Result<void> KeepingDisk::or_give_up(const Result<void>& kept) {
   if (kept || !kept.error().is_errno()) return kept;
-  const int code = kept.error().code;
-  // A replica's EIO is its set's matter, which lets a sound copy take over.
-  const bool is_lasting = code == ENOENT || code == ENOTDIR || code == EBADMSG || code == EXDEV ||
-                          (!is_replicated() && is_damage(kept.error(), past_->dot));
-  if (KeepingScope::may_refuse() && !is_lasting) return kept;
+  if (KeepingScope::may_refuse() && !past::is_lasting(kept.error(), past_->dot)) return kept;
   return inner_.vouch(past_->dot, past::kFolder, nullptr).and_then([&] {
     return past_->layers.mark_broken(past_->layers.now()->newest(), kept.error());
   });
@@ -230,9 +225,12 @@ Result<uint64_t> KeepingDisk::keep_some(past::Loss loss) {
         loss.begin <= found->second.end)
       known = found->second;
   }
+  const bool begins = is_long && known.begin == known.end && KeepingScope::may_refuse();
   loss.begin = known.end;
   const DiskScope below(&inner_);
-  const auto next = past::keep_first_span(*past_, loss);
+  const auto fits = begins ? past::check_room_for_erasure(*past_, loss) : Result<void>();
+  const auto next = fits.and_then([&] { return past::keep_first_span(*past_, loss); });
+  if (!next && past::is_withheld(loss.fd)) return next;  // the change itself would fail
   if (!next) return or_give_up(fail(next.error())).map([] { return UINT64_MAX; });
   if (is_long && *next < loss.end) {
     const MutexLock lock(mutex_);

@@ -62,7 +62,7 @@ Result<void> Layers::load() {
   std::ranges::sort(set.all, {}, &Layer::number);
   const auto list = read_list(dot_);
   if (!list && !set.all.empty()) {
-    if (disk().is_replicated() && list.error().code == EIO) return fail(list.error());  // another replica may have it
+    if (!is_lasting(list.error(), dot_)) return fail(list.error());
     spdlog::error("snapshot_list_lost error={} mend=\"delete the broken snapshots\"", list.error().code);
     set.list = list_of_orphans(set);
     if (auto saved = save(set.list); !saved) spdlog::warn("snapshot_list_unwritten error={}", saved.error().code);

@@ -66,8 +66,8 @@ class IdMerge {
     if (!own_cut || !older_cut) return fail(own_cut ? older_cut.error() : own_cut.error());
     const uint64_t limit = std::min(older->attr.size, *older_cut), size = own->attr.size;
     needed_below_ = size < limit ? size - size % kPieceBytes : limit;
-    if (const uint64_t cut = std::min(needed_below_, *own_cut); cut < limit) cut_ = cut;
-    return {};
+    if (*own_cut < needed_below_) cut_ = *own_cut;
+    return size < limit ? past_.records.replace(older_.cut(), wire::bytes_of(needed_below_)) : Result<void>();
   }
 
   Result<void> merge_pieces(const std::string& folder) {
@@ -129,7 +129,7 @@ class IdMerge {
   Layer* into_;
   const RecordPaths own_, older_;
   uint64_t needed_below_ = 0;    // of the file's bytes
-  std::optional<uint64_t> cut_;  // the older layer's new one
+  std::optional<uint64_t> cut_;  // the older layer's, once the pieces behind it have moved
   size_t budget_ = kMergedRecordsMax;
 };
 

@@ -10,7 +10,9 @@
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/credentials.h"
+#include "brick/store/disk/kept_id.h"
 #include "brick/store/past/keeper.h"
+#include "brick/wire/status.h"
 
 namespace voldfs::store::past {
 namespace {
@@ -154,7 +156,7 @@ Result<Extents> survey(const Past& past, int source, Copy& copy, std::span<std::
     if (!copy.pieces[piece]) continue;
     const uint64_t offset = copy.offset(piece);
     const auto read = read_padded(source, buffer.first(copy.size(piece)), offset);
-    if (!read && !is_damage(read.error(), past.dot)) return fail(read.error());
+    if (!read && (!is_damage(read.error(), past.dot) || is_withheld(source))) return fail(read.error());
     if (!read) spdlog::warn("snapshot_piece_lost file={} offset={}", copy.id.hex(), offset);
     copy.lost[piece] = !read;
     const auto data = without_last_zeros(buffer.first(read ? copy.size(piece) : 0));
@@ -218,9 +220,25 @@ Result<uint64_t> keep_first_span(Past& past, const Loss& loss) {
     if (copy->pieces.count() < kSequentialPieces) ::posix_fadvise(source->get(), 0, 0, POSIX_FADV_RANDOM);
     if (loss.erases) next = drop_holes(source->get(), *copy);
     const auto is_kept = next && copy->pieces.any() ? make_copy(past, source->get(), *copy) : true;
+    if (find_id(loss.fd).map(is_kept_id) == true) return fail(wire::kStaleHandle);  // then the copy has been dropped
     if (is_kept != true) return is_kept.map([&](bool) { return loss.begin; });
   }
   return next.map([&](uint64_t at) { return at < copy->limit ? at : UINT64_MAX; });
+}
+
+// It counts without the id's lock, and only on a disk that cannot take the whole range.
+Result<void> check_room_for_erasure(Past& past, const Loss& loss) {
+  const auto need = Keeper(past, {loss.id}).keep_state(loss.id, loss.fd);
+  const auto limit = need ? limit_of(past, *need) : fail(need.error());
+  if (!limit) return fail(limit.error());
+  const uint64_t end = std::min(loss.end, *limit);
+  if (end <= loss.begin + kSpanBytes || KeepingScope::check_room(end - loss.begin)) return {};
+  const auto source = reopen_for_reading(loss.fd);
+  uint64_t bytes = 0;
+  auto data = source ? next_data(source->get(), loss.begin) : fail(source.error());
+  for (; data && *data < end; data = next_data(source->get(), (*data / kPieceBytes + 1) * kPieceBytes))
+    if (exists_at(past.dot, need->paths.piece(*data / kPieceBytes).c_str()) == false) bytes += kPieceBytes;
+  return data ? KeepingScope::check_room(bytes) : fail(data.error());
 }
 
 Result<void> recover_pieces(Past& past, const std::string& name) {

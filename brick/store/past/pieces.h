@@ -17,6 +17,9 @@ struct Loss {
 // on, which is at least `end` when all is kept. kStaleHandle as Keeper::keep_state().
 Result<uint64_t> keep_first_span(Past& past, const Loss& loss);
 
+// ENOSPC: not all of a long erasure could be kept, so a beginning would only fill the disk.
+Result<void> check_room_for_erasure(Past& past, const Loss& loss);
+
 // For a start: completes what a crash has left in `tmp` under this name, if that is a whole copy of pieces.
 Result<void> recover_pieces(Past& past, const std::string& name);
 

@@ -16,7 +16,7 @@ constexpr size_t kInlineValueMax = 42;
 
 }  // namespace
 
-RecordWriter::RecordWriter(int dot) : dot_(dot), is_ordered_(syncs_all_names(dot)) {}
+RecordWriter::RecordWriter(int dot) : dot_(dot), is_ordered_(has_ordered_journal(dot)) {}
 
 Result<void> RecordWriter::with_folders(Layer& layer, const std::string& path, const std::function<int()>& call) {
   const RootScope root;

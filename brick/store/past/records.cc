@@ -8,6 +8,7 @@
 #include <charconv>
 #include <climits>
 
+#include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/listing.h"
 #include "brick/store/disk/attr.h"
@@ -226,6 +227,15 @@ Result<wire::Handle> decode_handle(std::span<const std::byte> value) {
 Result<Id> find_id(int at, const char* path) {
   const auto id = *path == '\0' ? get_id(at) : get_id_at(at, path);
   return !id && id.error().code == ENODATA ? Id{} : id;
+}
+
+bool is_lasting(Error error, int dot) {
+  return error.code == ENOENT || error.code == ENOTDIR || error.code == EBADMSG || error.code == EXDEV ||
+         (!disk().is_replicated() && is_damage(error, dot));
+}
+
+bool is_withheld(int at, const char* path) {
+  return disk().key_at(at, path) == fail(EIO) || !disk().vouch(at, path, nullptr);
 }
 
 std::string path_of_descriptor(int fd) { return read_target(AT_FDCWD, MagicLink(fd).c_str()).value_or(""); }

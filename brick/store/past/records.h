@@ -81,6 +81,10 @@ Result<wire::Handle> decode_handle(std::span<const std::byte> value);
 
 // The id of `path` in `at`, or of `at` if the path is empty. None: it has no id.
 Result<Id> find_id(int at, const char* path = "");
+// Whether this replica's copy of the inode does not count: it has lost a comparison, or a heal could not bring it.
+bool is_withheld(int at, const char* path = "");
+// Whether an error of a record will come again. A replica's EIO does not, for its set lets a sound copy take over.
+bool is_lasting(Error error, int dot);
 // Empty: the kernel does not know it.
 std::string path_of_descriptor(int fd);
 // As pread(2), but the rest of `out` is filled with zeros.

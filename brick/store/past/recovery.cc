@@ -5,6 +5,8 @@
 #include <unordered_map>
 
 #include "brick/base/disk/listing.h"
+#include "brick/store/disk/reserve.h"
+#include "brick/store/disk/small_file.h"
 #include "brick/store/past/keeper.h"
 #include "brick/store/past/pieces.h"
 
@@ -62,9 +64,13 @@ Result<void> recover(Past& past) {
   const auto names = names_in(past.dot, kTmpFolder);
   if (!names) return unless_absent(fail(names.error()));
   for (const std::string& name : *names) {
-    const auto settled = settle_leftover(past, name).or_else([&](Error error) {
-      return past.layers.mark_broken(past.layers.now()->newest(), error);
-    });
+    auto settled = settle_leftover(past, name);
+    if (Reserve reserve(past.dot); settled == fail(ENOSPC) && reserve.is_supported()) {
+      const Reserve::Loan loan(reserve, Reserve::Purpose::kUpkeep, Reserve::kFailuresMax);
+      settled = settle_leftover(past, name);
+    }
+    if (!settled && (is_full(settled.error()) || is_lasting(settled.error(), past.dot)))
+      settled = past.layers.mark_broken(past.layers.now()->newest(), settled.error());
     if (!settled) return settled;
     if (disk().unlinkat(past.dot, tmp_path(name).c_str(), 0) != 0 && errno != ENOENT)
       spdlog::warn("snapshot_leftover_stays name={:?} error={}", name, errno);

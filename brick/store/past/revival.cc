@@ -7,6 +7,7 @@
 #include "brick/store/entry/object.h"
 #include "brick/store/past/keeper.h"
 #include "brick/store/tables/counted_inode.h"
+#include "brick/store/tables/linked_labels.h"
 #include "brick/store/tables/name_lock.h"
 #include "brick/store/tables/open_files.h"
 
@@ -74,8 +75,11 @@ Result<wire::EntryBody> revive(Past& past, Store& store, uint64_t session, uint3
     const CountedInode counted(&store.quotas(), (*open)->fd.get());
     done = exhume(past, snapshot, file);
   }
-  if (!is_nameless && done) done = opens.keep(past.dot, Keeper::transit_path(file, false).c_str(), file);
-  if (done && !opens.is_nameless(file)) done = fail(ENOSPC);
+  if (!is_nameless && done) {
+    const std::string transit = Keeper::transit_path(file, false);
+    done = opens.keep(past.dot, transit.c_str(), file);
+    if (!done) unlink_counted(&store.quotas(), past.dot, transit.c_str());  // or else the next start keeps it
+  }
   auto entry = done.and_then([&] { return entry_of(store, Object({file, {}}, *open)); });
   if (!entry) return opens.close(session, (*open)->number).and_then([&](const auto&) { return entry; });
   entry->open = (*open)->number;

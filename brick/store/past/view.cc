@@ -13,6 +13,7 @@ namespace {
 Result<unique_fd> open_if_id(int dir, const std::string& path, const std::function<bool(const Id&)>& is_wanted) {
   unique_fd fd(::openat(dir, path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!fd) return errno == ENOENT ? Result<unique_fd>() : fail_errno();
+  if (is_withheld(fd.get())) return fail(EIO);
   return find_id(fd.get()).map([&](const Id& id) { return is_wanted(id) ? std::move(fd) : unique_fd(); });
 }
 
@@ -56,6 +57,7 @@ Result<View::History> View::history(const Id& id) const {
     const auto is_gone = value ? exists_at(past_.dot, paths.gone().c_str()) : fail(value.error());
     if (!is_gone) return fail(is_gone.error());
     const bool is_new = *value && (*value)->empty();
+    if (is_new && is_withheld(past_.dot, paths.state().c_str())) return fail(EIO);
     if (*value && !is_new) {
       auto state = State::decode(**value);
       if (!state) return fail(state.error());

@@ -330,7 +330,7 @@ Result<void> OpenFiles::keep(int dir, const char* name, const Id& id) {
   const std::string kept = id.hex();
   // rename(2) of one link of a file onto another of its links does nothing, hence NOREPLACE.
   if (disk().renameat2(dir, name, open_dir_, kept.c_str(), RENAME_NOREPLACE) < 0) {
-    const bool no_room = errno == ENOSPC;
+    const bool no_room = errno == ENOSPC && !disk().keeps_removed();  // a kept file takes no more writes
     if (errno != EEXIST && !no_room) return fail_errno();
     if (unlink_counted(quotas_, dir, name) < 0) return fail_errno();
     if (no_room) return {};

@@ -257,6 +257,25 @@ TEST_F(KeptBrick, RandomChangesAndMerges_KilledAtAnyCall_EverySnapshotStaysExact
   EXPECT_THAT(names_in(past().dot, kTmpFolder).value(), ::testing::IsEmpty());
 }
 
+TEST_F(KeptBrick, MergeOfAFileThatWasCutInAHole_KilledAtEachCall_ShowsTheHole) {
+  create("a", Id::random());
+  for (int64_t calls = 0;; ++calls) {
+    ASSERT_EQ(disk().ftruncate(open("a").get(), 0) | disk().ftruncate(open("a").get(), kWindowBytes), 0);
+    take();
+    const uint32_t older = expected_.rbegin()->first;
+    ASSERT_EQ(disk().ftruncate(open("a").get(), kPieceBytes + 100), 0);
+    take();
+    ASSERT_TRUE(write("a", kPieceBytes, 200));
+    remove(older + 1);
+    below_.calls_left = calls;
+    const bool has_ended = merge().has_value();
+    restart();
+    ASSERT_EQ(files_at(older), expected_[older]) << calls;
+    if (has_ended) break;
+    ASSERT_TRUE(merge());
+  }
+}
+
 TEST_F(KeptBrick, WhatDestroysNothing_KeepsNoData) {
   create("old", Id::random());
   ASSERT_TRUE(write("old", 0, 100));
@@ -279,6 +298,18 @@ TEST_F(KeptBrick, TruncationOfAHugeSparseFile_KeepsOnlyItsData) {
   ASSERT_EQ(disk().ftruncate(open("image").get(), 0), 0);
   EXPECT_EQ(count_records(1), 3);
   EXPECT_EQ(view(1).next_data({view(1).lookup(kRootId, "image")->object, kRootId, "image"}, kPieceBytes), 1ULL << 40);
+}
+
+TEST_F(KeptBrick, TruncationThatCannotFit_CopiesNothing) {
+  create("a", Id::random());
+  for (const uint64_t span : {0, 1, 2}) ASSERT_TRUE(write("a", span * kSpanBytes, kPieceBytes));
+  take();
+  uint64_t room = 2 * kPieceBytes;
+  const KeepingScope request({.may_refuse = true, .has_room = [&](uint64_t bytes) { return bytes <= room; }});
+  EXPECT_EQ(result_of(disk().ftruncate(open("a").get(), 0)), fail(ENOSPC));
+  EXPECT_EQ(count_records(1), 1);  // its state
+  room = 3 * kPieceBytes;
+  EXPECT_EQ(disk().ftruncate(open("a").get(), 0), 0);
 }
 
 TEST_F(KeptBrick, DescriptorOfARemovedFile_ChangesNoSnapshot) {
