@@ -27,7 +27,7 @@ def says(node, command, exit_code, sentence):
 
 def check_missing_features(node):
     for command, exit_code, reason in [
-        ("snapshot list", 0, "no snapshots"),
+        ("snapshot clone copy monday", 0, "no clones"),
         ("volume quota vol list", 2, "Quota is disabled"),
         ("volume heal vol info", 234, "nothing to heal"),
         ("volume geo-replication status", 2, "no geo-replication"),

@@ -34,6 +34,8 @@ MEASURED_NUMBERS = set("""port tcp pid sizeTotal sizeFree blockSize inodesTotal 
     avgLatency minLatency maxLatency duration totalRead totalWrite files size lookups skipped runtime optCount
     clientCount""".split())
 MEASURED_TEXTS = {"node/device", "node/mntOptions", "node/fsName", "client/hostname", "fop/name"}
+OF_SNAPSHOTS = r"((Created|Snap Volume Name|Brick PID|Data Percentage|LV Size) +: +)[\da-f].*"
+MEASURED_TEXTS |= {"snapshot/createTime", "snapVolume/name", "brick/data_percentage", "brick/lvSize"}
 REASONS = {"cliOutput/opErrno", "cliOutput/opErrstr", "cliOutput/output"}  # of failures; the text form compares them
 FOP_ROW = r"[ \d]{7}\.\d\d( [ \d]{7,}\.\d\d ns){3} [ \d]{14} [ A-Z_]{11,}"
 CLIENT_ROW = r"(?=\S+:\d+ ).{48}( [ \d]{14}\d){2} {10}100000"
@@ -47,6 +49,7 @@ def masked_line(line):
     if process := re.fullmatch(r"(.{44})\d[ \d]{9}(0 +Y +)\d[ \d]{4,}", line):
         return f"{process[1]}{'#':10}{process[2]}#"
     line = re.sub(rf"^(({MEASURED_FIELDS}) +: )\S.{{19,}}", r"\1#", line)
+    line = re.sub(OF_SNAPSHOTS, r"\1#", line)
     return re.sub(r"(Duration:|Data Read:|Data Written:|Clients connected :) \d+", r"\1 #", line)
 
 

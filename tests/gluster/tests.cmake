@@ -5,6 +5,12 @@ add_test(NAME gluster.replicated COMMAND ${here}/check_transcript.py ${CMAKE_BIN
 add_test(NAME gluster.quota COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/quota.txt)
 add_test(NAME gluster.quota-reference COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/quota.txt --glusterfs)
 add_test(NAME gluster.differences COMMAND ${here}/check_differences.py ${CMAKE_BINARY_DIR})
+add_test(NAME gluster.snapshots COMMAND ${here}/check_snapshots.py ${CMAKE_BINARY_DIR})
+set_tests_properties(gluster.snapshots PROPERTIES LABELS gluster TIMEOUT 300)
+add_test(NAME gluster.snapshot-outages COMMAND ${here}/check_snapshots.py ${CMAKE_BINARY_DIR} --slow)
+set_tests_properties(gluster.snapshot-outages PROPERTIES LABELS gluster.slow TIMEOUT 1800)
+add_test(NAME gluster.snapshot-words COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/snapshots.txt)
+set_tests_properties(gluster.snapshot-words PROPERTIES LABELS gluster TIMEOUT 300)
 add_test(NAME gluster.reference COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/transcript.txt --glusterfs)
 add_test(NAME gluster.replicated-reference
   COMMAND ${here}/check_transcript.py ${CMAKE_BINARY_DIR} ${here}/replicated.txt --glusterfs)

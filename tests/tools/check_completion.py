@@ -22,6 +22,7 @@ case "$*" in
   "volume info vol") cat bricks ;;
   "pool list") printf '%s\\n' 'UUID Hostname State' '1 server1 Connected' ;;
   "volume set help") printf '%s\\n' 'Option: brick.min-free' 'Default Value: 1' ;;
+  "snapshot list") printf '%s\\n' 'Snapshot Volume' 'monday vol' 'auto vol' 'auto other' ;;
   "webhook list") echo 'http://h/?a=$(touch${IFS}RAN)&b' ;;
   *) exit 1 ;;
 esac
@@ -49,6 +50,11 @@ CASES = [
     ("volume rebalance vol status --w", "--watch"),
     ("volume replace-brick vol d", BRICKS[3]),
     ("peer probe new --replace=", "--replace=server1"),
+    ("snapshot create new ", "vol"),
+    ("snapshot diff monday m", "monday"),
+    ("snapshot delete o", "other@auto"),
+    ("snapshot delete other@a", "other@auto"),
+    ("snapshot config vol k", "keep"),
     ("top ", "vol"),
     ("peer detach ", "server1"),
     ("--run-dir=/other volume start ", "faraway"),

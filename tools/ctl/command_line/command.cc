@@ -34,7 +34,7 @@ Format format_of(const CLI::App& app, bool as_json) {
 std::string output_of(const Report& report, Format format) {
   if (format == Format::kText) return report.text;
   if (format == Format::kJson) return dump(report.json);
-  const bool has_failed = report.exit_code == kExitFailed || report.exit_code == kExitUsage;
+  const bool has_failed = report.exit_code != kExitDone && report.exit_code != kExitPartial;
   XmlElement root = has_failed ? cli_output(-1, report.exit_code, report.note) : cli_output();
   append_json(root.open("result"), report.json);
   return xml_document(root);
@@ -73,6 +73,7 @@ Explained<Report> run_verb(const Place& place, Arguments words) {
   Chosen chosen;
   const auto shared = std::make_shared<Place>(place);
   add_volume_commands(app, chosen, shared);
+  add_snapshot_commands(app, chosen, shared);
   add_peer_commands(app, chosen, shared);
   words.insert(words.begin(), "--");
   try {
@@ -138,6 +139,7 @@ int run_voldctl(std::vector<std::string> words) {
       ->type_name("HOST[:PORT]");
   add_cluster_commands(app, chosen, place);
   add_volume_commands(app, chosen, place);
+  add_snapshot_commands(app, chosen, place);
   add_peer_commands(app, chosen, place);
   add_dashboard_command(app, chosen, place);
 #endif

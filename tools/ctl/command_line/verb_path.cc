@@ -32,9 +32,9 @@ VerbPath follow_verbs(const CLI::App& app, std::vector<std::string>& words) {
     }
     std::set<std::string> names;
     for (const CLI::App* verb : line.at->get_subcommands({})) names.insert(verb->get_name());
-    // These do not take over the abbreviations of heal, map and profile, which scripts may use.
+    // These do not take over the abbreviations of heal, map, profile and status, which scripts may use.
     std::set<std::string> preferred = names;
-    for (const char* later : {"hand-over", "min-in-sync", "promote"}) preferred.erase(later);
+    for (const char* later : {"hand-over", "min-in-sync", "promote", "snapshot"}) preferred.erase(later);
     word = expand_abbreviation(expand_abbreviation(word, preferred), names);
     if (!names.contains(word)) {
       line.word = word;

@@ -22,7 +22,7 @@ Explained<Report> Context::report(const std::string& noun, const std::string& ve
   if (!result) return explain(bare_reason(result.error(), noun + " " + verb));
   if (result->exit_code == kExitUsage && verb == "quota") note(result->note);  // what is wrong with an amount
   if (result->exit_code == kExitUsage) return misused();
-  if (result->exit_code == kExitFailed) return explain(result->note);
+  if (result->exit_code == kExitFailed || result->exit_code == kExitInterrupted) return explain(result->note);
   note_report(*result);
   return result;
 }

@@ -9,7 +9,8 @@
 namespace voldfs::ctl::gluster {
 namespace {
 
-constexpr int kErrnoGeneral = 30800, kErrnoNoVolume = 30806;
+constexpr int kErrnoGeneral = 30800, kErrnoNoVolume = 30806, kErrnoNoSnapshot = 30807, kErrnoNotStarted = 30810,
+              kErrnoSnapshotExists = 30812;
 
 // In these two tables {0} is the first argument, {1} the last one, and {2} the command.
 struct FailureForm {
@@ -20,6 +21,10 @@ struct FailureForm {
 };
 
 constexpr FailureForm kFailureForms[] = {
+    {"snapshot config", "Snapshot Config : failed: "},
+    {"snapshot info", "Snapshot info : failed: "},
+    {"snapshot list", "Snapshot list : failed: "},
+    {"snapshot status", "Snapshot Status : failed: "},
     {"volume add-brick", "{2}: failed: ", "volAddBrick"},
     {"volume create", "{2}: {0}: failed: "},
     {"volume delete", "{2}: {0}: failed: "},
@@ -49,6 +54,32 @@ constexpr std::pair<const char*, const char*> kKnownReasons[] = {
     {"{0} is not a peer of this cluster.", "{0} is not part of cluster"},
 };
 
+// The same for `snapshot`, where {0} is any argument.
+struct SnapshotReason {
+  const char *ours, *theirs;
+  int op_errno;
+};
+
+constexpr SnapshotReason kSnapshotReasons[] = {
+    {"Volume {0} does not exist.", "Volume ({0}) does not exist", kErrnoNoVolume},
+    {"Volume {0} is not started", "volume {0} is not started", kErrnoNotStarted},
+    {"Snapshot {0} does not exist", "Snapshot ({0}) does not exist", kErrnoNoSnapshot},
+    {"Snapshot {0} already exists", "Snapshot {0} already exists", kErrnoSnapshotExists},
+};
+
+Answer snapshot_failure(const std::string& prefix, const Arguments& arguments, const std::string& reason) {
+  std::string sentence = reason;
+  int op_errno = kErrnoGeneral;
+  for (const SnapshotReason& known : kSnapshotReasons) {
+    for (const std::string& word : arguments) {
+      if (!reason.starts_with(fmt::format(fmt::runtime(known.ours), word))) continue;
+      sentence = fmt::format(fmt::runtime(known.theirs), word);
+      op_errno = known.op_errno;
+    }
+  }
+  return {"Snapshot command failed\n", cli_output(-1, op_errno, sentence), prefix + sentence + "\n", 1, 0};
+}
+
 }  // namespace
 
 Answer failure(const std::string& command, const Arguments& arguments, const std::string& reason) {
@@ -61,6 +92,7 @@ Answer failure(const std::string& command, const Arguments& arguments, const std
   }
   const auto* const found = std::ranges::find(kFailureForms, command, &FailureForm::command);
   const FailureForm form = found == std::end(kFailureForms) ? FailureForm{command} : *found;
+  if (command.starts_with("snapshot ")) return snapshot_failure(filled(form.prefix), arguments, reason);
   const bool is_info = command == "volume info";
   const int op_errno = is_info && sentence.ends_with("does not exist") ? kErrnoNoVolume : kErrnoGeneral;
   Answer answer{"", cli_output(-1, op_errno, sentence), filled(form.prefix) + sentence + "\n", form.exit_code,

@@ -15,8 +15,9 @@ bool is_query(const Arguments& words) {
   if (name == "volume rebalance" || name == "volume remove-brick") return words.back() == "status";
   if (name == "volume heal") return words.size() > 3 && words[3] == "info";
   if (name == "volume quota") return words.size() > 3 && words[3].starts_with("list");
-  const std::set<std::string> queries = {"peer status", "pool list",   "volume get",
-                                         "volume info", "volume list", "volume status"};
+  const std::set<std::string> queries = {"peer status",   "pool list",       "snapshot info",
+                                         "snapshot list", "snapshot status", "volume get",
+                                         "volume info",   "volume list",     "volume status"};
   return queries.contains(name);
 }
 

@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include "tools/ctl/cluster/client/instances.h"
+#include "tools/ctl/cluster/snapshots/catalog.h"
 #include "tools/ctl/gluster/handlers.h"
 #include "tools/ctl/gluster/volume_view.h"
 
@@ -32,12 +33,31 @@ int volume_type_code(const dht::ReplicaShape& shape, size_t sets) {
   return sets == 1 ? kReplicate : kDistributedReplicate;
 }
 
-std::string info_text(const std::string& name, const Json& volume) {
+// By volume. Only the bricks know it, and they are asked only if a volume may have snapshots.
+std::map<std::string, size_t> snapshot_counts(Context& context, const Json& volumes) {
+  Arguments names;
+  for (const auto& [name, volume] : volumes.items()) {
+    if (allows_snapshots(volume.at("map"))) names.push_back(name);
+  }
+  if (names.empty()) return {};
+  const auto reading = read_cluster(context.place, true, names.size() == 1 ? std::optional(names[0]) : std::nullopt);
+  std::map<std::string, size_t> counts;
+  for (const std::string& name : names) {
+    for (const Json& brick : volumes.at(name).at("map").at("bricks")) {
+      if (reading && reading->live(brick).online)
+        counts[name] = std::max(counts[name], reading->live(brick).snapshots->list.size());
+    }
+    if (!counts.contains(name)) context.note("No brick of volume " + name + " answers, so its snapshots count as 0.");
+  }
+  return counts;
+}
+
+std::string info_text(const std::string& name, const Json& volume, size_t snapshots) {
   const std::vector<BrickView> bricks = configured_bricks(volume);
   std::string text = fmt::format(
-      " \nVolume Name: {}\nType: {}\nVolume ID: {}\nStatus: {}\nSnapshot Count: 0\nNumber of Bricks: {}\n"
+      " \nVolume Name: {}\nType: {}\nVolume ID: {}\nStatus: {}\nSnapshot Count: {}\nNumber of Bricks: {}\n"
       "Transport-type: tcp\nBricks:\n",
-      name, type_text(volume.at("map")), volume_id(volume), state_of_volume(volume).text,
+      name, type_text(volume.at("map")), volume_id(volume), state_of_volume(volume).text, snapshots,
       brick_count_text(volume.at("map")));
   for (size_t i = 0; i < bricks.size(); ++i)
     text += fmt::format("Brick{}: {}{}\n", i + 1, bricks[i].name(), bricks[i].is_arbiter ? " (arbiter)" : "");
@@ -46,13 +66,13 @@ std::string info_text(const std::string& name, const Json& volume) {
   return text;
 }
 
-void append_info(XmlElement& element, const std::string& name, const Json& volume) {
+void append_info(XmlElement& element, const std::string& name, const Json& volume, size_t snapshots) {
   const std::vector<BrickView> bricks = configured_bricks(volume);
   const VolumeState state = state_of_volume(volume);
   const dht::ReplicaShape shape = shape_in(volume.at("map"));
   const size_t sets = bricks.size() / shape.size();
   element.add("name", name).add("id", volume_id(volume)).add("status", state.code).add("statusStr", state.text);
-  element.add("snapshotCount", 0).add("brickCount", bricks.size()).add("distCount", sets);
+  element.add("snapshotCount", snapshots).add("brickCount", bricks.size()).add("distCount", sets);
   element.add("replicaCount", shape.size()).add("arbiterCount", shape.witnesses);
   element.add("disperseCount", 0).add("redundancyCount", 0);
   element.add("type", volume_type_code(shape, sets)).add("typeStr", type_text(volume.at("map"))).add("transport", 0);
@@ -88,11 +108,12 @@ Explained<Answer> volume_info(Context& context, const Arguments& arguments) {
   const auto result = context.run("volume", "info", arguments);
   if (!result) return explain(result.error());
   const Json& volumes = result->at("volumes");
+  auto snapshots = snapshot_counts(context, volumes);
   Answer answer;
   XmlElement& list = answer.xml.open("volInfo").open("volumes");
   for (const auto& [name, volume] : volumes.items()) {
-    answer.text += info_text(name, volume);
-    append_info(list.open("volume"), name, volume);
+    answer.text += info_text(name, volume, snapshots[name]);
+    append_info(list.open("volume"), name, volume, snapshots[name]);
   }
   list.add("count", volumes.size());
   if (volumes.empty()) answer.error_text = "No volumes present\n";

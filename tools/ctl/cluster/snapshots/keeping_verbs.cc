@@ -1,0 +1,179 @@
+#include <atomic>
+#include <thread>
+
+#include "brick/base/clock.h"
+#include "brick/base/config/snapshot_schedule.h"
+#include "brick/base/text/user_text.h"
+#include "tools/ctl/cluster/client/change.h"
+#include "tools/ctl/cluster/client/volume_change.h"
+#include "tools/ctl/cluster/settings/snapshot_switch.h"
+#include "tools/ctl/cluster/snapshots/catalog.h"
+#include "tools/ctl/cluster/snapshots/snapshot_verbs.h"
+#include "tools/ctl/progress.h"
+#include "tools/ctl/table.h"
+
+namespace voldfs::ctl {
+namespace {
+
+constexpr int64_t kFirstSnapshotWaitMs = 5'000;  // for an election, or for the news that a file is closed
+constexpr std::chrono::milliseconds kFirstSnapshotPoll{100};
+constexpr const char* kSnapshotsBegin =
+    "This turns on the volume's snapshots, for good. It locks out older bricks and voldmgmt, and ends passthrough.";
+constexpr const char* kSnapshotCosts =
+    "While a snapshot needs a file, rm and a rebalance free none of its room. First overwrites and truncations copy "
+    "the old data. On a full disk they fail with ENOSPC, as can rm. A later chmod hides nothing in .snaps. See "
+    "snapshots.md.";
+
+// Null: nothing is known to be in the way.
+const char* obstacle_to_snapshot(const status::Brick& live) {
+  if (!live.online) return "does not answer. A snapshot needs every brick, or a majority of its replicas.";
+  if (*live.adopting) return "is still adopting its files. Try again later.";
+  if (*live.unclean) return "is still being scrubbed. Try again later.";
+  if (*live.pinned_files != 0)
+    return "has files that a mount on its host writes by passthrough. Stop the programs that have them open.";
+  return nullptr;
+}
+
+Explained<void> check_ready_for_snapshot(const Place& place, const std::string& name) {
+  auto reading = read_cluster(place, true, name);
+  const auto volumes = reading ? take_one_volume(*reading, name) : explain(reading.error());
+  if (!volumes) return explain(volumes.error());
+  for (const Json& brick : volumes->at(name).at("map").at("bricks")) {
+    if (const char* obstacle = is_gone(brick) ? nullptr : obstacle_to_snapshot(reading->live(brick)))
+      return explain("Nothing was changed: brick " + host_and_path(brick) + " " + obstacle);
+  }
+  return {};
+}
+
+Explained<void> await_ready_for_snapshot(const Place& place, const std::string& name) {
+  const Progress progress(place.quiet(), [&] { return "volume " + name + ": waiting for the bricks"; });
+  for (const int64_t until = boottime_ms() + kFirstSnapshotWaitMs;; std::this_thread::sleep_for(kFirstSnapshotPoll)) {
+    if (auto ready = check_ready_for_snapshot(place, name); ready || boottime_ms() >= until) return ready;
+  }
+}
+
+struct PreparedVolume {
+  mgmt::VolumePtr volume{};
+  bool was_turned_on = false;
+
+  tl::unexpected<std::string> failure(const std::string& why) const {
+    return explain(why + (was_turned_on ? " Snapshots stay turned on for the volume." : ""));
+  }
+};
+
+// Turning snapshots on cannot be undone, so it comes after every refusal that can be foreseen.
+Explained<PreparedVolume> prepare_for_snapshots(const Place& place, const std::string& name) {
+  const auto secrets = read_secrets(place);
+  const auto volume = secrets ? volume_with_secrets(*secrets, name) : explain(secrets.error());
+  if (!volume) return explain(volume.error());
+  if (allows_snapshots(secrets->state.at("volumes").at(name).at("map"))) return PreparedVolume{*volume};
+  if (secrets->from_files)
+    return explain("Nothing was changed: a volume's first snapshot needs voldmgmt. " + daemon_advice(place));
+  const auto ready = check_started(**volume).and_then([&] { return await_ready_for_snapshot(place, name); });
+  if (!ready) return explain(ready.error());
+  if (!place.json) fmt::print(stderr, "voldctl: {}\n", kSnapshotsBegin);
+  return turn_snapshots_on(place, name).map([](const mgmt::VolumePtr& on) { return PreparedVolume{on, true}; });
+}
+
+void note_snapshot_costs(const Place& place, Report& report) {
+  if (place.json) add_note(report, kSnapshotsBegin);  // said beforehand, it would spoil gluster's XML
+  add_note(report, kSnapshotCosts);
+}
+
+Explained<void> delete_chosen(const VolumeSnapshots& from, std::atomic<size_t>& deleted) {
+  if (from.chosen.empty()) return {};
+  const auto volume = open_as_server(*from.volume);
+  if (!volume) return explain(volume.error());
+  for (const Snapshot& snapshot : from.chosen) {
+    if (auto done = dht::delete_snapshot(**volume, snapshot.name); !done) return done;
+    ++deleted;
+  }
+  return {};
+}
+
+Explained<Report> show_schedules(const Place& place, const std::optional<std::string>& name) {
+  auto reading = read_cluster(place, false, name);
+  if (!reading) return explain(reading.error());
+  Report report = report_of(*reading, "", {{"volumes", Json::object()}});
+  const auto volumes = name ? take_one_volume(*reading, *name) : take_volumes(*reading, "");
+  if (!volumes) return explain(volumes.error());
+  Table table({"Volume", "Keep", "Limit"});
+  for (const auto& [each, volume] : volumes->items()) {
+    const std::string keep = volume.at("map").value("options", Json::object()).value(kSnapshotKeepOption, "off");
+    report.json["volumes"][each] = {{"keep", keep}, {"limit", kSnapshotsMax}};
+    table.add({each, keep, std::to_string(kSnapshotsMax)});
+  }
+  report.text = table.text();
+  return report;
+}
+
+}  // namespace
+
+Explained<Report> create_snapshot(const Place& place, const VerbLine& line) {
+  const dht::NewSnapshot wanted{.name = line["NAME"], .has_timestamp = !line.has("no-timestamp")};
+  if (!wanted.has_timestamp && wanted.name == "all")
+    return explain("`snapshot delete all` means every snapshot, so choose another name.");
+  if (const auto valid = dht::check_new_snapshot({}, wanted); !valid) return explain(valid.error());
+  const auto prepared = prepare_for_snapshots(place, line["VOLUME"]);
+  if (!prepared) return explain(prepared.error());
+
+  const Progress progress(place.quiet(), [] { return "snapshot create: waiting for the bricks"; });
+  const auto taken = check_started(*prepared->volume)
+                         .and_then([&] { return open_as_server(*prepared->volume); })
+                         .and_then([&](const auto& volume) { return dht::take_snapshot(*volume, wanted); });
+  if (!taken) return prepared->failure(taken.error());
+  Report report{"snapshot create: " + taken->name + ": success\n",
+                {{"snapshot", VolumeSnapshots{prepared->volume}.json_of(*taken)}}};
+  if (prepared->was_turned_on) note_snapshot_costs(place, report);
+  if (line.has("description")) add_note(report, "voldfs keeps no description of a snapshot.");
+  return report;
+}
+
+Explained<Report> delete_snapshots(const Place& place, const VerbLine& line) {
+  const auto catalog = SnapshotCatalog::of_line(place, line);
+  if (!catalog) return explain(catalog.error());
+  if (const auto complete = catalog->check_complete(); !complete) return explain(complete.error());
+  Report report = catalog->report();
+  report.json.erase("volumes");  // their counts are about to change
+  Arguments names;
+  for (const Json& each : report.json.at("snapshots")) {
+    names.push_back(each.value("volume", "") + "@" + each.value("name", ""));
+    report.text += "snapshot delete: " + names.back() + ": success\n";
+  }
+  if (names.empty()) report.text = kNoSnapshotsText;
+  else if (!confirm(place, "This deletes " + listed(names) + " for good. Do you want to continue?"))
+    return declined("snapshot delete");
+
+  std::atomic<size_t> deleted = 0;
+  const Progress progress(place.quiet(),
+                          [&] { return fmt::format("snapshot delete: {} of {}", deleted.load(), names.size()); });
+  for (const VolumeSnapshots& each : catalog->volumes) {
+    const auto done = delete_chosen(each, deleted);
+    if (done) continue;
+    if (deleted == 0) return explain(done.error());
+    return explain(fmt::format("{} {} of {} snapshots are deleted. Repeat the command for the others.", done.error(),
+                               deleted.load(), names.size()));
+  }
+  return report;
+}
+
+Explained<Report> configure_snapshots(const Place& place, const VerbLine& line) {
+  if (!line.has("keep")) return show_schedules(place, volume_in(line));
+  const std::string name = line["VOLUME"];
+  const auto schedule = SnapshotSchedule::parse(line.has("off") ? "off" : line["SCHEDULE"]);
+  if (!schedule) return explain(schedule.error());
+  const auto prepared = schedule->is_off() ? PreparedVolume() : prepare_for_snapshots(place, name);
+  if (!prepared) return explain(prepared.error());
+  const std::string keep = schedule->to_string();
+  const auto result = schedule->is_off() ? change_cluster(place, mgmt::VolumeReset{name, {kSnapshotKeepOption}})
+                                         : change_cluster(place, mgmt::VolumeSet{name, {{kSnapshotKeepOption, keep}}});
+  if (!result) return prepared->failure(result.error());
+  Report report{"snapshot config: " + name + ": " + success_text(*result) + "\n",
+                {{"volume", name}, {"keep", keep}, {"result", *result}}};
+  if (prepared->was_turned_on) note_snapshot_costs(place, report);
+  else if (schedule->is_off()) add_note(report, "Scheduled snapshots stay until you delete them.");
+  else add_note(report, "Scheduled snapshots that this schedule does not keep are deleted after the next one.");
+  return report;
+}
+
+}  // namespace voldfs::ctl
