@@ -20,7 +20,8 @@ struct AllVerbs {
     app.require_subcommand(1);
     add_map_commands(app, chosen);
     add_brick_commands(app, chosen, nullptr, nullptr, nullptr);
-    for (const auto add : {add_volume_commands, add_peer_commands, add_cluster_commands, add_dashboard_command})
+    for (const auto add :
+         {add_volume_commands, add_snapshot_commands, add_peer_commands, add_cluster_commands, add_dashboard_command})
       add(app, chosen, nullptr);
   }
 
