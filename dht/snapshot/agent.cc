@@ -15,7 +15,8 @@
 namespace voldfs::dht {
 namespace {
 
-constexpr int64_t kLooksForAbandoned = 10;  // within abandoned_ms
+constexpr int64_t kLooksForAbandoned = 10;       // within abandoned_ms
+constexpr int64_t kScheduledPatienceMs = 5'000;  // short, because the other duties wait
 
 }  // namespace
 
@@ -46,10 +47,10 @@ void SnapshotAgent::follow_map() {
   const std::string json = brick_.map();
   if (json.find(kSnapshotsOption) == std::string::npos) return;  // spares other volumes the parsing
   auto map = VolumeMap::parse(json);
-  if (!report("snapshot_map_unread", map.map([](const VolumeMap&) {}))) return;
+  if (!report("read_map", map.map([](const VolumeMap&) {}))) return;
   if (map->root_home != brick_.ordinal || !map->started || !map->options.contains(kSnapshotsOption)) return;
   const auto schedule = SnapshotSchedule::of(map->options);
-  report("snapshot_schedule_unread", schedule.map([](const SnapshotSchedule&) {}));
+  report("read_schedule", schedule.map([](const SnapshotSchedule&) {}));
   schedule_ = schedule.value_or(SnapshotSchedule{});
   map_ = std::move(*map);
 }
@@ -59,17 +60,17 @@ void SnapshotAgent::do_what_is_due(const VolumeMap& map) {
     return boottime_ms() >= take_at_ms_ && schedule_.is_due(list_, std::time(nullptr));
   };
   if (boottime_ms() < spread_at_ms_ && !is_take_due()) return;
-  const bool is_current = report("snapshot_list_not_spread", spread(map));
+  const bool is_current = report("spread_list", spread(map));
   spread_at_ms_ = boottime_ms() + options_.spread_ms;
   if (!is_current) {
     volume_.reset();  // its map may have addresses that are no more
     take_at_ms_ = std::max(take_at_ms_, spread_at_ms_);
     return;
   }
-  if (is_take_due() && !report("snapshot_schedule_failed", take_scheduled()))
+  if (is_take_due() && !report("run_schedule", take_scheduled()))
     take_at_ms_ = boottime_ms() + std::min(options_.again_ms, schedule_.rules.front().period_s * 1000);
   if (boottime_ms() >= abort_at_ms_) {
-    report("snapshot_not_aborted", abort_abandoned());
+    report("abort_abandoned", abort_abandoned());
     abort_at_ms_ = boottime_ms() + options_.abandoned_ms / kLooksForAbandoned;
   }
 }
@@ -92,8 +93,10 @@ Explained<void> SnapshotAgent::take_scheduled() {
   if (list_.snapshots.size() >= kSnapshotsMax) {
     if (auto deleted = delete_expired(1); !deleted) return deleted;
   }
-  const auto taken =
-      take_snapshot(*volume_, {.name = kScheduledSnapshotName, .is_scheduled = true, .stop = thread_.stop_token()});
+  const auto taken = take_snapshot(*volume_, {.name = kScheduledSnapshotName,
+                                              .is_scheduled = true,
+                                              .patience_ms = kScheduledPatienceMs,
+                                              .stop = thread_.stop_token()});
   if (!taken) return explain(taken.error());
   spdlog::info("snapshot_scheduled name={}", taken->name);
   return delete_expired(kSnapshotsMax);
@@ -130,10 +133,11 @@ Explained<void> SnapshotAgent::abort_abandoned() {
   });
 }
 
-bool SnapshotAgent::report(const char* event, const Explained<void>& outcome) {
+bool SnapshotAgent::report(const char* duty, const Explained<void>& outcome) {
   const std::string error = outcome ? "" : outcome.error();
-  const bool is_news = std::exchange(last_errors_[event], error) != error;
-  if (!outcome && is_news && !thread_.stop_token().stop_requested()) spdlog::warn("{} reason=\"{}\"", event, error);
+  const bool is_news = std::exchange(last_errors_[duty], error) != error;
+  if (!outcome && is_news && !thread_.stop_token().stop_requested())
+    spdlog::warn("snapshot_agent_failed duty={} reason=\"{}\"", duty, error);
   return outcome.has_value();
 }
 

@@ -49,7 +49,7 @@ class SnapshotAgent {
   Explained<void> delete_expired(size_t count_max);
   Explained<void> abort_abandoned();
   // Logs an error, unless it is the same as the last time. Returns whether there is none.
-  bool report(const char* event, const Explained<void>& outcome);
+  bool report(const char* duty, const Explained<void>& outcome);
 
   const Brick brick_;
   const SnapshotAgentOptions options_;
@@ -61,7 +61,7 @@ class SnapshotAgent {
   std::unique_ptr<Volume> volume_;
   SnapshotList list_;
   int64_t spread_at_ms_ = 0, take_at_ms_ = 0, abort_at_ms_ = 0;  // at the earliest
-  std::map<std::string, std::string> last_errors_;               // by event
+  std::map<std::string, std::string> last_errors_;               // by duty
 
   StopLimit stop_limit_;
   BackgroundThread thread_;

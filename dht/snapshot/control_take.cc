@@ -16,7 +16,8 @@ namespace voldfs::dht {
 namespace {
 
 constexpr int64_t kTakePauseMinMs = 40, kTakePauseMaxMs = 4'000;
-constexpr int64_t kPrepareAgainMs = wire::kSnapshotAttemptMs / 2;
+// Few, because a prepared brick gives no write grants, and another may refuse for as long as a scrub takes.
+constexpr int kPrepareTriesMax = 3;
 constexpr int64_t kCommitAgainMs = 30'000;  // outlasts a restart or a failover of the root's home
 
 // Growing pauses, which are random so that two takers get out of each other's way. One thread.
@@ -104,13 +105,14 @@ class SnapshotAttempt {
 
   // Two takers may each have prepared some bricks. The one that has the home waits for the rest, and the other yields.
   std::vector<Answer> ask_to_prepare() const {
-    TakePauses pauses(std::min(until_ms_, boottime_ms() + kPrepareAgainMs), wanted_.stop);
+    TakePauses pauses(until_ms_, wanted_.stop);
     const auto is_worth_waiting = [this](const Answer& answer) {
       return answer.status || (answer.ordinal != home_ && has_failed_with(answer, EAGAIN));
     };
-    for (;;) {
+    for (int tries = 1;; ++tries) {
       std::vector<Answer> answers = calls_.step(bricks_, body(Step::kPrepare));
-      if (check(answers) || !std::ranges::all_of(answers, is_worth_waiting) || !pauses.wait()) return answers;
+      if (check(answers) || !std::ranges::all_of(answers, is_worth_waiting)) return answers;
+      if (tries == kPrepareTriesMax || !pauses.wait()) return answers;
     }
   }
 

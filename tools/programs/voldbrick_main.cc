@@ -35,6 +35,7 @@
 #include "dht/quota/quota_agent.h"
 #include "dht/rebalance/mover.h"
 #include "dht/repair/maintenance.h"
+#include "dht/snapshot/agent.h"
 
 DEFINE_string(path, "", "Directory of the brick");
 DEFINE_string(map, "", "Volume map file. Its secret is read from FILE.secret. Required with --init");
@@ -219,6 +220,13 @@ voldfs::dht::UsageExchange::Brick counted_on(voldfs::server::BrickServer& server
   return {server.identity().ordinal, [&server] { return server.maps_taken(); }, [&server] { return server.map(); }};
 }
 
+voldfs::dht::SnapshotAgent::Brick scheduled_on(voldfs::server::BrickServer& server) {
+  return {.ordinal = server.identity().ordinal,
+          .maps_taken = [&server] { return server.maps_taken(); },
+          .map = [&server] { return server.map(); },
+          .servers_key = [&server] { return server.servers_key(); }};
+}
+
 // The brick's own clients of the volume.
 class InternalClients final : public voldfs::replica::Companion {
  public:
@@ -228,12 +236,16 @@ class InternalClients final : public voldfs::replica::Companion {
     internal.client.source_address = address;
     quotas_.emplace(counted_on(server), internal.client);
     server.set_quota_peers(quotas_->peers());
+    voldfs::dht::SnapshotAgentOptions of_snapshots;
+    of_snapshots.client.source_address = address;
+    snapshots_.emplace(scheduled_on(server), of_snapshots);
     if (!FLAGS_maintenance) return;
     maintenance_.emplace(looked_after(server), internal);
     mover_.emplace(moved_from(server), internal.client);
   }
 
   void ask_to_stop() override {
+    if (snapshots_) snapshots_->ask_to_stop();
     if (quotas_) quotas_->ask_to_stop();
     if (mover_) mover_->ask_to_stop();
     if (maintenance_) maintenance_->ask_to_stop();
@@ -243,6 +255,7 @@ class InternalClients final : public voldfs::replica::Companion {
   std::optional<voldfs::dht::Maintenance> maintenance_;
   std::optional<voldfs::dht::Mover> mover_;
   std::optional<voldfs::dht::QuotaAgent> quotas_;
+  std::optional<voldfs::dht::SnapshotAgent> snapshots_;
 };
 
 void announce(const std::string& address, uint16_t port, StartReport& report) {
