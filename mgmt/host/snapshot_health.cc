@@ -47,7 +47,7 @@ Json missed_schedule_finding(const dht::VolumeMap& map, const SnapshotHealth& he
       health.count >= kSnapshotsMax
           ? fmt::format("It has {} snapshots, which is the limit: voldctl snapshot delete NAME", health.count)
           : fmt::format(
-                "A snapshot needs every brick. The log of {} {} gives the reason, and so does: voldctl snapshot "
+                "A snapshot needs every brick, and room. The log of {} {} gives the reason, and so does: voldctl snapshot "
                 "create NAME {}",
                 home.replicas.empty() ? "brick" : "the primary in the set of", name_of(home), map.name));
 }
@@ -60,7 +60,7 @@ Json broken_snapshots_finding(const dht::VolumeMap& map, const std::vector<statu
                              broken == 1 ? "" : fmt::format(", like the {} before it", broken - 1)),
                  "A disk was full, damaged or lost: see the bricks' logs. Take a new snapshot, and delete each broken "
                  "one: voldctl snapshot delete " +
-                     newest);
+                     map.name + "@" + newest);
 }
 
 void examine_snapshot_room(const dht::VolumeMap& map, const BrickInstance& copy, const status::Brick& live,
@@ -119,7 +119,7 @@ Json examine_snapshots(const dht::VolumeMap& map, const status::Bricks& bricks, 
     if (!report.error.empty()) {
       findings.push_back(finding(
           "error", "bricks",
-          fmt::format("Brick {} of volume {} has trouble with its snapshots: {}", name_of(brick), map.name,
+          fmt::format("Brick {} of volume {} has trouble with its snapshots: {}.", name_of(brick), map.name,
                       printable(report.error)),
           "Deleted snapshots may keep their room until that is mended. Look at the brick's log and the kernel's (dmesg)."));
     }

@@ -100,6 +100,36 @@ def every_query_of_grafana_has_data(cluster, prometheus):
     cluster.change("volume", "stop", "copies")
 
 
+def snapshots_on_a_full_or_damaged_disk_are_noticed(cluster, prometheus):
+    def await_finding(text):
+        await_value(text, lambda: text in (said := cluster.first.ctl("doctor", statuses=(0, 1))) or said, True)
+
+    image, disk, mount = (cluster.work / f"kept-{name}" for name in ("image", "disk", "mount"))
+    run("mkfs.ext4", "-q", "-m0", image, "128M")
+    run("mount", "--mkdir", "-o", "loop", image, disk)
+    cluster.add_volume("kept", (cluster.first, disk / "brick"))
+    mount.mkdir()
+    run(cluster.build.bin / "mount.voldfs", f"{cluster.first.address}:/kept", mount, "-o",
+        f"secret={cluster.first.directory}/state/maps/kept.json.secret,map-cache={mount}.maps,log-file={mount}.log")
+    (mount / "file").write_bytes(b"x" * (shutil.disk_usage(disk).free * 8 // 10))
+    cluster.change("snapshot", "create", "large", "kept", "no-timestamp")
+    (mount / "file").unlink()
+    run("umount", mount)
+    await_finding("Snapshots of volume kept hold")
+    run("dd", "if=/dev/zero", f"of={disk}/filler", "bs=64K", statuses=(1,))
+    cluster.change("snapshot", "config", "kept", "keep", "1x1m")
+    prometheus.await_alert("VoldfsSnapshotMissed", "pending", volume="kept")
+    await_finding("Volume kept has missed a snapshot")
+    cluster.change("snapshot", "delete", "kept@large")
+    await_value("missed", lambda: prometheus.query("voldfs_cluster_snapshot_schedule_missed > 0"), [], 30 + WAIT_S)
+    cluster.change("snapshot", "create", "lost", "kept", "no-timestamp")
+    for layer in disk.glob("brick/.voldfs/past/[0-9]*"):
+        shutil.rmtree(layer)
+    prometheus.await_alert("VoldfsSnapshotBroken", volume="kept")
+    await_finding("of volume kept is broken")
+    cluster.change("volume", "stop", "kept")
+
+
 def uncommitted_removal_is_noticed(cluster, prometheus):
     cluster.begin_removal()
     prometheus.await_alert("VoldfsRemovalNotCommitted", "pending", volume="vol")
@@ -177,6 +207,7 @@ main(Prometheus,
      healthy_cluster_raises_no_alert,
      dead_webhook_fires,
      every_query_of_grafana_has_data,
+     snapshots_on_a_full_or_damaged_disk_are_noticed,
      uncommitted_removal_is_noticed,
      full_and_failed_disk_is_noticed,
      killed_client_fires,

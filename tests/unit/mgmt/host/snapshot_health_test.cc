@@ -68,7 +68,7 @@ TEST_F(SnapshotHealthTest, Missed_ShowsAlsoIfTheHomeHasRestartedOrIsDown) {
 
 TEST_F(SnapshotHealthTest, Broken_OnOneBrick_IsBrokenWithAllBefore) {
   report(0)["list"][1]["broken"] = true;
-  expect_finding("Snapshot new of volume vol is broken, like the 1 before it.", "snapshot delete new");
+  expect_finding("Snapshot new of volume vol is broken, like the 1 before it.", "snapshot delete vol@new");
   EXPECT_EQ(health()["age_s"], nullptr);
 }
 
@@ -80,7 +80,7 @@ TEST_F(SnapshotHealthTest, Incomplete_IsNamedOnceAfterTwoMinutes) {
 }
 
 TEST_F(SnapshotHealthTest, BricksError_IsPassedOn) {
-  report(0)["error"] = "No list.";
+  report(0)["error"] = "No list";
   expect_finding("n:/0 of volume vol has trouble with its snapshots: No list.", "dmesg");
 }
 
