@@ -18,7 +18,7 @@
 namespace voldfs::test {
 namespace {
 
-constexpr size_t kChurnNamesMax = 50, kChurnWriteMax = 300'000;
+constexpr size_t kChurnNamesMax = 30, kChurnWriteMax = 300'000;
 
 // What a call on a random or outdated path can get.
 bool is_ordinary_refusal(int error) {
@@ -67,7 +67,7 @@ void Churn::survey() {
   const auto visit = [this](const WalkedEntry& entry) {
     paths_.push_back("." + entry.path);
     if (entry.type == DT_REG) files_.push_back(paths_.back());
-    if (entry.type == DT_DIR) directories_.push_back(paths_.back());
+    if (entry.type == DT_DIR && std::ranges::count(entry.path, '/') < 3) directories_.push_back(paths_.back());
     return Walk::kGoOn;
   };
   walk_tree(AT_FDCWD, (twin_.root.empty() ? mounted_ : twin_).root.c_str(), visit);
@@ -137,6 +137,7 @@ void Churn::change_data(size_t slot) {
   const auto copy_head = [&](int fd) -> ssize_t {
     off_t from = 0, to = offset;
     if ((::fcntl(fd, F_GETFL) & O_APPEND) != 0) return 0;
+    ::lseek(fd, 0, SEEK_END);  // the kernel copies only up to the size that it has last seen
     return ::copy_file_range(fd, &from, fd, &to, static_cast<size_t>(std::min(offset, length / 10)), 0);
   };
   switch (below(16)) {

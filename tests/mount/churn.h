@@ -13,7 +13,7 @@
 
 namespace voldfs::test {
 
-// Random changes of every kind to a tree of about 50 names. Data lies around the first borders of 256 KiB, and around
+// Random changes of every kind to a tree of about 30 names. Data lies around the first borders of 256 KiB, and around
 // 16 MiB. Some files stay open between the steps. Failures are gtest's. One thread at a time.
 class Churn {
  public:

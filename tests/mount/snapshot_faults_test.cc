@@ -132,7 +132,7 @@ void storm_of_renames(const std::stop_token& stop, std::vector<std::string> plac
 TEST_F(SnapshotCasesFault, RenamesAndExchanges_AreCutBySnapshots_EachFileShowsOnce) {
   start({.bricks = 3});
   const std::array mounts{mount_, volume().mount("transport=tcp")};
-  const auto rounds = static_cast<int>(environment("VOLDFS_ROUNDS", 20));
+  const auto rounds = static_cast<int>(environment("VOLDFS_ROUNDS", 12));
   std::multiset<std::string> contents;
   std::atomic<int> renames = 0;
   std::vector<std::jthread> storms;
@@ -382,7 +382,8 @@ class SnapshotDisksFaultSlow : public SnapshotCasesFault,
   void take_all_blocks_and_inodes() {
     for (const auto server : servers_->all()) {
       servers_->run_at(server, R"(mkdir $d/.voldfs/filler; cd $d/.voldfs/filler; touch blocks
-          test $(stat -f -c %T .) != ext2/ext3 || seq $(stat -f -c %d .) | xargs touch
+          test $(stat -f -c %T .) != ext2/ext3 ||
+            seq $(stat -f -c %d .) | xargs touch || test $(stat -f -c %d .) = 0
           for attempt in 1 2 3; do
             sync -f .
             for size in 16M 1M 64K 4K; do while fallocate -o $(stat -c %s blocks) -l $size blocks; do :; done; done

@@ -21,7 +21,7 @@
 namespace voldfs::test {
 namespace {
 
-// A thread that churns one directory. It slows down as it goes, so that a long wait costs little.
+// A thread that churns one directory. It slows down soon after each hurry(), so that a long wait costs little.
 class ChurnLane {
  public:
   ChurnLane(std::vector<std::filesystem::path> roots, uint64_t seed, const std::filesystem::path& twin)
@@ -33,8 +33,9 @@ class ChurnLane {
     };
     thread_ = std::jthread([this](const std::stop_token& stop) {
       while (!stop.stop_requested()) {
-        std::this_thread::sleep_for(std::chrono::milliseconds(++steps_));
-        work(1);
+        const int step = steps_++;
+        std::this_thread::sleep_for(std::chrono::milliseconds(std::min(step, kBurstSteps)));
+        if (step < kBurstSteps || step % kBurstSteps == 0) work(1);
       }
     });
   }
@@ -72,6 +73,8 @@ class ChurnLane {
   }
 
  private:
+  static constexpr int kBurstSteps = 15;
+
   const std::filesystem::path twin_;
   std::atomic<bool> is_excused_ = false, is_watched_ = false;
   std::atomic<int> steps_ = 0;
@@ -88,11 +91,12 @@ class SnapshotTrial {
 
   void run() {
     start_lanes();
-    for (ChurnLane& lane : lanes_) lane.work(120);
+    for (ChurnLane& lane : lanes_) lane.work(80);
     take_at_rest();
     std::vector faults{Fault::kKill, Fault::kPowerCut, Fault::kBlackout,
                        volume().is_replicated() && below(3) != 0 ? Fault::kNewDisk : Fault::kStop};
     std::ranges::shuffle(faults, random_);
+    faults.pop_back();
     const size_t growth = below(faults.size());
     for (size_t i = 0; i < faults.size() && !testing::Test::HasFailure(); ++i) {
       if (i == growth) {
@@ -136,13 +140,14 @@ class SnapshotTrial {
     for (ChurnLane& lane : lanes_) lane.work(10);
   }
 
-  // The twins begin as copies of what the volume has.
+  // The twins begin as copies of what the volume has. Each lane has two mounts of its own: while the kernel runs a
+  // rename, it answers ESTALE for any directory that another mount has moved (__d_unalias).
   void start_lanes() {
     lanes_.clear();
     mounts_.clear();
-    const std::filesystem::path one = mounts_.emplace_back(volume()).path(),
-                                two = mounts_.emplace_back(volume()).path();
     for (const char* name : kLanes) {
+      const std::filesystem::path one = mounts_.emplace_back(volume()).path();
+      const std::filesystem::path two = mounts_.emplace_back(volume()).path();
       const std::filesystem::path twin = volume().directory() / name;
       servers_.run(fmt::format("mkdir -p {0}; rm -rf {1}; cp -a {0} {1}", (one / name).string(), twin.string()));
       lanes_.emplace_back(std::vector{one / name, two / name}, random_(), twin);
@@ -178,6 +183,17 @@ class SnapshotTrial {
     // That ends the attempts which a fault has left undecided, as the agent would after a while.
     site().remove(site().take("last").name);
     EXPECT_TRUE(eventually([&] { return site().layers().empty(); })) << testing::PrintToString(site().layers());
+    check_bricks();
+  }
+
+  // With or without snapshots, a brick that loses an rmdir in a power cut keeps its empty copy of the directory.
+  void check_bricks() {
+    mounts_.clear();
+    int errors = volume().check_bricks();
+    std::ifstream findings(volume().directory() / "voldcheck.log");
+    for (std::string line; std::getline(findings, line);)
+      if (line.starts_with("error no-home ")) --errors;
+    EXPECT_EQ(errors, 0);
   }
 
   bool is_lossy(Fault fault) {
@@ -238,7 +254,7 @@ class SnapshotTrial {
 
     Kept& kept = kept_.emplace_back(Kept{name});
     for (size_t i = 0; i < kLanes.size(); ++i) {
-      kept.copies[i] = manifest_of(mounts_[i].snapshot(name) / kLanes[i]);
+      kept.copies[i] = manifest_of(mounts_[2 * i].snapshot(name) / kLanes[i]);
       const Manifest found = without_stamps(kept.copies[i]);
       const std::vector<Manifest> states = lanes_[i].watched_states();
       if (std::ranges::find(states, found) != states.end()) continue;

@@ -30,7 +30,9 @@ void await_brick_status(MountedVolume& volume, size_t brick, const std::function
 
 SnapshotServers::SnapshotServers(const Options& options)
     : volume_({.bricks = options.bricks,
-               .brick_flags = {fmt::format("--election_timeout_ms={}", std::min(1'000 * time_scale(), 60'000))},
+               .brick_flags = {fmt::format("--election_timeout_ms={}", std::min(1'000 * time_scale(), 60'000)),
+                               fmt::format("--lease_ms={}", 4'000 * time_scale())},  // a scrub waits for that long
+
                .disk_mib = std::vector(options.bricks + 1, options.disk_mib),
                .fill = [](size_t, const std::filesystem::path& disk) { std::filesystem::remove(disk / "lost+found"); },
                .replicas = options.replicas,
