@@ -1,5 +1,7 @@
 """docs/uses/samba.md"""
 
+import re
+
 import pages
 import sites
 from harness.checks import expect
@@ -40,6 +42,28 @@ def alone(site):
     expect("a file that is read by another letter case", user.run("cat copy; ls /mnt/share/Team"), "text\nReport.txt\n")
     user.run(smbclient("client", "del Team/Report.txt"))
     expect("the recycle bin", user.run("cat /mnt/share/.recycle/Team/Report.txt"), "text\n")
+
+
+def versions(site):
+    gateway, user = site.client, site.servers[0]
+    gateway.run(TYPES_THE_PASSWORD + pages.script(PAGE, "One gateway") + pages.script(PAGE, "Previous Versions"))
+    user.run("mkdir /mnt/share/Team; cd /mnt/share/Team; echo first >Report; mkdir Gone; echo old | tee Old Gone/f")
+    user.run("voldctl --mode=script snapshot create manual vol; voldctl snapshot create timeless vol no-timestamp")
+    user.until("[[ ! -e /mnt/.snaps/manual_GMT-$(date -u +%Y.%m.%d-%H.%M.%S) ]]")  # the next needs another time
+    user.run("cd /mnt/share/Team; echo second >Report; rm -r Old Gone; voldctl snapshot config vol keep 7x1d")
+    user.until("ls -d /mnt/.snaps/auto_GMT-*", sites.COMMAND_S)
+    user.run("echo third >/mnt/share/Team/Report")
+
+    times = sorted(re.findall(r"^@GMT-\S+", user.run(smbclient("client", "allinfo Team/Report")), re.MULTILINE))
+
+    def fetch(path):
+        user.run("rm -f copy; " + smbclient("client", f"get {path} copy"))
+        return user.run("cat copy")
+
+    expect("the file's versions", [fetch(f"{time}/Team/Report") for time in times], ["first\n", "second\n"])
+    expect("a removed file", fetch(f"{times[0]}/team/Old"), "old\n")
+    expect("a file of a removed directory", fetch(f".snaps/manual_{times[0][1:]}/team/gone/F"), "old\n")
+    expect("the live file", fetch("team/report"), "third\n")
 
 
 def await_ctdb(site):
@@ -94,4 +118,4 @@ def ctdb(site):
     site.client.run(smbclient(victim.name, "get moved") + "; cmp moved /mnt/share/moved")
 
 
-sites.main(alone, ctdb)
+sites.main(alone, versions, ctdb)
