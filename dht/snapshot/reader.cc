@@ -239,8 +239,8 @@ Result<SnapshotObject> SnapshotReader::lookup(const SnapshotObject& dir, std::st
   return follow(dir, found->front(), caller);
 }
 
-Result<SnapshotListing> SnapshotReader::list(const SnapshotObject& dir, std::string_view after,
-                                             const Caller& caller) const {
+Result<SnapshotCandidates> SnapshotReader::candidates(const SnapshotObject& dir, std::string_view after,
+                                                      const Caller& caller) const {
   const auto layout = layout_at_snapshot(topology_, dir);
   if (!layout) return fail(layout.error());
   // A set never shrinks. The layout tells a brick that had left before the snapshot from one that is missed.
@@ -248,8 +248,8 @@ Result<SnapshotListing> SnapshotReader::list(const SnapshotObject& dir, std::str
   for (const Target& target : layout->targets())
     if (target.weight != 0 && is_member(dir.record, target.ordinal)) authorities.push_back(target.ordinal);
 
-  SnapshotListing page;
-  std::set<std::string> candidates;
+  SnapshotCandidates page;
+  std::set<std::string> all;
   for (const Answer& answer :
        ask_each(authorities, {.query = wire::SnapshotQuery::kNames, .dir = dir.id()}, after, caller)) {
     if (!answer.status && answer.status.error().code == ENOENT && answer.ordinal != dir.brick) continue;
@@ -259,15 +259,19 @@ Result<SnapshotListing> SnapshotReader::list(const SnapshotObject& dir, std::str
     if (!part || (part->has_more && (names.empty() || names.back() <= after))) return fail(EPROTO);
     // The page reaches only as far as every brick has listed.
     if (part->has_more && (page.next.empty() || names.back() < page.next)) page.next = names.back();
-    for (const std::string_view name : names) candidates.emplace(name);
+    for (const std::string_view name : names) all.emplace(name);
   }
-  const std::vector<std::string> names(candidates.begin(),
-                                       page.next.empty() ? candidates.end() : candidates.upper_bound(page.next));
-  auto found = resolve(dir, names, caller);
-  if (!found) return fail(found.error());
-  page.names = std::move(*found);
-  std::erase_if(page.names, [](const SnapshotName& each) { return each.entry.status == ENOENT; });
+  page.names.assign(all.begin(), page.next.empty() ? all.end() : all.upper_bound(page.next));
   return page;
+}
+
+Result<SnapshotListing> SnapshotReader::list(const SnapshotObject& dir, std::string_view after,
+                                             const Caller& caller) const {
+  const auto page = candidates(dir, after, caller);
+  auto found = page ? resolve(dir, page->names, caller) : fail(page.error());
+  if (!found) return fail(found.error());
+  std::erase_if(*found, [](const SnapshotName& each) { return each.entry.status == ENOENT; });
+  return SnapshotListing{std::move(*found), page->next};
 }
 
 Result<SnapshotXattrs> SnapshotReader::xattrs(const SnapshotObject& object, const Caller& caller) const {

@@ -42,6 +42,12 @@ struct SnapshotListing {
   std::string next{};                 // the `after` of the next page; empty: this is the last one
 };
 
+// The same page before resolve(): some of its names may have led to nothing.
+struct SnapshotCandidates {
+  std::vector<std::string> names{};
+  std::string next{};
+};
+
 using SnapshotXattrs = std::map<std::string, std::vector<std::byte>, std::less<>>;
 
 // Reads one snapshot of a volume (docs/design/snapshots.md). It needs no grants or opens, caches nothing, repairs
@@ -63,6 +69,8 @@ class SnapshotReader {
   Result<SnapshotObject> lookup(const SnapshotObject& dir, std::string_view name, const Caller& caller) const;
   // The names after `after`, which is empty at the start.
   Result<SnapshotListing> list(const SnapshotObject& dir, std::string_view after, const Caller& caller) const;
+  // The first half of list(). A page has up to a MiB of names from each brick, and a resolved name takes 450 bytes.
+  Result<SnapshotCandidates> candidates(const SnapshotObject& dir, std::string_view after, const Caller& caller) const;
   // Many names in few requests: one for each, in their order, with the status ENOENT if it led to nothing.
   Result<std::vector<SnapshotName>> resolve(const SnapshotObject& dir, std::span<const std::string> names,
                                             const Caller& caller) const;

@@ -85,12 +85,14 @@ class OpenDirectory {
       if (!next) return fail(next.error());
       first_ += page_.size();
       page_ = std::move(*next);
-      is_last_ = after_.empty();
+      is_last_ = resolved_ == candidates_.names.size() && candidates_.next.empty();
     }
     return &page_[offset - first_];
   }
 
  private:
+  static constexpr size_t kPageNames = 1024;
+
   void rewind(const Node& dir) {
     const uint64_t parent = dir.view ? dir.view->inode_number(dir.object.dir) : dht::inode_number(dir.snaps_of->id());
     *this = {};
@@ -100,10 +102,17 @@ class OpenDirectory {
   // What cannot be read is listed, here and below, and its lookup gives the error.
   Result<std::vector<Listed>> next_names(Request& request, const Node& dir) {
     const dht::SnapshotReader& reader = dir.view->reader;
-    const auto listing = reader.list(dir.object, after_, request.caller());
-    if (!listing) return fail(listing.error());
+    if (resolved_ == candidates_.names.size()) {
+      auto more = reader.candidates(dir.object, candidates_.next, request.caller());
+      if (!more) return fail(more.error());
+      candidates_ = std::move(*more);
+      resolved_ = 0;
+    }
+    const auto rest = std::span(candidates_.names).subspan(resolved_);
+    const auto names = reader.resolve(dir.object, rest.first(std::min(rest.size(), kPageNames)), request.caller());
+    if (!names) return fail(names.error());
     std::vector<Listed> page;
-    for (const dht::SnapshotName& each : listing->names) {
+    for (const dht::SnapshotName& each : *names) {
       Listed listed{each.name, dir.view->inode_number(each.entry.object.id), each.entry.type};
       // A directory's attributes cost a round trip. So does a stub, but it may have led to nothing.
       if (each.entry.type != wire::ObjectType::kDirectory || each.entry.kind == wire::EntryKind::kStub) {
@@ -113,7 +122,7 @@ class OpenDirectory {
       }
       page.push_back(std::move(listed));
     }
-    after_ = listing->next;
+    resolved_ += names->size();
     return page;
   }
 
@@ -132,7 +141,8 @@ class OpenDirectory {
 
   std::vector<Listed> page_;
   uint64_t first_ = 0;  // the offset of page_
-  std::string after_;
+  dht::SnapshotCandidates candidates_;
+  size_t resolved_ = 0;  // of those
   bool is_last_ = false;
 };
 
