@@ -55,13 +55,23 @@ Result<Node> enter_as_caller(Request& request, const Node& snaps, const Snapshot
   return top;
 }
 
-// The name gets no validity: the next caller may be another user, or the snapshot deleted.
-Result<void> lookup_snapshot(Request& request, const Node& snaps, std::string_view name) {
-  const auto list = request.mount().snapshots->list(0, request.caller());
+Result<Node> enter_by_name(Request& request, const Node& snaps, std::string_view name, int64_t list_age_max_ms) {
+  const auto list = request.mount().snapshots->list(list_age_max_ms, request.caller());
   if (!list) return fail(list.error());
   const Snapshot* const snapshot = (*list)->find(name);
   if (!snapshot) return fail(ENOENT);
-  const auto top = enter_as_caller(request, snaps, **list, *snapshot);
+  return enter_as_caller(request, snaps, **list, *snapshot);
+}
+
+// The name gets no validity: the next caller may be another user, or the snapshot deleted. So each use of the path
+// comes here, and a recent list will do if one brick confirms it.
+Result<void> lookup_snapshot(Request& request, const Node& snaps, std::string_view name) {
+  const auto is_confirmed = [&request](const Node& node) {
+    const wire::SnapshotReadBody query{.query = wire::SnapshotQuery::kStat, .object = node.object.ref};
+    return node.view->reader.ask(node.object.brick, query, {}, request.caller()).has_value();
+  };
+  auto top = enter_by_name(request, snaps, name, kSnapshotNewsMs);
+  if (!top || !is_confirmed(*top)) top = enter_by_name(request, snaps, name, 0);
   if (!top) return fail(top.error());
   return reply_node(request, *top, 0);
 }

@@ -182,6 +182,8 @@ TEST_F(SnapsDirectory, MountedSnapshot_KeepsNumbersAndTimes) {
   EXPECT_NE(unknown.err.find("volume test has no snapshot \"t\""), std::string::npos) << unknown;
   site.remove("s");
   EXPECT_TRUE(eventually([&] { return open_error(below / "f") == ESTALE; }));
+  EXPECT_TRUE(eventually([&] { return fails(::access(below.c_str(), R_OK)) == ESTALE; }));
+  run("umount " + below.string());
 }
 
 TEST_F(SnapsDirectory, BrickDown_FailsOnlyItsOwnNames) {
@@ -206,11 +208,25 @@ TEST_F(SnapsDirectorySlow, LargeDirectory_IsListedOnceAndForgotten) {
   site.take("s");
   run("cd d; seq -f %0240g 1 7 15000 | xargs rm; seq 500 | xargs touch");
   const fs::path fresh = volume.mount();
-  EXPECT_TRUE(run_in(fresh, "ls -l .snaps/s/d >/dev/null; ls .snaps/s/d") == names);
+  EXPECT_TRUE(run_in(fresh, "cd .snaps/s/d; ls -l >/dev/null; ls") == names);
   EXPECT_GT(volume.mount_status(1)["nodes"], 15000);
   site.remove("s");
   EXPECT_EQ(open_error(fresh / ".snaps/s"), ENOENT);
   EXPECT_TRUE(eventually([&] { return volume.mount_status(1)["nodes"] < 5; }));
+}
+
+TEST(SnapsOfAdoptedBricksSlow, Names_AreFoundWhereverTheyLie) {
+  const auto fill = [](size_t index, const fs::path& brick) {
+    fs::create_directories(brick / "d");
+    for (size_t i = 0; i < 20; ++i) EXPECT_EQ(write_file(brick / "d" / std::to_string(20 * index + i), i), 0);
+  };
+  MountedVolume volume({.bricks = 3, .fill = fill, .replicas = Replicas::kNone});
+  const SnapshotSite site(volume);
+  const fs::path top = volume.mount();
+  ASSERT_TRUE(eventually([&] { return dht::take_snapshot(*site.connect(), {.name = "s", .has_timestamp = false}); }));
+  const Manifest before = manifest_of(top / "d");
+  EXPECT_EQ(fs::remove_all(top / "d"), 61U);
+  EXPECT_EQ(mismatches(manifest_of(top / ".snaps/s/d"), before), "");
 }
 
 }  // namespace
