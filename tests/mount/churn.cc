@@ -126,7 +126,7 @@ void Churn::change_attributes() {
 }
 
 void Churn::change_data(size_t slot) {
-  const off_t offset = some_offset(), length = 1 + below(2 * kChurnWriteMax);
+  const off_t offset = some_offset(slot), length = 1 + below(2 * kChurnWriteMax);
   const auto change = [&](const char* verb, const std::function<ssize_t(int)>& act) {
     call(fmt::format("{} #{} {} {}", verb, slot, offset, length),
          [&](Side& side) { return act(side.files[slot].get()); });
@@ -168,8 +168,8 @@ void Churn::close(size_t slot) {
 
 // The kernel ends a request behind a first page that is written in part (fuse_fill_write_pages), so this does too.
 void Churn::write(size_t slot) {
-  const int fd = (twin_.root.empty() ? mounted_ : twin_).files[slot].get();
-  off_t offset = (::fcntl(fd, F_GETFL) & O_APPEND) != 0 ? ::lseek(fd, 0, SEEK_END) : some_offset();
+  const int fd = descriptor(slot);
+  off_t offset = (::fcntl(fd, F_GETFL) & O_APPEND) != 0 ? ::lseek(fd, 0, SEEK_END) : some_offset(slot);
   const std::string_view data = some_bytes(1 + below(below(4) == 0 ? kChurnWriteMax : 20'000));
   const size_t head = std::min(data.size(), static_cast<size_t>(-offset & (::getpagesize() - 1)));
   for (const std::string_view part : {data.substr(0, head), data.substr(head)}) {
@@ -219,8 +219,10 @@ std::string Churn::new_path() {
   return fmt::format("{}/n{}", directory, below(12));
 }
 
-off_t Churn::some_offset() {
-  const off_t border = std::array<off_t, 10>{0, 0, 0, 0, 0, 1, 1, 1, 2, 64}[below(10)] << 18;
+off_t Churn::some_offset(size_t slot) {
+  constexpr off_t kNear = 256 << 10, kFar = 16 << 20;
+  const bool is_far = below(::lseek(descriptor(slot), 0, SEEK_END) > kFar / 2 ? 2 : 10) == 0;
+  const off_t border = is_far ? kFar : kNear * std::array{0, 0, 0, 0, 0, 1, 1, 1, 2}[below(9)];
   return below(5) == 0 ? border : std::abs(border - 15'000 + below(20'000));
 }
 

@@ -58,7 +58,8 @@ class Churn {
   uint32_t below(size_t limit) { return static_cast<uint32_t>(random_() % limit); }
   std::string one_of(const std::vector<std::string>& paths);
   std::string new_path();
-  off_t some_offset();
+  int descriptor(size_t slot) const { return (twin_.root.empty() ? mounted_ : twin_).files[slot].get(); }
+  off_t some_offset(size_t slot);
   std::string_view some_bytes(size_t size);
 
   const std::vector<std::filesystem::path> roots_;

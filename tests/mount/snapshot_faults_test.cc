@@ -347,6 +347,15 @@ TEST_F(SnapshotCasesFaultSlow, Quota_FilesAreKept_CountsNoneOfThem) {
   expect_used(17);
 }
 
+TEST_F(SnapshotCasesFault, ShortPunch_CrossesTheBorderOfASpan_KeepsBothSides) {
+  constexpr off_t kBorder = 16 * kMebibyte;
+  start({.bricks = 1});
+  ASSERT_EQ(put("file", "abcd", kBorder - 2), 0);
+  take("old");
+  EXPECT_EQ(fails(::fallocate(open("file").get(), FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, kBorder - 1, 2)), 0);
+  expect_all_exact();
+}
+
 TEST_F(SnapshotCasesFaultSlow, LongTruncation_MeetsAFailoverAndASnapshot_KeepsTheDataAndNoHole) {
   constexpr off_t kDataMib = 160, kFar = off_t{100} << 30;
   start({.bricks = 1, .replicas = Replicas::kArbiter});
