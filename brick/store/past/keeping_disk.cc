@@ -212,47 +212,44 @@ int KeepingDisk::set_flags(int fd, int flags) {
   return change_state(fd, "", /*is_visible=*/false, [&] { return inner_.set_flags(fd, flags); });
 }
 
-// As keep_first_span(). A long erasure goes on where an earlier call has got to.
-Result<uint64_t> KeepingDisk::keep_some(past::Loss loss) {
+// As keep_first_span().
+Result<uint64_t> KeepingDisk::keep_some(const past::Loss& loss) {
   if (is_kept_id(loss.id)) return fail(wire::kStaleHandle);
   if (loss.id.is_none()) return UINT64_MAX;
-  const bool is_long = loss.erases && loss.end - loss.begin > past::kSpanBytes;
-  Erasable known{is_long ? past_->layers.now()->newest() : 0, loss.begin, loss.begin};
-  if (is_long) {
-    const MutexLock lock(mutex_);
-    const auto found = erasables_.find(loss.id);
-    if (found != erasables_.end() && found->second.layer == known.layer && found->second.begin <= loss.begin &&
-        loss.begin <= found->second.end)
-      known = found->second;
-  }
-  const bool begins = is_long && known.begin == known.end && KeepingScope::may_refuse();
-  loss.begin = known.end;
-  const DiskScope below(&inner_);
-  const auto fits = begins ? past::check_room_for_erasure(*past_, loss) : Result<void>();
-  const auto next = fits.and_then([&] { return past::keep_first_span(*past_, loss); });
-  if (!next && past::is_withheld(loss.fd)) return next;  // the change itself would fail
-  if (!next) return or_give_up(fail(next.error())).map([] { return UINT64_MAX; });
-  if (is_long && *next < loss.end) {
-    const MutexLock lock(mutex_);
-    if (erasables_.size() == kErasablesMax) erasables_.clear();
-    erasables_[loss.id] = {known.layer, known.begin, *next};
-  }
-  return next;
+  const auto next = past::keep_first_span(*past_, loss);
+  if (next || past::is_withheld(loss.fd)) return next;  // then the change itself would fail
+  return or_give_up(fail(next.error())).map([] { return UINT64_MAX; });
+}
+
+uint64_t KeepingDisk::prepared_until(const Erasure& erasure) {
+  const MutexLock lock(mutex_);
+  const auto found = erasures_.find(erasure);
+  return found != erasures_.end() ? found->second : std::get<uint64_t>(erasure);
 }
 
 Result<bool> KeepingDisk::prepare_erasure(int fd, uint64_t begin, uint64_t end) {
-  return past::find_id(fd)
-      .and_then([&](const Id& id) {
-        return keep_some({fd, id, begin, end, true});
-      })
-      .map([end](uint64_t next) { return next >= end; });
+  const DiskScope below(&inner_);
+  const auto id = past::find_id(fd);
+  if (!id || is_kept_id(*id)) return fail(id ? Error(wire::kStaleHandle) : id.error());
+  const Erasure erasure{past_->layers.now()->newest(), *id, begin};
+  const past::Loss rest{fd, *id, prepared_until(erasure), end, true};
+  const auto fits = rest.begin == begin ? past::check_room_for_erasure(*past_, rest) : Result<void>();
+  const auto next = fits.and_then([&] { return keep_some(rest); });
+  if (!next || *next >= end) return next.map([](uint64_t) { return true; });
+  const MutexLock lock(mutex_);
+  if (erasures_.size() == kErasuresMax) erasures_.clear();
+  erasures_[erasure] = *next;
+  return false;
 }
 
 Result<void> KeepingDisk::keep_data(int fd, uint64_t begin, uint64_t size, bool erases) {
   if (!is_keeping()) return {};
+  const DiskScope below(&inner_);
   const auto id = past::find_id(fd);
   if (!id) return fail(id.error());
-  for (past::Loss loss{fd, *id, begin, begin + std::min(size, UINT64_MAX - begin), erases};;) {
+  past::Loss loss{fd, *id, begin, begin + std::min(size, UINT64_MAX - begin), erases};
+  if (erases) loss.begin = prepared_until({past_->layers.now()->newest(), *id, begin});
+  for (;;) {
     const auto next = keep_some(loss);
     if (!next || *next >= loss.end) return without_value(next);
     loss.begin = *next;

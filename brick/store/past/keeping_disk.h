@@ -17,7 +17,8 @@ class KeepingDisk : public Disk {
   Explained<void> attach(std::shared_ptr<BrickDirectory> directory);
   past::Past& past() { return *past_; }
 
-  // Keeps a part of what a truncation or a punch of this range will destroy. True: all is kept.
+  // Keeps a part of what a truncation or a punch of this range will destroy. True: all is kept. ENOSPC comes
+  // before the first copy.
   Result<bool> prepare_erasure(int fd, uint64_t begin, uint64_t end);
 
   int openat(int dir, const char* path, int flags, mode_t mode) override;
@@ -68,26 +69,23 @@ class KeepingDisk : public Disk {
 
  private:
   using Call = std::function<int()>;
-  // Bytes of a file that can be erased without keeping more, as long as that layer is the newest.
-  struct Erasable {
-    uint32_t layer = 0;
-    uint64_t begin = 0, end = 0;
-  };
-  static constexpr size_t kErasablesMax = 256;
+  using Erasure = std::tuple<uint32_t, Id, uint64_t>;  // the newest layer, the file, and the first byte
+  static constexpr size_t kErasuresMax = 1024;
 
   bool is_keeping() const { return past_ && past_->layers.is_keeping(); }
   Result<void> or_give_up(const Result<void>& kept);
   int create(int dir, const char* path, const Call& call);
   Result<void> remove(past::Keeper& keeper, const past::Entry& entry, const Call& call, bool is_unlink);
   int change_state(int at, const char* path, bool is_visible, const Call& call);
-  Result<uint64_t> keep_some(past::Loss loss);
+  Result<uint64_t> keep_some(const past::Loss& loss);
+  uint64_t prepared_until(const Erasure& erasure);
   Result<void> keep_data(int fd, uint64_t begin, uint64_t size, bool erases);
   Result<void> before_fsync();
 
   Disk& inner_;
   std::unique_ptr<past::Past> past_;
   Mutex<LockLevel::kLeaf> mutex_;
-  std::map<Id, Erasable> erasables_ GUARDED_BY(mutex_);
+  std::map<Erasure, uint64_t> erasures_ GUARDED_BY(mutex_);  // how far prepare_erasure() has got
 };
 
 }  // namespace voldfs::store

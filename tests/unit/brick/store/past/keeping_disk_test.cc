@@ -306,10 +306,12 @@ TEST_F(KeptBrick, TruncationThatCannotFit_CopiesNothing) {
   take();
   uint64_t room = 2 * kPieceBytes;
   const KeepingScope request({.may_refuse = true, .has_room = [&](uint64_t bytes) { return bytes <= room; }});
-  EXPECT_EQ(result_of(disk().ftruncate(open("a").get(), 0)), fail(ENOSPC));
+  const auto prepare = [this] { return disk_->prepare_erasure(open("a").get(), 0, UINT64_MAX); };
+  EXPECT_EQ(prepare(), fail(ENOSPC));
   EXPECT_EQ(count_records(1), 1);  // its state
   room = 3 * kPieceBytes;
-  EXPECT_EQ(disk().ftruncate(open("a").get(), 0), 0);
+  for (const bool is_last : {false, false, true}) EXPECT_EQ(prepare(), is_last);
+  EXPECT_EQ(count_records(1), 4);
 }
 
 TEST_F(KeptBrick, DescriptorOfARemovedFile_ChangesNoSnapshot) {
