@@ -84,6 +84,19 @@ TEST(RestoreCases, RemovedTree_OnADiskOverHalfFull_ComesBackWithoutACopy) {
   EXPECT_THAT(refusal_of_restore(site, snapshot, "d"), testing::HasSubstr("MiB on the volume"));
 }
 
+TEST(RestoreCases, RevivedFile_ThatTheMountStillKnows_ShowsItsRestoredXattrs) {
+  RestoreSite site({.bricks = 1});
+  const std::string other = site.servers.volume().mount("transport=tcp");
+  site.run("cd " + other + "; touch f; setfattr -n user.a -v old f");
+  const auto snapshot = site.take();
+  site.run("setfattr -x user.a " + other + "/f");
+  site.servers.volume().unmount(1);
+  const unique_fd held(::open((site.root / "f").c_str(), O_PATH | O_CLOEXEC));
+  site.run("rm f");
+  EXPECT_EQ(site.restore(snapshot).files_revived, 1U);
+  EXPECT_EQ(site.run("getfattr --only-values -n user.a f"), "old");
+}
+
 TEST(RestoreCases, Path_WithHardLinksToTheOutside_LeavesTheOutsideAlone) {
   RestoreSite site;
   site.run("mkdir in out; for f in written removed moved; do echo old >in/$f; done; ln in/written in/removed out");

@@ -143,7 +143,8 @@ int run_and_grant(ServerState& server, const std::shared_ptr<Session>& session, 
       tell_directories(server.store, request, changed, reply, told);
     }
     move.reset();
-    const Id unnamed = status == 0 ? unnamed_by(request, reply) : Id{};
+    // A file that a snapshot keeps may be revived, and then its grants must still be recalled.
+    const Id unnamed = status == 0 && !store::disk().keeps_removed() ? unnamed_by(request, reply) : Id{};
     if (!unnamed.is_none() && !server.store.open_files().is_open(unnamed)) server.leases.gone(unnamed);
   }
   if (!told.empty() && !session->ended() && may_keep && is_cacheable) {
