@@ -28,7 +28,7 @@ class DataWriter {
   Result<void> write() {
     const uint64_t size = source_.attr.size;
     const auto ranges = job_.pair.changed_ranges(source_, live_.node->id(), live_.node->location().brick,
-                                                 std::min(size, live_.attr.size));
+                                                 std::min(size, live_.attr.size), /*is_live=*/true);
     if (!ranges) return fail(ranges.error());
     // It grows last, since an append makes the brick keep nothing.
     if (live_.attr.size > size)

@@ -17,7 +17,6 @@ namespace {
 Result<void> read_change_pages(const SnapshotPair& pair, SubvolumeId brick, wire::SnapshotReadBody& body,
                                const std::string& name,
                                const std::function<Result<void>(std::span<const std::byte>)>& take) {
-  body.until = pair.newer.snapshot().number;
   body.size = wire::kDataMax;
   for (;;) {
     const auto reply = pair.older.ask(brick, body, name, kAsRoot);
@@ -30,7 +29,7 @@ Result<void> read_change_pages(const SnapshotPair& pair, SubvolumeId brick, wire
 }
 
 Result<void> add_changed_ids(SnapshotPair& pair, SubvolumeId brick) {
-  wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChanges};
+  wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChanges, .until = pair.newer.snapshot().number};
   return read_change_pages(pair, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
     const auto ids = wire::parse_array<Id>(page);
     if (!ids) return fail(ids.error());
@@ -78,7 +77,7 @@ std::string SnapshotPair::describe(Error error) const {
 Result<std::vector<std::string>> SnapshotPair::changed_names(const Id& dir) const {
   std::set<std::string> names;
   for (const SubvolumeId brick : changed.at(dir)) {
-    wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kNames, .dir = dir};
+    wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kNames, .until = newer.snapshot().number, .dir = dir};
     std::string last;
     const auto read = read_change_pages(*this, brick, body, last, [&](std::span<const std::byte> page) {
       for (const std::string_view name : wire::split_texts(page)) last = *names.emplace(name).first;
@@ -90,11 +89,12 @@ Result<std::vector<std::string>> SnapshotPair::changed_names(const Id& dir) cons
 }
 
 Result<std::vector<wire::Range>> SnapshotPair::changed_ranges(const SnapshotObject& file, const Id& id,
-                                                              SubvolumeId brick, uint64_t size) const {
+                                                              SubvolumeId brick, uint64_t size, bool is_live) const {
   const uint64_t common = std::min(file.attr.size, size), longer = std::max(file.attr.size, size);
   if (id != file.id() || brick != file.brick || common == 0) return std::vector{wire::Range{0, longer}};
   std::vector<wire::Range> ranges;
-  wire::SnapshotReadBody body{.query = wire::SnapshotQuery::kChangedRanges, .object = {id, {}}};
+  wire::SnapshotReadBody body{
+      .query = wire::SnapshotQuery::kChangedRanges, .until = is_live ? 0 : newer.snapshot().number, .object = {id, {}}};
   const auto read = read_change_pages(*this, brick, body, {}, [&](std::span<const std::byte> page) -> Result<void> {
     const auto listed = wire::parse_array<wire::Range>(page);
     if (!listed) return fail(listed.error());

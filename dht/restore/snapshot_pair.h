@@ -44,9 +44,9 @@ struct SnapshotPair {
   // Of a directory in `changed`: the names that may differ, ascending.
   Result<std::vector<std::string>> changed_names(const Id& dir) const;
   // The bytes in which a file of the older snapshot may differ from a later one with this id, brick and size. They
-  // ascend, and end within the longer file.
+  // ascend, and end within the longer file. `is_live`: that is the present file, and not the newer snapshot's.
   Result<std::vector<wire::Range>> changed_ranges(const SnapshotObject& file, const Id& id, SubvolumeId brick,
-                                                  uint64_t size) const;
+                                                  uint64_t size, bool is_live = false) const;
   // The size of the pieces whose data differs. It stops counting at `enough`.
   Result<uint64_t> differing_bytes(const SnapshotObject& old_file, const SnapshotObject& new_file, uint64_t enough,
                                    StepCount& steps) const;

@@ -105,6 +105,12 @@ class TreeWriter {
   Result<void> remove(const TreeName& name, const SnapshotObject& object) {
     const auto dir = directory_to_change(name.dir);
     if (!dir) return fail(dir.error());
+    if (object.type == wire::ObjectType::kFile && !match_.taken.contains(object.id())) {
+      const auto live = job_.volume.lookup(*dir, name.name, kAsRoot);
+      if (!live) return fail(live.error());
+      // No snapshot has what was written after the newer one.
+      if (live->attr.size != object.attr.size || !have_same_mtime(live->attr, object.attr)) return fail(ESTALE);
+    }
     ++job_.report.names_removed;
     return object.is_directory() ? job_.volume.rmdir(*dir, name.name, kAsRoot, object.id())
                                  : job_.volume.unlink(*dir, name.name, kAsRoot, object.id());

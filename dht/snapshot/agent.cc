@@ -107,6 +107,13 @@ Explained<void> SnapshotAgent::delete_expired(size_t count_max) {
   if (!found) return explain(found.error());
   // The schedule may have been changed to keep more. Then the next snapshot's turn is soon enough.
   if (SnapshotSchedule::of(volume_->map()->options) != schedule_) return {};
+  // A restore that runs, or has to be repeated, may need the oldest one.
+  constexpr int64_t kRestoreGrace_s = 86'400;
+  const auto is_recent_undo = [](const Snapshot& each) {
+    return each.name.starts_with(kUndoSnapshotName) && std::abs(::time(nullptr) - each.created_s) < kRestoreGrace_s;
+  };
+  const std::vector<Snapshot>& all = found->list.snapshots;
+  if (all.size() + 1 < kSnapshotsMax && std::ranges::any_of(all, is_recent_undo)) return {};
   for (const Snapshot& snapshot : schedule_.expired(found->list)) {
     if (count_max-- == 0 || thread_.stop_token().stop_requested()) break;
     if (auto deleted = delete_snapshot(*volume_, snapshot.name); !deleted) return deleted;

@@ -52,12 +52,14 @@ Explained<FoundSnapshots> spread_snapshot_list(Volume& volume) {
   return explain("The brick that decides about snapshots is needed. " + joined(found.unanswered, " "));
 }
 
-Explained<void> delete_snapshot(Volume& volume, std::string_view name) {
+Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id) {
   const auto found = spread_snapshot_list(volume);
   if (!found) return explain(found.error());
   const Snapshot* snapshot = found->list.find(name);
   if (snapshot == nullptr)
     return explain(fmt::format("Volume {} has no snapshot {}.", volume.map()->name, quote_for_message(name)));
+  if (!id.is_none() && snapshot->id != id)
+    return explain(fmt::format("Snapshot {} has been replaced meanwhile, and was not deleted.", name));
   return decide_at_home(volume, wire::SnapshotStep::kDelete, snapshot->number);
 }
 

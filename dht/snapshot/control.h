@@ -14,6 +14,8 @@
 // processes may do it at once, and may die anywhere. Blocking; any thread.
 namespace voldfs::dht {
 
+inline constexpr char kUndoSnapshotName[] = "before-restore";  // begins the name of one that undoes a restore
+
 // Opens the volume as a client that caches nothing, and that fails instead of waiting for a brick that is down.
 // For anything but reading, the secret in `options` must be the servers' key.
 Explained<std::unique_ptr<Volume>> open_for_snapshots(VolumeMap map, client::ClientOptions options);
@@ -43,7 +45,8 @@ Explained<void> check_new_snapshot(const SnapshotList& list, const NewSnapshot& 
 Explained<Snapshot> take_snapshot(Volume& volume, const NewSnapshot& wanted);
 
 // Needs only the root's home, and no room. The bricks free the snapshot's room afterwards.
-Explained<void> delete_snapshot(Volume& volume, std::string_view name);
+// `id`: the name must still be this snapshot's; none: any.
+Explained<void> delete_snapshot(Volume& volume, std::string_view name, const Id& id = {});
 
 // Ends all attempts up to this number that are undecided. Needs every brick.
 Explained<void> abort_snapshots(Volume& volume, uint32_t number);

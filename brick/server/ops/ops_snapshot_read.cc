@@ -42,7 +42,7 @@ Result<void> tell_page(Call& call, const Result<store::past::Page<Items>>& page)
   return {};
 }
 
-Result<void> answer_snapshot_query(Call& call, const View& view, const wire::SnapshotReadBody& body) {
+Result<void> answer_snapshot_query(Call& call, const View& view, wire::SnapshotReadBody body) {
   using enum wire::SnapshotQuery;
   store::past::Past& past = call.server->past;
   const store::past::Subject subject{body.object, body.dir, std::string(call.request.name)};
@@ -55,7 +55,9 @@ Result<void> answer_snapshot_query(Call& call, const View& view, const wire::Sna
     case kLookup: return tell_past_entries(call, view, body.dir);
     case kNames: return tell_page(call, list_names(past, call.store.directories(), body, subject.name));
     case kChanges: return tell_page(call, list_changes(past, body));
-    case kChangedRanges: return tell_page(call, list_changed_ranges(past, body));
+    case kChangedRanges:
+      if (body.until == 0) body.until = UINT32_MAX;  // the present
+      return tell_page(call, list_changed_ranges(past, body));
     case kRead:
       call.reply.data.resize(body.size);
       return view.read(subject, body.offset, call.reply.data).map([&](size_t size) { call.reply.data.resize(size); });

@@ -85,7 +85,7 @@ Explained<void> delete_chosen(const VolumeSnapshots& from, std::atomic<size_t>& 
   const auto volume = open_as_server(*from.volume);
   if (!volume) return explain(volume.error());
   for (const Snapshot& snapshot : from.chosen) {
-    if (auto done = dht::delete_snapshot(**volume, snapshot.name); !done) return done;
+    if (auto done = dht::delete_snapshot(**volume, snapshot.name, snapshot.id); !done) return done;
     ++deleted;
   }
   return {};

@@ -7,6 +7,7 @@
 #include "brick/base/text/user_text.h"
 #include "dht/restore/diff.h"
 #include "dht/restore/restore.h"
+#include "dht/snapshot/control.h"
 #include "mgmt/host/task_status.h"
 #include "tools/ctl/cluster/client/change.h"
 #include "tools/ctl/cluster/client/volume_change.h"
@@ -80,8 +81,8 @@ Json difference_json(const dht::Difference& change) {
 
 std::string unused_undo_name(const SnapshotList& list) {
   const std::string timestamp = snapshot_timestamp(std::time(nullptr));
-  std::string name = "before-restore" + timestamp;
-  for (int n = 2; list.find(name) != nullptr; ++n) name = fmt::format("before-restore-{}{}", n, timestamp);
+  std::string name = dht::kUndoSnapshotName + timestamp;
+  for (int n = 2; list.find(name) != nullptr; ++n) name = fmt::format("{}-{}{}", dht::kUndoSnapshotName, n, timestamp);
   return name;
 }
 
