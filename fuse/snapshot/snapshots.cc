@@ -130,7 +130,7 @@ Result<wire::Attr> Snapshots::attributes(const SnapshotNode& node, const dht::Ca
     if (again->is_partial) attr.nlink = 1;
   }
   if (node.view->is_mounted()) return attr;  // with nosuid and nodev
-  attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
+  if (!node.object.is_directory()) attr.mode &= ~static_cast<uint32_t>(S_ISUID | S_ISGID);
   attr.rdev = 0;
   return attr;
 }
