@@ -13,7 +13,7 @@ struct TreeName {
   Id dir{};  // none: this is the tree's top
   std::string name{};
 
-  auto operator<=>(const TreeName&) const = default;
+  auto operator<=>(const TreeName&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 // Some names of a snapshot, and what they lead to. A value.

@@ -80,7 +80,7 @@ class SnapshotControl : public testing::Test {
 
 TEST_F(SnapshotControl, TakenAndDeleted_EveryBrickKnowsAtOnce) {
   ASSERT_EQ(take("a"), "");
-  const Snapshot stamped = dht::take_snapshot(*volume_, {.name = "a"}).value();
+  const voldfs::Snapshot stamped = dht::take_snapshot(*volume_, {.name = "a"}).value();
   EXPECT_EQ(stamped.name, "a" + snapshot_timestamp(stamped.created_s));
   expect_everywhere("a " + stamped.name);
   EXPECT_EQ(error_of(dht::delete_snapshot(*volume_, "a")), "");
@@ -96,7 +96,7 @@ TEST_F(SnapshotControl, BadOrTakenNameOrOneTooMany_IsRefusedBeforeAnyStep) {
   for (const size_t size : {0, 240})
     EXPECT_THAT(error_of(dht::take_snapshot(*volume_, {.name = std::string(size, 'x')})),
                 testing::HasSubstr("1 to 255"));
-  const SnapshotList full{.snapshots = std::vector<Snapshot>(kSnapshotsMax)};
+  const SnapshotList full{.snapshots = std::vector<voldfs::Snapshot>(kSnapshotsMax)};
   EXPECT_THAT(error_of(dht::check_new_snapshot(full, {.name = "b"})), testing::HasSubstr("at most 256"));
 }
 

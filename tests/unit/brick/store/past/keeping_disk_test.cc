@@ -1,5 +1,6 @@
 #include "brick/store/past/keeping_disk.h"
 
+#include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <xxhash.h>
 
