@@ -3,6 +3,7 @@
 #include "dht/files/file_call.h"
 #include "dht/files/file_ops.h"
 #include "dht/files/lock_waits.h"
+#include "dht/names/file_ids.h"
 #include "dht/names/lost_object.h"
 #include "dht/names/name_ops.h"
 #include "dht/names/object_call.h"
@@ -25,7 +26,7 @@ Error remove_lost(const Namespace& ns, const Entry& lost, const Caller& caller) 
 
 Result<Created> create_file(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, std::string_view name,
                             uint32_t mode, uint32_t flags, const Caller& caller) {
-  Id id = Id::random();
+  Id id = next_file_id();
   flags |= O_EXCL;
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kCreate, wire::CreateBody{ref, id, mode, flags}, name);
@@ -45,7 +46,7 @@ Result<Created> create_file(const Namespace& ns, OpenFileTable& opens, const Nod
 
 Result<Created> create_tmpfile(const Namespace& ns, OpenFileTable& opens, const NodePtr& dir, uint32_t mode,
                                uint32_t flags, const Caller& caller) {
-  const Id id = Id::random();
+  const Id id = next_file_id();
   uint16_t asked = 0;
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kTmpfile, wire::CreateBody{ref, id, mode, flags});

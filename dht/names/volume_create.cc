@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "dht/names/file_ids.h"
 #include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
 #include "dht/names/object_path.h"
@@ -141,7 +142,7 @@ Result<wire::Reply> make_anywhere(const Namespace& ns, const NodePtr& dir, const
 Result<Entry> make_node(const Namespace& ns, const NodePtr& dir, std::string_view name, uint32_t mode, uint64_t rdev,
                         const Caller& caller) {
   if (S_ISDIR(mode)) return fail(EPERM);
-  Id id = Id::random();
+  Id id = next_file_id();
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kMknod, wire::MakeBody{ref, id, mode, 0, rdev}, name);
   };
@@ -152,7 +153,7 @@ Result<Entry> make_symlink(const Namespace& ns, const NodePtr& dir, std::string_
                            const Caller& caller) {
   if (target.empty()) return fail(ENOENT);
   if (target.size() >= wire::kTextMax) return fail(ENAMETOOLONG);
-  Id id = Id::random();
+  Id id = next_file_id();
   const auto make = [&](const wire::DirRef& ref) {
     return wire::Request(wire::Op::kSymlink, wire::MakeBody{ref, id, S_IFLNK | 0777, 0, 0}, name, target);
   };
