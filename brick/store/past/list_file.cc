@@ -46,8 +46,9 @@ Result<void> write_list(int dot, const SnapshotList& list) {
   if (size == 0) disable_copy_on_write(fd.get(), disk());
   // Not zeros, of which a heal might make holes.
   if (static_cast<size_t>(size) < 2 * kListCopyBytes) copy.resize(kListCopyBytes, ' ');
-  // A torn first copy must be whole again before the second is touched.
-  for (const uint64_t offset : {size_t{0}, kListCopyBytes}) {
+  // The copy that a start would read is overwritten last.
+  const size_t first = read_list_copy(fd.get(), 0) ? kListCopyBytes : 0;
+  for (const uint64_t offset : {first, kListCopyBytes - first}) {
     if (auto written = disk().write_all(fd.get(), std::as_bytes(std::span(copy)), offset); !written) return written;
     if (disk().fdatasync(fd.get()) != 0) return fail_errno();
   }

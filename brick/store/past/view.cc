@@ -42,7 +42,9 @@ Result<void> View::check() const {
   auto checked = past_.layers.check();
   while (checked == fail(EAGAIN)) checked = past_.layers.check();
   const auto set = past_.layers.now();
-  if (set->list.find(snapshot_) == nullptr) return fail(ESTALE);
+  // A brick that was down at the commit has the layer before it has the list.
+  const bool is_undecided = snapshot_ >= set->list.next && !set->between(snapshot_, snapshot_ + 1).empty();
+  if (set->list.find(snapshot_) == nullptr && !is_undecided) return fail(ESTALE);
   return !checked || set->list.is_broken(snapshot_) ? fail(EIO) : Result<void>();
 }
 

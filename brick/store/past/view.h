@@ -21,7 +21,7 @@ class View {
   View(Past& past, Directories& directories, uint32_t snapshot)
       : past_(past), directories_(directories), snapshot_(snapshot) {}
 
-  // ESTALE: it is not listed. EIO: it is broken.
+  // ESTALE: it is deleted or unknown. EIO: it is broken.
   Result<void> check() const;
 
   // ENOENT: the brick did not have it.

@@ -345,6 +345,15 @@ TEST_F(KeptBrick, NoRoom_RefusesWhatItMay_AndOtherwiseBreaksTheSnapshotsDurably)
   EXPECT_EQ(view(1).check(), fail(EIO));
 }
 
+TEST_F(KeptBrick, LayerWhoseCommitWasMissed_IsReadUntilItIsDeleted) {
+  const DiskScope scope(&below_);
+  EXPECT_EQ(view(1).check(), fail(ESTALE));
+  ASSERT_TRUE(past().layers.add(1));
+  EXPECT_TRUE(view(1).check());
+  ASSERT_TRUE(past().layers.change_list([](SnapshotList& list) { return list.next = 2, Result<void>(); }));
+  EXPECT_EQ(view(1).check(), fail(ESTALE));
+}
+
 TEST_F(KeptBrick, DamagedList_OneCopyIsEnough_WithoutBothNothingIsDeleted) {
   take();
   const auto damage = [this](off_t offset) { EXPECT_EQ(::pwrite(open(".voldfs/past/list").get(), "!", 1, offset), 1); };
