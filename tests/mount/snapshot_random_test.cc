@@ -164,6 +164,7 @@ class SnapshotTrial {
       case 1: remove(fault); break;
       default: suffer(fault, "work", std::chrono::milliseconds(100), [](const std::stop_token&) {});
     }
+    has_lost_changes_ |= is_lossy(fault);
     if (is_lossy(fault)) start_lanes();
     while (kept_.size() > 2 + below(kKeptMax - 1) && !testing::Test::HasFailure()) remove(Fault::kNone);
     if (!kept_.empty()) check(kept_[below(kept_.size())]);
@@ -186,13 +187,13 @@ class SnapshotTrial {
     check_bricks();
   }
 
-  // With or without snapshots, a brick that loses an rmdir in a power cut keeps its empty copy of the directory.
+  // With or without snapshots, a brick that loses removals in a power cut keeps what no name leads to any more.
   void check_bricks() {
     mounts_.clear();
     int errors = volume().check_bricks();
     std::ifstream findings(volume().directory() / "voldcheck.log");
     for (std::string line; std::getline(findings, line);)
-      if (line.starts_with("error no-home ")) --errors;
+      if (has_lost_changes_ && (line.starts_with("error no-home ") || line.starts_with("error orphan "))) --errors;
     EXPECT_EQ(errors, 0);
   }
 
@@ -309,6 +310,7 @@ class SnapshotTrial {
   std::deque<ChurnLane> lanes_;
   std::vector<Kept> kept_;  // the oldest first
   size_t names_ = 0;
+  bool has_lost_changes_ = false;
   Clock::duration taking_time_ = std::chrono::seconds(1);  // the shortest so far
 };
 
