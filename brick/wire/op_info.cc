@@ -194,6 +194,8 @@ constexpr OpInfo describe(Op op) {
     case Op::kSnapshotControl:
       return changes_nothing(op, "snapshot_control", sizeof(SnapshotControlBody), kHasData, Repeat::kAgain,
                              Reach::kNone, Tells::kNone);
+    case Op::kReserveId:
+      return changes_nothing(op, "reserve_id", sizeof(Id), 0, Repeat::kAgain, Reach::kNone, Tells::kNone);
     case Op::kNotifyRecall: return of_connection(op, "notify_recall");
     case Op::kNotifyLock: return of_connection(op, "notify_lock");
     case Op::kNotifyMap: return of_connection(op, "notify_map");

@@ -103,6 +103,7 @@ enum class Op : uint16_t {
   kQuota = 120,       // QuotaBody (quota.h); needs no session
   kSnapshotRead = 121,     // SnapshotReadBody (snapshot.h)
   kSnapshotControl = 122,  // SnapshotControlBody (snapshot.h)
+  kReserveId = 123,        // Id: a proposal -> Id that one new file of this brick may have
 
   // Sent by a brick on a control connection, answered by kAck
   kNotifyRecall = 128,   // RecallBody; name
@@ -188,7 +189,7 @@ struct NameBody {
 };
 struct CreateBody {
   DirRef dir;
-  Id id;           // chosen by the client
+  Id id;           // proposed; a brick with snapshots may choose another
   uint32_t mode;   // S_IFREG or 0, and permissions before the umask
   uint32_t flags;  // O_* of open(2), x86-64 values
 };

@@ -9,7 +9,7 @@ namespace voldfs::wire {
 // The messages of Op::kSnapshotRead and Op::kSnapshotControl (docs/design/snapshots.md). Each comment gives what the
 // request uses, and after the arrow what the reply has. "Texts" are each ended by NUL (steps.h).
 
-// What one brick had at a snapshot. All but kList fail with ESTALE if the brick lists no such snapshot, and with EIO if
+// What one brick had at a snapshot. All but kList fail with ESTALE if that is deleted or unknown there, and with EIO if
 // it is broken.
 enum class SnapshotQuery : uint32_t {
   kList = 1,    // -> data: the brick's SnapshotList
@@ -23,7 +23,7 @@ enum class SnapshotQuery : uint32_t {
   // differ between the two snapshots. Any other is the same in both, but for its atime and ctime.
   kChanges = 6,
   // `until`, object.id, offset -> SnapshotPage; data: Range each (steps.h), ascending. Only these bytes may differ
-  // between the two snapshots. The last range may reach far beyond the file's end.
+  // between the two snapshots, or without `until` from the live file. The last range may reach far beyond its end.
   kChangedRanges = 7,
   kNextData = 8,  // the object, offset -> OffsetReply: the file has only zeros from `offset` up to there
 };

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "brick/base/config/volume_options.h"
 #include "dht/names/file_ids.h"
 #include "dht/names/name_ops.h"
 #include "dht/names/name_wait.h"
@@ -35,6 +36,15 @@ bool is_there(const Namespace& ns, uint16_t ordinal, const Caller& quick) {
   return ns.topology.is_up(ordinal) || ns.rpc.call(ordinal, wire::Request(wire::Op::kStatus), quick);
 }
 
+bool do_bricks_choose_ids(const Namespace& ns) { return kHasSnapshotsOption.in(ns.topology.map()->options); }
+
+// The stub is prepared before the file is made, so a brick that chooses the ids has to name it in advance.
+Result<Id> id_for_placement(const Namespace& ns, uint16_t ordinal, const Id& proposed, const Caller& quick) {
+  if (!do_bricks_choose_ids(ns)) return proposed;
+  const auto reply = ns.rpc.call(ordinal, wire::Request(wire::Op::kReserveId, proposed), quick);
+  return reply ? reply->body<Id>() : fail(reply.error());
+}
+
 // At one of the others. ENOSPC, EHOSTDOWN: the next one may do.
 Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::string_view name, const wire::Link& object,
                              const MakeDirRequest& make, const Caller& caller) {
@@ -51,6 +61,8 @@ Result<wire::Reply> place_at(const Namespace& ns, const NodePtr& dir, std::strin
     made = ns.router.call_dir(ordinal, dir, IfAbsent::kMaterialize, make, quick, &refusal, txn.epoch());
   }
   if (!made) return made;
+  const auto entry = made->body<wire::EntryBody>();
+  if (!entry || entry->object.id != object.object) return fail(EIO);  // the stub would lead to nothing
   if (auto committed = txn.commit(); !committed) return fail(committed.error());
   txn.finish();
   return made;
@@ -66,10 +78,14 @@ Result<wire::Reply> place_elsewhere(const Namespace& ns, const NodePtr& dir, std
   quick.only_if_up = true;  // there are others to ask
   for (int tries = 0; tries < kCreateTriesMax; ++tries) {
     uint16_t down = 0;
+    const bool reserves_ids = do_bricks_choose_ids(ns);
     for (const uint16_t ordinal : places(ns, dir, name)) {
       if (ordinal == ns.topology.hashed(dir, name)) continue;
+      const auto chosen = is_there(ns, ordinal, quick) ? id_for_placement(ns, ordinal, id, quick) : fail(EHOSTDOWN);
+      if (!chosen && chosen.error().code != EHOSTDOWN) return fail(chosen.error());
       Result<wire::Reply> made = fail(EHOSTDOWN);
-      if (is_there(ns, ordinal, quick)) {
+      if (chosen) {
+        id = *chosen;
         wire::Link object{};
         object.brick = ns.topology.brick_id(ordinal);
         object.object = id;
@@ -81,6 +97,8 @@ Result<wire::Reply> place_elsewhere(const Namespace& ns, const NodePtr& dir, std
       if (made || (made.error().code != ENOSPC && made.error().code != EHOSTDOWN)) return made;
       if (made.error().code == EHOSTDOWN) down = ordinal;
     }
+    // The stubs may have been refused only because this mount's map is older than the snapshots.
+    if (!reserves_ids && ns.topology.fetch_map(ns.topology.hashed(dir, name)) && do_bricks_choose_ids(ns)) continue;
     if (down == 0) return fail(ENOSPC);
     // It may have room. Once it is back all are asked again.
     if (auto back = ns.rpc.call(down, wire::Request(wire::Op::kStatus), caller); !back) return fail(back.error());

@@ -70,7 +70,7 @@ class Node : public std::enable_shared_from_this<Node> {
   void set_name_durable(uint64_t change);
 
   // This mount has removed the object's last name. `last`: the attributes that an O_PATH descriptor, or one of a
-  // directory, still shows. Ids are never used again, so this is final. A removed file that is open may still change.
+  // directory, still shows. Only a restore brings an id back. A removed file that is open may still change.
   void set_removed(const wire::Attr& last);
   std::optional<wire::Attr> removed() const;
 

@@ -1,17 +1,19 @@
 #include "dht/restore/partial_tree.h"
 
+#include <algorithm>
 #include <unordered_set>
 
 namespace voldfs::dht {
 
 void PartialTree::add(const TreeName& name, const SnapshotObject& object) {
-  if (names_.emplace(name, object.id()).second)
+  if (const SnapshotObject* known = find(object.id()); known && known->type != object.type) has_ambiguous_id_ = true;
+  else if (names_.emplace(name, object.id()).second)
     items_.try_emplace(object.id(), Item{object}).first->second.names.push_back(name);
 }
 
 void PartialTree::prune() {
   const std::vector<TreeName> reached = top_down();
-  if (reached.size() == names_.size()) return;
+  if (reached.size() == names_.size() || has_ambiguous_id_) return;
   PartialTree pruned(top_path_);
   for (const TreeName& name : reached) pruned.add(name, at(name));
   *this = std::move(pruned);
@@ -32,6 +34,14 @@ bool PartialTree::has_other_names(const Id& id) const {
   return !item.object.is_directory() && item.object.attr.nlink > item.names.size();
 }
 
+bool PartialTree::has_ambiguous_id(const PartialTree& other) const {
+  const auto has_other_type = [&](const auto& item) {
+    const SnapshotObject* const same = other.find(item.first);
+    return same != nullptr && same->type != item.second.object.type;
+  };
+  return has_ambiguous_id_ || other.has_ambiguous_id_ || std::ranges::any_of(items_, has_other_type);
+}
+
 std::vector<TreeName> PartialTree::top_down() const {
   std::vector<TreeName> order;
   std::unordered_set<Id> directories;  // a damaged volume may have a ring
@@ -40,7 +50,8 @@ std::vector<TreeName> PartialTree::top_down() const {
       if (!at(each->second).is_directory() || directories.insert(each->second).second) order.push_back(each->first);
   };
   add_names_in({});
-  for (size_t next = 0; next < order.size(); ++next) add_names_in(names_.at(order[next]));
+  for (size_t next = 0; next < order.size(); ++next)
+    if (at(order[next]).is_directory()) add_names_in(names_.at(order[next]));
   return order;
 }
 

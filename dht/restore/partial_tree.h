@@ -32,6 +32,8 @@ class PartialTree {
   const std::vector<TreeName>& names_of(const Id& id) const { return items_.at(id).names; }
   // Whether it is a file with hard links that the tree lacks.
   bool has_other_names(const Id& id) const;
+  // Whether one id has two types, in this tree or between the two.
+  bool has_ambiguous_id(const PartialTree& other) const;
 
   std::vector<TreeName> top_down() const;  // each directory before what is in it
   std::string path_of(const TreeName& name) const;
@@ -46,6 +48,7 @@ class PartialTree {
   std::string top_path_;
   std::map<TreeName, Id> names_;
   std::unordered_map<Id, Item> items_;
+  bool has_ambiguous_id_ = false;
 };
 
 }  // namespace voldfs::dht

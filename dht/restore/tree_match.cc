@@ -55,6 +55,7 @@ std::optional<TreeName> TreeMatch::in_newer(const TreeName& name) const {
 }
 
 Result<TreeMatch> match_trees(const SnapshotPair& pair, const ChangedTrees& trees, StepCount& steps) {
+  if (trees.older.has_ambiguous_id(trees.newer)) return fail(ENOTUNIQ);
   const std::vector<TreeName> names = trees.older.top_down();
   TreeMatch match{.surplus = trees.newer.top_down()};
   // A top of another type has to go, with all that is in it, before the older one can get its name.

@@ -16,6 +16,7 @@
 #include "fuse/ops/reply.h"
 #include "fuse/ops/request.h"
 #include "fuse/ops/snapshot_operations.h"
+#include "fuse/snapshot/snapshots.h"
 
 namespace voldfs::fuse {
 namespace {
@@ -176,7 +177,7 @@ Result<void> Session::start_workers() {
   if (ring_offered_) {
     transport_.gather_forgets();
     const auto known_files = [this] {
-      std::vector<uint64_t> numbers;
+      std::vector<uint64_t> numbers = mount_.snapshots->nodes.some_files(kFilesTriedMax);
       for (const dht::NodePtr& file : mount_.volume->nodes().some_counted_files(kFilesTriedMax))
         numbers.push_back(node_number(mount_.root.get(), *file));
       return numbers;

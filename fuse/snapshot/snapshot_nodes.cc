@@ -16,14 +16,17 @@ uint64_t number_from_ids(std::initializer_list<Id> ids) {
 
 }  // namespace
 
-uint64_t SnapshotView::node_number(const Id& id) const { return number_from_ids({reader.snapshot().id, entrance, id}); }
+uint64_t SnapshotView::node_number(const Id& id, bool is_directory) const {
+  const Id kind = is_directory ? kRootId : Id{};  // a client can give a directory a file's id
+  return number_from_ids({reader.snapshot().id, entrance, kind, id});
+}
 
 uint64_t SnapshotView::inode_number(const Id& id) const {
   return is_mounted() ? dht::inode_number(id) : number_from_ids({reader.snapshot().id, id});
 }
 
 uint64_t SnapshotNode::node_number() const {
-  return view ? view->node_number(object.id()) : number_from_ids({snaps_of->id()});
+  return view ? view->node_number(object.id(), object.is_directory()) : number_from_ids({snaps_of->id()});
 }
 
 std::shared_ptr<const SnapshotNode> SnapshotNodes::search(uint64_t number) const {
@@ -58,6 +61,14 @@ std::vector<uint64_t> SnapshotNodes::numbers() const {
   all.reserve(nodes_.size());
   for (const auto& [number, counted] : nodes_) all.push_back(number);
   return all;
+}
+
+std::vector<uint64_t> SnapshotNodes::some_files(size_t max) const {
+  const std::shared_lock lock(mutex_);
+  std::vector<uint64_t> files;
+  for (auto each = nodes_.begin(); each != nodes_.end() && files.size() < max; ++each)
+    if (each->second.node->object.type == wire::ObjectType::kFile) files.push_back(each->first);
+  return files;
 }
 
 }  // namespace voldfs::fuse

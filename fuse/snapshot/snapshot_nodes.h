@@ -25,7 +25,7 @@ struct SnapshotView {
 
   bool is_mounted() const { return entrance.is_none(); }
   // The kernel allows a directory only one place, so each view has its own nodes.
-  uint64_t node_number(const Id& id) const;
+  uint64_t node_number(const Id& id, bool is_directory) const;
   // Beside the live file it must differ from that one's, or cp takes the two for the same file.
   uint64_t inode_number(const Id& id) const;
 };
@@ -52,6 +52,7 @@ class SnapshotNodes {
   bool forget(uint64_t number, uint64_t lookups);
   size_t size() const { return size_.load(); }
   std::vector<uint64_t> numbers() const;
+  std::vector<uint64_t> some_files(size_t max) const;  // regular ones
 
  private:
   struct Counted {

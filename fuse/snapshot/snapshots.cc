@@ -60,7 +60,7 @@ dht::SnapshotReader Snapshots::reader_of(const SnapshotList& list, const Snapsho
 Result<SnapshotNode> Snapshots::enter(const dht::NodePtr& dir, const SnapshotList& list, const Snapshot& snapshot,
                                       const dht::Caller& caller) const {
   const auto view = std::make_shared<SnapshotView>(SnapshotView{reader_of(list, snapshot), dir->id()});
-  if (const auto known = nodes.find(view->node_number(dir->id()))) return *known;
+  if (const auto known = nodes.find(view->node_number(dir->id(), /*is_directory=*/true))) return *known;
 
   // Up to the nearest directory that was there, and down again by today's names.
   std::vector<std::string> names;

@@ -24,6 +24,7 @@
 #include "brick/base/unique_fd.h"
 #include "brick/store/disk/inode_key.h"
 #include "brick/store/disk/xattr.h"
+#include "brick/store/past/records.h"
 
 namespace voldfs::check {
 namespace {
@@ -48,6 +49,7 @@ Result<void> read_compared_xattrs(int dir, const char* name, ComparedInode& inod
   std::istringstream attributes(*list);
   for (std::string attribute; std::getline(attributes, attribute, '\0');) {
     if (store::is_host_xattr(attribute)) continue;
+    if (attribute == store::past::kXattrUsage) continue;  // an estimate, which a primary saves while it stops
     const auto value = store::read_xattr_at(dir, name, attribute.c_str());
     if (!value) return fail(value.error());
     std::string text(reinterpret_cast<const char*>(value->data()), value->size());

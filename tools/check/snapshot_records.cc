@@ -82,8 +82,8 @@ class SnapshotRecordCheck {
 
   void check_layer(uint32_t layer) {
     const auto record = [&](const std::string& path, const std::string& name) {
-      const auto id = past::id_of_record(name);
-      return id ? check_record(*id, {layer, *id}, path) : fail(EBADMSG);
+      const auto key = past::RecordKey::of_record(name);
+      return key ? check_record(key->id, {layer, *key}, path) : fail(EBADMSG);
     };
     const auto bucket = [&](const std::string& path, const std::string&) { return check_each(path, record); };
     report(past::layer_path(layer), check_each(past::layer_path(layer), bucket));

@@ -202,6 +202,19 @@ class BrickSecrets final : public voldfs::client::SecretSource {
   const voldfs::server::BrickServer& server_;
 };
 
+// Once there is a servers' key, the mover offers nothing else: it must not take a map from a peer without that key.
+class MoverSecrets final : public voldfs::client::SecretSource {
+ public:
+  explicit MoverSecrets(const voldfs::server::BrickServer& server) : server_(server) {}
+  std::vector<voldfs::Secret> candidates(const voldfs::Id& brick) const override {
+    const voldfs::Secret key = server_.servers_key();
+    return key.empty() ? BrickSecrets(server_).candidates(brick) : std::vector<voldfs::Secret>{key};
+  }
+
+ private:
+  const voldfs::server::BrickServer& server_;
+};
+
 voldfs::dht::Maintenance::Brick looked_after(voldfs::server::BrickServer& server) {
   constexpr uint32_t kOverdueMs = 10'000;
   return voldfs::dht::maintained_brick(server, kOverdueMs);
@@ -241,6 +254,7 @@ class InternalClients final : public voldfs::replica::Companion {
     snapshots_.emplace(scheduled_on(server), of_snapshots);
     if (!FLAGS_maintenance) return;
     maintenance_.emplace(looked_after(server), internal);
+    internal.client.secret_source = std::make_shared<MoverSecrets>(server);
     mover_.emplace(moved_from(server), internal.client);
   }
 

@@ -31,6 +31,7 @@ bool is_authorized(const AccessControl& access, const ConnectionInfo& sender, co
   if (request.op() == wire::Op::kMapPut)
     return access.policy()->may_put_map(sender,
                                         {reinterpret_cast<const char*>(request.data.data()), request.data.size()});
+  if (request.op() == wire::Op::kMover) return access.policy()->may_move(sender);
   if (request.op() != wire::Op::kSnapshotControl || access.policy()->is_server(sender)) return true;
   refusal.name2 = "Only a server may take, delete or restore snapshots. Run voldctl on a node of the cluster.";
   refusal.header.name2_size = static_cast<uint16_t>(refusal.name2.size());
@@ -172,8 +173,10 @@ void Lane::serve_requests(Stream& stream) {
     reply.name2.clear();
     reply.data.clear();
     reply.descriptor.reset();
+    bool is_last = false;
     if (!is_authorized(server_.access, info_, request_, reply)) {
-      complete_header(server_, request_, EPERM, reply);
+      is_last = request_.op() == wire::Op::kMover;  // it may have connected before there was a key
+      complete_header(server_, request_, is_last ? ESTALE : EPERM, reply);
     } else {
       const store::DamageWatch::Request watched(may_change(operation));
       if (!dispatch(server_, session_, operation, request_, connection_, data_room_, payloads_, reply)) return;
@@ -187,14 +190,14 @@ void Lane::serve_requests(Stream& stream) {
     drop_request();
     send_deadline_us_ = peer_.trusted ? deadline_in(kSendMs) : 0;  // of others TCP sees to it (listener.cc)
     stream.begin_send(gather(reply), std::move(reply.descriptor));
-    if (payloads_.empty() && received_ == 0) {
+    if (payloads_.empty() && received_ == 0 && !is_last) {
       // The next request's beginning is awaited by the same system call that sends this reply.
       stream.begin_receive(input_);
       continue;
     }
     const bool sent = stream.finish_send(send_deadline_us_).has_value();
     payloads_.clear();
-    if (!sent) return;
+    if (!sent || is_last) return;
   }
   server_.metrics.protocol_errors.fetch_add(1);
 }

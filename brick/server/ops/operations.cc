@@ -86,6 +86,7 @@ Handler handler_of(Op op) {
     case Op::kQuota: return op_quota;
     case Op::kSnapshotRead: return op_snapshot_read;
     case Op::kSnapshotControl: return op_snapshot_control;
+    case Op::kReserveId: return op_reserve_id;
     // dispatch.cc carries out what is in a batch. The rest are the connections' own (handshake.cc, control_lane.cc).
     case Op::kBatch: case Op::kHello: case Op::kAuth: case Op::kHeartbeat: case Op::kBye: case Op::kAck:
     case Op::kViewGet: case Op::kReplicaCommand: case Op::kNotifyRecall: case Op::kNotifyLock: case Op::kNotifyMap:

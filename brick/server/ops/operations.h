@@ -8,7 +8,7 @@ using HandlerFunction = std::remove_pointer_t<Handler>;
 
 // ops_name.cc
 HandlerFunction op_lookup, op_create, op_mknod, op_symlink, op_unlink, op_rename, op_link, op_tmpfile, op_readdir,
-    op_park, op_settle;
+    op_park, op_settle, op_reserve_id;
 // ops_directory.cc
 HandlerFunction op_mkdir, op_rmdir, op_dir_get, op_dir_export, op_set_grow, op_materialize, op_dir_refresh,
     op_dir_update, op_dir_list, op_dir_unite, op_dir_epoch, op_stub_make, op_backup_get;

@@ -8,6 +8,7 @@
 #include "brick/server/ops/ops_barrier.h"
 #include "brick/server/ops/ops_object.h"
 #include "brick/server/ops/quota_border.h"
+#include "brick/server/state/server_state.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/name_lock.h"
@@ -28,6 +29,17 @@ void copy_name(std::string_view name, char (&into)[256], uint16_t& size) {
 // A further name of an object has no owner, so the credentials decide only which blocks its directory may grow by.
 store::Credentials credentials_for_name(const Call& call) {
   return store::is_under_loan() ? store::Credentials{} : store::Credentials::of(call.request.header);
+}
+
+// Replaces the id that the client has proposed by the one that the file is to get, and calls `make`.
+Result<wire::EntryBody> with_new_id(Call& call, Id& id, const auto& make) {
+  if (call.server == nullptr) return make();
+  const auto taken = call.server->file_ids.take(id);
+  if (!taken) return fail(taken.error());
+  id = *taken;
+  auto entry = make();
+  if (!entry) call.server->file_ids.give_back(id);
+  return entry;
 }
 
 }  // namespace
@@ -96,8 +108,10 @@ Result<void> op_create(Call& call) {
   auto dir = enter(call, body->dir);
   if (!dir) return fail(dir.error());
   wire::EntryBody met{};
-  auto entry = store::create_file(call.store, *dir, std::string(call.request.name), *body, maker_of(call),
-                                  note_change(call, body->dir.id, {}, body->flags), met);
+  auto entry = with_new_id(call, body->id, [&] {
+    return store::create_file(call.store, *dir, std::string(call.request.name), *body, maker_of(call),
+                              note_change(call, body->dir.id, {}, body->flags), met);
+  });
   if (!entry) return refuse(call, entry.error(), met);
   call.reply.set_body(*entry);
   return {};
@@ -114,8 +128,10 @@ Result<void> make_node(Call& call, bool symlink) {
   auto dir = enter(call, body->dir);
   if (!dir) return fail(dir.error());
   wire::EntryBody met{};
-  auto entry = store::make_node(call.store, *dir, std::string(call.request.name), *body, target, maker_of(call),
-                                note_change(call, body->dir.id, {}, 0), met);
+  auto entry = with_new_id(call, body->id, [&] {
+    return store::make_node(call.store, *dir, std::string(call.request.name), *body, target, maker_of(call),
+                            note_change(call, body->dir.id, {}, 0), met);
+  });
   if (!entry) return refuse(call, entry.error(), met);
   call.reply.set_body(*entry);
   return {};
@@ -190,11 +206,18 @@ Result<void> op_tmpfile(Call& call) {
   if (!body) return fail(body.error());
   auto dir = enter(call, body->dir);
   if (!dir) return fail(dir.error());
-  auto entry =
-      store::make_tmpfile(call.store, *dir, *body, maker_of(call), note_change(call, body->dir.id, {}, body->flags));
+  auto entry = with_new_id(call, body->id, [&] {
+    return store::make_tmpfile(call.store, *dir, *body, maker_of(call),
+                               note_change(call, body->dir.id, {}, body->flags));
+  });
   if (!entry) return fail(entry.error());
   call.reply.set_body(*entry);
   return {};
+}
+
+Result<void> op_reserve_id(Call& call) {
+  if (call.server == nullptr) return fail(EINVAL);
+  return call.request.as<Id>().map([&](const Id& id) { call.reply.set_body(call.server->file_ids.reserve(id)); });
 }
 
 Result<void> op_readdir(Call& call) {

@@ -3,6 +3,8 @@
 #include "brick/server/ops/operations.h"
 #include "brick/server/ops/ops_name.h"
 #include "brick/server/ops/quota_border.h"
+#include "brick/server/state/server_state.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/tables/name_barriers.h"
 #include "brick/store/tables/store.h"
 #include "brick/store/ops/txn_commit.h"
@@ -61,6 +63,7 @@ Result<void> op_txn_prepare(Call& call) {
   QuotaBorder border(call.store);
   if (auto same = check_border_of(call, border, *record); !same) return same;
   const store::TxnValue txn{*record, std::string(call.request.name), std::string(call.request.name2)};
+  if (auto valid = call.server ? call.server->file_ids.check_placement(*record) : Result<void>(); !valid) return valid;
   // A link or a new file takes its place before the commit.
   wire::EntryBody met{};
   if (auto free = call.store.barriers().before_reuse({record->to.dir, txn.new_name}, record->object.brick, met); !free)
@@ -89,6 +92,11 @@ Result<void> op_txn_refuse(Call& call) {
 Result<void> op_txn_commit(Call& call) {
   auto ref = call.request.as<wire::TxnRef>();
   if (!ref) return fail(ref.error());
+  if (call.server != nullptr && call.store.directory().has_snapshots()) {  // it may have been prepared before
+    const auto known = store::txn_status(call.store, ref->txn);
+    if (known && known->record.state == wire::TxnState::kPrepared)
+      if (auto valid = call.server->file_ids.check_placement(known->record); !valid) return valid;
+  }
   wire::EntryBody met{};
   auto txn = store::commit_txn(call.store, ref->txn, note_change(call, {}, {}, 0), met);
   if (!txn) return refuse(call, txn.error(), met);

@@ -50,7 +50,7 @@ struct AccessPolicy {
   void apply(const store::MapDocument& map);
   const char* encryption_name() const;
 
-  // Whether links, replicas' commands and maps must come from a server.
+  // Whether links, movers, replicas' commands and maps must come from a server.
   bool is_guarded() const { return has_snapshots && !servers_key.empty(); }
   bool is_servers_key(const Secret& secret) const { return !secret.empty() && secret == servers_key; }
   bool is_server(const ConnectionInfo& connection) const {
@@ -68,6 +68,7 @@ struct AccessPolicy {
   // A monitor is admitted from any address. But a map of its own would lift the lists.
   bool may_put_map(const ConnectionInfo& connection, std::string_view map) const;
   bool may_command(const ConnectionInfo& connection) const;  // a replica
+  bool may_move(const ConnectionInfo& connection) const { return !is_guarded() || is_server(connection); }
 };
 
 }  // namespace voldfs::server

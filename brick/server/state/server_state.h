@@ -9,6 +9,7 @@
 
 #include "brick/server/state/access_control.h"
 #include "brick/server/state/faults.h"
+#include "brick/server/state/file_ids.h"
 #include "brick/server/state/lease_table.h"
 #include "brick/server/state/lock_table.h"
 #include "brick/server/state/metrics.h"
@@ -96,6 +97,7 @@ struct ServerState {
   RangeLocks changed_ranges{};  // from a request's intent until its slot has the reply
   SnapshotGate snapshot_gate{};
   SnapshotUpkeep snapshot_upkeep{past, reserve};
+  FileIds file_ids{past};
 };
 
 }  // namespace voldfs::server

@@ -91,6 +91,7 @@ Result<wire::EntryBody> unite_directory(Store& store, const wire::MaterializeBod
   EntriesGuard entries{{*parent, true}};
   auto lock = store.name_locks().name((*parent)->id(), name);
   if ((*parent)->removed()) return fail(wire::kDirRemoved);
+  auto only_one = store.name_locks().object(wanted.id);  // others may know it by another name
   auto dir = store.directories().find_at(wanted.id, **parent, name);
   if (!dir && dir.error().code != wire::kDirAbsent) return fail(dir.error());
   const bool was_home = dir && is_settled_home((*dir)->record());

@@ -9,6 +9,7 @@
 #include <functional>
 
 #include "brick/store/disk/attr.h"
+#include "brick/store/disk/brick_directory.h"
 #include "brick/store/disk/disk.h"
 #include "brick/store/entry/quota_labels.h"
 #include "brick/store/ops/backups.h"
@@ -105,6 +106,16 @@ Result<DirectoryPtr> make_in_place(Store& store, const Directory& parent, const 
   auto made = establish();
   if (!made) disk().unlinkat(parent.fd(), name.c_str(), AT_REMOVEDIR);
   return made;
+}
+
+// The index refuses an id that is taken, but only after the snapshots have noted it as new.
+Result<DirectoryPtr> make_with_unused_id(Store& store, const Directory& parent, const std::string& name,
+                                         const wire::MkdirBody& body, const Maker& maker) {
+  if (!store.directory().has_snapshots()) return make_in_place(store, parent, name, body, maker);
+  const auto only_one = store.name_locks().object(body.record.id);
+  const auto here = store.directories().find(body.record.id);
+  if (here || here.error().code != wire::kDirAbsent) return here ? fail(EEXIST) : here;
+  return make_in_place(store, parent, name, body, maker);
 }
 
 // What an earlier sending of the request has made. kDirAbsent: nothing; kDirRemoved: and it has gone since.
@@ -239,7 +250,7 @@ Result<wire::EntryBody> make_directory(Store& store, const DirectoryPtr& parent,
   NewInode inode(store, *parent);
   if (auto room = inode.admit(wire::QuotaUsage::of_directories(1)); !room) return fail(room.error());
   note.begin({.object = body.record.id, .counts = true});
-  auto made = make_in_place(store, *parent, name, body, maker);
+  auto made = make_with_unused_id(store, *parent, name, body, maker);
   if (!made) return fail(made.error());
   label_directory(store, body.record.id, true);
   store.barriers().directory_made({parent->id(), name});

@@ -17,12 +17,12 @@ Result<Entry> Entry::at(int dir, const char* path) {
 }
 
 // A deleted layer takes an id's records for as long as it has some, so that no change waits for their merge.
-Result<Need> Keeper::need(const Id& id) const {
+Result<Need> Keeper::need(const RecordKey& key) const {
   using enum Need::Kind;
-  const LayerSpan open = id.is_none() ? LayerSpan() : set_->open();
+  const LayerSpan open = key.id.is_none() ? LayerSpan() : set_->open();
   for (size_t at = open.size(); at-- > 0;) {
     Layer* const layer = open[at].get();
-    const RecordPaths paths(layer->number, id);
+    const RecordPaths paths(layer->number, key);
     const auto value = read_value(past_.dot, paths.state());
     if (!value) return fail(value.error());
     if (*value && (*value)->empty()) return Need{kNew, layer, paths};
@@ -42,15 +42,15 @@ Result<void> Keeper::put(const Need& need, const std::string& path, std::span<co
   return KeepingScope::check_room().and_then([&] { return past_.records.put(*need.layer, path, value); });
 }
 
-Result<void> Keeper::note_new(const Id& id) {
-  return need(id).and_then([this](const Need& found) {
+Result<void> Keeper::note_new(const RecordKey& key) {
+  return need(key).and_then([this](const Need& found) {
     return found.kind == Need::Kind::kAll ? put(found, found.paths.state(), {}) : Result<void>();
   });
 }
 
-Result<Need> Keeper::keep_state(const Id& id, int at, const char* path) {
-  auto found = need(id);
-  if (!found || id.is_none()) return found;
+Result<Need> Keeper::keep_state(const RecordKey& key, int at, const char* path) {
+  auto found = need(key);
+  if (!found || key.id.is_none()) return found;
   if (found->kind == Need::Kind::kNothing && find_id(at, path).map(is_kept_id) == true) return fail(wire::kStaleHandle);
   if (found->kind != Need::Kind::kAll) return found;
   const unique_fd opened(*path != '\0' ? ::openat(at, path, O_PATH | O_NOFOLLOW | O_CLOEXEC) : -1);
@@ -65,7 +65,7 @@ Result<Need> Keeper::keep_state(const Id& id, int at, const char* path) {
 }
 
 Result<void> Keeper::keep_name(const Entry& entry) {
-  const auto dir = keep_state(entry.parent, entry.dir);
+  const auto dir = keep_state(RecordKey::directory(entry.parent), entry.dir);
   if (!dir || !dir->is_old()) return dir.map([](const Need&) {});
   const std::string path = dir->paths.names() + '/' + entry.name;
   return exists_at(past_.dot, path.c_str()).and_then([&](bool is_kept) {
@@ -75,7 +75,7 @@ Result<void> Keeper::keep_name(const Entry& entry) {
 
 // The index finds a directory. But xfs may change its mtime, and the state notes its name.
 Result<void> Keeper::keep_track(const Entry& entry) {
-  const auto found = entry.is_directory() ? keep_state(entry.inode(), entry.dir, entry.name) : need(entry.inode());
+  const auto found = entry.is_directory() ? keep_state(entry.key(), entry.dir, entry.name) : need(entry.key());
   if (!found || !found->is_old() || entry.is_directory()) return found.map([](const Need&) {});
   const std::string path = found->paths.handle();
   if (const auto is_kept = exists_at(past_.dot, path.c_str()); is_kept != false) return is_kept.map([](bool) {});
@@ -85,7 +85,7 @@ Result<void> Keeper::keep_track(const Entry& entry) {
 
 // Here and below, a marker that stays after a failure is still true.
 void Keeper::forget_if_absent(const Entry& entry) {
-  const auto dir = need(entry.parent);
+  const auto dir = need(RecordKey::directory(entry.parent));
   if (!dir || !dir->is_old()) return;
   const std::string path = dir->paths.names() + '/' + entry.name;
   struct stat record {};
@@ -94,8 +94,8 @@ void Keeper::forget_if_absent(const Entry& entry) {
     disk().unlinkat(past_.dot, path.c_str(), 0);
 }
 
-void Keeper::forget_if_new(const Id& id) {
-  if (const auto found = need(id); found && found->kind == Need::Kind::kNew)
+void Keeper::forget_if_new(const RecordKey& key) {
+  if (const auto found = need(key); found && found->kind == Need::Kind::kNew)
     disk().unlinkat(past_.dot, found->paths.state().c_str(), 0);
 }
 
@@ -106,7 +106,7 @@ std::string Keeper::transit_path(const Id& id, bool is_moved) {
 Result<void> Keeper::bury(const Id& id, bool is_moved) {
   const RootScope root;
   const std::string path = transit_path(id, is_moved);
-  const auto found = need(id);
+  const auto found = need(RecordKey::file(id));
   if (!found) return fail(found.error());
   struct stat file {};
   if (::fstatat(past_.dot, path.c_str(), &file, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();

@@ -31,6 +31,7 @@ struct Entry {
   static Result<Entry> at(int dir, const char* path);
   Id inode() const { return occupant.brick.is_none() ? occupant.object : Id{}; }  // none for a stub too
   bool is_directory() const { return occupant.type == wire::ObjectType::kDirectory; }
+  RecordKey key() const { return {inode(), is_directory()}; }
 };
 
 // Holds the locks of some ids, and writes the records that a change of them needs. It does nothing for an id that is
@@ -41,18 +42,18 @@ class Keeper {
       : past_(past), pass_(past.keepers), guard_(past.ids, ids), set_(past.layers.now()) {}
 
   const LayerSet& set() const { return *set_; }
-  Result<Need> need(const Id& id) const;
+  Result<Need> need(const RecordKey& key) const;
 
-  Result<void> note_new(const Id& id);
+  Result<void> note_new(const RecordKey& key);
   // Of `path` in `at`, or of `at`. kStaleHandle: the inode has been removed and kept since its id was read.
-  Result<Need> keep_state(const Id& id, int at, const char* path = "");
+  Result<Need> keep_state(const RecordKey& key, int at, const char* path = "");
   Result<void> keep_name(const Entry& entry);
   // For an inode that leaves the entry, and lives on.
   Result<void> keep_track(const Entry& entry);
 
   // What has come and gone leaves no record. Call after the change.
   void forget_if_absent(const Entry& entry);
-  void forget_if_new(const Id& id);
+  void forget_if_new(const RecordKey& key);
 
   // A removed file passes through this path, where a start finds it.
   static std::string transit_path(const Id& id, bool is_moved);

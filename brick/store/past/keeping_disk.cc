@@ -14,6 +14,7 @@ namespace {
 
 using past::Keeper;
 using past::KeepingScope;
+using past::RecordKey;
 using past::result_of;
 
 int failed_with(Error error) {
@@ -94,8 +95,8 @@ int KeepingDisk::linkat(int from_dir, const char* from, int to_dir, const char* 
   if (!entry) return failed_with(entry.error());
   if (is_kept_id(*id)) return failed_with(Error(ENOENT));  // as for any file that has lost its last link
   Keeper keeper(*past_, {entry->parent, *id});
-  auto kept =
-      or_give_up(keeper.keep_state(*id, from_dir, from).and_then([&](auto) { return keeper.keep_name(*entry); }));
+  const auto state = keeper.keep_state(RecordKey::file(*id), from_dir, from);
+  auto kept = or_give_up(state.and_then([&](auto) { return keeper.keep_name(*entry); }));
   if (kept && !id->is_none()) kept = past_->records.before_name_change();
   return kept ? inner_.linkat(from_dir, from, to_dir, to, flags) : failed_with(kept.error());
 }
@@ -108,9 +109,10 @@ Result<void> KeepingDisk::remove(Keeper& keeper, const past::Entry& entry, const
   struct stat inode {};
   if (::fstatat(entry.dir, entry.name, &inode, AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
   const bool lives_on = !entry.is_directory() && inode.st_nlink > 1;
-  const auto need = lives_on || entry.is_directory() ? keeper.keep_state(id, entry.dir, entry.name) : keeper.need(id);
+  const auto need = lives_on || entry.is_directory() ? keeper.keep_state(entry.key(), entry.dir, entry.name)
+                                                     : keeper.need(entry.key());
   if (!need || lives_on) return or_give_up(need ? keeper.keep_track(entry) : fail(need.error())).and_then(run);
-  if (!need->is_old() || entry.is_directory()) return run().map([&] { keeper.forget_if_new(id); });
+  if (!need->is_old() || entry.is_directory()) return run().map([&] { keeper.forget_if_new(entry.key()); });
 
   const std::string transit = Keeper::transit_path(id, KeepingScope::is_move());
   auto held = KeepingScope::check_room().and_then([&] { return past_->records.before_name_change(); });
@@ -171,7 +173,9 @@ int KeepingDisk::change_state(int at, const char* path, bool is_visible, const C
   if (!id) return failed_with(id.error());
   if (is_kept_id(*id)) return 0;
   if (id->is_none() || !is_visible) return call();
-  const auto kept = or_give_up(without_value(Keeper(*past_, {*id}).keep_state(*id, at, path)));
+  const auto key = RecordKey::of_inode(*id, at, path);
+  if (!key) return failed_with(key.error());
+  const auto kept = or_give_up(without_value(Keeper(*past_, {*id}).keep_state(*key, at, path)));
   if (!kept) return kept.error().code == wire::kStaleHandle ? 0 : failed_with(kept.error());
   return call();
 }
@@ -200,7 +204,8 @@ int KeepingDisk::setxattrat(int at, const char* path, const char* name, std::spa
   if (is_kept_id(id)) return failed_with(Error(EINVAL));
   if (past::find_id(at, path) == id) return call();
   const DiskScope below(&inner_);
-  const auto kept = or_give_up(Keeper(*past_, {id}).note_new(id));
+  const auto key = RecordKey::of_inode(id, at, path);
+  const auto kept = key ? or_give_up(Keeper(*past_, {id}).note_new(*key)) : fail(key.error());
   return kept ? call() : failed_with(kept.error());
 }
 

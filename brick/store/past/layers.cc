@@ -16,8 +16,6 @@
 namespace voldfs::store::past {
 namespace {
 
-constexpr char kXattrUsage[] = "trusted.voldfs.usage";
-
 // Nobody knows which of the layers were whole. They are listed, so that an administrator decides when they go.
 SnapshotList list_of_orphans(const LayerSet& set) {
   SnapshotList list{set.newest() + 1, set.newest()};

@@ -29,12 +29,12 @@ Result<void> each_name(int dir, const std::string& folder, const std::function<v
 
 // From where on the records do not tell what has changed between the two snapshots. 0 if the brick or the id's inode
 // has come or moved, and otherwise a file's least size.
-Result<uint64_t> recorded_below(const Past& past, const wire::SnapshotReadBody& query, const Id& id) {
+Result<uint64_t> recorded_below(const Past& past, const wire::SnapshotReadBody& query, const RecordKey& key) {
   const std::vector<uint32_t> layers = newest_first(past, query.snapshot, query.until);
   if (layers.empty() || layers.back() != query.snapshot) return 0;
   uint64_t limit = UINT64_MAX;
   for (const uint32_t layer : layers) {
-    const RecordPaths paths(layer, id);
+    const RecordPaths paths(layer, key);
     const auto value = read_value(past.dot, paths.state());
     const auto is_gone = value ? exists_at(past.dot, paths.gone().c_str()) : fail(value.error());
     if (!is_gone) return fail(is_gone.error());
@@ -60,7 +60,8 @@ Result<Page<std::set<std::string>>> list_names(Past& past, Directories& director
     for (bytes += name.size() + 1; bytes > wire::kDataMax; page.has_more = true)
       bytes -= page.items.extract(std::prev(page.items.end())).value().size() + 1;
   };
-  const auto recorded = past.ids.read(query.dir, [&] { return recorded_below(past, query, query.dir); });
+  const RecordKey key = RecordKey::directory(query.dir);
+  const auto recorded = past.ids.read(query.dir, [&] { return recorded_below(past, query, key); });
   if (!recorded) return fail(recorded.error());
   const bool lists_all = *recorded == 0;
   Result<void> done;
@@ -68,9 +69,9 @@ Result<Page<std::set<std::string>>> list_names(Past& past, Directories& director
     done = each_name((*live)->fd(), ".", take);
   else if (!live && live.error().is_errno()) done = fail(live.error());
   for (const uint32_t layer : newest_first(past, query.snapshot, lists_all ? UINT32_MAX : query.until))
-    if (done) done = each_name(past.dot, RecordPaths(layer, query.dir).names(), take);
+    if (done) done = each_name(past.dot, RecordPaths(layer, key).names(), take);
   for (const uint32_t layer : {query.snapshot, query.until})
-    if (done) done = each_name(past.dot, RecordPaths(layer, query.dir).settled(), take);
+    if (done) done = each_name(past.dot, RecordPaths(layer, key).settled(), take);
   return done.map([&] { return std::move(page); });
 }
 
@@ -94,15 +95,15 @@ Result<Page<std::set<Id>>> list_changes(Past& past, const wire::SnapshotReadBody
 }
 
 Result<Page<std::vector<wire::Range>>> list_changed_ranges(Past& past, const wire::SnapshotReadBody& query) {
-  const Id& id = query.object.id;
+  const RecordKey key = RecordKey::file(query.object.id);
   std::set<uint64_t> pieces;
   for (const uint32_t layer : newest_first(past, query.snapshot, query.until)) {
-    const auto more = list_pieces(past.dot, {layer, id}, query.offset / kPieceBytes, kPageItemsMax + 1);
+    const auto more = list_pieces(past.dot, {layer, key}, query.offset / kPieceBytes, kPageItemsMax + 1);
     if (!more) return fail(more.error());
     pieces.insert(more->begin(), more->end());
     while (pieces.size() > kPageItemsMax + 1) pieces.erase(std::prev(pieces.end()));
   }
-  const auto limit = past.ids.read(id, [&] { return recorded_below(past, query, id); });
+  const auto limit = past.ids.read(key.id, [&] { return recorded_below(past, query, key); });
   if (!limit) return fail(limit.error());
   std::erase_if(pieces, [&](uint64_t piece) { return piece * kPieceBytes >= *limit; });
   Page<std::vector<wire::Range>> page{.has_more = pieces.size() > kPageItemsMax};

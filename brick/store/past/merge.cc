@@ -18,8 +18,12 @@ constexpr size_t kMergedRecordsMax = 64;  // under one hold of the id's lock
 class IdMerge {
  public:
   // `into`: null if no snapshot needs anything of the layer.
-  IdMerge(Past& past, const Id& id, Layer& from, Layer* into)
-      : past_(past), from_(from), into_(into), own_(from.number, id), older_(into != nullptr ? into->number : 0, id) {}
+  IdMerge(Past& past, const RecordKey& key, Layer& from, Layer* into)
+      : past_(past),
+        from_(from),
+        into_(into),
+        own_(from.number, key),
+        older_(into != nullptr ? into->number : 0, key) {}
 
   // True: the id has no record left.
   Result<bool> step() {
@@ -134,11 +138,11 @@ class IdMerge {
 };
 
 // True: the id has no record left in the layer.
-Result<bool> merge_some(Past& past, Layer& layer, const Id& id) {
-  const IdLocks::Guard guard(past.ids, {id});
+Result<bool> merge_some(Past& past, Layer& layer, const RecordKey& key) {
+  const IdLocks::Guard guard(past.ids, {key.id});
   const auto set = past.layers.now();
   const LayerSpan older = set->open(layer.number);
-  const auto is_done = IdMerge(past, id, layer, older.empty() ? nullptr : older.back().get()).step();
+  const auto is_done = IdMerge(past, key, layer, older.empty() ? nullptr : older.back().get()).step();
   past.records.note_record();
   if (is_done || older.empty() || is_done.error().code != EBADMSG) return is_done;
   return past.layers.mark_broken(layer.number, is_done.error()).map([] { return false; });
@@ -147,16 +151,16 @@ Result<bool> merge_some(Past& past, Layer& layer, const Id& id) {
 Result<void> merge_bucket(Past& past, Layer& layer, uint8_t bucket, const RunStep& run, const std::stop_token& stop) {
   const std::string path = bucket_path(layer.number, bucket);
   if (auto vouched = disk().vouch(past.dot, path.c_str(), nullptr); !vouched) return vouched;
-  std::set<Id> ids;
+  std::set<RecordKey> keys;
   Result<void> merged = each_entry(past.dot, path.c_str(), [&](const dirent& entry) {
-    if (const auto id = id_of_record(entry.d_name)) ids.insert(*id);
+    if (const auto key = RecordKey::of_record(entry.d_name)) keys.insert(*key);
     return true;
   });
   if (!merged) return unless_absent(merged);
-  for (const Id& id : ids) {
+  for (const RecordKey& key : keys) {
     for (bool is_done = false; !is_done;) {
       if (stop.stop_requested()) return fail(ECANCELED);
-      const auto step = [&] { return merge_some(past, layer, id).map([&](bool is_all) { is_done = is_all; }); };
+      const auto step = [&] { return merge_some(past, layer, key).map([&](bool is_all) { is_done = is_all; }); };
       if (auto stepped = run(bucket / 256.0, step); !stepped) merged = stepped, is_done = true;
     }
   }

@@ -87,7 +87,7 @@ bool follows_kept_pieces(const Past& past, const Need& need, uint64_t number) {
 // The pieces that are missing in the span where the loss begins.
 Result<Copy> plan_copy(Past& past, const Loss& loss) {
   Keeper keeper(past, {loss.id});
-  const auto need = keeper.keep_state(loss.id, loss.fd);
+  const auto need = keeper.keep_state(RecordKey::file(loss.id), loss.fd);
   if (!need) return fail(need.error());
   if (loss.begin >= std::min(loss.end, need->size)) return Copy{};
   const auto limit = limit_of(past, *need);
@@ -107,7 +107,7 @@ Result<Copy> plan_copy(Past& past, const Loss& loss) {
 Result<bool> publish(Past& past, Copy copy) {
   const std::string path = tmp_path(copy.name());
   const Keeper keeper(past, {copy.id});
-  const auto need = keeper.need(copy.id);
+  const auto need = keeper.need(RecordKey::file(copy.id));
   if (!need) return fail(need.error());
   const bool is_current = !need->is_old() || copy.layer >= keeper.set().open().front()->number;
   const auto limit = is_current ? limit_of(past, *need) : 0;
@@ -228,7 +228,7 @@ Result<uint64_t> keep_first_span(Past& past, const Loss& loss) {
 
 // It counts without the id's lock, and only on a disk that cannot take the whole range.
 Result<void> check_room_for_erasure(Past& past, const Loss& loss) {
-  const auto need = Keeper(past, {loss.id}).keep_state(loss.id, loss.fd);
+  const auto need = Keeper(past, {loss.id}).keep_state(RecordKey::file(loss.id), loss.fd);
   const auto limit = need ? limit_of(past, *need) : fail(need.error());
   if (!limit) return fail(limit.error());
   const uint64_t end = std::min(loss.end, *limit);

@@ -83,6 +83,18 @@ std::optional<uint64_t> parse_number(std::string_view decimal) {
   return std::to_string(number) == decimal ? std::optional(number) : std::nullopt;
 }
 
+Result<RecordKey> RecordKey::of_inode(const Id& id, int at, const char* path) {
+  struct stat status {};
+  if (::fstatat(at, path, &status, AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) != 0) return fail_errno();
+  return RecordKey{id, S_ISDIR(status.st_mode)};
+}
+
+std::optional<RecordKey> RecordKey::of_record(std::string_view name) {
+  const auto id = id_of_record(name);
+  if (!id) return std::nullopt;
+  return RecordKey{*id, name.starts_with(directory(*id).name())};
+}
+
 // Most files have one piece, and so need no folders.
 std::string RecordPaths::piece(uint64_t number) const {
   if (number == 0) return state_ + ".0";

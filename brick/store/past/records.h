@@ -13,6 +13,7 @@
 namespace voldfs::store::past {
 
 inline constexpr char kFolder[] = "past", kTmpFolder[] = "past/tmp";
+inline constexpr char kXattrUsage[] = "trusted.voldfs.usage";  // of a layer
 inline constexpr uint64_t kPieceBytes = uint64_t{256} << 10;
 // The pieces within one span may be links of one file, in which each has its offset from the span's start.
 inline constexpr uint64_t kSpanPieces = 64, kSpanBytes = kSpanPieces * kPieceBytes;
@@ -27,12 +28,26 @@ std::optional<uint64_t> parse_number(std::string_view decimal);
 // The id that the name of a bucket's entry begins with.
 inline std::optional<Id> id_of_record(std::string_view name) { return Id::parse(name.substr(0, 2 * sizeof(Id))); }
 
-// The records of one id in one layer.
+// Whose records they are. A client chooses the ids of its directories, and must not reach a file's records by that.
+struct RecordKey {
+  Id id{};
+  bool is_directory = false;
+
+  static RecordKey file(const Id& id) { return {id, false}; }  // of any other type
+  static RecordKey directory(const Id& id) { return {id, true}; }
+  // For the type of `path` in `at`, or of `at` if the path is empty.
+  static Result<RecordKey> of_inode(const Id& id, int at, const char* path);
+  static std::optional<RecordKey> of_record(std::string_view name);
+  std::string name() const { return is_directory ? id.hex() + ".dir" : id.hex(); }
+  auto operator<=>(const RecordKey&) const = default;
+};
+
+// The records of one key in one layer.
 class RecordPaths {
  public:
   static constexpr char kHandleSuffix[] = ".at", kSettledSuffix[] = ".settled";
 
-  RecordPaths(uint32_t layer, const Id& id) : state_(bucket_path(layer, id.bytes[0]) + '/' + id.hex()) {}
+  RecordPaths(uint32_t layer, const RecordKey& key) : state_(bucket_path(layer, key.id.bytes[0]) + '/' + key.name()) {}
 
   const std::string& state() const { return state_; }
   std::string gone() const { return state_ + ".gone"; }

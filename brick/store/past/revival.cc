@@ -26,7 +26,7 @@ Result<Grave> find_grave(const Past& past, uint32_t snapshot, const Id& id) {
   if (set->open().empty() || set->list.is_broken(snapshot)) return fail(ENOENT);
   const LayerSpan layers = set->between(snapshot);
   for (size_t at = layers.size(); at-- > 0;) {
-    const RecordPaths paths(layers[at]->number, id);
+    const RecordPaths paths(layers[at]->number, RecordKey::file(id));
     Grave grave{layers[at], {}};
     if (::fstatat(past.dot, paths.gone().c_str(), &grave.status, AT_SYMLINK_NOFOLLOW) == 0) {
       if (!S_ISREG(grave.status.st_mode) || find_id(past.dot, paths.gone().c_str()) != kRemovedId) break;
@@ -47,7 +47,7 @@ Result<void> exhume(Past& past, uint32_t snapshot, const Id& id) {
   const auto grave = find_grave(past, snapshot, id);  // a merge may have moved it
   const auto handle = grave ? past.handles.make(grave->file.get(), id, wire::ObjectType::kFile) : fail(grave.error());
   if (!handle) return fail(handle.error());
-  const RecordPaths paths(grave->layer->number, id);
+  const RecordPaths paths(grave->layer->number, RecordKey::file(id));
   if (auto noted = past.records.replace(paths.handle(), encode_handle(*handle)); !noted) return noted;
   if (disk().renameat(past.dot, paths.gone().c_str(), past.dot, Keeper::transit_path(id, false).c_str()) != 0)
     return fail_errno();

@@ -51,7 +51,8 @@ Result<void> open_layer(Past& past, Store& store, uint32_t number, std::span<con
   for (const TxnValue& txn : unsettled) {
     wire::Link next = txn.record.kind == wire::TxnKind::kExchange ? txn.record.replaced : wire::Link{};
     next.state = wire::LinkState::kCommitted;
-    const std::string path = RecordPaths(number, txn.record.from.dir).settled() + '/' + txn.old_name;
+    const std::string path =
+        RecordPaths(number, RecordKey::directory(txn.record.from.dir)).settled() + '/' + txn.old_name;
     if (auto put = past.records.put(**layer, path, encode_occupant(next)); !put) return put;
   }
   return {};

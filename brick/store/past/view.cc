@@ -9,12 +9,14 @@
 namespace voldfs::store::past {
 namespace {
 
-// None: there is no such entry, or it is another inode.
+// None: there is no such entry, or it is another file or a directory.
 Result<unique_fd> open_if_id(int dir, const std::string& path, const std::function<bool(const Id&)>& is_wanted) {
   unique_fd fd(::openat(dir, path.c_str(), O_PATH | O_NOFOLLOW | O_CLOEXEC));
   if (!fd) return errno == ENOENT ? Result<unique_fd>() : fail_errno();
   if (is_withheld(fd.get())) return fail(EIO);
-  return find_id(fd.get()).map([&](const Id& id) { return is_wanted(id) ? std::move(fd) : unique_fd(); });
+  const auto key = find_id(fd.get()).and_then([&](const Id& id) { return RecordKey::of_inode(id, fd.get(), ""); });
+  if (!key) return fail(key.error());
+  return !key->is_directory && is_wanted(key->id) ? std::move(fd) : unique_fd();
 }
 
 }  // namespace
@@ -48,13 +50,13 @@ Result<void> View::check() const {
   return !checked || set->list.is_broken(snapshot_) ? fail(EIO) : Result<void>();
 }
 
-Result<View::History> View::history(const Id& id) const {
+Result<View::History> View::history(const RecordKey& key) const {
   History history;
   const auto set = past_.layers.now();
   for (const auto& layer : set->between(snapshot_)) {
-    for (const std::string& folder : {layer_path(layer->number), bucket_path(layer->number, id.bytes[0])})
+    for (const std::string& folder : {layer_path(layer->number), bucket_path(layer->number, key.id.bytes[0])})
       if (auto vouched = disk().vouch(past_.dot, folder.c_str(), nullptr); !vouched) return fail(vouched.error());
-    const RecordPaths& paths = history.layers.emplace_back(layer->number, id);
+    const RecordPaths& paths = history.layers.emplace_back(layer->number, key);
     const auto value = read_value(past_.dot, paths.state());
     const auto is_gone = value ? exists_at(past_.dot, paths.gone().c_str()) : fail(value.error());
     if (!is_gone) return fail(is_gone.error());
@@ -101,25 +103,37 @@ Result<unique_fd> View::find_file(const History& history, const Subject& file, c
   return fd;
 }
 
-Result<State> View::state(const Subject& subject) const {
-  const Id& id = subject.ref.id;
-  const bool is_named = !subject.dir.is_none();
-  const auto dir = live_directory(is_named ? subject.dir : id);
+Result<State> View::directory_state(const Id& id) const {
+  const auto dir = live_directory(id);
   return past_.ids.read(id, [&]() -> Result<State> {
-    auto known = history(id);
+    auto known = history(RecordKey::directory(id));
+    if (!known) return fail(known.error());
+    if (!known->changes.empty()) return std::move(known->changes.front().state);
+    if (known->has_ended || (dir && !*dir)) return fail(ENOENT);
+    auto state = dir ? State::of_inode((*dir)->fd()) : fail(dir.error());
+    if (state && state->attr.nlink == 0) return fail(ENOENT);
+    if (state) state->find_place((*dir)->fd());
+    return state;
+  });
+}
+
+Result<State> View::file_state(const Subject& file) const {
+  const auto dir = live_directory(file.dir);
+  return past_.ids.read(file.ref.id, [&]() -> Result<State> {
+    auto known = history(RecordKey::file(file.ref.id));
     if (!known) return fail(known.error());
     if (!known->changes.empty()) return std::move(known->changes.front().state);
     if (known->has_ended && !known->is_gone) return fail(ENOENT);
-    if (!is_named && !known->has_ended && (!dir || *dir)) {
-      auto state = dir ? State::of_inode((*dir)->fd()) : fail(dir.error());
-      if (state && state->attr.nlink == 0) return fail(ENOENT);
-      if (state) state->find_place((*dir)->fd());
-      return state;
-    }
-    const auto fd = find_file(*known, subject, is_named ? dir : DirectoryPtr());
-    if (!fd || !*fd) return fd ? fail(is_named ? EIO : ENOENT) : fail(fd.error());
+    const auto fd = find_file(*known, file, dir);
+    if (!fd || !*fd) return fd ? fail(file.dir.is_none() ? ENOENT : EIO) : fail(fd.error());
     return State::of_inode(fd->get());
   });
+}
+
+Result<State> View::state(const Subject& subject) const {
+  auto state = subject.dir.is_none() ? directory_state(subject.ref.id) : fail(ENOENT);
+  if (state || state.error().code != ENOENT) return state;
+  return file_state(subject);
 }
 
 Result<wire::SnapshotEntry> View::describe(const Id& id, const State& state) {
@@ -137,9 +151,9 @@ Result<wire::SnapshotEntry> View::describe(const Id& id, const State& state) {
 }
 
 Result<wire::Link> View::occupant(const Id& dir, const Result<DirectoryPtr>& live, const std::string& name) const {
-  const auto known = history(dir);
+  const auto known = history(RecordKey::directory(dir));
   if (!known) return fail(known.error());
-  std::vector<std::string> folders{RecordPaths(snapshot_, dir).settled()};
+  std::vector<std::string> folders{RecordPaths(snapshot_, RecordKey::directory(dir)).settled()};
   for (const History::Change& change : known->changes) folders.push_back(change.paths.names());
   for (std::string& path : folders) {
     if (auto vouched = disk().vouch(past_.dot, path.c_str(), nullptr); !vouched) return fail(vouched.error());
@@ -162,7 +176,7 @@ Result<wire::SnapshotEntry> View::lookup(const Id& dir, const std::string& name)
   if (!stub.brick.is_none()) return stub;
   const bool is_directory = found->type == wire::ObjectType::kDirectory;
   // ENOENT: another program's entry has been adopted since.
-  const auto then = state({{id, {}}, is_directory ? Id{} : dir, name});
+  const auto then = is_directory ? directory_state(id) : file_state({{id, {}}, dir, name});
   auto entry = then ? describe(id, *then) : fail(then.error());
   if (!entry || !is_directory || (entry->dir.role & wire::kRoleHome)) return entry;
   const auto mark = then->name_mark.empty() ? Leaving{} : decode_leaving(then->name_mark);
@@ -173,7 +187,7 @@ Result<wire::SnapshotEntry> View::lookup(const Id& dir, const std::string& name)
 }
 
 Result<View::Contents> View::contents(const Subject& file, const Result<DirectoryPtr>& dir) const {
-  auto known = history(file.ref.id);
+  auto known = history(RecordKey::file(file.ref.id));
   if (!known) return fail(known.error());
   const auto found = find_file(*known, file, dir);
   const auto attr = found && *found ? get_attr(found->get()) : fail(EIO);

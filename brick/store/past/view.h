@@ -37,9 +37,11 @@ class View {
   struct History;
   struct Contents;
 
-  Result<History> history(const Id& id) const;
+  Result<History> history(const RecordKey& key) const;
   Result<DirectoryPtr> live_directory(const Id& id) const;
   Result<unique_fd> find_file(const History& history, const Subject& file, const Result<DirectoryPtr>& dir) const;
+  Result<State> directory_state(const Id& id) const;
+  Result<State> file_state(const Subject& file) const;
   Result<Contents> contents(const Subject& file, const Result<DirectoryPtr>& dir) const;
   Result<void> read_piece(const Contents& file, uint64_t offset, std::span<std::byte> out) const;
   Result<wire::Link> occupant(const Id& dir, const Result<DirectoryPtr>& live, const std::string& name) const;

@@ -17,6 +17,7 @@ namespace {
 // removed.
 class SnapshotCheckTest : public CheckedVolume {
  protected:
+  using Key = store::past::RecordKey;
   using Paths = store::past::RecordPaths;
 
   SnapshotCheckTest() {
@@ -25,15 +26,15 @@ class SnapshotCheckTest : public CheckedVolume {
         std::filesystem::create_directories(in_dot(folder, ordinal));
       save_list(ordinal);
     }
-    const std::string kept = prepared(Paths(2, file_).gone());
+    const std::string kept = prepared(Paths(2, Key::file(file_)).gone());
     make_file(kept, "later", store::kRemovedId);
-    put(Paths(1, file_).state(), state_of(kept));
-    std::ofstream(prepared(Paths(1, file_).piece(0))) << "first";
-    put(Paths(2, dir_).state(), state_of(at_home_));
+    put(Paths(1, Key::file(file_)).state(), state_of(kept));
+    std::ofstream(prepared(Paths(1, Key::file(file_)).piece(0))) << "first";
+    put(Paths(2, Key::directory(dir_)).state(), state_of(at_home_));
     wire::Link occupant{};
     occupant.object = file_, occupant.type = wire::ObjectType::kFile;
-    put(Paths(2, dir_).names() + "/old", store::past::encode_occupant(occupant));
-    put(Paths(2, dir_).names() + "/new", {});
+    put(Paths(2, Key::directory(dir_)).names() + "/old", store::past::encode_occupant(occupant));
+    put(Paths(2, Key::directory(dir_)).names() + "/new", {});
   }
 
   std::string in_dot(const std::string& name, uint16_t ordinal) const { return path(ordinal) + "/.voldfs/" + name; }
@@ -71,10 +72,10 @@ class SnapshotCheckTest : public CheckedVolume {
 };
 
 TEST_F(SnapshotCheckTest, Check_SoundLayers_FindsNothing) {
-  put(Paths(2, dir_).gone(), {});
-  put(Paths(2, Id::random()).state(), {});
-  put(Paths(1, file_).cut(), store::Bytes(sizeof(uint64_t)));
-  put(Paths(1, file_).piece(5000), {});
+  put(Paths(2, Key::directory(dir_)).gone(), {});
+  put(Paths(2, Key::file(Id::random())).state(), {});
+  put(Paths(1, Key::file(file_)).cut(), store::Bytes(sizeof(uint64_t)));
+  put(Paths(1, Key::file(file_)).piece(5000), {});
   EXPECT_EQ(to_text(check()), to_text({}));
 }
 
@@ -110,10 +111,10 @@ TEST_F(SnapshotCheckTest, Check_TwoSnapshotsWithOneNumber_IsAnError) {
 }
 
 TEST_F(SnapshotCheckTest, Check_MalformedRecords_AreErrors) {
-  const Paths file(1, file_), dir(2, dir_);
-  for (const std::string& record :
-       {Paths(1, dir_).state(), file.handle(), file.cut(), file.pieces(), file.pieces() + "/7/1", file.state() + ".x",
-        dir.names() + "/x", dir.settled() + "/x", std::string("past/1/x"), "past/1/xx/" + file_.hex()}) {
+  const Paths file(1, Key::file(file_)), dir(2, Key::directory(dir_));
+  for (const std::string& record : {Paths(1, Key::directory(dir_)).state(), file.handle(), file.cut(), file.pieces(),
+                                    file.pieces() + "/7/1", file.state() + ".x", dir.names() + "/x",
+                                    dir.settled() + "/x", std::string("past/1/x"), "past/1/xx/" + file_.hex()}) {
     SCOPED_TRACE(record);
     put(record, garbage_);
     expect_error("snapshot-record");
@@ -122,17 +123,17 @@ TEST_F(SnapshotCheckTest, Check_MalformedRecords_AreErrors) {
 }
 
 TEST_F(SnapshotCheckTest, Check_PieceWithoutItsState_IsAnError) {
-  erase(Paths(1, file_).state());
+  erase(Paths(1, Key::file(file_)).state());
   expect_error("snapshot-state");
 }
 
 TEST_F(SnapshotCheckTest, Check_KeptInodeWithoutItsMark_IsAnError) {
-  put(Paths(2, file_).gone(), {});
+  put(Paths(2, Key::file(file_)).gone(), {});
   expect_error("snapshot-inode");
 }
 
 TEST_F(SnapshotCheckTest, Check_KeptInodeIsMissing_ItsRecordsDangleUnlessItIsOnItsWay) {
-  erase(Paths(2, file_).gone());
+  erase(Paths(2, Key::file(file_)).gone());
   expect_error("snapshot-dangling");
   EXPECT_EQ(check().size(), 2U);
   make_file(prepared("past/tmp/" + file_.hex() + ".removed"), "later", file_);
@@ -142,17 +143,18 @@ TEST_F(SnapshotCheckTest, Check_KeptInodeIsMissing_ItsRecordsDangleUnlessItIsOnI
 TEST_F(SnapshotCheckTest, Check_HalfMergedLayer_IsANote) {
   list_.snapshots.pop_back();
   save_list(home_), save_list(other_);
-  std::filesystem::rename(in_dot(Paths(2, file_).gone(), home_), prepared(Paths(1, file_).gone()));
+  std::filesystem::rename(in_dot(Paths(2, Key::file(file_)).gone(), home_),
+                          prepared(Paths(1, Key::file(file_)).gone()));
   expect(Severity::kNote, "snapshot-unlisted");
 }
 
 TEST_F(SnapshotCheckTest, Check_LostPiece_IsANote) {
-  put(Paths(1, file_).piece(1), garbage_);
+  put(Paths(1, Key::file(file_)).piece(1), garbage_);
   expect(Severity::kNote, "snapshot-piece");
 }
 
 TEST_F(SnapshotCheckTest, Compare_OtherBytesInAPiece_Differ) {
-  const std::string piece = Paths(1, file_).piece(0);
+  const std::string piece = Paths(1, Key::file(file_)).piece(0);
   std::filesystem::create_directories(std::filesystem::path(in_dot(piece, other_)).parent_path());
   std::ofstream(in_dot(piece, other_)) << "firsT";
   const Findings findings = compare_trees(path(home_), path(other_));
@@ -195,7 +197,7 @@ TEST_F(SnapshotCheckTest, Repair_ListCannotBeChanged_LeavesTheNames) {
 }
 
 TEST_F(SnapshotCheckTest, Repair_OfADamagedLayer_SparesLaterSnapshots) {
-  put(Paths(1, file_).state(), garbage_);
+  put(Paths(1, Key::file(file_)).state(), garbage_);
   EXPECT_FALSE(is_repaired(Snapshots::kSpare));
   EXPECT_TRUE(is_repaired(Snapshots::kMayBreak));
   expect_broken_through(1);

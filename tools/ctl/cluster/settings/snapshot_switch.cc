@@ -19,7 +19,7 @@ constexpr int64_t kGuardWaitMs = 15'000, kAskGuardMs = 2'000;
 constexpr std::chrono::milliseconds kGuardPoll{50};
 constexpr const char* kSnapshotsLockOut =
     "This turns on the volume's snapshots, for good. Then no older voldmgmt can join the cluster, and no older "
-    "voldbrick can serve the volume. Older mounts go on, without .snaps. Do you want to continue?";
+    "voldbrick can serve the volume. Older mounts go on, without .snaps, but cannot make files whose brick is full or leaving. Do you want to continue?";
 
 // A brick reads the key when it takes the map, but a mount may bring the map before voldmgmt has written the key.
 bool is_guarded(const mgmt::Volume& volume, const mgmt::BrickInstance& brick) {
