@@ -200,6 +200,15 @@ TEST_F(SnapshotControl, Schedule_RunsAtTheHomeAndSparesManualSnapshots) {
   EXPECT_EQ(status::Brick::from_wire(cluster_.brick(3).status()).clients->size(), 1U);
 }
 
+TEST_F(SnapshotControl, Schedule_AfterARestore_DeletesNothingUntilItsUndoHasGone) {
+  ASSERT_EQ(take(dht::kUndoSnapshotName), "");
+  const auto home = agent_of(1);
+  set_option(kSnapshotKeepOption, "1x1s");
+  ASSERT_TRUE(eventually([&] { return report(1).list.size() >= 4; }));
+  ASSERT_EQ(error_of(dht::delete_snapshot(*volume_, dht::kUndoSnapshotName)), "");
+  EXPECT_TRUE(eventually([&] { return report(1).list.size() == 1; }));
+}
+
 class SnapshotControlSlow : public SnapshotControl {
  protected:
   SnapshotControlSlow() : SnapshotControl({.bricks = 1}) {}

@@ -162,6 +162,39 @@ TEST(RestoreCases, Restore_ThatCannotBeDone_ChangesNothing) {
   EXPECT_THAT(refusal_of_restore(site, snapshot), testing::HasSubstr("has been deleted"));
 }
 
+TEST(RestoreCases, File_ThatIsWrittenAfterTheRestoreHasBegun_IsLeftAlone) {
+  RestoreSite site({.bricks = 1});
+  site.run("echo 1 >old");
+  const auto snapshot = site.take();
+  for (const std::string name : {"old", "new"}) {
+    site.run("echo 2 >" + name);
+    const auto write_once = [&, is_done = false](const dht::RestoreProgress&) mutable {
+      if (!std::exchange(is_done, true)) site.run("echo late >>" + name);
+      return true;
+    };
+    const auto result = site.try_restore(snapshot, {.progress = write_once});
+    ASSERT_FALSE(result);
+    EXPECT_THAT(result.error(), testing::HasSubstr("/" + name + ": it has changed meanwhile"));
+    EXPECT_EQ(site.run("cat " + name), "2\nlate\n");
+  }
+}
+
+TEST(RestoreCases, Files_ThatMoversHaveTakenOverTcp_ComeBack) {
+  RestoreSite site;
+  site.run("for f in $(seq 50); do echo $f >$f; done");
+  const Manifest expected = manifest_of(site.root);
+  const auto snapshot = site.take();
+  site.servers.site().change_map([](dht::VolumeMap& map) {
+    for (dht::BrickEntry& brick : map.bricks) brick.unix_socket.clear();
+  });
+  site.servers.grow();
+  site.servers.await_rebalance();
+  EXPECT_NE(site.run("cat " + site.servers.disk({.brick = 2}).string() + "/*"), "");
+  site.run("rm *");
+  site.restore(snapshot);
+  EXPECT_EQ(mismatches(manifest_of(site.root), expected), "");
+}
+
 TEST(RestoreCasesSlow, RemovedTree_OfMoreFilesThanAPageHas_ComesBack) {
   RestoreSite site({.bricks = 1});
   site.run("mkdir d; cd d; seq -f %0100g 17000 | xargs touch");

@@ -18,7 +18,8 @@ namespace {
 constexpr int64_t kFirstSnapshotWaitMs = 5'000;  // for an election, or for the news that a file is closed
 constexpr std::chrono::milliseconds kFirstSnapshotPoll{100};
 constexpr const char* kSnapshotsBegin =
-    "This turns on the volume's snapshots, for good. It locks out older bricks and voldmgmt, and ends passthrough.";
+    "This turns on the volume's snapshots, for good. It locks out older bricks and voldmgmt, and ends passthrough. "
+    "Older mounts can no longer make files whose brick is full or leaving.";
 constexpr const char* kSnapshotCosts =
     "While a snapshot needs a file, rm and a rebalance free none of its room. First overwrites and truncations copy "
     "the old data. On a full disk they fail with ENOSPC, as can rm. A later chmod hides nothing in .snaps. See "
