@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "brick/base/config/keyring.h"
 #include "brick/base/config/secret_text.h"
 #include "brick/base/config/volume_options.h"
 #include "brick/client/brick_client.h"

@@ -39,7 +39,7 @@ struct RecordKey {
   static Result<RecordKey> of_inode(const Id& id, int at, const char* path);
   static std::optional<RecordKey> of_record(std::string_view name);
   std::string name() const { return is_directory ? id.hex() + ".dir" : id.hex(); }
-  auto operator<=>(const RecordKey&) const = default;
+  auto operator<=>(const RecordKey&) const = default;  // NOLINT(modernize-use-nullptr): a false finding
 };
 
 // The records of one key in one layer.
