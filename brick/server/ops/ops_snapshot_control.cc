@@ -1,3 +1,5 @@
+#include <fcntl.h>
+
 #include <thread>
 
 #include "brick/base/clock.h"

@@ -1,5 +1,7 @@
 #include "brick/store/past/keeper.h"
 
+#include <fcntl.h>
+
 #include "brick/base/disk/exists_at.h"
 #include "brick/store/disk/credentials.h"
 #include "brick/store/disk/kept_id.h"

@@ -1,5 +1,7 @@
 #include "brick/store/past/layers.h"
 
+#include <fcntl.h>
+
 #include <spdlog/spdlog.h>
 
 #include <algorithm>

@@ -1,5 +1,7 @@
 #include "brick/store/past/merge.h"
 
+#include <fcntl.h>
+
 #include <set>
 
 #include "brick/base/check.h"

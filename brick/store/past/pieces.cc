@@ -1,5 +1,7 @@
 #include "brick/store/past/pieces.h"
 
+#include <fcntl.h>
+
 #include <spdlog/spdlog.h>
 #include <xxhash.h>
 

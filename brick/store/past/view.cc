@@ -1,5 +1,7 @@
 #include "brick/store/past/view.h"
 
+#include <fcntl.h>
+
 #include "brick/base/disk/exists_at.h"
 #include "brick/base/disk/sparse_file.h"
 #include "brick/store/disk/attr.h"
