@@ -287,10 +287,10 @@ TEST_F(SnapshotCasesFaultSlow, OldData_IsUnreadableOnASecondary_ItGetsThePieceFr
   servers_->stop(spoilt);
   servers_->run_unmounted(spoilt, kSpoilMarkedBlock);
   servers_->restore();
-  const nlohmann::json view = set.status(set.primary()).at("view");
   ASSERT_EQ(put("file", std::string(3 * kPiece, 'n')), 0);
-  EXPECT_EQ(set.status(set.primary()).at("view"), view) << "it must stay in sync";
-  ASSERT_TRUE(set.await_swept()) << set.describe();
+  // It may leave the set for the repair of its file, but not for the piece.
+  ASSERT_TRUE(set.await_idle() && set.await_swept()) << set.describe();
+  EXPECT_THAT(volume().logs(), testing::Not(testing::ContainsRegex("update_(failed|refused)")));
   servers_->stop(servers_->primary(0));
   expect_all_exact();
 }
