@@ -7,8 +7,8 @@
 #include <string>
 #include <utility>
 
+#include "brick/base/range_set.h"
 #include "brick/replica/log/limits.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/region.h"
 
 namespace voldfs::replica {

@@ -1,10 +1,10 @@
 #pragma once
 
+#include "brick/base/range_set.h"
 #include "brick/replica/heal/heal_channel.h"
 #include "brick/replica/heal/heal_host.h"
 #include "brick/replica/heal/patch_pipeline.h"
 #include "brick/replica/heal/quarantine.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/tree/tree.h"
 
 namespace voldfs::replica {

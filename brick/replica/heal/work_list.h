@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "brick/base/range_set.h"
 #include "brick/base/result.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/region.h"
 #include "brick/replica/tree/tree.h"
 

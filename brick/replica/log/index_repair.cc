@@ -10,8 +10,8 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/range_set.h"
 #include "brick/replica/log/limits.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/log/varint.h"
 #include "brick/replica/util/checksummed_file.h"
 

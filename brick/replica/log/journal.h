@@ -9,11 +9,11 @@
 
 #include "brick/base/id.h"
 #include "brick/base/mutex.h"
+#include "brick/base/range_set.h"
 #include "brick/base/result.h"
 #include "brick/replica/log/history.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/inode_state.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/view/position.h"
 
 namespace voldfs::replica {

@@ -6,8 +6,8 @@
 
 #include "brick/base/disk/disk_health.h"
 #include "brick/base/disk/listing.h"
+#include "brick/base/range_set.h"
 #include "brick/replica/log/limits.h"
-#include "brick/replica/util/range_set.h"
 #include "brick/replica/tree/ctime_table.h"
 #include "brick/replica/tree/tree.h"
 #include "brick/store/disk/small_file.h"

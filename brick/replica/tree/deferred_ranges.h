@@ -7,8 +7,8 @@
 #include <utility>
 
 #include "brick/base/mutex.h"
+#include "brick/base/range_set.h"
 #include "brick/replica/tree/item.h"
-#include "brick/replica/util/range_set.h"
 
 namespace voldfs::replica {
 

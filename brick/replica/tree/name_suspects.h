@@ -4,9 +4,9 @@
 #include <utility>
 
 #include "brick/base/mutex.h"
+#include "brick/base/range_set.h"
 #include "brick/replica/tree/item.h"
 #include "brick/replica/tree/limits.h"
-#include "brick/replica/util/range_set.h"
 
 namespace voldfs::replica {
 

@@ -8,9 +8,9 @@
 
 #include "brick/base/id.h"
 #include "brick/base/mutex.h"
+#include "brick/base/range_set.h"
 #include "brick/base/result.h"
 #include "brick/replica/log/region.h"
-#include "brick/replica/util/range_set.h"
 
 namespace voldfs::replica {
 

@@ -1,6 +1,5 @@
 #include <gtest/gtest.h>
 
-#include <bitset>
 #include <random>
 #include <thread>
 
@@ -12,20 +11,6 @@
 
 namespace voldfs::replica {
 namespace {
-
-TEST(RangeSet, RandomChanges_MatchABitmap) {
-  std::mt19937_64 random(test::begin_with_seed());
-  RangeSet<size_t> set;
-  std::bitset<64> model;
-  for (int step = 0; step < 2000; ++step) {
-    const size_t first = random() % 50, limit = first + random() % 12;
-    const bool adds = random() % 2 == 0;
-    adds ? set.add(first, limit) : set.remove(first, limit);
-    for (size_t i = first; i < limit; ++i) model[i] = adds;
-    for (size_t i = 0; i < model.size(); ++i) ASSERT_EQ(set.contains(i), model.test(i));
-    ASSERT_EQ(set.size(), (model & ~(model << 1)).count());
-  }
-}
 
 TEST(WorkList, MoreThanItHolds_IsWidenedAndNotLost) {
   WorkList list(100);

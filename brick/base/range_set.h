@@ -7,7 +7,7 @@
 #include <optional>
 #include <utility>
 
-namespace voldfs::replica {
+namespace voldfs {
 
 // A set of half-open ranges. Those that touch are merged. Iteration gives (begin, end) in ascending order.
 template <class T>
@@ -76,4 +76,4 @@ class RangeSet {
   std::map<T, T> ranges_;
 };
 
-}  // namespace voldfs::replica
+}  // namespace voldfs
