@@ -11,7 +11,7 @@ set(excluded
   "*/DirectIoAtBrick.*Aligned_*" "*/DirectIoAtBrick.FlagIs*"
   # These change, fill or replace the disk of one brick by hand.
   "*Plain*Harm*" "*BrickBackup*" "*BrickDamage*" "*DamageNotice*" "*RefusedDisk*" "*ReserveFault*" "*VolumeSize*"
-  "FullDisk.*" "FullDiskFault.BrickBelow*" "FullDiskFault.Fallocate*" "FullDiskFault.*User*"
+  "FullDisk.*" "FullDiskFault.BrickBelow*" "FullDiskFault.Fallocate*" "FullDiskFault.Mapping*" "FullDiskFault.*User*"
   "*/NoIoUring.*" "SharedDescriptorsFault.*")
 set(quick "*/BrickRestartFault.Locks*Tcp" "All/Stress.*/Tcp")
 

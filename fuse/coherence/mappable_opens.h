@@ -1,10 +1,12 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 #include <mutex>
 #include <unordered_map>
 
 #include "dht/node/node.h"
+#include "fuse/coherence/page_writes.h"
 
 namespace voldfs::fuse {
 
@@ -15,23 +17,37 @@ class MappableOpens {
   // The node must live until the matching remove().
   void add(const dht::Node& node) {
     const std::lock_guard lock(mutex_);
-    ++opens_[&node];
+    ++files_[&node].opens;
   }
 
   // REQUIRES: an add() of the node that no remove() has matched yet.
   void remove(const dht::Node& node) {
     const std::lock_guard lock(mutex_);
-    if (--opens_.at(&node) == 0) opens_.erase(&node);
+    if (--files_.at(&node).opens == 0) files_.erase(&node);
   }
 
   [[nodiscard]] bool has(const dht::Node& node) const {
     const std::lock_guard lock(mutex_);
-    return opens_.contains(&node);
+    return files_.contains(&node);
+  }
+
+  // Null unless has(node). All callers get the same one for as long as that stays so.
+  [[nodiscard]] std::shared_ptr<PageWrites> page_writes(const dht::Node& node) {
+    const std::lock_guard lock(mutex_);
+    const auto file = files_.find(&node);
+    if (file == files_.end()) return nullptr;
+    if (!file->second.page_writes) file->second.page_writes = std::make_shared<PageWrites>();
+    return file->second.page_writes;
   }
 
  private:
+  struct File {
+    uint32_t opens = 0;
+    std::shared_ptr<PageWrites> page_writes;
+  };
+
   mutable std::mutex mutex_;
-  std::unordered_map<const dht::Node*, uint32_t> opens_;  // guarded by mutex_
+  std::unordered_map<const dht::Node*, File> files_;  // guarded by mutex_
 };
 
 }  // namespace voldfs::fuse

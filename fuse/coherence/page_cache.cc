@@ -89,9 +89,21 @@ Result<void> DirectIoPages::drop_now(const dht::Node& node, int64_t offset, size
   return link_.kernel.invalidate_inode(link_.number_of(node), offset, static_cast<int64_t>(size)).map([](bool) {});
 }
 
-Result<void> DirectIoPages::write_back(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size) {
-  if (!ignores_pages(kind) || !mappable_.has(node)) return {};
-  return drop_now(node, offset, size);
+Result<void> DirectIoPages::prepare(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size) {
+  const auto page_writes = is_coherent_ || kind.is_write_back ? nullptr : mappable_.page_writes(node);
+  if (!page_writes) return {};
+  if (kind.is_for_pages) page_writes->note_fetching(static_cast<uint64_t>(offset), size);
+  if (!ignores_pages(kind)) return {};
+  return drop_now(node, offset, size).map([&] { page_writes->await(static_cast<uint64_t>(offset), size); });
+}
+
+// An append needs no order: the kernel cuts a page that it writes at the size that it knows.
+Result<wire::WriteReply> DirectIoPages::write(const dht::Node& node, const IoKind& kind, uint64_t offset,
+                                              PageWrites::Bytes data, const PageWrites::Send& send) {
+  const bool needs_order = !is_coherent_ && (kind.is_write_back || (ignores_pages(kind) && !kind.appends));
+  const auto page_writes = needs_order ? mappable_.page_writes(node) : nullptr;
+  if (!page_writes) return send(offset, data);
+  return kind.is_write_back ? page_writes->write_back(offset, data, send) : page_writes->overwrite(offset, data, send);
 }
 
 void DirectIoPages::drop_stale(const dht::NodePtr& node, const IoKind& kind, int64_t offset,

@@ -5,6 +5,7 @@
 #include "dht/files/open_file.h"
 #include "fuse/coherence/kernel_caches.h"
 #include "fuse/coherence/mappable_opens.h"
+#include "fuse/coherence/page_writes.h"
 
 // Keeps the kernel's pages right across this mount's own opens and writes. Other mounts' changes are handled in
 // kernel_caches.h.
@@ -28,6 +29,7 @@ void will_change(dht::Node& node, uint64_t end);
 struct IoKind {
   bool of_direct_open;  // FOPEN_DIRECT_IO
   bool is_for_pages;    // it fills pages, or writes them
+  bool is_write_back;   // of pages that a mapping has changed
   bool appends;
 };
 
@@ -58,7 +60,10 @@ class DirectIoPages {
 
   // Call before a read or a write. Brings what mappings have stored in its range to the brick, where the kernel does
   // not. A size of 0 reaches to the file's end. ENOMEM: no other worker is left to write the pages.
-  Result<void> write_back(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size);
+  Result<void> prepare(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size);
+  // Makes a write by `send`, in such a way that no older page undoes it.
+  Result<wire::WriteReply> write(const dht::Node& node, const IoKind& kind, uint64_t offset, PageWrites::Bytes data,
+                                 const PageWrites::Send& send);
   // Call before the reply to a write. Drops the pages that it has made stale. `offset` is where the kernel believes the
   // data to be.
   void drop_stale(const dht::NodePtr& node, const IoKind& kind, int64_t offset, const wire::WriteReply& written);

@@ -2,6 +2,7 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <functional>
 
 #include "dht/files/open_file.h"
 #include "fuse/protocol/limits.h"
@@ -32,6 +33,7 @@ bool is_for_pages(const fuse_file_info& info) { return info.lock_owner == 0; }
 IoKind kind_of(const fuse_file_info& info) {
   return {.of_direct_open = file_handle(&info)->direct,
           .is_for_pages = is_for_pages(info),
+          .is_write_back = info.writepage != 0,
           .appends = (info.flags & O_APPEND) != 0};
 }
 
@@ -62,12 +64,27 @@ Result<wire::WriteReply> write_to(Request& request, const FileHandle& handle, of
   return written;
 }
 
+// For changed pages. The kernel takes a short write of them for a whole one (fs/fuse/file.c, fuse_writepage_end), so
+// the rest is sent until it is written or has its error.
+Result<wire::WriteReply> write_whole(Request& request, const FileHandle& handle, uint64_t offset,
+                                     std::span<const std::byte> data) {
+  wire::WriteReply all{};
+  all.offset = offset;
+  while (all.size < data.size()) {
+    const auto written = write_to(request, handle, static_cast<off_t>(offset + all.size), data.subspan(all.size), 0);
+    if (!written) return written;
+    if (written->size == 0) return fail(EIO);
+    all.size += written->size;
+  }
+  return all;
+}
+
 }  // namespace
 
 Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   const auto into = WorkerBuffers::current().payload().first(std::min(size, kPayloadMax));
   dht::Node& node = *file_handle(info)->file->node();
-  if (const auto stored = request.mount().direct_io->write_back(node, kind_of(*info), offset, size); !stored)
+  if (const auto stored = request.mount().direct_io->prepare(node, kind_of(*info), offset, size); !stored)
     return stored;
   dht::Caller caller = request.caller();
   // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
@@ -100,9 +117,15 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   const IoKind kind = kind_of(*info);
   const bool may_decline = direct_io.is_repeated_if_declined(kind);
   if (may_decline && appends) return request.reply_written(0);
-  if (const auto stored = direct_io.write_back(*node, kind, offset, appends ? 0 : size); !stored) return stored;
+  const bool reaches_end = appends && !kind.is_for_pages;
+  if (const auto stored = direct_io.prepare(*node, kind, offset, reaches_end ? 0 : size); !stored) return stored;
   will_write(*node, kind, static_cast<uint64_t>(offset) + size);
-  const auto written = write_to(request, handle, offset, std::as_bytes(std::span(data, size)), flags);
+  const auto send = [&](uint64_t at, std::span<const std::byte> part) {
+    return info->writepage ? write_whole(request, handle, at, part)
+                           : write_to(request, handle, static_cast<off_t>(at), part, flags);
+  };
+  const auto bytes = std::as_bytes(std::span(data, size));
+  const auto written = direct_io.write(*node, kind, static_cast<uint64_t>(offset), bytes, std::cref(send));
   if (flags & wire::kIoDirect) {
     const uint64_t end = static_cast<uint64_t>(offset) + size;
     if (written && written->size == size) handle.failed_write.note_written(end);

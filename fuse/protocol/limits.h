@@ -9,6 +9,9 @@ namespace voldfs::fuse {
 inline constexpr size_t kPayloadMax = 1u << 20;  // of one read, write or page of a directory
 inline constexpr unsigned kBackgroundMax = 256;  // read-ahead, asynchronous direct requests, mappings' pages in flight
 inline constexpr unsigned kReadaheadKib = 2048;  // two reads in flight, if the mount's sysfs file can be written
+// Overwrites of one file that a late page cannot undo (page_writes.h). The kernel has queued that page before it
+// sends the second of them, so the page's worker would have to stand still during all the others.
+inline constexpr size_t kOverwritesMax = 4'096;
 
 // Names in the kernel (name_table.h). Validity and margin together are the longest that a recall takes.
 inline constexpr int64_t kNameValidityMaxMs = 3'000;

@@ -1,5 +1,6 @@
 #include <fcntl.h>
 #include <gtest/gtest.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <sys/xattr.h>
@@ -89,6 +90,24 @@ void fill(const fs::path& brick) {
 void make_room(const fs::path& brick) {
   for (const auto& entry : fs::directory_iterator(brick / ".voldfs"))
     if (entry.path().filename().string().starts_with("fill")) fs::remove(entry.path());
+}
+
+// The kernel sends the pages in one request, and does not look at how much of it was written.
+TEST_F(FullDiskFault, MappingOfWhichOnlyTheStartFits_MsyncFails) {
+  constexpr size_t kMappedBytes = 64 << 10, kFreeBytes = 32 << 10;
+  MountedVolume volume(MountedVolume::Options{1, {"--min_free=0"}, {32}});
+  const unique_fd fd(::open((volume.mount("transport=tcp") / "f").c_str(), O_CREAT | O_RDWR, 0644));
+  ASSERT_EQ(fails(::ftruncate(fd.get(), kMappedBytes)), 0);
+  const fs::path spare = volume.brick_path(0) / ".voldfs/spare";
+  ASSERT_EQ(write_file(spare, kFreeBytes), 0);
+  fill(volume.brick_path(0));
+  fs::remove(spare);
+  ASSERT_EQ(fails(::syncfs(unique_fd(::open(volume.brick_path(0).c_str(), O_RDONLY)).get())), 0);
+  void* const mapping = ::mmap(nullptr, kMappedBytes, PROT_WRITE, MAP_SHARED, fd.get(), 0);
+  ASSERT_NE(mapping, MAP_FAILED);
+  std::memset(mapping, 'm', kMappedBytes);
+  EXPECT_EQ(fails(::msync(mapping, kMappedBytes, MS_SYNC)), ENOSPC);
+  ::munmap(mapping, kMappedBytes);
 }
 
 // Of both bricks, with all their replicas.
