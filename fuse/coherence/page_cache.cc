@@ -89,21 +89,29 @@ Result<void> DirectIoPages::drop_now(const dht::Node& node, int64_t offset, size
   return link_.kernel.invalidate_inode(link_.number_of(node), offset, static_cast<int64_t>(size)).map([](bool) {});
 }
 
-Result<void> DirectIoPages::prepare(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size) {
-  const auto page_writes = is_coherent_ || kind.is_write_back ? nullptr : mappable_.page_writes(node);
-  if (!page_writes) return {};
-  if (kind.is_for_pages) page_writes->note_fetching(static_cast<uint64_t>(offset), size);
-  if (!ignores_pages(kind)) return {};
-  return drop_now(node, offset, size).map([&] { page_writes->await(static_cast<uint64_t>(offset), size); });
+Result<void> DirectIoPages::write_back(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size) {
+  if (!ignores_pages(kind) || !mappable_.has(node)) return {};
+  return drop_now(node, offset, size);
 }
 
-// An append needs no order: the kernel cuts a page that it writes at the size that it knows.
+Result<size_t> DirectIoPages::read(const dht::Node& node, const IoKind& kind, uint64_t offset, size_t size,
+                                   const dht::Caller& caller, const PageWrites::Read& read) {
+  const auto page_writes = is_coherent_ ? nullptr : mappable_.page_writes(node);
+  if (!page_writes) return read();
+  if (kind.is_for_pages) return page_writes->fetch(offset, size, caller, read);
+  return ignores_pages(kind) ? page_writes->await(offset, size, caller).and_then(read) : read();
+}
+
 Result<wire::WriteReply> DirectIoPages::write(const dht::Node& node, const IoKind& kind, uint64_t offset,
-                                              PageWrites::Bytes data, const PageWrites::Send& send) {
-  const bool needs_order = !is_coherent_ && (kind.is_write_back || (ignores_pages(kind) && !kind.appends));
-  const auto page_writes = needs_order ? mappable_.page_writes(node) : nullptr;
+                                              PageWrites::Bytes data, const dht::Caller& caller,
+                                              const PageWrites::Send& send) {
+  const auto page_writes = is_coherent_ ? nullptr : mappable_.page_writes(node);
   if (!page_writes) return send(offset, data);
-  return kind.is_write_back ? page_writes->write_back(offset, data, send) : page_writes->overwrite(offset, data, send);
+  if (kind.is_write_back) return page_writes->write_back(offset, data, send);
+  // An append needs no order: the kernel cuts a page that it writes at the size that it knows.
+  if (ignores_pages(kind) && !kind.appends) return page_writes->overwrite(offset, data, caller, send);
+  if (kind.is_for_pages) page_writes->note_filled(offset, data.size());
+  return send(offset, data);
 }
 
 void DirectIoPages::drop_stale(const dht::NodePtr& node, const IoKind& kind, int64_t offset,

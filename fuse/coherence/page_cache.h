@@ -60,10 +60,12 @@ class DirectIoPages {
 
   // Call before a read or a write. Brings what mappings have stored in its range to the brick, where the kernel does
   // not. A size of 0 reaches to the file's end. ENOMEM: no other worker is left to write the pages.
-  Result<void> prepare(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size);
-  // Makes a write by `send`, in such a way that no older page undoes it.
+  Result<void> write_back(const dht::Node& node, const IoKind& kind, int64_t offset, size_t size);
+  // These make the read or the write by the function given, in order with pages that are being written back.
+  Result<size_t> read(const dht::Node& node, const IoKind& kind, uint64_t offset, size_t size,
+                      const dht::Caller& caller, const PageWrites::Read& read);
   Result<wire::WriteReply> write(const dht::Node& node, const IoKind& kind, uint64_t offset, PageWrites::Bytes data,
-                                 const PageWrites::Send& send);
+                                 const dht::Caller& caller, const PageWrites::Send& send);
   // Call before the reply to a write. Drops the pages that it has made stale. `offset` is where the kernel believes the
   // data to be.
   void drop_stale(const dht::NodePtr& node, const IoKind& kind, int64_t offset, const wire::WriteReply& written);

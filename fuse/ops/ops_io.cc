@@ -84,19 +84,21 @@ Result<wire::WriteReply> write_whole(Request& request, const FileHandle& handle,
 Result<void> read(Request& request, fuse_ino_t, size_t size, off_t offset, fuse_file_info* info) {
   const auto into = WorkerBuffers::current().payload().first(std::min(size, kPayloadMax));
   dht::Node& node = *file_handle(info)->file->node();
-  if (const auto stored = request.mount().direct_io->prepare(node, kind_of(*info), offset, size); !stored)
+  if (const auto stored = request.mount().direct_io->write_back(node, kind_of(*info), offset, size); !stored)
     return stored;
   dht::Caller caller = request.caller();
   // What is read ahead does not wait for a brick that is down, for it would hold up that of others' files (limits.h,
   // kBackgroundMax). Nobody is told of the error: who wants one of the pages has the kernel ask for it again.
   caller.only_if_up = is_read_ahead(request.mount(), *info, size);
   const uint32_t flags = (info->flags & O_DIRECT) && !is_for_pages(*info) ? wire::kIoDirect : 0;
-  const auto got = [&] {  // the file may be gone as soon as it is answered
+  const auto fetch = [&] {  // the file may be gone as soon as it is answered
     const PageRead reading(node, kind_of(*info));
     auto read = read_from(request, *file_handle(info), offset, into, flags, caller);
     if (read && *read < into.size()) reading.ended_at(static_cast<uint64_t>(offset) + *read);
     return read;
-  }();
+  };
+  const auto got = request.mount().direct_io->read(node, kind_of(*info), static_cast<uint64_t>(offset), size, caller,
+                                                   std::cref(fetch));
   if (!got) return fail(got.error());
   request.mount().metrics.bytes_read.fetch_add(*got, std::memory_order_relaxed);
   return request.reply_data(into.first(*got));
@@ -117,15 +119,15 @@ Result<void> write(Request& request, fuse_ino_t ino, const char* data, size_t si
   const IoKind kind = kind_of(*info);
   const bool may_decline = direct_io.is_repeated_if_declined(kind);
   if (may_decline && appends) return request.reply_written(0);
-  const bool reaches_end = appends && !kind.is_for_pages;
-  if (const auto stored = direct_io.prepare(*node, kind, offset, reaches_end ? 0 : size); !stored) return stored;
+  if (const auto stored = direct_io.write_back(*node, kind, offset, appends ? 0 : size); !stored) return stored;
   will_write(*node, kind, static_cast<uint64_t>(offset) + size);
   const auto send = [&](uint64_t at, std::span<const std::byte> part) {
     return info->writepage ? write_whole(request, handle, at, part)
                            : write_to(request, handle, static_cast<off_t>(at), part, flags);
   };
   const auto bytes = std::as_bytes(std::span(data, size));
-  const auto written = direct_io.write(*node, kind, static_cast<uint64_t>(offset), bytes, std::cref(send));
+  const auto written =
+      direct_io.write(*node, kind, static_cast<uint64_t>(offset), bytes, request.caller(), std::cref(send));
   if (flags & wire::kIoDirect) {
     const uint64_t end = static_cast<uint64_t>(offset) + size;
     if (written && written->size == size) handle.failed_write.note_written(end);

@@ -15,6 +15,7 @@
 #include "brick/base/unique_fd.h"
 #include "tests/lib/files.h"
 #include "tests/lib/mount.h"
+#include "tests/lib/programs.h"
 #include "tests/lib/replica_processes.h"
 
 // Bricks that are full, or nearly.
@@ -108,6 +109,7 @@ TEST_F(FullDiskFault, MappingOfWhichOnlyTheStartFits_MsyncFails) {
   std::memset(mapping, 'm', kMappedBytes);
   EXPECT_EQ(fails(::msync(mapping, kMappedBytes, MS_SYNC)), ENOSPC);
   ::munmap(mapping, kMappedBytes);
+  EXPECT_EQ(read_text(volume.brick_path(0) / "f").front(), 'm');
 }
 
 // Of both bricks, with all their replicas.
