@@ -147,7 +147,11 @@ def hung_disk(build, work):
 
     brick_said, brick = start("brick.notify", build.bin / "voldbrick", f"--flagfile={conf}")
     expect("the brick's first word", brick_said.recv(512).split(b":")[0], b"READY=1\nSTATUS=Does not serve yet")
-    daemon_said, _ = start("daemon.notify", *node.daemon.args)
+    # Under systemd, voldmgmt's brick is the one above. Without, it would start a second one that races for the disk.
+    never_ready = work / "never-ready"
+    never_ready.write_text("#!/bin/sh\nexec sleep infinity\n")
+    never_ready.chmod(0o755)
+    daemon_said, _ = start("daemon.notify", *node.daemon.args, f"--voldbrick={never_ready}")
     expect("voldmgmt's first word", daemon_said.recv(512).split()[0], b"READY=1")
     run("umount", "--lazy", "--no-canonicalize", node.brick)
     node.await_daemon()
