@@ -1,6 +1,6 @@
 """Installs what is missing, builds, and runs the tests. Needs root: they mount file systems and act as other users.
 
-Without options it runs the quick tests and a seeded sample of the long ones, within 15 minutes on 2 cores.
+Without options it runs the short tests and a seeded sample of the others: after the build, under 15 minutes on 2 cores.
 With --quick, --preset, --target, --kernel or options for ctest it draws no sample, and runs all that they select.
 On a machine that cannot mount, it runs the tests that it can, and says what it has left out.
 

@@ -4,14 +4,17 @@ import hashlib
 import re
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Literal
 
 from testing.ctest import Failed, Test
+
+PARAMETER = re.compile(r"/[^.]*$")  # as GoogleTest ends the name of a variant: Instance/Suite.Test/Parameter
 
 
 @dataclass(frozen=True)
 class Rule:
     place: str
-    count: int | None  # None: all
+    count: int | Literal["all", "each"]
     tier: str
     pattern: re.Pattern[str]
 
@@ -30,13 +33,14 @@ def read_samples(path: Path) -> dict[str, list[Rule]]:
             case ["sample", name]:
                 rules = samples.setdefault(name, [])
             case [count, "quick" | "slow" | "any" as tier, pattern] if (
-                    rules is not None and (count == "all" or count.isdecimal())):
+                    rules is not None and (count in ("all", "each") or count.isdecimal())):
                 try:
-                    rules.append(Rule(place, None if count == "all" else int(count), tier, re.compile(pattern)))
+                    rules.append(Rule(place, "all" if count == "all" else "each" if count == "each" else int(count),
+                                      tier, re.compile(pattern)))
                 except re.error as error:
                     raise Failed(f"{place}: bad regular expression: {error}") from error
             case _:
-                raise Failed(f"{place}: expected 'sample NAME', and below it 'COUNT|all quick|slow|any REGEX'")
+                raise Failed(f"{place}: expected 'sample NAME', and below it 'COUNT|all|each quick|slow|any REGEX'")
     return samples
 
 
@@ -58,5 +62,9 @@ def draw(rules: list[Rule], tests: list[Test], seed: int) -> list[Test]:
         if not pool:
             raise Failed(f"{rule.place}: no test is left for this line")
         tests = [test for test in tests if not rule.matches(test)]
-        drawn += shuffled(pool, seed)[:rule.count]
+        pool = shuffled(pool, seed)
+        if rule.count == "each":
+            drawn += {PARAMETER.sub("", test.name): test for test in pool}.values()
+        else:
+            drawn += pool if rule.count == "all" else pool[:rule.count]
     return drawn
