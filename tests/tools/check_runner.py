@@ -33,7 +33,7 @@ class Toy(unittest.TestCase):
     def setUp(self):
         self.work = Path(self.enterContext(tempfile.TemporaryDirectory()))
         self.enterContext(mock.patch.object(suite, "compile_targets"))
-        self.enterContext(mock.patch.object(suite, "fuse_over_io_uring"))
+        self.enterContext(mock.patch.object(suite.fuse_uring, "switched"))
         (self.work / "toy").write_text(TOY)
         (self.work / "toy").chmod(0o755)
         self.suite = suite.Suite("toy", self.work)
@@ -147,6 +147,15 @@ class Sample(Toy):
         self.assertEqual(sorted(name[0] for name in draws[0]), ["a"] * 2 + ["b"] * 10)
         self.suite.check(self.report, ctest.select(self.draw(rules, 1), self.work), False)
         self.assertEqual(set(self.runs()), draws[0] - {"a0"})
+
+    def test_each_draws_one_variant_of_every_test(self):
+        names = [f"p.{suite}.{test}/{variant}" for suite in ("A/S", "B/S") for test in "ab" for variant in "012"]
+        self.project(**dict.fromkeys([*names, "p.S.a", "p.S.b"], SOUND))
+        draws = [sorted(test.name for test in self.draw("each any .", seed)) for seed in range(20)]
+        for drawn in draws:
+            self.assertEqual([name.rstrip("012") for name in drawn],
+                             ["p.A/S.a/", "p.A/S.b/", "p.B/S.a/", "p.B/S.b/", "p.S.a", "p.S.b"])
+        self.assertLessEqual(set(names), set().union(*draws))
 
     def test_bad_lines_are_refused(self):
         self.project(a=SOUND)

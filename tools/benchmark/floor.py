@@ -6,15 +6,6 @@ from benchmark.machine import fresh_ext4, run, start, wait_for
 from benchmark.targets import Target
 
 
-def kernel_has_rings():
-    """Whether FUSE over io_uring is there, and switched on."""
-    try:
-        with open("/sys/module/fuse/parameters/enable_uring", encoding="ascii") as file:
-            return file.read().strip() == "Y"
-    except OSError:
-        return False
-
-
 def program(suite, directory):
     return f"{directory}/{suite}/passthrough_hp"
 

@@ -4,7 +4,7 @@ import datetime
 import os
 import subprocess
 
-from benchmark import comparison
+from benchmark import comparison, fuse_uring
 from benchmark.ratios import ROWS, TCP_ROWS, ratios, threads_limit
 
 
@@ -19,6 +19,7 @@ def describe_machine(source):
         "date": datetime.datetime.now(datetime.timezone.utc).strftime("%Y-%m-%d %H:%M UTC"),
         "voldfs": done.stdout.strip() or "unknown",
         "kernel": os.uname().release,
+        "fuse_over_io_uring": fuse_uring.is_on(),
         "cpu": first_line("/proc/cpuinfo", "model name"),
         "cpus": os.cpu_count(),
         "memory_mib": int(first_line("/proc/meminfo", "MemTotal").split()[0]) // 1024,

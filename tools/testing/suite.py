@@ -4,10 +4,10 @@ import contextlib
 import os
 import shutil
 import subprocess
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from benchmark import fuse_uring
 from testing import ctest, guest, pardon
 from testing.ctest import Failed, Result, Test
 from testing.report import Report
@@ -15,7 +15,6 @@ from testing.report import Report
 SOURCE = Path(__file__).resolve().parents[2]
 CPUS = len(os.sched_getaffinity(0))
 TESTS_PER_CPU = 3  # at a time; they wait more than they compute
-URING_SWITCH = Path("/sys/module/fuse/parameters/enable_uring")
 GUEST_QUICK_S, GUEST_S = 1800, 6 * 3600
 OUTPUT_KEPT_BYTES = 16 << 20  # of a failed test
 SANITIZER_OPTIONS = {
@@ -24,19 +23,6 @@ SANITIZER_OPTIONS = {
     "UBSAN_OPTIONS": "print_stacktrace=1",
     "TSAN_OPTIONS": f"second_deadlock_stack=1:suppressions={SOURCE}/tests/tsan.supp",
 }
-
-
-@contextlib.contextmanager
-def fuse_over_io_uring() -> Iterator[None]:
-    """Lets mounts use io_uring meanwhile, if the kernel can."""
-    is_switched = URING_SWITCH.exists() and URING_SWITCH.read_text() == "N\n" and os.access(URING_SWITCH, os.W_OK)
-    if is_switched:
-        URING_SWITCH.write_text("Y")
-    try:
-        yield
-    finally:
-        if is_switched:
-            URING_SWITCH.write_text("N")
 
 
 def compile_targets(report: Report, preset: str, build: Path, targets: tuple[str, ...], is_strict: bool) -> None:
@@ -111,7 +97,7 @@ class Suite:
                  "--output-junit", junit, "--output-log", output, "--test-output-size-failed", str(OUTPUT_KEPT_BYTES),
                  *options]
         try:
-            with contextlib.nullcontext() if self.kernel else fuse_over_io_uring():
+            with contextlib.nullcontext() if self.kernel else fuse_uring.switched(True):
                 status = subprocess.run(words, env=self.environment(sanitizer_logs)).returncode
         finally:
             found = ctest.read_results(junit) if junit.exists() else ctest.read_failures(output)

@@ -1,1 +1,1 @@
-"""tools/bench --rtt: a client across a wire with delay. docs/performance.md has the method."""
+"""tools/bench --rtt: a client across a wire with delay. docs/benchmarks.md has the method."""

@@ -1,1 +1,1 @@
-"""tools/bench --rebalance: a volume grows from 2 bricks to 3. docs/performance.md has the method."""
+"""tools/bench --rebalance: a volume grows from 2 bricks to 3. docs/benchmarks.md has the method."""
